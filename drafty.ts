@@ -1,5 +1,5 @@
 /**
- * drafty as a program: the command line (`drafty help`). The library is `mod.ts`.
+ * Entry point of the drafty CLI (see `drafty help`). The library entry point is `mod.ts`.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { processIo } from "./src/cli/terminal/io.ts";
 import { main } from "./src/cli/main.ts";
 
 if (import.meta.main) {
-  // Where the program is one file, the thread of a node's HTTP port begins here too.
+  // In a single-file build, this is also the entry point of the HTTP worker thread.
   if ("WorkerGlobalScope" in globalThis) await import("./src/cli/commands/serve/http_thread.ts");
   else {
     closeInspectorOnSignal();

@@ -1,5 +1,5 @@
 /**
- * drafty as a library: the client, the configuration and an embeddable node. The program is `drafty.ts`.
+ * The drafty library: the client, cluster configuration and an embeddable node. The CLI is `drafty.ts`.
  *
  * ```ts ignore
  * import { connect } from "@drafty/drafty";
@@ -11,7 +11,7 @@
  *
  * @module
  */
-import type { RunningNode, ServingOptions } from "./node.ts";
+import type { RunningNode, StartNodeOptions } from "./node.ts";
 
 export * from "./src/client/public.ts";
 export * from "./src/config/public.ts";
@@ -19,13 +19,31 @@ export { VERSION } from "./src/version.ts";
 export type * from "./node.ts";
 
 /**
- * Runs a node inside this program: recovers its log, then listens. The node's code is loaded when it is called, so that
- * programs that are only clients start without it.
+ * Starts a node in this process: recovers its data directory, then starts listening. The server code is
+ * imported on the first call, so client-only programs never load it.
  *
- * @throws {DraftyError} with a code and a one-line message: configuration, data directory, identity, corruption, a port
- * that is in use, a cluster that refuses the client of `join`
+ * @example Run a single-node cluster
+ * ```ts
+ * import { connect, parseClusterConfig, startNode } from "@drafty/drafty";
+ *
+ * const toml = `
+ *   cluster.id = "example"
+ *   nodes = [{ id = 1, host = "127.0.0.1", peer_port = 8101, client_port = 9101 }]`;
+ * const config = parseClusterConfig(toml, "example.toml");
+ * const node = await startNode({ config, node: 1, dataDirectory: await Deno.makeTempDir() });
+ * try {
+ *   await using client = await connect("127.0.0.1:9101");
+ *   await client.put("colour", "green");
+ * } finally {
+ *   await node.stop();
+ * }
+ * ```
+ *
+ * @throws {DraftyError} if the options are invalid, the data directory is unusable or belongs to another
+ * node, a port is in use, Deno is too old, or the cluster rejects the `join` request. `code` identifies the
+ * cause.
  */
-export async function startNode(options: ServingOptions): Promise<RunningNode> {
+export async function startNode(options: StartNodeOptions): Promise<RunningNode> {
   const { startNode } = await import("./node.ts");
   return await startNode(options);
 }

@@ -1,12 +1,12 @@
 /**
- * A node to run inside your own program, and the contract of a state machine that it can replicate instead of keys and
- * values (`docs/machines.md`).
+ * An embeddable drafty node, and the interface for replicating a custom state machine instead of the
+ * key-value store (`docs/guides/state-machines.md`).
  *
  * ```ts ignore
  * import { loadClusterConfig, startNode } from "@drafty/drafty/node";
  *
  * const node = await startNode({ config: loadClusterConfig(), node: 1, dataDirectory: "data/1" });
- * const { reason, error } = await node.ended; // without an error it was stopped
+ * const { reason, error } = await node.exited; // `error` is undefined after stop()
  * ```
  *
  * @module
@@ -16,20 +16,20 @@ export type { ServerAddress, TlsOptions } from "./src/client/public.ts";
 export * from "./src/config/public.ts";
 export type { LogDetails, LogFields, LogLevel } from "./src/observability/console/mod.ts";
 export type { ClusterAdviser, ClusterNotice } from "./src/diagnostics/explain/advice.ts";
-export { type JoinOptions, type ServingOptions, startNode } from "./src/server/mod.ts";
+export { type JoinOptions, startNode, type StartNodeOptions } from "./src/server/mod.ts";
 export type {
-  CommandPlace,
-  EntryPlace,
+  CommandContext,
+  EntryContext,
   LoggedTime,
   Principal,
   StateMachine,
   Subscription,
 } from "./src/state_machine/mod.ts";
 export type {
-  ElsewhereNotice,
+  AddressMismatchNotice,
   LocalConnection,
   Log,
-  NodeEnd,
+  NodeExit,
   NodeNotice,
   NodeOptions,
   RunningNode,

@@ -1,9 +1,8 @@
 /**
- * How fast packraft encodes and decodes the messages that every write and read goes through:
- * `deno bench bench/codec_bench.ts`.
+ * Microbenchmarks of packraft on the messages of the read and write paths: `deno bench bench/codec_bench.ts`.
  *
- * `encode` makes a frame with memory of its own, `append` one behind the other in a buffer that is used again, `decode`
- * reads them from pieces of 64 KiB, as a busy socket gives them. The checksum is the platform's own, as in a node.
+ * `encode` allocates each frame, `append` writes into a reused buffer, and `decode` reads from 64 KiB chunks,
+ * as on a busy socket. The checksum uses the native CRC-32, as a node does.
  *
  * @module
  */
@@ -14,13 +13,13 @@ import {
   crc32,
   encodePacket,
   type Entry,
-  offerNativeCrc32,
   type Packet,
   PacketReader,
   type PeerMessage,
+  registerNativeCrc32,
 } from "../packraft/mod.ts";
 
-const PIECE_BYTES = 64 * 1024;
+const CHUNK_BYTES = 64 * 1024;
 const ENTRY_DATA_BYTES = 330;
 const KEY = new TextEncoder().encode("customer/000123");
 const VALUE = new Uint8Array(256).fill(7);
@@ -37,8 +36,8 @@ function peer(message: PeerMessage): Packet {
   const luid = "peer-message-123456";
   const address = { host: "127.0.0.1", peerPort: 8001, addressIndex: 0 };
   const cluster = { clusterId: "drafty", clusterUid: "00112233445566778899aabbccddeeff" };
-  const speaker = { from: 1, life: 0, wallMs: 1767225600000, level: 0 };
-  return { family: "peer", envelope: { ...cluster, ...speaker, to: 2, luid, ...address }, message };
+  const sender = { from: 1, incarnation: 0, wallMs: 1767225600000, level: 0 };
+  return { family: "peer", envelope: { ...cluster, ...sender, to: 2, luid, ...address }, message };
 }
 
 function appendEntries(entries: readonly Entry[]): Packet {
@@ -53,7 +52,7 @@ function appendEntries(entries: readonly Entry[]): Packet {
   return peer({ type: "AppendEntriesRequest", ...before, ...checks, entries });
 }
 
-function makeEntries(count: number): Entry[] {
+function createEntries(count: number): Entry[] {
   return Array.from({ length: count }, (_, i): Entry => ({
     index: 1_000_001 + i,
     term: 7,
@@ -67,7 +66,7 @@ const CASES: Readonly<Record<string, Packet>> = {
     type: "PutRequest",
     clientId: new Uint8Array(16).fill(9),
     sequence: 123_456,
-    answeredUpTo: 123_450,
+    acknowledgedUpTo: 123_450,
     key: KEY,
     value: VALUE,
   }),
@@ -81,9 +80,9 @@ const CASES: Readonly<Record<string, Packet>> = {
     isAgeKnown: true,
     ageMs: 0,
   }),
-  "AppendEntriesRequest, 1 entry": appendEntries(makeEntries(1)),
-  "AppendEntriesRequest, 16 entries": appendEntries(makeEntries(16)),
-  "AppendEntriesRequest, 200 entries": appendEntries(makeEntries(200)),
+  "AppendEntriesRequest, 1 entry": appendEntries(createEntries(1)),
+  "AppendEntriesRequest, 16 entries": appendEntries(createEntries(16)),
+  "AppendEntriesRequest, 200 entries": appendEntries(createEntries(200)),
   "AppendEntriesResponse": peer({
     type: "AppendEntriesResponse",
     term: 7,
@@ -101,21 +100,21 @@ const CASES: Readonly<Record<string, Packet>> = {
   }),
 };
 
-offerNativeCrc32(zlibCrc32);
-const writer = new ByteWriter(PIECE_BYTES);
+registerNativeCrc32(zlibCrc32);
+const writer = new ByteWriter(CHUNK_BYTES);
 
 function appendOne(packet: Packet): void {
-  if (writer.length > PIECE_BYTES) writer.reset();
+  if (writer.length > CHUNK_BYTES) writer.reset();
   appendPacket(writer, packet);
 }
 
-// What one message alone has made the compiler believe does not hold in life: all of them come first.
+// Warm up with every message type, so that V8 does not specialize for just one.
 for (let round = 0; round < 500; round++) {
   const reader = new PacketReader();
   for (const packet of Object.values(CASES)) {
     appendOne(packet);
     reader.push(encodePacket(packet));
-    if (reader.next() === undefined) throw new Error("no packet in a whole frame");
+    if (reader.next() === undefined) throw new Error("a complete frame did not decode");
   }
 }
 
@@ -124,9 +123,9 @@ for (const [name, packet] of Object.entries(CASES)) {
   Deno.bench({ name: `encode ${name}`, group: "encode", fn: () => void encodePacket(packet) });
   Deno.bench({ name: `append ${name}`, group: "append", fn: () => appendOne(packet) });
 
-  const count = Math.max(1, Math.floor(PIECE_BYTES / frame.length));
-  const piece = new Uint8Array(frame.length * count);
-  for (let i = 0; i < count; i++) piece.set(frame, i * frame.length);
+  const count = Math.max(1, Math.floor(CHUNK_BYTES / frame.length));
+  const chunk = new Uint8Array(frame.length * count);
+  for (let i = 0; i < count; i++) chunk.set(frame, i * frame.length);
   const reader = new PacketReader();
   let left = 0;
   Deno.bench({
@@ -134,16 +133,16 @@ for (const [name, packet] of Object.entries(CASES)) {
     group: "decode",
     fn() {
       if (left === 0) {
-        reader.push(piece);
+        reader.push(chunk);
         left = count;
       }
-      if (reader.next() === undefined) throw new Error("no packet in a whole frame");
+      if (reader.next() === undefined) throw new Error("a complete frame did not decode");
       left--;
     },
   });
 }
 
-const ENTRIES = makeEntries(200);
+const ENTRIES = createEntries(200);
 Deno.bench({
   name: "append the same 200 entries for two followers",
   group: "two followers",

@@ -1,14 +1,11 @@
 /**
- * How long a cluster takes no writes after its leader was killed: from `kill -9` to the next write that a client,
- * which keeps writing, gets acknowledged. Three nodes on loopback, default settings, the default client.
+ * Measures failover time, from `kill -9` of the leader to the next acknowledged write, with three nodes on
+ * loopback and default settings.
  *
  *     deno run -A bench/failover.ts [--runs 20] [--busy 0] [--json]
  *
- * What is measured ends with the first acknowledgement of a write that was *begun* after the kill. One that was under
- * way may have been answered by the leader before it died, which would look like a failover in no time; the
- * price is that the figure is up to one write too long (about a millisecond).
- *
- * `--busy 8` lets as many processes compute beside it: a machine that has other things to do.
+ * Only writes started after the kill count, because the old leader may already have acknowledged one in
+ * flight. This overstates the result by up to one write (about 1 ms). `--busy N` adds N CPU-bound processes.
  *
  * @module
  */
@@ -19,10 +16,9 @@ import { TestCluster } from "../tests/chaos/cluster.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
 
 const DEFAULT_RUNS = 20;
-/** How long the client writes before the kill: its connection to the leader is then in full use. */
 const WARM_UP_MS = 500;
 
-/** A client that writes one value after the other until it is disposed of. */
+/** Writes sequentially until disposed. */
 class Writer implements AsyncDisposable {
   readonly #client: RpcClient;
   readonly #done: Promise<void>;
@@ -35,7 +31,7 @@ class Writer implements AsyncDisposable {
     this.#done = this.#run();
   }
 
-  /** Resolves to when the first write that is begun after `afterMs` is acknowledged. */
+  /** Resolves to the acknowledgement time of the first write started after `afterMs`. */
   async acknowledgedAfter(afterMs: number): Promise<number> {
     const { promise, resolve } = Promise.withResolvers<number>();
     this.#waiting = { afterMs, resolve };
@@ -53,9 +49,9 @@ class Writer implements AsyncDisposable {
   async #run(): Promise<void> {
     try {
       for (let count = 0; !this.#isStopped; count++) {
-        const beganMs = performance.now();
+        const startedMs = performance.now();
         await this.#client.put("failover", `${count}`);
-        if (this.#waiting === undefined || beganMs < this.#waiting.afterMs) continue;
+        if (this.#waiting === undefined || startedMs < this.#waiting.afterMs) continue;
         this.#waiting.resolve(performance.now());
         this.#waiting = undefined;
       }
@@ -65,7 +61,7 @@ class Writer implements AsyncDisposable {
   }
 }
 
-/** The times without an acknowledged write, in milliseconds, one for each time that the leader was killed. */
+/** Returns the failover time of each run, in milliseconds. */
 export async function measureFailovers(runs: number): Promise<number[]> {
   await using cluster = await TestCluster.start();
   await using writer = new Writer(cluster);
@@ -83,18 +79,17 @@ export async function measureFailovers(runs: number): Promise<number[]> {
   return gapsMs;
 }
 
-/** The next kill must meet three nodes that could all become the leader. */
+/** All three nodes must be electable before the next kill. */
 async function untilCaughtUp(cluster: TestCluster, id: number): Promise<void> {
   const goal = Math.max(...(await cluster.statuses()).map(({ commitIndex }) => commitIndex));
   while (((await cluster.status(id))?.lastApplied ?? 0) < goal) await sleep(20);
 }
 
-/** The smallest value that is not exceeded by `share` of them. */
-function percentile(sorted: readonly number[], share: number): number {
-  return sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? NaN;
+/** Nearest-rank percentile. */
+function percentile(sorted: readonly number[], fraction: number): number {
+  return sorted[Math.max(0, Math.ceil(sorted.length * fraction) - 1)] ?? NaN;
 }
 
-/** Processes that compute without end beside the cluster, until they are disposed of. */
 function busyProcesses(count: number): Disposable {
   const children = Array.from(
     { length: count },
@@ -106,17 +101,21 @@ function busyProcesses(count: number): Disposable {
 }
 
 async function main(): Promise<void> {
-  const given = parseArgs(Deno.args, { string: ["runs", "busy"], boolean: ["json"] });
-  const runs = Number(given.runs ?? DEFAULT_RUNS);
-  if (!Number.isSafeInteger(runs) || runs < 1) throw new RangeError(`--runs ${given.runs}: give a count`);
-  const busy = Number(given.busy ?? 0);
-  if (!Number.isSafeInteger(busy) || busy < 0) throw new RangeError(`--busy ${given.busy}: give a count`);
+  const flags = parseArgs(Deno.args, { string: ["runs", "busy"], boolean: ["json"] });
+  const runs = Number(flags.runs ?? DEFAULT_RUNS);
+  if (!Number.isSafeInteger(runs) || runs < 1) {
+    throw new RangeError(`--runs must be a positive integer, got ${flags.runs}`);
+  }
+  const busy = Number(flags.busy ?? 0);
+  if (!Number.isSafeInteger(busy) || busy < 0) {
+    throw new RangeError(`--busy must be a non-negative integer, got ${flags.busy}`);
+  }
   using _load = busyProcesses(busy);
   const gapsMs = (await measureFailovers(runs)).sort((a, b) => a - b);
   const medianMs = percentile(gapsMs, 0.5);
   const p99Ms = percentile(gapsMs, 0.99);
   const maxMs = percentile(gapsMs, 1);
-  if (given.json) {
+  if (flags.json) {
     console.log(JSON.stringify({ runs, medianMs, p99Ms, maxMs, gapsMs }));
     return;
   }

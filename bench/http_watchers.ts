@@ -1,14 +1,14 @@
 /**
- * How long one change takes to reach many watches of Deno KV that are read, at one node.
+ * Measures how long one node takes to fan a change out to many Deno KV watches.
  *
  *     deno run -A bench/http_watchers.ts [--checkout DIRECTORY]
  *
- * `--checkout` runs a node of another version too, in turns with that of this one.
+ * `--checkout` also measures another checkout, in alternating rounds.
  *
  * @module
  */
 import { parseArgs } from "@std/cli/parse-args";
-import { medianOf } from "../src/cli/commands/bench/load/mod.ts";
+import { lowerMedian } from "../src/cli/commands/bench/load/mod.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 
 const WATCHES_PER_KV = 100;
@@ -27,8 +27,8 @@ async function startNode(stack: AsyncDisposableStack, checkout?: string): Promis
   return `http://127.0.0.1:${cluster.node(await cluster.waitForLeader()).address.httpPort}`;
 }
 
-/** Opens the watches. Returns what changes their key, and resolves to the milliseconds until all have heard. */
-async function watchAt(stack: AsyncDisposableStack, url: string, watches: number, valueBytes: number) {
+/** Opens the watches. The returned function changes their key and resolves to the fan-out time in ms. */
+async function openWatches(stack: AsyncDisposableStack, url: string, watches: number, valueBytes: number) {
   const writer = stack.use(await Deno.openKv(url));
   const readers: ReadableStreamDefaultReader[] = [];
   while (readers.length < watches) {
@@ -38,9 +38,9 @@ async function watchAt(stack: AsyncDisposableStack, url: string, watches: number
     readers.push(...more);
   }
   return async () => {
-    const beganMs = performance.now();
+    const startedMs = performance.now();
     await Promise.all([writer.set(["k"], new Uint8Array(valueBytes)), ...readers.map((one) => one.read())]);
-    return performance.now() - beganMs;
+    return performance.now() - startedMs;
   };
 }
 
@@ -52,13 +52,17 @@ if (import.meta.main) {
     await using stack = new AsyncDisposableStack();
     const versions = [];
     for (const other of [undefined, ...others]) {
-      const change = await watchAt(stack, await startNode(stack, other), watches, valueBytes);
-      versions.push({ name: other === undefined ? "here" : "there", change, timesMs: [] as number[] });
+      const change = await openWatches(stack, await startNode(stack, other), watches, valueBytes);
+      versions.push({
+        name: other === undefined ? "(this checkout)" : "(other checkout)",
+        change,
+        timesMs: [] as number[],
+      });
     }
     for (let round = 0; round < ROUNDS; round++) {
       for (const { change, timesMs } of versions) timesMs.push(await change());
     }
-    const medians = versions.map(({ name, timesMs }) => `${medianOf(timesMs).toFixed(0)} ms ${name}`);
+    const medians = versions.map(({ name, timesMs }) => `${lowerMedian(timesMs).toFixed(0)} ms ${name}`);
     console.log(`${watches} watches of ${valueBytes} B: ${medians.join(", ")}`);
   }
 }

@@ -1,10 +1,9 @@
 /**
- * What a cluster costs that nobody uses: connections and processor time. Three nodes on loopback, default settings.
+ * Measures the connection rate and CPU usage of an idle three-node cluster with default settings. Linux only.
  *
  *     unshare --net sh -c 'ip link set lo up; deno run -A bench/idle.ts [--seconds 30] [--json]'
  *
- * Connections are counted by the system, for all that runs in the same network namespace: so give it one of its own, or
- * a machine on which nothing else connects. Linux only.
+ * The kernel counts connections per network namespace, so run it in its own.
  *
  * @module
  */
@@ -14,15 +13,15 @@ import { TestCluster } from "../tests/chaos/cluster.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
 
 const DEFAULT_SECONDS = 30;
-/** Until nothing is left of the beginning: what runs a few times a second is compiled after a minute. */
+/** V8 takes about a minute to compile code that runs only a few times per second. */
 const SETTLE_MS = 60_000;
-/** The unit of processor time in `/proc/PID/stat`. */
+/** The unit of CPU time in `/proc/PID/stat`. */
 const TICKS_PER_SECOND = 100;
 
 export interface IdleCost {
   readonly connectionsPerSecond: number;
-  /** Of one core, for each node; the leader first. */
-  readonly coreShares: readonly number[];
+  /** Fraction of one core per node, leader first. */
+  readonly cpuUsage: readonly number[];
 }
 
 export async function measureIdle(seconds: number): Promise<IdleCost> {
@@ -31,26 +30,26 @@ export async function measureIdle(seconds: number): Promise<IdleCost> {
   await sleep(SETTLE_MS);
   const pids = [...cluster.nodes].sort((a, b) => Number(b.id === leader) - Number(a.id === leader))
     .map(({ pid }) => pid);
-  const before = { ticks: pids.map(ticksOf), connections: connectionsOpened(), ms: performance.now() };
+  const before = { ticks: pids.map(readCpuTicks), connections: connectionsOpened(), ms: performance.now() };
   await sleep(seconds * 1_000);
-  const passedSeconds = (performance.now() - before.ms) / 1_000;
+  const elapsedSeconds = (performance.now() - before.ms) / 1_000;
   return {
-    connectionsPerSecond: (connectionsOpened() - before.connections) / passedSeconds,
-    coreShares: pids.map((pid, at) =>
-      (ticksOf(pid) - (before.ticks[at] ?? 0)) / TICKS_PER_SECOND / passedSeconds
+    connectionsPerSecond: (connectionsOpened() - before.connections) / elapsedSeconds,
+    cpuUsage: pids.map((pid, at) =>
+      (readCpuTicks(pid) - (before.ticks[at] ?? 0)) / TICKS_PER_SECOND / elapsedSeconds
     ),
   };
 }
 
-/** The processor time that a process has taken, its threads included. */
-function ticksOf(pid: number): number {
+/** CPU time of all threads of a process. */
+function readCpuTicks(pid: number): number {
   const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
-  // The name of the program stands in brackets, and may hold anything; the 14th and 15th field are what is wanted.
+  // Skip the parenthesized program name, which may contain spaces. utime and stime are fields 14 and 15.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   return Number(fields[11]) + Number(fields[12]);
 }
 
-/** How many connections this network namespace has opened since it began. */
+/** Total outgoing TCP connections of this network namespace. */
 function connectionsOpened(): number {
   const [names = "", values = ""] = Deno.readTextFileSync("/proc/net/snmp").split("\n")
     .filter((line) => line.startsWith("Tcp:"));
@@ -58,17 +57,17 @@ function connectionsOpened(): number {
 }
 
 async function main(): Promise<void> {
-  const given = parseArgs(Deno.args, { string: ["seconds"], boolean: ["json"] });
-  const seconds = Number(given.seconds ?? DEFAULT_SECONDS);
-  if (!(seconds >= 1)) throw new RangeError(`--seconds ${given.seconds}: give a number from 1`);
+  const flags = parseArgs(Deno.args, { string: ["seconds"], boolean: ["json"] });
+  const seconds = Number(flags.seconds ?? DEFAULT_SECONDS);
+  if (!(seconds >= 1)) throw new RangeError(`--seconds must be at least 1, got ${flags.seconds}`);
   const cost = await measureIdle(seconds);
-  if (given.json) return console.log(JSON.stringify({ seconds, ...cost }));
+  if (flags.json) return console.log(JSON.stringify({ seconds, ...cost }));
   const table = new Table({
-    head: ["connections a second", "of a core: leader", ...cost.coreShares.slice(1).map(() => "follower")],
+    head: ["connections/s", "CPU: leader", ...cost.cpuUsage.slice(1).map(() => "follower")],
     style: { head: [], border: [] },
   });
-  const shares = cost.coreShares.map((share) => `${(share * 100).toFixed(2)} %`);
-  table.push([cost.connectionsPerSecond.toFixed(1), ...shares]);
+  const percentages = cost.cpuUsage.map((fraction) => `${(fraction * 100).toFixed(2)} %`);
+  table.push([cost.connectionsPerSecond.toFixed(1), ...percentages]);
   console.log(table.toString());
 }
 

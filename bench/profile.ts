@@ -1,12 +1,11 @@
 /**
- * Where the time of a cluster under load goes: starts three nodes with V8's sampling profiler, loads the leader, and
- * prints for each process which functions and which files it was in.
+ * Profiles three nodes under load with V8's sampling profiler and prints the time per stage, file and
+ * function.
  *
  *     deno run -A bench/profile.ts [--work put] [--connect] [--inflight 256] [--seconds 5] [--save FOLDER]
  *
- * With `--connect` Deno's own client of Deno KV loads node 1 through its HTTP port.
- * With `--save` the profiles are kept as `.cpuprofile` files, for Chrome's or VS Code's viewer. What a profile counts as
- * `(program)` is the time outside of JavaScript: system calls of the event loop, and waiting for them to be scheduled.
+ * `--connect` sends the load to node 1 with the Deno KV client. `--save` keeps `.cpuprofile` files for Chrome
+ * or VS Code. `(program)` is time outside JavaScript: the event loop's system calls and scheduling delays.
  *
  * @module
  */
@@ -14,13 +13,13 @@ import { parseArgs } from "@std/cli/parse-args";
 import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient } from "../src/client/mod.ts";
 import { freePorts } from "../src/platform/deno/net/free_ports.ts";
-import { selfCommandOf } from "./self_command.ts";
+import { draftyCommand } from "./self_command.ts";
 
 const HOST = "127.0.0.1";
 const KEYS = 100_000;
 const VALUE = "x".repeat(256);
 
-/** What `Profiler.stop` gives, as far as it is used here. */
+/** A subset of the result of `Profiler.stop`. */
 interface CpuProfile {
   readonly nodes: readonly {
     readonly id: number;
@@ -30,7 +29,7 @@ interface CpuProfile {
   readonly timeDeltas: readonly number[];
 }
 
-/** Speaks to the inspector of one process. */
+/** A minimal V8 inspector client. */
 class Inspector {
   readonly #socket: WebSocket;
   readonly #waiting = new Map<number, (result: unknown) => void>();
@@ -73,19 +72,19 @@ class Inspector {
   }
 }
 
-/** Of what a node does, in the order in which a write meets it; the first that matches. */
+/** Attributes samples to stages. The first match wins. */
 const STAGES: readonly (readonly [stage: string, pattern: RegExp])[] = [
   ["waiting", /^\(idle\)/],
-  ["sync", /^op_fs_file_sync/],
+  ["fsync", /^op_fs_file_sync/],
   ["write to the log", /^op_write_sync|src\/storage/],
   [
     "sockets",
-    /^op_(write|read|net|close)|src\/platform\/|src\/node\/(client_|peer_|connection_)|ext:deno_net/,
+    /^op_(write|read|net|close)|src\/platform\/|src\/node\/(clients|peers|net)|ext:deno_net/,
   ],
   ["decode and encode", /packraft\/|^op_zlib_crc32|zlib|^op_encoding/],
-  ["server", /src\/raft|src\/replica/],
+  ["Raft and replica", /src\/raft|src\/replica/],
   ["apply", /src\/kv/],
-  ["garbage", /^\(garbage collector\)/],
+  ["GC", /^\(garbage collector\)/],
   ["driver and runtime", /./],
 ];
 
@@ -100,7 +99,7 @@ const folder = await Deno.makeTempDir({ prefix: "drafty-profile-" });
 const ports = freePorts(HOST, 3);
 let started = 0;
 const cluster = new LocalCluster(folder, 3, (args) => {
-  const { program, args: all } = selfCommandOf(args);
+  const { program, args: all } = draftyCommand(args);
   const [verb, ...rest] = all;
   return { program, args: [verb ?? "run", `--inspect=${HOST}:${ports[started++]}`, ...rest] };
 });
@@ -151,7 +150,7 @@ async function load(call: (key: string) => Promise<unknown>, seconds: number): P
   return count;
 }
 
-function stageOf(name: string): string {
+function findStage(name: string): string {
   return STAGES.find(([, pattern]) => pattern.test(name))?.[0] ?? "";
 }
 
@@ -173,10 +172,10 @@ function report(title: string, { nodes, samples, timeDeltas }: CpuProfile, count
     byFile.set(file, (byFile.get(file) ?? 0) + us);
     const name = `${frame.functionName || "(anonymous)"} ${file}:${frame.lineNumber + 1}`;
     byFunction.set(name, (byFunction.get(name) ?? 0) + us);
-    const stage = stageOf(name);
+    const stage = findStage(name);
     byStage.set(stage, (byStage.get(stage) ?? 0) + us);
   }
-  console.log(`\n${title}: µs of each request, share, where (${(totalUs / 1e6).toFixed(1)} s sampled)`);
+  console.log(`\n${title}: µs per request, percentage, location (${(totalUs / 1e6).toFixed(1)} s sampled)`);
   for (const [rows, most] of [[byStage, 20], [byFile, 22], [byFunction, 45]] as const) {
     for (const [name, us] of [...rows].sort(([, a], [, b]) => b - a).slice(0, most)) {
       console.log(

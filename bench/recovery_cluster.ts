@@ -1,6 +1,5 @@
 /**
- * What the benchmark of recovery does with a cluster: sets how it stores, takes snapshots, restarts nodes against
- * the clock, and reads from the system what disk and memory they use.
+ * Cluster helpers for the recovery benchmark: snapshots, timed restarts, and disk and memory usage.
  *
  * @module
  */
@@ -8,23 +7,23 @@ import { RpcClient } from "../src/client/mod.ts";
 import type { TestCluster } from "../tests/chaos/cluster.ts";
 import { eventually } from "../tests/chaos/waiting.ts";
 
-/** Far above what anything here takes: it ends a benchmark that will not end. */
-export const PATIENCE_MS = 10 * 60_000;
-/** A block of `stat`, whatever the file system's own are. */
+/** Only meant to stop a benchmark that hangs. */
+export const TIMEOUT_MS = 10 * 60_000;
+/** The unit of `stat`'s block count, regardless of the file system's block size. */
 const STAT_BLOCK_BYTES = 512;
 const SAMPLE_INTERVAL_MS = 200;
 
-/** How long a restart took, from the start of the process. */
+/** Durations from process start. */
 export interface RestartTimes {
-  /** To the line that says that the node listens: the disk has been read. */
+  /** Until the node has read its data directory and is listening. */
   readonly listeningMs: number;
-  /** To the first answered ping. */
+  /** Until the first ping response. */
   readonly pingMs: number;
-  /** To all that was committed before being applied. */
+  /** Until all previously committed entries are applied. */
   readonly appliedMs: number;
 }
 
-/** Gives every node this `[storage]` table, in place of the one it has: none at all are the defaults. */
+/** Replaces every node's `[storage]` table. */
 export function setStorage(cluster: TestCluster, settings: Readonly<Record<string, number>>): void {
   const lines = Object.entries(settings).map(([name, value]) => `${name} = ${value}\n`);
   const table = lines.length === 0 ? "" : `\n[storage]\n${lines.join("")}`;
@@ -35,15 +34,15 @@ export function setStorage(cluster: TestCluster, settings: Readonly<Record<strin
   }
 }
 
-/** Lets node `id` take a snapshot, as `drafty client snapshot --node` does. Resolves when it is durable. */
+/** Resolves once the snapshot is durable. */
 export async function takeSnapshot(cluster: TestCluster, id: number): Promise<{ totalBytes: number }> {
-  using client = clientOf(cluster, id);
+  using client = createNodeClient(cluster, id);
   return await client.snapshot();
 }
 
-/** `kill -9` for a follower, and a start with all else running. */
+/** Kills a follower with SIGKILL and restarts it. */
 export async function restartFollower(cluster: TestCluster): Promise<RestartTimes> {
-  const follower = await aFollower(cluster);
+  const follower = await findFollower(cluster);
   const goal = await committed(cluster);
   const node = cluster.node(follower);
   await node.kill();
@@ -51,26 +50,26 @@ export async function restartFollower(cluster: TestCluster): Promise<RestartTime
   const took = () => performance.now() - startMs;
   await node.start();
   const listeningMs = took();
-  using client = clientOf(cluster, follower);
+  using client = createNodeClient(cluster, follower);
   await client.ping();
   const pingMs = took();
-  await eventually("the follower to apply all", PATIENCE_MS, async () => {
+  await eventually("the follower to apply all entries", TIMEOUT_MS, async () => {
     return (await client.status()).lastApplied >= goal;
   });
   return { listeningMs, pingMs, appliedMs: took() };
 }
 
-/** `kill -9` for all at once. Resolves to the time from the start of all processes to the first read of `key`. */
+/** Kills and restarts all nodes. Resolves to the time in ms until `key` can be read. */
 export async function restartAll(cluster: TestCluster, key: string): Promise<number> {
   await cluster.killAll();
   const startMs = performance.now();
   await cluster.startAll();
-  using client = cluster.client({ timeoutMs: PATIENCE_MS });
-  if (await client.get(key) === undefined) throw new Error(`${key} is gone`);
+  using client = cluster.client({ timeoutMs: TIMEOUT_MS });
+  if (await client.get(key) === undefined) throw new Error(`${key} is missing after the restart`);
   return performance.now() - startMs;
 }
 
-export async function aFollower(cluster: TestCluster): Promise<number> {
+export async function findFollower(cluster: TestCluster): Promise<number> {
   const leader = await cluster.waitForLeader();
   const follower = cluster.nodes.find(({ id }) => id !== leader);
   if (follower === undefined) throw new Error("the cluster has one node");
@@ -81,13 +80,13 @@ export async function committed(cluster: TestCluster): Promise<number> {
   return Math.max(...(await cluster.statuses()).map(({ commitIndex }) => commitIndex));
 }
 
-/** A client that knows one node only. */
-export function clientOf(cluster: TestCluster, id: number): RpcClient {
+/** Creates a client whose only configured server is node `id`. */
+export function createNodeClient(cluster: TestCluster, id: number): RpcClient {
   const { host, clientPort } = cluster.node(id).address;
-  return new RpcClient({ servers: [{ host, port: clientPort }], timeoutMs: PATIENCE_MS });
+  return new RpcClient({ servers: [{ host, port: clientPort }], timeoutMs: TIMEOUT_MS });
 }
 
-/** What the files of node `id` take on the disk, as `du` counts it. */
+/** Disk usage of node `id`, as `du` counts it. */
 export function diskBytes(cluster: TestCluster, id: number): number {
   const directory = `${cluster.dataDirectory}/${id}`;
   let bytes = 0;
@@ -102,7 +101,7 @@ export function diskBytes(cluster: TestCluster, id: number): number {
   return bytes;
 }
 
-/** The resident memory of node `id`, or 0 if it does not run. */
+/** Resident memory of node `id`, or 0 if it is not running. */
 export function memoryBytes(cluster: TestCluster, id: number): number {
   const node = cluster.node(id);
   if (!node.isRunning) return 0;
@@ -110,7 +109,7 @@ export function memoryBytes(cluster: TestCluster, id: number): number {
   return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1] ?? 0) * 1024;
 }
 
-/** Keeps the largest of what it reads, until it is disposed of. */
+/** Samples a value until disposed and tracks its maximum. */
 export class Peak implements Disposable {
   readonly #read: () => number;
   readonly #timer: ReturnType<typeof setInterval>;

@@ -1,10 +1,10 @@
 /**
- * What clients notice of a rolling restart: every node is told to stop (SIGTERM), is started again, and the next one's turn
- * comes when it follows. Three nodes on loopback, default settings, the default client, under a steady load.
+ * Measures write latency during a rolling restart of three nodes under steady load, with default settings.
  *
  *     deno run -A bench/rolling_restart.ts [--runs 5] [--clients 4] [--in-flight 4] [--json]
  *
- * A run restarts every node once. Its figure is the slowest write; no write may fail.
+ * Each run stops every node with SIGTERM, restarts it and waits for it to follow the leader. No write may
+ * fail.
  *
  * @module
  */
@@ -12,14 +12,14 @@ import { parseArgs } from "@std/cli/parse-args";
 import Table from "cli-table3";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
-import { countOf, spreadOf, SteadyWriters } from "./transfer.ts";
+import { computePercentiles, parseCount, SteadyWriters } from "./transfer.ts";
 
 const DEFAULT_RUNS = 5;
 const DEFAULT_CLIENTS = 4;
 const DEFAULT_IN_FLIGHT = 4;
 const WARM_UP_MS = 2_000;
 
-/** Restarts every node, one after the other. Resolves to the exit codes. */
+/** Restarts the nodes one at a time. Resolves to their exit codes. */
 export async function restartAll(cluster: TestCluster): Promise<number[]> {
   const codes: number[] = [];
   for (const node of cluster.nodes) {
@@ -31,7 +31,7 @@ export async function restartAll(cluster: TestCluster): Promise<number[]> {
 }
 
 interface Measured {
-  /** For each run. */
+  /** The slowest write of each run. */
   readonly slowestMs: number[];
   /** The longest time without an acknowledgement, for each run. */
   readonly gapsMs: number[];
@@ -53,7 +53,7 @@ export async function measureRollingRestarts(
     if (codes.some((code) => code !== 0)) {
       throw new Error(`nodes stopped with exit codes ${codes.join(", ")}`);
     }
-    await sleep(WARM_UP_MS); // what is slow has been acknowledged by then, or is seen as a gap
+    await sleep(WARM_UP_MS); // let slow writes complete
     const toMs = performance.now();
     measured.slowestMs.push(writers.slowestMs(fromMs, toMs));
     measured.gapsMs.push(writers.longestGapMs(fromMs, toMs));
@@ -61,25 +61,25 @@ export async function measureRollingRestarts(
   }
   await writers.stop();
   if (writers.failures.length > 0) throw new Error(writers.failures.join("\n"));
-  if (cluster.surprises.length > 0) throw new Error(cluster.surprises.join("\n"));
+  if (cluster.unexpectedExits.length > 0) throw new Error(cluster.unexpectedExits.join("\n"));
   return measured;
 }
 
 async function main(): Promise<void> {
-  const given = parseArgs(Deno.args, { string: ["runs", "clients", "in-flight"], boolean: ["json"] });
-  const runs = countOf("runs", given.runs, DEFAULT_RUNS);
-  const clients = countOf("clients", given.clients, DEFAULT_CLIENTS);
-  const inFlight = countOf("in-flight", given["in-flight"], DEFAULT_IN_FLIGHT);
+  const flags = parseArgs(Deno.args, { string: ["runs", "clients", "in-flight"], boolean: ["json"] });
+  const runs = parseCount("runs", flags.runs, DEFAULT_RUNS);
+  const clients = parseCount("clients", flags.clients, DEFAULT_CLIENTS);
+  const inFlight = parseCount("in-flight", flags["in-flight"], DEFAULT_IN_FLIGHT);
   const measured = await measureRollingRestarts(runs, clients, inFlight);
   const loadAverage = Deno.loadavg()[0] ?? NaN;
-  if (!given.json) {
+  if (!flags.json) {
     const table = new Table({
       head: [`${runs} rolling restarts`, "median", "max"],
       style: { head: [], border: [] },
     });
-    const rows = { "slowest write": measured.slowestMs, "no write acknowledged": measured.gapsMs };
+    const rows = { "slowest write": measured.slowestMs, "longest write gap": measured.gapsMs };
     for (const [name, valuesMs] of Object.entries(rows)) {
-      const { medianMs, maxMs } = spreadOf(valuesMs);
+      const { medianMs, maxMs } = computePercentiles(valuesMs);
       table.push([name, ...[medianMs, maxMs].map((ms) => `${ms.toFixed(0)} ms`)]);
     }
     console.log(table.toString());

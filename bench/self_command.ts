@@ -1,11 +1,11 @@
 /**
- * How a benchmark starts nodes: from source, with the Deno that runs the benchmark.
+ * Benchmarks start nodes from source, using the current Deno executable.
  *
  * @module
  */
-import { type CommandLine, commandOf } from "../src/cli/self.ts";
+import { buildSelfCommand, type CommandLine } from "../src/cli/self.ts";
 
-export function selfCommandOf(args: readonly string[]): CommandLine {
+export function draftyCommand(args: readonly string[]): CommandLine {
   const mainModule = new URL("../drafty.ts", import.meta.url).href;
-  return commandOf(args, { isCompiled: false, execPath: Deno.execPath(), mainModule });
+  return buildSelfCommand(args, { isCompiled: false, execPath: Deno.execPath(), mainModule });
 }

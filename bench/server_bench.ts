@@ -1,8 +1,6 @@
 /**
- * What Raft itself costs: `deno bench bench/server_bench.ts`.
- *
- * Three abstracted servers that hand each other their messages, with disks and state machines that take no time: what
- * is measured are all the decisions for writes that become committed on all three, and nothing else.
+ * Measures the Raft core alone: `deno bench bench/server_bench.ts`. Three servers exchange messages in
+ * memory, with no disk or state machine.
  *
  * @module
  */
@@ -12,11 +10,11 @@ import { NOTHING_RECOVERED, type Proposal, RaftServer } from "../src/raft/mod.ts
 
 const IDS = [1, 2, 3];
 const COMMAND_BYTES = 300;
-/** The log begins anew after so many entries, as it does with snapshots. */
+/** The log is compacted after this many entries. */
 const KEPT_ENTRIES = 16_384;
 const ELECTION_MS = 1_000;
 
-class Trio {
+class InMemoryCluster {
   readonly #servers: ReadonlyMap<number, RaftServer>;
   readonly #leader: RaftServer;
 
@@ -28,7 +26,7 @@ class Trio {
         peerPort: 8_000 + id,
         clientPort: 9_000 + id,
         role: "voter",
-        life: 0,
+        incarnation: 0,
         admission: 0,
       }
     ));
@@ -54,18 +52,18 @@ class Trio {
       ),
     ]));
     this.#leader = this.#server(1);
-    // Only one clock runs: nobody else stands for election.
+    // Only node 1's clock advances, so no other node campaigns.
     this.#leader.step({ kind: "time", nowMs: ELECTION_MS });
     this.#settle();
     if (this.#leader.view().role !== "leader") throw new Error("node 1 was not elected");
   }
 
-  /** Returns when all three have applied them. */
+  /** Returns once the leader has applied the proposals. */
   write(proposals: readonly Proposal[]): void {
     const goal = this.#leader.view().lastLogIndex + proposals.length;
     this.#leader.step({ kind: "propose", proposals });
     this.#settle();
-    // A follower gets to know with the next message; there is none that only says so while nobody waits for it.
+    // Check only the leader: followers learn the commit index from the next append.
     if (this.#leader.view().lastApplied !== goal) throw new Error(`entry ${goal} is not committed`);
   }
 
@@ -95,7 +93,7 @@ class Trio {
   }
 }
 
-function proposalsOf(count: number): Proposal[] {
+function createProposals(count: number): Proposal[] {
   return Array.from(
     { length: count },
     (_, token) => ({ token, data: new Uint8Array(COMMAND_BYTES).fill(token) }),
@@ -103,12 +101,12 @@ function proposalsOf(count: number): Proposal[] {
 }
 
 for (const count of [1, 16, 256]) {
-  const trio = new Trio();
-  const proposals = proposalsOf(count);
+  const cluster = new InMemoryCluster();
+  const proposals = createProposals(count);
   Deno.bench(
     `three servers commit ${count === 1 ? "a write" : `${count} writes`} of ${COMMAND_BYTES} B`,
     () => {
-      trio.write(proposals);
+      cluster.write(proposals);
     },
   );
 }

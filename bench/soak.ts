@@ -1,10 +1,10 @@
 /**
- * Whether a node grows: an hour of load, and the resident memory of each node every minute, as a curve.
+ * Soak test for memory leaks: applies a steady load and charts the nodes' resident memory every minute.
  *
  *     deno run -A bench/soak.ts [--minutes 60] [--rate 500] [--out bench/results/soak.json]
  *
- * `--rate` writes a second, of 256 bytes to 100,000 keys, and as many reads. A log of 64 MiB and a snapshot come and go
- * many times: what does not go with them is a leak.
+ * `--rate` is the number of writes, and of reads, per second (256-byte values, 100,000 keys). A run spans
+ * many compactions, so sustained growth indicates a leak.
  *
  * @module
  */
@@ -21,7 +21,7 @@ const TICK_MS = 10;
 
 interface Sample {
   readonly minute: number;
-  /** In MB, of nodes 1 to 3. */
+  /** Nodes 1 to 3. */
   readonly memoryMb: readonly number[];
   readonly writes: number;
   readonly errors: number;
@@ -34,7 +34,7 @@ const samples = await withCluster((cluster) => soak(cluster));
 if (flags.out !== undefined) {
   Deno.writeTextFileSync(String(flags.out), JSON.stringify({ rate, samples }, undefined, 1) + "\n");
 }
-console.log(curveOf(samples));
+console.log(formatChart(samples));
 
 async function soak(cluster: TestCluster): Promise<Sample[]> {
   using client = new RpcClient({ servers: cluster.servers });
@@ -60,8 +60,8 @@ async function soak(cluster: TestCluster): Promise<Sample[]> {
   return samples;
 }
 
-/** One row for each minute, as long as the largest node of that minute takes memory. */
-function curveOf(samples: readonly Sample[]): string {
+/** Draws one bar per minute for the node that uses the most memory. */
+function formatChart(samples: readonly Sample[]): string {
   const largest = Math.max(...samples.flatMap(({ memoryMb }) => memoryMb));
   return samples.map(({ minute, memoryMb }) => {
     const most = Math.max(...memoryMb);

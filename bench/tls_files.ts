@@ -1,9 +1,9 @@
 /**
- * Certificates for a cluster on this machine, for benchmarks and tests.
+ * Certificates for local clusters in benchmarks and tests.
  *
  * @module
  */
-import { issue, makeAuthority } from "../src/cli/commands/security/certificate_authority.ts";
+import { createCa, issue } from "../src/cli/commands/security/certificate_authority.ts";
 import { CertificateFiles } from "../src/cli/commands/security/certificate_files.ts";
 
 const DAYS = 2;
@@ -17,35 +17,38 @@ export class TlsFiles {
     this.#cluster = cluster;
   }
 
-  /** The certificates of all authorities that the cluster trusts. */
+  /** All trusted CA certificates, as PEM. */
   get ca(): string {
-    return this.#files.authorities().join("");
+    return this.#files.caCertificates().join("");
   }
 
-  /** The table for the configuration. */
+  /** The `[tls]` configuration table. */
   get table(): string {
-    const own = this.#files.pathsOf("node-{node}");
-    return `[tls]\nca = "${this.#files.authorityPath}"\ncert = "${own.cert}"\nkey = "${own.key}"\n`;
+    const own = this.#files.paths("node-{node}");
+    return `[tls]\nca = "${this.#files.caPath}"\ncert = "${own.cert}"\nkey = "${own.key}"\n`;
   }
 
-  /** Makes another authority, which is trusted beside those that there are. */
-  async addAuthority(): Promise<void> {
-    this.#files.addAuthority(await makeAuthority({ nowMs: Date.now(), days: DAYS }));
+  /** Creates an additional trusted CA. */
+  async addCa(): Promise<void> {
+    this.#files.addCa(await createCa({ nowMs: Date.now(), days: DAYS }));
   }
 
-  /** Only the newest authority is trusted from now on. */
+  /** Stops trusting all but the newest CA. */
   retire(): void {
-    this.#files.trust(this.#files.authorities().slice(-1));
+    this.#files.trust(this.#files.caCertificates().slice(-1));
   }
 
-  /** Makes the certificates of nodes 1 to `nodeCount`, by the newest authority. */
-  async certify(nodeCount: number): Promise<void> {
+  /** Issues certificates for nodes 1 to `nodeCount` from the newest CA. */
+  async issueNodeCertificates(nodeCount: number): Promise<void> {
     const validity = { nowMs: Date.now(), days: DAYS };
     for (let node = 1; node <= nodeCount; node++) {
       const name = `node-${node}`;
       const owner = { cluster: this.#cluster, node };
-      const authority = this.#files.newestAuthority();
-      this.#files.keep(name, await issue(authority, owner, ["localhost"], validity, this.#files.keyOf(name)));
+      const ca = this.#files.newestCa();
+      this.#files.save(
+        name,
+        await issue(ca, owner, ["localhost"], validity, this.#files.readKey(name)),
+      );
     }
   }
 }

@@ -1,35 +1,34 @@
 /**
- * What a put and a get cost in this checkout beside another one, in turns, in one run:
+ * Compares the cost of puts and gets between this checkout and another. Linux only.
  *
  *     git worktree add /tmp/before REVISION
  *     deno run -A bench/versions.ts /tmp/before [--pairs 1] [--rounds 15] [--warm-seconds 2] [--work put,get]
  *       [--inflight 1,64,256] [--connect] [--json]
  *
- * Both clusters stand there all the time, and are loaded for a third of a second each, by a client of their own
- * version. What else the machine does falls on both alike; what is shown is the median of the ratios of the pairs.
- * Processor time is that of the client and all nodes together. With `--connect` the client is Deno's own of Deno KV. Linux
- * only.
+ * Both clusters stay up and run in alternating slices, each with its own version's client, so that host noise
+ * affects them equally. The result is the median ratio. CPU time covers the client and all nodes. `--connect`
+ * uses the Deno KV client.
  *
- * Two clusters of the same version differ by more than the rounds of one do. So a difference of a few percent needs
- * `--pairs`, which starts both clusters anew each time. With one request in flight, V8 still compiles the code after ten
- * seconds: `--warm-seconds` lets it finish.
+ * Variance between cluster instances exceeds variance between rounds. To resolve a few percent, use
+ * `--pairs`, which repeats the comparison on fresh clusters. With one request in flight, JIT warm-up takes
+ * over ten seconds; raise `--warm-seconds`.
  *
- * With `--tokens all` or `--tokens native` the cluster of this checkout wants to know who asks, and its clients have a
- * token for everything, or for the plain keys alone. Beside itself, a checkout then shows what that costs.
+ * `--tokens all` or `--tokens native` enables authentication in this checkout's cluster, with an unscoped
+ * token or one scoped to native keys. Compare a checkout with itself to measure the overhead.
  *
  * @module
  */
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "@std/cli/parse-args";
 import Table from "cli-table3";
-import { medianOf } from "../src/cli/commands/bench/load/mod.ts";
+import { lowerMedian } from "../src/cli/commands/bench/load/mod.ts";
 import type { Cost, Load } from "./versions_worker.ts";
 
 const HERE = fileURLToPath(new URL("..", import.meta.url));
 const SLICE_MS = 333;
 const WARM_SLICE_MS = 1_000;
 
-/** A cluster of one version, and its client, in a process of their own. */
+/** A worker process that runs one checkout's cluster and client. */
 class Version implements AsyncDisposable {
   readonly #child: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array<ArrayBuffer>>;
@@ -60,7 +59,7 @@ class Version implements AsyncDisposable {
     await this.#input.write(new TextEncoder().encode(`${JSON.stringify(load)}\n`));
     while (!this.#rest.includes("\n")) {
       const { value, done } = await this.#lines.read();
-      if (done) throw new Error("the cluster has ended");
+      if (done) throw new Error("the worker exited");
       this.#rest += value;
     }
     const end = this.#rest.indexOf("\n");
@@ -78,12 +77,12 @@ class Version implements AsyncDisposable {
 interface Comparison {
   readonly work: Load["work"];
   readonly inflight: number;
-  /** Microseconds for each request, medians of this checkout. */
+  /** Median per request in this checkout. */
   readonly processorUs: number;
   readonly wallUs: number;
-  /** This one divided by the other: 1.05 is 5 % dearer. */
-  readonly processorRatio: number;
-  /** The same for each pair of clusters, the least first. */
+  /** This checkout divided by the other: 1.05 means 5% more CPU time. */
+  readonly cpuRatio: number;
+  /** The same ratio for each pair of clusters, ascending. */
   readonly pairRatios: readonly number[];
   readonly clientRatio: number;
   readonly leaderRatio: number;
@@ -99,14 +98,13 @@ interface Plan {
   readonly rounds: number;
 }
 
-/** One load in one round, here and in the other checkout. */
 type Round = readonly [now: Cost, before: Cost];
 
 /** Starts a pair of clusters. Returns the rounds of each load. */
 async function measurePair({ other, tokens, loads, warmUpMs, rounds }: Plan): Promise<Round[][]> {
   await using now = new Version(HERE, tokens);
   await using before = new Version(other);
-  // In turns as well: a warm cluster that stands idle for twenty seconds is slow again.
+  // Alternate here too: a cluster loses its warm-up after twenty idle seconds.
   for (let warmedMs = 0; warmedMs < warmUpMs; warmedMs += WARM_SLICE_MS) {
     for (const load of loads) {
       for (const version of [now, before]) await version.load({ ...load, forMs: WARM_SLICE_MS });
@@ -128,15 +126,15 @@ async function measurePair({ other, tokens, loads, warmUpMs, rounds }: Plan): Pr
 }
 
 /** @param pairs the rounds of `load`, for each pair of clusters */
-function comparisonOf(load: Omit<Load, "forMs">, pairs: readonly Round[][]): Comparison {
-  const median = (of: (round: Round) => number) => medianOf(pairs.flat().map(of));
-  const processorRatioOf = ([a, b]: Round) => a.processorUs / b.processorUs;
+function compare(load: Omit<Load, "forMs">, pairs: readonly Round[][]): Comparison {
+  const median = (of: (round: Round) => number) => lowerMedian(pairs.flat().map(of));
+  const cpuRatio = ([a, b]: Round) => a.processorUs / b.processorUs;
   return {
     ...load,
     processorUs: median(([{ processorUs }]) => processorUs),
     wallUs: median(([{ wallUs }]) => wallUs),
-    processorRatio: median(processorRatioOf),
-    pairRatios: pairs.map((rounds) => medianOf(rounds.map(processorRatioOf))).sort((a, b) => a - b),
+    cpuRatio: median(cpuRatio),
+    pairRatios: pairs.map((rounds) => lowerMedian(rounds.map(cpuRatio))).sort((a, b) => a - b),
     clientRatio: median(([a, b]) => a.clientUs / b.clientUs),
     leaderRatio: median(([a, b]) => a.leaderUs / b.leaderUs),
     wallRatio: median(([a, b]) => a.wallUs / b.wallUs),
@@ -144,43 +142,45 @@ function comparisonOf(load: Omit<Load, "forMs">, pairs: readonly Round[][]): Com
 }
 
 async function main(): Promise<void> {
-  const given = parseArgs(Deno.args, {
+  const flags = parseArgs(Deno.args, {
     string: ["pairs", "rounds", "warm-seconds", "work", "inflight", "tokens"],
     boolean: ["json", "connect"],
   });
-  const [other] = given._;
-  if (other === undefined) throw new RangeError("give the path of the other checkout");
-  const works = (["put", "get"] as const).filter((work) => `${given.work ?? work}`.split(",").includes(work));
-  if (works.length === 0) throw new RangeError(`--work is ${given.work}; give put, get or put,get`);
-  const loads = `${given.inflight ?? "1,64,256"}`.split(",").flatMap((inflight) =>
-    works.map((work) => ({ work, inflight: Number(inflight), isConnect: given.connect === true }))
+  const [other] = flags._;
+  if (other === undefined) throw new RangeError("specify the path of the other checkout");
+  const operations = (["put", "get"] as const).filter((work) =>
+    `${flags.work ?? work}`.split(",").includes(work)
+  );
+  if (operations.length === 0) throw new RangeError(`--work must be put, get or put,get, got ${flags.work}`);
+  const loads = `${flags.inflight ?? "1,64,256"}`.split(",").flatMap((inflight) =>
+    operations.map((work) => ({ work, inflight: Number(inflight), isConnect: flags.connect === true }))
   );
   const plan = {
     other: Deno.realPathSync(`${other}`),
-    tokens: given.tokens === undefined ? undefined : `${given.tokens}`,
+    tokens: flags.tokens === undefined ? undefined : `${flags.tokens}`,
     loads,
-    warmUpMs: Number(given["warm-seconds"] ?? 2) * 1_000,
-    rounds: Number(given.rounds ?? 15),
+    warmUpMs: Number(flags["warm-seconds"] ?? 2) * 1_000,
+    rounds: Number(flags.rounds ?? 15),
   };
   const pairs: Round[][][] = [];
-  const pairCount = Number(given.pairs ?? 1);
+  const pairCount = Number(flags.pairs ?? 1);
   while (pairs.length < pairCount) {
     if (pairCount > 1) console.error(`pair ${pairs.length + 1} of ${pairCount}`);
     pairs.push(await measurePair(plan));
   }
-  const comparisons = loads.map((load, at) => comparisonOf(load, pairs.map((costs) => costs[at] ?? [])));
-  if (given.json) return console.log(JSON.stringify(comparisons));
+  const comparisons = loads.map((load, at) => compare(load, pairs.map((costs) => costs[at] ?? [])));
+  if (flags.json) return console.log(JSON.stringify(comparisons));
   const table = new Table({
     head: [
       "",
       "in flight",
-      "processor time",
-      "beside the other",
+      "CPU time",
+      "CPU ratio",
       "pairs",
       "client",
       "leader",
       "time",
-      "beside the other",
+      "time ratio",
     ],
     style: { head: [], border: [] },
   });
@@ -190,7 +190,7 @@ async function main(): Promise<void> {
       one.work,
       one.inflight,
       `${one.processorUs.toFixed(1)} us`,
-      times(one.processorRatio),
+      times(one.cpuRatio),
       `${one.pairRatios[0]?.toFixed(2)} to ${one.pairRatios.at(-1)?.toFixed(2)}`,
       times(one.clientRatio),
       times(one.leaderRatio),

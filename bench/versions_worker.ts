@@ -8,23 +8,24 @@
  * @module
  */
 import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
-import { commandOf } from "../src/cli/self.ts";
+import { buildSelfCommand } from "../src/cli/self.ts";
 import { RpcClient } from "../src/client/mod.ts";
+import { readCpuTimeNs } from "./cpu_time.ts";
 
 export interface Load {
   readonly work: "put" | "get";
-  /** Whether through the HTTP port of node 1, with Deno's own client of Deno KV. */
+  /** Use the Deno KV client and node 1's HTTP port. */
   readonly isConnect: boolean;
   readonly inflight: number;
   readonly forMs: number;
 }
 
-/** Of one request, in microseconds. */
+/** Cost per request. */
 export interface Cost {
-  /** Of all processes together. */
+  /** CPU time of all processes. */
   readonly processorUs: number;
   readonly clientUs: number;
-  /** Of the node that took most: the leader. */
+  /** CPU time of the busiest node, assumed to be the leader. */
   readonly leaderUs: number;
   readonly wallUs: number;
 }
@@ -42,7 +43,7 @@ async function main(checkout: string, tokens: string | undefined): Promise<void>
   const program = `${checkout}/drafty.ts`;
   const folder = Deno.makeTempDirSync({ prefix: "drafty-versions-" });
   const drafty = (args: readonly string[]) =>
-    commandOf(args, { isCompiled: false, execPath: Deno.execPath(), mainModule: `file://${program}` });
+    buildSelfCommand(args, { isCompiled: false, execPath: Deno.execPath(), mainModule: `file://${program}` });
   const cluster = new LocalCluster(folder, 3, drafty);
   try {
     const scope = tokens === "native" ? ["--native"] : [];
@@ -67,14 +68,14 @@ async function main(checkout: string, tokens: string | undefined): Promise<void>
       put: (key: string, value: Uint8Array) => kv.set([key], value),
       get: (key: string) => kv.get([key]),
     }];
-    const pids = [Deno.pid, ...pidsOf(folder)];
+    const pids = [Deno.pid, ...findNodePids(folder)];
     let rest = "";
     for await (const text of Deno.stdin.readable.pipeThrough(new TextDecoderStream())) {
       rest += text;
       for (let end = rest.indexOf("\n"); end >= 0; end = rest.indexOf("\n")) {
         const load: Load = JSON.parse(rest.slice(0, end));
         rest = rest.slice(end + 1);
-        console.log(JSON.stringify(await costOf(load, load.isConnect ? kvClients : clients, pids)));
+        console.log(JSON.stringify(await measureCost(load, load.isConnect ? kvClients : clients, pids)));
       }
     }
   } finally {
@@ -83,9 +84,13 @@ async function main(checkout: string, tokens: string | undefined): Promise<void>
   }
 }
 
-async function costOf({ work, inflight, forMs }: Load, clients: Client[], pids: number[]): Promise<Cost> {
+async function measureCost(
+  { work, inflight, forMs }: Load,
+  clients: Client[],
+  pids: number[],
+): Promise<Cost> {
   const used = inflight < FEW_IN_FLIGHT ? clients.slice(0, 1) : clients;
-  const before = pids.map(processorNsOf);
+  const before = pids.map(readCpuTimeNs);
   const startMs = performance.now();
   const endMs = startMs + forMs;
   let count = 0;
@@ -98,27 +103,14 @@ async function costOf({ work, inflight, forMs }: Load, clients: Client[], pids: 
   }));
   const wallUs = (performance.now() - startMs) * 1_000;
   const [clientUs = 0, ...nodesUs] = pids.map((pid, i) =>
-    (processorNsOf(pid) - (before[i] ?? 0)) / 1_000 / count
+    (readCpuTimeNs(pid) - (before[i] ?? 0)) / 1_000 / count
   );
   const processorUs = nodesUs.reduce((sum, us) => sum + us, clientUs);
   return { processorUs, clientUs, leaderUs: Math.max(...nodesUs), wallUs: wallUs / count };
 }
 
-/** What all threads of a process have run. */
-function processorNsOf(pid: number): number {
-  let sumNs = 0;
-  for (const { name } of Deno.readDirSync(`/proc/${pid}/task`)) {
-    try {
-      sumNs += Number(Deno.readTextFileSync(`/proc/${pid}/task/${name}/schedstat`).split(" ")[0]);
-    } catch {
-      // The thread has ended meanwhile.
-    }
-  }
-  return sumNs;
-}
-
-/** The nodes' processes: those that have this folder in their command line. */
-function pidsOf(folder: string): number[] {
+/** Finds the node processes by the folder in their command line. */
+function findNodePids(folder: string): number[] {
   return [...Deno.readDirSync("/proc")].filter(({ name }) => /^\d+$/.test(name)).map(({ name }) =>
     Number(name)
   )
@@ -132,6 +124,6 @@ function pidsOf(folder: string): number[] {
 }
 
 const [checkout, tokens] = Deno.args;
-if (checkout === undefined) throw new RangeError("give the path of a checkout");
+if (checkout === undefined) throw new RangeError("specify the path of a checkout");
 await main(checkout, tokens);
 Deno.exit(0);

@@ -1,5 +1,5 @@
 /**
- * Many puts at once, and how long each of them took.
+ * Write load generators for the recovery benchmark.
  *
  * @module
  */
@@ -7,41 +7,40 @@ import type { RpcClient } from "../src/client/mod.ts";
 import type { TestCluster } from "../tests/chaos/cluster.ts";
 
 const VALUE = new Uint8Array(256).fill(0x78);
-/** A prime: steps of it reach every key before one comes twice, and not in order. */
+/** A prime stride visits every key once, in scattered order, before repeating. */
 const STRIDE = 611_953;
 const CLIENTS = 4;
 const IN_FLIGHT_PER_CLIENT = 256;
 const TIMEOUT_MS = 60_000;
 
-export function keyOf(number: number): string {
+export function formatKey(number: number): string {
   return `key-${`${number}`.padStart(8, "0")}`;
 }
 
-/** The key of the `count`-th write of some that go over `keys` keys, each once before one comes twice. */
-function keyOfWrite(count: number, keys: number, isInOrder: boolean): string {
-  return keyOf(count * (isInOrder ? 1 : STRIDE) % keys);
+function nthKey(count: number, keys: number, isInOrder: boolean): string {
+  return formatKey(count * (isInOrder ? 1 : STRIDE) % keys);
 }
 
 export interface FillOptions {
   readonly count: number;
   readonly keys: number;
-  /** Whether keys come in order. By default they are scattered, which is the harder case for a tree. */
+  /** Defaults to scattered order, the harder case for a tree. */
   readonly isInOrder?: boolean;
-  /** Ends it before all is written. */
+  /** Stops early after this long. */
   readonly limitMs?: number;
   readonly onProgress?: (written: number) => void;
 }
 
-/** Writes as fast as it can, with several clients. Resolves to how many writes were acknowledged. */
+/** Writes at full speed. Resolves to the number of acknowledged writes. */
 export async function fill(cluster: TestCluster, options: FillOptions): Promise<number> {
   const { count, keys, isInOrder = false, limitMs = Infinity, onProgress } = options;
   const endMs = performance.now() + limitMs;
-  let begun = 0;
+  let started = 0;
   let written = 0;
   const clients = Array.from({ length: CLIENTS }, () => cluster.client({ timeoutMs: TIMEOUT_MS }));
   const loop = async (client: RpcClient) => {
-    while (begun < count && performance.now() < endMs) {
-      await client.put(keyOfWrite(begun++, keys, isInOrder), VALUE);
+    while (started < count && performance.now() < endMs) {
+      await client.put(nthKey(started++, keys, isInOrder), VALUE);
       if (++written % 100_000 === 0) onProgress?.(written);
     }
   };
@@ -63,32 +62,32 @@ export interface Latencies {
   readonly maxMs: number;
 }
 
-/** Puts that go on, `inFlight` at a time, until it is disposed of. */
+/** Keeps `inFlight` puts in flight until disposed. */
 export class SteadyWrites implements AsyncDisposable {
   readonly #client: RpcClient;
   readonly #keys: number;
   readonly #done: Promise<unknown>;
   #isStopped = false;
   #count = 0;
-  #beganMs = performance.now();
+  #lapStartMs = performance.now();
   #latenciesMs: number[] = [];
 
   constructor(cluster: TestCluster, keys: number, inFlight: number) {
     this.#client = cluster.client({ timeoutMs: TIMEOUT_MS });
     this.#keys = keys;
     this.#done = Promise.all(Array.from({ length: inFlight }, () => this.#loop()));
-    // Noticed by whoever disposes of it; until then it must not end the program.
+    // Avoid an unhandled rejection; disposal rethrows the error.
     this.#done.catch(() => {});
   }
 
-  /** What was acknowledged since the last call. */
+  /** Returns the latencies since the previous call. */
   lap(): Latencies {
     const nowMs = performance.now();
-    const seconds = (nowMs - this.#beganMs) / 1000;
+    const seconds = (nowMs - this.#lapStartMs) / 1000;
     const sorted = this.#latenciesMs.sort((a, b) => a - b);
     this.#latenciesMs = [];
-    this.#beganMs = nowMs;
-    const at = (share: number) => sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? NaN;
+    this.#lapStartMs = nowMs;
+    const at = (fraction: number) => sorted[Math.max(0, Math.ceil(sorted.length * fraction) - 1)] ?? NaN;
     return {
       count: sorted.length,
       perSecond: sorted.length / seconds,
@@ -109,9 +108,9 @@ export class SteadyWrites implements AsyncDisposable {
 
   async #loop(): Promise<void> {
     while (!this.#isStopped) {
-      const beganMs = performance.now();
-      await this.#client.put(keyOfWrite(this.#count++, this.#keys, false), VALUE);
-      this.#latenciesMs.push(performance.now() - beganMs);
+      const startedMs = performance.now();
+      await this.#client.put(nthKey(this.#count++, this.#keys, false), VALUE);
+      this.#latenciesMs.push(performance.now() - startedMs);
     }
   }
 }

@@ -1,4 +1,4 @@
-# Prometheus alerting rules for drafty. See docs/operations.md.
+# Prometheus alerting rules for drafty. See docs/operating/monitoring.md.
 # Severity "page" needs immediate attention; "ticket" can wait for working hours.
 groups:
   - name: drafty

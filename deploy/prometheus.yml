@@ -1,12 +1,12 @@
-# What Prometheus has to know of a cluster. All nodes answer at their http_port of cluster.toml.
+# Prometheus scrape configuration for drafty. The targets are the nodes' HTTP ports (http_port).
 #
 #     prometheus --config.file deploy/prometheus.yml
 #
-# If the cluster has tokens, make one with the role "read", and name its file under authorization.
+# If authentication is on, create a token with the "read" role and set credentials_file.
 scrape_configs:
   - job_name: drafty
     scrape_interval: 15s
-    # With [tls] in cluster.toml: the authority that "drafty cert" has made.
+    # With TLS, use the CA certificate created by "drafty cert init".
     # scheme: https
     # tls_config: { ca_file: /etc/prometheus/ca.pem }
     # authorization: { credentials_file: /etc/prometheus/drafty.token }

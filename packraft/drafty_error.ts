@@ -1,30 +1,30 @@
 /**
- * What all errors of drafty have in common, so that a program can tell them apart without reading their sentences: a
- * `code` that is stable, who has to do something about it, and fields for what the error speaks of. The message is one
- * plain line for the program that embeds drafty. It names no command: the command line says which command helps.
+ * The base class of drafty's errors. Callers should branch on `code`, `fault` and the subclass's fields
+ * instead of parsing messages. Messages are one line and never mention CLI commands; the CLI adds those
+ * hints.
  *
  * @module
  */
 
-/** Who has to do something about an error. */
+/** The party or component responsible for an error. */
 export type Fault =
-  /** The program that called: what it asks for, or gave, makes no sense. */
+  /** The calling program passed an invalid argument or request. */
   | "caller"
-  /** Whoever runs the node: its configuration, its data directory, its addresses. */
+  /** The node's configuration, data directory or addresses need fixing. */
   | "operator"
-  /** The machine: a disk, a lack of room. */
+  /** The host has a problem, such as a failed or full disk. */
   | "machine"
-  /** The other nodes: too few of them run, or reach each other. */
+  /** Too few nodes are running or can reach each other. */
   | "cluster"
-  /** Whoever sent the bytes. */
+  /** The remote end sent invalid data. */
   | "sender"
-  /** Nobody can: drafty, or a state machine, has a bug. */
+  /** drafty or a state machine has a bug. */
   | "program";
 
-/** Any error that drafty means to give: all others are bugs. */
+/** The base class of all errors that drafty throws deliberately. Any other error is a bug. */
 export abstract class DraftyError extends Error {
-  /** What is wrong, in one word that never changes. */
+  /** A stable, machine-readable error code. */
   abstract readonly code: string;
-  /** Who can do something about it. */
+  /** The responsible party. */
   abstract readonly fault: Fault;
 }

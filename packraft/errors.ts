@@ -1,16 +1,15 @@
 /**
- * The only errors that packraft throws. Whatever the bytes, a decoder either returns a value or throws a
- * {@linkcode PackraftError} whose `code` is one of {@linkcode PackraftErrorCode}.
+ * Codec errors. For any input, a decoder either returns a value or throws a {@linkcode PackraftError}.
  *
  * @module
  */
 import { DraftyError } from "./drafty_error.ts";
 
-/** What is wrong with the bytes (or, for an encoder, with the value). */
+/** Why decoding or encoding failed. */
 export type PackraftErrorCode =
-  /** The first bytes are not a packraft frame: another protocol is speaking. */
+  /** The magic number is wrong: the peer is using another protocol. */
   | "badMagic"
-  /** A frame of a version that this build does not speak. */
+  /** This build does not support the frame's protocol version. */
   | "unsupportedVersion"
   /** Flag bits that this version does not define. */
   | "unknownFlags"
@@ -20,31 +19,43 @@ export type PackraftErrorCode =
   | "badFrameLength"
   /** Header and body do not match their checksum. */
   | "badChecksum"
-  /** The bytes end before the value does. */
+  /** The input ends in the middle of a value. */
   | "truncated"
-  /** A valid message is followed by bytes that belong to nothing. */
+  /** Extra bytes follow a valid message. */
   | "trailingBytes"
-  /** A varint in more bytes than its value needs. */
+  /** A varint is not minimally encoded. */
   | "nonCanonicalVarint"
-  /** An integer that is not a whole number from 0 to 2^53-1, or outside its field's range. */
+  /** A number is not an integer from 0 to 2^53-1, or is outside its field's range. */
   | "integerOutOfRange"
   /** A length or count outside its field's limits, or a count over what the rest of the frame can hold. */
   | "limitExceeded"
   /** Text that is not UTF-8 (or, when encoding, has a lone surrogate). */
   | "invalidText"
-  /** A tag, flag or fixed-size field that holds none of the values that are defined for it. */
+  /** A tag, flag or fixed-size field has an undefined value. */
   | "invalidValue";
 
-/** An encoder or decoder met something that packraft does not allow. */
+/**
+ * Thrown for bytes or values that violate the wire format.
+ *
+ * @example
+ * ```ts
+ * import { assertEquals, assertThrows } from "@std/assert";
+ * import { PacketReader, PackraftError } from "./mod.ts";
+ *
+ * const reader = new PacketReader();
+ * reader.push(new TextEncoder().encode("GET / HTTP/1.1"));
+ * assertEquals(assertThrows(() => reader.next(), PackraftError).code, "badMagic");
+ * ```
+ */
 export class PackraftError extends DraftyError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** Identifies the error where `instanceof` is unavailable. */
   override readonly name = "PackraftError";
-  /** Which rule was broken; stable, for programs. */
+  /** A stable, machine-readable error code. */
   override readonly code: PackraftErrorCode;
-  /** Who can do something about it. */
+  /** The responsible party. */
   override readonly fault = "sender";
 
-  /** The message says what was found and what is allowed. */
+  /** `message` should include the offending value and the limit. */
   constructor(code: PackraftErrorCode, message: string) {
     super(message);
     this.code = code;

@@ -1,7 +1,6 @@
 /**
- * Room for what later versions add to log entries and to envelopes: fields that are known by numbers. A reader skips a
- * field whose number it does not know. If the field belongs to an entry, the reader hands it on unchanged: an entry
- * must be the same on every disk.
+ * Numbered extension fields for log entries and envelopes. Readers skip unknown fields. Those in a log entry
+ * are forwarded unchanged, because an entry must be identical on every disk.
  *
  * ```
  * each field: varint number, bytes value
@@ -17,60 +16,59 @@ import { MAX_HEADERS_BYTES, MAX_MACHINE_NAME_BYTES } from "./limits.ts";
 import { bytes, record } from "./schema.ts";
 
 export const HEADERS = bytes({ max: MAX_HEADERS_BYTES });
-/** Behind an envelope, if a flag of the frame says so. They are never empty: a packet has one form in bytes. */
+/**
+ * Follows the envelope if the frame's headers flag is set. Never empty, so that the encoding is canonical.
+ */
 export const ENVELOPE_HEADERS = record({ headers: bytes({ min: 1, max: MAX_HEADERS_BYTES }) });
 
-/** The numbers that have a meaning. */
+/** Assigned field numbers. */
 const TIME = 1;
 const TRACE = 2;
 const MACHINE = 3;
-const LEVEL_MARKS = 4;
+const LEVEL_CHECKSUMS = 4;
 
-/** What the leader of a batch of entries says of time, in the headers of the first of them. */
-export interface TimeStamp {
-  /** What the clocks of a majority show, in ms since 1970; 0 if that is not known. */
+/** The time that a leader records in the headers of the first of the entries it appends together. */
+export interface Timestamp {
+  /** The Unix time in ms that a quorum's clocks have reached, or 0 if unknown. */
   readonly timeMs: number;
-  /** How much time has passed since the stamp before this one while somebody led. */
+  /** Time elapsed since the previous timestamp, excluding periods without a leader. */
   readonly passedMs: number;
 }
 
 const stampWriter = new ByteWriter(32);
-/** Nearly every batch has a stamp. Separate memory for each would cost more than all the rest. */
+/** Almost every batch has a timestamp, and a separate allocation would dominate its cost. */
 const stamps = new ByteArena();
 
-/** The headers that tell this time. */
-export function encodeTimeStamp({ timeMs, passedMs }: TimeStamp): Uint8Array {
+/** Encodes a timestamp as entry headers. */
+export function encodeTimestamp({ timeMs, passedMs }: Timestamp): Uint8Array {
   stampWriter.reset();
   stampWriter.varint(timeMs);
   stampWriter.varint(passedMs);
-  const valueBytes = stampWriter.length; // two integers take 16 at most, so their length takes one
-  const headers = stamps.take(2 + valueBytes);
+  const valueBytes = stampWriter.length; // at most 16, so the length prefix is one byte
+  const headers = stamps.allocate(2 + valueBytes);
   headers[0] = TIME;
   headers[1] = valueBytes;
   headers.set(stampWriter.view(), 2);
   return headers;
 }
 
-/** The time in the headers, if any. Unreadable headers tell none, on every node alike: they are in the log. */
-export function timeStampIn(headers: Uint8Array): TimeStamp | undefined {
-  return fieldIn(headers, TIME, (reader) => ({ timeMs: reader.varint(), passedMs: reader.varint() }));
+/** Returns the timestamp in `headers`, if any. Malformed headers deterministically yield `undefined`. */
+export function decodeTimestamp(headers: Uint8Array): Timestamp | undefined {
+  return readField(headers, TIME, (reader) => ({ timeMs: reader.varint(), passedMs: reader.varint() }));
 }
 
-/**
- * The work that a message belongs to, for tools that follow it through several nodes. In hex, as W3C's Trace Context
- * has it.
- */
+/** A distributed tracing context, hex-encoded as in W3C Trace Context. */
 export interface TraceParent {
-  /** 32 digits, the same for all that is done for one request. */
+  /** 32 hex digits, shared by all spans of a request. */
   readonly traceId: string;
-  /** 16 digits: the step that sent the message. */
+  /** 16 hex digits identifying the span that sent the message. */
   readonly spanId: string;
 }
 
 const TRACE_ID_BYTES = 16;
 const SPAN_ID_BYTES = 8;
 
-/** The headers of an envelope that say to which work its message belongs. */
+/** Encodes a trace context as envelope headers. */
 export function encodeTraceParent({ traceId, spanId }: TraceParent): Uint8Array {
   return Uint8Array.of(
     TRACE,
@@ -81,14 +79,14 @@ export function encodeTraceParent({ traceId, spanId }: TraceParent): Uint8Array 
 }
 
 /** The trace parent in the headers of an envelope, if there is one. */
-export function traceParentIn(headers: Uint8Array): TraceParent | undefined {
-  return fieldIn(headers, TRACE, (reader) => ({
+export function decodeTraceParent(headers: Uint8Array): TraceParent | undefined {
+  return readField(headers, TRACE, (reader) => ({
     traceId: reader.raw(TRACE_ID_BYTES).toHex(),
     spanId: reader.raw(SPAN_ID_BYTES).toHex(),
   }));
 }
 
-/** The headers of an envelope that say which state machine its sender runs. Headers can be joined end to end. */
+/** Encodes the name of the sender's state machine as envelope headers. */
 export function encodeMachineName(name: string): Uint8Array {
   const value = new ByteWriter();
   value.text(name, MAX_MACHINE_NAME_BYTES);
@@ -96,35 +94,35 @@ export function encodeMachineName(name: string): Uint8Array {
 }
 
 /** The name of a state machine in the headers of an envelope, if there is one. */
-export function machineNameIn(headers: Uint8Array): string | undefined {
-  return fieldIn(headers, MACHINE, (reader) => reader.text(MAX_MACHINE_NAME_BYTES));
+export function decodeMachineName(headers: Uint8Array): string | undefined {
+  return readField(headers, MACHINE, (reader) => reader.text(MAX_MACHINE_NAME_BYTES));
 }
 
-/** For how many of its last feature levels a sender gives a checksum. */
-export const MAX_LEVEL_MARKS = 4;
+/** The number of most recent feature levels for which a sender includes a checksum. */
+export const MAX_LEVEL_CHECKSUMS = 4;
 
-/** The headers of an envelope that have the last of these checksums, one for each feature level of its sender. */
-export function encodeLevelMarks(marks: readonly number[]): Uint8Array {
+/** Encodes the last {@linkcode MAX_LEVEL_CHECKSUMS} feature level checksums as envelope headers. */
+export function encodeLevelChecksums(checksums: readonly number[]): Uint8Array {
   const value = new ByteWriter();
-  for (const mark of marks.slice(-MAX_LEVEL_MARKS)) value.u32(mark);
-  return Uint8Array.of(LEVEL_MARKS, value.length, ...value.view());
+  for (const checksum of checksums.slice(-MAX_LEVEL_CHECKSUMS)) value.u32(checksum);
+  return Uint8Array.of(LEVEL_CHECKSUMS, value.length, ...value.view());
 }
 
-/** So many checksums of feature levels in the headers of an envelope, if they are there. */
-export function levelMarksIn(headers: Uint8Array, count: number): number[] | undefined {
-  return fieldIn(headers, LEVEL_MARKS, (reader) => Array.from({ length: count }, () => reader.u32()));
+/** Returns `count` feature level checksums from envelope headers, if present. */
+export function decodeLevelChecksums(headers: Uint8Array, count: number): number[] | undefined {
+  return readField(headers, LEVEL_CHECKSUMS, (reader) => Array.from({ length: count }, () => reader.u32()));
 }
 
-/** Two runs of headers as one. If there is only one, it is not copied. */
-export function joinedHeaders(
+/** Concatenates encoded headers. Does not copy if only one argument is defined. */
+export function concatHeaders(
   headers: Uint8Array | undefined,
   more: Uint8Array | undefined,
 ): Uint8Array | undefined {
   return headers === undefined || more === undefined ? headers ?? more : Uint8Array.of(...headers, ...more);
 }
 
-/** What `read` makes of a field; undefined if it is not there, or is shorter than what is read. */
-function fieldIn<Value>(
+/** Decodes one field with `read`. Returns `undefined` if it is missing or too short. */
+function readField<Value>(
   headers: Uint8Array,
   wanted: number,
   read: (reader: ByteReader) => Value,

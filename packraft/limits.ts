@@ -1,120 +1,122 @@
 /**
- * The limits of the wire format. They are part of the protocol: `docs/protocol.md` lists them, and both
+ * The limits of the wire format. They are part of the protocol: `docs/reference/protocol.md` lists them, and both
  * sides check them before they allocate.
  *
  * @module
  */
 
-/** The longest frame, header included. */
+/** Maximum frame size, including the header. */
 export const MAX_FRAME_BYTES = 4 * 1024 * 1024;
-/** The shortest key. */
+/** Minimum key size. */
 export const MIN_KEY_BYTES = 1;
-/** The longest key. */
+/** Maximum key size. */
 export const MAX_KEY_BYTES = 2_070;
-/** The longest key that a user may choose where a versionstamp may be put behind it. */
+/** Maximum size of a key to which a versionstamp may be appended. */
 export const MAX_USER_KEY_BYTES: number = MAX_KEY_BYTES - 22;
-/** The longest value. */
+/** Maximum value size. */
 export const MAX_VALUE_BYTES = 1024 * 1024;
-/** The longest command of a state machine: a put of the longest key and value fits, and an atomic of several. */
+/** Maximum size of a state machine command. Fits the largest put, or a transaction of several writes. */
 export const MAX_COMMAND_BYTES = 2 * 1024 * 1024;
-/** The longest name of an identity (a token or client certificate). Each logged command carries one. */
+/** Maximum size of an identity name (of a token or client certificate). Each logged command carries one. */
 export const MAX_IDENTITY_NAME_BYTES = 64;
-/** The longest payload of a log entry: a command, and what surrounds it. */
+/** Maximum log entry payload: a command plus its metadata. */
 export const MAX_ENTRY_DATA_BYTES: number = MAX_COMMAND_BYTES + 128;
-/** The longest headers of a log entry. Headers must not burst a message that is full of entries. */
+/**
+ * Maximum size of an entry's headers. Small enough that a full AppendEntriesRequest still fits in a frame.
+ */
 export const MAX_HEADERS_BYTES = 128;
-/** The longest result of a command: it is kept for retries, a thousand of them for each client. */
+/** Maximum size of a command result. Up to a thousand per client are cached for retries. */
 export const MAX_RESULT_BYTES = 1024;
-/** The longest question to a state machine. */
-export const MAX_QUESTION_BYTES = 64 * 1024;
-/** The longest of its answers: one pair fits, and what surrounds it. */
-export const MAX_ANSWER_BYTES: number = MAX_VALUE_BYTES + MAX_KEY_BYTES + 256;
-/** The most answers in one QueryResponse. */
-export const MAX_ANSWERS_PER_MESSAGE = 65_536;
-/** The most subscriptions of one connection. */
+/** Maximum size of a state machine query. */
+export const MAX_QUERY_BYTES = 64 * 1024;
+/** Maximum size of one query result: the largest key and value plus metadata. */
+export const MAX_QUERY_RESULT_BYTES: number = MAX_VALUE_BYTES + MAX_KEY_BYTES + 256;
+/** Maximum number of results in a QueryResponse, or events in a SubscribeResponse. */
+export const MAX_RESULTS_PER_MESSAGE = 65_536;
+/** Maximum number of subscriptions per connection. */
 export const MAX_SUBSCRIPTIONS = 1_000;
-/** The longest name of a state machine. */
+/** Maximum size of a state machine name. */
 export const MAX_MACHINE_NAME_BYTES = 64;
-/** The longest page of a snapshot: the largest pair fits with room to spare. */
+/** Maximum size of a snapshot page. Fits the largest key and value. */
 export const MAX_PAGE_BYTES = 2 * 1024 * 1024;
-/** The most commands of one batch. */
+/** Maximum number of commands in a batch. */
 export const MAX_BATCH_COMMANDS = 65_536;
-/** The most entries in one AppendEntriesRequest. */
+/** Maximum number of entries in an AppendEntriesRequest. */
 export const MAX_ENTRIES_PER_MESSAGE = 16_384;
-/** The most puts in one PutManyRequest. */
-export const MAX_PUTS_AT_ONCE = 512;
-/** The most bytes that their keys and values have together. So the frame is shorter than any limit that a node can set. */
-export const MAX_PUT_BYTES_AT_ONCE = 49_152;
-/** The most pairs in one DataResponse. */
-export const MAX_PAIRS_PER_MESSAGE = 65_536;
-/** The most bytes of a snapshot in one InstallSnapshotRequest. */
+/** Maximum number of puts in a PutManyRequest. */
+export const MAX_PUTS_PER_MESSAGE = 512;
+/** Maximum total key and value size of a PutManyRequest. Stays below any frame limit a node can configure. */
+export const MAX_PUT_BYTES_PER_MESSAGE = 49_152;
+/** Maximum number of key-value pairs in a DataResponse. */
+export const MAX_KEYS_PER_MESSAGE = 65_536;
+/** Maximum chunk size in an InstallSnapshotRequest. */
 export const MAX_SNAPSHOT_CHUNK_BYTES = 1024 * 1024;
-/** The longest luid or transaction id. */
+/** Maximum size of a luid or transaction id. */
 export const MAX_LUID_BYTES = 64;
-/** The longest cluster id: the name that people choose. */
+/** Maximum size of a cluster id, the name chosen by the operator. */
 export const MAX_CLUSTER_ID_BYTES = 64;
-/** A cluster's uid: 32 lower-case hex digits, drawn when it was born; or nothing. */
+/** Size of a cluster uid: 32 lowercase hex digits, generated at bootstrap. */
 export const MAX_CLUSTER_UID_BYTES = 32;
-/** The longest token of a client. */
+/** Maximum size of a client token. */
 export const MAX_TOKEN_BYTES = 512;
-/** The longest host name in a redirect (the limit of DNS). */
+/** Maximum size of a host name (the DNS limit). */
 export const MAX_HOST_BYTES = 255;
 /** The largest TCP port. */
 export const MAX_PORT = 65_535;
-/** The greatest id of a node; the least is 1. */
+/** The highest node id. The lowest is 1. */
 export const MAX_NODE_ID = 65_535;
-/** The longest word for what exactly is wrong with a request. */
-export const MAX_REFUSAL_WORD_BYTES = 64;
-/** The longest text of an error. */
+/** Maximum size of `ErrorResponse.reason`. */
+export const MAX_ERROR_REASON_BYTES = 64;
+/** Maximum size of `ErrorResponse.message`. */
 export const MAX_ERROR_TEXT_BYTES = 1024;
-/** A client's id: the 16 bytes of a UUID. */
+/** Size of a client id (a UUID). */
 export const CLIENT_ID_BYTES = 16;
-/** The most members of a cluster, learners and a replacement included. */
+/** Maximum number of members, including learners and a replacement node. */
 export const MAX_MEMBERS = 16;
-/** The most endpoints of a member beside its ports for nodes and clients. */
+/** Maximum number of endpoints per member, besides its peer and client ports. */
 export const MAX_ENDPOINTS = 8;
-/** The longest name of an endpoint. */
+/** Maximum size of an endpoint name. */
 export const MAX_ENDPOINT_NAME_BYTES = 32;
-/** The most feature levels of a cluster. */
+/** Maximum number of feature levels. */
 export const MAX_LEVELS = 256;
-/** The longest reason in an explanation. */
+/** Maximum size of a role reason, warning or event text in a StatusResponse. */
 export const MAX_REASON_BYTES = 256;
-/** The longest word for the kind of an event in a StatusResponse. */
+/** Maximum size of `EventReport.kind`. */
 export const MAX_EVENT_KIND_BYTES = 32;
-/** The most intervals that a StatusResponse tells of. */
-export const MAX_PACES = 120;
-/** The most events that a StatusResponse holds. */
+/** Maximum number of rate intervals in a StatusResponse. */
+export const MAX_RATE_REPORTS = 120;
+/** Maximum number of events in a StatusResponse. */
 export const MAX_EVENTS = 64;
-/** The most warnings in an explanation. */
+/** Maximum number of warnings in a StatusResponse. */
 export const MAX_WARNINGS = 16;
-/** The longest line that is typed at a console. */
+/** Maximum size of a console input line. */
 export const MAX_CONSOLE_LINE_BYTES = 256;
-/** The longest prompt of a console. */
+/** Maximum size of a console prompt. */
 export const MAX_CONSOLE_PROMPT_BYTES = 128;
-/** The longest news of a console, and its longest answer. */
+/** Maximum size of each of `events` and `text` in a ConsoleResponse. */
 export const MAX_CONSOLE_TEXT_BYTES = 1024 * 1024;
-/** The longest version of a program. */
+/** Maximum size of a version string. */
 export const MAX_VERSION_BYTES = 64;
 
-// What the key-value store allows beyond single pairs.
+// Key-value store limits.
 
-/** The longest name of a space. */
-export const MAX_SPACE_NAME_BYTES = 64;
-/** The most spaces with something in them. */
-export const MAX_SPACES = 1_000;
-/** The most checks of an atomic. */
+/** Maximum size of a database name. */
+export const MAX_DATABASE_NAME_BYTES = 64;
+/** Maximum number of non-empty databases. */
+export const MAX_DATABASES = 1_000;
+/** Maximum number of checks in a transaction. */
 export const MAX_CHECKS = 100;
-/** The most mutations of an atomic. */
+/** Maximum number of mutations in a transaction. */
 export const MAX_MUTATIONS = 1_000;
-/** The most failed checks that a result names: the result is kept for retries. */
+/** Maximum number of failed checks listed in a result. Kept small because results are cached for retries. */
 export const MAX_FAILED_CHECKS = 32;
-/** The most ranges of one read, and the most that one atomic deletes. */
+/** Maximum number of ranges per read, and of range deletes per transaction. */
 export const MAX_RANGES = 10;
-/** The most pairs that go at once: more would keep everybody waiting. */
-export const MAX_DELETED_PAIRS = 2_000;
-/** The most keys, and the most ranges, that one watch names. */
+/** Maximum number of keys that one command deletes. More would stall other requests. */
+export const MAX_DELETED_KEYS = 2_000;
+/** Maximum number of keys, and separately of ranges, in a watch. */
 export const MAX_WATCHED = 100;
-/** The most leases at one time. */
+/** Maximum number of active leases. */
 export const MAX_LEASES = 65_536;
 /** How far a restore advances versions: more than the original cluster can have written since the backup. */
 export const RESTORE_VERSION_MARGIN = 4_294_967_296;

@@ -1,66 +1,63 @@
 /**
- * packraft: the binary wire format of drafty. It imports nothing, needs no permission and runs in any
- * JavaScript runtime. Specified byte by byte in `docs/protocol.md`; test vectors in `packraft/vectors.json`.
+ * packraft is drafty's binary wire format. It has no dependencies, needs no permissions and runs in any
+ * JavaScript runtime. See `docs/reference/protocol.md` for the specification and `packraft/vectors.json` for test
+ * vectors.
  *
+ * @example
  * ```ts
- * import { encodePacket, PacketReader } from "./mod.ts";
+ * import { assertEquals } from "@std/assert";
+ * import { encodePacket, type Packet, PacketReader } from "./mod.ts";
  *
- * const key = new TextEncoder().encode("bac");
- * const frame = encodePacket({
+ * const packet: Packet = {
  *   family: "request",
  *   envelope: { transactionId: "t1" },
- *   message: { type: "GetRequest", key, mode: "leader" },
- * });
- *
- * const reader = new PacketReader({ families: ["request"] });
- * reader.push(frame.slice(0, 10)); // bytes may come in any pieces
- * if (reader.next() !== undefined) throw new Error("unreachable");
- * reader.push(frame.slice(10));
- * const packet = reader.next();
- * if (packet?.message.type !== "GetRequest") throw new Error("unreachable");
- * if (packet.message.key.length !== 3) throw new Error("unreachable");
+ *   message: { type: "GetRequest", key: new TextEncoder().encode("color"), mode: "leader" },
+ * };
+ * const reader = new PacketReader();
+ * reader.push(encodePacket(packet));
+ * assertEquals(reader.next(), packet);
  * ```
  *
  * @module
  */
-export { allSinglesOf, BatchCursor, BatchWriter, singlesOf } from "./messages/batches.ts";
+export { BatchCursor, BatchWriter, splitBatch, splitBatches } from "./messages/batches.ts";
 export { ByteArena } from "./bytes/byte_arena.ts";
-export { afterAllWith, compareBytes, isBetween } from "./bytes/byte_order.ts";
+export { compareBytes, isBetween, prefixEnd } from "./bytes/byte_order.ts";
 export { ByteReader } from "./bytes/byte_reader.ts";
 export { ByteWriter } from "./bytes/byte_writer.ts";
 export {
-  genuineCertificate,
+  findIssuers,
   isIssuedBy,
-  issuersOf,
   type ParsedCertificate,
-  pemsIn,
+  splitPemCertificates,
+  verifyCertificate,
 } from "./tls/certificate_check.ts";
 export {
-  type CertifiedName,
-  nameInCertificate,
-  nameOfUri,
-  uriOfName,
-  wordsOfName,
+  type CertificateIdentity,
+  formatCertificateIdentity,
+  formatIdentityUri,
+  parseCertificateIdentity,
+  parseIdentityUri,
 } from "./tls/certificate_identity.ts";
-export { type Crc32, crc32, offerNativeCrc32 } from "./bytes/crc32.ts";
+export { type Crc32, crc32, registerNativeCrc32 } from "./bytes/crc32.ts";
 export { DraftyError, type Fault } from "./drafty_error.ts";
 export * from "./errors.ts";
 export { Fifo } from "./bytes/fifo.ts";
 export { appendPacket, encodePacket, FRAME_HEADER_BYTES, PROTOCOL_VERSION } from "./frame.ts";
 export { FEATURE_LEVELS } from "./messages/feature_levels.ts";
 export {
-  encodeLevelMarks,
+  concatHeaders,
+  decodeLevelChecksums,
+  decodeMachineName,
+  decodeTimestamp,
+  decodeTraceParent,
+  encodeLevelChecksums,
   encodeMachineName,
-  encodeTimeStamp,
+  encodeTimestamp,
   encodeTraceParent,
-  joinedHeaders,
-  levelMarksIn,
-  machineNameIn,
-  MAX_LEVEL_MARKS,
-  type TimeStamp,
-  timeStampIn,
+  MAX_LEVEL_CHECKSUMS,
+  type Timestamp,
   type TraceParent,
-  traceParentIn,
 } from "./headers.ts";
 export * from "./limits.ts";
 export { decodeMembership, encodeMembership } from "./messages/member_list.ts";

@@ -1,10 +1,10 @@
 /**
- * Packets out of a stream of bytes, in whatever pieces they come.
+ * A streaming packet decoder.
  *
- * A frame that lies whole in one piece is decoded where it is. A frame that does not is gathered in a buffer
- * that grows with what has come, never with what a header merely announces: sixteen bytes must not cost 4 MiB. A
- * long one grows in place, and goes back to the system at once after use. Left to the garbage collector, the
- * buffers of some hundred long frames that never ended took 240 MB, most of which the process kept for good.
+ * A frame within a single chunk is decoded in place. Other frames are buffered. The buffer grows with the
+ * bytes received, never with the declared length, so a 16-byte header cannot allocate 4 MiB. Large buffers
+ * are resizable and freed eagerly: when left to the garbage collector, a few hundred unfinished frames used
+ * 240 MB, most of which was never returned to the OS.
  *
  * @module
  */
@@ -19,74 +19,81 @@ import {
   decodeFrame,
   FRAME_HEADER_BYTES,
   frameBytes,
-  headerChecksumOf,
+  headerChecksum,
 } from "./frame.ts";
 import { MAX_FRAME_BYTES, MAX_LUID_BYTES } from "./limits.ts";
 import { CLIENT_ENVELOPE, type Packet } from "./messages/messages.ts";
 
-/** What a reader accepts, and how it hands it on. */
+/** Options for {@linkcode PacketReader}. */
 export interface PacketReaderOptions {
-  /** The longest frame to accept, header included; by default the protocol's limit. */
+  /** The maximum frame size, including the header. Defaults to {@linkcode MAX_FRAME_BYTES}. */
   readonly maxFrameBytes?: number;
   /**
-   * For a reader of requests. With it, a frame that only exceeds `maxFrameBytes`, and not the protocol's limit, is no
-   * error. It is passed over and not kept, and `next` calls this at its end.
+   * For request readers only. If set, a frame over `maxFrameBytes` but within the protocol limit is discarded
+   * instead of throwing, and `next` calls this once it has been consumed.
    */
   readonly onTooLong?: (transactionId: string, frameBytes: number) => void;
-  /** The families of messages that this end accepts; by default all. */
+  /** The message families to accept. Defaults to all. */
   readonly families?: readonly Packet["family"][];
   /**
-   * Whether packets are copied, so that what was pushed may be written to once `next` has returned undefined, and a packet
-   * that is kept keeps little else. By default packets may share the memory that was pushed.
+   * Copies each packet, so that pushed buffers can be reused once `next` returns `undefined` and a retained
+   * packet pins little memory. By default, packets may be views into the pushed buffers.
    */
   readonly copiesPackets?: boolean;
 }
 
-/** Each packet that is kept may keep a whole shared buffer alive, so these buffers are small. */
+/** Small, because one retained packet pins a whole arena buffer. */
 const SHARED_BYTES = 8 * 1024;
 const ALL_FAMILIES = ["peer", "request", "response"] as const;
-/** From this size on, a buffer for an incomplete frame has memory pages of its own. */
+/** Partial frames of at least this size use a resizable buffer, which has its own memory pages. */
 const LONG_BYTES = 64 * 1024;
 const NO_BYTES = new Uint8Array(0);
-/** Shared: making an error costs more than reading a message, and each one-shot connection closes its reader. */
+/**
+ * Shared, because every one-shot connection closes its reader and an Error costs more than decoding a
+ * message.
+ */
 const CLOSED = new PackraftError("truncated", "the reader was closed");
 
 /**
- * Reads packets incrementally.
+ * Decodes packets from a byte stream that arrives in arbitrary chunks.
  *
+ * @example
  * ```ts
- * import { encodePacket } from "./frame.ts";
- * import { PacketReader } from "./packet_reader.ts";
+ * import { assertEquals } from "@std/assert";
+ * import { encodePacket, PacketReader } from "./mod.ts";
+ *
+ * const message = { type: "PingRequest" } as const;
+ * const frame = encodePacket({ family: "request", envelope: { transactionId: "t1" }, message });
  *
  * const reader = new PacketReader({ families: ["request"] });
- * const message = { type: "PingRequest" } as const;
- * reader.push(encodePacket({ family: "request", envelope: { transactionId: "t-1" }, message }));
- * const packet = reader.next();
- * if (packet?.message.type !== "PingRequest") throw new Error("unreachable");
+ * reader.push(frame.subarray(0, 10));
+ * assertEquals(reader.next(), undefined);
+ * reader.push(frame.subarray(10));
+ * assertEquals(reader.next()?.message, message);
  * ```
  */
 export class PacketReader {
   readonly #maxFrameBytes: number;
-  /** A header that announces more is an error. */
+  /** A header that declares a larger frame is an error. */
   readonly #maxAnnouncedBytes: number;
   readonly #onTooLong: PacketReaderOptions["onTooLong"];
   readonly #families: readonly Packet["family"][];
-  /** Holds the copies of packets that need memory of their own. */
+  /** Set if `copiesPackets` is. */
   readonly #arena: ByteArena | undefined;
-  /** Pieces that came. The first is used up to `#offset`. */
-  readonly #pieces = new Fifo<Uint8Array>();
+  /** Unread input. The first chunk has been consumed up to `#offset`. */
+  readonly #chunks = new Fifo<Uint8Array>();
   #offset = 0;
   #unreadBytes = 0;
-  /** The beginning of a frame whose rest has not come. */
+  /** The start of an incomplete frame. */
   #partial: Uint8Array<ArrayBuffer> = NO_BYTES;
   #partialBytes = 0;
-  /** The length of the frame in `#partial`; 0 until its header is whole and has been checked. */
-  #wholeBytes = 0;
-  /** Set if that frame is too long. Then `#partial` keeps its header only. */
+  /** The total length of the frame in `#partial`, or 0 until its header has been validated. */
+  #totalBytes = 0;
+  /** Set while discarding an oversized frame. `#partial` then holds only its header. */
   #skipped: SkippedFrame | undefined;
   #failure: PackraftError | undefined;
 
-  /** A reader for one connection. */
+  /** Creates a reader for one connection. */
   constructor(options: PacketReaderOptions = {}) {
     this.#maxFrameBytes = options.maxFrameBytes ?? MAX_FRAME_BYTES;
     this.#onTooLong = options.onTooLong;
@@ -95,113 +102,114 @@ export class PacketReader {
     if (options.copiesPackets === true) this.#arena = new ByteArena(SHARED_BYTES);
   }
 
-  /** How many bytes have come that belong to no packet yet; 0 after an error. */
+  /** The number of buffered bytes not yet returned as packets; 0 after an error. */
   get pendingBytes(): number {
     return this.#partialBytes + this.#unreadBytes;
   }
 
-  /** Whether bytes have come that {@linkcode PacketReader.next} has not looked at yet. */
+  /** Whether there is input that {@linkcode PacketReader.next} has not examined. */
   get hasUnread(): boolean {
     return this.#unreadBytes > 0;
   }
 
-  /** Takes the next bytes. They must not be written to while they are unread, nor while a packet shares their memory. */
+  /** Appends input without copying. Don't modify `bytes` while it is unread or a packet references it. */
   push(bytes: Uint8Array): void {
     if (bytes.length === 0 || this.#failure !== undefined) return;
-    this.#pieces.push(bytes);
+    this.#chunks.push(bytes);
     this.#unreadBytes += bytes.length;
   }
 
   /**
-   * The next packet, or undefined until more bytes have come. Throws {@linkcode PackraftError} for bytes that
-   * are no packet, and the same again from then on: after an error nobody knows where the next frame begins.
+   * Returns the next packet, or `undefined` if more input is needed.
+   *
+   * @throws {PackraftError} on invalid input, and on every later call because the frame boundary is lost
    */
   next(): Packet | undefined {
     if (this.#failure !== undefined) throw this.#failure;
     try {
-      for (let piece = this.#pieces.first; piece !== undefined; piece = this.#pieces.first) {
-        const packet = (this.#partialBytes === 0 ? this.#readWhole(piece) : undefined) ?? this.#gather(piece);
+      for (let chunk = this.#chunks.first; chunk !== undefined; chunk = this.#chunks.first) {
+        const packet = (this.#partialBytes === 0 ? this.#readInPlace(chunk) : undefined) ??
+          this.#bufferPartial(chunk);
         if (packet !== undefined) return packet;
       }
       return undefined;
     } catch (error) {
-      if (error instanceof PackraftError) this.#die(error);
+      if (error instanceof PackraftError) this.#fail(error);
       throw error;
     }
   }
 
-  /** Says that no more bytes will come, once `next` has given all packets. Throws `truncated` if some are left. */
+  /** Signals the end of input, after `next` has been drained. Throws `truncated` if bytes remain. */
   end(): void {
     if (this.pendingBytes === 0) return;
-    const wanted = this.#wholeBytes === 0 ? `at least ${FRAME_HEADER_BYTES}` : this.#wholeBytes;
-    const cameBytes = this.#skipped ? this.#wholeBytes - this.#skipped.leftBytes : this.pendingBytes;
-    const error = new PackraftError("truncated", `incomplete frame: ${cameBytes} of ${wanted} B`);
-    this.#die(error);
+    const wanted = this.#totalBytes === 0 ? `at least ${FRAME_HEADER_BYTES}` : this.#totalBytes;
+    const receivedBytes = this.#skipped ? this.#totalBytes - this.#skipped.leftBytes : this.pendingBytes;
+    const error = new PackraftError("truncated", `incomplete frame: ${receivedBytes} of ${wanted} B`);
+    this.#fail(error);
     throw error;
   }
 
-  /** No more will be read: gives back at once the memory of an incomplete frame. */
+  /** Stops reading and immediately frees any partial frame. */
   close(): void {
-    this.#die(CLOSED);
+    this.#fail(CLOSED);
   }
 
-  /** The packet whose frame begins at the start of what is unread, if that lies whole in the piece. */
-  #readWhole(piece: Uint8Array): Packet | undefined {
+  /** Decodes the next frame if it lies entirely within `chunk`. */
+  #readInPlace(chunk: Uint8Array): Packet | undefined {
     const start = this.#offset;
-    if (piece.length - start < FRAME_HEADER_BYTES) return undefined;
-    const end = start + frameBytes(piece, start, this.#maxAnnouncedBytes, this.#families);
-    if (end > piece.length || end - start > this.#maxFrameBytes) return undefined;
-    this.#use(piece, end - start);
-    if (this.#arena === undefined) return decodeFrame(piece, start, end);
-    return decodeFrame(this.#arena.copy(piece.subarray(start, end)), 0, end - start);
+    if (chunk.length - start < FRAME_HEADER_BYTES) return undefined;
+    const end = start + frameBytes(chunk, start, this.#maxAnnouncedBytes, this.#families);
+    if (end > chunk.length || end - start > this.#maxFrameBytes) return undefined;
+    this.#consume(chunk, end - start);
+    if (this.#arena === undefined) return decodeFrame(chunk, start, end);
+    return decodeFrame(this.#arena.copy(chunk.subarray(start, end)), 0, end - start);
   }
 
-  /** Adds what the piece has of the partial frame: first the header, then the rest. Decodes it once it is whole. */
-  #gather(piece: Uint8Array): Packet | undefined {
-    if (this.#wholeBytes > this.#maxFrameBytes) return void this.#skip(piece);
-    const upTo = this.#wholeBytes || FRAME_HEADER_BYTES;
-    const count = Math.min(upTo - this.#partialBytes, piece.length - this.#offset);
+  /** Buffers the header and then the body. Returns the packet once the frame is complete. */
+  #bufferPartial(chunk: Uint8Array): Packet | undefined {
+    if (this.#totalBytes > this.#maxFrameBytes) return void this.#skip(chunk);
+    const upTo = this.#totalBytes || FRAME_HEADER_BYTES;
+    const count = Math.min(upTo - this.#partialBytes, chunk.length - this.#offset);
     this.#reserve(this.#partialBytes + count, upTo);
-    this.#partial.set(piece.subarray(this.#offset, this.#offset + count), this.#partialBytes);
+    this.#partial.set(chunk.subarray(this.#offset, this.#offset + count), this.#partialBytes);
     this.#partialBytes += count;
-    this.#use(piece, count);
-    if (this.#wholeBytes === 0) {
+    this.#consume(chunk, count);
+    if (this.#totalBytes === 0) {
       if (this.#partialBytes < FRAME_HEADER_BYTES) checkHeaderStart(this.#partial, this.#partialBytes);
-      else this.#wholeBytes = frameBytes(this.#partial, 0, this.#maxAnnouncedBytes, this.#families);
+      else this.#totalBytes = frameBytes(this.#partial, 0, this.#maxAnnouncedBytes, this.#families);
     }
     // A body has at least one byte, so a header alone is never a whole frame.
-    if (this.#partialBytes !== this.#wholeBytes) return undefined;
-    const end = this.#wholeBytes;
-    // The packet shares the memory of its frame.
+    if (this.#partialBytes !== this.#totalBytes) return undefined;
+    const end = this.#totalBytes;
+    // The packet references its frame, and a resizable buffer is about to be freed.
     const frame = this.#partial.buffer.resizable ? this.#partial.slice(0, end) : this.#partial;
-    this.#forgetPartial();
+    this.#clearPartial();
     return decodeFrame(frame, 0, end);
   }
 
-  /** Passes over what the piece has of a frame that is too long. */
-  #skip(piece: Uint8Array): void {
-    const wholeBytes = this.#wholeBytes;
-    const skipped = this.#skipped ??= new SkippedFrame(this.#partial, wholeBytes);
-    const bytes = piece.subarray(this.#offset, this.#offset + skipped.leftBytes);
+  /** Discards the part of an oversized frame that is in `chunk`. */
+  #skip(chunk: Uint8Array): void {
+    const totalBytes = this.#totalBytes;
+    const skipped = this.#skipped ??= new SkippedFrame(this.#partial, totalBytes);
+    const bytes = chunk.subarray(this.#offset, this.#offset + skipped.leftBytes);
     skipped.pass(bytes);
-    this.#use(piece, bytes.length);
+    this.#consume(chunk, bytes.length);
     if (skipped.leftBytes > 0) return;
-    this.#forgetPartial();
-    this.#onTooLong?.(skipped.transactionId(), wholeBytes);
+    this.#clearPartial();
+    this.#onTooLong?.(skipped.transactionId(), totalBytes);
   }
 
-  /** Counts bytes of the first unread piece as read. */
-  #use(piece: Uint8Array, count: number): void {
+  #consume(chunk: Uint8Array, count: number): void {
     this.#offset += count;
     this.#unreadBytes -= count;
-    if (this.#offset < piece.length) return;
+    if (this.#offset < chunk.length) return;
     this.#offset = 0;
-    this.#pieces.shift();
+    this.#chunks.shift();
   }
 
   /**
-   * Makes room for `bytes` of at most `upTo`: at least twice as much as before, so that copying adds up to no
-   * more than twice the frame however small the pieces are.
+   * Grows the buffer to at least `bytes` and at most `upTo`. Doubling bounds total copying at twice the frame
+   * size.
    */
   #reserve(bytes: number, upTo: number): void {
     if (bytes <= this.#partial.length) return;
@@ -214,31 +222,31 @@ export class PacketReader {
     this.#partial = grown;
   }
 
-  #forgetPartial(): void {
+  #clearPartial(): void {
     if (this.#partial.buffer.resizable) this.#partial.buffer.resize(0);
     this.#partial = NO_BYTES;
     this.#partialBytes = 0;
-    this.#wholeBytes = 0;
+    this.#totalBytes = 0;
     this.#skipped = undefined;
   }
 
-  #die(error: PackraftError): void {
+  #fail(error: PackraftError): void {
     this.#failure ??= error;
-    this.#pieces.clear();
+    this.#chunks.clear();
     this.#offset = 0;
     this.#unreadBytes = 0;
-    this.#forgetPartial();
+    this.#clearPartial();
   }
 }
 
 /**
- * A request that the protocol allows, and that is longer than this end takes. Its bytes pass by, and only its transaction
- * id is kept. To close the connection would tell the client nothing: it would send the request again and again, and all
- * other requests on that connection would fail with it.
+ * Discards a request that exceeds the local size limit, keeping only its transaction id for the error
+ * response. If the connection were closed instead, the client would keep retrying and fail its other requests
+ * each time.
  */
 class SkippedFrame {
   readonly #header: Uint8Array;
-  /** The beginning of the body: the length of the transaction id, and the id. */
+  /** The start of the body: the length-prefixed transaction id. */
   readonly #envelope = new Uint8Array(1 + MAX_LUID_BYTES);
   readonly #bodyBytes: number;
   #passedBytes = 0;
@@ -247,14 +255,14 @@ class SkippedFrame {
   constructor(header: Uint8Array, frameBytes: number) {
     this.#header = header;
     this.#bodyBytes = frameBytes - FRAME_HEADER_BYTES;
-    this.#checksum = headerChecksumOf(header, 0);
+    this.#checksum = headerChecksum(header, 0);
   }
 
   get leftBytes(): number {
     return this.#bodyBytes - this.#passedBytes;
   }
 
-  /** Takes the next bytes of the body. */
+  /** Consumes the next bytes of the body. */
   pass(bytes: Uint8Array): void {
     const wantedBytes = this.#envelope.length - this.#passedBytes;
     if (wantedBytes > 0) this.#envelope.set(bytes.subarray(0, wantedBytes), this.#passedBytes);
@@ -262,7 +270,9 @@ class SkippedFrame {
     this.#passedBytes += bytes.length;
   }
 
-  /** When all has passed. Throws for a damaged frame: its id might be that of a request which was carried out. */
+  /**
+   * Call after the last byte. Throws on a bad checksum, since a corrupt id could match an executed request.
+   */
   transactionId(): string {
     checkChecksum(this.#header, 0, this.#checksum);
     const end = Math.min(this.#envelope.length, this.#bodyBytes);

@@ -1,21 +1,6 @@
 /**
- * The vocabulary that message schemas are written in. A schema is a value; the encoder and the decoder of a message
- * follow from it, and the compiler holds it to the type that people read: a field in one and not in the other is an
- * error.
- *
- * ```ts
- * import { bytes, record, type Schema, varint } from "./schema.ts";
- * import { ByteReader } from "./bytes/byte_reader.ts";
- * import { ByteWriter } from "./bytes/byte_writer.ts";
- *
- * type Pair = { readonly key: Uint8Array; readonly version: number };
- * const PAIR: Schema<Pair> = record({ key: bytes({ max: 1024 }), version: varint });
- *
- * const writer = new ByteWriter();
- * PAIR.write(writer, { key: new Uint8Array([7]), version: 300 });
- * const pair: Pair = PAIR.read(new ByteReader(writer.finish()));
- * if (pair.version !== 300) throw new Error("unreachable");
- * ```
+ * Schema combinators. A schema provides a message's encoder and decoder, and the compiler checks that its
+ * fields match the declared TypeScript type.
  *
  * @module
  */
@@ -23,46 +8,45 @@ import type { ByteReader } from "./bytes/byte_reader.ts";
 import type { ByteWriter } from "./bytes/byte_writer.ts";
 import { PackraftError } from "./errors.ts";
 
-/** What a schema allows, as data: the documentation and the tests are held against it. */
+/** A schema's constraints as data. Tests use it to generate values and to verify the protocol document. */
 export type Shape =
   | { readonly kind: "varint"; readonly max: number }
   | { readonly kind: "bool" }
-  /** Of `min` to `max` bytes. */
   | { readonly kind: "bytes"; readonly min: number; readonly max: number }
   | { readonly kind: "fixedBytes"; readonly count: number }
-  /** Of at most `max` bytes. */
+  /** `max` is in bytes. */
   | { readonly kind: "text"; readonly max: number }
   | { readonly kind: "oneOf"; readonly names: readonly string[] }
-  /** Of at most `max` items. */
+  /** `max` is the number of items. */
   | { readonly kind: "list"; readonly item: Shape; readonly max: number }
   | {
     readonly kind: "record";
     readonly fields: Readonly<Record<string, Shape>>;
-    /** The fields that are absent from the value where they are empty: of bytes, of text, with a list, or a number that is 0. */
+    /** Fields that are omitted from the decoded value when empty or 0. */
     readonly optional?: readonly string[];
   };
 
-/** How a value of type `T` is written to and read from bytes. */
+/** Encodes and decodes values of type `T`. */
 export interface Codec<T> {
-  // As properties, not as methods: so the compiler holds a codec to exactly this type, with no field more or less.
-  /** Appends the value to the writer; throws {@linkcode PackraftError} for one that is not allowed. */
+  // Properties rather than methods, so that `T` is invariant and a missing or extra field fails to compile.
+  /** Appends `value`. Throws {@linkcode PackraftError} if it is invalid. */
   readonly write: (writer: ByteWriter, value: T) => void;
-  /** Takes a value from where the reader stands; throws {@linkcode PackraftError} for bytes that are no such value. */
+  /** Reads the next value. Throws {@linkcode PackraftError} on invalid input. */
   readonly read: (reader: ByteReader) => T;
 }
 
-/** A codec that says what it allows. */
+/** A codec with a description of its valid values. */
 export interface Schema<T> extends Codec<T> {
-  /** What it allows. */
+  /** The constraints on values. */
   readonly shape: Shape;
-  /** The fewest bytes that a value takes: a count is checked against it before a list is allocated. */
+  /** The minimum encoded size, used to validate a list's count before allocating. */
   readonly minBytes: number;
 }
 
 /** The TypeScript type of the values of a schema. */
 export type TypeOf<S> = S extends Schema<infer T> ? T : never;
 
-/** A whole number from 0 to 2^53-1 in 1 to 8 bytes. */
+/** An integer from 0 to 2^53-1, encoded in 1 to 8 bytes. */
 export const varint: Schema<number> = {
   shape: { kind: "varint", max: Number.MAX_SAFE_INTEGER },
   minBytes: 1,
@@ -91,12 +75,12 @@ export const bool: Schema<boolean> = {
   write: (writer, value) => writer.u8(value ? 1 : 0),
   read(reader) {
     const byte = reader.u8();
-    if (byte > 1) throw new PackraftError("invalidValue", `bool is ${byte}, not 0 or 1`);
+    if (byte > 1) throw new PackraftError("invalidValue", `bool must be 0 or 1, got ${byte}`);
     return byte === 1;
   },
 };
 
-/** A byte string with its length in front, of `min` to `max` bytes. */
+/** A length-prefixed byte string of `min` to `max` bytes. */
 export function bytes(limits: { min?: number; max: number }): Schema<Uint8Array> {
   const min = limits.min ?? 0;
   const check = (length: number) => {
@@ -104,7 +88,7 @@ export function bytes(limits: { min?: number; max: number }): Schema<Uint8Array>
       throw new PackraftError("limitExceeded", `byte string of ${length} B exceeds ${limits.max}`);
     }
     if (length < min) {
-      throw new PackraftError("limitExceeded", `byte string of ${length} B is under ${min}`);
+      throw new PackraftError("limitExceeded", `byte string of ${length} B is shorter than ${min}`);
     }
   };
   return {
@@ -122,14 +106,14 @@ export function bytes(limits: { min?: number; max: number }): Schema<Uint8Array>
   };
 }
 
-/** Exactly `count` bytes, without a length. */
+/** Exactly `count` bytes, without a length prefix. */
 export function fixedBytes(count: number): Schema<Uint8Array> {
   return {
     shape: { kind: "fixedBytes", count },
     minBytes: count,
     write(writer, value) {
       if (value.length !== count) {
-        throw new PackraftError("invalidValue", `${value.length} B where exactly ${count} B are needed`);
+        throw new PackraftError("invalidValue", `expected exactly ${count} B, got ${value.length} B`);
       }
       writer.raw(value);
     },
@@ -137,7 +121,7 @@ export function fixedBytes(count: number): Schema<Uint8Array> {
   };
 }
 
-/** UTF-8 text of at most `max` bytes, with its length in bytes in front. */
+/** Length-prefixed UTF-8 text of at most `max` bytes. */
 export function text(limits: { max: number }): Schema<string> {
   return {
     shape: { kind: "text", max: limits.max },
@@ -147,14 +131,14 @@ export function text(limits: { max: number }): Schema<string> {
   };
 }
 
-/** One of a closed list of names, as one byte: the place of the name in the list. */
+/** An enum, encoded as one byte: the name's index in `names`. */
 export function oneOf<const Names extends readonly string[]>(...names: Names): Schema<Names[number]> {
   return {
     shape: { kind: "oneOf", names },
     minBytes: 1,
     write(writer, value) {
       const tag = names.indexOf(value);
-      if (tag < 0) throw new PackraftError("invalidValue", `"${value}" is none of ${names.join(", ")}`);
+      if (tag < 0) throw new PackraftError("invalidValue", `"${value}" is not one of ${names.join(", ")}`);
       writer.u8(tag);
     },
     read(reader) {
@@ -163,7 +147,7 @@ export function oneOf<const Names extends readonly string[]>(...names: Names): S
       if (name === undefined) {
         throw new PackraftError(
           "invalidValue",
-          `tag ${tag} is not below ${names.length} (${names.join(", ")})`,
+          `tag ${tag} must be less than ${names.length} (${names.join(", ")})`,
         );
       }
       return name;
@@ -171,7 +155,7 @@ export function oneOf<const Names extends readonly string[]>(...names: Names): S
   };
 }
 
-/** A count, then that many items. */
+/** A count-prefixed list of at most `max` items. */
 export function list<T>(item: Schema<T>, limits: { max: number }): Schema<readonly T[]> {
   return {
     shape: { kind: "list", item: item.shape, max: limits.max },
@@ -188,7 +172,7 @@ export function list<T>(item: Schema<T>, limits: { max: number }): Schema<readon
       if (count > limits.max) {
         throw new PackraftError("limitExceeded", `list of ${count} exceeds ${limits.max}`);
       }
-      // A count that the rest of the bytes cannot hold is refused before the list grows.
+      // Reject an impossible count before allocating.
       if (count * item.minBytes > reader.remaining) {
         throw new PackraftError("limitExceeded", `list of ${count} does not fit into ${reader.remaining} B`);
       }
@@ -209,37 +193,52 @@ export type RecordOf<F extends Fields> = { readonly [Name in keyof F]: TypeOf<F[
 /** The fields of a record whose values are of type `T`. */
 export type FieldsOf<T> = { readonly [Name in keyof T]: Schema<T[Name]> };
 
-/** The schema of a record, which knows its fields. */
+/** A record schema that exposes its fields. */
 export interface RecordSchema<T> extends Schema<T> {
-  /** By their names, in the order in which they are written. */
+  /** The field schemas, in encoding order. */
   readonly fields: Fields;
 }
 
-/** Fields one after the other, in the order in which they are declared. */
+/**
+ * A record whose fields are encoded in declaration order, without tags.
+ *
+ * @example
+ * ```ts
+ * import { assertEquals } from "@std/assert";
+ * import { ByteReader, ByteWriter, record, type Schema, text, varint } from "./mod.ts";
+ *
+ * type Item = { readonly name: string; readonly count: number };
+ * const ITEM: Schema<Item> = record({ name: text({ max: 64 }), count: varint });
+ *
+ * const writer = new ByteWriter();
+ * ITEM.write(writer, { name: "bolt", count: 300 });
+ * assertEquals(ITEM.read(new ByteReader(writer.finish())), { name: "bolt", count: 300 });
+ * ```
+ */
 export function record<F extends Fields>(fields: F): RecordSchema<RecordOf<F>> {
-  return recordOf(fields, []);
+  return createRecord(fields, []);
 }
 
-/** The values of `T`, whose fields `Name` may be absent. */
+/** `T` with the fields `Name` made optional. */
 export type WithOptional<T, Name extends keyof T> = Omit<T, Name> & { readonly [N in Name]?: T[N] };
 
 /**
- * The same record, but these fields are absent from the value where they are empty: fields of bytes, of text or with a
- * list, and numbers, which are empty at 0.
+ * Makes bytes, text, list or varint fields optional. An absent field is encoded as empty (or 0), and an empty
+ * one is decoded as absent.
  */
 export function withOptional<T, Name extends keyof T & string>(
   whole: RecordSchema<T>,
   ...names: readonly Name[]
 ): Schema<WithOptional<T, Name>> {
-  return recordOf(whole.fields, names);
+  return createRecord(whole.fields, names);
 }
 
-function recordOf<T>(fields: Fields, optional: readonly string[]): RecordSchema<T> {
+function createRecord<T>(fields: Fields, optional: readonly string[]): RecordSchema<T> {
   const entries = Object.entries(fields).map(([name, schema]) => ({
     name,
     schema,
-    /** What is written where the field is absent; undefined if it must be there. */
-    empty: optional.includes(name) ? emptyOf(schema.shape.kind) : undefined,
+    /** The value to encode if the field is absent; undefined for a required field. */
+    empty: optional.includes(name) ? emptyValue(schema.shape.kind) : undefined,
   }));
   return {
     fields,
@@ -278,11 +277,11 @@ function recordOf<T>(fields: Fields, optional: readonly string[]): RecordSchema<
   };
 }
 
-/** No bytes, and no items. */
-const NOTHING = new Uint8Array();
+/** Serves as both an empty byte string and an empty list. */
+const EMPTY = new Uint8Array();
 
-function emptyOf(kind: Shape["kind"]): unknown {
-  return kind === "text" ? "" : kind === "varint" ? 0 : NOTHING;
+function emptyValue(kind: Shape["kind"]): unknown {
+  return kind === "text" ? "" : kind === "varint" ? 0 : EMPTY;
 }
 
 /** Whether an optional field is empty. */
@@ -291,20 +290,18 @@ export function isEmpty(value: unknown): boolean {
 }
 
 /**
- * The same as `general`, only faster: by `direct`, which names the fields in code instead of going through a list of
- * them. That lets an engine compile accesses and calls in place, and is several times as fast; it pays for what stands
- * in every message and entry.
+ * Adds a hand-written fast path to a codec. Naming the fields in code lets the JIT inline accesses and calls,
+ * which is several times faster than looping over them.
  *
- * `direct` may refuse anything, in any words: `general` then tries again, and knows best what is wrong. So errors need
- * no care here, and cannot differ. `direct` must write and read whatever it accepts as `general` does: the tests
- * compare the two.
+ * If `fast` throws, `general` retries and reports the error, so errors are the same on both paths. For any
+ * input it accepts, `fast` must match `general`; tests compare the two.
  */
-export function writtenOut<T>(general: Codec<T>, direct: Codec<T>): Codec<T> {
+export function withFastPath<T>(general: Codec<T>, fast: Codec<T>): Codec<T> {
   return {
     write(writer, value) {
       const start = writer.length;
       try {
-        direct.write(writer, value);
+        fast.write(writer, value);
       } catch {
         writer.truncate(start);
         general.write(writer, value);
@@ -313,7 +310,7 @@ export function writtenOut<T>(general: Codec<T>, direct: Codec<T>): Codec<T> {
     read(reader) {
       const start = reader.offset;
       try {
-        return direct.read(reader);
+        return fast.read(reader);
       } catch {
         reader.rewind(start);
         return general.read(reader);
@@ -322,12 +319,12 @@ export function writtenOut<T>(general: Codec<T>, direct: Codec<T>): Codec<T> {
   };
 }
 
-/** The same schema, whose reading alone is {@linkcode writtenOut}. */
-export function withDirectRead<T>(general: Schema<T>, read: Codec<T>["read"]): Schema<T> {
-  return { ...general, read: writtenOut(general, { ...general, read }).read };
+/** Like {@linkcode withFastPath}, but only for decoding. */
+export function withFastRead<T>(general: Schema<T>, read: Codec<T>["read"]): Schema<T> {
+  return { ...general, read: withFastPath(general, { ...general, read }).read };
 }
 
-/** The same error, with the name of the field that it arose in put in front: `entries: data: …`. */
+/** Prefixes the error message with the field name, building a path such as `entries: data: …`. */
 function inField(name: string, error: unknown): unknown {
   if (!(error instanceof PackraftError)) return error;
   return new PackraftError(error.code, `${name}: ${error.message}`);

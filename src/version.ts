@@ -1,6 +1,8 @@
 /**
+ * The release version.
+ *
  * @module
  */
 
-/** The version of drafty. `deno.json` has it too; a test holds them equal. */
+/** drafty's semantic version. A test keeps it equal to the one in `deno.json`. */
 export const VERSION = "0.1.0";

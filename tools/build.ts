@@ -1,10 +1,9 @@
 /**
- * `deno task build`: makes `./drafty`, one executable file.
+ * `deno task build`: builds the single-file executable `./drafty`.
  *
- * `deno compile` makes it where the runtime for compiled programs can be had: it comes from Deno's own server unless
- * it is in the cache or named by DENORT_BIN. Where it cannot, the file is a script that carries the bundled program
- * and starts the Deno that built it, by its absolute path, else the one on the PATH. For a platform that is named there is
- * no such script: `docs/releasing.md`.
+ * `deno compile` has to download its runtime unless that is cached or set by DENORT_BIN. If compiling fails,
+ * the output is a shell script containing the bundle, run by the Deno that built it or else the one on the
+ * PATH. Builds for an explicit target have no such fallback; see `docs/internals/releasing.md`.
  *
  * @module
  */
@@ -15,7 +14,7 @@ import { VERSION } from "../src/version.ts";
 import { PERMISSIONS } from "./permissions.ts";
 
 const PROGRAM = fileURLToPath(new URL("../drafty.ts", import.meta.url));
-const COMPILE_LIMIT_MS = 120_000;
+const COMPILE_TIMEOUT_MS = 120_000;
 const EXIT_INTERNAL = 70;
 
 if (import.meta.main) {
@@ -23,48 +22,47 @@ if (import.meta.main) {
     const [output = "drafty", target] = Deno.args;
     await (target === undefined ? build(output) : compileFor(target, output));
   } catch (error) {
-    // What Deno said of its own trouble is enough: where we were in this file helps nobody.
-    console.error(`drafty was not built: ${error instanceof Error ? error.message.trim() : error}`);
+    // Deno's message is enough; a stack trace of this script would not help.
+    console.error(`build failed: ${error instanceof Error ? error.message.trim() : error}`);
     Deno.exit(EXIT_INTERNAL);
   }
 }
 
-/** Builds `output`. Tells on stdout what it is. */
+/** Builds `output` and prints which kind of artifact it is. */
 export async function build(output: string): Promise<void> {
-  // A running node keeps its old file; writing into it would change the program under its feet.
-  const unfinished = `${output}.unfinished`;
+  // Replace the file by renaming, because a running node may be using it.
+  const tempPath = `${output}.unfinished`;
   if (output.endsWith(".js")) {
-    await Deno.writeTextFile(unfinished, await bundled());
-    await Deno.rename(unfinished, output);
-    return console.log(`${output}: the program alone, for deno run with the permissions that you give it`);
+    await Deno.writeTextFile(tempPath, await createBundle());
+    await Deno.rename(tempPath, output);
+    return console.log(`${output}: JavaScript bundle for deno run`);
   }
-  const compiled = await run(["compile", ...compileArguments(unfinished)]);
+  const compiled = await run(["compile", ...compileArguments(tempPath)]);
   if (compiled.ok) {
-    console.log(`${output}: compiled, needs nothing else on the machine`);
+    console.log(`${output}: compiled, standalone executable`);
   } else {
-    console.log(`deno compile is not possible here: ${reasonOf(compiled.stderr)}`);
-    await writeScript(unfinished);
-    console.log(`${output}: one file that carries the program and is run by ${Deno.execPath()}`);
+    console.log(`deno compile failed: ${extractReason(compiled.stderr)}`);
+    await writeScript(tempPath);
+    console.log(`${output}: single-file script, run by ${Deno.execPath()}`);
   }
-  await Deno.chmod(unfinished, 0o755);
-  await Deno.rename(unfinished, output);
+  await Deno.chmod(tempPath, 0o755);
+  await Deno.rename(tempPath, output);
 }
 
-/** Compiles for another platform, or this one: `deno task build drafty-arm aarch64-unknown-linux-gnu`. */
+/** For example, `deno task build drafty-arm aarch64-unknown-linux-gnu`. */
 async function compileFor(target: string, output: string): Promise<void> {
   const { ok, stderr } = await run(["compile", "--target", target, ...compileArguments(output)]);
-  if (!ok) throw new Error(`deno compile is not possible for ${target}: ${reasonOf(stderr)}`);
+  if (!ok) throw new Error(`deno compile failed for ${target}: ${extractReason(stderr)}`);
   console.log(`${output}: compiled for ${target}`);
 }
 
-/** What `deno compile` is told. Of the npm packages only those go in that the program imports: tests have others. */
+/** Arguments for `deno compile`. Excludes the npm packages that only tests use. */
 export function compileArguments(output: string): string[] {
   const flags = ["--quiet", "--no-check", "--no-prompt", "--unstable-kv", "--exclude-unused-npm"];
   return [...flags, ...PERMISSIONS, "--deny-import", "--output", output, PROGRAM];
 }
 
-/** The program in one file. */
-async function bundled(): Promise<string> {
+async function createBundle(): Promise<string> {
   const bundle = await Deno.makeTempFile({ suffix: ".js" });
   try {
     const { ok, stderr } = await run([
@@ -83,7 +81,7 @@ async function bundled(): Promise<string> {
   }
 }
 
-/** A file that is a shell script to the shell and a program to Deno: to the latter its head is two comments. */
+/** Writes a shell/JavaScript polyglot: Deno sees the first two lines as comments. */
 async function writeScript(path: string): Promise<void> {
   const deno = shellQuoted(Deno.execPath());
   const flags = [
@@ -96,27 +94,27 @@ async function writeScript(path: string): Promise<void> {
     ...PERMISSIONS,
     "--ext=js",
   ];
-  await Deno.writeTextFile(path, `#!/bin/sh\n//bin/true; ${launcher(deno, flags)}\n${await bundled()}`);
+  await Deno.writeTextFile(path, `#!/bin/sh\n//bin/true; ${launcher(deno, flags)}\n${await createBundle()}`);
 }
 
 /**
- * The shell's part, on one line. Where Deno cannot start it would end with 1 by itself, and 1 is an answer of drafty's
- * ("no such key"): what can be known before is said here, with the exit code for "not your doing".
+ * Returns the one-line shell launcher. Deno exits with 1 if it cannot start, which callers would mistake for
+ * "key not found", so the launcher detects the known causes and exits with 70.
  */
 function launcher(deno: string, flags: readonly string[]): string {
   return [
-    // To start Deno takes longer than all else that this question costs.
+    // Avoid Deno's startup time for --version.
     `[ "$*" = --version ] && echo 'drafty ${VERSION}' && exit`,
     `fail() { echo "drafty: $1" >&2; exit ${EXIT_INTERNAL}; }`,
-    `[ -n "$(pwd -P 2>/dev/null)" ] || fail 'the current directory has been deleted; go to another one'`,
-    // A limit on the size of files is a full disk to a node, and the end of a process that does not say so beforehand.
+    `[ -n "$(pwd -P 2>/dev/null)" ] || fail 'the current directory has been deleted; change to another directory'`,
+    // Exceeding the file size limit should look like a full disk instead of killing the process.
     `trap '' XFSZ`,
-    // A node serves on though it writes to a terminal in the background, after `stty tostop`. Commands of the client obey it.
+    // Keep a background node running under `stty tostop`. Client commands still stop.
     `case "$1" in serve | --*) trap '' TTOU ;; esac`,
     `D=${deno}`,
-    // From 2.2 on Deno can parse the program, which then says itself what it needs.
+    // Deno 2.2 and later can parse the program, which then checks the version itself.
     `[ -x "$D" ] || { D=deno; case "$(deno --version 2>/dev/null)" in "deno 2."[2-9].* | "deno 2."??.*) ;; ` +
-    `*) fail 'it needs Deno ${OLDEST_DENO} or later, which is not on the PATH (npm install -g deno), nor where it was built' ;; esac; }`,
+    `*) fail 'needs Deno ${OLDEST_DENO} or later, found none on the PATH or at its build-time location; run npm install -g deno' ;; esac; }`,
     // Only a blocked SIGUSR1 keeps Deno from opening its inspector. `lock` and `elect` must receive it to forward it.
     `drafty_mask='env --block-signal=USR1'`,
     `case " $* " in " serve "* | " --"*) ;; *" lock "* | *" elect "*) drafty_mask= ;; esac`,
@@ -128,8 +126,8 @@ function launcher(deno: string, flags: readonly string[]): string {
 }
 
 /**
- * The bundler's `require` loads Deno's whole Node layer when the program starts, for a table that most calls never draw.
- * This one loads a module when it is asked for: it halves the time of `drafty --version`.
+ * The bundler's `require` loads Deno's whole Node compatibility layer at startup, only for the table library.
+ * Loading modules on demand halves the startup time.
  */
 function withLazyRequire(bundle: string): string {
   return bundle
@@ -143,17 +141,17 @@ async function run(args: string[]): Promise<{ ok: boolean; stderr: string }> {
     stdout: "null",
     stderr: "piped",
     env: { NO_COLOR: "1" },
-    signal: AbortSignal.timeout(COMPILE_LIMIT_MS),
+    signal: AbortSignal.timeout(COMPILE_TIMEOUT_MS),
   });
   const { success, stderr } = await child.output();
   return { ok: success, stderr: new TextDecoder().decode(stderr) };
 }
 
-/** The most telling line of Deno's complaint. */
-function reasonOf(stderr: string): string {
-  const [complaint = ""] = stderr.split("Stack backtrace:");
-  const lines = complaint.split("\n").map((line) => line.trim()).filter((line) => line !== "");
+/** Extracts the most informative line of Deno's error output. */
+function extractReason(stderr: string): string {
+  const [message = ""] = stderr.split("Stack backtrace:");
+  const lines = message.split("\n").map((line) => line.trim()).filter((line) => line !== "");
   const line = lines.find((line) => line.includes("denort")) ??
-    (lines.includes("Caused by:") ? lines.at(-1) : lines[0]) ?? "no reason was given";
-  return line.replace(/^\d+: /, ""); // its number in a list of causes
+    (lines.includes("Caused by:") ? lines.at(-1) : lines[0]) ?? "unknown reason";
+  return line.replace(/^\d+: /, ""); // strip the cause's number
 }

@@ -1,6 +1,6 @@
 /**
- * fast-check as all tests use it. By itself it makes about ten items at most, whatever `maxLength` says: a test of 150
- * steps, or of 100,000 bytes, would pass without having seen them.
+ * fast-check, configured to honor `maxLength`. By default it generates at most about ten items, so a test
+ * meant for 150 steps would pass without ever seeing that many.
  *
  * @module
  */

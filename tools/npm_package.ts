@@ -1,16 +1,15 @@
 /**
- * `deno task npm`: makes the client library as an npm package in `build/npm`, out of the same source that Deno runs.
- * `npm publish ./build/npm` would publish it. Without the dot, npm takes that for a repository on GitHub.
+ * `deno task npm`: builds the client library as an npm package in `build/npm`. Publish it with `npm publish
+ * ./build/npm`; without the `./`, npm reads the path as a GitHub repository.
  *
- * Deno itself turns TypeScript into JavaScript and declarations, file by file, so that the version of the one tool that
- * is pinned anyway decides what comes out.
+ * Deno emits the JavaScript and declarations, so the output depends only on the pinned Deno version.
  *
  * @module
  */
 import { VERSION } from "../src/version.ts";
 
 const ROOT = new URL("../", import.meta.url);
-/** What the package consists of: the client and what it imports. */
+/** The client and its dependencies. */
 const FOLDERS = ["src/client", "src/encodings", "packraft"] as const;
 const WORKAROUNDS = "src/platform/deno/workarounds/node_sockets.ts";
 const ENTRIES = {
@@ -21,37 +20,40 @@ const ENTRIES = {
 
 if (import.meta.main) {
   const output = Deno.args[0] ?? "build/npm";
-  await makeNpmPackage(output);
-  console.log(`${output}: @drafty/drafty ${VERSION}; look at it with "npm pack --dry-run ./${output}"`);
+  await buildNpmPackage(output);
+  console.log(`${output}: @drafty/drafty ${VERSION}; inspect it with "npm pack --dry-run ./${output}"`);
 }
 
-/** Makes the package in `output`, which is replaced. */
-export async function makeNpmPackage(output: string): Promise<void> {
+/** Builds the package, replacing `output`. */
+export async function buildNpmPackage(output: string): Promise<void> {
   await Deno.remove(output, { recursive: true }).catch((error) => {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
   });
   await Deno.mkdir(output, { recursive: true });
   const folder = await Deno.realPath(output);
-  const sources = [...FOLDERS.flatMap(sourcesIn), WORKAROUNDS];
+  const sources = [...FOLDERS.flatMap(findSources), WORKAROUNDS];
   await transpile(sources, folder);
   for (const source of sources) {
-    for (const ending of [".js", ".d.ts"]) {
-      const path = source.replace(/\.ts$/, ending);
+    for (const extension of [".js", ".d.ts"]) {
+      const path = source.replace(/\.ts$/, extension);
       const text = await Deno.readTextFile(`${folder}/${path}`);
-      await Deno.writeTextFile(`${folder}/${path}`, forNpm(path, text));
+      await Deno.writeTextFile(`${folder}/${path}`, rewriteForNpm(path, text));
     }
   }
   await Deno.writeTextFile(`${folder}/package.json`, JSON.stringify(manifest(), null, 2) + "\n");
   // The other documents are not in the package, so links to them would lead nowhere.
-  const readme = (await Deno.readTextFile(new URL("docs/client.md", ROOT)))
-    .replaceAll(/\[([^\]]+)\]\((\w+\.md)[^)]*\)/g, "$1 (see `docs/$2` of drafty)");
+  const readme = (await Deno.readTextFile(new URL("docs/guides/client.md", ROOT)))
+    .replaceAll(/\[([^\]]+)\]\((?!https:|#)([^)]+)\)/g, (_, label, target) => {
+      const path = new URL(target, "file:///docs/guides/").pathname.slice(1);
+      return `${label} (\`${path}\` in the drafty repository)`;
+    });
   await Deno.writeTextFile(`${folder}/README.md`, readme);
   await Deno.copyFile(new URL("LICENSE", ROOT), `${folder}/LICENSE`);
 }
 
-function sourcesIn(folder: string): string[] {
+function findSources(folder: string): string[] {
   return [...Deno.readDirSync(new URL(folder, ROOT))].flatMap(({ name, isDirectory }) => {
-    if (isDirectory) return sourcesIn(`${folder}/${name}`);
+    if (isDirectory) return findSources(`${folder}/${name}`);
     return name.endsWith(".ts") ? [`${folder}/${name}`] : [];
   }).sort();
 }
@@ -67,14 +69,14 @@ async function transpile(sources: readonly string[], folder: string): Promise<vo
   if (!success) throw new Error(`deno transpile failed: ${new TextDecoder().decode(stderr)}`);
 }
 
-/** Modules import files that are there, and nobody learns where the package was made. `path` is from its top. */
-function forNpm(path: string, text: string): string {
-  const toTop = "../".repeat(path.split("/").length - 1);
-  // Else a project whose `lib` ends with es2022 finds errors in our declarations.
+/** Rewrites imports to `.js` and removes absolute build paths. `path` is relative to the package root. */
+function rewriteForNpm(path: string, text: string): string {
+  const toRoot = "../".repeat(path.split("/").length - 1);
+  // Without the reference, the declarations fail to compile in projects whose `lib` is es2022.
   const needsLib = path.endsWith(".d.ts") && /Disposable|Symbol\.(async)?[dD]ispose/.test(text);
   return (needsLib ? '/// <reference lib="esnext.disposable" />\n' : "") + text
     .replace(/^\/\/\/ <amd-module .*\n/m, "")
-    .replaceAll(`import("${ROOT.href}`, `import("${toTop}`)
+    .replaceAll(`import("${ROOT.href}`, `import("${toRoot}`)
     .replace(/((?:from|import)\s*\(?\s*"\.[^"]*)\.ts"/g, '$1.js"');
 }
 
@@ -88,7 +90,7 @@ function manifest() {
   return {
     name: "@drafty/drafty",
     version: VERSION,
-    description: "Client of drafty, a key-value server that is replicated by Raft",
+    description: "Client for drafty, a replicated key-value store built on Raft",
     keywords: ["raft", "key-value", "consensus", "client"],
     license: "MIT",
     type: "module",

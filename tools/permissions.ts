@@ -1,12 +1,11 @@
 /**
- * What drafty may do: the sockets it listens on and connects to, its files and the room on their disk, and (for the demo,
- * which starts nodes) other processes. One list for the tasks, the build and the artefact. A node gives up what it does
- * not need, and `drafty permissions` says with how much less it can begin.
+ * The Deno permissions shared by the tasks and the executable: network, files, free disk space and
+ * subprocesses. A node drops those it does not need, and `drafty permissions` prints a minimal set.
  *
  * @module
  */
 
-/** Each variable that the program reads or sets. */
+/** Every environment variable that the program reads or sets. */
 export const VARIABLES = [
   "DENO_KV_ACCESS_TOKEN",
   "DRAFTY_HISTORY",

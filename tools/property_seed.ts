@@ -1,6 +1,6 @@
 /**
- * Loaded before each test file of the tasks: the same commit gets the same inputs from fast-check, so a change fails for
- * what it did, and not for what chance found that day. `DRAFTY_PROPERTY_SEED=N` tries others, as `deno test` does each time.
+ * Preloaded by the test tasks to fix fast-check's seed, so that a commit always gets the same inputs.
+ * Override it with `DRAFTY_PROPERTY_SEED=N`. Plain `deno test` uses a random seed.
  *
  * @module
  */

@@ -41,7 +41,7 @@ export function generateConfigurationReference(): string {
   for (const [table, settings] of Object.entries(SETTINGS)) {
     const rows = Object.entries(settings).map(([key, description]) => {
       const limit = table === "limits" ? LIMIT_SETTINGS[key] : undefined;
-      const value = limit?.usual ?? defaults[`${table}.${key}`];
+      const value = limit?.defaultValue ?? defaults[`${table}.${key}`];
       const shown = value === undefined ? "" : `\`${JSON.stringify(value)}\``;
       const range = limit === undefined ? "" : ` Range: ${limit.min} to ${limit.max}.`;
       return `| \`${key}\` | ${shown} | ${description}${range} |`;
@@ -68,10 +68,10 @@ function readDefaults(): Record<string, unknown> {
     "cluster.linger_ms": config.lingerMs,
     "cluster.read_from": config.readFrom,
     "cluster.watch_history_bytes": config.watchHistoryBytes,
-    "cluster.console": config.hasConsole,
-    "cluster.log_messages": config.logsMessages,
-    "cluster.polite": config.isPolite,
-    "cluster.insecure": config.isInsecure,
+    "cluster.console": config.consoleEnabled,
+    "cluster.log_messages": config.logMessages,
+    "cluster.polite": config.polite,
+    "cluster.insecure": config.insecure,
     "storage.directory": config.storageDirectory,
     "storage.segment_bytes": config.segmentBytes,
     "storage.snapshot_after_bytes": config.snapshotAfterBytes,

@@ -1,9 +1,8 @@
 /**
- * Runs several test files as one: `deno test --preload=./FILE... tools/test_group.ts`
+ * Runs several test files in one isolate: `deno test --preload=./FILE... tools/test_group.ts`
  *
- * Deno starts an engine for each test file, and loads and compiles drafty anew in each. Most files take longer for that
- * than for their tests. A failure still names the file and the line of its test. To import the files here would need the
- * permission to read.
+ * Deno otherwise loads and compiles drafty once per file, which takes longer than most files' tests. Failures
+ * still report their own file and line. Unlike a dynamic import, `--preload` needs no read permission.
  *
  * @module
  */

@@ -1,51 +1,50 @@
 /**
- * Runs `deno` several times side by side, and adds up what its tests count.
+ * Runs `deno` jobs in parallel and collects their test counts.
  *
- * Deno gives a test all the time in the world. One that waits in vain would hold up the whole run and never be named. So
- * each job has a limit, and its output ends with the name of the test that did not end.
+ * Deno has no default test timeout, so each job has one. The output of a job that times out ends with the
+ * name of the hung test.
  *
  * @module
  */
 import { killAll, processTree } from "../src/cli/commands/lock/process_tree.ts";
 
-/** One call of `deno`, and what to call it. */
+/** One invocation of `deno`. */
 export interface Job {
   readonly name: string;
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** Whether other jobs run the same tests: then only its failures are counted. */
+  /** Other jobs run the same tests, so only this job's failures are counted. */
   readonly isRepeat?: boolean;
   /** Whether a skipped test counts as a failure, because no other job runs it. */
-  readonly mayNotSkip?: boolean;
-  /** After this time it is killed and has failed. Far above what a busy machine needs. */
-  readonly limitMs: number;
+  readonly failOnSkip?: boolean;
+  /** The job is killed and fails after this long. Leave a wide margin for busy hosts. */
+  readonly timeoutMs: number;
 }
 
-/** What a job came to. */
 export interface Outcome {
   readonly job: Job;
-  readonly isGood: boolean;
+  readonly ok: boolean;
   readonly seconds: number;
   readonly passed: number;
   readonly failed: number;
   readonly ignored: number;
-  /** What it said of its failures; nothing if it had none. */
+  /** Failure output, or empty on success. */
   readonly failures: string;
 }
 
 const SKIPPED =
   "has skipped tests that no other job runs; take its folder out of PURE_FOLDERS in tools/run_tests.ts";
-/** How many characters of a job's failures are said again. */
-const MAX_REPEATED = 8_000;
-/** How long output may take to arrive after its job has ended. A process that the job left behind keeps the pipe open. */
-const LAST_OUTPUT_MS = 5_000;
-/** Where nodes of tests may listen: below the ports that systems give to outgoing connections. */
+/** Limits the failure output repeated in the final report. */
+const MAX_FAILURE_CHARS = 8_000;
+/** How long to wait for output after a job exits. An orphaned process can keep the pipe open. */
+const DRAIN_TIMEOUT_MS = 5_000;
+/** Test nodes listen below the ephemeral port range. */
 const FIRST_PORT = 10_000;
 const PORTS = 20_000;
 
 /**
- * Runs the jobs in `laneCount` lanes, each the next one that is left. What a job prints comes out in one piece when it has
- * ended, or as it comes if it runs alone. Each lane has ports of its own: a node that is down keeps its place.
+ * Runs up to `laneCount` jobs concurrently. Output is buffered until a job exits, unless it is the only job.
+ * Each lane has its own port range, so no other job can take a stopped node's port.
  */
 export async function runJobs(jobs: readonly Job[], laneCount: number): Promise<Outcome[]> {
   const left = [...jobs];
@@ -62,7 +61,7 @@ export async function runJobs(jobs: readonly Job[], laneCount: number): Promise<
 }
 
 async function run(job: Job, env: Readonly<Record<string, string>>, isAlone: boolean): Promise<Outcome> {
-  const sinceMs = performance.now();
+  const startMs = performance.now();
   const child = new Deno.Command(Deno.execPath(), {
     args: [...job.args],
     env: { NO_COLOR: "1", ...env, ...job.env },
@@ -70,61 +69,65 @@ async function run(job: Job, env: Readonly<Record<string, string>>, isAlone: boo
     stdout: "piped",
     stderr: "piped",
   }).spawn();
-  const enough = new AbortController();
+  const stopReading = new AbortController();
   const texts = Promise.all([
-    textOf(child.stdout, enough.signal, isAlone ? Deno.stdout : undefined),
-    textOf(child.stderr, enough.signal, isAlone ? Deno.stderr : undefined),
+    readText(child.stdout, stopReading.signal, isAlone ? Deno.stdout : undefined),
+    readText(child.stderr, stopReading.signal, isAlone ? Deno.stderr : undefined),
   ]);
-  let isOverdue = false;
+  let timedOut = false;
   const limit = setTimeout(async () => {
-    isOverdue = true;
+    timedOut = true;
     killAll(await processTree(child.pid), "SIGKILL");
-  }, job.limitMs);
+  }, job.timeoutMs);
   const { success } = await child.status;
   clearTimeout(limit);
-  const patience = setTimeout(() => enough.abort(), LAST_OUTPUT_MS);
+  const drainTimer = setTimeout(() => stopReading.abort(), DRAIN_TIMEOUT_MS);
   const [text, errors] = await texts;
-  clearTimeout(patience);
-  const seconds = (performance.now() - sinceMs) / 1_000;
+  clearTimeout(drainTimer);
+  const seconds = (performance.now() - startMs) / 1_000;
   if (!isAlone) console.log(`-- ${job.name} (${seconds.toFixed(1)} s)\n${text.trim()}`);
-  // The last one: a test may print what another run has counted.
+  // Use the last summary: a test may print that of a nested run.
   const summary = [...text.matchAll(/(\d+) passed[^|]*\| (\d+) failed(?:[^|\n]*\| (\d+) ignored)?/g)].at(-1);
   const failed = Number(summary?.[2] ?? 0);
   const ignored = Number(summary?.[3] ?? 0);
-  const isGood = success && !(job.mayNotSkip === true && ignored > 0);
+  const ok = success && !(job.failOnSkip === true && ignored > 0);
   return {
     job,
-    isGood,
+    ok,
     seconds,
     passed: Number(summary?.[1] ?? 0),
-    // A job can fail without a failed test: a file that does not load, say. None of its tests has run then.
-    failed: isGood ? failed : Math.max(1, failed),
+    // A job can fail without a failed test, for example if a file does not load.
+    failed: ok ? failed : Math.max(1, failed),
     ignored,
-    failures: isGood ? "" : success ? SKIPPED : isOverdue ? overdue(job, text) : failuresIn(text, errors),
+    failures: ok
+      ? ""
+      : success
+      ? SKIPPED
+      : timedOut
+      ? formatTimeout(job, text)
+      : extractFailures(text, errors),
   };
 }
 
-function overdue({ limitMs }: Job, text: string): string {
-  return `did not end within ${limitMs / 1_000} s, and was killed. Its last lines:\n${
-    text.slice(-MAX_REPEATED / 4)
-  }`;
+function formatTimeout({ timeoutMs }: Job, text: string): string {
+  return `timed out after ${timeoutMs / 1_000} s; last output:\n${text.slice(-MAX_FAILURE_CHARS / 4)}`;
 }
 
-function failuresIn(text: string, errors: string): string {
+function extractFailures(text: string, errors: string): string {
   const errorsAt = text.lastIndexOf("\n ERRORS \n");
-  return errorsAt < 0 ? errors.slice(-MAX_REPEATED) : text.slice(errorsAt).slice(0, MAX_REPEATED);
+  return errorsAt < 0 ? errors.slice(-MAX_FAILURE_CHARS) : text.slice(errorsAt).slice(0, MAX_FAILURE_CHARS);
 }
 
-/** All of a stream, or what has come until `enough`; handed on as it comes, if there is somebody. */
-async function textOf(
+/** Reads a stream until it ends or the signal aborts, optionally echoing it. */
+async function readText(
   stream: ReadableStream<Uint8Array>,
-  enough: AbortSignal,
+  stopReading: AbortSignal,
   to?: { write(bytes: Uint8Array): Promise<number> },
 ): Promise<string> {
   const decoder = new TextDecoder();
   let text = "";
   const reader = stream.getReader();
-  enough.addEventListener("abort", () => reader.cancel());
+  stopReading.addEventListener("abort", () => reader.cancel());
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
     await to?.write(chunk.value);
     text += decoder.decode(chunk.value, { stream: true });

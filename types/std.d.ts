@@ -1,5 +1,5 @@
-// The standard library as npm carries it (`deno-std`) ships without types. These declare the few
-// functions that drafty uses, so that strict type checks reach through them.
+// The npm build of the standard library (`deno-std`) has no types. These cover the functions that drafty
+// uses.
 
 declare module "@std/assert" {
   export class AssertionError extends Error {}

@@ -1,8 +1,8 @@
-// A proxy that delivers each byte so much later, in both directions:
+// A TCP proxy that adds a fixed delay in each direction:
 //
 //	delay MICROSECONDS PORT:TARGETPORT...
 //
-// It is written in Go because the timers of Deno count whole milliseconds. It ends when its input does.
+// Written in Go because Deno's timers have millisecond resolution. Exits when stdin closes.
 package main
 
 import (
@@ -18,7 +18,7 @@ import (
 
 const host = "127.0.0.1:"
 
-type piece struct {
+type chunk struct {
 	bytes []byte
 	due   time.Time
 }
@@ -36,7 +36,7 @@ func main() {
 		}
 		go serve(listener, host+target, delay)
 	}
-	fmt.Println("listens")
+	fmt.Println("listening")
 	io.Copy(io.Discard, os.Stdin)
 }
 
@@ -51,34 +51,34 @@ func serve(listener net.Listener, target string, delay time.Duration) {
 			near.Close()
 			continue
 		}
-		go carry(near, far, delay)
-		go carry(far, near, delay)
+		go forward(near, far, delay)
+		go forward(far, near, delay)
 	}
 }
 
-// Reads on while earlier pieces wait: a long line holds many at once.
-func carry(from, to net.Conn, delay time.Duration) {
-	pieces := make(chan piece, 1024)
-	defer close(pieces)
-	go deliver(pieces, to)
+// Keeps reading while earlier chunks wait, so that the delay does not limit bandwidth.
+func forward(from, to net.Conn, delay time.Duration) {
+	chunks := make(chan chunk, 1024)
+	defer close(chunks)
+	go deliver(chunks, to)
 	buffer := make([]byte, 256*1024)
 	for {
 		count, err := from.Read(buffer)
 		if err != nil {
 			return
 		}
-		pieces <- piece{append([]byte(nil), buffer[:count]...), time.Now().Add(delay)}
+		chunks <- chunk{append([]byte(nil), buffer[:count]...), time.Now().Add(delay)}
 	}
 }
 
-func deliver(pieces <-chan piece, to net.Conn) {
+func deliver(chunks <-chan chunk, to net.Conn) {
 	defer to.Close()
-	for one := range pieces {
+	for next := range chunks {
 		// Not time.Sleep, which also rounds up to a millisecond.
-		for left := time.Until(one.due); left > 0; left = time.Until(one.due) {
+		for left := time.Until(next.due); left > 0; left = time.Until(next.due) {
 			wait := syscall.NsecToTimespec(int64(left))
 			syscall.Nanosleep(&wait, nil)
 		}
-		to.Write(one.bytes)
+		to.Write(next.bytes)
 	}
 }

@@ -1,5 +1,5 @@
-// Loads an etcd cluster as `drafty bench` loads one of drafty: so many loops over so many connections, each of which sends
-// its next request when it has the answer to the last. Prints one JSON object with the same names.
+// A closed-loop load generator for etcd, equivalent to `drafty bench`.
+// Prints one JSON object with the same field names.
 package main
 
 import (
@@ -19,17 +19,17 @@ import (
 
 const (
 	requestTimeout = 10 * time.Second
-	// Of what is about many keys.
+	// For range reads and preload transactions.
 	longTimeout = 60 * time.Second
 	keyPrefix   = "bench-"
 	pageSize    = 100
-	// etcd takes 128 in a transaction.
-	preloadedAtOnce = 100
-	// How much of what was missed is made up for.
+	// etcd allows 128 operations per transaction.
+	preloadBatchSize = 100
+	// The largest backlog that the rate limiter makes up in a burst.
 	catchUp = 100 * time.Millisecond
 )
 
-type figures struct {
+type report struct {
 	Workload string  `json:"workload"`
 	Inflight int     `json:"inflight"`
 	PerS     float64 `json:"per_s"`
@@ -40,7 +40,7 @@ type figures struct {
 	Errors   int     `json:"errors"`
 }
 
-// What one loop has measured. Each has its own, so that none waits for another.
+// Per-loop results, kept separate to avoid lock contention.
 type tally struct {
 	within      int
 	errors      int
@@ -50,13 +50,13 @@ type tally struct {
 func main() {
 	endpoints := flag.String("endpoints", "127.0.0.1:2379", "client addresses, separated by commas")
 	work := flag.String("work", "put", "put, get, page, page-back or preload")
-	inflight := flag.Int("inflight", 1, "requests under way at once")
-	connections := flag.Int("connections", 1, "they share so many")
-	seconds := flag.Float64("seconds", 3, "how long is measured")
-	warmUp := flag.Float64("warm-up", 1, "how long before that")
-	keys := flag.Int("keys", 100000, "how many keys there are")
+	inflight := flag.Int("inflight", 1, "concurrent requests")
+	connections := flag.Int("connections", 1, "number of connections")
+	seconds := flag.Float64("seconds", 3, "measurement duration in seconds")
+	warmUp := flag.Float64("warm-up", 1, "warm-up duration in seconds")
+	keys := flag.Int("keys", 100000, "number of keys")
 	valueBytes := flag.Int("value-bytes", 256, "the size of a value")
-	perSecond := flag.Float64("per-second", 0, "begin at most so many; 0 for as many as are answered")
+	perSecond := flag.Float64("per-second", 0, "request rate limit; 0 for unlimited")
 	flag.Parse()
 
 	clients := make([]*clientv3.Client, *connections)
@@ -76,13 +76,13 @@ func main() {
 	case "preload":
 		preload(clients, *inflight, *keys, value)
 	case "put", "get", "page", "page-back":
-		run(clients, *work, *inflight, *keys, value, duration(*warmUp), duration(*seconds), &pace{perSecond: *perSecond, next: time.Now()})
+		run(clients, *work, *inflight, *keys, value, duration(*warmUp), duration(*seconds), &rateLimiter{perSecond: *perSecond, next: time.Now()})
 	default:
-		fail(fmt.Errorf("-work %s: give put, get, page, page-back or preload", *work))
+		fail(fmt.Errorf("-work %s: expected put, get, page, page-back or preload", *work))
 	}
 }
 
-func run(clients []*clientv3.Client, work string, inflight, keys int, value string, warmUp, measured time.Duration, p *pace) {
+func run(clients []*clientv3.Client, work string, inflight, keys int, value string, warmUp, measured time.Duration, p *rateLimiter) {
 	from := time.Now().Add(warmUp)
 	end := from.Add(measured)
 	tallies := make([]tally, inflight)
@@ -95,7 +95,7 @@ func run(clients []*clientv3.Client, work string, inflight, keys int, value stri
 		}(i)
 	}
 	group.Wait()
-	result := figures{Workload: work, Inflight: inflight}
+	result := report{Workload: work, Inflight: inflight}
 	within := 0
 	var all []float64
 	for _, t := range tallies {
@@ -104,7 +104,7 @@ func run(clients []*clientv3.Client, work string, inflight, keys int, value stri
 		all = append(all, t.latenciesMs...)
 	}
 	if len(all) == 0 {
-		fail(fmt.Errorf("no %s was answered", work))
+		fail(fmt.Errorf("no %s succeeded", work))
 	}
 	sort.Float64s(all)
 	result.PerS = float64(within) / measured.Seconds()
@@ -119,23 +119,23 @@ func run(clients []*clientv3.Client, work string, inflight, keys int, value stri
 	}
 }
 
-func loop(client *clientv3.Client, work string, keys int, value string, from, end time.Time, random *rand.Rand, t *tally, p *pace) {
-	for began := p.turn(); began.Before(end); {
-		err := request(client, work, keyOf(random.Intn(keys)), value)
+func loop(client *clientv3.Client, work string, keys int, value string, from, end time.Time, random *rand.Rand, t *tally, p *rateLimiter) {
+	for start := p.wait(); start.Before(end); {
+		err := request(client, work, formatKey(random.Intn(keys)), value)
 		now := time.Now()
-		// By its end: one that takes longer than all that is measured counts too.
+		// Use the completion time, so that a request spanning the whole window counts too.
 		isMeasured := !now.Before(from)
 		if err == nil {
 			if !now.Before(from) && !now.After(end) {
 				t.within++
 			}
 			if isMeasured {
-				t.latenciesMs = append(t.latenciesMs, now.Sub(began).Seconds()*1000)
+				t.latenciesMs = append(t.latenciesMs, now.Sub(start).Seconds()*1000)
 			}
 		} else if isMeasured {
 			t.errors++
 		}
-		began = p.turn()
+		start = p.wait()
 	}
 }
 
@@ -161,15 +161,15 @@ func request(client *clientv3.Client, work, key, value string) error {
 	return err
 }
 
-// Lets so many requests a second begin, as src/cli/commands/bench/load/rate_limiter.ts does.
-type pace struct {
+// Limits the request rate, as src/cli/commands/bench/load/rate_limiter.ts does.
+type rateLimiter struct {
 	perSecond float64
 	mutex     sync.Mutex
 	next      time.Time
 }
 
-// Returns when the next request may begin: the time that it is then.
-func (p *pace) turn() time.Time {
+// Blocks until the next request may start, and returns the current time.
+func (p *rateLimiter) wait() time.Time {
 	now := time.Now()
 	if p.perSecond == 0 {
 		return now
@@ -188,17 +188,17 @@ func (p *pace) turn() time.Time {
 	return time.Now()
 }
 
-// Writes each key once, many at a time.
+// Writes each key once, in batches.
 func preload(clients []*clientv3.Client, inflight, keys int, value string) {
 	var group sync.WaitGroup
 	for i := 0; i < inflight; i++ {
 		group.Add(1)
 		go func(i int) {
 			defer group.Done()
-			for from := i * preloadedAtOnce; from < keys; from += inflight * preloadedAtOnce {
+			for from := i * preloadBatchSize; from < keys; from += inflight * preloadBatchSize {
 				var puts []clientv3.Op
-				for key := from; key < from+preloadedAtOnce && key < keys; key++ {
-					puts = append(puts, clientv3.OpPut(keyOf(key), value))
+				for key := from; key < from+preloadBatchSize && key < keys; key++ {
+					puts = append(puts, clientv3.OpPut(formatKey(key), value))
 				}
 				limited, cancel := context.WithTimeout(context.Background(), longTimeout)
 				if _, err := clients[i%len(clients)].Txn(limited).Then(puts...).Commit(); err != nil {
@@ -211,7 +211,7 @@ func preload(clients []*clientv3.Client, inflight, keys int, value string) {
 	group.Wait()
 }
 
-func keyOf(number int) string {
+func formatKey(number int) string {
 	return fmt.Sprintf("%s%08d", keyPrefix, number)
 }
 

@@ -1,15 +1,15 @@
 /**
- * The three processes of the floor, and a client for them.
+ * Starts the three processes of the floor benchmark and generates load for them.
  *
  * @module
  */
 import { fileURLToPath } from "node:url";
 import { LatencyHistogram } from "../../src/cli/commands/bench/load/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { ANSWER_BYTES, HOST, readAll, REQUEST_BYTES, writeAll } from "./bytes.ts";
+import { HOST, readAll, REQUEST_BYTES, RESPONSE_BYTES, writeAll } from "./bytes.ts";
 
 const NODE = fileURLToPath(new URL("node.ts", import.meta.url));
-const ANSWER_BUFFER_BYTES = 64 * 1024;
+const RESPONSE_BUFFER_BYTES = 64 * 1024;
 
 export interface FloorLoad {
   readonly inflight: number;
@@ -18,7 +18,7 @@ export interface FloorLoad {
 }
 
 export class FloorCluster implements AsyncDisposable {
-  /** The leader's first. */
+  /** Leader first. */
   readonly pids: readonly number[];
   readonly #port: number;
   readonly #children: readonly Deno.ChildProcess[];
@@ -39,7 +39,7 @@ export class FloorCluster implements AsyncDisposable {
     return new FloorCluster(port, [leader, ...followers], folder);
   }
 
-  /** Keeps so many requests under way. Returns how many answers came, and how long each took. */
+  /** Keeps `inflight` requests in flight and returns their latencies. */
   async load({ inflight, connections, seconds }: FloorLoad): Promise<LatencyHistogram> {
     const latencies = new LatencyHistogram();
     const endMs = performance.now() + seconds * 1_000;
@@ -55,13 +55,13 @@ export class FloorCluster implements AsyncDisposable {
         void writeAll(connection, requests.subarray(0, count * REQUEST_BYTES));
       };
       send(own);
-      await readAll(connection, ANSWER_BUFFER_BYTES, (bytes) => {
-        const count = Math.floor(bytes.length / ANSWER_BYTES);
+      await readAll(connection, RESPONSE_BUFFER_BYTES, (bytes) => {
+        const count = Math.floor(bytes.length / RESPONSE_BYTES);
         const nowMs = performance.now();
-        for (const beganMs of sentMs.splice(0, count)) latencies.add(nowMs - beganMs);
+        for (const startedMs of sentMs.splice(0, count)) latencies.add(nowMs - startedMs);
         if (nowMs < endMs) send(count);
         else if (sentMs.length === 0) connection.close();
-        return count * ANSWER_BYTES;
+        return count * RESPONSE_BYTES;
       });
     }));
     return latencies;
@@ -74,7 +74,7 @@ export class FloorCluster implements AsyncDisposable {
   }
 }
 
-/** Resolves when the node listens. */
+/** Resolves once the node is listening. */
 async function startNode(args: readonly (string | number)[]): Promise<Deno.ChildProcess> {
   const child = new Deno.Command(Deno.execPath(), {
     args: ["run", "--allow-all", "--quiet", NODE, ...args.map(String)],
@@ -83,7 +83,7 @@ async function startNode(args: readonly (string | number)[]): Promise<Deno.Child
   }).spawn();
   const output = child.stdout.getReader();
   const { done } = await output.read();
-  if (done) throw new Error("a process of the floor has ended before it listened");
+  if (done) throw new Error("a floor process exited before listening");
   output.releaseLock();
   return child;
 }

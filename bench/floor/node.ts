@@ -1,7 +1,8 @@
 /**
- * A process of the floor: what three nodes cannot do without to make a write durable on a majority. The leader sends
- * what has come to two followers, appends and syncs it, and answers when one of them has synced it too. There is no
- * Raft, no store and no checksum. As in drafty, two batches are under way, and the next one gathers meanwhile.
+ * One process of the floor: a baseline that does only the I/O needed to make a write durable on a majority,
+ * without Raft, a store or checksums. The leader sends each batch to two followers, appends and fsyncs it,
+ * and responds once a follower has done the same. As in drafty, up to two batches are in flight while the
+ * next one accumulates.
  *
  *     deno run -A bench/floor/node.ts PORT FILE [FOLLOWERPORT FOLLOWERPORT]
  *
@@ -9,23 +10,23 @@
  */
 import {
   ACKNOWLEDGEMENT_BYTES,
-  ANSWER_BYTES,
   BATCH_HEADER_BYTES,
   HOST,
-  numberAt,
   readAll,
+  readUint32,
   REQUEST_BYTES,
-  setNumberAt,
+  RESPONSE_BYTES,
   writeAll,
+  writeUint32,
 } from "./bytes.ts";
 
 const CLIENT_BUFFER_BYTES = 256 * 1024;
 const FOLLOWER_BUFFER_BYTES = 1024 * 1024;
-const MAX_BATCHES_UNDER_WAY = 2;
+const MAX_BATCHES_IN_FLIGHT = 2;
 
 interface Batch {
-  /** Who waits for it, and for how many answers. */
-  readonly owed: readonly { readonly client: Deno.Conn; readonly count: number }[];
+  /** Responses to send once the batch commits. */
+  readonly pending: readonly { readonly client: Deno.Conn; readonly count: number }[];
   isDurable: boolean;
   isAcknowledged: boolean;
 }
@@ -42,14 +43,14 @@ async function follow(port: number, file: Deno.FsFile): Promise<void> {
       let end = 0;
       let count = 0;
       while (bytes.length - end >= BATCH_HEADER_BYTES) {
-        const next = end + BATCH_HEADER_BYTES + numberAt(bytes, end);
+        const next = end + BATCH_HEADER_BYTES + readUint32(bytes, end);
         if (next > bytes.length) break;
         end = next;
         count++;
       }
       if (count > 0) {
         append(file, bytes.subarray(0, end));
-        setNumberAt(acknowledgement, 0, count);
+        writeUint32(acknowledgement, 0, count);
         void writeAll(leader, acknowledgement);
       }
       return end;
@@ -60,15 +61,15 @@ async function follow(port: number, file: Deno.FsFile): Promise<void> {
 class Leader {
   readonly #file: Deno.FsFile;
   readonly #followers: readonly Deno.Conn[];
-  /** Of each follower: the batches that it has not acknowledged, and the end of the last write to it. */
+  /** Unacknowledged batches per follower. */
   readonly #sent: Batch[][];
   readonly #writes: Promise<void>[];
-  readonly #answers = new Uint8Array(ANSWER_BYTES * CLIENT_BUFFER_BYTES / REQUEST_BYTES);
-  #owed: { client: Deno.Conn; count: number }[] = [];
+  readonly #responses = new Uint8Array(RESPONSE_BYTES * CLIENT_BUFFER_BYTES / REQUEST_BYTES);
+  #pending: { client: Deno.Conn; count: number }[] = [];
   #parts: Uint8Array[] = [];
   #bytes = 0;
-  #isDue = false;
-  #underWay = 0;
+  #isFlushScheduled = false;
+  #inFlight = 0;
 
   constructor(file: Deno.FsFile, followers: readonly Deno.Conn[]) {
     this.#file = file;
@@ -79,10 +80,10 @@ class Leader {
       void readAll(follower, ACKNOWLEDGEMENT_BYTES * 256, (bytes) => {
         let end = 0;
         for (; bytes.length - end >= ACKNOWLEDGEMENT_BYTES; end += ACKNOWLEDGEMENT_BYTES) {
-          for (const batch of this.#sent[i]?.splice(0, numberAt(bytes, end)) ?? []) {
+          for (const batch of this.#sent[i]?.splice(0, readUint32(bytes, end)) ?? []) {
             if (batch.isAcknowledged) continue;
             batch.isAcknowledged = true;
-            this.#maybeAnswer(batch);
+            this.#maybeRespond(batch);
           }
         }
         return end;
@@ -98,29 +99,29 @@ class Leader {
         const part = bytes.slice(0, count * REQUEST_BYTES);
         this.#parts.push(part);
         this.#bytes += part.length;
-        this.#owed.push({ client, count });
-        if (!this.#isDue) queueMicrotask(() => this.#flush());
-        this.#isDue = true;
+        this.#pending.push({ client, count });
+        if (!this.#isFlushScheduled) queueMicrotask(() => this.#flush());
+        this.#isFlushScheduled = true;
         return part.length;
       });
     }
   }
 
   #flush(): void {
-    this.#isDue = false;
-    if (this.#bytes === 0 || this.#underWay >= MAX_BATCHES_UNDER_WAY) return;
+    this.#isFlushScheduled = false;
+    if (this.#bytes === 0 || this.#inFlight >= MAX_BATCHES_IN_FLIGHT) return;
     const message = new Uint8Array(BATCH_HEADER_BYTES + this.#bytes);
-    setNumberAt(message, 0, this.#bytes);
+    writeUint32(message, 0, this.#bytes);
     let at = BATCH_HEADER_BYTES;
     for (const part of this.#parts) {
       message.set(part, at);
       at += part.length;
     }
-    const batch: Batch = { owed: this.#owed, isDurable: false, isAcknowledged: false };
-    this.#owed = [];
+    const batch: Batch = { pending: this.#pending, isDurable: false, isAcknowledged: false };
+    this.#pending = [];
     this.#parts = [];
     this.#bytes = 0;
-    this.#underWay++;
+    this.#inFlight++;
     for (const [i, follower] of this.#followers.entries()) {
       this.#sent[i]?.push(batch);
       this.#writes[i] = (this.#writes[i] ?? Promise.resolve()).then(() => writeAll(follower, message));
@@ -128,23 +129,23 @@ class Leader {
     queueMicrotask(() => {
       append(this.#file, message);
       batch.isDurable = true;
-      this.#maybeAnswer(batch);
+      this.#maybeRespond(batch);
     });
   }
 
-  #maybeAnswer({ owed, isDurable, isAcknowledged }: Batch): void {
+  #maybeRespond({ pending, isDurable, isAcknowledged }: Batch): void {
     if (!isDurable || !isAcknowledged) return;
-    for (const { client, count } of owed) {
-      void writeAll(client, this.#answers.slice(0, count * ANSWER_BYTES)).catch(() => {}); // it may have gone
+    for (const { client, count } of pending) {
+      void writeAll(client, this.#responses.slice(0, count * RESPONSE_BYTES)).catch(() => {}); // client disconnected
     }
-    this.#underWay--;
+    this.#inFlight--;
     this.#flush();
   }
 }
 
 async function* listen(port: number): AsyncGenerator<Deno.TcpConn> {
   const listener = Deno.listen({ hostname: HOST, port });
-  console.log("listens");
+  console.log("listening");
   for await (const connection of listener) {
     connection.setNoDelay(true);
     yield connection;
@@ -158,7 +159,7 @@ async function connect(port: number): Promise<Deno.Conn> {
 }
 
 const [port, path, ...followerPorts] = Deno.args;
-if (path === undefined) throw new RangeError("give a port and the path of a file");
+if (path === undefined) throw new RangeError("usage: node.ts PORT FILE [FOLLOWERPORT...]");
 const file = Deno.openSync(path, { write: true, create: true, truncate: true });
 if (followerPorts.length === 0) await follow(Number(port), file);
 else {

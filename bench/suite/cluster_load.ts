@@ -1,28 +1,28 @@
 /**
- * Three real nodes under load, as most parts want them.
+ * Helpers for running a load against three node processes.
  *
  * @module
  */
 import {
   benchValue,
-  connectionsFor,
+  defaultConnections,
+  type HostLimits,
   LoadClients,
-  type LoadFigures,
-  type MachineLimits,
+  type LoadOperation,
+  type LoadResult,
   measureLimits,
   preload,
   runLoad,
-  type Work,
 } from "../../src/cli/commands/bench/load/mod.ts";
 import { TestCluster, type TestClusterOptions } from "../../tests/chaos/cluster.ts";
 
-export const USUAL_KEYS = 100_000;
-export const USUAL_VALUE_BYTES = 256;
+export const DEFAULT_KEYS = 100_000;
+export const DEFAULT_VALUE_BYTES = 256;
 const WARM_UP_SECONDS = 1;
 const PRELOAD_CONNECTIONS = 4;
 
 export interface ClusterLoad {
-  readonly work: Work;
+  readonly work: LoadOperation;
   readonly inflight: number;
   readonly seconds: number;
   readonly keys?: number;
@@ -30,7 +30,7 @@ export interface ClusterLoad {
   readonly oneShot?: boolean;
 }
 
-/** Calls `use` with a cluster that has a leader. No node may end by itself meanwhile. */
+/** Calls `use` with a cluster that has a leader. Throws if a node exits unexpectedly. */
 export async function withCluster<Result>(
   use: (cluster: TestCluster) => Promise<Result>,
   options: TestClusterOptions = {},
@@ -38,27 +38,37 @@ export async function withCluster<Result>(
   await using cluster = await TestCluster.start(options);
   await cluster.waitForLeader();
   const result = await use(cluster);
-  if (cluster.surprises.length > 0) {
-    throw new Error(`${cluster.surprises.join("\n")}\n${cluster.lastLines()}`);
+  if (cluster.unexpectedExits.length > 0) {
+    throw new Error(`${cluster.unexpectedExits.join("\n")}\n${cluster.lastLines()}`);
   }
   return result;
 }
 
-/** Warms up, and measures. */
-export async function loadCluster(cluster: TestCluster, load: ClusterLoad): Promise<LoadFigures> {
-  const { work, inflight, seconds, keys = USUAL_KEYS, valueBytes = USUAL_VALUE_BYTES, oneShot } = load;
-  using clients = new LoadClients(cluster.servers, connectionsFor(inflight), oneShot);
+/** Measures per load after a warm-up. */
+export async function loadCluster(cluster: TestCluster, load: ClusterLoad): Promise<LoadResult> {
+  const { work, inflight, seconds, keys = DEFAULT_KEYS, valueBytes = DEFAULT_VALUE_BYTES, oneShot } = load;
+  using clients = new LoadClients(cluster.servers, defaultConnections(inflight), oneShot);
   const value = benchValue(valueBytes);
-  return await runLoad(clients, { work, inflight, seconds, warmUpSeconds: WARM_UP_SECONDS, keys, value });
+  return await runLoad(clients, {
+    operation: work,
+    inflight,
+    seconds,
+    warmUpSeconds: WARM_UP_SECONDS,
+    keys,
+    value,
+  });
 }
 
 /** Writes each key once. */
-export async function preloadCluster(cluster: TestCluster, keys = USUAL_KEYS): Promise<void> {
+export async function preloadCluster(cluster: TestCluster, keys = DEFAULT_KEYS): Promise<void> {
   using clients = new LoadClients(cluster.servers, PRELOAD_CONNECTIONS);
-  await preload(clients, keys, benchValue(USUAL_VALUE_BYTES));
+  await preload(clients, keys, benchValue(DEFAULT_VALUE_BYTES));
 }
 
-/** What the machine takes at least, in the file system of the cluster. */
-export async function limitsOf(cluster: TestCluster, valueBytes = USUAL_VALUE_BYTES): Promise<MachineLimits> {
+/** Measures raw fsync latency on the cluster's file system, and loopback latency. */
+export async function measureHostLimits(
+  cluster: TestCluster,
+  valueBytes = DEFAULT_VALUE_BYTES,
+): Promise<HostLimits> {
   return await measureLimits(cluster.directory, valueBytes);
 }

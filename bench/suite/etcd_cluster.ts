@@ -1,17 +1,17 @@
 /**
- * Three etcd nodes on loopback, and the program that loads them.
+ * A three-node etcd cluster on loopback, and its load generator.
  *
  * @module
  */
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { eventually } from "../../tests/chaos/waiting.ts";
-import { buildGo, goFlags, goProblem, outputOf, run, Workshop } from "./programs.ts";
+import { buildGo, checkGoInstalled, goFlags, ProcessGroup, run, tryRun } from "./programs.ts";
 
 const HOST = "127.0.0.1";
 const IDS = [1, 2, 3];
 const ELECTION_LIMIT_MS = 30_000;
 
-/** What the load program prints for a load. */
+/** The load generator's output. */
 export interface EtcdLoad {
   readonly per_s: number;
   readonly p50_ms: number;
@@ -21,26 +21,23 @@ export interface EtcdLoad {
   readonly errors: number;
 }
 
-/** Why etcd cannot be measured here, or undefined where it can. */
-export async function etcdProblem(): Promise<string | undefined> {
-  if (await outputOf("etcd", ["--version"]) === undefined) return "etcd is not installed";
-  return await goProblem("go.etcd.io/etcd/clientv3");
+/** Returns the reason to skip etcd benchmarks, if any. */
+export async function checkEtcdInstalled(): Promise<string | undefined> {
+  if (await tryRun("etcd", ["--version"]) === undefined) return "etcd is not installed";
+  return await checkGoInstalled("go.etcd.io/etcd/clientv3");
 }
 
-/** How to ask for etcd's version: with its client, where that is installed. */
-export async function etcdVersionCall(): Promise<readonly [string, string]> {
-  return await outputOf("etcdctl", ["version"]) === undefined
-    ? ["etcd", "--version"]
-    : ["etcdctl", "version"];
+/** The command that prints etcd's version. Prefers etcdctl. */
+export async function etcdVersionCommand(): Promise<readonly [string, string]> {
+  return await tryRun("etcdctl", ["version"]) === undefined ? ["etcd", "--version"] : ["etcdctl", "version"];
 }
 
-/** Builds the program that loads etcd. */
 export async function buildEtcdLoad(path: string): Promise<void> {
   await buildGo("etcd", path);
 }
 
 export class EtcdCluster implements AsyncDisposable {
-  readonly #workshop = new Workshop();
+  readonly #processes = new ProcessGroup();
   readonly #loadProgram: string;
   readonly #nodes: readonly { readonly port: number; readonly child: Deno.ChildProcess }[];
   #leader: { readonly port: number; readonly pid: number } | undefined;
@@ -56,7 +53,7 @@ export class EtcdCluster implements AsyncDisposable {
     this.#nodes = addresses.map(({ id, peer, client, port }) => {
       const options = {
         "--name": `n${id}`,
-        "--data-dir": `${this.#workshop.folder}/${id}`,
+        "--data-dir": `${this.#processes.folder}/${id}`,
         "--listen-client-urls": client,
         "--advertise-client-urls": client,
         "--listen-peer-urls": peer,
@@ -64,11 +61,11 @@ export class EtcdCluster implements AsyncDisposable {
         "--initial-cluster": initial,
         "--initial-cluster-state": "new",
       };
-      return { port, child: this.#workshop.start("etcd", Object.entries(options).flat()) };
+      return { port, child: this.#processes.start("etcd", Object.entries(options).flat()) };
     });
   }
 
-  /** A cluster that has a leader. */
+  /** Resolves once a leader is elected. */
   static async start(loadProgram: string): Promise<EtcdCluster> {
     const cluster = new EtcdCluster(loadProgram);
     try {
@@ -86,11 +83,11 @@ export class EtcdCluster implements AsyncDisposable {
 
   /** The resident memory of the leader. */
   leaderMemoryBytes(): number {
-    const status = Deno.readTextFileSync(`/proc/${this.#required().pid}/status`);
+    const status = Deno.readTextFileSync(`/proc/${this.#requireLeader().pid}/status`);
     return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1] ?? NaN) * 1024;
   }
 
-  /** Loads the leader with the options of `bench/etcd/main.go`. */
+  /** Runs `bench/etcd/main.go` against the leader with these flags. */
   async load(options: Readonly<Record<string, string | number>>): Promise<EtcdLoad> {
     return JSON.parse(await this.#run(options)) as EtcdLoad;
   }
@@ -101,11 +98,11 @@ export class EtcdCluster implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#workshop[Symbol.asyncDispose]();
+    await this.#processes[Symbol.asyncDispose]();
   }
 
   async #run(options: Readonly<Record<string, string | number>>): Promise<string> {
-    const all = { ...options, endpoints: `${HOST}:${this.#required().port}` };
+    const all = { ...options, endpoints: `${HOST}:${this.#requireLeader().port}` };
     return await run(this.#loadProgram, goFlags(all));
   }
 
@@ -115,13 +112,13 @@ export class EtcdCluster implements AsyncDisposable {
         const metrics = await (await fetch(`http://${HOST}:${port}/metrics`)).text();
         if (/^etcd_server_is_leader 1$/m.test(metrics)) return { port, pid: child.pid };
       } catch {
-        // It does not listen yet.
+        // Not listening yet.
       }
     }
     return undefined;
   }
 
-  #required(): { readonly port: number; readonly pid: number } {
+  #requireLeader(): { readonly port: number; readonly pid: number } {
     if (this.#leader === undefined) throw new Error("etcd has no leader");
     return this.#leader;
   }

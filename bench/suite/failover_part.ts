@@ -1,15 +1,15 @@
 /**
- * How long there is no acknowledged write after the leader was killed.
+ * Time from killing the leader to the next acknowledged write.
  *
  * @module
  */
 import { measureFailovers } from "../failover.ts";
-import { spreadOf } from "../transfer.ts";
-import type { Context, Figure } from "./figures.ts";
+import { computePercentiles } from "../transfer.ts";
+import type { Context, Measurement } from "./measurements.ts";
 
-export async function measureFailover({ kills, say }: Context): Promise<Figure[]> {
-  say(`${kills} kills`);
-  const { medianMs, p99Ms, maxMs } = spreadOf(await measureFailovers(kills));
+export async function measureFailover({ kills, log }: Context): Promise<Measurement[]> {
+  log(`${kills} kills`);
+  const { medianMs, p99Ms, maxMs } = computePercentiles(await measureFailovers(kills));
   return [
     {
       name: `leader killed (${kills} times) to the next write: median`,

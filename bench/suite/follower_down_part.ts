@@ -1,23 +1,23 @@
 /**
- * A cluster of three of which one is dead: each write waits for both of the others.
+ * Puts with one of three nodes down, so that every write needs both remaining nodes.
  *
  * @module
  */
-import { aFollower } from "../recovery_cluster.ts";
+import { findFollower } from "../recovery_cluster.ts";
 import { loadCluster, withCluster } from "./cluster_load.ts";
-import { type Context, type Figure, figuresOfLoad, loadName } from "./figures.ts";
+import { type Context, loadName, type Measurement, summarizeLoad } from "./measurements.ts";
 
 const INFLIGHTS = [1, 64, 256];
 
-export async function measureFollowerDown({ seconds, say }: Context): Promise<Figure[]> {
+export async function measureFollowerDown({ seconds, log }: Context): Promise<Measurement[]> {
   return await withCluster(async (cluster) => {
-    await cluster.node(await aFollower(cluster)).kill();
-    const figures: Figure[] = [];
+    await cluster.node(await findFollower(cluster)).kill();
+    const measurements: Measurement[] = [];
     for (const inflight of INFLIGHTS) {
-      say(loadName("put", inflight));
+      log(loadName("put", inflight));
       const load = await loadCluster(cluster, { work: "put", inflight, seconds });
-      figures.push(...figuresOfLoad(`follower down: ${loadName("put", inflight)}`, load));
+      measurements.push(...summarizeLoad(`follower down: ${loadName("put", inflight)}`, load));
     }
-    return figures;
+    return measurements;
   });
 }

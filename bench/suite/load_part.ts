@@ -1,25 +1,25 @@
 /**
- * Puts and gets, from one at a time to many.
+ * Puts and gets at increasing concurrency.
  *
  * @module
  */
-import { limitsOf, loadCluster, preloadCluster, withCluster } from "./cluster_load.ts";
-import { type Context, type Figure, figuresOfLimits, figuresOfLoad, loadName } from "./figures.ts";
+import { loadCluster, measureHostLimits, preloadCluster, withCluster } from "./cluster_load.ts";
+import { type Context, loadName, type Measurement, summarizeLimits, summarizeLoad } from "./measurements.ts";
 
 const INFLIGHTS = [1, 16, 64, 256, 1_024];
 
-export async function measureLoads({ seconds, say }: Context): Promise<Figure[]> {
+export async function measureLoads({ seconds, log }: Context): Promise<Measurement[]> {
   return await withCluster(async (cluster) => {
-    const limits = await limitsOf(cluster);
-    const figures = figuresOfLimits(limits);
+    const limits = await measureHostLimits(cluster);
+    const measurements = summarizeLimits(limits);
     for (const work of ["put", "get"] as const) {
       if (work === "get") await preloadCluster(cluster);
       for (const inflight of INFLIGHTS) {
-        say(loadName(work, inflight));
+        log(loadName(work, inflight));
         const load = await loadCluster(cluster, { work, inflight, seconds });
-        figures.push(...figuresOfLoad(loadName(work, inflight), load, limits));
+        measurements.push(...summarizeLoad(loadName(work, inflight), load, limits));
       }
     }
-    return figures;
+    return measurements;
   });
 }

@@ -1,14 +1,14 @@
 /**
- * The codec and the abstracted server alone, as `deno bench` measures them.
+ * Runs the codec and Raft core microbenchmarks.
  *
  * @module
  */
 import { fileURLToPath } from "node:url";
-import type { Context, Figure } from "./figures.ts";
+import type { Context, Measurement } from "./measurements.ts";
 
 const FILES = ["codec_bench.ts", "server_bench.ts"];
 
-/** What `deno bench --json` gives, as far as it is used here. */
+/** A subset of the output of `deno bench --json`. */
 interface BenchReport {
   readonly benches: readonly {
     readonly name: string;
@@ -16,10 +16,10 @@ interface BenchReport {
   }[];
 }
 
-export async function measureMicro({ say }: Context): Promise<Figure[]> {
-  say(FILES.join(", "));
+export async function measureMicro({ log }: Context): Promise<Measurement[]> {
+  log(FILES.join(", "));
   const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["bench", "--quiet", "--no-check", "--allow-all", "--json", ...FILES.map(pathOf)],
+    args: ["bench", "--quiet", "--no-check", "--allow-all", "--json", ...FILES.map(resolvePath)],
     stdin: "null",
     env: { NO_COLOR: "1" },
   }).output();
@@ -32,6 +32,6 @@ export async function measureMicro({ say }: Context): Promise<Figure[]> {
   });
 }
 
-function pathOf(file: string): string {
+function resolvePath(file: string): string {
   return fileURLToPath(new URL(`../${file}`, import.meta.url));
 }

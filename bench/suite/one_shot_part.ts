@@ -1,26 +1,26 @@
 /**
- * Clients that connect for each request, as the command line does.
+ * Clients that open a connection per request, as the CLI does.
  *
  * @module
  */
 import { loadCluster, preloadCluster, withCluster } from "./cluster_load.ts";
-import { type Context, type Figure, figuresOfLoad, loadName } from "./figures.ts";
+import { type Context, loadName, type Measurement, summarizeLoad } from "./measurements.ts";
 
 const INFLIGHTS = [1, 16, 64];
-/** Few enough that they are there soon: it is connections that are measured. */
+/** Keeps the preload short. */
 const KEYS = 1_000;
 
-export async function measureOneShot({ seconds, say }: Context): Promise<Figure[]> {
+export async function measureOneShot({ seconds, log }: Context): Promise<Measurement[]> {
   return await withCluster(async (cluster) => {
     await preloadCluster(cluster, KEYS);
-    const figures: Figure[] = [];
+    const measurements: Measurement[] = [];
     for (const work of ["put", "get"] as const) {
       for (const inflight of INFLIGHTS) {
-        say(loadName(work, inflight));
+        log(loadName(work, inflight));
         const load = await loadCluster(cluster, { work, inflight, seconds, keys: KEYS, oneShot: true });
-        figures.push(...figuresOfLoad(loadName(`one-shot ${work}`, inflight), load));
+        measurements.push(...summarizeLoad(loadName(`one-shot ${work}`, inflight), load));
       }
     }
-    return figures;
+    return measurements;
   });
 }

@@ -1,13 +1,13 @@
 /**
- * The parts of the suite, in the order in which they run.
+ * The parts of the suite, in run order.
  *
  * @module
  */
 import { measureConnect } from "./connect_part.ts";
-import { etcdProblem } from "./etcd_cluster.ts";
-import { measureBesideEtcd } from "./etcd_part.ts";
+import { checkEtcdInstalled } from "./etcd_cluster.ts";
+import { compareWithEtcd } from "./etcd_part.ts";
 import { measureFailover } from "./failover_part.ts";
-import type { Part } from "./figures.ts";
+import type { Part } from "./measurements.ts";
 import { measureFloor } from "./floor_part.ts";
 import { measureFollowerDown } from "./follower_down_part.ts";
 import { measureKeys } from "./keys_part.ts";
@@ -16,7 +16,7 @@ import { measureMemory } from "./memory_part.ts";
 import { measureMicro } from "./micro_part.ts";
 import { measureNetwork } from "./network_part.ts";
 import { measureOneShot } from "./one_shot_part.ts";
-import { goProblem } from "./programs.ts";
+import { checkGoInstalled } from "./programs.ts";
 import { measureRanges } from "./ranges_part.ts";
 import { measureRestarts } from "./recovery_part.ts";
 import { measureSimulator } from "./sim_part.ts";
@@ -25,38 +25,47 @@ import { measureValues } from "./values_part.ts";
 import { measureVersion } from "./version_part.ts";
 
 export const PARTS: readonly Part[] = [
-  { name: "load", says: "put and get, 1 to 1,024 in flight", run: measureLoads },
-  { name: "floor", says: "puts beside processes that only send, sync and answer", run: measureFloor },
+  { name: "load", description: "put and get, 1 to 1,024 in flight", run: measureLoads },
+  { name: "floor", description: "puts compared with an I/O-only baseline", run: measureFloor },
   {
     name: "network",
-    says: "puts with 0.5 and 5 ms between the nodes",
-    problem: goProblem,
+    description: "puts with 0.5 and 5 ms between the nodes",
+    problem: checkGoInstalled,
     run: measureNetwork,
   },
-  { name: "tls", says: "puts and gets with TLS beside the same without, in turns", run: measureTls },
-  { name: "one-shot", says: "clients that connect for each request", run: measureOneShot },
-  { name: "values", says: "values of 128 B to 64 KiB", run: measureValues },
-  { name: "keys", says: "few keys and many", run: measureKeys },
-  { name: "ranges", says: "pages of 100 pairs while writes go on, beside etcd", run: measureRanges },
-  { name: "follower-down", says: "puts with a follower down", run: measureFollowerDown },
-  { name: "memory", says: "resident memory of the leader", run: measureMemory },
-  { name: "failover", says: "the leader is killed", isOnce: true, run: measureFailover },
+  { name: "tls", description: "puts and gets with and without TLS", run: measureTls },
+  { name: "one-shot", description: "clients that connect for each request", run: measureOneShot },
+  { name: "values", description: "values of 128 B to 64 KiB", run: measureValues },
+  { name: "keys", description: "small and large key counts", run: measureKeys },
+  {
+    name: "ranges",
+    description: "100-key range reads under write load, compared with etcd",
+    run: measureRanges,
+  },
+  { name: "follower-down", description: "puts with a follower down", run: measureFollowerDown },
+  { name: "memory", description: "resident memory of the leader", run: measureMemory },
+  {
+    name: "failover",
+    description: "downtime after the leader is killed",
+    firstRoundOnly: true,
+    run: measureFailover,
+  },
   {
     name: "recovery",
-    says: "restart from the log and from a snapshot; puts during a snapshot",
-    isOnce: true,
+    description: "restart from the log and from a snapshot; puts during a snapshot",
+    firstRoundOnly: true,
     run: measureRestarts,
   },
-  { name: "connect", says: "Deno.openKv, beside a door without nodes and a file", run: measureConnect },
-  { name: "micro", says: "codec and abstracted server alone", run: measureMicro },
-  { name: "sim", says: "speed of the simulator", run: measureSimulator },
-  { name: "version", says: "drafty --version", isOnce: true, run: measureVersion },
+  { name: "connect", description: "Deno.openKv, compared with a stub store and SQLite", run: measureConnect },
+  { name: "micro", description: "codec and Raft core microbenchmarks", run: measureMicro },
+  { name: "sim", description: "speed of the simulator", run: measureSimulator },
+  { name: "version", description: "drafty --version", firstRoundOnly: true, run: measureVersion },
 ];
 
-/** Only where it is asked for. */
+/** Runs only on request. */
 export const ETCD_PART: Part = {
   name: "etcd",
-  says: "the same load for drafty and etcd, in turns",
-  problem: etcdProblem,
-  run: measureBesideEtcd,
+  description: "the same workloads on drafty and etcd",
+  problem: checkEtcdInstalled,
+  run: compareWithEtcd,
 };

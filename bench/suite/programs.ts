@@ -1,18 +1,18 @@
 /**
- * Other programs that parts of the suite build, start and ask.
+ * Builds and runs the external programs that the suite uses.
  *
  * @module
  */
 import { fileURLToPath } from "node:url";
 
-/** Where Debian's packages for Go have their sources, which are no modules. */
+/** Debian installs Go libraries in GOPATH layout, not as modules. */
 const GO_ENVIRONMENT = { GOPATH: "/usr/share/gocode", GO111MODULE: "off" };
 
-/** Why a Go program with these packages cannot be built here, or undefined where it can. */
-export async function goProblem(...packages: readonly string[]): Promise<string | undefined> {
-  if (await outputOf("go", ["version"]) === undefined) return "go is not installed";
+/** Returns a message if Go or one of the packages is missing. */
+export async function checkGoInstalled(...packages: readonly string[]): Promise<string | undefined> {
+  if (await tryRun("go", ["version"]) === undefined) return "go is not installed";
   for (const name of packages) {
-    if (await outputOf("go", ["list", name], GO_ENVIRONMENT) === undefined) {
+    if (await tryRun("go", ["list", name], GO_ENVIRONMENT) === undefined) {
       return `the Go package ${name} is not installed`;
     }
   }
@@ -24,7 +24,7 @@ export async function buildGo(name: string, path: string): Promise<void> {
   await run("go", ["build", "-o", path, source], GO_ENVIRONMENT);
 }
 
-/** What a program prints. Rejects if it fails. */
+/** Resolves to the program's stdout. Rejects if it fails. */
 export async function run(
   program: string,
   args: readonly string[],
@@ -35,18 +35,17 @@ export async function run(
   return new TextDecoder().decode(stdout);
 }
 
-/** What a program prints, or undefined where it is missing or fails. */
-export function outputOf(...call: Parameters<typeof run>): Promise<string | undefined> {
+/** Like `run`, but resolves to undefined if the program is missing or fails. */
+export function tryRun(...call: Parameters<typeof run>): Promise<string | undefined> {
   return run(...call).catch(() => undefined);
 }
 
-/** Options as Go's programs take them. */
 export function goFlags(options: Readonly<Record<string, string | number>>): string[] {
   return Object.entries(options).map(([name, value]) => `-${name}=${value}`);
 }
 
-/** A temporary folder, and servers that have their data there. All are gone at its end. */
-export class Workshop implements AsyncDisposable {
+/** Child processes and their temporary directory. Disposing kills them and removes it. */
+export class ProcessGroup implements AsyncDisposable {
   readonly folder = Deno.makeTempDirSync({ prefix: "drafty-bench-" });
   readonly #children: Deno.ChildProcess[] = [];
 
@@ -77,7 +76,7 @@ export class Workshop implements AsyncDisposable {
       try {
         child.kill("SIGKILL");
       } catch {
-        // It has ended.
+        // Already exited.
       }
     }
   };

@@ -1,11 +1,11 @@
 /**
- * Restarts with a full log and from a snapshot, and writes while a snapshot is taken.
+ * Restart times from the log and from a snapshot, and write latency during a snapshot.
  *
  * @module
  */
-import { medianOf } from "../../src/cli/commands/bench/load/mod.ts";
+import { lowerMedian } from "../../src/cli/commands/bench/load/mod.ts";
 import { measureRecovery } from "../recovery.ts";
-import type { Context, Figure, Goal } from "./figures.ts";
+import type { Context, Goal, Measurement } from "./measurements.ts";
 
 const RUNS = 3;
 const LIMIT_MS = 180_000;
@@ -18,23 +18,23 @@ const GOALS: Readonly<Record<string, Goal>> = {
   "restart of a follower from the snapshot: first ping": { atMost: 800 },
 };
 
-export async function measureRestarts({ entries, say }: Context): Promise<Figure[]> {
+export async function measureRestarts({ entries, log }: Context): Promise<Measurement[]> {
   const measured = await measureRecovery(
     { parts: new Set(PARTS), entries, runs: RUNS, limitMs: LIMIT_MS, isInOrder: false },
-    say,
+    log,
   );
   const values = Map.groupBy(measured, ({ what }) => what);
-  const figures = [...values].flatMap(([name, runs]): Figure[] => {
+  const measurements = [...values].flatMap(([name, runs]): Measurement[] => {
     const [first] = runs;
     if (first === undefined) return [];
     const goal = GOALS[name];
-    const value = medianOf(runs.map((run) => run.value));
+    const value = lowerMedian(runs.map((run) => run.value));
     return [{ name, value, unit: first.unit === "writes" ? "count" : first.unit, ...(goal && { goal }) }];
   });
-  const of = (name: string) => figures.find((figure) => figure.name === name)?.value ?? NaN;
+  const of = (name: string) => measurements.find((measurement) => measurement.name === name)?.value ?? NaN;
   const moved = of(DURING) - of(BEFORE);
-  return [...figures, {
-    name: "a snapshot moves the p99 of puts by",
+  return [...measurements, {
+    name: "put p99 increase during a snapshot",
     value: moved,
     unit: "ms",
     goal: { atMost: 10 },

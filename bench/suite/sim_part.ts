@@ -3,14 +3,14 @@
  *
  * @module
  */
-import { selfCommandOf } from "../self_command.ts";
-import type { Context, Figure } from "./figures.ts";
+import { draftyCommand } from "../self_command.ts";
+import type { Context, Measurement } from "./measurements.ts";
 
 const GOAL = { atLeast: 1_500 };
 
-export async function measureSimulator({ seeds, say }: Context): Promise<Figure[]> {
-  say(`${seeds} seeds`);
-  const { program, args } = selfCommandOf(["sim", "--seed", "1", "--seeds", `${seeds}`, "--json"]);
+export async function measureSimulator({ seeds, log }: Context): Promise<Measurement[]> {
+  log(`${seeds} seeds`);
+  const { program, args } = draftyCommand(["sim", "--seed", "1", "--seeds", `${seeds}`, "--json"]);
   const { success, stdout, stderr } = await new Deno.Command(program, { args: [...args], stdin: "null" })
     .output();
   const text = new TextDecoder().decode(stdout);
@@ -18,7 +18,7 @@ export async function measureSimulator({ seeds, say }: Context): Promise<Figure[
   const report = JSON.parse(text) as { simulated_ms: number; wall_ms: number; seeds: number };
   return [
     {
-      name: "simulator, times real time",
+      name: "simulated time / wall time",
       value: report.simulated_ms / report.wall_ms,
       unit: "×",
       goal: GOAL,

@@ -1,15 +1,15 @@
 /**
- * What TLS costs: the processor time of a request, of the client and of all nodes together, with TLS and without. Both
- * clusters stand there all the time and are loaded in turns, so that other programs disturb both alike.
+ * Measures TLS overhead as CPU time per request, summed over the client and all nodes. Both clusters stay up
+ * and run in alternating slices, so that host noise affects them equally.
  *
  * @module
  */
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient } from "../../src/client/mod.ts";
-import { processorNsOf } from "../processor_time.ts";
-import { selfCommandOf } from "../self_command.ts";
+import { readCpuTimeNs } from "../cpu_time.ts";
+import { draftyCommand } from "../self_command.ts";
 import { TlsFiles } from "../tls_files.ts";
-import type { Context, Figure } from "./figures.ts";
+import type { Context, Measurement } from "./measurements.ts";
 
 const NODE_COUNT = 3;
 const CLIENT_COUNT = 4;
@@ -20,13 +20,13 @@ const FIRST_WARM_UP_MS = 5_000;
 const WARM_UP_MS = 1_000;
 const MANY_INFLIGHT = 256;
 const INFLIGHTS = [1, 64, MANY_INFLIGHT];
-const WORKS = ["put", "get"] as const;
-/** Six nodes begin at once, and other programs may run beside them. */
+const OPERATIONS = ["put", "get"] as const;
+/** Six nodes start concurrently, possibly on a busy host. */
 const TIMEOUT_MS = 120_000;
-/** What a request with TLS may cost, as a multiple of one without. */
+/** Goal for CPU time per put with TLS, relative to plaintext. */
 const MAX_RATIO = 1.3;
 
-type Work = typeof WORKS[number];
+type Operation = typeof OPERATIONS[number];
 
 class Side {
   readonly #cluster: LocalCluster;
@@ -42,9 +42,9 @@ class Side {
     );
   }
 
-  /** Processor time in nanoseconds, and the number of requests. */
-  async load(work: Work, inflight: number, forMs: number): Promise<{ ns: number; count: number }> {
-    const beforeNs = this.#processorNs();
+  /** Returns the CPU time and the request count. */
+  async load(work: Operation, inflight: number, forMs: number): Promise<{ ns: number; count: number }> {
+    const beforeNs = this.#cpuTimeNs();
     const endMs = performance.now() + forMs;
     let count = 0;
     await Promise.all(Array.from({ length: inflight }, async (_, at) => {
@@ -54,55 +54,55 @@ class Side {
         await (work === "get" ? client.get(key) : client.put(key, VALUE));
       }
     }));
-    return { ns: this.#processorNs() - beforeNs, count };
+    return { ns: this.#cpuTimeNs() - beforeNs, count };
   }
 
-  async end(): Promise<void> {
+  async stop(): Promise<void> {
     for (const client of this.#clients) client.close();
     await this.#cluster.killAll();
   }
 
-  #processorNs(): number {
+  #cpuTimeNs(): number {
     const pids = [Deno.pid, ...this.#cluster.nodes.flatMap(({ pid }) => pid ?? [])];
-    return pids.reduce((sum, pid) => sum + processorNsOf(pid), 0);
+    return pids.reduce((sum, pid) => sum + readCpuTimeNs(pid), 0);
   }
 }
 
-export async function measureTls({ seconds, say }: Context): Promise<Figure[]> {
+export async function measureTls({ seconds, log }: Context): Promise<Measurement[]> {
   const folders = [1, 2].map(() => Deno.makeTempDirSync({ prefix: "drafty-tls-bench-" })) as [string, string];
   const files = new TlsFiles(folders[0]);
-  await files.addAuthority();
-  await files.certify(NODE_COUNT);
-  const withTls = new LocalCluster(folders[0], NODE_COUNT, selfCommandOf, { tables: files.table });
+  await files.addCa();
+  await files.issueNodeCertificates(NODE_COUNT);
+  const withTls = new LocalCluster(folders[0], NODE_COUNT, draftyCommand, { tables: files.table });
   const sides = [
     new Side(withTls, files.ca),
-    new Side(new LocalCluster(folders[1], NODE_COUNT, selfCommandOf), undefined),
+    new Side(new LocalCluster(folders[1], NODE_COUNT, draftyCommand), undefined),
   ] as const;
   try {
-    const figures: Figure[] = [];
-    say("both warm up");
-    // With TLS more code has to be compiled. Without this, that would be a part of the first figures.
+    const measurements: Measurement[] = [];
+    log("warming up");
+    // TLS has more code to JIT-compile, which would skew the first results.
     for (const side of sides) await side.load("put", MANY_INFLIGHT, FIRST_WARM_UP_MS);
     for (const inflight of INFLIGHTS) {
-      for (const work of WORKS) {
-        say(`${work}, ${inflight} in flight`);
+      for (const work of OPERATIONS) {
+        log(`${work}, ${inflight} in flight`);
         for (const side of sides) await side.load(work, inflight, WARM_UP_MS);
-        figures.push(...await compare(sides, work, inflight, seconds * 1_000));
+        measurements.push(...await compare(sides, work, inflight, seconds * 1_000));
       }
     }
-    return figures;
+    return measurements;
   } finally {
-    await Promise.all(sides.map((side) => side.end()));
+    await Promise.all(sides.map((side) => side.stop()));
     for (const folder of folders) Deno.removeSync(folder, { recursive: true });
   }
 }
 
 async function compare(
   sides: readonly [Side, Side],
-  work: Work,
+  work: Operation,
   inflight: number,
   forMs: number,
-): Promise<Figure[]> {
+): Promise<Measurement[]> {
   const sums = sides.map(() => ({ ns: 0, count: 0 })) as [Sum, Sum];
   for (let slice = 0; slice * SLICE_MS < forMs; slice++) {
     for (const at of slice % 2 === 0 ? [0, 1] : [1, 0]) {

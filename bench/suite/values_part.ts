@@ -3,22 +3,22 @@
  *
  * @module
  */
-import { sizeOf } from "../../src/cli/formats/render.ts";
-import { limitsOf, loadCluster, withCluster } from "./cluster_load.ts";
-import { type Context, type Figure, figuresOfLoad } from "./figures.ts";
+import { formatSize } from "../../src/cli/formats/render.ts";
+import { loadCluster, measureHostLimits, withCluster } from "./cluster_load.ts";
+import { type Context, type Measurement, summarizeLoad } from "./measurements.ts";
 
 const SIZES_BYTES = [128, 256, 1_024, 4_096, 16_384, 65_536];
 const INFLIGHT = 64;
-/** Few enough that the largest values fit into memory three times. */
+/** Few enough for three replicas of the largest values to fit in memory. */
 const KEYS = 1_000;
 const DISK_MEBIBYTES = 256;
 
-export async function measureValues({ seconds, say }: Context): Promise<Figure[]> {
+export async function measureValues({ seconds, log }: Context): Promise<Measurement[]> {
   return await withCluster(async (cluster) => {
-    const figures: Figure[] = [];
+    const measurements: Measurement[] = [];
     for (const valueBytes of SIZES_BYTES) {
-      say(sizeOf(valueBytes));
-      const limits = await limitsOf(cluster, valueBytes);
+      log(formatSize(valueBytes));
+      const limits = await measureHostLimits(cluster, valueBytes);
       const load = await loadCluster(cluster, {
         work: "put",
         inflight: INFLIGHT,
@@ -27,16 +27,16 @@ export async function measureValues({ seconds, say }: Context): Promise<Figure[]
         valueBytes,
       });
       const name = `put of ${valueBytes.toLocaleString("en-US")} B, ${INFLIGHT} in flight`;
-      figures.push(...figuresOfLoad(name, load, limits), {
-        name: `${name}: values a second`,
+      measurements.push(...summarizeLoad(name, load, limits), {
+        name: `${name}: payload per second`,
         value: load.perSecond * valueBytes / 1e6,
         unit: "MB",
       });
     }
-    const writtenMb = cluster.nodes.length * (figures.at(-1)?.value ?? NaN);
+    const writtenMb = cluster.nodes.length * (measurements.at(-1)?.value ?? NaN);
     const diskMb = diskMbPerSecond(`${cluster.directory}/bandwidth`);
-    return [...figures, { name: "the disk, a second", value: diskMb, unit: "MB" }, {
-      name: "the largest values, in the three logs that share the disk / the disk",
+    return [...measurements, { name: "disk bandwidth per second", value: diskMb, unit: "MB" }, {
+      name: "disk bandwidth utilization, largest values",
       value: writtenMb / diskMb,
       unit: "×",
       goal: { atLeast: 0.5 },
@@ -44,15 +44,15 @@ export async function measureValues({ seconds, say }: Context): Promise<Figure[]
   });
 }
 
-/** What one process can append to a file, if it syncs after each mebibyte. */
+/** Sequential write bandwidth with an fsync after each MiB. */
 function diskMbPerSecond(path: string): number {
   using file = Deno.openSync(path, { append: true, createNew: true });
   const bytes = new Uint8Array(1024 * 1024).fill(1);
-  const beganMs = performance.now();
+  const startedMs = performance.now();
   let writtenBytes = 0;
   for (let count = 0; count < DISK_MEBIBYTES; count++) {
     writtenBytes += file.writeSync(bytes);
     file.syncDataSync();
   }
-  return writtenBytes / 1e3 / (performance.now() - beganMs);
+  return writtenBytes / 1e3 / (performance.now() - startedMs);
 }

@@ -1,35 +1,35 @@
 /**
- * The time of the shortest call: `drafty --version`, the whole process.
+ * Startup time, measured as the wall time of `drafty --version`.
  *
  * @module
  */
-import { medianOf } from "../../src/cli/commands/bench/load/mod.ts";
+import { lowerMedian } from "../../src/cli/commands/bench/load/mod.ts";
 import { build } from "../../tools/build.ts";
-import type { Context, Figure } from "./figures.ts";
+import type { Context, Measurement } from "./measurements.ts";
 
 const RUNS = 21;
 
 /** A program and its arguments. */
-export type Call = readonly [program: string, ...args: string[]];
+export type Command = readonly [program: string, ...args: string[]];
 
-/** The medians of the times of some processes, which take turns. */
-export async function callMs(calls: readonly Call[]): Promise<number[]> {
+/** Runs the commands interleaved and returns the median duration of each. */
+export async function timeCommands(calls: readonly Command[]): Promise<number[]> {
   const timesMs = calls.map((): number[] => []);
   for (let run = 0; run <= RUNS; run++) {
     for (const [at, [program, ...args]] of calls.entries()) {
       const command = new Deno.Command(program, { args, stdin: "null", stdout: "null", stderr: "null" });
-      const beganMs = performance.now();
+      const startedMs = performance.now();
       const { success } = await command.output();
-      const tookMs = performance.now() - beganMs;
+      const tookMs = performance.now() - startedMs;
       if (!success) throw new Error(`${[program, ...args].join(" ")} failed`);
-      // The first finds its files on the disk.
+      // The first run warms the page cache.
       if (run > 0) timesMs[at]?.push(tookMs);
     }
   }
-  return timesMs.map(medianOf);
+  return timesMs.map(lowerMedian);
 }
 
-/** Calls `use` with the executable, built for it. */
+/** Builds a temporary executable and passes its path to `use`. */
 export async function withExecutable<Result>(use: (path: string) => Promise<Result>): Promise<Result> {
   const folder = await Deno.makeTempDir({ prefix: "drafty-bench-" });
   try {
@@ -40,10 +40,10 @@ export async function withExecutable<Result>(use: (path: string) => Promise<Resu
   }
 }
 
-export async function measureVersion({ say }: Context): Promise<Figure[]> {
-  say("building the executable");
+export async function measureVersion({ log }: Context): Promise<Measurement[]> {
+  log("building the executable");
   return await withExecutable(async (path) => {
-    const [ms = NaN] = await callMs([[path, "--version"]]);
-    return [{ name: "drafty --version, the whole process", value: ms, unit: "ms" }];
+    const [ms = NaN] = await timeCommands([[path, "--version"]]);
+    return [{ name: "drafty --version, wall time", value: ms, unit: "ms" }];
   });
 }

@@ -1,12 +1,12 @@
-// Whether the counter keeps what a state machine promises: `deno test` in this folder.
+// Run with `deno test` in this directory.
 import { checkStateMachine } from "@drafty/drafty/testing";
 import { Counter } from "./counter.ts";
 
-const bytesOf = (text: string) => new TextEncoder().encode(text);
+const encode = (text: string) => new TextEncoder().encode(text);
 
-Deno.test("the counter is a state machine", () => {
+Deno.test("Counter satisfies the state machine contract", () => {
   checkStateMachine(() => new Counter(), {
-    commands: ["1", "-20", "4000000000"].map(bytesOf),
-    questions: [bytesOf("")],
+    commands: ["1", "-20", "4000000000"].map(encode),
+    queries: [encode("")],
   });
 });

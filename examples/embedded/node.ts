@@ -1,8 +1,8 @@
-// A node inside your own program, here a cluster of one. In this folder:
+// Embeds a single-node cluster in a program. Run from this directory:
 //
 //     deno run --allow-net --allow-read --allow-write node.ts
 //
-// In a project of your own, let "@drafty/drafty" be the mod.ts of your checkout, as deno.json does here.
+// In your own project, map "@drafty/drafty" to mod.ts in your checkout, as deno.json does here.
 import { connect, parseClusterConfig, startNode } from "@drafty/drafty";
 
 const config = parseClusterConfig(
@@ -13,7 +13,7 @@ const config = parseClusterConfig(
   peer_port = 8001
   client_port = 9001
   `,
-  "node.ts", // what error messages call it
+  "node.ts", // source name for error messages
 );
 const node = await startNode({ config, node: 1, dataDirectory: "data", log: () => {} });
 

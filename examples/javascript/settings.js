@@ -1,11 +1,11 @@
-// Settings that several machines share, kept in drafty. The same file runs in Node, Bun and Deno:
+// Stores shared application settings in drafty. Runs in Node, Bun and Deno:
 //
-//     npm install                  (as long as it is not published: docs/client.md, "Getting it")
+//     npm install ../../build/npm   # after `deno task npm` in the repository root
 //     node settings.js 127.0.0.1:9001 greeting "good morning"
 //     bun settings.js 127.0.0.1:9001 greeting
 //     deno run --allow-net settings.js 127.0.0.1:9001
 //
-// The first sets one, the second shows it, the third shows all.
+// These commands set a value, print it, and list all settings.
 import process from "node:process";
 import { ClientError, connect } from "@drafty/drafty/client";
 
@@ -18,14 +18,14 @@ if (address.startsWith("-")) {
 
 let client;
 try {
-  // One node is enough to know: it says who leads. With all of them, any one may be down.
+  // One address is enough to find the leader. Pass them all to tolerate a node being down.
   client = await connect(address);
   if (value !== undefined) {
     const { version } = await client.put(PREFIX + name, value, { signal: AbortSignal.timeout(10_000) });
     console.log(`${name} is set: version ${version}`);
   } else if (name !== undefined) {
-    const found = await client.get(PREFIX + name);
-    console.log(found === undefined ? `${name} is not set` : found.text);
+    const entry = await client.get(PREFIX + name);
+    console.log(entry === undefined ? `${name} is not set` : entry.text);
   } else {
     for await (const { keyText, text } of client.list({ prefix: PREFIX })) {
       console.log(`${keyText.slice(PREFIX.length)} = ${text}`);
@@ -33,8 +33,8 @@ try {
   }
 } catch (error) {
   if (!(error instanceof ClientError)) throw error;
-  // The one case that a program has to think about: all others say that nothing was changed.
-  const advice = error.mayHaveTakenEffect ? " (look whether it is set before you go on)" : "";
+  // Unless this flag is set, a failed write was definitely not applied.
+  const advice = error.mayHaveTakenEffect ? " (read the setting to check whether it was written)" : "";
   console.error(error.message + advice);
   process.exitCode = 1;
 } finally {

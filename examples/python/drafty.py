@@ -1,4 +1,4 @@
-"""A client of drafty in one file: Python's standard library and docs/protocol.md, from which alone it was written.
+"""A single-file drafty client that uses only the standard library, written from docs/reference/protocol.md alone.
 
     from drafty import Client, NotDone, Unknown
 
@@ -6,12 +6,12 @@
         client.put(b"colour", b"green")
         client.get(b"colour")  # b"green"; None if there is no such key
 
-A write that returns was done, and done once, whatever happened to the nodes meanwhile. One that fails says what became
-of it: NotDone, or Unknown if nobody can tell. A client is for one thread. From a shell:
+A successful write is applied exactly once, even across retries and failovers. A failed write raises NotDone, or
+Unknown if it may have been applied. Client is not thread-safe. From a shell:
 
     python3 drafty.py 127.0.0.1:9001 put colour green
 
-A cluster that wants to know who asks is sent the `token`; from a shell it is in the variable DRAFTY_TOKEN. This client
+If the cluster requires authentication, pass `token` (or set DRAFTY_TOKEN in a shell). This client
 has no TLS, so it sends a token only to loopback addresses unless you pass `insecure=True` (`--insecure` in a shell).
 """
 
@@ -29,15 +29,15 @@ from typing import NamedTuple
 
 
 class NotDone(Exception):
-    """Nothing was changed, nor will be."""
+    """The request had no effect and never will."""
 
 
 class Unknown(Exception):
-    """The write may have taken effect, or may yet."""
+    """The write may have taken effect, or still may."""
 
 
 class ProtocolError(Exception):
-    """Bytes that are not packraft. The message is the error's name in the document."""
+    """Invalid packraft data. The message is the error code from docs/reference/protocol.md."""
 
 
 # ----------------------------------------------------------------------------------- the client
@@ -51,10 +51,10 @@ def is_loopback(host):
 
 
 class Client:
-    """Looks for the leader, and asks until there is an answer or `timeout` seconds have passed.
+    """Finds the leader and retries each request until it succeeds or `timeout` seconds have passed.
 
-    A node that is silent for `attempt_timeout` seconds is given up, and another asked. `cluster` is the uid of the cluster
-    that is meant; without it that of the first node that answers, from then on."""
+    After `attempt_timeout` seconds without a response, the client tries another node. `cluster` is the expected
+    cluster uid; by default, the uid of the first node that responds is pinned."""
 
     def __init__(self, *servers, timeout=5.0, attempt_timeout=1.0, cluster="", token="", insecure=False):
         self.servers = [(host.strip("[]"), int(port)) for host, _, port in (s.rpartition(":") for s in servers)]
@@ -64,28 +64,28 @@ class Client:
                               "on a trusted network, pass insecure=True or --insecure")
         self.timeout, self.attempt_timeout, self.cluster, self.token = timeout, attempt_timeout, cluster, token
         self.server, self.connection, self.stream = self.servers[0], None, None
-        self.begin_session()
+        self.start_session()
 
     def put(self, key, value):
-        """Sets a key. Returns the index of the log entry that did it."""
-        return self.ask("PutRequest", {**self.next_write(), "key": key, "value": value})["index"]
+        """Sets a key. Returns the write's log index."""
+        return self.call("PutRequest", {**self.next_write(), "key": key, "value": value})["index"]
 
     def delete(self, key):
-        """Removes a key. Returns whether it was there."""
-        return self.ask("DeleteRequest", {**self.next_write(), "key": key})["found"]
+        """Deletes a key. Returns whether it existed."""
+        return self.call("DeleteRequest", {**self.next_write(), "key": key})["found"]
 
     def get(self, key):
-        """The value of a key, or None. It sees every write that was answered before."""
-        answer = self.ask("GetRequest", {"key": key, "mode": "leader"})
-        return answer["value"] if answer["found"] else None
+        """Returns the value of a key, or None. The read is linearizable."""
+        response = self.call("GetRequest", {"key": key, "mode": "leader"})
+        return response["value"] if response["found"] else None
 
     def ping(self):
-        """The node that answers, its role, and the leader that it knows."""
-        return self.ask("PingRequest", {})
+        """Returns the responding node's id, role and current leader."""
+        return self.call("PingRequest", {})
 
     def status(self):
-        """The same, and how far its log has come."""
-        return self.ask("StatusRequest", {"includeActivity": False})
+        """Returns the responding node's status report."""
+        return self.call("StatusRequest", {"includeActivity": False})
 
     def close(self):
         if self.connection is not None:
@@ -99,67 +99,67 @@ class Client:
     def __exit__(self, *_):
         self.close()
 
-    # The cluster knows a write by its client and its number, and does it once ("Writes that take effect once").
+    # The cluster deduplicates writes by client id and sequence number.
 
-    def begin_session(self):
-        self.client_id, self.sequence, self.was_answered = secrets.token_bytes(16), 0, False
+    def start_session(self):
+        self.client_id, self.sequence, self.has_session = secrets.token_bytes(16), 0, False
 
     def next_write(self):
         self.sequence += 1
-        answered_up_to = self.sequence - 1 if self.was_answered else 0
-        return {"clientId": self.client_id, "sequence": self.sequence, "answeredUpTo": answered_up_to}
+        acknowledged_up_to = self.sequence - 1 if self.has_session else 0
+        return {"clientId": self.client_id, "sequence": self.sequence, "acknowledgedUpTo": acknowledged_up_to}
 
-    # What to do after each attempt ("Attempts" and "Refusals").
+    # The retry policy from docs/reference/protocol.md.
 
-    def ask(self, request, fields):
+    def call(self, request, fields):
         is_write = "sequence" in fields
         deadline = time.monotonic() + self.timeout
-        asked = set()  # since the last pause
-        failure, reason = NotDone, "there was no time to ask"
+        tried = set()  # since the last backoff
+        failure, reason = NotDone, "timed out before the first attempt"
         while deadline - time.monotonic() > 0.05:
-            asked.add(self.server)
-            name, answer = self.attempt(request, fields, deadline)
+            tried.add(self.server)
+            name, response = self.attempt(request, fields, deadline)
             if name == "RedirectResponse":
-                leader = (answer["host"], answer["clientPort"])
-                is_trusted = not self.token or leader in self.servers  # a token goes nowhere else
-                self.go_to(leader if is_trusted and leader not in asked else self.next_server(asked))
+                leader = (response["host"], response["clientPort"])
+                is_trusted = not self.token or leader in self.servers  # send the token only to configured servers
+                self.switch_to(leader if is_trusted and leader not in tried else self.next_server(tried))
                 continue
             if name != "ErrorResponse":
-                self.was_answered |= is_write
-                return answer
-            code, reason = answer["code"], f"{answer['code']}: {answer['message']}"
+                self.has_session |= is_write
+                return response
+            code, reason = response["code"], f"{response['code']}: {response['message']}"
             if code == "staleSequence":
-                self.begin_session()
+                self.start_session()
                 if failure is Unknown:
                     break
-                fields.update(self.next_write())  # no attempt can have done it: it is the first write of a new client
+                fields.update(self.next_write())  # not applied, so it is safe to retry in the new session
                 continue
-            if is_write and answer["outcome"] == "unknown":
+            if is_write and response["outcome"] == "unknown":
                 failure = Unknown
             if code in ("badRequest", "failedPrecondition", "unauthenticated", "forbidden"):
                 break
             if code in ("busy", "noSpace"):
-                time.sleep(min(answer["retryAfterMs"] / 1000, max(0, deadline - time.monotonic())))
-                asked.clear()
+                time.sleep(min(response["retryAfterMs"] / 1000, max(0, deadline - time.monotonic())))
+                tried.clear()
             else:
-                self.go_to(self.next_server(asked))
+                self.switch_to(self.next_server(tried))
         raise failure(reason)
 
-    def next_server(self, asked):
-        """One that was not asked since the last pause; after a pause, any."""
-        others = [server for server in self.servers if server not in asked]
+    def next_server(self, tried):
+        """Returns an untried server. If there is none, backs off and picks one at random."""
+        others = [server for server in self.servers if server not in tried]
         if others:
             return others[0]
         time.sleep(random.uniform(0.010, 0.020))
-        asked.clear()
+        tried.clear()
         return random.choice(self.servers)
 
-    def go_to(self, server):
+    def switch_to(self, server):
         self.close()
         self.server = server
 
     def attempt(self, request, fields, deadline):
-        """The answer of one node. Failures of the connection are told like refusals."""
+        """Sends the request to one node. Connection failures are returned as an ErrorResponse."""
         limit = min(self.attempt_timeout, deadline - time.monotonic())
         outcome = "notDone"
         try:
@@ -167,28 +167,28 @@ class Client:
                 self.connection = socket.create_connection(self.server, limit)
                 self.stream = self.connection.makefile("rb")
                 cluster = {"clusterId": "", "clusterUid": self.cluster}
-                name, answer = self.exchange("HelloRequest", {**cluster, "levels": [], "token": self.token})
+                name, response = self.exchange("HelloRequest", {**cluster, "levels": [], "token": self.token})
                 if name == "ErrorResponse":
                     self.close()
-                    return name, answer
-                self.cluster = self.cluster or answer["clusterUid"]
+                    return name, response
+                self.cluster = self.cluster or response["clusterUid"]
             outcome = "unknown"
             self.connection.settimeout(limit)
             return self.exchange(request, fields)
         except (OSError, ProtocolError) as error:
-            self.close()  # a late answer must not be taken for that of the next request
+            self.close()  # a late response must not be matched to the next request
             message = f"{self.server[0]}:{self.server[1]}: {error}"
             return "ErrorResponse", {"code": "timeout", "outcome": outcome, "message": message}
 
     def exchange(self, request, fields):
         transaction = secrets.token_hex(4)
         self.connection.sendall(encode(request, {"transactionId": transaction}, fields))
-        name, envelope, answer = decode(self.stream)
-        if envelope["transactionId"] == "":  # about the connection, and so about this request: it has no other
+        name, envelope, response = decode(self.stream)
+        if envelope["transactionId"] == "":  # a connection-level error applies to the only request in flight
             self.close()
         elif envelope["transactionId"] != transaction:
-            raise ProtocolError("an answer to something else")
-        return name, answer
+            raise ProtocolError("transaction id mismatch")
+        return name, response
 
 
 # ---------------------------------------------------------------------------------- messages
@@ -197,8 +197,8 @@ INTEGER, BOOL = range(2**53), (False, True)
 
 
 class Bytes(NamedTuple):
-    """A byte string or a text with its length in front. The other types are Python's own: a range is an integer in it,
-    a number so many bytes, a tuple an enumeration, a dict a record, [type, limit] a list."""
+    """A length-prefixed byte string or text. Other schemas are plain Python values: a range is a bounded varint,
+    an int a fixed number of bytes, a tuple an enum, a dict a record and [type, limit] a list."""
 
     lengths: range
     is_text: bool = False
@@ -215,7 +215,7 @@ HOST = {
     "version": Bytes(range(65), is_text=True), "uptimeMs": INTEGER,
     "keyCount": INTEGER, "dataBytes": INTEGER, "freeBytes": INTEGER,
 }
-SESSION = {"clientId": 16, "sequence": INTEGER, "answeredUpTo": INTEGER}
+SESSION = {"clientId": 16, "sequence": INTEGER, "acknowledgedUpTo": INTEGER}
 AGE = {"appliedIndex": INTEGER, "isAgeKnown": BOOL, "ageMs": INTEGER}
 CLUSTER = {"clusterId": Bytes(range(65), is_text=True), "clusterUid": Bytes(range(33), is_text=True)}
 MACHINE = {"machine": Bytes(range(65), is_text=True), "machineVersion": Bytes(range(65), is_text=True)}
@@ -223,37 +223,37 @@ CODE = (
     "noLeader", "leadershipLost", "busy", "badRequest", "staleSequence", "shuttingDown", "noSpace", "failedPrecondition",
     "clusterMismatch", "unauthenticated", "forbidden",
 )
-REFUSAL = {"code": CODE, "outcome": ("notDone", "unknown"), "retryAfterMs": INTEGER}
+ERROR = {"code": CODE, "outcome": ("notDone", "unknown"), "retryAfterMs": INTEGER}
 
 ENVELOPE = {"transactionId": Bytes(range(65), is_text=True)}
-ENVELOPES = (ENVELOPE, {**ENVELOPE, "headers": Bytes(range(1, 129))})  # by the flags of the frame
+ENVELOPES = (ENVELOPE, {**ENVELOPE, "headers": Bytes(range(1, 129))})  # indexed by the frame's flags
 LEVELS = {"levels": [Bytes(range(65), is_text=True), 256]}
 WORD, TEXT, PORT, MEMBER_ROLE = Bytes(range(33), True), Bytes(range(257), True), range(65536), ("voter", "learner")
 MEMBER = {
     "id": INTEGER, "host": Bytes(range(256), True), "peerPort": PORT, "clientPort": PORT, "role": MEMBER_ROLE,
-    **integers("life admission"), "endpoints": [{"name": WORD, "port": PORT}, 8],
+    **integers("incarnation admission"), "endpoints": [{"name": WORD, "port": PORT}, 8],
 }
 FOLLOWER = {
-    "id": INTEGER, "role": MEMBER_ROLE, "mode": ("probe", "replicate", "snapshot"), **integers("matchIndex silentMs"),
+    "id": INTEGER, "role": MEMBER_ROLE, "mode": ("probe", "replicate", "snapshot"), **integers("matchIndex sinceContactMs"),
 }
 VOTE = {
-    "id": INTEGER, "answer": ("none", "granted", "refused"),
-    "refusal": ("none", "staleTerm", "alreadyVoted", "logBehind", "leaderAlive", "removed"),
+    "id": INTEGER, "result": ("none", "granted", "rejected"),
+    "rejection": ("none", "staleTerm", "alreadyVoted", "logBehind", "leaderAlive", "removed"),
 }
 STATUS = {
     **NODE, **LOG, "leader": INTEGER, **HOST, **CLUSTER, **MACHINE,
-    "roleReason": TEXT, **integers("roleMs leaderSilentMs durableIndex"),
-    "writeObstacle": ("none", "noSpace", "noDescriptor", "fileTooLarge", "displacedFiles"),
+    "roleReason": TEXT, **integers("roleMs sinceLeaderContactMs durableIndex"),
+    "writeBlock": ("none", "noSpace", "noDescriptor", "fileTooLarge", "displacedFiles"),
     "configuration": {
         **integers("index term"), "clusterUid": WORD, "hasAddresses": BOOL, "members": [MEMBER, 16], **LEVELS,
     },
     "isConfigurationCommitted": BOOL,
     **integers("oldestWriteIndex oldestWriteMs waitingWrites readsUnconfirmed readsUnapplied"),
     "followers": [FOLLOWER, 16], "transferTo": INTEGER, "votes": [VOTE, 16],
-    "electionTimeoutMs": INTEGER, "isOutOfTouch": BOOL,
+    "electionTimeoutMs": INTEGER, "isOutOfSync": BOOL,
     "warnings": [TEXT, 16], **integers("snapshotIndex firstLogIndex"), "isAgeKnown": BOOL, "ageMs": INTEGER,
-    "traffic": [integers("id heartbeats entries elections snapshots others silentMs"), 16],
-    "paces": [integers("wallMs lastedMs reads writes readP50Us readP99Us writeP50Us writeP99Us"), 120],
+    "traffic": [integers("id heartbeats entries elections snapshots others sinceContactMs"), 16],
+    "rates": [integers("wallMs durationMs reads writes readP50Us readP99Us writeP50Us writeP99Us"), 120],
     "events": [{"wallMs": INTEGER, "kind": WORD, "text": TEXT, "leaderlessMs": INTEGER}, 64],
 }
 MESSAGES = {
@@ -269,14 +269,14 @@ MESSAGES = {
     "PutResponse": (0x84, {"index": INTEGER}),
     "DeleteResponse": (0x85, {"index": INTEGER, "found": BOOL}),
     "RedirectResponse": (0x86, {"leader": INTEGER, "host": Bytes(range(256), True), "clientPort": range(65536)}),
-    "ErrorResponse": (0x87, {**REFUSAL, "message": Bytes(range(1025), True), "reason": Bytes(range(65), True)}),
+    "ErrorResponse": (0x87, {**ERROR, "message": Bytes(range(1025), True), "reason": Bytes(range(65), True)}),
     "HelloResponse": (0x8c, {"node": INTEGER, **CLUSTER, **LEVELS}),
 }
 NAMES = {number: name for name, (number, _) in MESSAGES.items()}
 
 
 def encode(name, envelope, fields):
-    """A message as a frame."""
+    """Encodes a message as a frame."""
     number, kind = MESSAGES[name]
     flags = int("headers" in envelope)
     body = write(ENVELOPES[flags], envelope) + write(kind, fields)
@@ -285,7 +285,7 @@ def encode(name, envelope, fields):
 
 
 def decode(stream):
-    """The next message of a stream: its name, its envelope, its fields."""
+    """Reads the next frame and returns (name, envelope, fields)."""
     head = take(stream, 16)
     magic, version, number, flags, length, crc = struct.unpack(">4sBBHII", head)
     check(magic == b"pkrf", "badMagic")
@@ -302,7 +302,7 @@ def decode(stream):
 
 
 def write(kind, value):
-    """A value as bytes."""
+    """Encodes a value."""
     if isinstance(kind, dict):
         return b"".join(write(field, value[name]) for name, field in kind.items())
     if isinstance(kind, range):
@@ -310,7 +310,7 @@ def write(kind, value):
     if isinstance(kind, Bytes):
         data = value.encode() if kind.is_text else value
         if len(data) not in kind.lengths:
-            raise ValueError(f"{len(data)} bytes, and not {kind.lengths.start} to {kind.lengths.stop - 1}")
+            raise ValueError(f"{len(data)} bytes, expected {kind.lengths.start} to {kind.lengths.stop - 1}")
         return write(kind.lengths, len(data)) + data
     if isinstance(kind, list):
         return write(INTEGER, len(value)) + b"".join(write(kind[0], item) for item in value)
@@ -318,7 +318,7 @@ def write(kind, value):
 
 
 def read(kind, stream):
-    """The value that comes next."""
+    """Decodes the next value."""
     if isinstance(kind, dict):
         return {name: read(field, stream) for name, field in kind.items()}
     if isinstance(kind, range):
@@ -340,11 +340,11 @@ def read(kind, stream):
 
 def read_integer(stream, allowed, error):
     value = 0
-    for place in range(8):
+    for position in range(8):
         byte = take(stream, 1)[0]
-        value |= (byte & 127) << 7 * place
+        value |= (byte & 127) << 7 * position
         if byte < 128:
-            check(byte > 0 or place == 0, "nonCanonicalVarint")
+            check(byte > 0 or position == 0, "nonCanonicalVarint")
             check(value in INTEGER, "integerOutOfRange")
             check(value in allowed, error)
             return value
@@ -357,23 +357,23 @@ def take(stream, count):
     return data
 
 
-def check(is_right, error):
-    if not is_right:
+def check(condition, error):
+    if not condition:
         raise ProtocolError(error)
 
 
 if __name__ == "__main__":
-    WORDS = {"put": 2, "get": 1, "delete": 1}  # how many follow each command
+    ARGUMENT_COUNTS = {"put": 2, "get": 1, "delete": 1}  # per command
     insecure = sys.argv[1:2] == ["--insecure"]
     arguments = sys.argv[2:] if insecure else sys.argv[1:]
     address, command, *words = arguments if len(arguments) > 1 else ("", "")
-    if not address.rpartition(":")[2].isdigit() or WORDS.get(command) != len(words):
+    if not address.rpartition(":")[2].isdigit() or ARGUMENT_COUNTS.get(command) != len(words):
         sys.exit("usage: drafty.py [--insecure] HOST:PORT put KEY VALUE | get KEY | delete KEY")
     try:
         with Client(address, token=os.environ.get("DRAFTY_TOKEN", ""), insecure=insecure) as client:
-            answer = getattr(client, command)(*(os.fsencode(word) for word in words))
+            response = getattr(client, command)(*(os.fsencode(word) for word in words))
     except (NotDone, Unknown) as failure:
-        sys.exit(f"{'not done' if isinstance(failure, NotDone) else 'nobody knows whether it was done'}: {failure}")
-    if answer is None:
+        sys.exit(f"{'not done' if isinstance(failure, NotDone) else 'outcome unknown'}: {failure}")
+    if response is None:
         sys.exit("no such key")
-    print(answer.decode(errors="backslashreplace") if isinstance(answer, bytes) else answer)
+    print(response.decode(errors="backslashreplace") if isinstance(response, bytes) else response)

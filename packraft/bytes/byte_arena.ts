@@ -1,45 +1,46 @@
 /**
- * Short pieces of bytes that share large buffers: an array of its own costs more than half a microsecond. A buffer
- * lives as long as any of its pieces, so this is for pieces that are short-lived, or go in the order in which they
- * came.
+ * An arena allocator for small byte arrays, since allocating each one separately costs over 0.5 µs. Any live
+ * allocation retains its whole buffer, so use it only for data that is short-lived or released in FIFO order.
  *
  * @module
  */
 
 const BUFFER_BYTES = 64 * 1024;
-/** A piece that is longer than this part of a buffer gets a buffer of its own, so that little memory stays unused. */
-const PIECES = 8;
+/**
+ * Allocations larger than the buffer size divided by this get their own buffer, which limits wasted space.
+ */
+const LARGE_ALLOCATION_DIVISOR = 8;
 const NO_BYTES = new Uint8Array();
 
-/** Gives out pieces of memory that share buffers. */
+/** Allocates small byte arrays from shared buffers. */
 export class ByteArena {
   readonly #bufferBytes: number;
-  /** None until it is needed: there are many stores that are never asked. */
+  /** Allocated lazily, since many arenas are never used. */
   #buffer = NO_BYTES;
-  /** Its memory. Asking the array for it costs a call into the engine. */
+  /** Caches `#buffer.buffer`, whose getter calls into the engine. */
   #memory = NO_BYTES.buffer;
   #used = 0;
 
   /**
-   * Takes no memory yet.
+   * Creates an empty arena.
    *
-   * @param bufferBytes smaller buffers free memory sooner if somebody keeps one piece for long
+   * @param bufferBytes size of each shared buffer, which is how much one long-lived allocation can retain
    */
   constructor(bufferBytes = BUFFER_BYTES) {
     this.#bufferBytes = bufferBytes;
   }
 
-  /** A copy of bytes. */
+  /** Copies `bytes` into the arena. */
   copy(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
-    const copy = this.take(bytes.length);
+    const copy = this.allocate(bytes.length);
     copy.set(bytes);
     return copy;
   }
 
-  /** Room for `sizeBytes`, which is nobody else's; zeroed. */
-  take(sizeBytes: number): Uint8Array<ArrayBuffer> {
-    if (sizeBytes > this.#bufferBytes / PIECES) return new Uint8Array(sizeBytes);
-    // The length is looked at each time: it is 0 once someone has transferred a piece's buffer to another thread.
+  /** Allocates `sizeBytes` zeroed bytes. */
+  allocate(sizeBytes: number): Uint8Array<ArrayBuffer> {
+    if (sizeBytes > this.#bufferBytes / LARGE_ALLOCATION_DIVISOR) return new Uint8Array(sizeBytes);
+    // Don't cache the length: it drops to 0 if a caller transfers the buffer to another thread.
     if (this.#used + sizeBytes > this.#buffer.length || this.#buffer === NO_BYTES) {
       this.#buffer = new Uint8Array(this.#bufferBytes);
       this.#memory = this.#buffer.buffer;
@@ -47,7 +48,7 @@ export class ByteArena {
     }
     const start = this.#used;
     this.#used += sizeBytes;
-    // `subarray` would do the same in twice the time.
+    // Twice as fast as `subarray`.
     return new Uint8Array(this.#memory, start, sizeBytes);
   }
 }

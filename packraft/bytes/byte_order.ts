@@ -1,10 +1,10 @@
 /**
- * The order of keys.
+ * Lexicographic key order and key ranges.
  *
  * @module
  */
 
-/** Below 0 if `a`, or that part of it, comes before `b`, above 0 if after. */
+/** Compares `a` (or `length` bytes of it from `start`) with `b`. Negative if `a` sorts first, 0 if equal. */
 export function compareBytes(
   a: Uint8Array,
   b: Uint8Array,
@@ -19,21 +19,21 @@ export function compareBytes(
   return length - b.length;
 }
 
-/** Whether a key lies from `from` on and before `before`. An empty bound is none. */
+/** Whether `key` is in the half-open range `[from, before)`. An empty bound means unbounded. */
 export function isBetween(key: Uint8Array, from: Uint8Array, before: Uint8Array): boolean {
   return compareBytes(from, key) <= 0 && isBeforeEnd(key, before);
 }
 
-/** Whether a key comes before the end of a range. An empty end is none. */
+/** Whether `key` sorts before the exclusive `end`. An empty `end` means unbounded. */
 export function isBeforeEnd(key: Uint8Array, end: Uint8Array): boolean {
   return end.length === 0 || compareBytes(key, end) < 0;
 }
 
-/** The first key after all that begin with `prefix`; empty if there is none. */
-export function afterAllWith(prefix: Uint8Array): Uint8Array {
+/** Returns the exclusive upper bound of the keys with `prefix`, or an empty array if there is none. */
+export function prefixEnd(prefix: Uint8Array): Uint8Array {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 0xff) length--;
-  const bytes = new Uint8Array(prefix.subarray(0, length)); // not slice(): that of a Buffer shares its memory
+  const bytes = new Uint8Array(prefix.subarray(0, length)); // Buffer's slice() would not copy
   if (length > 0) bytes[length - 1] = (bytes[length - 1] ?? 0) + 1;
   return bytes;
 }

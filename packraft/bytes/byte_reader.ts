@@ -1,17 +1,33 @@
 /**
- * Takes primitive values off a piece of bytes, checking every length against what is left before it
- * allocates anything. The mirror of {@linkcode ByteWriter}.
+ * Decodes the primitives that {@linkcode ByteWriter} encodes. Every length is bounds-checked before
+ * allocating.
  *
  * @module
  */
 import { PackraftError } from "../errors.ts";
 
-// ignoreBOM keeps a leading U+FEFF: without it, decoding would drop it and a round trip would differ.
+// ignoreBOM preserves a leading U+FEFF, so that text round-trips.
 const textDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-/** For so few bytes, the decoder costs several times as much as a loop. Ids and hosts are shorter, and ASCII. */
+/**
+ * Up to this size a loop is several times faster than TextDecoder. Ids and host names are usually short
+ * ASCII.
+ */
 const SHORT_TEXT_BYTES = 64;
 
-/** A cursor over bytes that it does not own. Byte strings that it returns share that memory. */
+/**
+ * A read cursor over borrowed bytes. Returned byte strings are views, not copies. Truncated or invalid input
+ * throws {@linkcode PackraftError}.
+ *
+ * @example
+ * ```ts
+ * import { assertEquals } from "@std/assert";
+ * import { ByteReader } from "../mod.ts";
+ *
+ * const reader = new ByteReader(Uint8Array.of(0xac, 0x02, 2, 0x68, 0x69));
+ * assertEquals(reader.varint(), 300);
+ * assertEquals(reader.text(16), "hi");
+ * ```
+ */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   readonly #end: number;
@@ -24,39 +40,39 @@ export class ByteReader {
     this.#end = end;
   }
 
-  /** Where in the bytes the next value stands. */
+  /** The offset of the next byte to read. */
   get offset(): number {
     return this.#offset;
   }
 
-  /** How many bytes are left. */
+  /** The number of unread bytes. */
   get remaining(): number {
     return this.#end - this.#offset;
   }
 
-  /** Goes back to an `offset` that the reader was at before. */
+  /** Moves back to an earlier `offset`. */
   rewind(offset: number): void {
     this.#offset = offset;
   }
 
-  /** One byte. */
+  /** Reads one byte. */
   u8(): number {
     return this.#byteAt(this.#offset++);
   }
 
-  /** Two bytes, big-endian. */
+  /** Reads a big-endian 16-bit unsigned integer. */
   u16(): number {
     return this.u8() * 0x100 + this.u8();
   }
 
-  /** Four bytes, big-endian. */
+  /** Reads a big-endian 32-bit unsigned integer. */
   u32(): number {
     return this.u16() * 0x10000 + this.u16();
   }
 
-  /** A varint of at most 8 bytes and at most 2^53-1, in its shortest form: anything else is an error. */
+  /** Reads a varint of up to 8 bytes. Throws if it exceeds 2^53-1 or is not minimally encoded. */
   varint(): number {
-    // Four bytes make a number that bit operators can hold. The other loop handles longer or invalid varints.
+    // Fast path: four bytes fit in 32-bit arithmetic. Invalid varints fall back to #longVarint.
     if (this.#end - this.#offset >= 4) {
       const bytes = this.#bytes;
       let at = this.#offset;
@@ -71,7 +87,7 @@ export class ByteReader {
         this.#offset = at;
         return value;
       }
-      // Clock readings are this long, and every heartbeat has them.
+      // Longer varints are hot too: every heartbeat carries clock readings.
       let high = 0;
       for (let shift = 0; byte > 0x7f && shift < 28 && at < this.#end; shift += 7) {
         byte = bytes[at++] ?? 0;
@@ -104,7 +120,7 @@ export class ByteReader {
     throw new PackraftError("integerOutOfRange", `varint exceeds ${Number.MAX_SAFE_INTEGER}`);
   }
 
-  /** `count` bytes, shared with the source. */
+  /** Returns a view of the next `count` bytes. */
   raw(count: number): Uint8Array {
     this.#need(count);
     const start = this.#offset;
@@ -112,12 +128,12 @@ export class ByteReader {
     return this.#bytes.subarray(start, this.#offset);
   }
 
-  /** Bytes with their length in front, shared with the source. */
+  /** Returns a view of a length-prefixed byte string. */
   bytes(maxBytes: number): Uint8Array {
     return this.raw(this.#length(maxBytes, "byte string"));
   }
 
-  /** Goes past what {@linkcode ByteReader.bytes} would return, with the same checks. Returns how many bytes that were. */
+  /** Validates and skips a length-prefixed byte string. Returns its length. */
   skipBytes(maxBytes: number): number {
     const length = this.#length(maxBytes, "byte string");
     this.#need(length);
@@ -125,12 +141,12 @@ export class ByteReader {
     return length;
   }
 
-  /** UTF-8 text with its length in front. If it equals `likely`, returns that and makes no new string. */
+  /** Reads length-prefixed UTF-8. Returns `likely` without allocating if the text equals it. */
   text(maxBytes: number, likely = ""): string {
     const length = this.#length(maxBytes, "text");
     this.#need(length);
     if (length === likely.length && this.#isNext(likely)) return likely;
-    const short = length <= SHORT_TEXT_BYTES ? this.#shortAscii(length) : undefined;
+    const short = length <= SHORT_TEXT_BYTES ? this.#readShortAscii(length) : undefined;
     if (short !== undefined) return short;
     try {
       return textDecoder.decode(this.raw(length));
@@ -139,7 +155,7 @@ export class ByteReader {
     }
   }
 
-  /** Whether the next bytes are this ASCII text. If so, reads them. */
+  /** Consumes the ASCII `text` if it comes next. */
   #isNext(text: string): boolean {
     const { length } = text;
     for (let i = 0; i < length; i++) {
@@ -151,7 +167,7 @@ export class ByteReader {
   }
 
   /** The next `length` bytes as text, or undefined if they are not all ASCII. */
-  #shortAscii(length: number): string | undefined {
+  #readShortAscii(length: number): string | undefined {
     const units = new Array<number>(length);
     for (let i = 0; i < length; i++) {
       const byte = this.#bytes[this.#offset + i] ?? 0xff;
@@ -181,12 +197,15 @@ export class ByteReader {
   }
 }
 
-/** Four bytes, big-endian. Not through a DataView: making one would cost more than a small message. */
-export function wordAt(bytes: Uint8Array, at: number): number {
+/** Reads a big-endian u32. Creating a DataView would cost more than decoding a small message. */
+export function readU32(bytes: Uint8Array, at: number): number {
   const high = (bytes[at] ?? 0) << 8 | (bytes[at + 1] ?? 0);
   return (high << 16 | (bytes[at + 2] ?? 0) << 8 | (bytes[at + 3] ?? 0)) >>> 0;
 }
 
 function truncated(wantedBytes: number, leftBytes: number): PackraftError {
-  return new PackraftError("truncated", `${wantedBytes} B wanted, ${leftBytes} B left`);
+  return new PackraftError(
+    "truncated",
+    `unexpected end of input: need ${wantedBytes} B, have ${leftBytes} B`,
+  );
 }

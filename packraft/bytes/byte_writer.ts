@@ -1,26 +1,5 @@
 /**
- * Appends primitive values to a buffer that grows. The primitives are specified in `docs/protocol.md`.
- *
- * A new buffer costs about a microsecond, as much as all the rest of a small frame, so buffers are used again: with
- * {@linkcode ByteWriter.reset} where the bytes are used up at once, and with {@linkcode ByteWriter.take} and
- * {@linkcode ByteWriter.giveBack} where they leave while the next ones are already being written:
- *
- * ```ts
- * import { ByteWriter } from "./byte_writer.ts";
- *
- * const sent: number[] = [];
- * const send = async (bytes: Uint8Array) => void sent.push(...bytes);
- *
- * const writer = new ByteWriter();
- * writer.u8(1);
- * const first = writer.take(); // the writer goes on in other memory
- * const sending = send(first);
- * writer.u8(2); // does not touch what is being sent
- * await sending;
- * writer.giveBack(first); // the writer will use that memory again
- * await send(writer.take());
- * if (sent.join() !== "1,2") throw new Error("unreachable");
- * ```
+ * Encodes the primitives specified in `docs/reference/protocol.md` into a growable buffer.
  *
  * @module
  */
@@ -28,66 +7,83 @@ import { crc32 } from "./crc32.ts";
 import { PackraftError } from "../errors.ts";
 
 const textEncoder = new TextEncoder();
-/** The longest text whose length is a varint of one byte. */
+/** The longest text whose length prefix fits in one byte. */
 const SHORT_TEXT = 0x7f;
-/** Up to here, a loop is faster than the call that copies. */
+/** Up to this size a loop is faster than `set` or `fill`. */
 const SHORT_BYTES = 24;
-/** Memory that one burst made larger than this is not kept by {@linkcode ByteWriter.giveBack}. */
-const KEPT_BYTES = 1024 * 1024;
+/** Larger buffers are not recycled, so that one burst does not pin memory. */
+const MAX_RECYCLED_BYTES = 1024 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
-/** A growing buffer. */
+/**
+ * A growable write buffer. Out-of-range values throw {@linkcode PackraftError}.
+ *
+ * Allocating a buffer costs about 1 µs, as much as encoding a small frame, so reuse it: call
+ * {@linkcode ByteWriter.reset} if the bytes are consumed synchronously, or {@linkcode ByteWriter.take} and
+ * {@linkcode ByteWriter.recycle} to keep writing while they are in flight.
+ *
+ * @example
+ * ```ts
+ * import { assertEquals } from "@std/assert";
+ * import { ByteWriter } from "../mod.ts";
+ *
+ * const writer = new ByteWriter();
+ * writer.u8(1);
+ * const first = writer.take();
+ * writer.u8(2); // written to a different buffer
+ * assertEquals([...first], [1]);
+ * writer.recycle(first); // once it has been sent
+ * assertEquals([...writer.take()], [2]);
+ * ```
+ */
 export class ByteWriter {
-  /** None until something is written: many connections are never answered. */
+  /** Allocated lazily, since many connections are never written to. */
   #buffer: Uint8Array<ArrayBuffer> = NO_BYTES;
   #length = 0;
-  /** How far the writer may go without another check: to the end of the buffer, or to the limit. */
-  #room = 0;
+  /** The smaller of the buffer size and the current limit, so that a write needs only one check. */
+  #writableEnd = 0;
   #maxBytes: number;
-  /** The limit for the whole. A buffer that grew only to the limit of each piece would be copied for each. */
-  readonly #mostBytes: number;
-  /** The start of the piece to which the limit applies. */
+  /** Caps growth. Capping it at the `writeWithLimit` limit instead would copy the buffer on every call. */
+  readonly #totalMaxBytes: number;
+  /** The offset from which the current limit is measured. */
   #limitedFrom = 0;
   readonly #initialBytes: number;
-  /** What {@linkcode ByteWriter.giveBack} brought, for the next time that a buffer is needed. */
+  /** The recycled buffer to use next. */
   #spare: Uint8Array<ArrayBuffer> = NO_BYTES;
 
   /**
-   * The buffer grows from `initialBytes` as it must.
+   * Creates an empty writer whose buffer grows from `initialBytes` as needed.
    *
-   * @param maxBytes writing more than this is an error, so that a huge value cannot use up the memory
+   * @param maxBytes writing more throws `limitExceeded`, so that a huge value cannot exhaust memory
    */
   constructor(initialBytes = 256, maxBytes = Number.MAX_SAFE_INTEGER) {
     this.#initialBytes = initialBytes;
-    this.#mostBytes = maxBytes;
+    this.#totalMaxBytes = maxBytes;
     this.#maxBytes = maxBytes;
   }
 
-  /** How many bytes have been written. */
+  /** The number of bytes written. */
   get length(): number {
     return this.#length;
   }
 
-  /** How many bytes its present buffer has. */
+  /** The size of the current buffer in bytes. */
   get capacity(): number {
     return this.#buffer.length;
   }
 
-  /** Forgets what was written and keeps the memory. */
+  /** Discards the contents but keeps the buffer. */
   reset(): void {
     this.#length = 0;
   }
 
-  /** Forgets what was written after the first `length` bytes. */
+  /** Discards everything after the first `length` bytes. */
   truncate(length: number): void {
     if (length < this.#length) this.#length = length;
   }
 
-  /**
-   * Runs `write`; it is an error if that appends more than `maxBytes`. If it throws, the writer holds what it held
-   * before, and the error is rethrown.
-   */
-  atMost<T>(maxBytes: number, write: (writer: ByteWriter, value: T) => void, value: T): void {
+  /** Runs `write`, and throws if it appends more than `maxBytes`. Any error rolls back the partial write. */
+  writeWithLimit<T>(maxBytes: number, write: (writer: ByteWriter, value: T) => void, value: T): void {
     const start = this.#length;
     const outerMax = this.#maxBytes;
     const outerFrom = this.#limitedFrom;
@@ -102,14 +98,14 @@ export class ByteWriter {
     }
   }
 
-  /** One byte, 0 to 255. */
+  /** Writes one byte. */
   u8(value: number): void {
     if (!Number.isInteger(value) || value < 0 || value > 0xff) throw outOfRange(value, 0xff);
     this.#reserve(1);
     this.#buffer[this.#length++] = value;
   }
 
-  /** Two bytes, big-endian. */
+  /** Writes a big-endian 16-bit unsigned integer. */
   u16(value: number): void {
     if (!Number.isInteger(value) || value < 0 || value > 0xffff) throw outOfRange(value, 0xffff);
     this.#reserve(2);
@@ -117,7 +113,7 @@ export class ByteWriter {
     this.#buffer[this.#length++] = value;
   }
 
-  /** Four bytes, big-endian. */
+  /** Writes a big-endian 32-bit unsigned integer. */
   u32(value: number): void {
     if (!Number.isInteger(value) || value < 0 || value > 0xffffffff) throw outOfRange(value, 0xffffffff);
     this.#reserve(4);
@@ -125,11 +121,11 @@ export class ByteWriter {
     this.#length += 4;
   }
 
-  /** A whole number from 0 to 2^53-1 in 1 to 8 bytes: seven bits a byte, the lowest first. */
+  /** Writes an integer from 0 to 2^53-1 as unsigned LEB128 (1 to 8 bytes). */
   varint(value: number): void {
     if (!Number.isSafeInteger(value) || value < 0) throw outOfRange(value, Number.MAX_SAFE_INTEGER);
-    if (this.#length + 8 > this.#room) this.#reserve(varintBytes(value));
-    // Bit operators work on 32 bits only, so what lies above the first four bytes is divided off, at once.
+    if (this.#length + 8 > this.#writableEnd) this.#reserve(varintBytes(value));
+    // Bitwise operators are limited to 32 bits, so split off the high bits with a single division.
     if (value > 0x7fffffff) {
       const high = Math.floor(value / 0x10000000);
       let low = value - high * 0x10000000;
@@ -146,7 +142,7 @@ export class ByteWriter {
     this.#buffer[this.#length++] = value;
   }
 
-  /** Bytes as they are, without a length. */
+  /** Writes bytes without a length prefix. */
   raw(bytes: Uint8Array): void {
     const count = bytes.length;
     this.#reserve(count);
@@ -159,7 +155,7 @@ export class ByteWriter {
     this.#length += count;
   }
 
-  /** `count` zero bytes. */
+  /** Writes `count` zero bytes. */
   zeros(count: number): void {
     this.#reserve(count);
     const end = this.#length + count;
@@ -168,16 +164,16 @@ export class ByteWriter {
     this.#length = end;
   }
 
-  /** A varint with the length, then that many bytes. */
+  /** Writes bytes with a varint length prefix. */
   bytes(bytes: Uint8Array): void {
     this.varint(bytes.length);
     this.raw(bytes);
   }
 
-  /** UTF-8 with its length in bytes in front; refuses a lone surrogate, which UTF-8 cannot carry. */
+  /** Writes length-prefixed UTF-8. Throws on a lone surrogate, which UTF-8 cannot represent. */
   text(text: string, maxBytes: number): void {
-    if (text.length <= SHORT_TEXT && this.#shortAscii(text, maxBytes)) return;
-    if (!text.isWellFormed()) throw new PackraftError("invalidText", "text holds a lone surrogate");
+    if (text.length <= SHORT_TEXT && this.#encodeShortAscii(text, maxBytes)) return;
+    if (!text.isWellFormed()) throw new PackraftError("invalidText", "text contains a lone surrogate");
     const encoded = textEncoder.encode(text);
     if (encoded.length > maxBytes) {
       throw new PackraftError("limitExceeded", `text of ${encoded.length} B exceeds ${maxBytes}`);
@@ -185,15 +181,15 @@ export class ByteWriter {
     this.bytes(encoded);
   }
 
-  /** Ids are short, ASCII, and in every frame: an encoder and its array for each would cost more. */
-  #shortAscii(text: string, maxBytes: number): boolean {
+  /** Fast path for the short ASCII ids in every frame. Avoids TextEncoder's allocation. */
+  #encodeShortAscii(text: string, maxBytes: number): boolean {
     if (text.length > maxBytes) return false;
     this.#reserve(1 + text.length);
     let at = this.#length;
     this.#buffer[at++] = text.length;
     for (let i = 0; i < text.length; i++) {
       const unit = text.charCodeAt(i);
-      if (unit > 0x7f) return false; // what was put into the buffer does not count yet
+      if (unit > 0x7f) return false; // #length is unchanged, so there is nothing to undo
       this.#buffer[at++] = unit;
     }
     this.#length = at;
@@ -209,25 +205,22 @@ export class ByteWriter {
     buffer[offset + 3] = value;
   }
 
-  /** The CRC-32 of the bytes from `start` to `end`, going on from `seed`. */
+  /** Returns the CRC-32 of the bytes from `start` to `end`, continuing from `seed`. */
   crc32(start: number, end: number, seed: number): number {
     return crc32(this.#buffer, seed, start, end);
   }
 
-  /** The bytes from `start`, shared with this writer: valid until the next write or reset. */
+  /** Returns a view that is valid until the next write or reset. */
   view(start: number = 0, end: number = this.#length): Uint8Array<ArrayBuffer> {
     return this.#buffer.subarray(start, end);
   }
 
-  /** A copy of all that was written. */
+  /** Returns a copy of the contents. */
   finish(): Uint8Array<ArrayBuffer> {
     return this.#buffer.slice(0, this.#length);
   }
 
-  /**
-   * Hands over all that was written, without a copy, and is empty afterwards. The writer does not touch that memory
-   * again, unless it is given back.
-   */
+  /** Transfers ownership of the contents to the caller without copying, and empties the writer. */
   take(): Uint8Array<ArrayBuffer> {
     const taken = this.view();
     this.#use(this.#spare);
@@ -236,36 +229,39 @@ export class ByteWriter {
   }
 
   /**
-   * Gives the writer memory that it handed over with {@linkcode ByteWriter.take}: nobody may read or write it any
-   * more. The writer keeps it for its next buffer. If it gets several, it keeps the largest, up to a mebibyte.
+   * Returns a buffer from {@linkcode ByteWriter.take} for reuse. The caller must not access it afterwards.
+   * Only the largest one, up to 1 MiB, is kept.
    */
-  giveBack(taken: Uint8Array<ArrayBuffer>): void {
+  recycle(taken: Uint8Array<ArrayBuffer>): void {
     const { byteLength } = taken.buffer;
-    if (byteLength > KEPT_BYTES || byteLength <= this.#spare.length) return;
-    if (this.#buffer.buffer === taken.buffer) throw new Error("these bytes were given back before");
+    if (byteLength > MAX_RECYCLED_BYTES || byteLength <= this.#spare.length) return;
+    if (this.#buffer.buffer === taken.buffer) throw new Error("buffer was already recycled");
     this.#spare = new Uint8Array(taken.buffer);
   }
 
   #limit(maxBytes: number, from: number): void {
     this.#maxBytes = maxBytes;
     this.#limitedFrom = from;
-    this.#room = Math.min(this.#buffer.length, maxBytes);
+    this.#writableEnd = Math.min(this.#buffer.length, maxBytes);
   }
 
   #use(buffer: Uint8Array<ArrayBuffer>): void {
     this.#buffer = buffer;
     this.#length = 0;
-    this.#room = Math.min(buffer.length, this.#maxBytes);
+    this.#writableEnd = Math.min(buffer.length, this.#maxBytes);
   }
 
   #reserve(count: number): void {
-    if (this.#length + count > this.#room) this.#grow(this.#length + count);
+    if (this.#length + count > this.#writableEnd) this.#grow(this.#length + count);
   }
 
   #grow(needed: number): void {
     if (needed > this.#maxBytes) {
       const from = this.#limitedFrom;
-      throw new PackraftError("limitExceeded", `${needed - from} B or more exceed ${this.#maxBytes - from}`);
+      throw new PackraftError(
+        "limitExceeded",
+        `size of at least ${needed - from} B exceeds ${this.#maxBytes - from}`,
+      );
     }
     const before = this.#buffer;
     const length = this.#length;
@@ -273,11 +269,11 @@ export class ByteWriter {
       this.#use(this.#spare);
       this.#spare = NO_BYTES;
     } else {
-      // A little more than needed: a few short fields after a long value must not double it.
+      // Add headroom, so that a few small fields after a large value don't double the buffer.
       const bytes = needed <= this.#initialBytes
         ? this.#initialBytes
         : Math.max(needed + this.#initialBytes, before.length * 2);
-      this.#use(new Uint8Array(Math.min(bytes, this.#mostBytes)));
+      this.#use(new Uint8Array(Math.min(bytes, this.#totalMaxBytes)));
     }
     if (length > 0) this.#buffer.set(before.subarray(0, length));
     this.#length = length;
@@ -291,5 +287,5 @@ function varintBytes(value: number): number {
 }
 
 function outOfRange(value: number, max: number): PackraftError {
-  return new PackraftError("integerOutOfRange", `${value} is not a whole number from 0 to ${max}`);
+  return new PackraftError("integerOutOfRange", `${value} is not an integer from 0 to ${max}`);
 }

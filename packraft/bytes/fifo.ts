@@ -1,58 +1,58 @@
 /**
- * A queue that takes the same time for each item, however many wait. `Array.shift` moves all other items once there are
- * some tens of thousands: with 200,000 items that would take minutes.
+ * A queue with amortized O(1) operations. `Array.shift` becomes O(n) at tens of thousands of items, so
+ * draining 200,000 would take minutes.
  *
  * @module
  */
 
-/** This many places of removed items may always stay at the front, so that a short queue is not moved each time. */
-const KEPT_GONE = 32;
+/** Avoids compacting a short queue on every shift. */
+const MIN_COMPACTION_SLOTS = 32;
 
-/** First in, first out. */
+/** A first-in, first-out queue. */
 export class Fifo<Item> {
-  /** Those before `#first` are gone. */
+  /** Slots before `#first` have been consumed. */
   #items: (Item | undefined)[] = [];
   #first = 0;
 
-  /** How many wait. */
+  /** The number of queued items. */
   get length(): number {
     return this.#items.length - this.#first;
   }
 
-  /** The one that has waited for longest. */
+  /** The oldest item. */
   get first(): Item | undefined {
     return this.#items[this.#first];
   }
 
-  /** The one that came last. */
+  /** The newest item. */
   get last(): Item | undefined {
     return this.length === 0 ? undefined : this.#items[this.#items.length - 1];
   }
 
-  /** From the first to the last. */
+  /** Iterates over a copy, oldest first. */
   [Symbol.iterator](): Iterator<Item> {
     return (this.#items.slice(this.#first) as Item[])[Symbol.iterator]();
   }
 
-  /** Puts one behind all others. */
+  /** Appends an item. */
   push(item: Item): void {
     this.#items.push(item);
   }
 
-  /** Takes out the first. */
+  /** Removes and returns the oldest item. */
   shift(): Item | undefined {
     if (this.length === 0) return undefined;
     const item = this.#items[this.#first];
-    this.#items[this.#first++] = undefined; // or its memory would stay
-    // This moves at most as many items as have gone since the last move.
-    if (this.#first >= KEPT_GONE && this.#first * 2 >= this.#items.length) {
+    this.#items[this.#first++] = undefined; // allow garbage collection
+    // Copies no more items than were removed since the last compaction.
+    if (this.#first >= MIN_COMPACTION_SLOTS && this.#first * 2 >= this.#items.length) {
       this.#items = this.#items.slice(this.#first);
       this.#first = 0;
     }
     return item;
   }
 
-  /** Forgets all. */
+  /** Removes all items. */
   clear(): void {
     this.#items = [];
     this.#first = 0;

@@ -1,21 +1,20 @@
 /**
- * Batches: commands that were proposed together and are one entry of the log. A log, a disk or a message holds an entry
- * of hundreds of commands at the same cost as an entry of one. Only the state machine takes them apart.
+ * A batch packs commands that were proposed together into one log entry, so the log, disk and network pay the
+ * per-entry overhead once. It is unpacked only when applied.
  *
  * ```
- * the data of a batch, for each of its `count` commands
- *   0   u32 BE  length of the command
- *   4   n       what a single command has as its data
+ * batch data, repeated `count` times
+ *   0   u32 BE  command length
+ *   4   n       the command, encoded as in a single-command entry
  * ```
  *
  * @module
  */
 import type { ByteArena } from "../bytes/byte_arena.ts";
-import { wordAt } from "../bytes/byte_reader.ts";
+import { readU32 } from "../bytes/byte_reader.ts";
 import { ByteWriter } from "../bytes/byte_writer.ts";
 import type { Entry } from "./records.ts";
 
-/** In front of each command of a batch. */
 const LENGTH_BYTES = 4;
 const FIRST_BUFFER_BYTES = 4 * 1024;
 
@@ -23,18 +22,18 @@ const FIRST_BUFFER_BYTES = 4 * 1024;
 export class BatchWriter {
   readonly #writer = new ByteWriter(FIRST_BUFFER_BYTES);
   #count = 0;
-  /** Where the last whole command ends. */
+  /** The end offset of the last complete command. */
   #end = 0;
 
-  /** The bytes of all commands, with their lengths. */
+  /** The size of all complete commands in bytes, including length prefixes. */
   get length(): number {
     return this.#end;
   }
 
-  /** Begins a command, to be written after the writer's content. Drops an earlier one that was never ended. */
+  /** Starts a command and returns the writer to append it to. Discards an unfinished previous command. */
   begin(): ByteWriter {
     this.#writer.truncate(this.#end);
-    this.#writer.u32(0); // its length, known later
+    this.#writer.u32(0); // length, patched by end()
     return this.#writer;
   }
 
@@ -47,10 +46,10 @@ export class BatchWriter {
     return bytes;
   }
 
-  /** Hands over these commands as fields of an entry, in memory of their own. The writer is then empty. */
+  /** Copies the commands into `arena`, returns them as entry fields and resets the writer. */
   take(arena: ByteArena): Pick<Entry, "count" | "data"> {
     const count = this.#count;
-    // A single command has no length in front: the entry tells it.
+    // A single command has no length prefix.
     const data = arena.copy(this.#writer.view(count === 1 ? LENGTH_BYTES : 0, this.#end));
     this.#writer.reset();
     this.#count = 0;
@@ -60,48 +59,48 @@ export class BatchWriter {
 }
 
 /**
- * Goes through the commands of an entry, batch or not, and says where each lies in its data. A length that leads beyond
- * the data gives a command without any bytes, which does nothing, on every node alike.
+ * Iterates over the offsets of the commands in an entry, batched or not. Offsets are clamped to the data, so
+ * a corrupt length yields the same truncated or empty commands on every node.
  */
 export class BatchCursor {
-  /** Where the present command begins. */
+  /** The start offset of the current command. */
   start = 0;
-  /** Where it ends (exclusive). */
+  /** The end offset of the current command (exclusive). */
   end = 0;
   readonly #data: Uint8Array;
   readonly #isBatch: boolean;
 
-  /** Stands before the first command. */
+  /** Creates a cursor positioned before the first command. */
   constructor({ count, data }: Pick<Entry, "count" | "data">) {
     this.#data = data;
     this.#isBatch = count !== undefined;
   }
 
-  /** Goes to the next command. */
+  /** Moves to the next command. */
   advance(): void {
     const { length } = this.#data;
     this.start = this.#isBatch ? Math.min(this.end + LENGTH_BYTES, length) : 0;
-    this.end = this.#isBatch ? Math.min(this.start + wordAt(this.#data, this.end), length) : length;
+    this.end = this.#isBatch ? Math.min(this.start + readU32(this.#data, this.end), length) : length;
   }
 }
 
-/** The single entries that an entry stands for: itself, or one for each command of a batch. Their data shares its memory. */
-export function singlesOf(entry: Entry): readonly Entry[] {
+/** Splits a batch into one entry per command without copying data. Any other entry is returned as is. */
+export function splitBatch(entry: Entry): readonly Entry[] {
   const { count, headers } = entry;
   if (count === undefined) return [entry];
   const { index, term, kind, data } = entry;
   const singles: Entry[] = [];
   const cursor = new BatchCursor(entry);
-  for (let place = 0; place < count; place++) {
+  for (let position = 0; position < count; position++) {
     cursor.advance();
-    const single = { index: index + place, term, kind, data: data.subarray(cursor.start, cursor.end) };
-    // The headers describe the moment when the batch was made: before its first command.
-    singles.push(place === 0 && headers !== undefined ? { ...single, headers } : single);
+    const single = { index: index + position, term, kind, data: data.subarray(cursor.start, cursor.end) };
+    // The batch's timestamp applies once, before its first command.
+    singles.push(position === 0 && headers !== undefined ? { ...single, headers } : single);
   }
   return singles;
 }
 
-/** The single entries that these stand for, in their order. */
-export function allSinglesOf(entries: readonly Entry[]): readonly Entry[] {
-  return entries.some(({ count }) => count !== undefined) ? entries.flatMap(singlesOf) : entries;
+/** Applies {@linkcode splitBatch} to each entry, preserving order. */
+export function splitBatches(entries: readonly Entry[]): readonly Entry[] {
+  return entries.some(({ count }) => count !== undefined) ? entries.flatMap(splitBatch) : entries;
 }

@@ -1,22 +1,22 @@
 /**
- * The responses to clients.
+ * Responses to client requests.
  *
  * @module
  */
 import {
-  MAX_ANSWER_BYTES,
-  MAX_ANSWERS_PER_MESSAGE,
   MAX_CONSOLE_PROMPT_BYTES,
   MAX_CONSOLE_TEXT_BYTES,
   MAX_EVENTS,
   MAX_HOST_BYTES,
+  MAX_KEYS_PER_MESSAGE,
   MAX_MACHINE_NAME_BYTES,
   MAX_MEMBERS,
-  MAX_PACES,
-  MAX_PAIRS_PER_MESSAGE,
-  MAX_PUTS_AT_ONCE,
+  MAX_PUTS_PER_MESSAGE,
+  MAX_QUERY_RESULT_BYTES,
+  MAX_RATE_REPORTS,
   MAX_REASON_BYTES,
   MAX_RESULT_BYTES,
+  MAX_RESULTS_PER_MESSAGE,
   MAX_VERSION_BYTES,
   MAX_WARNINGS,
 } from "../limits.ts";
@@ -29,25 +29,25 @@ import {
   type EventReport,
   FOLLOWER_REPORT,
   type FollowerReport,
-  PACE_REPORT,
-  type PaceReport,
+  RATE_REPORT,
+  type RateReport,
   TRAFFIC_REPORT,
   type TrafficReport,
   VOTE_REPORT,
   type VoteReport,
-  WRITE_OBSTACLE,
-  type WriteObstacle,
+  WRITE_BLOCK,
+  type WriteBlock,
 } from "./node_reports.ts";
 import {
   CLUSTER_FIELDS,
   type ClusterFields,
   CONFIGURATION,
   type Configuration,
+  KEY_VALUE_PAIR,
+  type KeyValue,
   LEVELS,
   type Member,
   MEMBERS,
-  PAIR,
-  type Pair,
   PORT,
   ROLE,
   type RoleName,
@@ -55,7 +55,7 @@ import {
 } from "./records.ts";
 import { bool, bytes, list, record, text, varint, withOptional } from "../schema.ts";
 
-/** Who the node is, and which leader it knows (0: none). */
+/** The node's id, role and current leader (0 if unknown). */
 export type PingResponse = {
   readonly type: "PingResponse";
   readonly node: number;
@@ -72,99 +72,107 @@ export type StatusResponse = {
   readonly lastLogIndex: number;
   readonly commitIndex: number;
   readonly lastApplied: number;
-  /** The leader that this node knows, or 0. */
+  /** The current leader, or 0 if unknown. */
   readonly leader: number;
   readonly version: string;
   readonly uptimeMs: number;
   readonly keyCount: number;
-  /** Of all keys and values. */
+  /** Total size of all keys and values. */
   readonly dataBytes: number;
-  /** The room on the disk with its data; 0 for none, and where that cannot be known. */
+  /** Free space on the data disk; 0 if full or unknown. */
   readonly freeBytes: number;
-  /** The name of its state machine; absent for the key-value store. */
+  /** The state machine's name. Absent for the key-value store. */
   readonly machine?: string;
-  /** The newest version of that machine that brought commands, as far as this node knows; absent for the first. */
+  /**
+   * The latest feature level of that state machine that this node supports. Absent for the initial version.
+   */
   readonly machineVersion?: string;
-  /** Why it has this role, and for how long. */
+  /** The reason for the last role change, and the time since. */
   readonly roleReason: string;
   readonly roleMs: number;
-  /** How long ago it heard from that leader; 0 for a leader. */
-  readonly leaderSilentMs: number;
-  /** Up to here its log is on its disk. */
+  /** Time since the last message from the leader; 0 on the leader. */
+  readonly sinceLeaderContactMs: number;
+  /** The last log index that has been fsynced. */
   readonly durableIndex: number;
-  readonly writeObstacle: WriteObstacle;
-  /** The members as it knows them, committed or not. */
+  readonly writeBlock: WriteBlock;
+  /** The latest configuration, committed or not. */
   readonly configuration: Configuration;
   readonly isConfigurationCommitted: boolean;
-  /** The oldest write that waits: its index, or 0 for none, and for how long; and how many wait. */
+  /** The index (0 if none) and age of the oldest pending write, and the number of pending writes. */
   readonly oldestWriteIndex: number;
   readonly oldestWriteMs: number;
   readonly waitingWrites: number;
-  /** Reads that wait: for a leader to confirm that it leads, and for entries to be applied. */
+  /** Reads waiting for leadership confirmation, and reads waiting for their index to be applied. */
   readonly readsUnconfirmed: number;
   readonly readsUnapplied: number;
   /** Only a leader reports these. */
   readonly followers: readonly FollowerReport[];
-  /** The node that a leader is handing over to, or 0. */
+  /** The target of a leadership transfer in progress, or 0. */
   readonly transferTo: number;
-  /** Only a node that stands for election reports these. */
+  /** Only a candidate or pre-candidate reports these. */
   readonly votes: readonly VoteReport[];
-  /** The longest election timeout of this node. A shorter silence is usual in an idle cluster. */
+  /** The maximum election timeout. Shorter gaps between messages are normal in an idle cluster. */
   readonly electionTimeoutMs: number;
-  /** Whether it has not known for long what is committed, so that it can serve no linearizable read. */
-  readonly isOutOfTouch: boolean;
-  /** Problems of this node that need attention, in words that follow "node 1: ". */
+  /**
+   * Whether the node has been unable to confirm the commit index, and so to serve linearizable reads, for a
+   * long time.
+   */
+  readonly isOutOfSync: boolean;
+  /** Problems that need attention, phrased to follow "node 1: ". */
   readonly warnings?: readonly string[];
-  /** The index of its newest snapshot; 0 if there is none. */
+  /** The index of the latest snapshot, or 0. */
   readonly snapshotIndex: number;
-  /** The first entry that its log still has. */
+  /** The first index that has not been compacted. */
   readonly firstLogIndex: number;
   /** Staleness bound of a local read, as in {@linkcode AgeFields}. */
   readonly isAgeKnown: boolean;
   readonly ageMs: number;
   /** Message counts per peer. This and the next two lists are empty unless the request sets `includeActivity`. */
   readonly traffic: readonly TrafficReport[];
-  /** The last ten minutes, the oldest interval first. */
-  readonly paces: readonly PaceReport[];
-  /** The oldest first. */
+  /** Request rates for the last ten minutes, oldest first. */
+  readonly rates: readonly RateReport[];
+  /** Oldest first. */
   readonly events: readonly EventReport[];
 } & ClusterFields;
 
-/** The value of a key; an empty one if it was not found. */
+/** The result of a GetRequest. `value` is empty if the key was not found. */
 export type GetResponse = {
   readonly type: "GetResponse";
   readonly found: boolean;
   readonly value: Uint8Array;
 } & AgeFields;
 
-/** Some of the pairs, in key order. */
+/** A page of key-value pairs, in key order. */
 export type DataResponse = {
   readonly type: "DataResponse";
   /** Whether another DataResponse to the same request follows. */
   readonly more: boolean;
-  readonly pairs: readonly Pair[];
+  readonly entries: readonly KeyValue[];
 } & AgeFields;
 
-/** Written and committed at `index`: for a retry, the index of the first time. */
+/** The put committed at `index`. A retry returns the original index. */
 export type PutResponse = {
   readonly type: "PutResponse";
   readonly index: number;
 };
 
-/** For each put the index of a PutResponse; 0 if nothing was done for it now. Send that put alone to learn why. */
+/**
+ * The commit index of each put, or 0 if this request did not execute it. Resend such a put alone to get the
+ * error.
+ */
 export type PutManyResponse = {
   readonly type: "PutManyResponse";
   readonly indexes: readonly number[];
 };
 
-/** Committed at `index`; `found` says whether there was such a key. */
+/** The delete committed at `index`. `found` is whether the key existed. */
 export type DeleteResponse = {
   readonly type: "DeleteResponse";
   readonly index: number;
   readonly found: boolean;
 };
 
-/** This node does not lead; `leader` does, at this client address. Nothing was done. */
+/** The request was not executed because this node is not the leader. Retry at the given address. */
 export type RedirectResponse = {
   readonly type: "RedirectResponse";
   readonly leader: number;
@@ -172,7 +180,7 @@ export type RedirectResponse = {
   readonly clientPort: number;
 };
 
-/** `node` has a snapshot that stands for all entries up to `index`. */
+/** `node` has a snapshot that covers all entries up to `index`. */
 export type SnapshotResponse = {
   readonly type: "SnapshotResponse";
   readonly node: number;
@@ -188,66 +196,72 @@ export type MembersResponse = {
   readonly members: readonly Member[];
   /** The term of that entry. */
   readonly term: number;
-  /** Whether the log says where the members are found; until it does, each node's configuration file does. */
+  /** Whether the addresses come from the log rather than from each node's configuration file. */
   readonly hasAddresses: boolean;
 } & ClusterFields;
 
-/** `leader` leads now. */
+/** The transfer completed, and `leader` is the current leader. */
 export type TransferResponse = {
   readonly type: "TransferResponse";
   readonly leader: number;
 };
 
-/** The node belongs to the cluster that was meant, which is this one. */
+/** The handshake succeeded. Identifies the node and its cluster. */
 export type HelloResponse = {
   readonly type: "HelloResponse";
   readonly node: number;
-  /** The feature levels of the cluster: what came later is refused (as in {@linkcode Membership}). */
+  /** The cluster's enabled feature levels; newer commands are rejected. See {@linkcode Membership}. */
   readonly levels?: readonly string[];
 } & ClusterFields;
 
-/** What the console says, for people. */
+/** Human-readable console output. */
 export type ConsoleResponse = {
   readonly type: "ConsoleResponse";
-  /** What stands in front of the next line that is typed. */
+  /** The prompt for the next input line. */
   readonly prompt: string;
-  /** What has happened since the last answer: nothing, or whole lines. */
-  readonly news: string;
-  /** The answer to the line: nothing, or whole lines. */
+  /** Events since the previous response, as zero or more complete lines. */
+  readonly events: string;
+  /** The command's output, as zero or more complete lines. */
   readonly text: string;
-  /** The person wants to leave the console. */
-  readonly isOver: boolean;
+  /** Whether the user has quit the console. */
+  readonly done: boolean;
 };
 
-/** Carried out by the entry at `index`, with this result: for a retry, as it was the first time. */
+/** The command was applied at `index`. A retry returns the original index and result. */
 export type SubmitResponse = {
   readonly type: "SubmitResponse";
   readonly index: number;
   readonly result: Uint8Array;
 };
 
-/** Some of the answers of the state machine. */
+/** A page of query results. */
 export type QueryResponse = {
   readonly type: "QueryResponse";
   /** Whether another QueryResponse to the same request follows. */
   readonly more: boolean;
-  readonly answers: readonly Uint8Array[];
+  readonly results: readonly Uint8Array[];
 } & AgeFields;
 
-/** What has happened. One comes at least every few seconds, even if nothing has: a silent node is one that has gone. */
+/**
+ * Subscription events. Sent at least every few seconds, even if empty, so that clients can detect a dead
+ * node.
+ */
 export type SubscribeResponse = {
   readonly type: "SubscribeResponse";
-  /** Nothing more follows: the client wanted no more, or the state machine has no more to tell. */
-  readonly isOver: boolean;
-  /** With this response, the client has heard everything up to this entry; 0 if there is more to tell. */
-  readonly toldUpTo: number;
-  readonly news: readonly Uint8Array[];
+  /**
+   * Whether this is the last response, because the client unsubscribed or the state machine closed the
+   * stream.
+   */
+  readonly done: boolean;
+  /** All events up to this version have now been delivered; 0 if more are pending. */
+  readonly progressVersion: number;
+  readonly events: readonly Uint8Array[];
 };
 
-/** The subscription has ended, if there was one. */
+/** The subscription was cancelled or did not exist. */
 export type UnsubscribeResponse = { readonly type: "UnsubscribeResponse" };
 
-/** Any response to a client, told apart by `type`. */
+/** Any client response, discriminated by `type`. */
 export type ClientResponse =
   | PingResponse
   | StatusResponse
@@ -268,7 +282,7 @@ export type ClientResponse =
   | UnsubscribeResponse
   | ErrorResponse;
 
-/** The responses to clients: number, name, fields. */
+/** The type number and schema of each client response. */
 export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
   PingResponse: { number: 0x80, schema: record({ node: varint, role: ROLE, leader: varint }) },
   StatusResponse: {
@@ -292,9 +306,9 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
         machineVersion: text({ max: MAX_VERSION_BYTES }),
         roleReason: text({ max: MAX_REASON_BYTES }),
         roleMs: varint,
-        leaderSilentMs: varint,
+        sinceLeaderContactMs: varint,
         durableIndex: varint,
-        writeObstacle: WRITE_OBSTACLE,
+        writeBlock: WRITE_BLOCK,
         configuration: CONFIGURATION,
         isConfigurationCommitted: bool,
         oldestWriteIndex: varint,
@@ -306,14 +320,14 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
         transferTo: varint,
         votes: list(VOTE_REPORT, { max: MAX_MEMBERS }),
         electionTimeoutMs: varint,
-        isOutOfTouch: bool,
+        isOutOfSync: bool,
         warnings: list(text({ max: MAX_REASON_BYTES }), { max: MAX_WARNINGS }),
         snapshotIndex: varint,
         firstLogIndex: varint,
         isAgeKnown: bool,
         ageMs: varint,
         traffic: list(TRAFFIC_REPORT, { max: MAX_MEMBERS }),
-        paces: list(PACE_REPORT, { max: MAX_PACES }),
+        rates: list(RATE_REPORT, { max: MAX_RATE_REPORTS }),
         events: list(EVENT_REPORT, { max: MAX_EVENTS }),
       }),
       "machine",
@@ -327,7 +341,7 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
     schema: record({
       more: bool,
       ...AGE_FIELDS,
-      pairs: list(PAIR, { max: MAX_PAIRS_PER_MESSAGE }),
+      entries: list(KEY_VALUE_PAIR, { max: MAX_KEYS_PER_MESSAGE }),
     }),
   },
   PutResponse: { number: 0x84, schema: record({ index: varint }) },
@@ -361,9 +375,9 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
     number: 0x8d,
     schema: record({
       prompt: text({ max: MAX_CONSOLE_PROMPT_BYTES }),
-      news: text({ max: MAX_CONSOLE_TEXT_BYTES }),
+      events: text({ max: MAX_CONSOLE_TEXT_BYTES }),
       text: text({ max: MAX_CONSOLE_TEXT_BYTES }),
-      isOver: bool,
+      done: bool,
     }),
   },
   SubmitResponse: {
@@ -375,18 +389,18 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
     schema: record({
       more: bool,
       ...AGE_FIELDS,
-      answers: list(bytes({ max: MAX_ANSWER_BYTES }), { max: MAX_ANSWERS_PER_MESSAGE }),
+      results: list(bytes({ max: MAX_QUERY_RESULT_BYTES }), { max: MAX_RESULTS_PER_MESSAGE }),
     }),
   },
   SubscribeResponse: {
     number: 0x90,
     schema: record({
-      isOver: bool,
-      toldUpTo: varint,
-      news: list(bytes({ max: MAX_ANSWER_BYTES }), { max: MAX_ANSWERS_PER_MESSAGE }),
+      done: bool,
+      progressVersion: varint,
+      events: list(bytes({ max: MAX_QUERY_RESULT_BYTES }), { max: MAX_RESULTS_PER_MESSAGE }),
     }),
   },
   UnsubscribeResponse: { number: 0x91, schema: record({}) },
-  PutManyResponse: { number: 0x93, schema: record({ indexes: list(varint, { max: MAX_PUTS_AT_ONCE }) }) },
+  PutManyResponse: { number: 0x93, schema: record({ indexes: list(varint, { max: MAX_PUTS_PER_MESSAGE }) }) },
   ErrorResponse: { number: 0x87, schema: ERROR_RESPONSE },
 };

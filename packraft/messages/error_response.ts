@@ -1,46 +1,48 @@
 /**
- * The response to a client whose request was not served: why, and what became of it.
+ * The error response to a client request.
  *
  * @module
  */
-import { MAX_ERROR_TEXT_BYTES, MAX_REFUSAL_WORD_BYTES } from "../limits.ts";
+import { MAX_ERROR_REASON_BYTES, MAX_ERROR_TEXT_BYTES } from "../limits.ts";
 import { oneOf, record, type Schema, text, varint } from "../schema.ts";
 
-/** The request was not served. */
+/** The request failed. `outcome` indicates whether it may still have taken effect. */
 export type ErrorResponse = {
   readonly type: "ErrorResponse";
   readonly code:
-    /** No leader is known here. Try again, or elsewhere. */
+    /** This node knows of no leader. Retry later or on another node. */
     | "noLeader"
-    /** The node lost the leadership while the write was under way. */
+    /** The node lost leadership while the write was in flight. */
     | "leadershipLost"
-    /** Too much is under way. Try again after `retryAfterMs`. */
+    /** Too many requests are pending. Retry after `retryAfterMs`. */
     | "busy"
-    /** The request is not one that can be served; the text names the field, the value and the limit. */
+    /** The request is invalid. The message includes the field, the value and the limit. */
     | "badRequest"
-    /** The session holds no result for this sequence any more. */
+    /** The result for this sequence has been evicted from the session. */
     | "staleSequence"
-    /** The node is on its way out. */
+    /** The node is shutting down. */
     | "shuttingDown"
-    /** The node cannot write: its disk is full, unless `reason` names another obstacle. Reads go on. */
+    /** Writes are blocked by a full disk, or by the cause in `reason`. Reads still work. */
     | "noSpace"
-    /** It cannot be done as things stand; the text says why. Nothing is gained by asking again at once. */
+    /** The cluster's current state does not allow the request. An immediate retry won't help. */
     | "failedPrecondition"
-    /** The request is for another cluster than the one that this node belongs to. */
+    /** The request is addressed to a different cluster. */
     | "clusterMismatch"
-    /** The cluster wants to know who asks, and the client sent no token, or one that it does not know. */
+    /** Authentication is required, and the token is missing or invalid. */
     | "unauthenticated"
-    /** This client may not do that, or not to these keys. */
+    /** The client lacks permission for this operation or these keys. */
     | "forbidden";
-  /** `notDone`: nothing was changed, nor will be. `unknown`: it may yet take effect, or have done so. */
+  /**
+   * `notDone`: the request had no effect and never will. `unknown`: it may have taken effect, or still may.
+   */
   readonly outcome: "notDone" | "unknown";
   readonly retryAfterMs: number;
   readonly message: string;
-  /** What exactly is wrong, in one word for programs, such as "alreadyMember"; "" where `code` says all. */
+  /** A machine-readable subcode such as "alreadyMember", or "" if there is none. */
   readonly reason: string;
 };
 
-/** Its fields in bytes. */
+/** Schema for {@linkcode ErrorResponse}. */
 export const ERROR_RESPONSE: Schema<Omit<ErrorResponse, "type">> = record({
   code: oneOf(
     "noLeader",
@@ -58,5 +60,5 @@ export const ERROR_RESPONSE: Schema<Omit<ErrorResponse, "type">> = record({
   outcome: oneOf("notDone", "unknown"),
   retryAfterMs: varint,
   message: text({ max: MAX_ERROR_TEXT_BYTES }),
-  reason: text({ max: MAX_REFUSAL_WORD_BYTES }),
+  reason: text({ max: MAX_ERROR_REASON_BYTES }),
 });

@@ -1,12 +1,11 @@
 /**
- * The envelopes and messages that every write and every read goes through, written out field by field: the same bytes
- * as their schemas make, in a fraction of the time. {@linkcode writtenOut} says why, and what has to hold. The schemas
- * say what the fields mean. A message without an entry here works just as well, only more slowly.
+ * Hand-written codecs for the envelopes and messages on the read and write paths. They are purely an
+ * optimization and must produce the same bytes as the schemas; see {@linkcode withFastPath}.
  *
  * @module
  */
 import type { ByteReader } from "../bytes/byte_reader.ts";
-import { CLIENT_ID, COMMAND, QUESTION, READ_MODE } from "./client_requests.ts";
+import { CLIENT_ID, COMMAND, QUERY, READ_MODE } from "./client_requests.ts";
 import {
   MAX_CLUSTER_ID_BYTES,
   MAX_CLUSTER_UID_BYTES,
@@ -26,20 +25,20 @@ import { ENTRIES, STATE_HASH } from "./peer_messages.ts";
 import { KEY, PORT, VALUE } from "./records.ts";
 import { bool, type Codec } from "../schema.ts";
 
-/** The cluster that was named last: a node hears of no other. */
+/** The last decoded strings, reused to avoid allocating. A node normally sees only one cluster. */
 let lastClusterId = "";
 let lastClusterUid = "";
-/** A follower hears its leader, and hardly anybody else. */
+/** Almost all of a follower's messages come from the leader's host. */
 let lastHost = "";
 let lastMachine = "";
 
-export const DIRECT_PEER_ENVELOPE: Codec<PeerEnvelope> = {
+export const FAST_PEER_ENVELOPE: Codec<PeerEnvelope> = {
   write(writer, envelope) {
     writer.text(envelope.clusterId, MAX_CLUSTER_ID_BYTES);
     writer.text(envelope.clusterUid, MAX_CLUSTER_UID_BYTES);
     writer.varint(envelope.from);
     writer.varint(envelope.to);
-    writer.varint(envelope.life);
+    writer.varint(envelope.incarnation);
     writer.varint(envelope.wallMs);
     writer.varint(envelope.level);
     writer.text(envelope.luid, MAX_LUID_BYTES);
@@ -52,7 +51,7 @@ export const DIRECT_PEER_ENVELOPE: Codec<PeerEnvelope> = {
     clusterUid: lastClusterUid = reader.text(MAX_CLUSTER_UID_BYTES, lastClusterUid),
     from: reader.varint(),
     to: reader.varint(),
-    life: reader.varint(),
+    incarnation: reader.varint(),
     wallMs: reader.varint(),
     level: reader.varint(),
     luid: reader.text(MAX_LUID_BYTES),
@@ -62,7 +61,7 @@ export const DIRECT_PEER_ENVELOPE: Codec<PeerEnvelope> = {
   }),
 };
 
-export const DIRECT_CLIENT_ENVELOPE: Codec<ClientEnvelope> = {
+export const FAST_CLIENT_ENVELOPE: Codec<ClientEnvelope> = {
   write: (writer, envelope) => writer.text(envelope.transactionId, MAX_LUID_BYTES),
   read: (reader) => ({ transactionId: reader.text(MAX_LUID_BYTES) }),
 };
@@ -71,7 +70,7 @@ const PUT_REQUEST: Codec<ClientRequestOf<"PutRequest">> = {
   write(writer, message) {
     CLIENT_ID.write(writer, message.clientId);
     writer.varint(message.sequence);
-    writer.varint(message.answeredUpTo);
+    writer.varint(message.acknowledgedUpTo);
     KEY.write(writer, message.key);
     VALUE.write(writer, message.value);
   },
@@ -79,7 +78,7 @@ const PUT_REQUEST: Codec<ClientRequestOf<"PutRequest">> = {
     type: "PutRequest",
     clientId: CLIENT_ID.read(reader),
     sequence: reader.varint(),
-    answeredUpTo: reader.varint(),
+    acknowledgedUpTo: reader.varint(),
     key: KEY.read(reader),
     value: VALUE.read(reader),
   }),
@@ -120,7 +119,7 @@ const SUBMIT_REQUEST: Codec<ClientRequestOf<"SubmitRequest">> = {
   write(writer, message) {
     CLIENT_ID.write(writer, message.clientId);
     writer.varint(message.sequence);
-    writer.varint(message.answeredUpTo);
+    writer.varint(message.acknowledgedUpTo);
     COMMAND.write(writer, message.command);
     writer.text(message.machine ?? "", MAX_MACHINE_NAME_BYTES);
   },
@@ -129,26 +128,26 @@ const SUBMIT_REQUEST: Codec<ClientRequestOf<"SubmitRequest">> = {
       type: "SubmitRequest",
       clientId: CLIENT_ID.read(reader),
       sequence: reader.varint(),
-      answeredUpTo: reader.varint(),
+      acknowledgedUpTo: reader.varint(),
       command: COMMAND.read(reader),
     }),
 };
 
 const QUERY_REQUEST: Codec<ClientRequestOf<"QueryRequest">> = {
   write(writer, message) {
-    QUESTION.write(writer, message.question);
+    QUERY.write(writer, message.query);
     READ_MODE.write(writer, message.mode);
     writer.text(message.machine ?? "", MAX_MACHINE_NAME_BYTES);
   },
   read: (reader) =>
     withMachine(reader, {
       type: "QueryRequest",
-      question: QUESTION.read(reader),
+      query: QUERY.read(reader),
       mode: READ_MODE.read(reader),
     }),
 };
 
-/** Adds the last field to a request, unless it is empty. */
+/** Reads the trailing `machine` field into `request`, unless it is empty. */
 function withMachine<Request extends object>(
   reader: ByteReader,
   request: Request & { machine?: string },
@@ -218,9 +217,9 @@ const APPEND_ENTRIES_RESPONSE: Codec<AppendEntriesResponse> = {
   }),
 };
 
-/** By the name of the message. They read the whole message, its `type` included. */
+/** Keyed by message name. Unlike the schemas, these codecs set `type` when decoding. */
 // deno-lint-ignore no-explicit-any
-export const DIRECT_MESSAGES: ReadonlyMap<string, Codec<any>> = new Map<string, Codec<any>>([
+export const FAST_MESSAGES: ReadonlyMap<string, Codec<any>> = new Map<string, Codec<any>>([
   ["PutRequest", PUT_REQUEST],
   ["PutResponse", PUT_RESPONSE],
   ["GetRequest", GET_REQUEST],

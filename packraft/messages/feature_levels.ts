@@ -1,12 +1,12 @@
 /**
- * Which versions of drafty can be in one cluster.
+ * Feature levels, which determine the drafty versions that can share a cluster.
  *
  * @module
  */
 
 /**
- * The versions that brought something which earlier versions do not understand in a log or a snapshot, the oldest
- * first. The very first version is not in the list. The length of the list is the feature level that this version
- * knows. Add an entry with each version that brings a new command, or changes what a command does: `docs/upgrading.md`.
+ * The releases that introduced log or snapshot content that older releases cannot read, oldest first,
+ * excluding the initial release. The length is this build's feature level. Add an entry whenever a release
+ * adds a command or changes its semantics (`docs/operating/upgrading.md`).
  */
 export const FEATURE_LEVELS: readonly string[] = [];

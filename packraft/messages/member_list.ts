@@ -1,5 +1,5 @@
 /**
- * The data of a `configuration` entry: which cluster it is and who its members are, as bytes and back.
+ * The codec for the payload of `configuration` entries.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { ByteWriter } from "../bytes/byte_writer.ts";
 import { PackraftError } from "../errors.ts";
 import { MEMBERSHIP, type Membership } from "./records.ts";
 
-/** The data of a `configuration` entry. */
+/** Encodes the payload of a `configuration` entry. */
 export function encodeMembership(membership: Membership): Uint8Array {
   const writer = new ByteWriter(64 + 32 * membership.members.length);
   MEMBERSHIP.write(writer, membership);
@@ -16,9 +16,9 @@ export function encodeMembership(membership: Membership): Uint8Array {
 }
 
 /**
- * What a `configuration` entry says.
+ * Decodes the payload of a `configuration` entry.
  *
- * @throws PackraftError for bytes that {@linkcode encodeMembership} does not make
+ * @throws {PackraftError} if the data is malformed or the member ids are not ascending
  */
 export function decodeMembership(data: Uint8Array): Membership {
   const reader = new ByteReader(data);
@@ -29,7 +29,10 @@ export function decodeMembership(data: Uint8Array): Membership {
   }
   for (const [at, { id }] of members.entries()) {
     if (id > (members[at - 1]?.id ?? 0)) continue;
-    throw new PackraftError("invalidValue", `member ${id} does not follow ${members[at - 1]?.id ?? 0}`);
+    throw new PackraftError(
+      "invalidValue",
+      `member id ${id} must be greater than ${members[at - 1]?.id ?? 0}`,
+    );
   }
   return membership;
 }

@@ -1,11 +1,11 @@
 /**
- * How the messages of one family are told apart.
+ * The type of the tables that map message names to type numbers and schemas.
  *
  * @module
  */
 import type { Schema } from "../schema.ts";
 
-/** The number and the fields of each message of the union `Message`, by its name: none can be forgotten. */
+/** Maps every message name in the union `Message` to its type number and schema. */
 export type MessageTable<Message extends { readonly type: string }> = {
   readonly [Name in Message["type"]]: {
     /** The `type` byte of its frame. */

@@ -1,13 +1,11 @@
 /**
- * Every message of drafty, one schema each. The number of a message is the `type` byte of its frame.
+ * Envelopes and packets. The frame's `type` byte identifies a message, and its range determines the family:
  *
- * Three families, told apart by their numbers, each with an envelope of its own:
- *
- * | numbers | family | envelope |
+ * | type | family | envelope |
  * | --- | --- | --- |
- * | 0x01–0x3f | between nodes | {@linkcode PeerEnvelope} |
- * | 0x40–0x7f | from a client | {@linkcode ClientEnvelope} |
- * | 0x80–0xbf | to a client | {@linkcode ClientEnvelope} |
+ * | 0x01–0x3f | peer message | {@linkcode PeerEnvelope} |
+ * | 0x40–0x7f | client request | {@linkcode ClientEnvelope} |
+ * | 0x80–0xbf | client response | {@linkcode ClientEnvelope} |
  *
  * @module
  */
@@ -28,41 +26,41 @@ export * from "./records.ts";
 
 // ---------------------------------------------------------------------------------------- envelopes
 
-/** What stands in front of every message between nodes. */
+/** The metadata that precedes every peer message. */
 export type PeerEnvelope = {
-  /** The cluster that the sender belongs to; another cluster's message changes nothing. */
+  /** The sender's cluster. Messages from other clusters are ignored. */
   readonly clusterId: string;
-  /** What tells this cluster from all others of that name; empty until the sender knows it to be committed. */
+  /** Distinguishes clusters with the same id. Empty until the sender knows that it is committed. */
   readonly clusterUid: string;
-  /** The sender's node id; `to` is the receiver's, so that a swapped address is noticed. */
+  /** The sender's node id. `to` is the intended receiver, which detects swapped addresses. */
   readonly from: number;
   readonly to: number;
-  /** Which life of that node speaks (`life` of its {@linkcode MEMBER}). */
-  readonly life: number;
-  /** What the sender's wall clock shows, in ms since 1970. */
+  /** The sender's incarnation. See {@linkcode Member}. */
+  readonly incarnation: number;
+  /** The sender's wall clock, as Unix time in ms. */
   readonly wallMs: number;
-  /** The highest feature level that the sender knows (`levels` of {@linkcode Membership}). */
+  /** The highest feature level that the sender supports. See {@linkcode Membership}. */
   readonly level: number;
-  /** The sender's name for this message, for logs and traces; opaque to the receiver. */
+  /** A message id for logs and traces. Opaque to the receiver. */
   readonly luid: string;
   /**
-   * Where the sender takes messages: a receiver that does not know it yet, or not any more, can still answer it.
-   * Empty and 0 if it takes none.
+   * The sender's peer address, so that a receiver that lacks it can reply. Empty and 0 if it is not
+   * listening.
    */
   readonly host: string;
   readonly peerPort: number;
   /** The index of the newest configuration with this address that the sender knows to be committed; 0 if none. */
   readonly addressIndex: number;
-  /** Extra fields of the message (`headers.ts`), if anything. */
+  /** Extension fields (`headers.ts`). */
   readonly headers?: Uint8Array;
 };
-/** The form in bytes of {@linkcode PeerEnvelope}, without the headers: the frame has them. */
+/** Schema for {@linkcode PeerEnvelope}. The frame codec handles `headers`. */
 export const PEER_ENVELOPE: Schema<PeerEnvelope> = record({
   clusterId: text({ max: MAX_CLUSTER_ID_BYTES }),
   clusterUid: CLUSTER_UID,
   from: varint,
   to: varint,
-  life: varint,
+  incarnation: varint,
   wallMs: varint,
   level: varint,
   luid: text({ max: MAX_LUID_BYTES }),
@@ -71,28 +69,28 @@ export const PEER_ENVELOPE: Schema<PeerEnvelope> = record({
   addressIndex: varint,
 });
 
-/** What stands in front of every request of a client, and of every response to one. */
+/** The metadata that precedes every client request and response. */
 export type ClientEnvelope = {
-  /** The sender's name for this request; the response carries it back unchanged. */
+  /** A correlation id chosen by the client and echoed in the response. */
   readonly transactionId: string;
-  /** Extra fields of the message (`headers.ts`), if anything. */
+  /** Extension fields (`headers.ts`). */
   readonly headers?: Uint8Array;
 };
-/** The form in bytes of {@linkcode ClientEnvelope}, without the headers. */
+/** Schema for {@linkcode ClientEnvelope}. The frame codec handles `headers`. */
 export const CLIENT_ENVELOPE: Schema<ClientEnvelope> = record({
   transactionId: text({ max: MAX_LUID_BYTES }),
 });
 
 // -------------------------------------------------------------------------------------------- types
 
-/** One message between nodes by its name: `PeerMessageOf<"RequestVoteRequest">`. */
+/** Selects a peer message type by name: `PeerMessageOf<"RequestVoteRequest">`. */
 export type PeerMessageOf<Name extends PeerMessage["type"]> = Extract<PeerMessage, { type: Name }>;
-/** One request by its name. */
+/** Selects a request type by name. */
 export type ClientRequestOf<Name extends ClientRequest["type"]> = Extract<ClientRequest, { type: Name }>;
-/** One response by its name. */
+/** Selects a response type by name. */
 export type ClientResponseOf<Name extends ClientResponse["type"]> = Extract<ClientResponse, { type: Name }>;
 
-/** A message with its envelope: what one frame carries. */
+/** The contents of one frame: a message and its envelope. */
 export type Packet =
   | { readonly family: "peer"; readonly envelope: PeerEnvelope; readonly message: PeerMessage }
   | { readonly family: "request"; readonly envelope: ClientEnvelope; readonly message: ClientRequest }

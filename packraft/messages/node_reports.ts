@@ -1,22 +1,22 @@
 /**
- * What nodes report of themselves and of the others, for whoever explains a cluster or draws a picture of it.
+ * The records in a status report, used by `explain` and the dashboard.
  *
  * @module
  */
 import { MAX_EVENT_KIND_BYTES, MAX_REASON_BYTES } from "../limits.ts";
-import { VOTE_REFUSAL, type VoteRefusal } from "./records.ts";
+import { VOTE_REJECTION, type VoteRejection } from "./records.ts";
 import { bool, oneOf, record, type Schema, text, varint } from "../schema.ts";
 
-/** How old the result of a read may be. */
+/** The staleness bound of a read. */
 export type AgeFields = {
-  /** The state is the one right after this entry. */
+  /** The last entry reflected in the result. */
   readonly appliedIndex: number;
-  /** Whether the node has ever had all that was committed, since it started; if not, ageMs is 0 and says nothing. */
+  /** Whether the node has caught up at least once since it started. If not, `ageMs` is 0 and meaningless. */
   readonly isAgeKnown: boolean;
-  /** The state has every write answered more than this many milliseconds before the question; 0 if linearizable. */
+  /** The result includes every write acknowledged more than this long before the read; 0 if linearizable. */
   readonly ageMs: number;
 };
-/** The forms in bytes of {@linkcode AgeFields}. */
+/** Field schemas for {@linkcode AgeFields}. */
 export const AGE_FIELDS: {
   readonly appliedIndex: Schema<number>;
   readonly isAgeKnown: Schema<boolean>;
@@ -27,54 +27,53 @@ export const AGE_FIELDS: {
   ageMs: varint,
 };
 
-/** What a leader knows of another member. */
+/** The leader's replication progress for one member. */
 export type FollowerReport = {
   readonly id: number;
   readonly role: "voter" | "learner";
   readonly mode: "probe" | "replicate" | "snapshot";
   readonly matchIndex: number;
-  /** How long ago it was last heard from. */
-  readonly silentMs: number;
+  /** Time since the member's last response. */
+  readonly sinceContactMs: number;
 };
-/** The form in bytes of {@linkcode FollowerReport}. */
+/** Schema for {@linkcode FollowerReport}. */
 export const FOLLOWER_REPORT: Schema<FollowerReport> = record({
   id: varint,
   role: oneOf("voter", "learner"),
   mode: oneOf("probe", "replicate", "snapshot"),
   matchIndex: varint,
-  silentMs: varint,
+  sinceContactMs: varint,
 });
 
-/** What a node that stands for election has heard from another. */
+/** One voter's response to a candidate or pre-candidate. */
 export type VoteReport = {
   readonly id: number;
-  readonly answer: "none" | "granted" | "refused";
-  readonly refusal: VoteRefusal;
+  readonly result: "none" | "granted" | "rejected";
+  readonly rejection: VoteRejection;
 };
-/** The form in bytes of {@linkcode VoteReport}. */
+/** Schema for {@linkcode VoteReport}. */
 export const VOTE_REPORT: Schema<VoteReport> = record({
   id: varint,
-  answer: oneOf("none", "granted", "refused"),
-  refusal: VOTE_REFUSAL,
+  result: oneOf("none", "granted", "rejected"),
+  rejection: VOTE_REJECTION,
 });
 
-/** How many messages a node has sent to another since it started, by what they were about; and when it last heard from it. */
+/** Counts of the messages sent to one peer since startup, by category. */
 export type TrafficReport = {
-  /** The other node. */
+  /** The peer's node id. */
   readonly id: number;
-  /** That a leader still leads, and that it was heard. */
+  /** Heartbeats and their responses. */
   readonly heartbeats: number;
-  /** Entries of the log, and what became of them. */
+  /** Appends with entries and their responses. */
   readonly entries: number;
-  /** Who is to lead. */
+  /** Election messages. */
   readonly elections: number;
   readonly snapshots: number;
-  /** All else. */
   readonly others: number;
-  /** How long ago a message came from there; if none ever did, how long ago the node started. */
-  readonly silentMs: number;
+  /** Time since the peer's last message, or since startup if there has been none. */
+  readonly sinceContactMs: number;
 };
-/** The form in bytes of {@linkcode TrafficReport}. */
+/** Schema for {@linkcode TrafficReport}. */
 export const TRAFFIC_REPORT: Schema<TrafficReport> = record({
   id: varint,
   heartbeats: varint,
@@ -82,21 +81,21 @@ export const TRAFFIC_REPORT: Schema<TrafficReport> = record({
   elections: varint,
   snapshots: varint,
   others: varint,
-  silentMs: varint,
+  sinceContactMs: varint,
 });
 
-/** Something that happened in a node, which a person may want to know. */
+/** An event of interest to operators. */
 export type EventReport = {
-  /** What the node's wall clock showed, in ms since 1970. */
+  /** The node's wall clock, as Unix time in ms. */
   readonly wallMs: number;
-  /** What kind of thing it was, in one word for programs, such as "elected". New versions have new words. */
+  /** A machine-readable kind such as "elected". Later versions may add kinds. */
   readonly kind: string;
-  /** For people, to be put after "Node 1 ". */
+  /** A description, phrased to follow "Node 1 ". */
   readonly text: string;
-  /** If the node came to lead: how long it had heard from no leader. Otherwise 0. */
+  /** If the node was elected, how long it had been without a leader. Otherwise 0. */
   readonly leaderlessMs: number;
 };
-/** The form in bytes of {@linkcode EventReport}. */
+/** Schema for {@linkcode EventReport}. */
 export const EVENT_REPORT: Schema<EventReport> = record({
   wallMs: varint,
   kind: text({ max: MAX_EVENT_KIND_BYTES }),
@@ -104,26 +103,23 @@ export const EVENT_REPORT: Schema<EventReport> = record({
   leaderlessMs: varint,
 });
 
-/** What a node did for clients in an interval of some seconds. */
-export type PaceReport = {
-  /** When the interval ended, by the node's wall clock, in ms since 1970; and how long it was. */
+/** Client request counts and latencies for an interval of a few seconds. */
+export type RateReport = {
+  /** The end of the interval on the node's wall clock, as Unix time in ms. */
   readonly wallMs: number;
-  readonly lastedMs: number;
+  readonly durationMs: number;
   readonly reads: number;
   readonly writes: number;
-  /**
-   * Half of the reads, and 99 of 100, were answered within this many microseconds; 0 if there were none. The same goes
-   * for writes.
-   */
+  /** Latency percentiles in microseconds; 0 if there were no such requests. */
   readonly readP50Us: number;
   readonly readP99Us: number;
   readonly writeP50Us: number;
   readonly writeP99Us: number;
 };
-/** The form in bytes of {@linkcode PaceReport}. */
-export const PACE_REPORT: Schema<PaceReport> = record({
+/** Schema for {@linkcode RateReport}. */
+export const RATE_REPORT: Schema<RateReport> = record({
   wallMs: varint,
-  lastedMs: varint,
+  durationMs: varint,
   reads: varint,
   writes: varint,
   readP50Us: varint,
@@ -132,19 +128,19 @@ export const PACE_REPORT: Schema<PaceReport> = record({
   writeP99Us: varint,
 });
 
-/** What keeps a node from writing to its disk. It waits that out: it promises nothing new, and serves reads. */
-export type WriteObstacle =
+/** Why a node cannot write to disk. While blocked, it serves reads but acknowledges nothing new. */
+export type WriteBlock =
   | "none"
-  /** The disk is full, or a quota is used up. */
+  /** The disk is full or a quota is exceeded. */
   | "noSpace"
-  /** It may open no more files. */
+  /** The file descriptor limit has been reached. */
   | "noDescriptor"
-  /** A file may not grow. */
+  /** The file size limit has been reached. */
   | "fileTooLarge"
   /** Its files were removed, moved or replaced while it ran. Its memory may hold the last copy of the data. */
   | "displacedFiles";
-/** The form in bytes of {@linkcode WriteObstacle}. */
-export const WRITE_OBSTACLE: Schema<WriteObstacle> = oneOf(
+/** Schema for {@linkcode WriteBlock}. */
+export const WRITE_BLOCK: Schema<WriteBlock> = oneOf(
   "none",
   "noSpace",
   "noDescriptor",

@@ -1,8 +1,8 @@
 /**
- * The messages between nodes.
+ * Peer messages.
  *
- * A response says what it answers (`requestTerm`, `matchIndex`, `readRound`), because peer messages are one-shot: a
- * reply arrives on a connection of its own and cannot be paired by the connection it came on.
+ * Peer messages are one-shot: a response arrives on a different connection than its request. It therefore
+ * carries the fields needed to correlate the two (`requestTerm`, `matchIndex`, `readRound`).
  *
  * @module
  */
@@ -11,223 +11,237 @@ import type { MessageTable } from "./message_table.ts";
 import {
   CONFIGURATION,
   type Configuration,
+  DISK_STATE,
+  type DiskState,
   ENTRY,
   type Entry,
-  RECALL,
-  type Recall,
-  VOTE_REFUSAL,
-  type VoteRefusal,
+  VOTE_REJECTION,
+  type VoteRejection,
 } from "./records.ts";
 import { bool, bytes, list, record, type Schema, varint, varintUpTo } from "../schema.ts";
 
-/** Entries of the log, one behind the other. */
+/** Schema for a list of log entries. */
 export const ENTRIES: Schema<readonly Entry[]> = list(ENTRY, { max: MAX_ENTRIES_PER_MESSAGE });
-/** The hash of a node's state: 32 bits. */
+/** Schema for a 32-bit state machine hash. */
 export const STATE_HASH: Schema<number> = varintUpTo(2 ** 32 - 1);
 
-/** Who stands for election, and with which log. */
+/** The candidate's term and last log position. */
 export type VoteRequestFields = {
   readonly term: number;
   readonly lastLogIndex: number;
   readonly lastLogTerm: number;
 };
 const VOTE_REQUEST = { term: varint, lastLogIndex: varint, lastLogTerm: varint };
-/** Whether the voter votes for the candidate, or would; and if not, why. */
+/** The result of a vote or pre-vote request. */
 export type VoteResponseFields = {
   /** The voter's currentTerm. */
   readonly term: number;
-  /** The `term` of the request that this answers. */
+  /** The request's `term`. */
   readonly requestTerm: number;
   readonly voteGranted: boolean;
-  readonly refusal: VoteRefusal;
-  /** The index of the voter's newest committed configuration: a candidate with a newer one knows better. */
+  readonly rejection: VoteRejection;
+  /**
+   * The index of the voter's latest committed configuration. A candidate with a newer one ignores `removed`.
+   */
   readonly configurationIndex: number;
 };
 const VOTE_RESPONSE = {
   term: varint,
   requestTerm: varint,
   voteGranted: bool,
-  refusal: VOTE_REFUSAL,
+  rejection: VOTE_REJECTION,
   configurationIndex: varint,
 };
 
-/** "Would you vote for me?" `term` is the term the sender would stand in; nobody's state changes. */
+/** Checks whether the sender could win an election in `term`, without changing any term or vote. */
 export type PreVoteRequest = { readonly type: "PreVoteRequest" } & VoteRequestFields;
 
-/** The answer to a {@linkcode PreVoteRequest}. */
+/** The response to a {@linkcode PreVoteRequest}. */
 export type PreVoteResponse = { readonly type: "PreVoteResponse" } & VoteResponseFields;
 
-/** "Vote for me." The sender stands in `term`. */
+/** Requests a vote in `term`. */
 export type RequestVoteRequest = {
   readonly type: "RequestVoteRequest";
-  /** Whether the leader itself has asked the sender to stand: then a living leader is no reason to refuse. */
+  /** Set during a leadership transfer, so that voters don't reject the request with `leaderAlive`. */
   readonly isTransfer: boolean;
 } & VoteRequestFields;
 
-/** The answer to a {@linkcode RequestVoteRequest}. */
+/** The response to a {@linkcode RequestVoteRequest}. */
 export type RequestVoteResponse = { readonly type: "RequestVoteResponse" } & VoteResponseFields;
 
-/** A leader sends entries, or none to say that it still leads. */
+/** Replicates log entries. Without entries, it is a heartbeat. */
 export type AppendEntriesRequest = {
   readonly type: "AppendEntriesRequest";
   readonly term: number;
   readonly prevLogIndex: number;
   readonly prevLogTerm: number;
   readonly leaderCommit: number;
-  /** The newest round of leadership checks (ReadIndex); the response carries it back. */
+  /** The latest heartbeat round, echoed in the response to confirm leadership (ReadIndex). */
   readonly readRound: number;
-  /** "What is the hash of your state right after this entry?" 0 to ask nothing. */
+  /** Requests the receiver's state hash at this index; 0 for none. */
   readonly hashIndex: number;
-  /** "Your state differs from that of the majority, and this is the first entry after which it does." 0: it does not. */
+  /** The first index at which the receiver's state differs from the majority's, or 0. */
   readonly divergesAt: number;
-  /** The hash that the receiver has shown for that entry, else 0. If it has another now, the verdict is not for it. */
+  /**
+   * The hash that the receiver reported for `divergesAt`, or 0. If its hash has since changed, it ignores
+   * both.
+   */
   readonly wrongHash: number;
   /**
-   * A `clockMs` of the receiver's: every write that was answered before its clock showed this is at or before
-   * `leaderCommit`. 0 if nothing of the kind is known.
+   * An earlier `clockMs` from the receiver, or 0. `leaderCommit` covers every write acknowledged before that
+   * time.
    */
   readonly currentAtMs: number;
   readonly entries: readonly Entry[];
 };
 
-/** The answer to an {@linkcode AppendEntriesRequest}. */
+/** The response to an {@linkcode AppendEntriesRequest}. */
 export type AppendEntriesResponse = {
   readonly type: "AppendEntriesResponse";
   readonly term: number;
-  /** The `term` of the request that this answers: a stale term's acknowledgement must not count. */
+  /** The request's `term`, so that acknowledgements from a stale term are not counted. */
   readonly requestTerm: number;
   readonly success: boolean;
-  /** On success: the log is known to equal the leader's up to here, and is durable. Otherwise 0. */
+  /** On success, the index up to which the log is durable and matches the leader's. Otherwise 0. */
   readonly matchIndex: number;
-  /** The request's prevLogIndex: says which probe was answered. */
+  /** The request's `prevLogIndex`, which identifies the probe. */
   readonly prevLogIndex: number;
-  /** On a mismatch: the term of the conflicting entry, or 0 where the log is too short. */
+  /** On a mismatch, the conflicting entry's term, or 0 if the log is too short. */
   readonly conflictTerm: number;
-  /** On a mismatch: the first index of that term, or the index after the last where it is too short. */
+  /** On a mismatch, the first index of that term, or the last index + 1 if the log is too short. */
   readonly conflictIndex: number;
   readonly readRound: number;
-  /** The entry that the hash is of: the request's hashIndex, or 0 if the hash is not known (any more, or yet). */
+  /** The request's `hashIndex`, or 0 if that hash is unavailable. */
   readonly hashIndex: number;
   readonly stateHash: number;
-  /** What the sender's clock shows, to come back as `currentAtMs`. Only the sender knows where it counts from. */
+  /** The sender's monotonic clock, later echoed as `currentAtMs`. Opaque to the leader. */
   readonly clockMs: number;
-  /** Whether clients watch the sender's state. Then it wants to hear of each commit at once. */
+  /** Whether the sender has watchers, and so needs each new commit index immediately. */
   readonly isWatched: boolean;
 };
 
 /**
- * A piece of a snapshot for a follower that lacks entries which the leader's log no longer has. What is sent
- * is the part of the snapshot file that is the same on all nodes.
+ * A snapshot chunk for a follower that needs entries the leader has compacted. Only the node-independent part
+ * of the snapshot file is sent.
  */
 export type InstallSnapshotRequest = {
   readonly type: "InstallSnapshotRequest";
   readonly term: number;
-  /** The snapshot stands for all entries up to this one, which has that term. */
+  /** The index and term of the last entry that the snapshot covers. */
   readonly lastIncludedIndex: number;
   readonly lastIncludedTerm: number;
-  /** The size of the whole, and its checksum: what makes two snapshots of one index the same. */
+  /** The size and checksum of the entire snapshot. They distinguish snapshots with the same index. */
   readonly totalBytes: number;
   readonly checksum: number;
-  /** Where `data` belongs. */
+  /** The byte offset of `data` in the snapshot. */
   readonly offset: number;
   readonly data: Uint8Array;
 };
 
-/** The answer to an {@linkcode InstallSnapshotRequest}. */
+/** The response to an {@linkcode InstallSnapshotRequest}. */
 export type InstallSnapshotResponse = {
   readonly type: "InstallSnapshotResponse";
   readonly term: number;
   readonly requestTerm: number;
   readonly lastIncludedIndex: number;
-  /** How much of it the follower has: the next piece begins here, whatever was sent. */
+  /** The number of bytes stored so far. The next chunk must start here. */
   readonly nextOffset: number;
-  /** Whether all of it is durable and in use: the log equals the leader's up to lastIncludedIndex. */
+  /**
+   * Whether the snapshot is durable and applied, so the log matches the leader's up to `lastIncludedIndex`.
+   */
   readonly installed: boolean;
-  /** The newest readRound that the sender has heard from this leader: it shows that this is no earlier life. */
+  /**
+   * The latest `readRound` received from this leader. Proves that the sender is not an earlier incarnation.
+   */
   readonly readRound: number;
 };
 
-/** "I do not know what I have promised: let me begin anew." */
+/** Requests a new incarnation for a node that may have lost votes or acknowledged entries. */
 export type RejoinRequest = {
   readonly type: "RejoinRequest";
   readonly term: number;
-  /** Drawn at random when the node started: the number of its question, and of the life that is to begin with it. */
+  /** A random nonce that identifies this rejoin attempt. It becomes the member's `admission`. */
   readonly round: number;
-  /** The `term` and `readRound` of the receiver's last answer to this round, or 0: they show that it still asks. */
-  readonly answerTerm: number;
+  /** `term` and `readRound` from the receiver's last response, or 0. They prove that the request is fresh. */
+  readonly responseTerm: number;
   readonly readRound: number;
 };
 
-/** The answer to a {@linkcode RejoinRequest}: what a node needs to know before it begins anew. */
+/** The response to a {@linkcode RejoinRequest}. */
 export type RejoinResponse = {
   readonly type: "RejoinResponse";
-  /** Durable. */
+  /** The sender's persisted term. */
   readonly term: number;
   readonly round: number;
-  readonly recall: Recall;
+  readonly diskState: DiskState;
   /**
-   * The sender leads, and it is committed that the node begins a new life with this round. It begins in this term as
-   * one that voted for this leader.
+   * Whether the sender is the leader and has committed a new incarnation for this `round`. The requester then
+   * enters `term` as if it had voted for the sender.
    */
   readonly isAdmitted: boolean;
-  /** That life; otherwise the newest life of the node that is known to be committed. */
-  readonly life: number;
-  /** The sender leads, and another life of the node was heard from just now: two directories run under one id. */
-  readonly isElsewhere: boolean;
-  /** The sender's newest round of heartbeats if it leads, else 0. The next request repeats it. */
+  /** The requester's latest committed incarnation, which is the new one if it was admitted. */
+  readonly incarnation: number;
+  /**
+   * Whether the sender is the leader and another incarnation with the requester's node id was recently
+   * active.
+   */
+  readonly isDuplicate: boolean;
+  /** The latest heartbeat round if the sender is the leader, otherwise 0. Echoed in the next request. */
   readonly readRound: number;
   /** The newest entry that the sender knows to be committed. */
   readonly commitIndex: number;
   readonly commitTerm: number;
-  /** The last entry that the sender has, durably. */
+  /** The sender's last durable entry. */
   readonly lastLogIndex: number;
   readonly lastLogTerm: number;
-  /** The newest configuration that is known to be committed, then the newest of all if that is another. */
+  /** The latest committed configuration, followed by the latest uncommitted one, if any. */
   readonly configurations: readonly Configuration[];
 };
 
-/** "You have forgotten something: begin anew." Any node that notices sends it. */
-export type LifeNotice = {
-  readonly type: "LifeNotice";
+/** Notifies a node that its data is outdated and it must rejoin. Any node may send it. */
+export type IncarnationNotice = {
+  readonly type: "IncarnationNotice";
   readonly term: number;
-  /** The life of the receiver that the sender knows to be committed. */
-  readonly life: number;
-  /** The receiver is in that life, and lacks what it has acknowledged in it. */
-  readonly hasForgotten: boolean;
+  /** The receiver's latest committed incarnation. */
+  readonly incarnation: number;
+  /** Whether the receiver has that incarnation but is missing entries it acknowledged. */
+  readonly hasLostEntries: boolean;
 };
 
-/** From a leader: "stand for election now, without waiting". */
+/** Sent by the leader to make the transfer target start an election immediately. */
 export type TimeoutNowRequest = {
   readonly type: "TimeoutNowRequest";
   readonly term: number;
 };
 
-/** From a follower to its leader: "let me lead". Answered by a TimeoutNowRequest when it can, or not at all. */
+/**
+ * Requests a leadership transfer to the sender. The leader replies with a TimeoutNowRequest, or not at all.
+ */
 export type LeadershipRequest = {
   readonly type: "LeadershipRequest";
   readonly term: number;
 };
 
-/** A follower asks its leader from which index on a read is current (ReadIndex). */
+/** Requests a read index from the leader, so that a follower can serve linearizable reads. */
 export type ReadIndexRequest = {
   readonly type: "ReadIndexRequest";
   readonly term: number;
-  /** Drawn anew for each question: an answer to an earlier one says nothing about later reads. */
+  /** A random nonce. A response to an earlier request is not valid for later reads. */
   readonly round: number;
 };
 
-/** The answer to a {@linkcode ReadIndexRequest}. */
+/** The response to a {@linkcode ReadIndexRequest}. */
 export type ReadIndexResponse = {
   readonly type: "ReadIndexResponse";
   readonly term: number;
   readonly requestTerm: number;
   readonly round: number;
-  /** Whether the sender leads, and a majority has said so since the question came. */
+  /** Whether a quorum confirmed the sender's leadership after the request arrived. */
   readonly confirmed: boolean;
   readonly readIndex: number;
 };
 
-/** Any message between nodes, told apart by `type`. */
+/** Any peer message, discriminated by `type`. */
 export type PeerMessage =
   | PreVoteRequest
   | PreVoteResponse
@@ -239,13 +253,13 @@ export type PeerMessage =
   | InstallSnapshotResponse
   | RejoinRequest
   | RejoinResponse
-  | LifeNotice
+  | IncarnationNotice
   | TimeoutNowRequest
   | LeadershipRequest
   | ReadIndexRequest
   | ReadIndexResponse;
 
-/** The messages between nodes: number, name, fields. */
+/** The type number and schema of each peer message. */
 export const PEER_MESSAGES: MessageTable<PeerMessage> = {
   PreVoteRequest: { number: 0x01, schema: record(VOTE_REQUEST) },
   PreVoteResponse: { number: 0x02, schema: record(VOTE_RESPONSE) },
@@ -317,7 +331,7 @@ export const PEER_MESSAGES: MessageTable<PeerMessage> = {
     schema: record({
       term: varint,
       round: varint,
-      answerTerm: varint,
+      responseTerm: varint,
       readRound: varint,
     }),
   },
@@ -326,10 +340,10 @@ export const PEER_MESSAGES: MessageTable<PeerMessage> = {
     schema: record({
       term: varint,
       round: varint,
-      recall: RECALL,
+      diskState: DISK_STATE,
       isAdmitted: bool,
-      life: varint,
-      isElsewhere: bool,
+      incarnation: varint,
+      isDuplicate: bool,
       readRound: varint,
       commitIndex: varint,
       commitTerm: varint,
@@ -338,12 +352,12 @@ export const PEER_MESSAGES: MessageTable<PeerMessage> = {
       configurations: list(CONFIGURATION, { max: 2 }),
     }),
   },
-  LifeNotice: {
+  IncarnationNotice: {
     number: 0x0e,
     schema: record({
       term: varint,
-      life: varint,
-      hasForgotten: bool,
+      incarnation: varint,
+      hasLostEntries: bool,
     }),
   },
   TimeoutNowRequest: { number: 0x0b, schema: record({ term: varint }) },

@@ -1,5 +1,5 @@
 /**
- * What messages, log entries and snapshots consist of.
+ * Records shared by messages, log entries and snapshots.
  *
  * @module
  */
@@ -31,26 +31,26 @@ import {
   text,
   varint,
   varintUpTo,
+  withFastPath,
   withOptional,
-  writtenOut,
 } from "../schema.ts";
 
 const ENTRY_KIND = oneOf("noop", "command", "configuration");
 const BATCH_COUNT = varintUpTo(MAX_BATCH_COMMANDS);
 const ENTRY_DATA = bytes({ max: MAX_ENTRY_DATA_BYTES });
 /**
- * One entry of the replicated log. `index` is 1-based. A `noop` carries no data, a `command` what the application
- * encoded, a `configuration` the {@linkcode MEMBERSHIP} of the cluster from this entry on. Extra fields are in its
- * headers (`headers.ts`); most have none.
+ * A replicated log entry. `index` starts at 1. `data` is empty for a `noop`, application-defined for a
+ * `command` and a {@linkcode Membership} for a `configuration`. `headers` holds optional extension fields
+ * (`headers.ts`).
  *
- * Commands that a leader proposes together are one entry, a **batch** (`batches.ts`). It takes as many indexes as it has
- * commands, from `index` on. Nobody ever splits it: a log, a disk and a message have all of it or nothing.
+ * Commands proposed together form a single entry, a **batch** (`batches.ts`), which occupies one index per
+ * command starting at `index`. A batch is never split in a log, on disk or in a message.
  */
 export type Entry = {
   readonly index: number;
   readonly term: number;
   readonly kind: "noop" | "command" | "configuration";
-  /** How many commands a batch has; absent for a single one. */
+  /** The number of commands in a batch. Absent for a single command. */
   readonly count?: number;
   readonly headers?: Uint8Array;
   readonly data: Uint8Array;
@@ -68,10 +68,10 @@ const ENTRY_FIELDS: Schema<Entry> = withOptional(
   "headers",
 );
 
-/** An entry of the log; every write and every batch goes through it. */
+/** Schema for {@linkcode Entry}, with a fast path because every write uses it. */
 export const ENTRY: Schema<Entry> = {
   ...ENTRY_FIELDS,
-  ...writtenOut(ENTRY_FIELDS, {
+  ...withFastPath(ENTRY_FIELDS, {
     write(writer, entry) {
       writer.varint(entry.index);
       writer.varint(entry.term);
@@ -101,21 +101,21 @@ export const ENTRY: Schema<Entry> = {
 /** A TCP port, or 0 for none. */
 export const PORT: Schema<number> = varintUpTo(MAX_PORT);
 
-/** A key. */
+/** Schema for a key. */
 export const KEY: Schema<Uint8Array> = bytes({ min: MIN_KEY_BYTES, max: MAX_KEY_BYTES });
-/** A value. */
+/** Schema for a value. */
 export const VALUE: Schema<Uint8Array> = bytes({ max: MAX_VALUE_BYTES });
 
 /** A key and its value. */
-export type Pair = {
+export type KeyValue = {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 };
-const PAIR_FIELDS = record({ key: KEY, value: VALUE });
-/** The form in bytes of {@linkcode Pair}. */
-export const PAIR: Schema<Pair> = {
-  ...PAIR_FIELDS,
-  ...writtenOut<Pair>(PAIR_FIELDS, {
+const KEY_VALUE_FIELDS = record({ key: KEY, value: VALUE });
+/** Schema for {@linkcode KeyValue}. */
+export const KEY_VALUE_PAIR: Schema<KeyValue> = {
+  ...KEY_VALUE_FIELDS,
+  ...withFastPath<KeyValue>(KEY_VALUE_FIELDS, {
     write(writer, { key, value }) {
       KEY.write(writer, key);
       VALUE.write(writer, value);
@@ -124,39 +124,42 @@ export const PAIR: Schema<Pair> = {
   }),
 };
 
-/** Another door of a member, on the same host: for Deno KV's clients it is "http". */
+/** An additional listener on a member's host, such as "http" for Deno KV clients. */
 export type Endpoint = {
-  /** The protocol spoken there. A node that does not know the name hands the endpoint on unchanged. */
+  /** The protocol name. Nodes preserve endpoints that they don't recognize. */
   readonly name: string;
   readonly port: number;
 };
-/** The form in bytes of {@linkcode Endpoint}. */
+/** Schema for {@linkcode Endpoint}. */
 export const ENDPOINT: Schema<Endpoint> = record({
   name: text({ max: MAX_ENDPOINT_NAME_BYTES }),
   port: PORT,
 });
-/** The endpoints of a member, in bytes: few of them, or none. */
+/** Schema for a member's endpoints. */
 export const ENDPOINTS: Schema<readonly Endpoint[]> = list(ENDPOINT, { max: MAX_ENDPOINTS });
 
-/** A member of a cluster, and where it is found. The id is who it is; the address may change. */
+/** A cluster member. The id is permanent, but the address can change. */
 export type Member = {
   readonly id: number;
   readonly host: string;
   readonly peerPort: number;
   readonly clientPort: number;
-  /** A learner is sent everything and counts for nothing. */
+  /** A learner replicates the log but does not count towards a quorum. */
   readonly role: "voter" | "learner";
   /**
-   * Which life the member is in: the index of the entry with which it began, 0 for one that was there when the cluster
-   * was born. What an earlier life says no longer counts: it has forgotten something.
+   * The index of the entry that started the member's current incarnation, or 0 for an initial member. A node
+   * that loses data gets a new incarnation, which fences off votes and acknowledgements from earlier ones.
    */
-  readonly life: number;
-  /** The round of the RejoinRequest with which this life began; 0 if it was born with the cluster, or is to begin. */
+  readonly incarnation: number;
+  /**
+   * The `round` of the RejoinRequest that started this incarnation; 0 for an initial member or one yet to
+   * join.
+   */
   readonly admission: number;
-  /** Its other doors, if it has any. */
+  /** Additional listeners. */
   readonly endpoints?: readonly Endpoint[];
 };
-/** The form in bytes of {@linkcode Member}. */
+/** Schema for {@linkcode Member}. */
 export const MEMBER: Schema<Member> = withOptional(
   record({
     id: varint,
@@ -164,34 +167,34 @@ export const MEMBER: Schema<Member> = withOptional(
     peerPort: PORT,
     clientPort: PORT,
     role: oneOf("voter", "learner"),
-    life: varint,
+    incarnation: varint,
     admission: varint,
     endpoints: ENDPOINTS,
   }),
   "endpoints",
 );
 
-/** Where a member is found. */
+/** A member's host and ports. */
 export type MemberAddress = Pick<Member, "host" | "peerPort" | "clientPort" | "endpoints">;
 
-/** All members, the smallest id first. */
+/** Schema for a member list, sorted by id. */
 export const MEMBERS: Schema<readonly Member[]> = list(MEMBER, { max: MAX_MEMBERS });
 
-/** The random id that a cluster was born with, as 32 lower-case hex digits. Empty while it is not known. */
+/** Schema for the random uid generated at bootstrap: 32 lowercase hex digits, or empty if unknown. */
 export const CLUSTER_UID: Schema<string> = text({ max: MAX_CLUSTER_UID_BYTES });
 
-/** A cluster, by the name that people chose and by the uid that it was born with; that one is empty until it is committed. */
+/** Identifies a cluster by its configured name and its random uid, which is empty until committed. */
 export type ClusterFields = {
   readonly clusterId: string;
   readonly clusterUid: string;
 };
-/** Those fields in bytes, for records that have them among others. */
+/** Field schemas for {@linkcode ClusterFields}. */
 export const CLUSTER_FIELDS: FieldsOf<ClusterFields> = {
   clusterId: text({ max: MAX_CLUSTER_ID_BYTES }),
   clusterUid: CLUSTER_UID,
 };
 
-/** Feature levels, in bytes: `levels` of {@linkcode Membership}. */
+/** Schema for `levels` in {@linkcode Membership}. */
 export const LEVELS: Schema<readonly string[]> = list(text({ max: MAX_VERSION_BYTES }), { max: MAX_LEVELS });
 
 const MEMBERSHIP_FIELDS = {
@@ -201,30 +204,30 @@ const MEMBERSHIP_FIELDS = {
   levels: LEVELS,
 };
 
-/** Which cluster it is, and who belongs to it: the data of a `configuration` entry. */
+/** The payload of a `configuration` entry. */
 export type Membership = {
   readonly clusterUid: string;
   /**
-   * Whether the log says where the members are found. It does once somebody registers or moves
-   * one; until then the configuration file of each node does.
+   * Whether the addresses in the log are authoritative. Until a member is first added or moved, each node
+   * uses its configuration file instead.
    */
   readonly hasAddresses: boolean;
   readonly members: readonly Member[];
   /**
-   * The versions of drafty that brought what earlier ones do not understand in a log, the oldest first. Their number is
-   * the **feature level**: what came later is not in the log yet. A node that knows fewer cannot go on.
+   * The releases whose incompatible log features are enabled, oldest first. The count is the cluster's
+   * **feature level**. The log contains nothing newer, and a node that supports fewer levels must stop.
    */
   readonly levels?: readonly string[];
 };
-/** The form in bytes of {@linkcode Membership}. */
+/** Schema for {@linkcode Membership}. */
 export const MEMBERSHIP: Schema<Membership> = withOptional(record(MEMBERSHIP_FIELDS), "levels");
 
-/** The membership as a node has it from the entry at `index` of `term`; 0 and 0 for that of the beginning. */
+/** A membership with the index and term of its log entry. Both are 0 for the initial configuration. */
 export type Configuration = {
   readonly index: number;
   readonly term: number;
 } & Membership;
-/** The configuration of a node that knows none yet. */
+/** The placeholder for a node that has no configuration yet. */
 export const NO_CONFIGURATION: Configuration = {
   index: 0,
   term: 0,
@@ -232,21 +235,21 @@ export const NO_CONFIGURATION: Configuration = {
   hasAddresses: false,
   members: [],
 };
-/** The form in bytes of {@linkcode Configuration}. */
+/** Schema for {@linkcode Configuration}. */
 export const CONFIGURATION: Schema<Configuration> = withOptional(
   record({ index: varint, term: varint, ...MEMBERSHIP_FIELDS }),
   "levels",
 );
 
-/** A node's part in its cluster (section 5.1 of the Raft paper; preCandidate: section 9.6 of the thesis). */
+/** A node's Raft role (section 5.1 of the Raft paper; preCandidate: section 9.6 of the thesis). */
 export type RoleName =
   | "follower"
   | "preCandidate"
   | "candidate"
   | "leader"
-  /** It cannot know what it promised before, and finds out from the others what it must not contradict. */
+  /** The node may have lost votes or acknowledged entries, and does not participate until readmitted. */
   | "rejoining";
-/** The form in bytes of {@linkcode RoleName}. */
+/** Schema for {@linkcode RoleName}. */
 export const ROLE: Schema<RoleName> = oneOf(
   "follower",
   "preCandidate",
@@ -255,21 +258,21 @@ export const ROLE: Schema<RoleName> = oneOf(
   "rejoining",
 );
 
-/** Why a vote was refused. `none` where it was granted. */
-export type VoteRefusal =
+/** Why a vote was rejected, or `none` if it was granted. */
+export type VoteRejection =
   | "none"
-  /** The request is of a term that has passed. */
+  /** The request's term is outdated. */
   | "staleTerm"
-  /** The voter gave its vote of this term to another node. */
+  /** The voter has voted for another node in this term. */
   | "alreadyVoted"
   /** The candidate's log lacks entries that the voter has. */
   | "logBehind"
-  /** The voter has heard from a leader within the minimum election timeout. */
+  /** The voter had contact with a leader within the minimum election timeout. */
   | "leaderAlive"
-  /** The candidate is no member any more, as the voter knows for certain. */
+  /** The candidate's removal from the cluster is committed. */
   | "removed";
-/** The form in bytes of {@linkcode VoteRefusal}. */
-export const VOTE_REFUSAL: Schema<VoteRefusal> = oneOf(
+/** Schema for {@linkcode VoteRejection}. */
+export const VOTE_REJECTION: Schema<VoteRejection> = oneOf(
   "none",
   "staleTerm",
   "alreadyVoted",
@@ -278,20 +281,20 @@ export const VOTE_REFUSAL: Schema<VoteRefusal> = oneOf(
   "removed",
 );
 
-/** What a node's disk remembers of all that the node ever promised. */
-export type Recall =
-  /** All that it ever promised. */
-  | "whole"
-  /** Not all of it: the disk is damaged, or the others know of a later life. */
-  | "lost"
-  /** Nothing: it is new, or its disk was replaced. It cannot tell which. */
-  | "new"
-  /** Perhaps all of it: every byte is there, but the files were copied or put back, and may be older than the promises. */
-  | "copied";
-/** The form in bytes of {@linkcode Recall}. */
-export const RECALL: Schema<Recall> = oneOf(
-  "whole",
-  "lost",
-  "new",
-  "copied",
+/** Whether a node's disk still has every vote it cast and every entry it acknowledged. */
+export type DiskState =
+  /** Nothing is missing. */
+  | "intact"
+  /** Data is missing: the disk is corrupt, or the cluster has a later incarnation of this node. */
+  | "damaged"
+  /** The node is new or its disk was replaced. The two are indistinguishable. */
+  | "empty"
+  /** The files are valid but were copied or restored, so they may be out of date. */
+  | "restored";
+/** Schema for {@linkcode DiskState}. */
+export const DISK_STATE: Schema<DiskState> = oneOf(
+  "intact",
+  "damaged",
+  "empty",
+  "restored",
 );

@@ -1,82 +1,82 @@
 /**
- * What clients say to the key-value store beyond `put` and `get`: commands in a SubmitRequest, questions in a
- * QueryRequest, and the news that a watcher gets. A command or question begins with the two bytes of its kind
- * (`STORE_COMMANDS`, `STORE_QUESTIONS`), then come its fields.
+ * The key-value store's commands (SubmitRequest), queries (QueryRequest) and watch events. A command or query
+ * is a two-byte tag (`STORE_COMMANDS`, `STORE_QUERIES`) followed by its fields.
  *
- * Every pair carries its **version**: the index of the entry that wrote it last. It grows with every write, in all of
- * the store, and 0 means that there is no such key. People and Deno KV see it as a versionstamp: 10 bytes, 20 hex digits.
- * After `advanceVersion`, versions are the log index plus an offset, as are the indexes in responses to writes and reads.
+ * A key's **version** is the index of the log entry that last wrote it, so versions increase across the whole
+ * store. Version 0 means that the key does not exist. Users and Deno KV see it as a 10-byte versionstamp (20
+ * hex digits). After `advanceVersion`, versions are the log index plus an offset, as are the indexes in
+ * responses to writes and reads.
  *
  * @module
  */
 import {
   MAX_CHECKS,
+  MAX_DATABASE_NAME_BYTES,
   MAX_FAILED_CHECKS,
   MAX_KEY_BYTES,
   MAX_MUTATIONS,
   MAX_RANGES,
-  MAX_SPACE_NAME_BYTES,
   MAX_WATCHED,
 } from "../limits.ts";
 import { KEY, VALUE } from "./records.ts";
-import { bool, bytes, list, oneOf, record, type Schema, text, varint, withDirectRead } from "../schema.ts";
+import { bool, bytes, list, oneOf, record, type Schema, text, varint, withFastRead } from "../schema.ts";
 
-/** "" for plain byte keys, which have a space of their own; else the database of tuple keys with this name. */
-export const SPACE: Schema<string> = text({ max: MAX_SPACE_NAME_BYTES });
-/** The database that is meant where none is named. */
+/** Schema for a database name. "" holds plain byte keys; named databases hold tuple keys. */
+export const DATABASE_NAME: Schema<string> = text({ max: MAX_DATABASE_NAME_BYTES });
+/** The database used when none is specified. */
 export const DEFAULT_DATABASE = "default";
-/** The name of the state machine that takes these commands and questions. Every file of its data directory has it. */
+/** The key-value state machine's name, recorded in every file of its data directory. */
 export const KEY_VALUE_NAME = "key-value";
-/** The database in which locks are. The first part of each key is the name of a lock. */
+/** The database that stores locks. The first part of each key is the lock name. */
 export const LOCK_DATABASE = "drafty.locks";
 
-/** One end of a range, which need not be a key: the key after the longest one is a byte longer. Empty: no such end. */
+/** A range bound; empty means unbounded. The successor of the longest key needs one extra byte. */
 const BOUND = bytes({ max: MAX_KEY_BYTES + 1 });
 
-/** How a reader takes a value. */
+/** How a value's bytes are interpreted. */
 export type Encoding =
   | "bytes"
   /** A JavaScript value, serialised by V8. */
   | "v8"
-  /** A whole number of 64 bits, little-endian: 8 bytes. */
+  /** An unsigned 64-bit little-endian integer. */
   | "u64";
-/** The form in bytes of {@linkcode Encoding}. */
+/** Schema for {@linkcode Encoding}. */
 export const ENCODING: Schema<Encoding> = oneOf(
   "bytes",
   "v8",
   "u64",
 );
 
-/** When a pair goes by itself, if it does: at most one of the three is not 0. */
-export type EndFields = {
-  /** By the wall clock of whoever leads, in ms since 1970. */
+/** When a key expires. At most one field is non-zero. */
+export type ExpiryFields = {
+  /** An absolute deadline, as Unix time in ms, compared with the timestamps in the log. */
   readonly expiresAtMs: number;
-  /** After this much more logged time, whatever clocks say. */
+  /** A TTL in logged elapsed time, which wall clock changes don't affect. */
   readonly ttlMs: number;
-  /** With this lease. */
+  /** The id of the lease that the key is attached to. */
   readonly lease: number;
 };
-const END_FIELDS = {
+const EXPIRY_FIELDS = {
   expiresAtMs: varint,
   ttlMs: varint,
   lease: varint,
 };
 
-/** All of a pair. */
-export type StoredPair = {
+/** A key with its value and metadata. */
+export type StoredEntry = {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly encoding: Encoding;
   readonly version: number;
-} & EndFields;
-/** The form in bytes of {@linkcode StoredPair}. */
-export const STORED_PAIR: Schema<StoredPair> = withDirectRead(
+} & ExpiryFields;
+/** Schema for {@linkcode StoredEntry}. */
+export const STORED_ENTRY: Schema<StoredEntry> = withFastRead(
   record({
     key: KEY,
     value: VALUE,
     encoding: ENCODING,
     version: varint,
-    ...END_FIELDS,
+    ...EXPIRY_FIELDS,
   }),
   (reader) => ({
     key: KEY.read(reader),
@@ -89,50 +89,50 @@ export const STORED_PAIR: Schema<StoredPair> = withDirectRead(
   }),
 );
 
-/** What each name means: its number, and its fields. */
+/** Maps each command or query name to its tag number and schema. */
 export type Numbered<T> = {
   readonly [Name in keyof T]: { readonly number: number; readonly schema: Schema<T[Name]> };
 };
 
 // ------------------------------------------------------------------------------------------ commands
 
-/** A key must have this version for an atomic to be done; 0: it must not exist. */
+/** A transaction precondition: the key must have this version, or not exist if it is 0. */
 export type Check = {
   readonly key: Uint8Array;
   readonly version: number;
 };
-/** The form in bytes of {@linkcode Check}. */
+/** Schema for {@linkcode Check}. */
 export const CHECK: Schema<Check> = record({ key: KEY, version: varint });
 
 /**
- * One of the things that an atomic does, in their order. What a kind does not need is empty, 0 or false. A set without
- * an end is for ever; a sum, min or max leaves the end that there is.
+ * One write in a transaction. Mutations apply in order, and unused fields are empty, 0 or false. A `set`
+ * without an expiry never expires; `sum`, `min` and `max` keep the existing expiry.
  */
 export type Mutation = {
   readonly kind:
     | "set"
     | "delete"
-    /** All keys from `key` (empty: from the first) to `before`, without that one (empty: to the last). */
+    /** Deletes the keys in `[key, before)`. An empty bound means unbounded. */
     | "deleteRange"
-    /** With the rules of Deno KV for numbers: U64 wraps, a BigInt or Number stays what it is. */
+    /** Follows Deno KV: a U64 wraps around, and a BigInt or Number keeps its type. */
     | "sum"
     | "min"
     | "max"
-    /** Sets `key` with the versionstamp of this write appended, as a part of a tuple (02, 20 digits, 00). */
+    /** Sets `key` with this write's versionstamp appended as a tuple part (02, 20 digits, 00). */
     | "setVersionstamped";
   readonly key: Uint8Array;
   readonly before: Uint8Array;
   readonly value: Uint8Array;
   readonly encoding: Encoding;
-  /** For a sum of V8 numbers: bounds, as V8 numbers of the same kind; empty for none. */
+  /** Bounds for a sum of V8 numbers, encoded like the operand. Empty means unbounded. */
   readonly sumMin: Uint8Array;
   readonly sumMax: Uint8Array;
-  /** Whether a sum that passes a bound stops at the bound, instead of failing. */
+  /** Whether an out-of-bounds sum is clamped instead of rejected. */
   readonly sumClamp: boolean;
-} & EndFields;
+} & ExpiryFields;
 const NO_BYTES = new Uint8Array();
-/** What most mutations say beside their kind, key and value: nothing. */
-export const PLAIN_MUTATION: Omit<Mutation, "kind"> = {
+/** Default values for the fields of a {@linkcode Mutation}. */
+export const MUTATION_DEFAULTS: Omit<Mutation, "kind"> = {
   key: NO_BYTES,
   before: NO_BYTES,
   value: NO_BYTES,
@@ -145,15 +145,15 @@ export const PLAIN_MUTATION: Omit<Mutation, "kind"> = {
   sumClamp: false,
 };
 const MUTATION_KIND = oneOf("set", "delete", "deleteRange", "sum", "min", "max", "setVersionstamped");
-/** The form in bytes of {@linkcode Mutation}. */
-export const MUTATION: Schema<Mutation> = withDirectRead(
+/** Schema for {@linkcode Mutation}. */
+export const MUTATION: Schema<Mutation> = withFastRead(
   record({
     kind: MUTATION_KIND,
     key: BOUND,
     before: BOUND,
     value: VALUE,
     encoding: ENCODING,
-    ...END_FIELDS,
+    ...EXPIRY_FIELDS,
     sumMin: VALUE,
     sumMax: VALUE,
     sumClamp: bool,
@@ -173,58 +173,58 @@ export const MUTATION: Schema<Mutation> = withDirectRead(
   }),
 );
 
-/** The one write: if all checks hold, all mutations are done; else none. */
+/** A transaction. Applies all mutations if every check passes, and otherwise none. */
 export type Atomic = {
-  readonly space: string;
+  readonly database: string;
   readonly checks: readonly Check[];
   readonly mutations: readonly Mutation[];
 };
-/** The form in bytes of {@linkcode Atomic}. */
+/** Schema for {@linkcode Atomic}. */
 export const ATOMIC: Schema<Atomic> = record({
-  space: SPACE,
+  database: DATABASE_NAME,
   checks: list(CHECK, { max: MAX_CHECKS }),
   mutations: list(MUTATION, { max: MAX_MUTATIONS }),
 });
 
 /**
- * What became of an atomic; its version is the index of the SubmitResponse. All other commands but `delete` answer with the
- * same.
+ * The result of a transaction, or of any other command except `delete`. The write's version is the
+ * SubmitResponse's `index`.
  */
 export type AtomicResult = {
-  readonly status: "done" | "checkFailed" | "refused";
-  /** Which checks failed, from 0, and the version that is there. The first few. */
+  readonly status: "done" | "checkFailed" | "rejected";
+  /** The first few failed checks, each with its 0-based position and the key's actual version. */
   readonly failed: readonly {
     readonly check: number;
     readonly version: number;
   }[];
-  readonly refusal:
+  readonly rejection:
     | "none"
-    /** This version of drafty does not know the command, or one of its fields is not as it must be. */
-    | "notUnderstood"
-    /** A sum, min or max on a value that is no U64, or with an operand that is none. */
+    /** The command is malformed or unknown to this version of drafty. */
+    | "invalidCommand"
+    /** A sum, min or max needs a U64, and the stored value (or, below, the operand) is not one. */
     | "notU64"
     | "operandNotU64"
-    /** A sum of two kinds of numbers. */
+    /** A sum mixes numeric types. */
     | "mixedNumbers"
-    /** A sum on a V8 value that is no number, or one of more than 64 B. */
+    /** A sum on a V8 value that is not a number or exceeds 64 B. */
     | "unsupportedValue"
-    /** A sum beyond its bounds. */
+    /** A sum is out of bounds. */
     | "outOfRange"
-    /** There is no such lease any more. */
+    /** The lease has expired or does not exist. */
     | "noSuchLease"
     | "keyTooLong"
-    /** More pairs would be deleted than may go at once: `deleteSome` does it bit by bit. */
-    | "tooManyPairs"
+    /** The delete exceeds `MAX_DELETED_KEYS`. Use `deleteSome` to delete incrementally. */
+    | "tooManyKeys"
     | "tooManyRanges"
-    | "tooManySpaces"
+    | "tooManyDatabases"
     | "tooManyLeases"
     /** The lease belongs to another identity. */
     | "notLeaseOwner";
-  /** The mutation that was refused, from 0. */
+  /** The 0-based position of the rejected mutation. */
   readonly mutation: number;
-  /** How many existing pairs are gone. */
+  /** The number of keys deleted. */
   readonly deletedCount: number;
-  /** After `deleteSome`: whether there are others left in the range. */
+  /** For `deleteSome`, whether keys remain in the range. */
   readonly hasMore: boolean;
 };
 /** A check that failed. */
@@ -232,13 +232,13 @@ export const FAILED_CHECK: Schema<AtomicResult["failed"][number]> = record({
   check: varint,
   version: varint,
 });
-/** The form in bytes of {@linkcode AtomicResult}. */
+/** Schema for {@linkcode AtomicResult}. */
 export const ATOMIC_RESULT: Schema<AtomicResult> = record({
-  status: oneOf("done", "checkFailed", "refused"),
+  status: oneOf("done", "checkFailed", "rejected"),
   failed: list(FAILED_CHECK, { max: MAX_FAILED_CHECKS }),
-  refusal: oneOf(
+  rejection: oneOf(
     "none",
-    "notUnderstood",
+    "invalidCommand",
     "notU64",
     "operandNotU64",
     "mixedNumbers",
@@ -246,9 +246,9 @@ export const ATOMIC_RESULT: Schema<AtomicResult> = record({
     "outOfRange",
     "noSuchLease",
     "keyTooLong",
-    "tooManyPairs",
+    "tooManyKeys",
     "tooManyRanges",
-    "tooManySpaces",
+    "tooManyDatabases",
     "tooManyLeases",
     "notLeaseOwner",
   ),
@@ -257,176 +257,178 @@ export const ATOMIC_RESULT: Schema<AtomicResult> = record({
   hasMore: bool,
 });
 
-/** The commands of the store by name, and what each says. `delete` is answered as a DeleteRequest is. */
+/** The store's commands and their arguments. `delete` has the same result as a DeleteRequest. */
 export type StoreCommands = {
   readonly delete: { readonly key: Uint8Array };
   readonly atomic: Atomic;
-  /** A lease for this many ms of logged time. Its id is the index of the SubmitResponse. */
+  /** Creates a lease with a TTL in logged time. Its id is the SubmitResponse's `index`. */
   readonly grantLease: { readonly ttlMs: number };
-  /** Its time begins anew. */
+  /** Restarts the lease's TTL. */
   readonly renewLease: { readonly lease: number };
-  /** All that was set with it goes. */
-  readonly endLease: { readonly lease: number };
-  /** A database with all that is in it. */
-  readonly dropSpace: { readonly space: string };
-  /** The first pairs of a range, as many as may go at once: to be sent until there are no more. */
-  readonly deleteSome: { readonly space: string; readonly from: Uint8Array; readonly before: Uint8Array };
+  /** Revokes the lease and deletes its keys. */
+  readonly revokeLease: { readonly lease: number };
+  /** Deletes a database and all its keys. */
+  readonly dropDatabase: { readonly database: string };
+  /** Deletes up to `MAX_DELETED_KEYS` keys from the start of a range. Repeat while `hasMore` is set. */
+  readonly deleteSome: { readonly database: string; readonly from: Uint8Array; readonly before: Uint8Array };
   /** Gives all later writes a version above this one, which is at most `MAX_ADVANCED_VERSION`. Needs the admin role. */
   readonly advanceVersion: { readonly version: number };
 };
 
-/** The second byte of each command; the first is 0, which no `put` begins with. */
+/** Command tags and schemas. `number` is the second byte; the first is 0, which never starts a `put`. */
 export const STORE_COMMANDS: Numbered<StoreCommands> = {
   delete: { number: 1, schema: record({ key: KEY }) },
   atomic: { number: 2, schema: ATOMIC },
   grantLease: { number: 3, schema: record({ ttlMs: varint }) },
   renewLease: { number: 4, schema: record({ lease: varint }) },
-  endLease: { number: 5, schema: record({ lease: varint }) },
-  dropSpace: { number: 6, schema: record({ space: SPACE }) },
-  deleteSome: { number: 7, schema: record({ space: SPACE, from: BOUND, before: BOUND }) },
+  revokeLease: { number: 5, schema: record({ lease: varint }) },
+  dropDatabase: { number: 6, schema: record({ database: DATABASE_NAME }) },
+  deleteSome: { number: 7, schema: record({ database: DATABASE_NAME, from: BOUND, before: BOUND }) },
   advanceVersion: { number: 8, schema: record({ version: varint }) },
 };
 
-// ----------------------------------------------------------------------------------------- questions
+// ------------------------------------------------------------------------------------------- queries
 
-/** A part of a space, in the order of keys. */
+/** A key range to read. */
 export type Range = {
-  /** The first key, and the one after the last; empty: from the first, to the last. */
+  /** The half-open range `[from, before)`. An empty bound means unbounded. */
   readonly from: Uint8Array;
   readonly before: Uint8Array;
-  /** At most this many pairs; 0: all. */
+  /** The maximum number of keys, or 0 for no limit. */
   readonly limit: number;
-  /** The last first. */
+  /** Whether to read in descending key order. */
   readonly reverse: boolean;
-  /** Pairs, keys without values, or only how many there are. */
-  readonly select: "pairs" | "keys" | "count";
+  /** Whether to return keys with values, only keys or only their count. */
+  readonly select: "entries" | "keys" | "count";
 };
-/** The form in bytes of {@linkcode Range}. */
+/** Schema for {@linkcode Range}. */
 export const RANGE: Schema<Range> = record({
   from: BOUND,
   before: BOUND,
   limit: varint,
   reverse: bool,
-  select: oneOf("pairs", "keys", "count"),
+  select: oneOf("entries", "keys", "count"),
 });
 
-/** Several ranges as they are at one moment. */
+/** Reads several ranges at a single point in time. */
 export type Read = {
-  readonly space: string;
+  readonly database: string;
   readonly ranges: readonly Range[];
 };
-/** The form in bytes of {@linkcode Read}. */
-export const READ: Schema<Read> = record({ space: SPACE, ranges: list(RANGE, { max: MAX_RANGES }) });
+/** Schema for {@linkcode Read}. */
+export const READ: Schema<Read> = record({
+  database: DATABASE_NAME,
+  ranges: list(RANGE, { max: MAX_RANGES }),
+});
 
-/** An answer to a read holds a part of a range; those of a range follow each other, and ranges come in their order. */
-export type ReadAnswer = {
-  /** Which range, from 0. */
+/** A page of one range. Ranges are returned in request order, and their pages are not interleaved. */
+export type ReadResult = {
+  /** The 0-based position of the range in the request. */
   readonly range: number;
-  readonly pairs: readonly StoredPair[];
-  /** How many there were in the range up to here. */
+  readonly entries: readonly StoredEntry[];
+  /** The number of keys in the range so far, including this page. */
   readonly count: number;
-  /** Whether the range is finished and, if its limit ended it, whether it has more pairs. */
+  /** Whether this is the range's last page. `hasMore` is set if `limit` cut it short. */
   readonly isEnd: boolean;
   readonly hasMore: boolean;
 };
-/** The form in bytes of {@linkcode ReadAnswer}. */
-export const READ_ANSWER: Schema<ReadAnswer> = record({
+/** Schema for {@linkcode ReadResult}. */
+export const READ_RESULT: Schema<ReadResult> = record({
   range: varint,
-  pairs: list(STORED_PAIR, { max: 65_536 }),
+  entries: list(STORED_ENTRY, { max: 65_536 }),
   count: varint,
   isEnd: bool,
   hasMore: bool,
 });
 
-/** Whatever is in the store: each space, and how much it holds. */
-export type SpaceReport = {
-  readonly space: string;
-  readonly pairCount: number;
+/** The size of one database. */
+export type DatabaseReport = {
+  readonly database: string;
+  readonly keyCount: number;
   readonly sizeBytes: number;
 };
-/** The form in bytes of {@linkcode SpaceReport}. */
-export const SPACE_REPORT: Schema<SpaceReport> = record({
-  space: SPACE,
-  pairCount: varint,
+/** Schema for {@linkcode DatabaseReport}. */
+export const DATABASE_REPORT: Schema<DatabaseReport> = record({
+  database: DATABASE_NAME,
+  keyCount: varint,
   sizeBytes: varint,
 });
 
 // -------------------------------------------------------------------------------------------- watches
 
-/** What is watched: single keys, ranges, or both; with none of either, all of the space. */
+/** The keys and ranges to watch. If both lists are empty, the whole database is watched. */
 export type Watch = {
-  readonly space: string;
+  readonly database: string;
   readonly keys: readonly Uint8Array[];
   readonly ranges: readonly {
     readonly from: Uint8Array;
     readonly before: Uint8Array;
   }[];
-  /** Tell what happened after this version; 0: from now on. */
+  /** Delivers changes after this version, or from now on if 0. */
   readonly afterVersion: number;
 };
-/** All keys from `from` to the one before `before`; an empty one is no bound. */
+/** Schema for the half-open range `[from, before)`. An empty bound means unbounded. */
 export const KEY_RANGE: Schema<Watch["ranges"][number]> = record({ from: BOUND, before: BOUND });
-/** The form in bytes of {@linkcode Watch}. */
+/** Schema for {@linkcode Watch}. */
 export const WATCH: Schema<Watch> = record({
-  space: SPACE,
+  database: DATABASE_NAME,
   keys: list(KEY, { max: MAX_WATCHED }),
   ranges: list(KEY_RANGE, { max: MAX_WATCHED }),
   afterVersion: varint,
 });
 
-/** What one entry of the log did to what is watched; long news come in several pieces. */
-export type News = {
-  /** Of that entry. */
+/** The changes that one log entry made to watched keys. Large change sets span several records. */
+export type WatchEvents = {
   readonly version: number;
   readonly changes: readonly {
-    /** A pair expires by its time or its lease. */
+    /** `expired` covers both TTLs and leases. */
     readonly kind: "set" | "deleted" | "expired";
     readonly key: Uint8Array;
-    /** Empty if it is gone. */
+    /** Empty unless `kind` is `set`. */
     readonly value: Uint8Array;
     readonly encoding: Encoding;
   }[];
   /** Whether more changes of the same entry follow. */
   readonly more: boolean;
   /**
-   * If it is not 0, the watch is over: what happened up to this version is not kept here any more. Read, and watch from the
-   * version that was read.
+   * If non-zero, the watch was cancelled because history up to this version has been compacted. Re-read the
+   * keys and watch from the version of that read.
    */
-  readonly goneUpTo: number;
+  readonly compactedVersion: number;
 };
-/** What became of a key. */
-export const CHANGE: Schema<News["changes"][number]> = record({
+/** Schema for a change to one key. */
+export const CHANGE: Schema<WatchEvents["changes"][number]> = record({
   kind: oneOf("set", "deleted", "expired"),
   key: KEY,
   value: VALUE,
   encoding: ENCODING,
 });
-/** The form in bytes of {@linkcode News}. */
-export const NEWS: Schema<News> = record({
+/** Schema for {@linkcode WatchEvents}. */
+export const WATCH_EVENTS: Schema<WatchEvents> = record({
   version: varint,
   changes: list(CHANGE, { max: 65_536 }),
   more: bool,
-  goneUpTo: varint,
+  compactedVersion: varint,
 });
 
-// -------------------------------------------------------------------------------- all questions
+// --------------------------------------------------------------------------------------- query table
 
-/** The questions to the store by name, and what each says. */
-export type StoreQuestions = {
-  /** Every pair of plain bytes, an answer each, PAIR of packraft. */
+/** The store's queries and their arguments. */
+export type StoreQueries = {
+  /** Returns a {@linkcode KeyValue} for each plain byte key. */
   readonly data: Record<never, never>;
-  /** Answered with {@linkcode READ_ANSWER}s. */
+  /** Returns {@linkcode ReadResult} pages. */
   readonly read: Read;
-  /** Answered with a {@linkcode SPACE_REPORT} each. */
-  readonly spaces: Record<never, never>;
-  /** For a SubscribeRequest: {@linkcode NEWS} is told. */
+  /** Returns a {@linkcode DatabaseReport} for each database. */
+  readonly databases: Record<never, never>;
+  /** For a SubscribeRequest. Streams {@linkcode WatchEvents}. */
   readonly watch: Watch;
 };
 
-/** The second byte of each question; the first is 0. */
-export const STORE_QUESTIONS: Numbered<StoreQuestions> = {
+/** Query tags and schemas. `number` is the second byte; the first is 0. */
+export const STORE_QUERIES: Numbered<StoreQueries> = {
   data: { number: 1, schema: record({}) },
   read: { number: 2, schema: READ },
-  spaces: { number: 3, schema: record({}) },
+  databases: { number: 3, schema: record({}) },
   watch: { number: 4, schema: WATCH },
 };

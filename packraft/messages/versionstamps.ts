@@ -1,18 +1,31 @@
 /**
- * The version of a pair as text, and back.
+ * Converts between key versions and versionstamps.
  *
  * @module
  */
 
 const VERSION_DIGITS = 16;
 
-/** As people and Deno KV see a version: 20 lower-case hex digits, in the same order. */
-export function versionstampOf(version: number): string {
+/**
+ * Formats a version as a Deno KV versionstamp: 20 lowercase hex digits that sort in version order.
+ *
+ * @example
+ * ```ts
+ * import { assertEquals } from "@std/assert";
+ * import { formatVersionstamp, parseVersionstamp } from "../mod.ts";
+ *
+ * assertEquals(formatVersionstamp(255), "00000000000000ff0000");
+ * assertEquals(parseVersionstamp("00000000000000ff0000"), 255);
+ * ```
+ */
+export function formatVersionstamp(version: number): string {
   return `${version.toString(16).padStart(VERSION_DIGITS, "0")}0000`;
 }
 
-/** The version that a versionstamp means. One that is none of this store is later than all: nothing has it. */
-export function versionOf(versionstamp: string): number {
+/**
+ * Parses a versionstamp. One that drafty cannot have issued yields `MAX_SAFE_INTEGER`, which matches no key.
+ */
+export function parseVersionstamp(versionstamp: string): number {
   const version = /^[0-9a-f]{16}0000$/.test(versionstamp)
     ? Number.parseInt(versionstamp.slice(0, VERSION_DIGITS), 16)
     : Infinity;

@@ -1,13 +1,12 @@
 /**
- * Who a certificate speaks for. The name is a URI among the certificate's subject alternative names:
- * `drafty://CLUSTER/node/1` or `drafty://CLUSTER/client/NAME`. Host names do not tell nodes apart, because addresses
- * move.
+ * The identity in a certificate: a URI subject alternative name (SAN) of the form `drafty://CLUSTER/node/1`
+ * or `drafty://CLUSTER/client/NAME`. Host names cannot identify nodes, because addresses change.
  *
  * @module
  */
 
 /** A node or a client of a cluster. One of `node` and `client` is set. */
-export interface CertifiedName {
+export interface CertificateIdentity {
   /** The name of the cluster, as in its configuration. */
   readonly cluster: string;
   /** The id of the node. */
@@ -18,14 +17,14 @@ export interface CertifiedName {
 
 const URI = /^drafty:\/\/([^/]+)\/(?:node\/([1-9]\d{0,8})|client\/([^/]+))$/;
 
-/** Writes a name as a URI. */
-export function uriOfName({ cluster, node, client = "" }: CertifiedName): string {
+/** Formats an identity as a `drafty://` URI. */
+export function formatIdentityUri({ cluster, node, client = "" }: CertificateIdentity): string {
   const who = node === undefined ? `client/${encodeURIComponent(client)}` : `node/${node}`;
   return `drafty://${encodeURIComponent(cluster)}/${who}`;
 }
 
-/** The name in a URI; undefined if it is not a name of drafty. */
-export function nameOfUri(uri: string): CertifiedName | undefined {
+/** Parses a `drafty://` URI. Returns `undefined` if it is invalid. */
+export function parseIdentityUri(uri: string): CertificateIdentity | undefined {
   const [, cluster = "", node, client = ""] = URI.exec(uri) ?? [];
   if (cluster === "") return undefined;
   try {
@@ -34,21 +33,23 @@ export function nameOfUri(uri: string): CertifiedName | undefined {
       ? { ...name, client: decodeURIComponent(client) }
       : { ...name, node: Number(node) };
   } catch {
-    return undefined; // a broken escape
+    return undefined; // invalid percent-encoding
   }
 }
 
 /**
- * The name in a certificate whose subject alternative names are written as Node writes them: `URI:…, DNS:…`. A
- * certificate with several names of drafty speaks for none of them.
+ * Extracts the identity from a SAN list in Node's format (`URI:…, DNS:…`). Returns `undefined` unless there
+ * is exactly one drafty URI.
  */
-export function nameInCertificate(alternativeNames: string | undefined): CertifiedName | undefined {
+export function parseCertificateIdentity(
+  alternativeNames: string | undefined,
+): CertificateIdentity | undefined {
   const uris = (alternativeNames ?? "").split(", ").filter((name) => name.startsWith("URI:drafty:"));
-  return uris.length === 1 ? nameOfUri((uris[0] ?? "").slice(4)) : undefined;
+  return uris.length === 1 ? parseIdentityUri((uris[0] ?? "").slice(4)) : undefined;
 }
 
-/** The name in words: `node 1 of cluster "drafty"`. */
-export function wordsOfName({ cluster, node, client = "" }: CertifiedName): string {
+/** Formats an identity for messages: `node 1 of cluster "drafty"`. */
+export function formatCertificateIdentity({ cluster, node, client = "" }: CertificateIdentity): string {
   const who = node === undefined ? `client ${JSON.stringify(client)}` : `node ${node}`;
   return `${who} of cluster ${JSON.stringify(cluster)}`;
 }

@@ -1,40 +1,37 @@
 /**
- * Who may do what at a node. Every door asks this policy: first who somebody is, once for a connection, and then for each
- * request whether that identity may make it.
- *
- * Without grants everybody may do everything. That is how a cluster on one machine begins.
+ * A node's access policy. Every listener uses it to authenticate a connection once, and then to authorize
+ * each request. Without grants, which is the default on localhost, authentication is off.
  *
  * @module
  */
 import { type ClientRequest, MAX_TOKEN_BYTES } from "../../packraft/mod.ts";
-import { tupleIn } from "../encodings/mod.ts";
-import { haveSameRights, type Identity, type Scope } from "./identity.ts";
-import { type Lack, lackFor } from "./authorization.ts";
+import { tryDecodeTupleKey } from "../encodings/mod.ts";
+import { haveSamePermissions, type Identity, type Scope } from "./identity.ts";
+import { findMissingPermission, type MissingPermission } from "./authorization.ts";
 
-/** What a caller shows to prove its identity. */
 export interface Credentials {
   readonly token?: string | undefined;
-  /** The name in a client's certificate, if the authority of the cluster has signed it. */
+  /** The name in the client certificate, if the cluster's CA signed it. */
   readonly certificateName?: string | undefined;
 }
 
-/** An identity, and how to know it: by its token, and by a certificate with its name. */
+/** An identity that can authenticate with a token, or with a certificate issued to its name. */
 export interface Grant extends Identity {
-  /** The SHA-256 of the token; undefined if only a certificate will do. */
+  /** The token's SHA-256; undefined for a certificate-only identity. */
   readonly tokenHash: Uint8Array | undefined;
 }
 
-/** Why a door refuses a request. The codes are those of packraft. */
-export interface AccessRefusal {
+/** An authentication or authorization failure, with its packraft error code. */
+export interface AccessRejection {
   readonly code: "unauthenticated" | "forbidden";
-  /** One line for people. It never has a token in it. */
+  /** One line. Never contains a token. */
   readonly message: string;
 }
 
-/** The identity of every caller, where no credentials are needed. */
-export const ANYBODY: Identity = { name: "anybody", role: "admin", scopes: "everywhere" };
-/** The process that the node runs in. It has the node's data and keys anyway. */
-export const OWN_PROCESS: Identity = { name: "the node's own process", role: "admin", scopes: "everywhere" };
+/** The identity of every client when authentication is off. */
+export const ANONYMOUS: Identity = { name: "anonymous", role: "admin", scopes: "everywhere" };
+/** In-process clients, which already have access to the node's data and private keys. */
+export const IN_PROCESS: Identity = { name: "the node's own process", role: "admin", scopes: "everywhere" };
 
 export type Sha256 = (text: string) => Uint8Array;
 
@@ -43,65 +40,66 @@ export class AccessPolicy {
   readonly #listeners = new Set<() => void>();
   #grants: readonly Grant[] | undefined;
 
-  /** @param access the grants, and what makes a hash of a token; without it everybody may do everything */
+  /** @param access the grants and the token hash function; omit it to turn authentication off */
   constructor(access?: { readonly grants: readonly Grant[]; readonly sha256: Sha256 }) {
     this.#sha256 = access?.sha256;
     this.#grants = access?.grants;
   }
 
-  /** Whether everybody may do everything. */
+  /** Whether authentication is off. */
   get isOpen(): boolean {
     return this.#grants === undefined;
   }
 
-  /** Undefined if everybody may do everything. */
+  /** Undefined if authentication is off. */
   get grants(): readonly Grant[] | undefined {
     return this.#grants;
   }
 
-  /** The identity for these credentials; undefined if they are unknown. A token counts before a certificate. */
+  /** Returns undefined for unknown credentials. A token takes precedence over a certificate. */
   identify({ token, certificateName }: Credentials): Identity | undefined {
-    if (this.#grants === undefined) return ANYBODY;
+    if (this.#grants === undefined) return ANONYMOUS;
     if (token !== undefined && token !== "") return this.#identifyToken(token, this.#grants);
     return this.#grants.find(({ name }) => name === certificateName);
   }
 
-  /** Whether an identity is still what it was. If not, end what was begun with it. */
+  /** False once the identity's grant has been changed or revoked. Its connections must then be closed. */
   isCurrent(identity: Identity): boolean {
-    if (identity === OWN_PROCESS) return true;
-    return this.#grants === undefined ? identity === ANYBODY : this.#grants.includes(identity as Grant);
+    if (identity === IN_PROCESS) return true;
+    return this.#grants === undefined ? identity === ANONYMOUS : this.#grants.includes(identity as Grant);
   }
 
   /**
-   * Why this identity may not do this; undefined if it may.
+   * Returns the rejection, or undefined if the request is allowed.
    *
-   * @param isKeyValueStore false for a custom state machine, whose commands and queries need a token without scopes
+   * @param isKeyValueStore false for a custom state machine, whose commands and queries need an unscoped
+   * token
    */
-  refusalOf(
+  authorize(
     identity: Identity | undefined,
     request: ClientRequest,
     isKeyValueStore = false,
-  ): AccessRefusal | undefined {
+  ): AccessRejection | undefined {
     if (identity === undefined) return UNAUTHENTICATED;
     if (identity.role === "admin") return undefined;
-    const lack = lackFor(identity, request, isKeyValueStore);
-    return lack === undefined ? undefined : forbidden(identity, lack);
+    const missing = findMissingPermission(identity, request, isKeyValueStore);
+    return missing === undefined ? undefined : forbidden(identity, missing);
   }
 
-  /** Takes other grants. An identity whose grant is as before stays current. */
+  /** Replaces all grants. Identities whose grants are unchanged stay current. */
   replace(grants: readonly Grant[]): void {
     const before = this.#grants ?? [];
     this.#grants = grants.map((grant) => before.find((known) => areEqual(known, grant)) ?? grant);
     for (const changed of this.#listeners) changed();
   }
 
-  /** Calls `changed` after each {@linkcode replace}. The returned function ends that. */
+  /** Calls `changed` after each {@linkcode replace}. Returns a function that unsubscribes. */
   onChange(changed: () => void): () => void {
     this.#listeners.add(changed);
     return () => this.#listeners.delete(changed);
   }
 
-  /** Looks at every hash and at all of each, so that the time that it takes tells nothing about them. */
+  /** Compares every hash in constant time, to prevent timing attacks. */
   #identifyToken(token: string, grants: readonly Grant[]): Identity | undefined {
     const hash = this.#sha256?.(token) ?? NO_HASH;
     let found: Grant | undefined;
@@ -110,32 +108,34 @@ export class AccessPolicy {
   }
 }
 
-/** The token in the `Authorization` header of an HTTP request: `Bearer TOKEN`. A malformed token counts as missing. */
-export function bearerTokenIn(header: string | null): string | undefined {
+/** Parses an HTTP `Authorization: Bearer TOKEN` header. A malformed token counts as missing. */
+export function parseBearerToken(header: string | null): string | undefined {
   const token = /^bearer +([!-~]+) *$/i.exec(header ?? "")?.[1];
   return token !== undefined && token.length <= MAX_TOKEN_BYTES ? token : undefined;
 }
 
-export const UNAUTHENTICATED: AccessRefusal = {
+export const UNAUTHENTICATED: AccessRejection = {
   code: "unauthenticated",
-  message: "this cluster serves only those whom it knows, and there was no token, or none that it knows",
+  message: "authentication failed: missing or invalid token",
 };
 
-/** The refusal for an identity that lacks a role or a scope. */
-export function forbidden(identity: Identity, lack: Lack): AccessRefusal {
-  return { code: "forbidden", message: `${identity.name} ${textOfLack(identity, lack)}` };
+export function forbidden(identity: Identity, missing: MissingPermission): AccessRejection {
+  return {
+    code: "forbidden",
+    message: `permission denied: ${identity.name} ${formatMissingPermission(identity, missing)}`,
+  };
 }
 
-function textOfLack({ role, scopes }: Identity, lack: Lack): string {
-  switch (lack.lacks) {
+function formatMissingPermission({ role, scopes }: Identity, missing: MissingPermission): string {
+  switch (missing.kind) {
     case "role":
-      return `has the role ${role}, and this needs ${lack.needed}`;
+      return `has the ${role} role, but this request requires ${missing.needed}`;
     case "scope":
-      return `may only use ${scopes === "everywhere" ? "everything" : textOfAll(scopes)}`;
+      return `can only access ${scopes === "everywhere" ? "everything" : formatScopes(scopes)}`;
   }
 }
 
-/** A hash that no token has: it is too short. */
+/** Matches no token. */
 const NO_HASH = new Uint8Array();
 
 function isSameHash(known: Uint8Array, given: Uint8Array): boolean {
@@ -146,23 +146,23 @@ function isSameHash(known: Uint8Array, given: Uint8Array): boolean {
 
 const decoder = new TextDecoder();
 
-/** The message of a response has at most 1,024 bytes, and a character takes up to three. */
+/** An error message is limited to 1,024 bytes, and a UTF-16 code unit encodes to at most three. */
 const MAX_SCOPES_LENGTH = 300;
 
-function textOfAll(scopes: readonly Scope[]): string {
-  const text = scopes.map(textOf).join(", ");
-  return text.length <= MAX_SCOPES_LENGTH ? text : "the keys that the token file names for it";
+function formatScopes(scopes: readonly Scope[]): string {
+  const text = scopes.map(formatScope).join(", ");
+  return text.length <= MAX_SCOPES_LENGTH ? text : "its scopes in the token file";
 }
 
-function textOf({ space, prefix }: Scope): string {
-  const where = space === "" ? "plain keys" : `the database ${space}`;
+function formatScope({ database, prefix }: Scope): string {
+  const where = database === "" ? "plain keys" : `database ${database}`;
   if (prefix.length === 0) return where;
-  if (space !== "") return `the keys under ${JSON.stringify(tupleIn(prefix))} in ${where}`;
+  if (database !== "") return `keys under ${JSON.stringify(tryDecodeTupleKey(prefix))} in ${where}`;
   const isText = prefix.every((byte) => byte >= 0x20 && byte < 0x7f);
-  const start = isText ? JSON.stringify(decoder.decode(prefix)) : `the bytes ${prefix.toHex()}`;
-  return `${where} that begin with ${start}`;
+  const start = isText ? JSON.stringify(decoder.decode(prefix)) : `0x${prefix.toHex()}`;
+  return `${where} with prefix ${start}`;
 }
 
 function areEqual(a: Grant, b: Grant): boolean {
-  return a.name === b.name && a.tokenHash?.toHex() === b.tokenHash?.toHex() && haveSameRights(a, b);
+  return a.name === b.name && a.tokenHash?.toHex() === b.tokenHash?.toHex() && haveSamePermissions(a, b);
 }

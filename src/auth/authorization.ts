@@ -1,9 +1,9 @@
 /**
- * What a request of packraft needs: a role, and scopes that hold all its keys.
+ * Authorizes packraft requests: the identity needs a sufficient role, and scopes that cover every key
+ * involved.
  *
- * Commands and questions of the store are decoded only for identities that are limited to some scopes. Some cannot be
- * decoded, because they come from a later version or belong to another state machine. Only identities without such
- * limits may send those.
+ * Commands and queries are decoded only for scoped identities. Those that cannot be decoded, because they
+ * come from a later version or target a custom state machine, require an unscoped identity.
  *
  * @module
  */
@@ -16,15 +16,13 @@ import {
   PackraftError,
   type Read,
   STORE_COMMANDS,
-  STORE_QUESTIONS,
+  STORE_QUERIES,
   type Watch,
 } from "../../packraft/mod.ts";
-import { ALL_KEYS, hasRole, holdsKey, holdsRange, type Identity, type Role } from "./identity.ts";
+import { ALL_KEYS, coversKey, coversRange, hasRole, type Identity, type Role } from "./identity.ts";
 
-/**
- * What each request needs if it is not about keys. Any known identity may ask how a node is and where the others are.
- */
-const ROLE_FOR: Readonly<Record<ClientRequest["type"], Role>> = {
+/** The minimum role per request. Any authenticated identity may read status and membership. */
+const REQUIRED_ROLES: Readonly<Record<ClientRequest["type"], Role>> = {
   HelloRequest: "read",
   PingRequest: "read",
   StatusRequest: "read",
@@ -45,67 +43,67 @@ const ROLE_FOR: Readonly<Record<ClientRequest["type"], Role>> = {
 };
 
 /** Why a request is rejected: the role is too low, or a key is outside the identity's scopes. */
-export type Lack =
-  | { readonly lacks: "role"; readonly needed: Role }
-  | { readonly lacks: "scope" };
+export type MissingPermission =
+  | { readonly kind: "role"; readonly needed: Role }
+  | { readonly kind: "scope" };
 
-/** What an identity lacks for a request; undefined if it may do it. */
-export function lackFor(
+/** Returns undefined if the request is allowed. */
+export function findMissingPermission(
   identity: Identity,
   request: ClientRequest,
   isKeyValueStore: boolean,
-): Lack | undefined {
-  const needed = isKeyValueStore && advancesVersion(request) ? "admin" : ROLE_FOR[request.type];
-  if (!hasRole(identity, needed)) return { lacks: "role", needed };
+): MissingPermission | undefined {
+  const needed = isKeyValueStore && advancesVersion(request) ? "admin" : REQUIRED_ROLES[request.type];
+  if (!hasRole(identity, needed)) return { kind: "role", needed };
   if (identity.scopes === "everywhere") return undefined;
-  return holdsAllOf(identity, request, isKeyValueStore) ? undefined : { lacks: "scope" };
+  return coversRequest(identity, request, isKeyValueStore) ? undefined : { kind: "scope" };
 }
 
-function holdsAllOf(identity: Identity, request: ClientRequest, isKeyValueStore: boolean): boolean {
+function coversRequest(identity: Identity, request: ClientRequest, isKeyValueStore: boolean): boolean {
   switch (request.type) {
     case "GetRequest":
     case "PutRequest":
     case "DeleteRequest":
-      return holdsKey(identity, "", request.key);
+      return coversKey(identity, "", request.key);
     case "PutManyRequest":
-      return request.pairs.every(({ key }) => holdsKey(identity, "", key));
+      return request.entries.every(({ key }) => coversKey(identity, "", key));
     case "DataRequest":
-      return holdsRange(identity, "", ALL_KEYS);
+      return coversRange(identity, "", ALL_KEYS);
     case "SubmitRequest":
-      return isKeyValueStore && holdsCommand(identity, request.command);
+      return isKeyValueStore && coversCommand(identity, request.command);
     case "QueryRequest":
     case "SubscribeRequest":
-      return isKeyValueStore && holdsQuestion(identity, request.question);
+      return isKeyValueStore && coversQuery(identity, request.query);
     default:
       return true;
   }
 }
 
-function holdsCommand(identity: Identity, command: Uint8Array): boolean {
+function coversCommand(identity: Identity, command: Uint8Array): boolean {
   const reader = new ByteReader(command);
-  if (command[0] !== 0) return holdsKey(identity, "", readOrNothing(reader, KEY) ?? NOTHING);
+  if (command[0] !== 0) return coversKey(identity, "", tryRead(reader, KEY) ?? EMPTY);
   reader.u8();
-  switch (numberIn(reader)) {
+  switch (readOpcode(reader)) {
     case STORE_COMMANDS.delete.number:
-      return holds(reader, KEY, (key) => holdsKey(identity, "", key));
+      return decodeAndCheck(reader, KEY, (key) => coversKey(identity, "", key));
     case STORE_COMMANDS.atomic.number:
-      return holds(
+      return decodeAndCheck(
         reader,
         STORE_COMMANDS.atomic.schema,
-        (atomic) => holdsAtomic(identity, atomic),
+        (atomic) => coversAtomic(identity, atomic),
       );
     case STORE_COMMANDS.deleteSome.number: {
       const { schema } = STORE_COMMANDS.deleteSome;
-      return holds(reader, schema, (part) => holdsRange(identity, part.space, part));
+      return decodeAndCheck(reader, schema, (range) => coversRange(identity, range.database, range));
     }
-    case STORE_COMMANDS.dropSpace.number: {
-      const { schema } = STORE_COMMANDS.dropSpace;
-      return holds(reader, schema, ({ space }) => holdsRange(identity, space, ALL_KEYS));
+    case STORE_COMMANDS.dropDatabase.number: {
+      const { schema } = STORE_COMMANDS.dropDatabase;
+      return decodeAndCheck(reader, schema, ({ database }) => coversRange(identity, database, ALL_KEYS));
     }
     // The store checks lease ownership when it applies the command. Here its state may lag behind the log.
     case STORE_COMMANDS.grantLease.number:
     case STORE_COMMANDS.renewLease.number:
-    case STORE_COMMANDS.endLease.number:
+    case STORE_COMMANDS.revokeLease.number:
       return true;
     default:
       return false;
@@ -117,70 +115,70 @@ function advancesVersion(request: ClientRequest): boolean {
     request.command[1] === STORE_COMMANDS.advanceVersion.number;
 }
 
-function holdsQuestion(identity: Identity, question: Uint8Array): boolean {
-  if (question[0] !== 0) return false;
-  const reader = new ByteReader(question);
+function coversQuery(identity: Identity, query: Uint8Array): boolean {
+  if (query[0] !== 0) return false;
+  const reader = new ByteReader(query);
   reader.u8();
-  switch (numberIn(reader)) {
-    case STORE_QUESTIONS.data.number:
-      return holdsRange(identity, "", ALL_KEYS);
-    case STORE_QUESTIONS.read.number:
-      return holds(reader, STORE_QUESTIONS.read.schema, (read) => holdsRead(identity, read));
-    case STORE_QUESTIONS.watch.number:
-      return holds(reader, STORE_QUESTIONS.watch.schema, (watch) => holdsWatch(identity, watch));
+  switch (readOpcode(reader)) {
+    case STORE_QUERIES.data.number:
+      return coversRange(identity, "", ALL_KEYS);
+    case STORE_QUERIES.read.number:
+      return decodeAndCheck(reader, STORE_QUERIES.read.schema, (read) => coversRead(identity, read));
+    case STORE_QUERIES.watch.number:
+      return decodeAndCheck(reader, STORE_QUERIES.watch.schema, (watch) => coversWatch(identity, watch));
     default:
       return false;
   }
 }
 
-/** Whether the scopes of an identity hold every key that an atomic checks or changes. */
-function holdsAtomic(
+function coversAtomic(
   identity: Identity,
-  { space, checks, mutations }: Atomic,
+  { database, checks, mutations }: Atomic,
 ): boolean {
-  return checks.every(({ key }) => holdsKey(identity, space, key)) &&
+  return checks.every(({ key }) => coversKey(identity, database, key)) &&
     mutations.every(({ kind, key, before }) =>
       kind === "deleteRange"
-        ? holdsRange(identity, space, { from: key, before })
-        : holdsKey(identity, space, key)
+        ? coversRange(identity, database, { from: key, before })
+        : coversKey(identity, database, key)
     );
 }
 
-function holdsRead(identity: Identity, { space, ranges }: Pick<Read, "space"> & Ranges): boolean {
-  return ranges.every((range) => holdsRange(identity, space, range));
+function coversRead(identity: Identity, { database, ranges }: Pick<Read, "database"> & Ranges): boolean {
+  return ranges.every((range) => coversRange(identity, database, range));
 }
 
-/** With neither keys nor ranges, all of the space is watched. */
-function holdsWatch(
+/** A watch without keys or ranges covers the whole database. */
+function coversWatch(
   identity: Identity,
-  { space, keys, ranges }: Omit<Watch, "afterVersion">,
+  { database, keys, ranges }: Omit<Watch, "afterVersion">,
 ): boolean {
-  if (keys.length + ranges.length === 0) return holdsRange(identity, space, ALL_KEYS);
-  return keys.every((key) => holdsKey(identity, space, key)) && holdsRead(identity, { space, ranges });
+  if (keys.length + ranges.length === 0) return coversRange(identity, database, ALL_KEYS);
+  return keys.every((key) => coversKey(identity, database, key)) &&
+    coversRead(identity, { database, ranges });
 }
 
 interface Ranges {
   readonly ranges: readonly { readonly from: Uint8Array; readonly before: Uint8Array }[];
 }
 
-const NOTHING = new Uint8Array();
+const EMPTY = new Uint8Array();
 
-/** The second byte of a command or question; undefined if there is none. */
-function numberIn(reader: ByteReader): number | undefined {
+/** Reads the second byte of a command or query, if there is one. */
+function readOpcode(reader: ByteReader): number | undefined {
   return reader.remaining === 0 ? undefined : reader.u8();
 }
 
-/** Whether the bytes can be read, and what they say is allowed. */
-function holds<Content>(
+/** Malformed input is denied. */
+function decodeAndCheck<Content>(
   reader: ByteReader,
   codec: Codec<Content>,
   isAllowed: (content: Content) => boolean,
 ): boolean {
-  const content = readOrNothing(reader, codec);
+  const content = tryRead(reader, codec);
   return content !== undefined && isAllowed(content);
 }
 
-function readOrNothing<Content>(reader: ByteReader, codec: Codec<Content>): Content | undefined {
+function tryRead<Content>(reader: ByteReader, codec: Codec<Content>): Content | undefined {
   try {
     return codec.read(reader);
   } catch (error) {

@@ -1,101 +1,106 @@
 /**
- * Who somebody is to a node: a name for people, a role, and the keys that it is for.
+ * Identities, roles and key scopes.
  *
  * @module
  */
-import { afterAllWith, compareBytes, LOCK_DATABASE } from "../../packraft/mod.ts";
-import { prefixRangeOf } from "../encodings/mod.ts";
+import { compareBytes, LOCK_DATABASE, prefixEnd } from "../../packraft/mod.ts";
+import { tuplePrefixRange } from "../encodings/mod.ts";
 
-/** Each role may do what the ones before it may. */
+/** Each role includes the permissions of those before it. */
 export const ROLES = ["read", "write", "admin"] as const;
 
 /**
- * What somebody may do: read keys; write them too; or also change the members, let another node lead, have snapshots
- * taken, and use the console.
+ * `read` and `write` give access to keys. `admin` adds membership changes, leadership transfer, snapshots and
+ * the console.
  */
 export type Role = typeof ROLES[number];
 
-/** All keys of a space that begin with a prefix. */
+/** The keys with a given prefix in one database. */
 export interface Scope {
-  /** "" for plain keys, else the name of a database. */
-  readonly space: string;
-  /** Empty for all keys of the space. */
+  /** The database name; "" for plain keys. */
+  readonly database: string;
+  /** Empty for the whole database. */
   readonly prefix: Uint8Array;
 }
 
 export interface Identity {
   readonly name: string;
   readonly role: Role;
-  /** An admin is admin everywhere. */
+  /** Admins are never scoped. */
   readonly scopes: "everywhere" | readonly Scope[];
 }
 
-/** Keys of a space: from `from` to the one before `before`; empty ones are no bounds. */
+/** A half-open key range. An empty bound means unbounded. */
 export interface KeyRange {
   readonly from: Uint8Array;
   readonly before: Uint8Array;
 }
 
-/** Looked up for every request. */
+/** Avoids searching `ROLES` on every request. */
 const RANKS: Readonly<Record<Role, number>> = { read: 0, write: 1, admin: 2 };
 
 export function hasRole({ role }: Identity, wanted: Role): boolean {
   return RANKS[role] >= RANKS[wanted];
 }
 
-export function haveSameRights(a: Identity, b: Identity): boolean {
+export function haveSamePermissions(a: Identity, b: Identity): boolean {
   return a.role === b.role && serializeScopes(a) === serializeScopes(b);
 }
 
 function serializeScopes({ scopes }: Identity): string {
   if (scopes === "everywhere") return scopes;
-  return JSON.stringify(scopes.map(({ space, prefix }) => [space, prefix.toHex()]));
+  return JSON.stringify(scopes.map(({ database, prefix }) => [database, prefix.toHex()]));
 }
 
-/** Whether the scopes of an identity hold this key. */
-export function holdsKey({ scopes }: Identity, space: string, key: Uint8Array): boolean {
+export function coversKey({ scopes }: Identity, database: string, key: Uint8Array): boolean {
   if (scopes === "everywhere") return true;
   return scopes.some((scope) => {
-    const prefix = prefixIn(scope, space);
+    const prefix = grantedPrefix(scope, database);
     return prefix !== undefined && startsWith(key, prefix) &&
-      !(endsWithPart(space, prefix) && key[prefix.length] === ESCAPED);
+      !(endsWithPart(database, prefix) && key[prefix.length] === ESCAPED);
   });
 }
 
-/** Whether one of the scopes holds every key that this range could have. */
-export function holdsRange({ scopes }: Identity, space: string, { from, before }: KeyRange): boolean {
+/** Whether a single scope covers the entire range. */
+export function coversRange({ scopes }: Identity, database: string, { from, before }: KeyRange): boolean {
   if (scopes === "everywhere") return true;
   return scopes.some((scope) => {
-    const prefix = prefixIn(scope, space);
+    const prefix = grantedPrefix(scope, database);
     if (prefix === undefined || !startsWith(from, prefix)) return false;
-    const end = endOf(space, prefix);
+    const end = scopeEnd(database, prefix);
     return end.length === 0 || (before.length > 0 && compareBytes(before, end) <= 0);
   });
 }
 
-/** Where the widest scope that holds a key ends; empty if it has no end. Undefined without such a scope. */
-export function endOfScope({ scopes }: Identity, space: string, key: Uint8Array): Uint8Array | undefined {
+/**
+ * The exclusive end of the widest scope that contains `key`: empty if unbounded, undefined if there is no
+ * such scope.
+ */
+export function findScopeEnd(
+  { scopes }: Identity,
+  database: string,
+  key: Uint8Array,
+): Uint8Array | undefined {
   if (scopes === "everywhere") return undefined;
   const [widest] = scopes.flatMap((scope) => {
-    const prefix = prefixIn(scope, space);
+    const prefix = grantedPrefix(scope, database);
     return prefix !== undefined && startsWith(key, prefix) ? [prefix] : [];
   }).sort((a, b) => a.length - b.length);
-  return widest && endOf(space, widest);
+  return widest && scopeEnd(database, widest);
 }
 
-function endOf(space: string, prefix: Uint8Array): Uint8Array {
-  return endsWithPart(space, prefix) ? prefixRangeOf(prefix).before : afterAllWith(prefix);
+function scopeEnd(database: string, prefix: Uint8Array): Uint8Array {
+  return endsWithPart(database, prefix) ? tuplePrefixRange(prefix).before : prefixEnd(prefix);
 }
 
-/** The whole of a space. */
 export const ALL_KEYS: KeyRange = { from: new Uint8Array(), before: new Uint8Array() };
 
-/** The part of a space that belongs to a scope; undefined if none does. */
-function prefixIn({ space, prefix }: Scope, wanted: string): Uint8Array | undefined {
-  if (space === wanted) return prefix;
-  // Whoever may write a plain key may take the lock of that name.
-  if (space !== "" || wanted !== LOCK_DATABASE) return undefined;
-  if (!lockPrefixes.has(prefix)) lockPrefixes.set(prefix, startOfText(prefix));
+/** The prefix that a scope grants in a database; undefined if it grants nothing there. */
+function grantedPrefix({ database, prefix }: Scope, wanted: string): Uint8Array | undefined {
+  if (database === wanted) return prefix;
+  // Access to a plain key includes the lock of the same name.
+  if (database !== "" || wanted !== LOCK_DATABASE) return undefined;
+  if (!lockPrefixes.has(prefix)) lockPrefixes.set(prefix, encodeStringPrefix(prefix));
   return lockPrefixes.get(prefix);
 }
 
@@ -104,17 +109,17 @@ const lockPrefixes = new WeakMap<Uint8Array, Uint8Array>();
 
 const TEXT = 0x02, ESCAPED = 0xff;
 
-/** The first bytes of tuples whose first part is a text with this prefix. */
-function startOfText(prefix: Uint8Array): Uint8Array {
+/** The encoded prefix of all tuples whose first part is a string starting with `prefix`. */
+function encodeStringPrefix(prefix: Uint8Array): Uint8Array {
   return Uint8Array.from([TEXT, ...Array.from(prefix).flatMap((byte) => byte === 0 ? [0, ESCAPED] : [byte])]);
 }
 
 /**
- * Whether a prefix ends with a whole part of a tuple, as all do that are not plain. A key that goes on with `ESCAPED`
- * has a longer part in its place: `["a"]` is not a prefix of `["a\0b"]`, though its bytes are.
+ * Whether a prefix ends on a tuple part boundary. If `ESCAPED` follows it in a key, that part continues:
+ * `["a"]` is not a prefix of `["a\0b"]`, although its encoding is.
  */
-function endsWithPart(space: string, prefix: Uint8Array): boolean {
-  return space !== "" && prefix.length > 0;
+function endsWithPart(database: string, prefix: Uint8Array): boolean {
+  return database !== "" && prefix.length > 0;
 }
 
 function startsWith(key: Uint8Array, prefix: Uint8Array): boolean {

@@ -1,18 +1,18 @@
 /**
- * Who may do what: tokens with roles, for spaces and for keys that begin with a prefix.
+ * Authentication and authorization: tokens with roles, optionally scoped to databases and key prefixes.
  *
  * @module
  */
 export {
   AccessPolicy,
-  type AccessRefusal,
-  ANYBODY,
-  bearerTokenIn,
+  type AccessRejection,
+  ANONYMOUS,
   type Credentials,
   forbidden,
   type Grant,
-  OWN_PROCESS,
+  IN_PROCESS,
+  parseBearerToken,
   type Sha256,
 } from "./access_policy.ts";
-export { endOfScope, hasRole, type Identity, type Role, ROLES, type Scope } from "./identity.ts";
-export { parseTokenFile, type ScopeText, tokenText } from "./token_file.ts";
+export { findScopeEnd, hasRole, type Identity, type Role, ROLES, type Scope } from "./identity.ts";
+export { formatTokenTable, parseTokenFile, type ScopeConfig } from "./token_file.ts";

@@ -1,20 +1,19 @@
 /**
- * Parses the arguments of a command with `@std/cli`, but strictly. Left to itself, `parseArgs` guesses: it turns `007`
- * into 7, takes `-5` for an option, and the word `true` after a flag for the value of that flag. Each of these can be a
- * key. So it sees such words with a mark in front, and has nothing to guess.
+ * Strict argument parsing on top of `@std/cli`. By default `parseArgs` coerces `007` to 7, treats `-5` as an
+ * option, and consumes `true` after a flag as its value. All of these are valid keys, so arguments are
+ * prefixed with a marker before it sees them.
  *
- * `--name value` and `--name=value` mean the same. Nothing after `--` is an option.
+ * `--name value` and `--name=value` are equivalent. Everything after `--` is positional.
  *
  * @module
  */
 import { parseArgs } from "@std/cli/parse-args";
 import { suggestion, UsageError } from "./errors.ts";
 
-/** An option of a command. */
 export interface Option {
   /** The name without the dashes. */
   readonly name: string;
-  /** The name of its value in help texts. A flag has none. */
+  /** The value's placeholder in help, such as FILE. Absent for boolean flags. */
   readonly value?: string;
   /** Overrides a safety check, so it is never suggested for a mistyped name. */
   readonly destructive?: boolean;
@@ -26,22 +25,20 @@ export const HELP_OPTION: Option = { name: "help", summary: "show this help" };
 
 export interface Arguments {
   readonly positionals: readonly string[];
-  /** The flags that were given. */
   readonly flags: ReadonlySet<string>;
-  /** The values of the given options. */
   readonly values: ReadonlyMap<string, string>;
 }
 
 /**
- * Throws a {@linkcode UsageError} for an unknown or repeated option, for a missing value, and for a flag with a value.
+ * Throws a {@linkcode UsageError} for an unknown or repeated option, a missing value, or a flag with a value.
  *
- * @param hintOf says what else an unknown option could mean, as a clause
- * @param helpPage the command that shows which options there are
+ * @param findHint returns a hint for an unknown option
+ * @param helpPage the command that lists the valid options
  */
 export async function parseArguments(
   args: readonly string[],
   options: readonly Option[],
-  hintOf: (name: string) => string | undefined = () => undefined,
+  findHint: (name: string) => string | undefined = () => undefined,
   helpPage = "drafty help",
 ): Promise<Arguments> {
   const known = [...options, HELP_OPTION];
@@ -50,72 +47,73 @@ export async function parseArguments(
   const unknown: string[] = [];
   const positionals: string[] = [];
   const flags = new Set<string>();
-  const parsed = parseArgs(args.slice(0, end).map((arg) => withoutDoubt(arg, known)), {
+  const parsed = parseArgs(args.slice(0, end).map((arg) => escapeArgument(arg, known)), {
     boolean: known.filter(({ value }) => value === undefined).map(({ name }) => name),
     string: known.filter(({ value }) => value !== undefined).map(({ name }) => name),
     collect: names,
     // Called for every word that is neither a known option nor the value of one.
     unknown(arg) {
-      const word = unmarked(arg);
+      const word = unescapeArgument(arg);
       if (word === "-h") flags.add(HELP_OPTION.name);
       else (isOption(word) ? unknown : positionals).push(word);
       return false;
     },
   });
-  const [written] = unknown[0]?.split("=") ?? [];
-  if (written !== undefined) {
-    const name = written.replace(/^--?/, "");
-    if (name === "token") throw new UsageError(TOKEN_REFUSAL);
-    const hint = hintOf(name);
-    const near = hint === undefined ? await suggestion(name, known, "--") : `; ${hint}`;
-    throw new UsageError(`unknown option ${written}${near || `; see ${helpPage}`}`);
+  const [spelling] = unknown[0]?.split("=") ?? [];
+  if (spelling !== undefined) {
+    const name = spelling.replace(/^--?/, "");
+    if (name === "token") throw new UsageError(TOKEN_OPTION_MESSAGE);
+    const hint = findHint(name);
+    const match = hint === undefined ? await suggestion(name, known, "--") : `; ${hint}`;
+    throw new UsageError(`unknown option ${spelling}${match || `; see ${helpPage}`}`);
   }
 
   const values = new Map<string, string>();
   for (const { name, value } of known) {
-    const [given, again] = parsed[name] as (string | boolean)[];
-    if (again !== undefined) throw new UsageError(`--${name} is given twice; give it once`);
-    if (given === true) flags.add(name);
-    if (typeof given !== "string") continue;
-    if (unmarked(given) === "") throw new UsageError(`--${name} needs a value: --${name} ${value}`);
-    values.set(name, unmarked(given));
+    const [first, duplicate] = parsed[name] as (string | boolean)[];
+    if (duplicate !== undefined) throw new UsageError(`--${name} is specified more than once`);
+    if (first === true) flags.add(name);
+    if (typeof first !== "string") continue;
+    if (unescapeArgument(first) === "") {
+      throw new UsageError(`--${name} requires a value: --${name} ${value}`);
+    }
+    values.set(name, unescapeArgument(first));
   }
   return { positionals: [...positionals, ...args.slice(end + 1)], flags, values };
 }
 
-/** Stands in front of every word, value and unknown option, so that `parseArgs` leaves them as they are. */
+/** Prefixed to positionals, values and unknown options so that `parseArgs` does not interpret them. */
 const MARK = ":";
 
-/** An argument as `parseArgs` sees it: a known option in its one spelling, or marked. */
-function withoutDoubt(arg: string, known: readonly Option[]): string {
+/** Normalizes a known option to lower case, and marks everything else. */
+function escapeArgument(arg: string, known: readonly Option[]): string {
   if (!arg.startsWith("--")) return MARK + arg;
-  const [written = "", ...rest] = arg.split("=");
-  const option = known.find(({ name }) => `--${name}` === written.toLowerCase());
-  if (option === undefined) return `--${MARK}${arg}`; // else `--no-json=1` would mean `--json`
+  const [spelling = "", ...rest] = arg.split("=");
+  const option = known.find(({ name }) => `--${name}` === spelling.toLowerCase());
+  if (option === undefined) return `--${MARK}${arg}`; // otherwise `--no-json=1` would mean `--json`
   if (rest.length === 0) return `--${option.name}`;
-  // `parseArgs` would take any value but `false` for yes.
+  // `parseArgs` would treat any value but `false` as true.
   if (option.value === undefined) {
-    throw new UsageError(`--${option.name} takes no value; leave "=${rest.join("=")}" out`);
+    throw new UsageError(`--${option.name} takes no value; remove "=${rest.join("=")}"`);
   }
   return `--${option.name}=${MARK}${rest.join("=")}`;
 }
 
-function unmarked(word: string): string {
+function unescapeArgument(word: string): string {
   return word.slice(word.indexOf(MARK) + 1);
 }
 
-/** People try this option first. */
-const TOKEN_REFUSAL =
-  "there is no --token, for every user of this machine can read the command lines of the others; " +
-  "put the token into DRAFTY_TOKEN, or into a file for --token-file";
+const TOKEN_OPTION_MESSAGE =
+  "--token is not supported because command lines are visible to other users; use DRAFTY_TOKEN " +
+  "or --token-file";
 
-/** Whether an argument is an option. `-5` and `-` are text. */
+/** `-5` and `-` are positional arguments. */
 function isOption(arg: string): boolean {
   return /^--?[A-Za-z]/.test(arg) || /^--./s.test(arg);
 }
 
-/** Whether an option such as --json is given. Works even if the arguments cannot be parsed. */
-export function isGiven(option: string, args: readonly string[]): boolean {
+/** Checks for an option such as --json, even if the arguments cannot be parsed. */
+export function hasOption(option: string, args: readonly string[]): boolean {
   return args.slice(0, endOfOptions(args)).includes(option);
 }
 

@@ -8,7 +8,7 @@ import { nearest, UsageError } from "./errors.ts";
 import type { CliIo } from "./terminal/io.ts";
 
 /** Runs a command. Resolves to the exit code, or rejects with an error that has one. */
-export type Run = (given: Arguments, io: CliIo) => Promise<number>;
+export type Run = (args: Arguments, io: CliIo) => Promise<number>;
 
 /** The headings of the top-level help, in order. */
 export const GROUPS = {
@@ -34,23 +34,22 @@ export interface CommandText {
   readonly summary: string;
   /** The arguments of the command. `[X]` is optional, and `X...` takes all words that follow. */
   readonly parameters?: readonly string[];
-  /** How to write the command after `drafty`, if its name, its parameters and its options do not show that. */
+  /** Overrides the generated usage lines. Omits the leading `drafty`. */
   readonly usage?: readonly string[];
   readonly options: readonly Option[];
   /** Paragraphs and lists that the help shows between the options and the examples. */
   readonly details?: string;
   readonly examples: readonly string[];
-  /** Whether the command handles signals itself, so that it can end in good order. */
-  readonly hearsSignals?: boolean;
+  /** Whether the command installs its own signal handlers for a graceful shutdown. */
+  readonly handlesSignals?: boolean;
 }
 
 export interface Command extends CommandText {
-  /** The commands that can follow the name. Each has its own page of help. */
+  /** Nested commands, each with its own help page. */
   readonly commands?: readonly CommandText[];
   readonly load: () => Promise<Run>;
 }
 
-/** Commands that need to know the cluster have this option. */
 export const CONFIG_OPTION: Option = {
   name: "config",
   value: "FILE",
@@ -102,7 +101,7 @@ const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
   ["incr", 'drafty atomic with a line "sum K N"'],
   ["keys", "drafty list --keys"],
   ["move-leader", "drafty leader transfer"],
-  ["range", "drafty list --from K --before K"],
+  ["range", "drafty list --start K --end K"],
   ["scan", "drafty list PREFIX"],
   ["setnx", "drafty put K V --if-absent"],
   ["subscribe", "drafty watch"],
@@ -134,15 +133,15 @@ export async function rejectUnknownCommand(
       ? [{ name, destructive }]
       : [{ name: parent }, ...aliases.map((name) => ({ name, destructive }))];
   });
-  const near = await nearest(lower, [...candidates, "help"]);
-  const hint = near === undefined
+  const match = await nearest(lower, [...candidates, "help"]);
+  const hint = match === undefined
     ? "see drafty help"
-    : `did you mean ${findCommand(commands, [near])?.command.name ?? near}?`;
+    : `did you mean ${findCommand(commands, [match])?.command.name ?? match}?`;
   throw new UsageError(`unknown command ${word}; ${hint}`);
 }
 
-/** The options of a command and of the commands that can follow it. */
-export function optionsOf({ options, commands = [] }: Pick<Command, "options" | "commands">): Option[] {
+/** The options of a command and of its nested commands. */
+export function collectOptions({ options, commands = [] }: Pick<Command, "options" | "commands">): Option[] {
   const all = [...options, ...commands.flatMap((command) => command.options)];
   return [...new Map(all.map((option) => [option.name, option])).values()];
 }

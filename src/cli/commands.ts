@@ -95,12 +95,12 @@ has been started with --new-cluster. A node with a damaged or copied directory a
     "drafty serve --node 3 --config /etc/drafty/cluster.toml --data /var/lib/drafty",
     "drafty serve --node 4 --join 127.0.0.1:9001",
   ],
-  hearsSignals: true,
+  handlesSignals: true,
   load: async () => {
-    // Before the slow imports below; `stop_signals.ts` says why.
+    // Install the handlers before the slow import below (see `stop_signals.ts`).
     const signals = new StopSignals();
     const { runNode } = await import("./commands/serve/node_command.ts");
-    return (given) => runNode(given, signals);
+    return (args) => runNode(args, signals);
   },
 };
 
@@ -196,7 +196,7 @@ Exit codes: 0 success, 1 console disabled, 2 usage error, 3 configuration error,
       "drafty console --node 1 new-state candidate",
       "drafty console --node 1 log 1 20",
     ],
-    hearsSignals: true,
+    handlesSignals: true,
     load: async () => (await import("./repl/console_command.ts")).runConsole,
   },
   {
@@ -280,7 +280,7 @@ different state machine, 10 requires a newer drafty.`,
 
 Exit codes: 0 success, 1 the demo failed.`,
     examples: ["drafty demo", "drafty demo --classroom"],
-    hearsSignals: true,
+    handlesSignals: true,
     load: async () => (await import("./commands/demo/demo.ts")).runDemo,
   },
   SIM_COMMAND,
@@ -328,7 +328,7 @@ Exit codes: 0 success, 2 usage error, 8 cluster unreachable or timeout.`,
       "drafty bench --get --one-shot --server 127.0.0.1:9001",
       "drafty bench --connect --inflight 1,64",
     ],
-    hearsSignals: true,
+    handlesSignals: true,
     load: async () => (await import("./commands/bench/bench_command.ts")).runBench,
   },
   {
@@ -346,7 +346,7 @@ Exit codes: 0 success, 2 usage error, 8 cluster unreachable or timeout.`,
     ],
     load: async () => {
       const { runCompletion } = await import("./completion_command.ts");
-      return (given, io) => runCompletion(given, io, COMMANDS);
+      return (args, io) => runCompletion(args, io, COMMANDS);
     },
   },
 ];

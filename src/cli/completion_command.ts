@@ -1,6 +1,5 @@
 /**
- * `drafty completion SHELL` prints a script that completes commands and options in a shell. It uses the same tables as
- * the help.
+ * `drafty completion SHELL` generates a shell completion script from the command table.
  *
  * @module
  */
@@ -26,15 +25,15 @@ export function runCompletion(
   const script = Object.hasOwn(SCRIPTS, shell) && more.length === 0 ? SCRIPTS[shell] : undefined;
   if (script === undefined) {
     throw new UsageError(
-      `drafty completion takes the name of a shell; give ${Object.keys(SCRIPTS).join(", ")}`,
+      `completion requires one of these shells: ${Object.keys(SCRIPTS).join(", ")}`,
     );
   }
-  io.out(script(contextsOf(all)));
-  return Promise.resolve(EXIT_CODES.done);
+  io.out(script(completionContexts(all)));
+  return Promise.resolve(EXIT_CODES.success);
 }
 
 /** Every position at which the shell can complete a word. */
-export function contextsOf(commands: readonly CommandText[]): CompletionContext[] {
+export function completionContexts(commands: readonly CommandText[]): CompletionContext[] {
   const words = nextWords(commands);
   const serveOptions = findCommand(commands, ["serve"])?.command.options ?? [];
   return [

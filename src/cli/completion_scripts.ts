@@ -1,22 +1,21 @@
 /**
- * The completion scripts for three shells. Each script finds the commands before the cursor, skips options, their
- * values and node numbers, and offers the words that can follow.
+ * Completion scripts for bash, zsh and fish. Each finds the subcommand before the cursor, skipping options,
+ * their values and node IDs, and offers the words that can follow it.
  *
  * @module
  */
 import type { Option } from "./arguments.ts";
 import { shellQuoted } from "./formats/shell_quoting.ts";
 
-/** The words that can follow certain commands. */
+/** The completion candidates for one subcommand. */
 export interface CompletionContext {
   /** The commands before the cursor: "", "client" or "client put". */
   readonly after: string;
-  /** The possible words, with a description of each. */
   readonly words: readonly { readonly name: string; readonly summary: string }[];
   readonly options: readonly Option[];
 }
 
-/** The option values that are paths. */
+/** Option placeholders that complete as paths. */
 const PATHS = ["FILE", "DIR"];
 
 export function bashScript(contexts: readonly CompletionContext[]): string {
@@ -25,7 +24,7 @@ export function bashScript(contexts: readonly CompletionContext[]): string {
       words=${shellQuoted(words.map(({ name }) => name).join(" "))}
       options=${shellQuoted(options.map(({ name }) => `--${name}`).join(" "))} ;;`
   );
-  return `# Completion of drafty for bash. For this shell: source <(drafty completion bash)
+  return `# bash completion for drafty. To enable: source <(drafty completion bash)
 _drafty() {
   local current=\${COMP_WORDS[COMP_CWORD]} previous=\${COMP_WORDS[COMP_CWORD-1]}
   local subcommand= next= words= options= word skip=
@@ -53,7 +52,7 @@ export function zshScript(contexts: readonly CompletionContext[]): string {
       options=(${options.map(({ name, summary }) => described(`--${name}`, summary)).join(" ")}) ;;`
   );
   return `#compdef drafty
-# Completion of drafty for zsh. For this shell: source <(drafty completion zsh)
+# zsh completion for drafty. To enable: source <(drafty completion zsh)
 _drafty() {
   local subcommand= next= word= skip= previous=\${words[CURRENT-1]}
   local -a commands options
@@ -84,7 +83,7 @@ export function fishScript(contexts: readonly CompletionContext[]): string {
       }),
     ];
   });
-  return `# Completion of drafty for fish: drafty completion fish > ~/.config/fish/completions/drafty.fish
+  return `# fish completion for drafty: drafty completion fish > ~/.config/fish/completions/drafty.fish
 function __drafty_subcommand
   set -l subcommand
   set -l skip no

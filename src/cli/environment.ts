@@ -1,11 +1,11 @@
 /**
- * Variables of the environment. Each must be listed in `tools/permissions.ts`, or the executable cannot see it.
+ * Reads environment variables. The executable can only access those listed in `tools/permissions.ts`.
  *
  * @module
  */
 import { UsageError } from "./errors.ts";
 
-/** Undefined if the variable is empty, or if this program may not read it. */
+/** Returns undefined if the variable is unset or empty, or if permission is denied. */
 export function environmentVariable(variable: string): string | undefined {
   const { state } = Deno.permissions.querySync({ name: "env", variable });
   try {

@@ -1,44 +1,44 @@
 /**
- * Turns errors into one line and an exit code.
+ * Maps errors to a one-line message and an exit code.
  *
  * @module
  */
 import { DraftyError, type Fault } from "../../packraft/drafty_error.ts";
 import type { ClientError, ClientErrorCode } from "../client/mod.ts";
 import type { ConfigErrorCode } from "../config/mod.ts";
-import { withoutTokens } from "../config/secrets.ts";
-import type { MachineErrorCode } from "../state_machine/mod.ts";
+import { redactTokens } from "../config/secrets.ts";
+import type { StateMachineErrorCode } from "../state_machine/mod.ts";
 import type { NodeErrorCode } from "../node/mod.ts";
 import type { CredentialsErrorCode, DenoVersionError, ListenErrorCode } from "../platform/deno/mod.ts";
 import type { ReplicaErrorCode } from "../replica/mod.ts";
 import type { StorageErrorCode } from "../storage/mod.ts";
-import { hintOf } from "./hints.ts";
+import { errorHint } from "./hints.ts";
 import { jsonLine } from "./formats/json.ts";
 import { printable } from "./formats/render.ts";
 
-/** The exit codes of all commands. `docs/operations.md` has the same table, and a test compares them. */
+/** The exit codes of all commands. `docs/reference/errors.md` has the same table, and a test compares them. */
 export const EXIT_CODES = {
-  done: 0,
-  /** The answer is no: the key does not exist, a condition is not met, or a simulated seed has failed. */
-  no: 1,
+  success: 0,
+  /** A negative result, such as a missing key, a failed condition or a failed simulator seed. */
+  failure: 1,
   usage: 2,
   configuration: 3,
   dataDirectory: 4,
   corruption: 5,
   io: 6,
   identity: 7,
-  noAnswer: 8,
-  /** Something that the command held, such as a lock, now belongs to somebody else. */
-  lost: 9,
-  /** The cluster already uses a later version. */
+  unavailable: 8,
+  /** A lock or lease was lost. */
+  lockLost: 9,
+  /** The cluster requires a newer version. */
   version: 10,
   /** A bug: "internal software error" in sysexits. */
   internal: 70,
 } as const;
 
-/** Who can do something about each error that a command finds itself. Some of these codes come from below too. */
+/** The fault category of each error that the CLI raises. Lower layers use some of the same codes. */
 const COMMAND_FAULTS = {
-  authorityExists: "operator",
+  caExists: "operator",
   badCertificate: "operator",
   badConfiguration: "operator",
   badDirectory: "operator",
@@ -53,7 +53,7 @@ const COMMAND_FAULTS = {
   ioFailed: "machine",
   nameInUse: "caller",
   timeout: "cluster",
-  noAuthority: "operator",
+  noCa: "operator",
   noSecretFile: "operator",
   noSpace: "machine",
   noSuchName: "caller",
@@ -71,49 +71,49 @@ type ErrorCode =
   | CredentialsErrorCode
   | DenoVersionError["code"]
   | ListenErrorCode
-  | MachineErrorCode
+  | StateMachineErrorCode
   | NodeErrorCode
   | ReplicaErrorCode
   | StorageErrorCode
   | "missingPermission";
 
-/** The exit code for each code of an error. `docs/operations.md` has the same table. */
-export const ENDS: Readonly<Record<ErrorCode, keyof typeof EXIT_CODES>> = {
-  // Errors of commands.
-  authorityExists: "configuration",
+/** `docs/reference/errors.md` has the same table. */
+export const EXIT_CODE_BY_ERROR: Readonly<Record<ErrorCode, keyof typeof EXIT_CODES>> = {
+  // Commands
+  caExists: "configuration",
   badUsage: "usage",
-  declined: "no",
-  demoFailed: "no",
+  declined: "failure",
+  demoFailed: "failure",
   incompleteFile: "usage",
   incompleteLog: "corruption",
-  interrupted: "noAnswer",
+  interrupted: "unavailable",
   ioFailed: "io",
-  nameInUse: "no",
-  noAuthority: "configuration",
-  noSuchName: "no",
-  nothingToDo: "no",
-  notReady: "noAnswer",
-  // Errors of requests.
+  nameInUse: "failure",
+  noCa: "configuration",
+  noSuchName: "failure",
+  nothingToDo: "failure",
+  notReady: "unavailable",
+  // Requests
   badRequest: "usage",
-  clientClosed: "noAnswer",
-  connectionClosed: "noAnswer",
-  timeout: "noAnswer",
-  noLeader: "noAnswer",
-  failedPrecondition: "no",
-  lockBusy: "noAnswer",
-  leaseLost: "lost",
-  compacted: "no",
-  slowConsumer: "no",
+  clientClosed: "unavailable",
+  connectionClosed: "unavailable",
+  timeout: "unavailable",
+  noLeader: "unavailable",
+  failedPrecondition: "failure",
+  lockBusy: "unavailable",
+  leaseLost: "lockLost",
+  compacted: "failure",
+  slowConsumer: "failure",
   notPermitted: "usage",
   clusterMismatch: "identity",
   unauthenticated: "identity",
   forbidden: "identity",
-  outcomeUnknown: "noAnswer",
-  rejected: "no",
-  sessionLost: "noAnswer",
-  unreachable: "noAnswer",
-  // Errors of a configuration, and of the addresses in it.
-  alreadyRuns: "configuration",
+  outcomeUnknown: "unavailable",
+  rejected: "failure",
+  sessionLost: "unavailable",
+  unreachable: "unavailable",
+  // Configuration and addresses
+  alreadyRunning: "configuration",
   badCertificate: "configuration",
   badConfiguration: "configuration",
   cannotListen: "configuration",
@@ -122,13 +122,13 @@ export const ENDS: Readonly<Record<ErrorCode, keyof typeof EXIT_CODES>> = {
   noConfiguration: "configuration",
   nodeWithoutCluster: "configuration",
   noSecretFile: "configuration",
-  otherMembers: "configuration",
+  memberMismatch: "configuration",
   portInUse: "configuration",
   unknownNode: "configuration",
-  // Errors of a data directory, and of its disk.
+  // Data directory, disk and node identity
   badDirectory: "dataDirectory",
   directoryInUse: "dataDirectory",
-  forgottenPromises: "dataDirectory",
+  lostDurableState: "dataDirectory",
   missingSegment: "dataDirectory",
   unfinishedRecovery: "dataDirectory",
   diskFailed: "io",
@@ -141,19 +141,19 @@ export const ENDS: Readonly<Record<ErrorCode, keyof typeof EXIT_CODES>> = {
   foreignCluster: "identity",
   foreignDirectory: "identity",
   removed: "identity",
-  runsElsewhere: "identity",
-  otherLevels: "version",
-  outdatedProgram: "version",
-  // Bugs.
+  duplicateNodeId: "identity",
+  levelMismatch: "version",
+  upgradeRequired: "version",
+  // Bugs
   protocolError: "internal",
   brokenMachine: "internal",
   internal: "internal",
-  // Deno cannot run the program.
+  // Runtime
   missingPermission: "internal",
   outdatedDeno: "internal",
 };
 
-/** A command could not do its work. The message says what helps. */
+/** A command failed. The message includes its own hint. */
 export class CommandError extends DraftyError {
   override readonly name: string = "CommandError";
   override readonly code: CommandErrorCode;
@@ -166,7 +166,7 @@ export class CommandError extends DraftyError {
   }
 }
 
-/** The command line is wrong. The message says what would be right. */
+/** Invalid arguments or input. */
 export class UsageError extends CommandError {
   override readonly name = "UsageError";
 
@@ -175,36 +175,33 @@ export class UsageError extends CommandError {
   }
 }
 
-/** How a failed command ends. */
-export interface ErrorEnd {
+export interface ErrorReport {
   readonly exitCode: number;
   /** One line, never a stack trace. */
   readonly message: string;
-  /** The kind of error, for programs. */
   readonly code: ErrorCode;
-  /** For a failed request: whether it may have changed something. */
+  /** For a failed request: whether it may have taken effect. */
   readonly outcome?: "not_done" | "unknown";
 }
 
-/** The message for an error, with a hint and the exit code. */
-export function endOfError(error: unknown): ErrorEnd {
+export function toErrorReport(error: unknown): ErrorReport {
   const message = error instanceof Error ? error.message : String(error);
-  // Errors quote files, and names that other clients have chosen.
+  // Messages can quote untrusted file contents and names.
   const line = printable(message.replaceAll(/\s*\n\s*/g, " "));
   if (error instanceof DraftyError && isKnown(error.code)) {
-    // A command gives its hint itself, and its error lacks the fields that a hint is made of.
-    const hint = error instanceof CommandError ? undefined : hintOf(error);
+    // A CommandError includes its own hint, and lacks the fields that `errorHint` reads.
+    const hint = error instanceof CommandError ? undefined : errorHint(error);
     return {
-      exitCode: EXIT_CODES[ENDS[error.code]],
+      exitCode: EXIT_CODES[EXIT_CODE_BY_ERROR[error.code]],
       message: hint === undefined ? line : `${line}; ${hint}`,
       code: error.code,
-      ...(isOfRequest(error) ? { outcome: error.mayHaveTakenEffect ? "unknown" : "not_done" } : {}),
+      ...(isClientError(error) ? { outcome: error.mayHaveTakenEffect ? "unknown" : "not_done" } : {}),
     };
   }
   if (error instanceof Deno.errors.NotCapable) {
     return {
       exitCode: EXIT_CODES.internal,
-      message: `a permission is missing: ${line}`,
+      message: `missing permission: ${line}`,
       code: "missingPermission",
     };
   }
@@ -216,18 +213,20 @@ export function endOfError(error: unknown): ErrorEnd {
 }
 
 function isKnown(code: string): code is ErrorCode {
-  return Object.hasOwn(ENDS, code);
+  return Object.hasOwn(EXIT_CODE_BY_ERROR, code);
 }
 
-/** Checked without the class itself: that would load the client for commands that do not need it. */
-function isOfRequest(error: DraftyError): error is ClientError {
+/** Avoids `instanceof`, which would make every command load the client. */
+function isClientError(error: DraftyError): error is ClientError {
   return "mayHaveTakenEffect" in error;
 }
 
-/** The text for standard error. */
-export function sentenceOf({ exitCode, message: whole, code, outcome }: ErrorEnd, isJson: boolean): string {
-  // Errors repeat what was typed, and a token can be typed in the place of anything.
-  const message = withoutTokens(whole);
+export function formatErrorReport(
+  { exitCode, message: unredacted, code, outcome }: ErrorReport,
+  isJson: boolean,
+): string {
+  // Errors echo user input, which may contain a misplaced token.
+  const message = redactTokens(unredacted);
   if (!isJson) return `drafty: ${message}\n`;
   return jsonLine({
     error: message,
@@ -241,8 +240,8 @@ type Candidate = string | { readonly name: string; readonly destructive?: boolea
 
 /** "; did you mean status?", or nothing if no known name is similar. */
 export async function suggestion(name: string, known: readonly Candidate[], prefix = ""): Promise<string> {
-  const near = await nearest(name, known);
-  return near === undefined ? "" : `; did you mean ${prefix}${near}?`;
+  const match = await nearest(name, known);
+  return match === undefined ? "" : `; did you mean ${prefix}${match}?`;
 }
 
 /**
@@ -250,14 +249,14 @@ export async function suggestion(name: string, known: readonly Candidate[], pref
  * opposite command, such as `export` for `import`.
  */
 export async function nearest(name: string, known: readonly Candidate[]): Promise<string | undefined> {
-  // Loaded here because only mistakes need it: a correct command line starts faster.
+  // Imported lazily to keep startup fast.
   const { closest, distance } = await import("fastest-levenshtein");
   if (known.length === 0) return undefined;
-  const candidates = known.map((one) => typeof one === "string" ? { name: one } : one);
-  const near = closest(name, candidates.map((one) => one.name));
-  const edits = distance(name, near);
-  if (candidates.some((one) => one.destructive && distance(name, one.name) === edits)) return undefined;
-  // A word that shares no letter is another word: "me" does not stand for "set".
-  const farthest = Math.min(Math.max(2, Math.floor(name.length / 2)), name.length - 1);
-  return edits <= farthest ? near : undefined;
+  const candidates = known.map((item) => typeof item === "string" ? { name: item } : item);
+  const match = closest(name, candidates.map((item) => item.name));
+  const edits = distance(name, match);
+  if (candidates.some((item) => item.destructive && distance(name, item.name) === edits)) return undefined;
+  // Require something in common: "me" is not a typo for "set".
+  const maxEdits = Math.min(Math.max(2, Math.floor(name.length / 2)), name.length - 1);
+  return edits <= maxEdits ? match : undefined;
 }

@@ -16,14 +16,14 @@ import {
   rejectUnknownCommand,
 } from "./command.ts";
 import { UsageError } from "./errors.ts";
-import { foldLine, foldList, foldText } from "./terminal/word_wrap.ts";
+import { wrapLine, wrapList, wrapText } from "./terminal/word_wrap.ts";
 
-/** The width if there is no terminal. Longer lines are hard to read on any terminal. */
-const USUAL_COLUMNS = 80;
+/** The width if there is no terminal. */
+const DEFAULT_COLUMNS = 80;
 const MAX_COLUMNS = 100;
 
 export function helpColumns(columns: number | undefined): number {
-  return Math.min(columns ?? USUAL_COLUMNS, MAX_COLUMNS);
+  return Math.min(columns ?? DEFAULT_COLUMNS, MAX_COLUMNS);
 }
 
 /** The output of `drafty help TOPIC...`. */
@@ -35,10 +35,10 @@ export async function formatHelp(
   const first = topic[0]?.toLowerCase();
   if (first === undefined || first === "help" || first === "version") {
     return paragraphs([
-      foldText(`drafty ${VERSION}, a replicated key-value store built on Raft`, columns),
+      wrapText(`drafty ${VERSION}, a replicated key-value store built on Raft`, columns),
       "Usage: drafty COMMAND [OPTIONS]",
       ...formatGroups(commands, columns),
-      foldText(
+      wrapText(
         "Run drafty help COMMAND for options and examples, or drafty version for the version. To get started, try drafty demo.",
         columns,
       ),
@@ -67,10 +67,10 @@ export async function formatReplHelp(topic: readonly string[], columns: number):
   if (commands.length === 0) await rejectUnknownCommand(CLIENT_COMMANDS, topic);
   return paragraphs([
     ...formatGroups(
-      commands.map((one) => ({ ...one, name: [one.name, ...one.parameters].join(" ") })),
+      commands.map((item) => ({ ...item, name: [item.name, ...item.parameters].join(" ") })),
       columns,
     ),
-    foldText(
+    wrapText(
       `Type help COMMAND for details, and exit or Ctrl-D to quit. A number before a command selects a node: 2 status.
 Quote arguments that contain spaces. Tab completes commands, keys and node IDs. The up arrow recalls earlier
 lines, except those that start with a space. Ctrl-C cancels the running command.`,
@@ -87,8 +87,8 @@ export function stripProgramName(text: string): string {
 
 function formatGroups(commands: readonly CommandText[], columns: number): string[] {
   return Object.entries(GROUPS).flatMap(([group, title]) => {
-    const rows = commands.filter((command) => command.group === group).map(rowOf);
-    return rows.length === 0 ? [] : [`${title}:\n${foldList(rows, columns)}`];
+    const rows = commands.filter((command) => command.group === group).map(toRow);
+    return rows.length === 0 ? [] : [`${title}:\n${wrapList(rows, columns)}`];
   });
 }
 
@@ -98,17 +98,19 @@ function formatPage(
   prefix = "drafty ",
 ): string {
   const { name, summary, aliases, options, commands, details, examples } = command;
-  const usage = (command.usage ?? [usageOf(name, command)]).map((line) => usageLine(prefix + line, columns));
+  const usage = (command.usage ?? [formatUsage(name, command)]).map((line) =>
+    usageLine(prefix + line, columns)
+  );
   return paragraphs([
-    foldText(`${prefix}${name}: ${summary}${aliases ? ` (also: ${aliases.join(", ")})` : ""}`, columns),
+    wrapText(`${prefix}${name}: ${summary}${aliases ? ` (also: ${aliases.join(", ")})` : ""}`, columns),
     `Usage:\n${usage.join("\n")}`,
-    commands && `Commands:\n${foldList(commands.map(rowOf), columns)}`,
+    commands && `Commands:\n${wrapList(commands.map(toRow), columns)}`,
     `Options:\n${optionList([...options, HELP_OPTION], columns)}`,
     "loadAction" in command &&
-    foldText("For --server, --timeout, --json and other shared options: drafty help client", columns),
-    details && foldText(details, columns),
+    wrapText("For --server, --timeout, --json and other shared options: drafty help client", columns),
+    details && wrapText(details, columns),
     // Backslashes keep a wrapped example valid in a shell.
-    `Examples:\n${examples.map((line) => foldLine(`  ${line}`, columns, " \\")).join("\n")}`,
+    `Examples:\n${examples.map((line) => wrapLine(`  ${line}`, columns, " \\")).join("\n")}`,
   ]);
 }
 
@@ -116,24 +118,24 @@ function paragraphs(texts: readonly (string | false | undefined)[]): string {
   return `${texts.filter(Boolean).join("\n\n")}\n`;
 }
 
-/** Folds a usage line, but never within brackets. */
+/** Wraps a usage line, but never within brackets. */
 function usageLine(usage: string, columns: number): string {
   const joined = usage.replaceAll(/\[[^\]]*\]/g, (option) => option.replaceAll(" ", "\u00a0"));
-  return foldLine(`  ${joined}`, columns).replaceAll("\u00a0", " ");
+  return wrapLine(`  ${joined}`, columns).replaceAll("\u00a0", " ");
 }
 
-function rowOf({ name, summary }: CommandText): readonly [string, string] {
+function toRow({ name, summary }: CommandText): readonly [string, string] {
   return [name, summary];
 }
 
 function optionList(options: readonly Option[], columns: number): string {
-  return foldList(options.map((option) => [writtenOf(option), option.summary]), columns);
+  return wrapList(options.map((option) => [formatOption(option), option.summary]), columns);
 }
 
-function usageOf(name: string, { parameters = [], options }: CommandText): string {
-  return [name, ...parameters, ...options.map((option) => `[${writtenOf(option)}]`)].join(" ");
+function formatUsage(name: string, { parameters = [], options }: CommandText): string {
+  return [name, ...parameters, ...options.map((option) => `[${formatOption(option)}]`)].join(" ");
 }
 
-function writtenOf({ name, value }: Option): string {
+function formatOption({ name, value }: Option): string {
   return value === undefined ? `--${name}` : `--${name} ${value}`;
 }

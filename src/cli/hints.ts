@@ -1,6 +1,6 @@
 /**
- * Hints for people at the command line: what to do after an error, and which command or option helps. The layers below
- * name no commands, because other programs use them too. No hint may destroy the last copy of the data.
+ * CLI-specific hints for errors and diagnostics. Lower layers never mention commands or flags, because they
+ * are also used as a library. Following a hint must never destroy the last copy of the data.
  *
  * @module
  */
@@ -12,8 +12,12 @@ import type {
   UnauthenticatedError,
 } from "../client/mod.ts";
 import type { ConfigError } from "../config/mod.ts";
-import { type ClusterNotice, formatBestDirectory, plainAdviceOf } from "../diagnostics/explain/advice.ts";
-import { forCount, nodeList } from "../diagnostics/explain/phrases.ts";
+import {
+  type ClusterNotice,
+  defaultClusterAdvice,
+  formatBestDirectory,
+} from "../diagnostics/explain/advice.ts";
+import { nodeList, pluralize } from "../diagnostics/explain/phrases.ts";
 import type { NodeNotice, RemovedError, UnknownNodeError } from "../node/mod.ts";
 import type { ListenError } from "../platform/deno/mod.ts";
 import type { DivergedError } from "../replica/mod.ts";
@@ -25,7 +29,7 @@ import {
   SHORTAGE_REMEDIES,
 } from "../storage/file_system.ts";
 
-/** The errors that have a hint. Their codes tell them apart. */
+/** Discriminated by `code`. */
 type HintedError =
   | ConfigError
   | CorruptLogError
@@ -42,76 +46,76 @@ type HintedError =
   | UnauthenticatedError
   | UnknownNodeError;
 
-/** The hint that follows the message of an error. Undefined if the message says everything. */
-export function hintOf(error: DraftyError): string | undefined {
+/** The hint to append to an error's message, if any. */
+export function errorHint(error: DraftyError): string | undefined {
   const hinted = error as HintedError;
   switch (hinted.code) {
     case "noConfiguration":
-      return "give the path of a cluster.toml, or leave --config out";
+      return "specify the path of a cluster.toml, or omit --config";
     case "badConfiguration":
-      return hinted.field.endsWith("expected_uid") ? "drafty status shows them" : undefined;
+      return hinted.field.endsWith("expected_uid") ? "drafty status shows the cluster's uid" : undefined;
     case "nodeWithoutCluster":
       return `to add it to a running cluster: drafty member add ${hinted.node} HOST:PEER:CLIENT, then start it ` +
         "with --join HOST:CLIENT of another node";
     case "foreignAddress":
-      return 'listen = "0.0.0.0" in cluster.toml, or --listen 0.0.0.0:PEER:CLIENT';
+      return 'set listen = "0.0.0.0" in cluster.toml, or use --listen 0.0.0.0:PEER:CLIENT';
     case "unauthenticated":
-      return "put a valid token into DRAFTY_TOKEN, or name a file with --token-file";
+      return "set DRAFTY_TOKEN to a valid token, or use --token-file";
     case "exposed":
-      return '"drafty cert init" and "drafty token add operator --role admin" begin what protects it; ' +
-        "to run without that, give --insecure, or insecure = true in cluster.toml";
+      return 'set up TLS and tokens with "drafty cert init" and "drafty token add operator --role admin"; ' +
+        "to run unprotected, pass --insecure or set insecure = true in cluster.toml";
     case "corruptLog":
-      return `check the disk, then start node ${hinted.node} with a backup of ${hinted.directory}; "drafty check ` +
-        `${hinted.directory}" shows all of it; without a backup, "drafty recover ${hinted.directory}" goes on from what ` +
-        "can be read";
+      return `check the disk, then start node ${hinted.node} from a backup of ${hinted.directory}; ` +
+        `"drafty check ${hinted.directory}" lists all damage; without a backup, "drafty recover ` +
+        `${hinted.directory}" continues from the readable data`;
     case "diskFailed":
       return isShortage(hinted.problem)
         ? `${SHORTAGE_REMEDIES[hinted.problem]}, then restart the node`
         : DISK_HINTS[hinted.problem];
     case "unfinishedRecovery":
       return `drafty recover ${hinted.path}`;
-    case "forgottenPromises":
-      return "keep all directories, and start the other nodes with their own; if those are gone for good, " +
-        '"drafty recover" goes on from the best one that is left (docs/operations.md)';
+    case "lostDurableState":
+      return "keep all data directories and start the other nodes with theirs; if those are permanently " +
+        'lost, run "drafty recover" on the most up-to-date remaining one (docs/operating/recovery.md)';
     case "missingSegment":
-      return "if the cluster has other nodes, start them first: they may have those writes; " +
-        `if it is gone for good, "drafty recover ${hinted.path}" goes on from what is left, and keeps the ` +
-        "directory as it is; if no segment is left, move the directory away";
-    case "runsElsewhere":
-      return "stop one of the two, or start this one under an id of its own";
+      return "start any other nodes first, since they may have those writes; if the segment is " +
+        `permanently lost, "drafty recover ${hinted.path}" continues from the remaining data and ` +
+        "keeps the original directory; if no segments remain, move the directory aside";
+    case "duplicateNodeId":
+      return "stop one of the two processes, or start this one with a different node ID";
     case "diverged":
-      return "move its data directory away, and keep it; then start the node with an empty one, to be given the state " +
-        "of the others. If it happens again, look at its memory and its disk";
+      return "move the data directory aside and keep it, then restart the node to resync from its peers; " +
+        "if this recurs, check the host's memory and disk";
     case "disputed":
-      return "keep them all, and start this node again as it is: its state is made anew from its directory. If that " +
-        'does not end it, see "A state that differs" in docs/operations.md';
+      return "keep all data directories and restart this node to rebuild its state from disk; if the " +
+        'mismatch persists, see "State divergence" in docs/operating/recovery.md';
     case "contradicted":
-      return 'keep it: "drafty log" shows its entries. To take part again, the node needs another, empty one';
+      return 'keep the data directory ("drafty log" shows its entries); to rejoin, start the node with a ' +
+        "new, empty one";
     case "removed":
-      return `to bring it back, add it again: drafty member add ${hinted.node} HOST:PEER:CLIENT`;
+      return `to add it again, run drafty member add ${hinted.node} HOST:PEER:CLIENT`;
     case "rejected":
-      return hinted.reason === "notU64" ? "drafty put K N --as u64 makes it one" : undefined;
+      return hinted.reason === "notU64" ? "u64 values are written with drafty put K N --as u64" : undefined;
     case "outcomeUnknown":
-      return "a write that had a --guid is safe to repeat with the same one";
+      return "if the write had a --guid, it is safe to retry with the same one";
     case "badRequest":
     case "failedPrecondition":
-      return hintOfRefusal(hinted.reason);
+      return rejectionHint(hinted.reason);
     default:
       return undefined;
   }
 }
 
 const DISK_HINTS: Readonly<Record<Exclude<FileSystemErrorCode, Shortage>, string>> = {
-  notFound: "something removed it while the node ran; restart the node",
-  exists: "something else made it while the node ran; restart the node",
-  denied: "give the user that runs the node read and write access",
-  badPath: "check the path and the links in it, then restart the node",
-  locked: "stop the process that holds it",
+  notFound: "it was removed while the node was running; restart the node",
+  exists: "another process created it while the node was running; restart the node",
+  denied: "grant the node's user read and write access",
+  badPath: "check the path and its symlinks, then restart the node",
+  locked: "stop the process that holds the lock",
   io: "check the disk, then restart the node",
 };
 
-/** The hint for a refused request, by the reason that the node gives. */
-function hintOfRefusal(reason: string): string | undefined {
+function rejectionHint(reason: string): string | undefined {
   switch (reason) {
     case "alreadyMember":
       return "drafty member update N HOST:PEER:CLIENT";
@@ -124,34 +128,33 @@ function hintOfRefusal(reason: string): string | undefined {
   }
 }
 
-/** The advice in the log of a node. */
-export function adviceOf(notice: NodeNotice): string {
+/** Advice for a node's log messages. */
+export function nodeAdvice(notice: NodeNotice): string {
   switch (notice.code) {
-    case "foundElsewhere":
-      return `tell the others (drafty member update ${notice.node} ${notice.listensAt}), ` +
-        `or start it with --listen ${notice.instead}`;
+    case "addressMismatch":
+      return `update its advertised address (drafty member update ${notice.node} ${notice.listenAddress}), or ` +
+        `start it with --listen ${notice.suggestedAddress}`;
     case "notRegistered":
-      return `drafty member add ${notice.node} HOST:PEER:CLIENT --server ${notice.registerAt}`;
+      return `drafty member add ${notice.node} HOST:PEER:CLIENT --server ${notice.leaderAddress}`;
   }
 }
 
-/** The advice in the explanation of a cluster: in `drafty explain`, in the picture and on the page of a node. */
-export function clusterAdviceOf(notice: ClusterNotice): string {
+/** Advice for `drafty explain`, `drafty status --watch` and the dashboard. */
+export function clusterAdvice(notice: ClusterNotice): string {
   switch (notice.code) {
-    case "learnerNotBegun":
-      // This program runs only the key-value store.
+    case "learnerNotStarted":
+      // `drafty serve` cannot run a custom state machine.
       return notice.machine === undefined
         ? `start it with drafty serve --node ${notice.node} --join ${notice.joinAt}`
-        : plainAdviceOf(notice);
+        : defaultClusterAdvice(notice);
     case "notMember":
-      return `drafty member add ${notice.node} HOST:PEER:CLIENT makes it one`;
+      return `add it with drafty member add ${notice.node} HOST:PEER:CLIENT`;
     case "membersMoved":
-      return "start enough nodes where the members have them (--listen), " +
-        "then tell the others of one move after the other (drafty member update)";
-    case "copiesWait":
-      return `"drafty adopt" lets ${nodeList(notice.copied)} go on without ${
-        forCount(notice.away.length, "it", "them")
-      }`;
+      return "start a quorum of nodes at their advertised addresses (--listen), then change the addresses " +
+        "one at a time (drafty member update)";
+    case "restoredNodesWaiting":
+      return `"drafty adopt" lets ${nodeList(notice.restored)} continue without ` +
+        `${pluralize(notice.unreachable.length, "it", "them")}`;
     case "voterSuperseded":
       return `stop all nodes and run "drafty recover DIR" on ${formatBestDirectory(notice.intact)}`;
     case "onlyStaleReads":

@@ -1,49 +1,48 @@
 /**
- * The command line. It finds the command, parses the arguments, runs the command, and turns any error into one line and
- * an exit code.
+ * The CLI entry point: dispatches a command, and turns any error into a one-line message and an exit code.
  *
  * @module
  */
-import { listOf } from "../diagnostics/explain/phrases.ts";
+import { joinWithAnd } from "../diagnostics/explain/phrases.ts";
 import { requireDenoVersion } from "../platform/deno/deno_version.ts";
 import { VERSION } from "../version.ts";
-import { isGiven, parseArguments } from "./arguments.ts";
+import { hasOption, parseArguments } from "./arguments.ts";
 import { acceptedOptions, CLIENT_COMMANDS } from "./commands/client/client_commands.ts";
 import {
+  collectOptions,
   type Command,
   type CommandText,
   findCommand,
   findSubcommands,
-  optionsOf,
   rejectUnknownCommand,
 } from "./command.ts";
 import { CLIENT_COMMAND, COMMANDS, SERVE_COMMAND } from "./commands.ts";
-import { endOfError, EXIT_CODES, sentenceOf, UsageError } from "./errors.ts";
+import { EXIT_CODES, formatErrorReport, toErrorReport, UsageError } from "./errors.ts";
 import { formatHelp, helpColumns } from "./help.ts";
 import { type CliIo, ClosedPipe } from "./terminal/io.ts";
-import { endOnSignals } from "./commands/serve/stop_signals.ts";
-import { isNodeNumber } from "./values.ts";
+import { exitOnSignals } from "./commands/serve/stop_signals.ts";
+import { isNodeId } from "./values.ts";
 
 /** Runs drafty with these arguments. Resolves to the exit code; never rejects. */
 export async function main(args: readonly string[], io: CliIo): Promise<number> {
   try {
     return await run(args, io);
   } catch (error) {
-    if (error instanceof ClosedPipe) return EXIT_CODES.done;
-    const end = endOfError(error);
-    io.err(sentenceOf(end, wantsJson(args)));
-    return end.exitCode;
+    if (error instanceof ClosedPipe) return EXIT_CODES.success;
+    const report = toErrorReport(error);
+    io.err(formatErrorReport(report, wantsJson(args)));
+    return report.exitCode;
   }
 }
 
-/** Whether a program reads the errors. A node has no `--json`; its error is the last line of its log. */
+/** `serve` has no `--json`. Its error is the last line of its log, so it follows `--log`. */
 function wantsJson(args: readonly string[]): boolean {
-  return isGiven("--json", args) || isGiven("--log=json", args) ||
-    (isGiven("--log", args) && args[args.indexOf("--log") + 1] === "json");
+  return hasOption("--json", args) || hasOption("--log=json", args) ||
+    (hasOption("--log", args) && args[args.indexOf("--log") + 1] === "json");
 }
 
 async function run(args: readonly string[], io: CliIo): Promise<number> {
-  requireText(args);
+  requireUtf8(args);
   const [first, ...rest] = args;
   const columns = helpColumns(io.columns);
   if (first === undefined) {
@@ -56,36 +55,36 @@ async function run(args: readonly string[], io: CliIo): Promise<number> {
     case "version":
       if (rest.length > 0) throw new UsageError(`unexpected argument "${rest[0]}" after ${first}`);
       io.out(`drafty ${VERSION}\n`);
-      return EXIT_CODES.done;
+      return EXIT_CODES.success;
     case "--help":
     case "-h":
     case "help":
       io.out(await formatHelp(COMMANDS, rest, columns));
-      return EXIT_CODES.done;
+      return EXIT_CODES.success;
   }
   requireDenoVersion();
   const [command, words] = await resolveCommand(args);
   const { commands = [] } = command;
   // The arguments are not parsed yet, so this is only good enough for hints.
   const guess = findAnywhere(commands, words) ?? command;
-  const given = await parseArguments(
+  const parsed = await parseArguments(
     words,
-    optionsOf(command),
+    collectOptions(command),
     (option) => unknownOptionHint(option, guess, words),
     `drafty help ${guess.name}`,
   );
-  const topics = commands.length === 0 ? [] : given.positionals.filter((word) => !isNodeNumber(word));
+  const topics = commands.length === 0 ? [] : parsed.positionals.filter((word) => !isNodeId(word));
   const request = findCommand(commands, topics)?.command;
-  if (given.flags.has("help") || topics[0]?.toLowerCase() === "help") {
-    const topic = given.flags.has("help") ? request?.name.split(" ") ?? topics.slice(0, 1) : topics.slice(1);
+  if (parsed.flags.has("help") || topics[0]?.toLowerCase() === "help") {
+    const topic = parsed.flags.has("help") ? request?.name.split(" ") ?? topics.slice(0, 1) : topics.slice(1);
     io.out(await formatHelp(COMMANDS, [command.name, ...topic], columns));
-    return EXIT_CODES.done;
+    return EXIT_CODES.success;
   }
-  if ((request ?? command).hearsSignals !== true) endOnSignals();
-  return await (await command.load())(given, io);
+  if ((request ?? command).handlesSignals !== true) exitOnSignals();
+  return await (await command.load())(parsed, io);
 }
 
-/** Returns the command to load and its arguments. `drafty put K V` runs as `drafty put K V`. */
+/** Returns the command to load and its arguments. `drafty put K V` runs as `drafty client put K V`. */
 async function resolveCommand(args: readonly string[]): Promise<[Command, readonly string[]]> {
   const [first = ""] = args;
   if (first.startsWith("-")) {
@@ -97,7 +96,7 @@ async function resolveCommand(args: readonly string[]): Promise<[Command, readon
     }
     throw new UsageError(`options come after the command: drafty ${misplaced.name} ${first} ...`);
   }
-  if (isNodeNumber(first)) {
+  if (isNodeId(first)) {
     throw new UsageError(
       `unknown command ${first}; to run that node: drafty serve --node ${first}; to connect to it: drafty client ${first}`,
     );
@@ -125,14 +124,13 @@ function unknownOptionHint(
     return `put -- before a program that has options: drafty ${usage}`;
   }
   const owners = COMMANDS.filter(({ options }) => options.some(({ name }) => name === option));
-  return owners.length === 0 ? undefined : `it is an option of ${listOf(owners.map(({ name }) => name))}`;
+  return owners.length === 0
+    ? undefined
+    : `it is an option of ${joinWithAnd(owners.map(({ name }) => name))}`;
 }
 
-/**
- * Deno replaces bytes that are no UTF-8 by U+FFFD. The key or value that is stored would then differ from the given
- * one.
- */
-function requireText(args: readonly string[]): void {
+/** Deno replaces invalid UTF-8 in arguments with U+FFFD, which would silently corrupt keys and values. */
+function requireUtf8(args: readonly string[]): void {
   const broken = args.find((arg) => arg.includes("\ufffd"));
   if (broken === undefined) return;
   throw new UsageError(

@@ -1,11 +1,11 @@
 /**
- * Finds the command line that runs this program again: from source, as a bundled script, or compiled.
+ * Builds the command line that reinvokes drafty, whether it runs from source, bundled or compiled.
  *
  * @module
  */
 import { shellWord } from "./formats/shell_quoting.ts";
 
-/** The permissions that a node of the demo and the console of a node need, and no others. */
+/** The minimal permissions for demo nodes and the attached console. */
 const PERMISSIONS = [
   "--allow-env=DRAFTY_TLS_CA,DRAFTY_TLS_CERT,DRAFTY_TLS_KEY,DRAFTY_TOKEN,DRAFTY_TOKEN_FILE",
   "--allow-net",
@@ -14,7 +14,6 @@ const PERMISSIONS = [
   "--allow-sys=statfs,systemMemoryInfo",
 ];
 
-/** A program and its arguments. */
 export interface CommandLine {
   readonly program: string;
   readonly args: readonly string[];
@@ -22,7 +21,7 @@ export interface CommandLine {
 
 /** The command line that runs drafty with `args`. */
 export function selfCommand(args: readonly string[]): CommandLine {
-  return commandOf(args, {
+  return buildSelfCommand(args, {
     isCompiled: Deno.build.standalone,
     execPath: Deno.execPath(),
     mainModule: Deno.mainModule,
@@ -30,8 +29,8 @@ export function selfCommand(args: readonly string[]): CommandLine {
 }
 
 /**
- * The one file of this program, or the directories of its source. Not the one above these: keys may lie there. None if it
- * is compiled, or from the network.
+ * The bundle, or the source directories without their parent, which may contain private keys. Empty if drafty
+ * is compiled or loaded from a URL.
  */
 export function programPaths(): string[] {
   const { filename } = import.meta;
@@ -40,38 +39,35 @@ export function programPaths(): string[] {
   return root === undefined ? [filename] : [`${root}src`, `${root}packraft`];
 }
 
-/** What people type in this directory to run this program. Its arguments follow. */
-export function typedCommand(): string {
+/** The shell command that runs drafty from the current directory, for use in instructions. */
+export function displayCommand(): string {
   const { pathname } = new URL(Deno.mainModule);
-  if (Deno.build.standalone) return typedPath(Deno.execPath());
-  if (isScript(pathname)) return typedPath(decodeURIComponent(pathname));
-  // People without Deno have got this one from npm.
+  if (Deno.build.standalone) return displayPath(Deno.execPath());
+  if (isScript(pathname)) return displayPath(decodeURIComponent(pathname));
+  // If Deno came from npm, it may not be on the PATH.
   const deno = Deno.execPath().includes("/node_modules/") ? `npx --yes deno@${Deno.version.deno}` : "deno";
   return `${deno} task start`;
 }
 
-function typedPath(path: string): string {
+function displayPath(path: string): string {
   const here = `${Deno.cwd()}/`;
   return shellWord(path.startsWith(here) ? `./${path.slice(here.length)}` : path);
 }
 
-/**
- * Whether the path is a script. An executable script contains everything it needs, and has no extension that names its
- * language.
- */
+/** The executable bundle is self-contained and has no file extension. */
 function isScript(path: string): boolean {
   return !/\.[cm]?[jt]s$/.test(path);
 }
 
-/** The same for a program that runs in the way that `how` describes. */
-export function commandOf(
+/** Like {@linkcode selfCommand}, for an explicit runtime. */
+export function buildSelfCommand(
   args: readonly string[],
-  how: { readonly isCompiled: boolean; readonly execPath: string; readonly mainModule: string },
+  runtime: { readonly isCompiled: boolean; readonly execPath: string; readonly mainModule: string },
 ): CommandLine {
-  if (how.isCompiled) return { program: how.execPath, args };
-  const scriptFlags = isScript(new URL(how.mainModule).pathname)
+  if (runtime.isCompiled) return { program: runtime.execPath, args };
+  const scriptFlags = isScript(new URL(runtime.mainModule).pathname)
     ? ["--no-config", "--no-lock", "--ext=js"]
     : [];
-  const run = ["run", "--quiet", "--no-prompt", ...PERMISSIONS, ...scriptFlags, how.mainModule];
-  return { program: how.execPath, args: [...run, ...args] };
+  const run = ["run", "--quiet", "--no-prompt", ...PERMISSIONS, ...scriptFlags, runtime.mainModule];
+  return { program: runtime.execPath, args: [...run, ...args] };
 }

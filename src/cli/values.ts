@@ -1,5 +1,5 @@
 /**
- * Parses the values of options: durations, ids, addresses and node numbers. Errors name the option and the value.
+ * Parsers for option values: durations, IDs, addresses and versions. Errors include the option and the value.
  *
  * @module
  */
@@ -15,63 +15,65 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   d: 86_400_000,
 };
 const MAX_DURATION_MS = 3_600_000;
-const MAX_LIFETIME_MS = 3_650 * 86_400_000;
+const MAX_TTL_MS = 3_650 * 86_400_000;
 
-/** A whole number from `min` to `max`. */
-export function wholeNumber(option: string, text: string, min: number, max: number): number {
+/** The bounds are inclusive. */
+export function parseInteger(option: string, text: string, min: number, max: number): number {
   const value = /^\d{1,16}$/.test(text) ? Number(text) : NaN;
   if (value >= min && value <= max) return value;
-  throw new UsageError(`--${option} ${text} is not a whole number from ${min} to ${max}`);
+  throw new UsageError(`invalid --${option} ${text}: expected an integer from ${min} to ${max}`);
 }
 
-/** A time to wait: `500ms`, `5s`, `1.5s`, `2m` → milliseconds. */
-export function durationMs(option: string, text: string): number {
-  const ms = msOf(text);
+/** Parses a duration such as `500ms`, `1.5s` or `2m`. */
+export function parseDurationMs(option: string, text: string): number {
+  const ms = toMs(text);
   if (ms >= 1 && ms <= MAX_DURATION_MS) return ms;
-  throw new UsageError(`--${option} ${text} is not a duration; give 1ms to 60m, such as 500ms or 5s`);
-}
-
-/** A lifetime: `10s`, `24h`, `30d` → whole milliseconds. */
-export function lifetimeMs(option: string, text: string): number {
-  const ms = Math.round(msOf(text));
-  if (ms >= 1 && ms <= MAX_LIFETIME_MS) return ms;
   throw new UsageError(
-    `--${option} ${text} is not a time to live; give 1ms to 3650d, such as 10s, 24h or 30d`,
+    `invalid --${option} ${text}: expected a duration from 1ms to 60m, such as 500ms or 5s`,
   );
 }
 
-/** NaN if the text is no duration. */
-function msOf(text: string): number {
+/** Parses a TTL such as `10s`, `24h` or `30d`, rounded to whole milliseconds. */
+export function parseTtlMs(option: string, text: string): number {
+  const ms = Math.round(toMs(text));
+  if (ms >= 1 && ms <= MAX_TTL_MS) return ms;
+  throw new UsageError(
+    `invalid --${option} ${text}: expected a TTL from 1ms to 3650d, such as 10s, 24h or 30d`,
+  );
+}
+
+/** Returns NaN for invalid input. */
+function toMs(text: string): number {
   const [, amount, unit] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text) ?? [];
   return Number(amount) * (UNITS_MS[unit ?? ""] ?? NaN);
 }
 
-/** 32 hex digits, dashes allowed → 16 bytes. */
-export function guidBytes(option: string, text: string): Uint8Array {
+/** Parses 32 hex digits, ignoring dashes. */
+export function parseGuid(option: string, text: string): Uint8Array {
   const digits = text.replaceAll("-", "");
   if (!/^[0-9a-fA-F]{32}$/.test(digits)) {
     throw new UsageError(
-      `--${option} ${text} is not a guid; give 32 hex digits, such as 00112233-4455-6677-8899-aabbccddeeff`,
+      `invalid --${option} ${text}: expected 32 hex digits, such as 00112233-4455-6677-8899-aabbccddeeff`,
     );
   }
   return Uint8Array.fromHex(digits);
 }
 
 /** `HOST:PORT`. An IPv6 address needs brackets. */
-export function serverAddress(option: string, text: string): ServerAddress {
+export function parseServerAddress(option: string, text: string): ServerAddress {
   const [, bracketed, plain, digits] = /^(?:\[([^\]]+)\]|([^:@\s]+)):(\d{1,5})$/.exec(text) ?? [];
   const host = bracketed ?? plain;
   const port = Number(digits);
   if (host === undefined || !(port >= 1 && port <= 65_535)) {
     throw new UsageError(
-      `--${option} ${text} is not an address; give HOST:PORT, such as 127.0.0.1:9001 or [::1]:9001`,
+      `invalid --${option} ${text}: expected HOST:PORT, such as 127.0.0.1:9001 or [::1]:9001`,
     );
   }
   return { host, port };
 }
 
 /** The address of a member: `HOST:PEER:CLIENT`, and optionally `:HTTP`. An IPv6 address needs brackets. */
-export function memberAddress(option: string, text: string): MemberAddress {
+export function parseMemberAddress(option: string, text: string): MemberAddress {
   const [, bracketed, plain, ports = ""] = /^(?:\[([^\]]+)\]|([^:\s]+))((?::\d{1,5}){2,3})$/.exec(text) ?? [];
   const host = bracketed ?? plain;
   const [peerPort = 0, clientPort = 0, httpPort] = ports.slice(1).split(":").map(Number);
@@ -82,41 +84,40 @@ export function memberAddress(option: string, text: string): MemberAddress {
     : /^[0-9A-Fa-f:.%]{2,64}$/.test(bracketed);
   if (host === undefined || !isHost || !arePorts) {
     throw new UsageError(
-      `${option} ${text} is not where a node is found; give a host and two ports, such as 127.0.0.1:8004:9004, and a ` +
-        "third one if it takes clients over HTTP",
+      `invalid ${option} ${text}: expected a host, peer port, client port and optional HTTP port, ` +
+        "such as 127.0.0.1:8004:9004",
     );
   }
   const address = { host, peerPort, clientPort };
   return httpPort === undefined ? address : { ...address, endpoints: [{ name: "http", port: httpPort }] };
 }
 
-/** The id of a member, given as an argument. */
-export function memberId(text: string): number {
-  const id = isNodeNumber(text) ? Number(text) : 0;
+/** Parses a node ID from a positional argument. */
+export function parseMemberId(text: string): number {
+  const id = isNodeId(text) ? Number(text) : 0;
   if (id >= 1 && id <= MAX_NODE_ID) return id;
   throw new UsageError(
-    `ID ${text} is not the id of a node; give a whole number from 1 to ${MAX_NODE_ID}`,
+    `invalid node ID ${text}: expected an integer from 1 to ${MAX_NODE_ID}`,
   );
 }
 
-/** The id of a node, given as an option. */
-export function nodeNumber(option: string, text: string): number {
-  const number = isNodeNumber(text) ? Number(text) : 0;
+/** Parses a node ID from an option. */
+export function parseNodeId(option: string, text: string): number {
+  const number = isNodeId(text) ? Number(text) : 0;
   if (number < 1 || number > MAX_NODE_ID) {
-    throw new UsageError(`--${option} ${text} is not a node number; give 1 to ${MAX_NODE_ID}`);
+    throw new UsageError(`invalid --${option} ${text}: expected a node ID from 1 to ${MAX_NODE_ID}`);
   }
   return number;
 }
 
-/** Whether a text looks like the id of a node. */
-export function isNodeNumber(text: string): boolean {
+/** Checks only the syntax, not the range. */
+export function isNodeId(text: string): boolean {
   return /^[1-9]\d{0,4}$/.test(text);
 }
 
-/** 20 hex digits: the version of an entry. */
-export function versionstamp(option: string, text: string): string {
+export function validateVersion(option: string, text: string): string {
   if (/^[0-9a-f]{20}$/.test(text)) return text;
   throw new UsageError(
-    `${option} ${text} is no version; give 20 hex digits, as get --print-version prints them`,
+    `${option}: invalid version ${text}; expected 20 hex digits, as printed by get --print-version`,
   );
 }

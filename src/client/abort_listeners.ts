@@ -1,39 +1,36 @@
 /**
- * Lets any number of calls listen to one signal, such as the one that shuts a program down.
- *
- * The signal itself gets a single listener. Runtimes search their list for each listener that comes or goes, so a
- * listener for each call would take quadratic time. And Node 20 warns of more than ten.
+ * Multiplexes any number of calls onto one listener per `AbortSignal`. Runtimes scan their listener list on
+ * every add and remove, so a listener per call would take quadratic time, and Node 20 warns above ten.
  *
  * @module
  */
 
-interface Audience {
+interface ListenerGroup {
   readonly listeners: Set<() => void>;
-  readonly tellAll: () => void;
+  readonly notifyAll: () => void;
 }
 
-const audiences = new WeakMap<AbortSignal, Audience>();
+const groups = new WeakMap<AbortSignal, ListenerGroup>();
 
 /**
- * Calls `listener` when the signal is aborted from now on. It must not throw. Returns a function that ends the
- * listening, and may be called more than once.
+ * Calls `listener`, which must not throw, on a future abort. Returns an idempotent function that removes it.
  */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
   if (signal === undefined || signal.aborted) return () => {};
-  const { listeners, tellAll } = audiences.get(signal) ?? newAudience(signal);
+  const { listeners, notifyAll } = groups.get(signal) ?? createGroup(signal);
   listeners.add(listener);
   return () => {
     if (!listeners.delete(listener) || listeners.size > 0) return;
     // A listener keeps a signal of `AbortSignal.any` or `AbortSignal.timeout` alive.
-    signal.removeEventListener("abort", tellAll);
-    audiences.delete(signal);
+    signal.removeEventListener("abort", notifyAll);
+    groups.delete(signal);
   };
 }
 
-function newAudience(signal: AbortSignal): Audience {
+function createGroup(signal: AbortSignal): ListenerGroup {
   const listeners = new Set<() => void>();
-  const audience = { listeners, tellAll: () => listeners.forEach((listener) => listener()) };
-  audiences.set(signal, audience);
-  signal.addEventListener("abort", audience.tellAll);
-  return audience;
+  const group = { listeners, notifyAll: () => listeners.forEach((listener) => listener()) };
+  groups.set(signal, group);
+  signal.addEventListener("abort", group.notifyAll);
+  return group;
 }

@@ -12,7 +12,7 @@ import {
   type ConsoleResponse,
   MAX_COMMAND_BYTES,
   MAX_PORT,
-  MAX_QUESTION_BYTES,
+  MAX_QUERY_BYTES,
   type Member,
   type MemberAddress,
   type MembersResponse,
@@ -30,7 +30,7 @@ import {
   type CallOptions,
   checkedOptions,
   checkHost,
-  checkWhole,
+  checkInteger,
   type ClientOptions,
   type QueryOptions,
   type StateMachineCallOptions,
@@ -38,52 +38,50 @@ import {
 import { type EventBatch, type QueryResult, readAge } from "./read_results.ts";
 import { unlessAborted } from "./routing/call_limits.ts";
 import { Caller } from "./routing/caller.ts";
-import { expected } from "./routing/response_types.ts";
+import { expectResponse } from "./routing/response_types.ts";
 import { DELETE, PUT, submitTo, Write, Writer } from "./session/writes.ts";
-import { eventPlatformOf } from "./transport/event_platform.ts";
+import { toEventPlatform } from "./transport/event_platform.ts";
 import { type Page, PageQueue } from "./transport/page_queue.ts";
 import { type OptionSchema, validateOptions } from "./validation.ts";
 
-/** A subscription ends when more news than this waits: its reader is too slow. */
-const MAX_WAITING_NEWS = 256;
+/** A subscription fails with `SlowConsumerError` above this many unconsumed responses. */
+const MAX_BUFFERED_RESPONSES = 256;
 
 const STATUS_OPTIONS: OptionSchema = { ...CALL_OPTIONS, includeActivity: "boolean" };
 const MACHINE_OPTIONS: OptionSchema<StateMachineCallOptions> = { ...CALL_OPTIONS, machine: "any" };
 const SUBMIT_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, urgent: "boolean" };
 const QUERY_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, stale: "boolean" };
-const SUBSCRIBE_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, serverNumber: "any" };
+const SUBSCRIBE_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, serverIndex: "any" };
 
 /**
  * Sends wire requests to a cluster. Concurrent requests share one connection to the leader.
  *
- * All methods reject with a `ClientError`: `NoLeaderError`, `UnreachableError`, `TimeoutError`, `OutcomeUnknownError`
- * (a write may have taken effect), `ClientClosedError`, `PermissionError` or `RequestError`. A call that its `signal`
- * ends rejects with the reason of the signal. Strings are sent as UTF-8. The client does not copy bytes, and may have
- * to send them again: do not change a `Uint8Array` before the promise has settled.
+ * Methods reject with a `ClientError`, or with the signal's reason when aborted. Strings are sent as UTF-8.
+ * Bytes are not copied and may be resent, so do not modify a `Uint8Array` until the promise settles.
  *
  * @internal
  */
 export class RpcClient {
-  /** How many servers the client was told of. */
+  /** The number of configured servers. */
   readonly serverCount: number;
   readonly #options: ClientOptions;
   readonly #caller: Caller;
   readonly #writer: Writer;
   readonly readFrom: "leader" | "any";
 
-  /** Does not connect yet: the first request does. Throws a `RequestError` if an option is wrong. */
+  /** Connects lazily, on the first request. Throws a `RequestError` if an option is invalid. */
   constructor(options: ClientOptions) {
     const checked = checkedOptions(options);
     // `checked.cluster` is updated when the client learns the cluster's uid.
     this.#options = { ...options, servers: checked.servers, cluster: checked.cluster };
     this.serverCount = checked.servers.length;
-    const platform = eventPlatformOf(checked.platform);
+    const platform = toEventPlatform(checked.platform);
     this.#caller = new Caller({ ...checked, platform });
     this.readFrom = checked.readFrom;
     this.#writer = new Writer(this.#caller, options.clientId, platform);
   }
 
-  /** Sets a key. Resolves when the write is committed, to the index of its entry. */
+  /** Sets a key. Resolves to the write's log index once it is committed. */
   put(
     key: Uint8Array | string,
     value: Uint8Array | string,
@@ -97,7 +95,7 @@ export class RpcClient {
     return unlessAborted(call, options?.signal);
   }
 
-  /** Removes a key. Resolves when that is committed: to whether the key existed, and the index of the entry. */
+  /** Deletes a key. Resolves to whether it existed and the write's log index. */
   delete(key: Uint8Array | string, options?: CallOptions): Promise<{ found: boolean; index: number }> {
     const call = new Promise<{ found: boolean; index: number }>((resolve, reject) => {
       validateOptions("delete()", options, CALL_OPTIONS);
@@ -108,19 +106,18 @@ export class RpcClient {
   }
 
   /**
-   * The value of a key, or undefined if the key does not exist. Linearizable: the read sees every write that was
-   * answered before it began. The caller may change the bytes; the `buffer` of a short value may also hold other
-   * values.
+   * Returns the value, or undefined if the key does not exist. Linearizable. The caller may modify the bytes,
+   * but a small value can share its `buffer` with others.
    */
   get(key: Uint8Array | string, options?: CallOptions): Promise<Uint8Array | undefined> {
     const call = new Promise<Uint8Array | undefined>((resolve, reject) => {
       validateOptions("get()", options, CALL_OPTIONS);
       const request = { type: "GetRequest", key: checkedKey(key), mode: this.readFrom } as const;
-      const answered = (responses: readonly ClientResponse[]) => {
-        const { found, value } = expected(responses[0], "GetResponse");
+      const onResponse = (responses: readonly ClientResponse[]) => {
+        const { found, value } = expectResponse(responses[0], "GetResponse");
         resolve(found ? value : undefined);
       };
-      this.#caller.call(request, this.#caller.limits(options), { answered, failed: reject });
+      this.#caller.call(request, this.#caller.limits(options), { onResponse, onError: reject });
     });
     return unlessAborted(call, options?.signal);
   }
@@ -132,7 +129,7 @@ export class RpcClient {
     options?: CallOptions,
   ): Promise<[ClientResponseOf<Type>, ...ClientResponseOf<Type>[]]> {
     const [first, ...rest] = await this.#read(request, options);
-    return [expected(first, responseType), ...rest.map((page) => expected(page, responseType))];
+    return [expectResponse(first, responseType), ...rest.map((page) => expectResponse(page, responseType))];
   }
 
   /** Like `call()`, but yields the pages as they arrive. It does not retry after the first page. */
@@ -141,16 +138,15 @@ export class RpcClient {
     responseType: Type,
     options?: CallOptions,
   ): AsyncGenerator<ClientResponseOf<Type>, void> {
-    for await (const page of this.#stream(request, options)) yield expected(page, responseType);
+    for await (const page of this.#stream(request, options)) yield expectResponse(page, responseType);
   }
 
   /**
-   * Gives a command to the state machine that the cluster runs. Resolves when the command is committed and applied: to
-   * the answer of the machine, and the index of the entry.
+   * Submits a state machine command. Resolves to its result and log index once it is applied.
    *
-   * A client has 1,024 writes or 16 MiB under way at most, and the others wait. With `urgent` a command goes before
-   * those that wait: use it for a sign of life. Do not use it in a program that may run again under the same
-   * `clientId`: its writes would get other sequences then.
+   * At most 1,024 writes or 16 MiB are in flight; the rest are queued. `urgent` skips the queue, for
+   * keepalives. It makes sequence numbers depend on timing, so avoid it in a program that may be rerun with
+   * the same `clientId`.
    */
   submit(
     command: Uint8Array | string,
@@ -172,61 +168,59 @@ export class RpcClient {
 
   /** Queries the state machine. Linearizable unless `stale` is set. */
   async query(
-    question: Uint8Array | string,
+    query: Uint8Array | string,
     options?: QueryOptions,
   ): Promise<QueryResult> {
     validateOptions("query()", options, QUERY_OPTIONS);
     const mode = options?.stale === true ? "stale" : this.readFrom;
-    const pages = await this.call(queryOf(question, mode, options), "QueryResponse", options);
-    return { results: pages.flatMap(({ answers }) => answers), ...readAge(pages[0]) };
+    const pages = await this.call(createQueryRequest(query, mode, options), "QueryResponse", options);
+    return { results: pages.flatMap(({ results }) => results), ...readAge(pages[0]) };
   }
 
   /**
-   * The same answers as they arrive. The first arrive before the node has sent the last. Memory holds those that the
-   * loop has not taken yet. To end the query, stop the loop. If the node goes away before the end, this fails: ask again
-   * from the start.
+   * Like `query()`, but yields pages as they arrive and buffers the unconsumed ones. Leaving the loop cancels
+   * the query. Throws if the node fails before the last page.
    */
   async *queryStream(
-    question: Uint8Array | string,
+    query: Uint8Array | string,
     options?: QueryOptions,
   ): AsyncGenerator<QueryResult, void> {
     validateOptions("queryStream()", options, QUERY_OPTIONS);
-    const request = queryOf(question, options?.stale === true ? "stale" : this.readFrom, options);
+    const request = createQueryRequest(query, options?.stale === true ? "stale" : this.readFrom, options);
     for await (const page of this.#stream(request, options)) {
-      const response = expected(page, "QueryResponse");
-      yield { results: response.answers, ...readAge(response) };
+      const response = expectResponse(page, "QueryResponse");
+      yield { results: response.results, ...readAge(response) };
     }
   }
 
   /**
-   * What happens in that state machine from now on, as far as the question asks for it. One node tells it. The loop
-   * ends when the machine has nothing more to tell. It fails if the node goes away or is cut off from the others, and
-   * with `SlowConsumerError` if more than 256 responses wait for it. `serverNumber` says which server to ask first, counted
-   * from 0; by default the leader.
+   * Streams matching events from one node until the state machine ends the subscription. Throws if the node
+   * fails or is partitioned, or if more than 256 responses are unconsumed (`SlowConsumerError`).
+   * `serverIndex` selects the server to try first; the default is the leader.
    */
   subscribe(
-    question: Uint8Array | string,
-    options?: StateMachineCallOptions & { readonly serverNumber?: number },
+    query: Uint8Array | string,
+    options?: StateMachineCallOptions & { readonly serverIndex?: number },
   ): AsyncGenerator<EventBatch, void> {
-    const queue = new PageQueue(MAX_WAITING_NEWS);
-    return interruptible(this.#subscribe(queue, question, options), () => queue.end({}));
+    const queue = new PageQueue(MAX_BUFFERED_RESPONSES);
+    return interruptible(this.#subscribe(queue, query, options), () => queue.end({}));
   }
 
   async *#subscribe(
     queue: PageQueue,
-    question: Uint8Array | string,
-    options?: StateMachineCallOptions & { readonly serverNumber?: number },
+    query: Uint8Array | string,
+    options?: StateMachineCallOptions & { readonly serverIndex?: number },
   ): AsyncGenerator<EventBatch, void> {
     validateOptions("subscribe()", options, SUBSCRIBE_OPTIONS);
-    const bytes = checkedBytes("question", question, MAX_QUESTION_BYTES);
+    const bytes = checkedBytes("query", query, MAX_QUERY_BYTES);
     const request = {
       type: "SubscribeRequest",
-      question: bytes,
+      query: bytes,
       ...checkedMachine(options?.machine),
     } as const;
-    for await (const page of this.#stream(request, options, queue, options?.serverNumber)) {
-      const { news, toldUpTo } = expected(page, "SubscribeResponse");
-      yield { events: news, progressIndex: toldUpTo };
+    for await (const page of this.#stream(request, options, queue, options?.serverIndex)) {
+      const { events, progressVersion } = expectResponse(page, "SubscribeResponse");
+      yield { events, progressIndex: progressVersion };
     }
   }
 
@@ -242,57 +236,55 @@ export class RpcClient {
   async members(options?: CallOptions): Promise<MembersResponse> {
     validateOptions("members()", options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "MembersRequest" }, options);
-    return expected(response, "MembersResponse");
+    return expectResponse(response, "MembersResponse");
   }
 
-  /**
-   * Adds a node as a learner. The leader sends it everything, but it does not count for majorities. When it has caught
-   * up, it becomes a voter by itself. Resolves to the members when the learner is committed.
-   */
+  /** Adds a learner, which is promoted once it has caught up. Resolves when the addition is committed. */
   async register(id: number, address: MemberAddress, options?: CallOptions): Promise<MembersResponse> {
     validateOptions("register()", options, CALL_OPTIONS);
     checkAddress(address);
-    return await this.#change(
+    return await this.#changeMembers(
       { change: "register", id, ...address },
       options,
-      (member) => isAt(member, address),
+      (member) => hasAddress(member, address),
     );
   }
 
-  /** Removes a member. The cluster tells that node, and the node stops. */
+  /** Removes a member. The removed node is notified and shuts down. */
   async deregister(id: number, options?: CallOptions): Promise<MembersResponse> {
     validateOptions("deregister()", options, CALL_OPTIONS);
-    const nowhere = { host: "", peerPort: 0, clientPort: 0 };
-    return await this.#change(
-      { change: "deregister", id, ...nowhere },
+    const noAddress = { host: "", peerPort: 0, clientPort: 0 };
+    return await this.#changeMembers(
+      { change: "deregister", id, ...noAddress },
       options,
       (member) => member === undefined,
     );
   }
 
-  /** Tells the cluster the new address of a member. */
+  /** Changes a member's address. */
   async move(id: number, address: MemberAddress, options?: CallOptions): Promise<MembersResponse> {
     validateOptions("move()", options, CALL_OPTIONS);
     checkAddress(address);
-    return await this.#change({ change: "move", id, ...address }, options, (member) => isAt(member, address));
+    return await this.#changeMembers(
+      { change: "move", id, ...address },
+      options,
+      (member) => hasAddress(member, address),
+    );
   }
 
-  /**
-   * Makes another node the leader: `to`, or for 0 one that the leader picks. Resolves to the id of the node that leads
-   * now.
-   */
+  /** Transfers leadership to node `to`; 0 lets the leader choose. Resolves to the new leader's id. */
   async transfer(to = 0, options?: CallOptions): Promise<{ leader: number }> {
     validateOptions("transfer()", options, CALL_OPTIONS);
-    checkWhole("to", to, 0);
+    checkInteger("to", to, 0);
     const [response] = await this.#read({ type: "TransferRequest", to }, options);
-    return { leader: expected(response, "TransferResponse").leader };
+    return { leader: expectResponse(response, "TransferResponse").leader };
   }
 
-  /** Asks the first node that answers who it is. */
+  /** Returns the identity of the first node that responds. */
   async ping(options?: CallOptions): Promise<PingResponse> {
     validateOptions("ping()", options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "PingRequest" }, options);
-    return expected(response, "PingResponse");
+    return expectResponse(response, "PingResponse");
   }
 
   /** The status report of the first node that responds. `includeActivity` adds traffic, request rates and events. */
@@ -302,27 +294,24 @@ export class RpcClient {
       type: "StatusRequest",
       includeActivity: options?.includeActivity === true,
     }, options);
-    return expected(response, "StatusResponse");
+    return expectResponse(response, "StatusResponse");
   }
 
-  /**
-   * Makes the first node that answers take a snapshot of its state now, and remove the log before it. Resolves when the
-   * snapshot is durable: to the index of its last entry, and its size.
-   */
+  /** Makes the first node that responds take a snapshot and compact its log. Resolves when it is durable. */
   async snapshot(options?: CallOptions): Promise<SnapshotResponse> {
     validateOptions("snapshot()", options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "SnapshotRequest" }, options);
-    return expected(response, "SnapshotResponse");
+    return expectResponse(response, "SnapshotResponse");
   }
 
   /**
-   * Types a line at the console of the first node that answers; an empty line asks for the news. What a line switches
-   * on lasts as long as the connection, so a client with `oneShot` cannot use it.
+   * Runs a console command on the first node that responds; an empty line polls for output. Console settings
+   * last as long as the connection, so they do not work with `oneShot`.
    */
   async console(line: string, options?: CallOptions): Promise<ConsoleResponse> {
     validateOptions("console()", options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "ConsoleRequest", line: checkedLine(line) }, options);
-    return expected(response, "ConsoleResponse");
+    return expectResponse(response, "ConsoleResponse");
   }
 
   /** Creates a client of the same cluster with the same options, but with its own session and connections. */
@@ -333,31 +322,28 @@ export class RpcClient {
     return clone;
   }
 
-  /** Closes all connections. Requests that are under way fail. */
+  /** Closes all connections and fails pending requests. */
   close(): void {
     this.#caller.close();
   }
 
-  /** Closes the client at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close();
   }
 
-  // ------------------------------------------------------------------------------------------- within
-
   /**
-   * A change of the members has no session that would make it take effect once. If an earlier attempt may have
-   * succeeded, a refusal can be the result of that success. So the client then looks at the members.
+   * Membership changes are not deduplicated, so a retry can be rejected because an earlier attempt succeeded.
+   * If the outcome is unknown, check the resulting membership.
    */
-  async #change(
+  async #changeMembers(
     fields: Omit<ClientRequestOf<"ChangeMembersRequest">, "type">,
     options: CallOptions | undefined,
     isDone: (member: Member | undefined) => boolean,
   ): Promise<MembersResponse> {
-    checkWhole("id", fields.id, 1);
+    checkInteger("id", fields.id, 1);
     try {
       const [response] = await this.#read({ type: "ChangeMembersRequest", ...fields }, options);
-      return expected(response, "MembersResponse");
+      return expectResponse(response, "MembersResponse");
     } catch (error) {
       if (!(error instanceof OutcomeUnknownError)) throw error;
       const members = await this.members(options).catch(() => undefined);
@@ -366,57 +352,53 @@ export class RpcClient {
     }
   }
 
-  /** The pages of a long answer as they arrive. */
   async *#stream(
     request: ClientRequest,
     options?: CallOptions,
     queue: PageQueue = new PageQueue(),
-    serverNumber?: number,
+    serverIndex?: number,
   ): AsyncGenerator<Page, void> {
     const limits = this.#caller.limits(options);
-    const forget = onAbort(limits.signal, () => {
+    const removeListener = onAbort(limits.signal, () => {
       queue.end({ error: limits.signal?.reason });
-      queue.cancel?.(); // the reader may never ask again, and the node would go on sending
+      queue.cancel?.(); // the consumer may never pull again, and the node would keep sending
     });
     try {
-      this.#caller.stream(request, limits, queue, serverNumber);
-      for await (const page of queue.walk()) {
-        // The whole answer may be here already, and take its reader many seconds more.
-        this.#caller.throwIfOver(limits);
+      this.#caller.stream(request, limits, queue, serverIndex);
+      for await (const page of queue.iterate()) {
+        // Even a fully buffered response can take the consumer many seconds.
+        this.#caller.throwIfCancelled(limits);
         yield page;
       }
     } finally {
-      forget();
+      removeListener();
     }
   }
 
   #read(request: ClientRequest, options?: CallOptions): Promise<readonly ClientResponse[]> {
     const call = new Promise<readonly ClientResponse[]>((resolve, reject) => {
-      this.#caller.call(request, this.#caller.limits(options), { answered: resolve, failed: reject });
+      this.#caller.call(request, this.#caller.limits(options), { onResponse: resolve, onError: reject });
     });
     return unlessAborted(call, options?.signal);
   }
 }
 
-function queryOf(
-  question: Uint8Array | string,
+function createQueryRequest(
+  query: Uint8Array | string,
   mode: ReadMode,
   options: StateMachineCallOptions | undefined,
 ): ClientRequestOf<"QueryRequest"> {
-  const bytes = checkedBytes("question", question, MAX_QUESTION_BYTES);
-  return { type: "QueryRequest", question: bytes, mode, ...checkedMachine(options?.machine) };
+  const bytes = checkedBytes("query", query, MAX_QUERY_BYTES);
+  return { type: "QueryRequest", query: bytes, mode, ...checkedMachine(options?.machine) };
 }
-
-// Validates and compares member addresses.
 
 function checkAddress({ host, peerPort, clientPort }: MemberAddress): void {
   checkHost("host", host);
-  checkWhole("peerPort", peerPort, 1, MAX_PORT);
-  checkWhole("clientPort", clientPort, 1, MAX_PORT);
+  checkInteger("peerPort", peerPort, 1, MAX_PORT);
+  checkInteger("clientPort", clientPort, 1, MAX_PORT);
 }
 
-/** Whether a member has this address. */
-function isAt(
+function hasAddress(
   member: Member | undefined,
   { host, peerPort, clientPort, endpoints = [] }: MemberAddress,
 ): boolean {

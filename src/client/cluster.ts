@@ -69,8 +69,17 @@ const ADDRESS_FIELDS: OptionSchema<ClusterAddress> = {
 };
 
 /**
- * Membership, leadership and status: `client.cluster`. A change rejects with `FailedPreconditionError` if the cluster
- * cannot make it at present, for example because it would lose its quorum.
+ * Membership, leadership and status: `client.cluster`. A change rejects with `FailedPreconditionError` if the
+ * cluster cannot make it at present, for example because it would lose its quorum.
+ *
+ * @example
+ * ```ts ignore
+ * const address = { host: "127.0.0.1", peerPort: 8004, clientPort: 9004 };
+ * await client.cluster.addMember(4, address);
+ * await client.cluster.updateMember(4, { ...address, clientPort: 9104 });
+ * const { members } = await client.cluster.removeMember(4);
+ * console.log(members.length); // 3
+ * ```
  */
 export class Cluster {
   readonly #rpc: RpcClient;
@@ -80,7 +89,15 @@ export class Cluster {
     this.#rpc = rpc;
   }
 
-  /** Returns the status of the first node that responds. Works without a quorum. */
+  /**
+   * Returns the status of the first node that responds. Works without a quorum.
+   *
+   * @example
+   * ```ts ignore
+   * const { commitIndex, appliedIndex } = await client.cluster.status();
+   * console.log(`${commitIndex - appliedIndex} entries left to apply`);
+   * ```
+   */
   async status(options?: CallOptions): Promise<ClusterStatus> {
     const {
       clusterId,
@@ -108,7 +125,15 @@ export class Cluster {
     };
   }
 
-  /** Lists the members. Linearizable. */
+  /**
+   * Lists the members. Linearizable.
+   *
+   * @example
+   * ```ts ignore
+   * const { members } = await client.cluster.members();
+   * console.log(members.map(({ id }) => id).join()); // 1,2,3
+   * ```
+   */
   async members(options?: CallOptions): Promise<MemberList> {
     return toMemberList(await this.#rpc.members(options));
   }
@@ -133,13 +158,34 @@ export class Cluster {
     return toMemberList(await this.#rpc.deregister(id, options));
   }
 
-  /** Transfers leadership to node `to`, by default to a voter that the leader chooses. */
+  /**
+   * Transfers leadership to node `to`, by default to a voter that the leader chooses.
+   *
+   * @throws {FailedPreconditionError} if the target is unreachable or does not take over in time
+   *
+   * @example
+   * ```ts ignore
+   * const { leader } = await client.cluster.transferLeadership(2);
+   * console.log(leader); // 2
+   * ```
+   */
   async transferLeadership(to?: number, options?: CallOptions): Promise<{ readonly leader: number }> {
     validateOptions("transferLeadership()", options, CALL_OPTIONS);
     return await this.#rpc.transfer(to, options);
   }
 
-  /** Makes the first node that responds take a Raft snapshot and compact its log. Resolves when that is durable. */
+  /**
+   * Makes the first node that responds take a Raft snapshot and compact its log. Resolves when that is
+   * durable.
+   *
+   * @throws {NoSpaceError} if the node cannot write the snapshot
+   *
+   * @example
+   * ```ts ignore
+   * const { node, sizeBytes } = await client.cluster.snapshot({ timeoutMs: 60_000 });
+   * console.log(`node ${node} wrote ${sizeBytes} bytes`);
+   * ```
+   */
   async snapshot(
     options?: CallOptions,
   ): Promise<{ readonly node: number; readonly index: number; readonly sizeBytes: number }> {

@@ -1,12 +1,11 @@
 /**
- * How a request can fail. The classes separate the two cases that a caller must treat differently: nothing was done, or
- * nobody knows.
+ * Client errors. They distinguish requests that definitely had no effect from those whose outcome is unknown.
  *
  * @module
  */
 import { DraftyError, type Fault } from "../../packraft/mod.ts";
 
-/** The codes of all failures. */
+/** The values of `ClientError.code`. */
 export type ClientErrorCode =
   | "noLeader"
   | "unreachable"
@@ -28,19 +27,31 @@ export type ClientErrorCode =
   | "compacted"
   | "slowConsumer";
 
-/** Any failure of a request. */
+/**
+ * The base class of all request errors. Check `mayHaveTakenEffect` before repeating a write that is not
+ * idempotent.
+ *
+ * @example
+ * ```ts ignore
+ * import { ClientError } from "@drafty/drafty/client";
+ *
+ * try {
+ *   await client.put("", "keys cannot be empty");
+ * } catch (error) {
+ *   if (!(error instanceof ClientError)) throw error;
+ *   console.log(error.code, error.mayHaveTakenEffect); // badRequest false
+ * }
+ * ```
+ */
 export abstract class ClientError extends DraftyError {
-  /** The kind of failure, in one word for programs. */
+  /** A stable, machine-readable code. */
   abstract override readonly code: ClientErrorCode;
-  /** Whether a write may have taken effect although it failed. If false, it had no effect and will have none. */
+  /** Whether the write may have been applied despite the error. If false, it never will be. */
   readonly mayHaveTakenEffect: boolean = false;
-  /**
-   * Why a node refused the request: one word that does not change between versions, such as "alreadyMember". Empty
-   * where `code` says all.
-   */
+  /** A stable refinement of `code`, such as "alreadyMember". Empty if there is none. */
   readonly reason: string;
 
-  /** The message is one line for people. */
+  /** `message` must be a single line. */
   constructor(message: string, reason: string = "") {
     super(message);
     this.reason = reason;
@@ -48,245 +59,243 @@ export abstract class ClientError extends DraftyError {
 }
 
 /**
- * Nodes respond, but there is no leader: a majority is down or unreachable, or a new cluster is waiting for all its
- * members (`reason` is "bootstrapping"). Nothing was done.
+ * Nodes respond, but there is no leader: quorum is lost, or a new cluster is waiting for all its members
+ * (`reason` is "bootstrapping"). The request had no effect.
  */
 export class NoLeaderError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "NoLeaderError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "noLeader";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "cluster";
 }
 
-/** No node could be reached. Nothing was done. The message names each address and what failed there. */
+/** No node was reachable, so the request had no effect. The message lists the error for each address. */
 export class UnreachableError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "UnreachableError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "unreachable";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "cluster";
 }
 
-/** No answer came in time. Nothing was changed: the request was a read, or every node refused the write. */
+/** The request timed out without effect: it was a read, or no node accepted the write. */
 export class TimeoutError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "TimeoutError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "timeout";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "cluster";
 }
 
-/** No answer to a write came in time. The write may have taken effect, may still do so, or never will. */
+/** A write was sent but not acknowledged. It may have been applied, and may still be applied later. */
 export class OutcomeUnknownError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name: string = "OutcomeUnknownError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code: ClientErrorCode = "outcomeUnknown";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault: Fault = "cluster";
-  /** Always true: nobody knows. */
+  /** Always true. */
   override readonly mayHaveTakenEffect = true;
 }
 
-/** The cluster no longer holds results of this client id, so it cannot say whether it did the write. */
+/** The cluster has evicted this client's session, so it cannot determine whether the write was applied. */
 export class SessionLostError extends OutcomeUnknownError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "SessionLostError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "sessionLost";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "caller";
-  /** Whether a node may have received this write before. If not, it was not done: a new client may repeat it. */
+  /**
+   * Whether an earlier attempt may have reached a node. If false, a new client can safely repeat the write.
+   */
   readonly isRetry: boolean;
 
-  /** The message is one line for people. */
+  /** `message` must be a single line. */
   constructor(message: string, isRetry: boolean) {
     super(message);
     this.isRetry = isRetry;
   }
 }
 
-/** The client was closed before the answer came. Nothing was done. */
+/** The client was closed. The request had no effect. */
 export class ClientClosedError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "ClientClosedError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "clientClosed";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "caller";
 }
 
 /**
- * The node that was asked cannot write. Nothing was changed. Its disk is full, unless `reason` names another obstacle
- * to a write: "noDescriptor", "fileTooLarge" or "displacedFiles".
+ * The node cannot write, so the request had no effect. Its disk is full, unless `reason` is "noDescriptor",
+ * "fileTooLarge" or "displacedFiles".
  */
 export class NoSpaceError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "NoSpaceError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "noSpace";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "machine";
 }
 
 /**
- * The cluster cannot do this at present: it cannot hand over to a silent node, or remove a node that the majority
- * needs. The message says why. The same request may succeed later.
+ * The cluster's current state does not allow the request, such as transferring leadership to an unreachable
+ * node or removing a node that the quorum needs. A later retry may succeed.
  */
 export class FailedPreconditionError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "FailedPreconditionError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "failedPrecondition";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "cluster";
-  /** True only for a transfer whose successor was told to stand: that node may still be elected. */
+  /** True only for a leadership transfer whose target was instructed to campaign and may still win. */
   override readonly mayHaveTakenEffect: boolean;
 
-  /** The message is one line for people. */
+  /** `message` must be a single line. */
   constructor(message: string, reason: string = "", mayHaveTakenEffect: boolean = false) {
     super(message, reason);
     this.mayHaveTakenEffect = mayHaveTakenEffect;
   }
 }
 
-/** All servers belong to another cluster than the caller asked for. Nothing was done. */
+/** None of the servers belongs to the expected cluster. The request had no effect. */
 export class ClusterMismatchError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "ClusterMismatchError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "clusterMismatch";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "operator";
 }
 
-/** The cluster serves only those whom it knows, and this client showed no token, or an unknown one. Nothing was done. */
+/** The token is missing or invalid. The request had no effect. */
 export class UnauthenticatedError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "UnauthenticatedError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "unauthenticated";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "operator";
 }
 
-/** The token of this client is not for this request, or not for these keys. Nothing was done. */
+/** The token does not permit this operation or these keys. The request had no effect. */
 export class ForbiddenError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "ForbiddenError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "forbidden";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "operator";
 }
 
-/** The program may not connect to a node: it was started without that permission. Nothing was done. */
+/** The runtime denied network access (`--allow-net`). The request had no effect. */
 export class PermissionError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "PermissionError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "notPermitted";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "operator";
 }
 
-/** The request is invalid. Nothing was done. */
+/** An argument or option is invalid. The request had no effect. */
 export class RequestError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "RequestError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "badRequest";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "caller";
 }
 
-/** A node gave an answer that does not fit the request: it has a bug, or is no node of drafty. */
+/** The response does not match the request. The server has a bug or is not a drafty node. */
 export class ProtocolError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "ProtocolError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "protocolError";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "program";
-  /** Always true: such an answer does not say what the node has done. */
+  /** Always true, because the response does not reveal the outcome. */
   override readonly mayHaveTakenEffect = true;
 }
 
-/** The store rejected a write, which had no effect. `reason` says why, for example "notU64" or "noSuchLease". */
+/** The store rejected a write, which had no effect. `reason` is, for example, "notU64" or "noSuchLease". */
 export class RejectedError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "RejectedError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "rejected";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "caller";
 }
 
-/** Somebody else held the lock until the time to wait was up. */
+/** The lock was not acquired within `timeoutMs`. */
 export class LockBusyError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "LockBusyError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "lockBusy";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "cluster";
 }
 
-/** A lease has ended or may have ended, and with it everything that it held, such as a lock. */
+/** The abort reason of a lease or lock that has, or may have, expired or been revoked. */
 export class LeaseLostError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "LeaseLostError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "leaseLost";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "cluster";
 }
 
-/**
- * A watch cannot go on: the nodes no longer keep the changes up to `version`. Read the present entries, then watch
- * after the version of that read.
- */
+/** The history that a watch needs has been compacted. Re-read the keys and watch from that read's version. */
 export class CompactedError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "CompactedError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "compacted";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "caller";
-  /** The last version whose changes are gone. */
+  /** The newest compacted version. */
   readonly version: string;
 
-  /** The message follows from the version. `present` is that of a cluster which has not got so far. */
-  constructor(version: string, present?: string) {
-    const problem = present === undefined
-      ? `what happened up to version ${version} is not kept any more`
-      : `the watch is after version ${version}, but the cluster is only at ${present}, as after a backup was put back`;
-    super(`${problem}: read what is there, and watch from then on`);
+  /** Pass `currentVersion` if the watch is ahead of the cluster. */
+  constructor(version: string, currentVersion?: string) {
+    const problem = currentVersion === undefined
+      ? `watch history up to version ${version} has been compacted`
+      : `watch version ${version} is ahead of the cluster's version ${currentVersion} (was a backup restored?)`;
+    super(`${problem}; re-read the keys and watch from the version of that read`);
     this.version = version;
   }
 }
 
-/** The loop of a subscription took its news more slowly than it came. It has had all up to here, and gets no more. */
+/** A subscription was cancelled because its consumer fell behind. No earlier events were skipped. */
 export class SlowConsumerError extends ClientError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** The class name. */
   override readonly name = "SlowConsumerError";
-  /** What is wrong, in one word for programs. */
+  /** A stable, machine-readable code. */
   override readonly code = "slowConsumer";
-  /** Who can do something about it. */
+  /** Who is responsible for the error. */
   override readonly fault = "caller";
 }
 
-/** The error of a call whose client was closed. */
 export function clientClosed(): ClientClosedError {
   return new ClientClosedError("the client was closed");
 }
 
 /** "Connection refused (os error 111)" → "connection refused". */
-export function reasonOf(error: unknown): string {
+export function formatCause(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
   const plain = text.replace(/ \(os error \d+\)/, "").split("\n")[0] ?? "";
   return plain.charAt(0).toLowerCase() + plain.slice(1);

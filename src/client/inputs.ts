@@ -1,8 +1,7 @@
 /**
- * Checks keys, values and other bytes from callers against the limits of the wire. Bytes are not copied: a copy would
- * cost a small put about a quarter of its time (docs/internals/design/client.md). So the caller must not change them
- * during the
- * call.
+ * Validates keys, values and other bytes against the wire limits. Bytes are not copied, which would cost
+ * about a quarter of a small put's time (docs/internals/design/client.md), so callers must not modify them
+ * during a call.
  *
  * @module
  */
@@ -16,12 +15,12 @@ import {
   MIN_KEY_BYTES,
 } from "../../packraft/mod.ts";
 import { RequestError } from "./errors.ts";
-import { kindOf } from "./options.ts";
+import { describeKind } from "./options.ts";
 
 export function checkedKey(key: Uint8Array | string): Uint8Array {
-  const bytes = bytesOf(key, "key");
+  const bytes = toBytes(key, "key");
   if (bytes.length < MIN_KEY_BYTES || bytes.length > MAX_KEY_BYTES) {
-    throw new RequestError(`key has ${bytes.length} B; give ${MIN_KEY_BYTES} to ${MAX_KEY_BYTES}`);
+    throw new RequestError(`key must be ${MIN_KEY_BYTES} to ${MAX_KEY_BYTES} bytes, got ${bytes.length}`);
   }
   return bytes;
 }
@@ -30,65 +29,62 @@ export function checkedValue(value: Uint8Array | string): Uint8Array {
   return checkedBytes("value", value, MAX_VALUE_BYTES);
 }
 
-/** The same for all other bytes. */
 export function checkedBytes(what: string, data: Uint8Array | string, maxBytes: number): Uint8Array {
-  const bytes = bytesOf(data, what);
+  const bytes = toBytes(data, what);
   if (bytes.length > maxBytes) {
-    throw new RequestError(`${what} has ${bytes.length} B; give at most ${maxBytes}`);
+    throw new RequestError(`${what} must be at most ${maxBytes} bytes, got ${bytes.length}`);
   }
   return bytes;
 }
 
-/** The name that was checked last. A program names the same machine in each call. */
+/** Cached, because an application passes the same name in every call. */
 let lastMachine: MachineField = {};
 
-/** The field of a request that names this state machine; none for any. */
+/** Returns the request field that selects a state machine. Without a name, any state machine matches. */
 export function checkedMachine(machine: string | undefined): MachineField {
   if (machine === undefined) return {};
   if (machine === lastMachine.machine) return lastMachine;
-  if (typeof machine !== "string") throw new RequestError(`machine is ${kindOf(machine)}; give its name`);
+  if (typeof machine !== "string") {
+    throw new RequestError(`machine must be a string, got ${describeKind(machine)}`);
+  }
   checkedBytes("machine", machine, MAX_MACHINE_NAME_BYTES);
   return lastMachine = { machine };
 }
 
-/** A line for the console of a node. */
 export function checkedLine(line: string): string {
-  const { length } = bytesOf(line, "line");
+  const { length } = toBytes(line, "line");
   if (length <= MAX_CONSOLE_LINE_BYTES) return line;
-  throw new RequestError(`the line has ${length} B; a console takes at most ${MAX_CONSOLE_LINE_BYTES}`);
+  throw new RequestError(`console line must be at most ${MAX_CONSOLE_LINE_BYTES} bytes, got ${length}`);
 }
 
 const encoder = new TextEncoder();
 /** Up to this many characters, a loop is faster than the encoder. */
-const SHORT_TEXT = 128;
-/** Bytes to send stay here until they are answered, and no longer. */
+const MAX_SHORT_STRING_LENGTH = 128;
+/** Suits an arena because encoded strings live only until their request completes. */
 const arena = new ByteArena(64 * 1024);
 
-function bytesOf(data: Uint8Array | string, what: string): Uint8Array {
+function toBytes(data: Uint8Array | string, what: string): Uint8Array {
   if (typeof data !== "string") {
     if (isBytes(data)) return data;
-    throw new RequestError(`${what} is ${kindOf(data)}; give text or a Uint8Array`);
+    throw new RequestError(`${what} must be a string or Uint8Array, got ${describeKind(data)}`);
   }
-  // The encoder would silently replace such a character by U+FFFD.
+  // The encoder would silently substitute U+FFFD.
   if (!data.isWellFormed()) {
-    throw new RequestError(`${what} holds a lone surrogate; give text that UTF-8 can carry`);
+    throw new RequestError(`${what} contains a lone surrogate, which UTF-8 cannot encode`);
   }
-  return shortAscii(data) ?? encoder.encode(data);
+  return encodeShortAscii(data) ?? encoder.encode(data);
 }
 
-/**
- * Checked by its shape: an array of another realm (a test runner's sandbox, a frame) is no instance of this realm's
- * class.
- */
+/** An array from another realm (a test runner's sandbox, an iframe) fails `instanceof`. */
 function isBytes(data: unknown): data is Uint8Array {
   return data instanceof Uint8Array ||
     (ArrayBuffer.isView(data) && Object.prototype.toString.call(data) === "[object Uint8Array]");
 }
 
-/** The bytes of a short text of ASCII characters; else undefined. */
-function shortAscii(text: string): Uint8Array | undefined {
-  if (text.length > SHORT_TEXT) return undefined;
-  const bytes = arena.take(text.length);
+/** Returns undefined if the string is too long or not ASCII. */
+function encodeShortAscii(text: string): Uint8Array | undefined {
+  if (text.length > MAX_SHORT_STRING_LENGTH) return undefined;
+  const bytes = arena.allocate(text.length);
   for (let i = 0; i < text.length; i++) {
     const unit = text.charCodeAt(i);
     if (unit > 0x7f) return undefined;

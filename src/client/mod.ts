@@ -7,8 +7,14 @@ export * from "./public.ts";
 export { RpcClient } from "./client.ts";
 export { checkedKey } from "./inputs.ts";
 export { readAge } from "./read_results.ts";
-export { type RangePage, type ReadResult, StoreCalls, type Told, type WriteResult } from "./store/calls.ts";
-export { nameOf } from "./transport/platform.ts";
+export {
+  type RangePage,
+  type ReadResult,
+  StoreCalls,
+  type WatchResponse,
+  type WriteResult,
+} from "./store/calls.ts";
+export { formatServerAddress } from "./transport/platform.ts";
 export { denoPlatform, nodePlatform, runtimePlatform } from "./transport/runtimes.ts";
 export { tlsPlatform } from "./transport/tls.ts";
 export type {
@@ -19,40 +25,40 @@ export type {
   ClusterFields,
   Configuration,
   ConsoleResponse,
-  EndFields,
+  DatabaseReport,
   Endpoint,
   EventReport,
+  ExpiryFields,
   FollowerReport,
+  KeyValue,
   Member,
   MemberAddress,
   Membership,
   MembersResponse,
   Mutation,
-  News,
-  PaceReport,
-  Pair,
   PingResponse,
   Range,
+  RateReport,
   Read,
   RoleName,
   SnapshotResponse,
-  SpaceReport,
   StatusResponse,
   StoreCommands,
-  StoredPair,
+  StoredEntry,
   TrafficReport,
-  VoteRefusal,
+  VoteRejection,
   VoteReport,
   Watch,
-  WriteObstacle,
+  WatchEvents,
+  WriteBlock,
 } from "../../packraft/mod.ts";
-export { LAST_DATE_MS } from "./store/entry.ts";
+export { MAX_DATE_MS } from "./store/entry.ts";
 export { checkedDatabase, encodedValue, keyBytes } from "./store/keys.ts";
-export { refusedBy } from "./store/rejections.ts";
+export { toRejectedError } from "./store/rejections.ts";
 export { MAX_VALUE_BYTES } from "./deno_kv/limits.ts";
 export { pause } from "./store/pause.ts";
 export { versionToCheck } from "./store/atomic_operation.ts";
-export { RequestProgress } from "./routing/retry_policy.ts";
+export { RetryPolicy } from "./routing/retry_policy.ts";
 export type { EventPlatform } from "./transport/event_platform.ts";
 export { Caller } from "./routing/caller.ts";
 export { DELETE, PUT, submitTo, Write, type WriteKind, Writer } from "./session/writes.ts";

@@ -1,6 +1,5 @@
 /**
- * The options of a client and of its calls, and their checks. A wrong argument is a `RequestError` that names the
- * argument, its value and what would be right; the client then sends nothing.
+ * Client and call options. An invalid one throws a `RequestError` before anything is sent.
  *
  * @module
  */
@@ -14,7 +13,7 @@ import {
 import { RequestError } from "./errors.ts";
 import {
   type ClientPlatform,
-  nameOf,
+  formatServerAddress,
   type ServerAddress,
   type TlsOptions,
   withConnect,
@@ -28,65 +27,59 @@ const LOOPBACK = /^(localhost|::1|(0:){7}1|(::ffff:)?127(\.(25[0-5]|2[0-4]\d|1\d
 
 const DEFAULT_TIMEOUT_MS = 5_000;
 const DEFAULT_ATTEMPT_TIMEOUT_MS = 1_000;
-/** The longest time that the timers of all runtimes can count, in ms. A longer one would ring at once. */
+/** The longest delay that every runtime's timers support. A longer one would fire immediately. */
 export const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
-/** The options of a client. */
+/** Options for `connect()` and `openKv()`. */
 export interface ClientOptions {
-  /** The client addresses of some or all nodes. The client tries them in this order, but silent ones last. */
+  /** Client addresses of some or all nodes. They are tried in order, with unresponsive ones last. */
   readonly servers: readonly ServerAddress[];
   /**
-   * The name and the uid of the cluster that the client may talk to; `cluster.status()` returns both. The client sends no
-   * request to a node of another cluster. By default it accepts any cluster, and stays with the first one that answers.
+   * The expected cluster name and uid, as returned by `cluster.status()`. Nodes of other clusters never
+   * execute this client's requests. By default, the client pins the first cluster that responds.
    */
   readonly cluster?: { readonly id?: string; readonly uid?: string } | undefined;
-  /**
-   * Says who asks, to a cluster that wants to know. The client sends it only to its servers and to members that they name.
-   */
+  /** The access token. It is sent only to `servers` and to the members that they report. */
   readonly token?: string | undefined;
-  /** How long a request may take with all its retries, in ms. By default 5,000. */
+  /** The timeout per request, including retries. Default: 5,000. */
   readonly timeoutMs?: number | undefined;
   /**
-   * How long one attempt may take before the client asks another node, in ms. By default 1,000. The time that it waits
-   * behind the answers to earlier requests does not count.
+   * The timeout per attempt, after which another node is tried. Excludes time queued behind earlier
+   * responses. Default: 1,000.
    */
   readonly attemptTimeoutMs?: number | undefined;
   /**
-   * 16 bytes, by default random. A new client with an old id numbers its writes from 1 again: the same writes are not
-   * done again and get their old results, and other writes are refused.
+   * The 16-byte session id used to deduplicate writes. Default: random. A client that reuses an id restarts
+   * at sequence 1: identical writes return their original results, and different ones are rejected.
    */
   readonly clientId?: Uint8Array | undefined;
-  /** Whether each request opens a connection of its own, and closes it afterwards. */
+  /** Opens a new connection for every request. */
   readonly oneShot?: boolean | undefined;
-  /** Encrypts all connections, and makes sure that the servers are nodes of the cluster. */
+  /** Encrypts connections and verifies that each server is a node of the cluster. */
   readonly tls?: TlsOptions | undefined;
   /** Allows sending `token` to non-loopback hosts without TLS, or with optional TLS. Use it only on a trusted network. */
   readonly insecure?: boolean | undefined;
-  /** Who serves reads. By default the leader; with "any", any node does after it has asked the leader. */
+  /**
+   * Which nodes serve reads. "any" is also linearizable: followers check with the leader. Default: "leader".
+   */
   readonly readFrom?: "leader" | "any" | undefined;
-  /** Called when a node names another node as the leader. */
+  /** Called when the client follows a redirect to the leader. */
   readonly onRedirect?: ((leader: number, address: ServerAddress) => void) | undefined;
-  /** Time, chance and connections; by default those of the runtime: Deno, Node or Bun. */
+  /** Overrides the runtime's clock, randomness and sockets. */
   readonly platform?: ClientPlatform | undefined;
 }
 
 /** The options of a single call. */
 export interface CallOptions {
-  /** How long this call may take with all its retries, in ms. By default the `timeoutMs` of the client. */
+  /** The timeout for this call, including retries. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number | undefined;
-  /**
-   * Ends the call at once: it rejects with the reason of the signal. A write that the client has already sent may still
-   * take effect.
-   */
+  /** Aborts the call, which rejects with the signal's reason. A write already sent may still take effect. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The options of a command or a question. */
+/** The options of a state machine command or query. */
 export interface StateMachineCallOptions extends CallOptions {
-  /**
-   * The name of the state machine that the bytes are for. A cluster that runs another one refuses them, with the reason
-   * `otherMachine`. By default any machine takes them.
-   */
+  /** The expected state machine's name. If set, any other one rejects the call with reason `otherMachine`. */
   readonly machine?: string | undefined;
 }
 
@@ -121,35 +114,39 @@ export function pickCallOptions({ timeoutMs, signal }: CallOptions = {}): CallOp
   return { timeoutMs, signal };
 }
 
-/** The checked options, with the defaults filled in. */
+/** Validated options with defaults applied. */
 export type CheckedOptions = ReturnType<typeof checkedOptions>;
 
 export function checkedOptions(options: ClientOptions) {
   if (typeof options !== "object" || options === null) {
-    throw new RequestError(`options is ${kindOf(options)}; give at least { servers: [{ host, port }] }`);
+    throw new RequestError(
+      `options must be an object like { servers: [{ host, port }] }, got ${describeKind(options)}`,
+    );
   }
   validateOptions("client options", options, CLIENT_OPTIONS);
   validateOptions("cluster", options.cluster, { id: "any", uid: "any" });
   const { servers, clientId, readFrom = "leader" } = options;
   if (!Array.isArray(servers)) {
-    throw new RequestError(`servers is ${kindOf(servers)}; give a list of { host, port }`);
+    throw new RequestError(`servers must be an array of { host, port }, got ${describeKind(servers)}`);
   }
-  if (servers.length === 0) throw new RequestError("servers is empty; give at least one address");
+  if (servers.length === 0) throw new RequestError("servers must contain at least one address");
   servers.forEach((server, i) => {
     if (typeof server !== "object" || server === null) {
-      throw new RequestError(`servers[${i}] is ${kindOf(server)}; give { host, port }`);
+      throw new RequestError(`servers[${i}] must be { host, port }, got ${describeKind(server)}`);
     }
     checkHost(`servers[${i}].host`, server.host);
-    checkWhole(`servers[${i}].port`, server.port, 1, MAX_PORT);
+    checkInteger(`servers[${i}].port`, server.port, 1, MAX_PORT);
   });
   if (clientId !== undefined && !(clientId instanceof Uint8Array)) {
-    throw new RequestError(`clientId is ${kindOf(clientId)}; give a Uint8Array of ${CLIENT_ID_BYTES} B`);
+    throw new RequestError(
+      `clientId must be a Uint8Array of ${CLIENT_ID_BYTES} bytes, got ${describeKind(clientId)}`,
+    );
   }
   if (clientId !== undefined && clientId.length !== CLIENT_ID_BYTES) {
-    throw new RequestError(`clientId has ${clientId.length} B; give ${CLIENT_ID_BYTES}`);
+    throw new RequestError(`clientId must be ${CLIENT_ID_BYTES} bytes, got ${clientId.length}`);
   }
   if (readFrom !== "leader" && readFrom !== "any") {
-    throw new RequestError(`readFrom is ${readFrom}; give "leader" or "any"`);
+    throw new RequestError(`readFrom must be "leader" or "any", got ${readFrom}`);
   }
   const cluster = checkedCluster(options.cluster ?? {});
   const tls = checkedTls(options.tls);
@@ -178,19 +175,19 @@ export function checkedOptions(options: ClientOptions) {
 function checkedCluster({ id = "", uid = "" }: { readonly id?: string; readonly uid?: string }) {
   if (typeof id !== "string" || new TextEncoder().encode(id).length > MAX_CLUSTER_ID_BYTES) {
     throw new RequestError(
-      `cluster.id is ${JSON.stringify(id)}; give a text of up to ${MAX_CLUSTER_ID_BYTES} B`,
+      `cluster.id must be a string of at most ${MAX_CLUSTER_ID_BYTES} bytes, got ${JSON.stringify(id)}`,
     );
   }
   if (typeof uid === "string" && /^([0-9a-f]{32})?$/.test(uid)) return { id, uid };
   throw new RequestError(
-    `cluster.uid is ${JSON.stringify(uid)}; give its 32 hex digits`,
+    `cluster.uid must be 32 hex digits, got ${JSON.stringify(uid)}`,
   );
 }
 
 /** The error does not show the token, because errors are logged. */
 function checkedToken(token: string | undefined): string | undefined {
   if (token === undefined) return undefined;
-  if (typeof token !== "string") throw new RequestError(`token is ${kindOf(token)}; give text`);
+  if (typeof token !== "string") throw new RequestError(`token must be a string, got ${describeKind(token)}`);
   if (/^[\x21-\x7e]+$/.test(token) && token.length <= MAX_TOKEN_BYTES) return token;
   if (token !== token.trim()) {
     throw new RequestError(
@@ -199,38 +196,39 @@ function checkedToken(token: string | undefined): string | undefined {
     );
   }
   throw new RequestError(
-    `token has ${token.length} characters; give 1 to ${MAX_TOKEN_BYTES} of plain ASCII, without spaces`,
+    `token must be 1 to ${MAX_TOKEN_BYTES} printable ASCII characters without spaces, got length ${token.length}`,
   );
 }
 
 export function checkedTimeout(name: string, ms: number): number {
   if (typeof ms === "number" && ms > 0 && ms <= MAX_TIMEOUT_MS) return ms;
   throw new RequestError(
-    `${name} is ${shown(ms)}; give milliseconds, more than 0 and at most ${MAX_TIMEOUT_MS}`,
+    `${name} must be greater than 0 and at most ${MAX_TIMEOUT_MS} ms, got ${formatValue(ms)}`,
   );
 }
 
-/** A whole number from `min` to `max`. */
-export function checkWhole(name: string, value: number, min: number, max = Number.MAX_SAFE_INTEGER): void {
+export function checkInteger(name: string, value: number, min: number, max = Number.MAX_SAFE_INTEGER): void {
   if (Number.isSafeInteger(value) && value >= min && value <= max) return;
-  throw new RequestError(`${name} is ${shown(value)}; give a whole number from ${min} to ${max}`);
+  throw new RequestError(`${name} must be an integer from ${min} to ${max}, got ${formatValue(value)}`);
 }
 
 export function checkHost(name: string, host: string): void {
-  const isFitting = typeof host === "string" && host !== "" && host.isWellFormed() &&
+  const isValid = typeof host === "string" && host !== "" && host.isWellFormed() &&
     new TextEncoder().encode(host).length <= MAX_HOST_BYTES;
-  if (isFitting) return;
-  const given = typeof host === "string" ? JSON.stringify(host) : kindOf(host);
-  throw new RequestError(`${name} is ${given}; give a name or an IP address of 1 to ${MAX_HOST_BYTES} B`);
+  if (isValid) return;
+  const given = typeof host === "string" ? JSON.stringify(host) : describeKind(host);
+  throw new RequestError(
+    `${name} must be a host name or IP address of 1 to ${MAX_HOST_BYTES} bytes, got ${given}`,
+  );
 }
 
-/** Text in quotes: without them, a wrong "1" looks like the right 1. */
-function shown(value: unknown): string {
+/** Quotes strings, to distinguish "1" from 1. */
+function formatValue(value: unknown): string {
   return typeof value === "string" ? JSON.stringify(value) : String(value);
 }
 
-/** "a number", "an array", "null": the kind of a wrong value, for error messages. */
-export function kindOf(value: unknown): string {
+/** Describes a value for error messages: "a number", "an array", "null". */
+export function describeKind(value: unknown): string {
   if (value === undefined || value === null) return `${value}`;
   const kind = Array.isArray(value) ? "array" : typeof value;
   return `${/^[aeiou]/.test(kind) ? "an" : "a"} ${kind}`;
@@ -255,7 +253,9 @@ function restrictToLoopback(
 function requireLoopback(address: ServerAddress): void {
   if (LOOPBACK.test(address.host)) return;
   throw new RequestError(
-    `refusing to send the token to ${nameOf(address)} without mandatory TLS or the "insecure" option`,
+    `refusing to send the token to ${
+      formatServerAddress(address)
+    } without mandatory TLS or the "insecure" option`,
     "cleartextToken",
   );
 }

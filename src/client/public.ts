@@ -1,6 +1,20 @@
 /**
- * The drafty client for Deno (needs only `--allow-net`), Node and Bun. Start with {@linkcode connect}, or with
- * {@linkcode openKv} for the Deno KV API.
+ * The drafty client for Deno (needs only `--allow-net`), Node and Bun. Start with {@linkcode connect}, or
+ * with {@linkcode openKv} for the Deno KV API.
+ *
+ * In the examples, `client` and `kv` are the results of those two calls on an empty three-node cluster. Names
+ * ending in `Ms` are in milliseconds.
+ *
+ * @example Convert between Deno KV's keys and values and raw bytes
+ * ```ts ignore
+ * import { decodeTupleKey, decodeV8, encodeTupleKey, encodeV8 } from "@drafty/drafty/client";
+ *
+ * const db = client.database();
+ * await db.put(encodeTupleKey(["users", 1]), { value: encodeV8(42), encoding: "v8" });
+ * for await (const { key, value } of db.list()) {
+ *   console.log(decodeTupleKey(key).join("/"), decodeV8(value)); // users/1 42
+ * }
+ * ```
  *
  * @module
  */

@@ -6,7 +6,19 @@
 import type { QueryOptions, StateMachineCallOptions } from "./options.ts";
 import type { EventBatch, QueryResult } from "./read_results.ts";
 
-/** Calls to a custom state machine: `client.stateMachine`. Strings are sent as UTF-8. */
+/**
+ * Calls to a custom state machine: `client.stateMachine`. Strings are sent as UTF-8. A command or query that
+ * is too large or that the state machine rejects throws a `RequestError`.
+ *
+ * @example With a cluster that runs `examples/counter`
+ * ```ts ignore
+ * const decoder = new TextDecoder();
+ * const { result } = await client.stateMachine.submit("5", { machine: "counter" });
+ * console.log(decoder.decode(result)); // 5
+ * const { results } = await client.stateMachine.query("sum");
+ * console.log(decoder.decode(results[0])); // 5
+ * ```
+ */
 export interface StateMachineClient {
   /** Applies a command exactly once. Resolves to the state machine's result and the command's log index. */
   submit(

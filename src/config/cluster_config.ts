@@ -1,5 +1,5 @@
 /**
- * The content of a `cluster.toml` after all checks.
+ * The validated contents of `cluster.toml`.
  *
  * @module
  */
@@ -8,94 +8,92 @@ import type { Limits } from "./limits.ts";
 
 /** The addresses of one node. */
 export interface NodeAddress {
-  /** The id of the node: a whole number from 1, unique in the cluster. */
+  /** The node ID: a positive integer, unique within the cluster. */
   readonly id: number;
-  /** Where others find the node: a host name or an IP address, without brackets. */
+  /** The advertised host name or IP address, without brackets. */
   readonly host: string;
-  /**
-   * Where the node opens its ports, if not at `host`: an address of its machine, or the one that stands for all
-   * interfaces.
-   */
+  /** The local or wildcard address to bind to. Defaults to `host`. */
   readonly listen?: string;
-  /** The port for messages between nodes. */
+  /** The port for Raft traffic. */
   readonly peerPort: number;
   /** The port for clients. */
   readonly clientPort: number;
-  /** The port for clients of Deno KV. Without it the node does not serve them. */
+  /** The port for Deno KV, health checks, metrics and the dashboard. Without it, HTTP is off. */
   readonly httpPort?: number;
 }
 
-/** Where nodes and clients find their certificates. `{node}` in a path stands for the id of the node. */
+/** Paths of the TLS files. `{node}` in a path expands to the node ID. */
 export interface TlsConfig {
-  /** The certificates of the authorities that the cluster trusts: one, or several while one replaces another. */
+  /** The trusted CA certificates. The file may hold several during CA rotation. */
   readonly ca: string;
-  /** The certificate of a node. Clients need none. */
+  /** The node's certificate. Clients do not need it. */
   readonly cert?: string;
   /** The private key for that certificate. */
   readonly key?: string;
-  /**
-   * Whether nodes still serve, and still use, connections without TLS. A running cluster changes over to TLS this way.
-   */
+  /** Whether nodes also accept and open plaintext connections, for migrating a running cluster to TLS. */
   readonly optional: boolean;
 }
 
-/** The configuration of a cluster: its first members, and the settings of its nodes. */
+/** A cluster's initial members and node settings. */
 export interface ClusterConfig {
-  /** The file or text that it comes from, for messages to people. */
+  /** The file path or label shown in messages. */
   readonly source: string;
   /** The name of the cluster. */
   readonly clusterId: string;
-  /** The uid of the cluster, if the file names one. Nodes and clients then accept no other cluster of the same name. */
-  readonly idPin: string | undefined;
+  /** If set, nodes and clients accept only the cluster with this UID. */
+  readonly expectedUid: string | undefined;
   /** How often a leader sends heartbeats, in ms. */
   readonly heartbeatMs: number;
-  /**
-   * A node without a leader stands for election after a random time between these, in ms. Both bounds are inclusive.
-   */
+  /** The inclusive range of the randomized election timeout, in ms. */
   readonly electionTimeoutMs: { readonly min: number; readonly max: number };
-  /** How long a connection to another node stays open after its last message, in ms. 0 makes it strictly one-shot. */
+  /** How long an idle peer connection stays open, in ms. 0 is one-shot mode. */
   readonly lingerMs: number;
-  /** Whether clients on a node's own machine may open its console. */
-  readonly hasConsole: boolean;
+  /** Whether a node accepts console connections from its own host. */
+  readonly consoleEnabled: boolean;
   /** Whether the nodes log their messages. */
-  readonly logsMessages: boolean;
-  /** Whether the log has the tone of the two systems that drafty descends from. */
-  readonly isPolite: boolean;
-  /** Who serves the reads of clients that use this file. */
+  readonly logMessages: boolean;
+  /** Whether logs use the courteous classroom wording. */
+  readonly polite: boolean;
+  /** Where clients send reads. Both choices are linearizable. */
   readonly readFrom: "leader" | "any";
-  /** Undefined: nothing is encrypted, and whoever reaches a port may claim to be a node. */
+  /** If undefined, traffic is unencrypted and peers are not authenticated. */
   readonly tls: TlsConfig | undefined;
-  /** Whether nodes may listen beyond their machine without TLS and tokens. */
-  readonly isInsecure: boolean;
-  /**
-   * The path of the file that says which tokens clients may have. Without it everybody may do everything. A relative path
-   * begins at the working directory.
-   */
+  /** Whether nodes may listen on non-loopback addresses without TLS and tokens. */
+  readonly insecure: boolean;
+  /** The token file's path, resolved against the working directory. If undefined, authentication is off. */
   readonly tokensFile: string | undefined;
-  /** What connections can make a node hold and do. */
+  /** Connection, memory and request limits. */
   readonly limits: Limits;
-  /** How many bytes of recent changes each node keeps in memory. A watch that was interrupted continues from them. */
+  /** The size of each node's in-memory watch history, from which interrupted watches resume. */
   readonly watchHistoryBytes: number;
-  /**
-   * The directory above the data directories: node N uses `storageDirectory/N`. A relative path begins at the working
-   * directory.
-   */
+  /** Node N stores its data in `storageDirectory/N`, resolved against the working directory. */
   readonly storageDirectory: string;
-  /** The size in bytes at which a node closes a file of the log and begins the next. */
+  /** The approximate size of a write-ahead log segment. */
   readonly segmentBytes: number;
-  /**
-   * In bytes. A node takes a snapshot when the log has grown by this much and also by the size of all keys and values.
-   */
+  /** The log growth that triggers a snapshot. The size of the stored data applies if it is larger. */
   readonly snapshotAfterBytes: number;
-  /** The nodes in the order of the file; at least one. */
+  /** At least one node, in file order. */
   readonly nodes: readonly NodeAddress[];
 }
 
-/** The node with this id. If there is none, throws a {@linkcode ConfigError} that lists the existing ids. */
+/**
+ * Looks up a node's addresses.
+ *
+ * @example
+ * ```ts
+ * import { defaultClusterConfig, nodeAddress } from "@drafty/drafty";
+ *
+ * console.log(nodeAddress(defaultClusterConfig(), 2).clientPort); // 9002
+ * ```
+ *
+ * @throws {ConfigError} with code `unknownNode` if no node has this ID
+ */
 export function nodeAddress(config: ClusterConfig, id: number): NodeAddress {
   const node = config.nodes.find((node) => node.id === id);
   if (node !== undefined) return node;
   const ids = config.nodes.map((node) => node.id);
-  const known = ids.length === 1 ? `its only node is ${ids[0]}` : `its nodes are ${ids.join(", ")}`;
-  throw new ConfigError(config.source, `there is no node ${id}; ${known}`, { code: "unknownNode" });
+  const known = ids.length === 1
+    ? `the only configured node is ${ids[0]}`
+    : `configured nodes: ${ids.join(", ")}`;
+  throw new ConfigError(config.source, `unknown node ${id}; ${known}`, { code: "unknownNode" });
 }

@@ -1,14 +1,14 @@
 /**
- * The configuration that drafty uses if none is given. It is the text of `cluster.toml`, so that the executable needs
- * no other file. A test compares the two.
+ * A built-in copy of `cluster.toml`, so that the executable runs without other files. A test keeps the two
+ * equal.
  *
  * @module
  */
 
-/** The name of this text in error messages and at the start of a node. */
+/** The label for the built-in configuration in errors and startup logs. */
 export const DEFAULT_CLUSTER_SOURCE = "the built-in cluster.toml";
 
-/** The default configuration: three nodes on this machine. */
+/** The default configuration as TOML: three nodes on localhost. */
 export const DEFAULT_CLUSTER_TOML =
   `# Cluster configuration, shared by all nodes and clients. docs/reference/configuration.md lists every setting.
 # drafty uses a built-in copy of this file when there is no ./cluster.toml and no --config option.
@@ -43,7 +43,7 @@ console = false
 # trusted network: insecure = true
 
 # Defaults for the settings that this file omits. "classroom" slows the cluster down and logs every message;
-# remove the timing and console settings above to use it (docs/classroom.md).
+# remove the timing and console settings above to use it (docs/learn/classroom.md).
 preset = "production"
 
 # To enable TLS, run "drafty cert init" and then "drafty cert node 1", which prints the [tls] table to add here.

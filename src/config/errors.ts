@@ -1,5 +1,5 @@
 /**
- * The error for everything that can be wrong with a configuration.
+ * Configuration errors.
  *
  * @module
  */
@@ -9,41 +9,55 @@ import { DraftyError } from "../../packraft/mod.ts";
 export type ConfigErrorCode =
   /** The named file does not exist. */
   | "noConfiguration"
-  /** A file with secrets does not exist, or cannot be read. */
+  /** A secret file is missing or unreadable. */
   | "noSecretFile"
-  /** The file cannot be read, or has a wrong value. */
+  /** The file is unreadable or has an invalid setting. */
   | "badConfiguration"
   /** The configuration has no node with the given id. */
   | "unknownNode";
 
-/** A configuration cannot be used. The message is one line: the place, the value, and what would be right. */
+/**
+ * A missing or invalid configuration. The one-line message gives the location, the value and the fix.
+ *
+ * @example
+ * ```ts
+ * import { ConfigError, parseClusterConfig } from "@drafty/drafty";
+ *
+ * try {
+ *   parseClusterConfig("cluster.heartbeat_ms = 0", "example.toml");
+ * } catch (error) {
+ *   if (!(error instanceof ConfigError)) throw error;
+ *   console.log(error.field); // cluster.heartbeat_ms
+ * }
+ * ```
+ */
 export class ConfigError extends DraftyError {
-  /** Tells it from other errors where the class is not at hand. */
+  /** Identifies the error where `instanceof` is not an option. */
   override readonly name = "ConfigError";
-  /** The kind of error, in one word for programs. */
+  /** Machine-readable error code. */
   override readonly code: ConfigErrorCode;
-  /** Who can do something about it. */
+  /** Who can fix the error. */
   override readonly fault = "operator";
-  /** The path of the file, or the name of the text. */
+  /** The configuration's file path or label. */
   readonly source: string;
-  /** The wrong setting, such as "cluster.expected_uid"; "" if the error concerns no single setting. */
+  /** The invalid setting, such as "cluster.expected_uid"; "" if no single setting is at fault. */
   readonly field: string;
 
-  /** `problem` names the mistake, the value, and what would be right. */
-  constructor(source: string, problem: string, about: ConfigPlace = {}) {
-    super(`${source}:${about.line === undefined ? "" : `${about.line}:`} ${problem}`);
+  /** Creates an error with the message `source:line: problem`. */
+  constructor(source: string, problem: string, details: ConfigErrorDetails = {}) {
+    super(`${source}:${details.line === undefined ? "" : `${details.line}:`} ${problem}`);
     this.source = source;
-    this.field = about.field ?? "";
-    this.code = about.code ?? "badConfiguration";
+    this.field = details.field ?? "";
+    this.code = details.code ?? "badConfiguration";
   }
 }
 
-/** The place in the source that an error concerns. */
-export interface ConfigPlace {
-  /** The line; a column may follow it after a colon. */
+/** The location and code of a {@linkcode ConfigError}. */
+export interface ConfigErrorDetails {
+  /** A line number, or `"line:column"`. */
   readonly line?: number | string | undefined;
   /** The name of the setting. */
   readonly field?: string;
-  /** The code of the error. By default `badConfiguration`. */
+  /** Defaults to `badConfiguration`. */
   readonly code?: ConfigErrorCode;
 }

@@ -1,5 +1,5 @@
 /**
- * Checks of single values. Each error is one line: file, line, key, value, and what would be right.
+ * Validates individual settings. Each error is one line with the file, line number, key, value and fix.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { ConfigError } from "./errors.ts";
 import { isSecret } from "./secrets.ts";
 import type { TomlLines } from "./toml_lines.ts";
 
-/** A table of the file: its values and their lines. */
+/** A TOML table with validating accessors. */
 export class Table {
   readonly path: string;
   readonly #values: Readonly<Record<string, unknown>>;
@@ -27,15 +27,15 @@ export class Table {
     for (const key of Object.keys(this.#values)) {
       if (known.includes(key)) continue;
       const kind = isTable(this.#values[key]) || isTableArray(this.#values[key]) ? "table" : "key";
-      // By its letters alone, "port" is closer to "host" than to "peer_port".
+      // Prefer substring matches: by edit distance, "port" is closer to "host" than to "peer_port".
       const longer = known.filter((name) => key.length > 2 && name.includes(key));
-      const near = longer.length > 0 ? choiceOf(longer) : closest(key, known);
+      const near = longer.length > 0 ? formatChoices(longer) : closest(key, known);
       const isNear = longer.length > 0 || distance(key, near) <= Math.max(2, key.length / 2);
-      // Who writes "secure" does not mean "insecure".
+      // Never suggest "insecure" for "secure".
       const hint = isNear && near !== `in${key}`
         ? `did you mean ${near}?`
-        : `known here: ${known.join(", ")}`;
-      throw this.#error(this.#pathOf(key), `${this.#pathOf(key)} is not a known ${kind}; ${hint}`);
+        : `expected one of: ${known.join(", ")}`;
+      throw this.#error(this.#pathOf(key), `unknown ${kind} ${this.#pathOf(key)}; ${hint}`);
     }
   }
 
@@ -43,99 +43,95 @@ export class Table {
     return this.#values[key] !== undefined;
   }
 
-  /** A value as the file has it, for a caller that checks it. */
+  /** The unvalidated value. */
   raw(key: string): unknown {
     return this.#values[key];
   }
 
-  /** A table within this one; an empty table if the file has none. */
+  /** A nested table; empty if it is absent. */
   table(key: string): Table {
     const value = this.#values[key] ?? {};
-    if (!isTable(value)) throw this.wrong(key, `is not a table; write [${key}] on a line of its own`);
+    if (!isTable(value)) throw this.invalid(key, `is not a table; use a [${key}] header`);
     return new Table(this.#pathOf(key), value, this.#source, this.#lines);
   }
 
-  /** The tables of an array of tables. They are numbered from 1 in the order of the file. */
+  /** An array of tables. Their paths are numbered from 1. */
   tables(key: string): Table[] {
     const value = this.#values[key] ?? [];
     if (!isTableArray(value)) {
-      throw this.wrong(key, `is not a list of tables; write [[${key}]] on a line of its own before each`);
+      throw this.invalid(key, `is not an array of tables; start each with a [[${key}]] header`);
     }
     return value.map((item, index) =>
       new Table(`${this.#pathOf(key)}[${index + 1}]`, item, this.#source, this.#lines)
     );
   }
 
-  /** A whole number from `min` to `max`. */
-  wholeNumber(key: string, limits: { min: number; max: number; what: string }): number {
-    return this.#wholeNumber(key, this.#values[key], limits);
+  /** Both bounds are inclusive. */
+  integer(key: string, limits: { min: number; max: number; typeName: string }): number {
+    return this.#integer(key, this.#values[key], limits);
   }
 
-  /** Two whole numbers. */
-  pair(key: string, limits: { min: number; max: number; what: string }): [number, number] {
+  integerPair(key: string, limits: { min: number; max: number; typeName: string }): [number, number] {
     const value = this.#values[key];
     if (!Array.isArray(value) || value.length !== 2) {
-      throw this.wrong(key, "is not a pair; give two whole numbers of milliseconds, as in [180, 360]");
+      throw this.invalid(key, "must be two integers in milliseconds, such as [180, 360]");
     }
-    return [this.#wholeNumber(key, value[0], limits), this.#wholeNumber(key, value[1], limits)];
+    return [this.#integer(key, value[0], limits), this.#integer(key, value[1], limits)];
   }
 
   /** Text of 1 to `maxBytes` bytes without control characters. */
   text(key: string, maxBytes: number): string {
     const value = this.#values[key];
-    const wanted = `give text of 1 to ${maxBytes} bytes in quotes`;
-    if (value === undefined) throw this.missing(key, wanted);
+    const expected = `expected a quoted string of 1 to ${maxBytes} bytes`;
+    if (value === undefined) throw this.missing(key, expected);
     if (isSecret(value)) {
-      throw this.wrong(key, "is a secret itself; keep it in a file, and give the path of that");
+      throw this.invalid(key, "looks like a secret; store it in a file and specify the file's path");
     }
-    if (typeof value !== "string") throw this.wrong(key, `is not text; ${wanted}`);
-    if (value === "") throw this.wrong(key, `is empty; ${wanted}`);
+    if (typeof value !== "string") throw this.invalid(key, `has the wrong type; ${expected}`);
+    if (value === "") throw this.invalid(key, `is empty; ${expected}`);
     const bytes = new TextEncoder().encode(value).length;
-    if (bytes > maxBytes) throw this.wrong(key, `has ${bytes} bytes; ${wanted}`);
-    if (/\p{Cc}/u.test(value)) throw this.wrong(key, "holds a control character; give plain text");
+    if (bytes > maxBytes) throw this.invalid(key, `is ${bytes} bytes long; ${expected}`);
+    if (/\p{Cc}/u.test(value)) throw this.invalid(key, "must not contain control characters");
     return value;
   }
 
-  /** The uid of a cluster. */
   clusterUid(key: string): string {
     const value = this.#values[key];
     if (typeof value === "string" && /^[0-9a-f]{32}$/.test(value)) return value;
-    throw this.wrong(key, "is not the uid of a cluster; give its 32 hex digits");
+    throw this.invalid(key, "is not a cluster UID; expected 32 lowercase hex digits");
   }
 
-  /** A boolean. */
   flag(key: string): boolean {
     const value = this.#values[key];
     if (typeof value === "boolean") return value;
-    throw this.wrong(key, "is neither true nor false; give one of them, without quotes");
+    throw this.invalid(key, "is not a boolean; expected true or false, without quotes");
   }
 
-  /** One of a few words. */
   oneOf<const Word extends string>(key: string, words: readonly Word[]): Word {
     const value = this.#values[key];
     const word = words.find((each) => each === value);
     if (word !== undefined) return word;
-    const wanted = `give ${words.map((each) => `"${each}"`).join(" or ")}`;
-    throw value === undefined ? this.missing(key, wanted) : this.wrong(key, `is not known; ${wanted}`);
+    const expected = `expected ${words.map((each) => `"${each}"`).join(" or ")}`;
+    throw value === undefined ? this.missing(key, expected) : this.invalid(key, `is invalid; ${expected}`);
   }
 
-  missing(key: string, wanted: string): ConfigError {
-    return this.#error(this.path, `${this.#pathOf(key)} is missing; ${wanted}`);
+  missing(key: string, expected: string): ConfigError {
+    return this.#error(this.path, `${this.#pathOf(key)} is missing; ${expected}`);
   }
 
-  /** An error about the value of `key`. `problem` continues the sentence that begins with "KEY = VALUE". */
-  wrong(key: string, problem: string, value: unknown = this.#values[key]): ConfigError {
-    return this.#error(this.#pathOf(key), `${this.#pathOf(key)} = ${shownValue(value)} ${problem}`);
+  /** Creates an error of the form "KEY = VALUE problem". */
+  invalid(key: string, problem: string, value: unknown = this.#values[key]): ConfigError {
+    return this.#error(this.#pathOf(key), `${this.#pathOf(key)} = ${formatValue(value)} ${problem}`);
   }
 
-  #wholeNumber(key: string, value: unknown, limits: { min: number; max: number; what: string }): number {
-    const wanted = `give ${limits.min} to ${limits.max}`;
-    if (value === undefined) throw this.missing(key, wanted);
+  #integer(key: string, value: unknown, limits: { min: number; max: number; typeName: string }): number {
+    const expected = `expected ${limits.min} to ${limits.max}`;
+    if (value === undefined) throw this.missing(key, expected);
     if (typeof value !== "number" || !Number.isSafeInteger(value)) {
-      throw this.wrong(key, `is not ${limits.what}; ${wanted}`, value);
+      throw this.invalid(key, `is not ${limits.typeName}; ${expected}`, value);
     }
-    if (value < limits.min) throw this.wrong(key, `is too small; ${wanted}`, value);
-    if (value > limits.max) throw this.wrong(key, `is too large; ${wanted}`, value);
+    if (value < limits.min) throw this.invalid(key, `is too small; ${expected}`, value);
+    if (value > limits.max) throw this.invalid(key, `is too large; ${expected}`, value);
     return value;
   }
 
@@ -151,7 +147,7 @@ export class Table {
 const MAX_SHOWN_CHARACTERS = 60;
 
 /** "a, b or c". */
-function choiceOf(words: readonly string[]): string {
+function formatChoices(words: readonly string[]): string {
   return words.length < 2 ? words.join() : `${words.slice(0, -1).join(", ")} or ${words.at(-1)}`;
 }
 
@@ -163,8 +159,8 @@ function isTableArray(value: unknown): value is Record<string, unknown>[] {
   return Array.isArray(value) && value.every(isTable);
 }
 
-/** A value in one line, much as the file has it. */
-function shownValue(value: unknown): string {
+/** Formats a value on one line in TOML-like syntax, redacting secrets. */
+function formatValue(value: unknown): string {
   if (isSecret(value)) return "…";
   const text = typeof value === "number"
     ? String(value).replace("NaN", "nan").replace("Infinity", "inf")
@@ -174,11 +170,11 @@ function shownValue(value: unknown): string {
 
 function json(value: unknown): string {
   if (value instanceof Date) return value.toISOString();
-  // One level only: tables within tables may be deeper than the stack.
-  if (isTable(value)) return `{${Object.entries(value).map(jsonOfField).join()}}`;
-  return Array.isArray(value) ? `[${value.map(shownValue).join(", ")}]` : JSON.stringify(value);
+  // Show one level only: deeply nested tables could overflow the stack.
+  if (isTable(value)) return `{${Object.entries(value).map(formatField).join()}}`;
+  return Array.isArray(value) ? `[${value.map(formatValue).join(", ")}]` : JSON.stringify(value);
 }
 
-function jsonOfField([name, value]: [string, unknown]): string {
-  return `${JSON.stringify(name)}:${isTable(value) ? "{…}" : shownValue(value)}`;
+function formatField([name, value]: [string, unknown]): string {
+  return `${JSON.stringify(name)}:${isTable(value) ? "{…}" : formatValue(value)}`;
 }

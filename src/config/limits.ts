@@ -1,5 +1,5 @@
 /**
- * The table `[limits]` of a `cluster.toml`: what those who connect to a node can make it do.
+ * The `[limits]` table of `cluster.toml`, which protects a node from overload and denial of service.
  *
  * @module
  */
@@ -7,88 +7,99 @@ import { MAX_SUBSCRIPTIONS } from "../../packraft/mod.ts";
 import type { Table } from "./fields.ts";
 import { SETTINGS } from "./settings.ts";
 
-/** What connections can make one node hold and do. */
+/** Per-node connection, memory and request limits. */
 export interface Limits {
-  /**
-   * The memory that connections can make a node hold, in bytes. By default the node chooses a limit for its machine.
-   */
+  /** Memory budget for all connections. If undefined, it is derived from the host's memory. */
   readonly memoryBytes: number | undefined;
-  /** The number of connections at the port for clients. */
+  /** Maximum connections on the client port. */
   readonly clientConnections: number;
-  /** The same for the port of the nodes. */
+  /** Maximum connections on the peer port. */
   readonly peerConnections: number;
-  /** The same for the port of HTTP. */
+  /** Maximum connections on the HTTP port. */
   readonly httpConnections: number;
-  /** How many connections at one port may come from the same address. */
+  /** Maximum connections per port from one address. */
   readonly connectionsPerAddress: number;
-  /** How many connections at one port may be new: they have not sent anything whole yet. */
-  readonly newConnections: number;
-  /** How long the first message of a connection, or the rest of any message, may take, in ms. */
+  /** Maximum connections per port that have not yet sent a complete message. */
+  readonly pendingConnections: number;
+  /** Time allowed for a connection's first message, and for completing any later one. */
   readonly frameTimeoutMs: number;
-  /** How long a client may say nothing, or take nothing of its answers, in ms. */
+  /** How long a client may stay idle or leave its responses unread. */
   readonly idleTimeoutMs: number;
-  /** The longest message of a client, in bytes. */
+  /** Maximum size of a client message. */
   readonly frameBytes: number;
-  /** How many requests of one connection may wait for answers. */
+  /** Maximum pending requests per connection. */
   readonly requestsInFlight: number;
-  /** How many of them may wait for long answers, such as all pairs. */
-  readonly longAnswers: number;
-  /** How many subscriptions one connection may have. */
+  /** Maximum pending requests per connection that have large responses, such as range reads. */
+  readonly largeResponses: number;
+  /** Maximum subscriptions per connection. */
   readonly subscriptions: number;
 }
 
-/** A setting that is a whole number: its name here, its default and its bounds. */
 interface Setting {
   readonly name: Exclude<keyof Limits, "memoryBytes">;
-  readonly usual: number;
+  readonly defaultValue: number;
   readonly min: number;
   readonly max: number;
-  readonly what?: string;
+  readonly typeName?: string;
 }
 
 const MIB = 1024 * 1024;
-const MILLISECONDS = "a whole number of milliseconds";
-const BYTES = "a whole number of bytes";
+const MILLISECONDS = "an integer number of milliseconds";
+const BYTES = "an integer number of bytes";
 const MAX_CONNECTIONS = 100_000;
-/** The results of sessions, and shares that each hold four of the longest frames (`src/node/net/memory_pools.ts`). */
-export const LEAST_MEMORY_BYTES = 176 * MIB;
-const MEMORY_BYTES = { min: LEAST_MEMORY_BYTES, max: 1024 * 1024 * MIB, what: BYTES };
+/** Fits the session cache plus four maximum-size frames per pool (`src/node/net/memory_pools.ts`). */
+export const MIN_MEMORY_BYTES = 176 * MIB;
+const MEMORY_BYTES = { min: MIN_MEMORY_BYTES, max: 1024 * 1024 * MIB, typeName: BYTES };
 
-/** All settings but `memory_bytes`, whose default depends on the machine. A test compares them with the docs. */
+/**
+ * All limits except `memory_bytes`, whose default depends on the host. A test compares them with the docs.
+ */
 export const LIMIT_SETTINGS: Readonly<Record<string, Setting>> = {
-  client_connections: { name: "clientConnections", usual: 1_024, min: 16, max: MAX_CONNECTIONS },
-  // A cluster of seven has up to six at once, and one for each message if it is one-shot.
-  peer_connections: { name: "peerConnections", usual: 256, min: 32, max: MAX_CONNECTIONS },
-  http_connections: { name: "httpConnections", usual: 1_024, min: 16, max: MAX_CONNECTIONS },
-  connections_per_address: { name: "connectionsPerAddress", usual: 512, min: 8, max: MAX_CONNECTIONS },
-  pending_connections: { name: "newConnections", usual: 256, min: 8, max: MAX_CONNECTIONS },
-  frame_timeout_ms: { name: "frameTimeoutMs", usual: 5_000, min: 100, max: 600_000, what: MILLISECONDS },
-  idle_timeout_ms: { name: "idleTimeoutMs", usual: 60_000, min: 1_000, max: 86_400_000, what: MILLISECONDS },
-  // The protocol allows no more, and the least is enough for puts that share a frame. Long values need more.
-  frame_bytes: { name: "frameBytes", usual: 4 * MIB, min: 64 * 1024, max: 4 * MIB, what: BYTES },
-  requests_in_flight: { name: "requestsInFlight", usual: 4_096, min: 1, max: 65_536 },
-  large_responses: { name: "longAnswers", usual: 64, min: 1, max: 4_096 },
-  subscriptions: { name: "subscriptions", usual: MAX_SUBSCRIPTIONS, min: 1, max: MAX_SUBSCRIPTIONS },
+  client_connections: { name: "clientConnections", defaultValue: 1_024, min: 16, max: MAX_CONNECTIONS },
+  // A seven-node cluster needs six, or one per in-flight message in one-shot mode.
+  peer_connections: { name: "peerConnections", defaultValue: 256, min: 32, max: MAX_CONNECTIONS },
+  http_connections: { name: "httpConnections", defaultValue: 1_024, min: 16, max: MAX_CONNECTIONS },
+  connections_per_address: { name: "connectionsPerAddress", defaultValue: 512, min: 8, max: MAX_CONNECTIONS },
+  pending_connections: { name: "pendingConnections", defaultValue: 256, min: 8, max: MAX_CONNECTIONS },
+  frame_timeout_ms: {
+    name: "frameTimeoutMs",
+    defaultValue: 5_000,
+    min: 100,
+    max: 600_000,
+    typeName: MILLISECONDS,
+  },
+  idle_timeout_ms: {
+    name: "idleTimeoutMs",
+    defaultValue: 60_000,
+    min: 1_000,
+    max: 86_400_000,
+    typeName: MILLISECONDS,
+  },
+  // The maximum is the protocol's. The minimum fits a batch of puts, but not large values.
+  frame_bytes: { name: "frameBytes", defaultValue: 4 * MIB, min: 64 * 1024, max: 4 * MIB, typeName: BYTES },
+  requests_in_flight: { name: "requestsInFlight", defaultValue: 4_096, min: 1, max: 65_536 },
+  large_responses: { name: "largeResponses", defaultValue: 64, min: 1, max: 4_096 },
+  subscriptions: { name: "subscriptions", defaultValue: MAX_SUBSCRIPTIONS, min: 1, max: MAX_SUBSCRIPTIONS },
 };
 
-/** The limits of a node whose configuration says nothing of them. */
-export const DEFAULT_LIMITS: Limits = limitsBy((_key, { usual }) => usual, undefined);
+/** The limits that apply without a `[limits]` table. */
+export const DEFAULT_LIMITS: Limits = buildLimits((_key, { defaultValue }) => defaultValue, undefined);
 
-/** @throws {ConfigError} for the first mistake */
-export function limitsOf(table: Table): Limits {
+/** @throws {ConfigError} for the first invalid setting */
+export function parseLimits(table: Table): Limits {
   table.allowOnly(Object.keys(SETTINGS.limits));
-  const read = (key: string, { usual, min, max, what = "a whole number" }: Setting) =>
-    table.has(key) ? table.wholeNumber(key, { min, max, what }) : usual;
-  const memoryBytes = table.has("memory_bytes") ? table.wholeNumber("memory_bytes", MEMORY_BYTES) : undefined;
-  return limitsBy(read, memoryBytes);
+  const read = (key: string, { defaultValue, min, max, typeName = "an integer" }: Setting) =>
+    table.has(key) ? table.integer(key, { min, max, typeName }) : defaultValue;
+  const memoryBytes = table.has("memory_bytes") ? table.integer("memory_bytes", MEMORY_BYTES) : undefined;
+  return buildLimits(read, memoryBytes);
 }
 
-function limitsBy(
-  valueOf: (key: string, setting: Setting) => number,
+function buildLimits(
+  getValue: (key: string, setting: Setting) => number,
   memoryBytes: number | undefined,
 ): Limits {
   const values = Object.entries(LIMIT_SETTINGS).map(([key, setting]) =>
-    [setting.name, valueOf(key, setting)] as const
+    [setting.name, getValue(key, setting)] as const
   );
   return { memoryBytes, ...Object.fromEntries(values) as Record<Setting["name"], number> };
 }

@@ -8,38 +8,58 @@ import { ConfigError } from "./errors.ts";
 import { DEFAULT_CLUSTER_SOURCE, DEFAULT_CLUSTER_TOML } from "./default_cluster.ts";
 import { parseClusterConfig } from "./parse.ts";
 
-/** The configuration file that is used if none is named. */
+/** The default configuration file, relative to the working directory. */
 export const DEFAULT_CONFIG_PATH = "cluster.toml";
-/** No cluster needs a longer file, and a wrong path must not fill the memory. */
+/** Keeps a mistyped path to a huge file from exhausting memory. */
 const MAX_CONFIG_BYTES = 256 * 1024;
 
 /**
- * Reads the configuration at `path`. Without a path it reads `./cluster.toml`, and if that does not exist, the built-in
- * one.
+ * Reads and validates a configuration file. Requires read permission.
  *
- * @throws {ConfigError}
+ * @example
+ * ```ts
+ * import { loadClusterConfig } from "@drafty/drafty";
+ *
+ * if (Deno.permissions.querySync({ name: "read", path: "cluster.toml" }).state === "granted") {
+ *   console.log(loadClusterConfig().clusterId);
+ * }
+ * ```
+ *
+ * @param path defaults to `./cluster.toml`, or to the built-in configuration if that file does not exist
+ * @throws {ConfigError} with code `noConfiguration` if `path` does not exist, or `badConfiguration` if the
+ * file is unreadable, invalid or larger than 256 KiB
  */
 export function loadClusterConfig(path?: string): ClusterConfig {
   const name = path ?? DEFAULT_CONFIG_PATH;
   const bytes = readUpTo(name, MAX_CONFIG_BYTES);
-  if (bytes !== undefined) return parseClusterConfig(textOf(bytes, name), name);
-  // The built-in cluster is not what somebody means whose volume is not mounted.
-  if (isLink(name)) throw new ConfigError(name, "is a link to a file that is not there; mend the link");
+  if (bytes !== undefined) return parseClusterConfig(decodeText(bytes, name), name);
+  // A dangling symlink suggests an unmounted volume, so don't fall back to the built-in configuration.
+  if (isLink(name)) throw new ConfigError(name, "is a dangling symlink; check its target");
   if (path === undefined) return defaultClusterConfig();
   throw new ConfigError(name, "no such file", { code: "noConfiguration" });
 }
 
-/** The built-in configuration, which is the `cluster.toml` that comes with drafty: three nodes on loopback. */
+/**
+ * Returns the built-in configuration: three nodes on localhost.
+ *
+ * @example
+ * ```ts
+ * import { defaultClusterConfig } from "@drafty/drafty";
+ *
+ * const config = { ...defaultClusterConfig(), storageDirectory: "/var/lib/drafty" };
+ * console.log(config.nodes.length); // 3
+ * ```
+ */
 export function defaultClusterConfig(): ClusterConfig {
   return parseClusterConfig(DEFAULT_CLUSTER_TOML, DEFAULT_CLUSTER_SOURCE);
 }
 
-/** The bytes of a file; undefined if it does not exist. Reads a pipe or a device too, but never more than the limit. */
+/** Returns undefined if the file does not exist. The limit also applies to pipes and devices. */
 function readUpTo(path: string, maxBytes: number): Uint8Array | undefined {
   try {
     using file = Deno.openSync(path);
     if (file.statSync().isDirectory) {
-      throw new ConfigError(path, "is a directory; give the path of a file");
+      throw new ConfigError(path, "is a directory; specify a file");
     }
     const buffer = new Uint8Array(maxBytes + 1);
     let length = 0;
@@ -51,9 +71,9 @@ function readUpTo(path: string, maxBytes: number): Uint8Array | undefined {
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return undefined;
     if (error instanceof ConfigError || !(error instanceof Error)) throw error;
-    throw new ConfigError(path, `cannot be read: ${reasonOf(error)}; give a file that can`);
+    throw new ConfigError(path, `cannot be read: ${formatReadError(error)}`);
   }
-  throw new ConfigError(path, `is over ${maxBytes} B long, so it is no cluster.toml; give the path of one`);
+  throw new ConfigError(path, `exceeds the ${maxBytes} B limit for a configuration file; check the path`);
 }
 
 function isLink(path: string): boolean {
@@ -64,27 +84,27 @@ function isLink(path: string): boolean {
   }
 }
 
-function reasonOf(error: Error): string {
+function formatReadError(error: Error): string {
   if (error instanceof Deno.errors.IsADirectory) return "it is a directory";
   if (error instanceof Deno.errors.PermissionDenied) return "permission denied";
-  if (error instanceof Deno.errors.NotCapable) return "this process has no permission to read it";
+  if (error instanceof Deno.errors.NotCapable) return "this process lacks Deno's read permission for it";
   return error.message.split("\n")[0] ?? error.name;
 }
 
-function textOf(bytes: Uint8Array, source: string): string {
+function decodeText(bytes: Uint8Array, source: string): string {
   if (bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf) {
     throw new ConfigError(source, "starts with a byte order mark; save it as UTF-8 without one", { line: 1 });
   }
   const nul = bytes.indexOf(0);
   if (nul >= 0) {
-    throw new ConfigError(source, "holds a NUL byte, so it is no text; save it as UTF-8", {
+    throw new ConfigError(source, "contains a NUL byte; save it as UTF-8 text", {
       line: lineAt(bytes, nul),
     });
   }
   try {
     return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
   } catch {
-    throw new ConfigError(source, "is not UTF-8 text; save it as UTF-8");
+    throw new ConfigError(source, "is not valid UTF-8; save it as UTF-8");
   }
 }
 

@@ -6,4 +6,4 @@
 export * from "./public.ts";
 export type { Table } from "./fields.ts";
 export { tomlRoot } from "./toml_root.ts";
-export { LEAST_MEMORY_BYTES } from "./limits.ts";
+export { MIN_MEMORY_BYTES } from "./limits.ts";

@@ -1,42 +1,42 @@
 /**
- * Turns the text of a `cluster.toml` into a {@linkcode ClusterConfig}, or into an error that says what to change.
+ * Parses and validates `cluster.toml`.
  *
  * @module
  */
 import { MAX_NODE_ID } from "../../packraft/mod.ts";
-import { plainHostOf } from "./addresses/host_normalization.ts";
-import { isAnyAddress } from "./addresses/wildcard_address.ts";
+import { normalizeHost } from "./addresses/host_normalization.ts";
+import { isWildcardAddress } from "./addresses/wildcard_address.ts";
 import type { ClusterConfig, NodeAddress, TlsConfig } from "./cluster_config.ts";
 import { ConfigError } from "./errors.ts";
 import type { Table } from "./fields.ts";
-import { limitsOf } from "./limits.ts";
+import { parseLimits } from "./limits.ts";
 import { SETTINGS } from "./settings.ts";
 import { tomlRoot } from "./toml_root.ts";
 
 const PRESETS = {
-  /** These values were measured: `docs/internals/design/replication.md`. */
-  production: { heartbeatMs: 90, lingerMs: 3_000, hasConsole: false, logsMessages: false, isPolite: false },
-  /** Slow enough to read along: one heartbeat a second, and time to bet on the next leader. */
+  /** See `docs/internals/design/replication.md` for the measurements behind these values. */
+  production: { heartbeatMs: 90, lingerMs: 3_000, consoleEnabled: false, logMessages: false, polite: false },
+  /** Slow enough to follow heartbeats and elections by eye. */
   classroom: {
     heartbeatMs: 1_000,
     electionTimeoutMs: { min: 5_000, max: 10_000 },
     lingerMs: 0,
-    hasConsole: true,
-    logsMessages: true,
-    isPolite: true,
+    consoleEnabled: true,
+    logMessages: true,
+    polite: true,
   },
 } as const satisfies Readonly<Record<string, Preset>>;
 const PRESET_NAMES = Object.keys(PRESETS) as (keyof typeof PRESETS)[];
 
-/** The greatest number of nodes. With each further node, a write has to wait for more of them. */
+/** The maximum cluster size. Larger quorums make writes slower. */
 export const MAX_NODES = 7;
-/** A late or lost heartbeat must not start an election, so a timeout has to cover at least this many heartbeats. */
+/** Keeps a single late or lost heartbeat from triggering an election. */
 const MIN_HEARTBEATS_PER_ELECTION_TIMEOUT = 2.5;
-/** What fits into an envelope and into a redirect. These are limits of packraft; a test compares them. */
+/** packraft's limits for envelopes and redirects. A test keeps them in sync. */
 export const MAX_CLUSTER_ID_BYTES = 64;
 export const MAX_HOST_BYTES = 255;
 const MAX_HEARTBEAT_MS = 10_000;
-/** A node closes a connection after 5 s of silence. A message that was sent just then would be lost. */
+/** Stays below the receiver's 5 s idle timeout, because a message that races with the close is lost. */
 const MAX_LINGER_MS = 4_000;
 const MAX_ELECTION_TIMEOUT_MS = 600_000;
 const MAX_PATH_BYTES = 4_096;
@@ -44,18 +44,26 @@ const MAX_PATH_BYTES = 4_096;
 const MIB = 1024 * 1024;
 const DEFAULT_SEGMENT_BYTES = 64 * MIB;
 const DEFAULT_SNAPSHOT_AFTER_BYTES = 64 * MIB;
-/** Smaller segments would be too many files. Larger ones would be freed too late. */
-const SEGMENT_BYTES = { min: 4_096, max: 1024 * MIB, what: "a whole number of bytes" };
-const SNAPSHOT_AFTER_BYTES = { min: 4_096, max: 1024 * 1024 * MIB, what: "a whole number of bytes" };
+/** Smaller segments mean too many files; larger ones delay reclaiming disk space. */
+const SEGMENT_BYTES = { min: 4_096, max: 1024 * MIB, typeName: "an integer number of bytes" };
+const SNAPSHOT_AFTER_BYTES = { min: 4_096, max: 1024 * 1024 * MIB, typeName: "an integer number of bytes" };
 const DEFAULT_WATCH_HISTORY_BYTES = 8 * MIB;
-const WATCH_HISTORY_BYTES = { min: MIB, max: 1024 * MIB, what: "a whole number of bytes" };
-const PORT = { min: 1, max: 65_535, what: "a port" };
+const WATCH_HISTORY_BYTES = { min: MIB, max: 1024 * MIB, typeName: "an integer number of bytes" };
+const PORT = { min: 1, max: 65_535, typeName: "a port" };
 
 /**
- * Reads a configuration.
+ * Parses and validates a TOML configuration, filling in defaults.
  *
- * @param source the name of the text in errors: the path of the file
- * @throws {ConfigError} for the first mistake, with its line
+ * @example
+ * ```ts
+ * import { parseClusterConfig } from "@drafty/drafty";
+ *
+ * const toml = 'nodes = [{ id = 1, host = "127.0.0.1", peer_port = 8001, client_port = 9001 }]';
+ * console.log(parseClusterConfig(toml, "example.toml").heartbeatMs); // 90
+ * ```
+ *
+ * @param source the file path or label to show in errors
+ * @throws {ConfigError} for the first invalid setting, with its line number
  */
 export function parseClusterConfig(text: string, source: string): ClusterConfig {
   const root = tomlRoot(text, source);
@@ -70,88 +78,91 @@ export function parseClusterConfig(text: string, source: string): ClusterConfig 
   const storage = root.table("storage");
   storage.allowOnly(Object.keys(SETTINGS.storage));
   const heartbeatMs = cluster.has("heartbeat_ms")
-    ? cluster.wholeNumber("heartbeat_ms", {
+    ? cluster.integer("heartbeat_ms", {
       min: 1,
       max: MAX_HEARTBEAT_MS,
-      what: "a whole number of milliseconds",
+      typeName: "an integer number of milliseconds",
     })
     : preset.heartbeatMs;
   return {
     source,
     clusterId: cluster.has("id") ? cluster.text("id", MAX_CLUSTER_ID_BYTES) : "drafty",
-    idPin: cluster.has("expected_uid") ? cluster.clusterUid("expected_uid") : undefined,
+    expectedUid: cluster.has("expected_uid") ? cluster.clusterUid("expected_uid") : undefined,
     heartbeatMs,
-    electionTimeoutMs: electionTimeoutOf(cluster, heartbeatMs, preset),
+    electionTimeoutMs: parseElectionTimeout(cluster, heartbeatMs, preset),
     lingerMs: cluster.has("linger_ms")
-      ? cluster.wholeNumber("linger_ms", {
+      ? cluster.integer("linger_ms", {
         min: 0,
         max: MAX_LINGER_MS,
-        what: "a whole number of milliseconds",
+        typeName: "an integer number of milliseconds",
       })
       : preset.lingerMs,
-    hasConsole: cluster.has("console") ? cluster.flag("console") : preset.hasConsole,
-    logsMessages: cluster.has("log_messages") ? cluster.flag("log_messages") : preset.logsMessages,
-    isPolite: cluster.has("polite") ? cluster.flag("polite") : preset.isPolite,
+    consoleEnabled: cluster.has("console") ? cluster.flag("console") : preset.consoleEnabled,
+    logMessages: cluster.has("log_messages") ? cluster.flag("log_messages") : preset.logMessages,
+    polite: cluster.has("polite") ? cluster.flag("polite") : preset.polite,
     readFrom: cluster.has("read_from") ? cluster.oneOf("read_from", ["leader", "any"]) : "leader",
-    tls: root.has("tls") ? tlsOf(root.table("tls")) : undefined,
-    isInsecure: cluster.has("insecure") && cluster.flag("insecure"),
+    tls: root.has("tls") ? parseTls(root.table("tls")) : undefined,
+    insecure: cluster.has("insecure") && cluster.flag("insecure"),
     tokensFile: access.has("tokens") ? access.text("tokens", MAX_PATH_BYTES) : undefined,
-    limits: limitsOf(root.table("limits")),
+    limits: parseLimits(root.table("limits")),
     watchHistoryBytes: cluster.has("watch_history_bytes")
-      ? cluster.wholeNumber("watch_history_bytes", WATCH_HISTORY_BYTES)
+      ? cluster.integer("watch_history_bytes", WATCH_HISTORY_BYTES)
       : DEFAULT_WATCH_HISTORY_BYTES,
-    storageDirectory: storage.has("directory") ? directoryOf(storage) : "data",
+    storageDirectory: storage.has("directory") ? parseDirectory(storage) : "data",
     segmentBytes: storage.has("segment_bytes")
-      ? storage.wholeNumber("segment_bytes", SEGMENT_BYTES)
+      ? storage.integer("segment_bytes", SEGMENT_BYTES)
       : DEFAULT_SEGMENT_BYTES,
     snapshotAfterBytes: storage.has("snapshot_after_bytes")
-      ? storage.wholeNumber("snapshot_after_bytes", SNAPSHOT_AFTER_BYTES)
+      ? storage.integer("snapshot_after_bytes", SNAPSHOT_AFTER_BYTES)
       : DEFAULT_SNAPSHOT_AFTER_BYTES,
-    nodes: nodesOf(root, source),
+    nodes: parseNodes(root, source),
   };
 }
 
-function electionTimeoutOf(
+function parseElectionTimeout(
   cluster: Table,
   heartbeatMs: number,
-  { electionTimeoutMs: usual }: Preset,
+  { electionTimeoutMs: defaultValue }: Preset,
 ): ClusterConfig["electionTimeoutMs"] {
   const key = "election_timeout_ms";
-  const least = Math.ceil(heartbeatMs * MIN_HEARTBEATS_PER_ELECTION_TIMEOUT);
-  // Without a value, the timeout follows from the heartbeat: for the default of 90 ms it is [225, 270].
-  if (!cluster.has(key) && usual !== undefined && usual.min >= least) return usual;
-  if (!cluster.has(key)) return { min: least, max: Math.ceil(heartbeatMs * 3) };
-  const [min, max] = cluster.pair(key, {
+  const minimum = Math.ceil(heartbeatMs * MIN_HEARTBEATS_PER_ELECTION_TIMEOUT);
+  // The default is derived from the heartbeat interval: [225, 270] for 90 ms.
+  if (!cluster.has(key) && defaultValue !== undefined && defaultValue.min >= minimum) return defaultValue;
+  if (!cluster.has(key)) return { min: minimum, max: Math.ceil(heartbeatMs * 3) };
+  const [min, max] = cluster.integerPair(key, {
     min: 1,
     max: MAX_ELECTION_TIMEOUT_MS,
-    what: "a whole number of milliseconds",
+    typeName: "an integer number of milliseconds",
   });
-  if (min < least) {
-    throw cluster.wrong(
+  if (min < minimum) {
+    throw cluster.invalid(
       key,
-      `starts below ${MIN_HEARTBEATS_PER_ELECTION_TIMEOUT} × heartbeat_ms; give a minimum of ${least} or more`,
+      `starts below ${MIN_HEARTBEATS_PER_ELECTION_TIMEOUT} × heartbeat_ms; the minimum must be at least ${minimum}`,
     );
   }
   if (max <= min) {
-    throw cluster.wrong(key, "leaves no room for chance; give a maximum above the minimum, best twice it");
+    throw cluster.invalid(
+      key,
+      "cannot be randomized; the maximum must exceed the minimum, ideally by a factor of 2",
+    );
   }
   return { min, max };
 }
 
-function directoryOf(storage: Table): string {
+function parseDirectory(storage: Table): string {
   const path = storage.text("directory", MAX_PATH_BYTES);
-  // It would be made, and whoever removes it with "rm -r ~" removes far more.
+  // This would create a directory named "~", which invites a disastrous "rm -r ~".
   if (!/^~(\/|$)/.test(path)) return path;
-  throw storage.wrong("directory", "begins with ~, which only a shell understands; give the whole path");
+  throw storage.invalid("directory", "starts with ~, which only a shell expands; use an absolute path");
 }
 
-function tlsOf(table: Table): TlsConfig {
+function parseTls(table: Table): TlsConfig {
   table.allowOnly(Object.keys(SETTINGS.tls));
   const [given, missing] = table.has("cert") ? ["cert", "key"] : ["key", "cert"];
   if (table.has(given) && !table.has(missing)) {
     throw table.missing(
       missing,
-      `a certificate and its key belong together: give the path of its ${missing} too`,
+      "cert and key must be set together",
     );
   }
   return {
@@ -163,28 +174,30 @@ function tlsOf(table: Table): TlsConfig {
   };
 }
 
-function nodesOf(root: Table, source: string): NodeAddress[] {
+function parseNodes(root: Table, source: string): NodeAddress[] {
   const tables = root.tables("nodes");
   if (tables.length === 0) {
-    throw new ConfigError(source, "there are no nodes; give at least one [[nodes]] table");
+    throw new ConfigError(source, "no nodes configured; add at least one [[nodes]] table");
   }
   if (tables.length > MAX_NODES) {
-    throw new ConfigError(source, `there are ${tables.length} nodes; give at most ${MAX_NODES}`);
+    throw new ConfigError(source, `too many nodes: ${tables.length}; the limit is ${MAX_NODES}`);
   }
   const users = new Map<string, string>();
   const ids = new Map<number, string>();
   return tables.map((table) => {
-    const node = nodeOf(table);
+    const node = parseNode(table);
     const sameId = ids.get(node.id);
-    if (sameId !== undefined) throw table.wrong("id", `is the id of ${sameId} too; give each node its own`);
+    if (sameId !== undefined) {
+      throw table.invalid("id", `is already used by ${sameId}; node IDs must be unique`);
+    }
     ids.set(node.id, table.path);
     const ports = { peer_port: node.peerPort, client_port: node.clientPort, http_port: node.httpPort };
     for (const [key, port] of Object.entries(ports)) {
       if (port === undefined) continue;
-      const address = `${plainHostOf(node.host)} ${port}`;
+      const address = `${normalizeHost(node.host)} ${port}`;
       const user = users.get(address);
       if (user !== undefined) {
-        throw table.wrong(key, `on ${node.host} is ${user} too; give each its own port`);
+        throw table.invalid(key, `on ${node.host} conflicts with ${user}; use a different port`);
       }
       users.set(address, `${table.path}.${key}`);
     }
@@ -192,57 +205,56 @@ function nodesOf(root: Table, source: string): NodeAddress[] {
   });
 }
 
-function nodeOf(table: Table): NodeAddress {
+function parseNode(table: Table): NodeAddress {
   table.allowOnly(Object.keys(SETTINGS.nodes));
   return {
-    id: table.wholeNumber("id", { min: 1, max: MAX_NODE_ID, what: "a node id" }),
-    host: findableHostOf(table),
-    ...(table.has("listen") ? { listen: hostOf(table, "listen") } : {}),
-    peerPort: table.wholeNumber("peer_port", PORT),
-    clientPort: table.wholeNumber("client_port", PORT),
-    ...(table.has("http_port") ? { httpPort: table.wholeNumber("http_port", PORT) } : {}),
+    id: table.integer("id", { min: 1, max: MAX_NODE_ID, typeName: "a node id" }),
+    host: parseAdvertisedHost(table),
+    ...(table.has("listen") ? { listen: parseHost(table, "listen") } : {}),
+    peerPort: table.integer("peer_port", PORT),
+    clientPort: table.integer("client_port", PORT),
+    ...(table.has("http_port") ? { httpPort: table.integer("http_port", PORT) } : {}),
   };
 }
 
-function findableHostOf(table: Table): string {
-  const host = hostOf(table, "host");
-  if (!isAnyAddress(host)) return host;
-  throw table.wrong(
+function parseAdvertisedHost(table: Table): string {
+  const host = parseHost(table, "host");
+  if (!isWildcardAddress(host)) return host;
+  throw table.invalid(
     "host",
-    `is every address of a machine, so that each node would find itself there; give the one at which the others ` +
-      `find it, and beside it listen = "${host}"`,
+    `is a wildcard address; use one that other nodes can reach, and add listen = "${host}"`,
   );
 }
 
-function hostOf(table: Table, key: "host" | "listen"): string {
+function parseHost(table: Table, key: "host" | "listen"): string {
   const host = table.text(key, MAX_HOST_BYTES);
   if (/^[^:]+(:\d+){1,2}$/.test(host)) {
-    throw table.wrong(
+    throw table.invalid(
       key,
-      "has a port in it; give the host alone and the ports as peer_port and client_port",
+      "must not include a port; use peer_port and client_port",
     );
   }
   const isName = /^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$/.test(host);
   const isIpv6 = /^[0-9A-Fa-f:.]+$/.test(host) && URL.canParse(`http://[${host}]`);
-  // Systems fill in what is left out: 192.168.1 would be the machine 192.168.0.1.
-  const isBadIpv4 = /^[\d.]+$/.test(host) && !isAnyAddress(host) &&
+  // Resolvers expand abbreviated addresses: 192.168.1 would mean 192.168.0.1.
+  const isBadIpv4 = /^[\d.]+$/.test(host) && !isWildcardAddress(host) &&
     !/^((25[0-5]|(2[0-4]|1?\d)?\d)(\.|$)){4}$/.test(host);
   if ((!isName && !isIpv6) || isBadIpv4) {
-    throw table.wrong(
+    throw table.invalid(
       key,
-      'is no host name or IP address; give one such as "127.0.0.1" or "node1.example"',
+      'must be a host name or IP address, such as "127.0.0.1" or "node1.example"',
     );
   }
   return host;
 }
 
-/** Groups of settings that belong together. A setting in the file overrides that of the preset. */
+/** A named set of defaults, which explicit settings override. */
 type Preset =
   & Pick<
     ClusterConfig,
-    "heartbeatMs" | "lingerMs" | "hasConsole" | "logsMessages" | "isPolite"
+    "heartbeatMs" | "lingerMs" | "consoleEnabled" | "logMessages" | "polite"
   >
   & {
-    /** By default the timeouts follow from the heartbeat. */
+    /** Derived from the heartbeat interval if omitted. */
     readonly electionTimeoutMs?: ClusterConfig["electionTimeoutMs"];
   };

@@ -1,10 +1,10 @@
 /**
- * The configuration of a cluster: `cluster.toml`, read and checked.
+ * The public API for loading and validating `cluster.toml`.
  *
  * @module
  */
 export { type ClusterConfig, type NodeAddress, nodeAddress, type TlsConfig } from "./cluster_config.ts";
-export { ConfigError, type ConfigErrorCode, type ConfigPlace } from "./errors.ts";
+export { ConfigError, type ConfigErrorCode, type ConfigErrorDetails } from "./errors.ts";
 export { DEFAULT_CLUSTER_SOURCE, DEFAULT_CLUSTER_TOML } from "./default_cluster.ts";
 export { DEFAULT_LIMITS, type Limits } from "./limits.ts";
 export { DEFAULT_CONFIG_PATH, defaultClusterConfig, loadClusterConfig } from "./load.ts";

@@ -1,17 +1,20 @@
 /**
- * What secrets look like. People put them in the place of their paths, and errors repeat what was given.
+ * Detects and redacts secrets. Users sometimes paste one where a path is expected, and errors echo their
+ * input.
  *
- * This file imports nothing: the command line loads it for every command.
+ * This file has no imports, because the CLI loads it for every command.
  *
  * @module
  */
 
-/** How every token begins. Programs that look for secrets where none should be can find this. */
-export const TOKEN_START = "drafty_";
+/** Lets secret scanners recognize leaked tokens. */
+export const TOKEN_PREFIX = "drafty_";
 
-/** 32 random bytes in base64 follow. They have a capital, which a long name of a directory or a cluster has not. */
-const TOKEN = `${TOKEN_START}(?=[\\w-]*[A-Z])[\\w-]{43}`;
-/** In PEM, as the base64 in that, or as the base64 of that. Base64 has digits and no "_", unlike most long paths. */
+/** 32 random bytes in base64url. Requiring a capital letter excludes typical directory and cluster names. */
+const TOKEN = `${TOKEN_PREFIX}(?=[\\w-]*[A-Z])[\\w-]{43}`;
+/**
+ * Matches PEM, a bare PEM body, or base64-encoded PEM. Unlike most long paths, base64 has digits and no "_".
+ */
 const PRIVATE_KEY = /-BEGIN .*PRIVATE KEY|^(?=\D*\d)(M[CEHI]|LS0t)[A-Za-z\d+/=\s]{60,}$/;
 
 /** Whether a value is a token or a private key. */
@@ -19,6 +22,6 @@ export function isSecret(value: unknown): boolean {
   return typeof value === "string" && (new RegExp(`^${TOKEN}$`).test(value) || PRIVATE_KEY.test(value));
 }
 
-export function withoutTokens(text: string): string {
-  return text.replaceAll(new RegExp(`${TOKEN}[\\w-]*`, "g"), "(a token)");
+export function redactTokens(text: string): string {
+  return text.replaceAll(new RegExp(`${TOKEN}[\\w-]*`, "g"), "(redacted token)");
 }

@@ -1,15 +1,14 @@
 /**
  * Finds the line of each TOML key and table for error messages, because the parser does not report positions.
  *
- * A path joins the keys from the root by dots. An element of an array of tables has its number, from 1:
- * `nodes[2].peer_port`. A key inside an inline table counts as the key that holds that table.
+ * Paths are dotted, and arrays of tables are indexed from 1: `nodes[2].peer_port`. Keys in an inline table
+ * resolve to the line of the enclosing key.
  *
  * @module
  */
 
-/** The lines of a text, from 1. */
 export interface TomlLines {
-  /** The line of `path`. If it has none, the line of the nearest table around it, or 1. */
+  /** The 1-based line of `path`, falling back to its nearest enclosing table and then to 1. */
   lineOf(path: string): number;
 }
 
@@ -27,7 +26,7 @@ export function tomlLines(text: string): TomlLines {
     if (skip.isInside) return skip.follow(content);
     const header = HEADER.exec(content);
     if (header !== null) {
-      table = plainKey(header[2] ?? "");
+      table = normalizeKey(header[2] ?? "");
       if (header[1] === "[[") {
         const count = (counts.get(table) ?? 0) + 1;
         counts.set(table, count);
@@ -38,7 +37,7 @@ export function tomlLines(text: string): TomlLines {
     }
     const key = KEY.exec(content);
     if (key === null) return;
-    lines.set((table === "" ? "" : table + ".") + plainKey(key[1] ?? ""), line);
+    lines.set((table === "" ? "" : table + ".") + normalizeKey(key[1] ?? ""), line);
     skip.follow(content.slice(key[0].length));
   });
 
@@ -53,7 +52,7 @@ export function tomlLines(text: string): TomlLines {
   };
 }
 
-/** Finds the end of a value that takes several lines: a multi-line string, or an array in brackets. */
+/** Skips multi-line strings and arrays. */
 class ValueSkipper {
   #depth = 0;
   #quote: '"""' | "'''" | undefined;
@@ -98,7 +97,7 @@ function endOfString(text: string, start: number): number {
   return text.length;
 }
 
-function plainKey(key: string): string {
+function normalizeKey(key: string): string {
   return key.split(".").map((part) => part.trim().replace(/^(["'])(.*)\1$/, "$2")).join(".");
 }
 

@@ -5,22 +5,27 @@
  */
 export {
   type ClusterReports,
-  clusterReports,
+  fetchClusterReports,
   fetchReport,
   MAX_WAIT_MS,
   type NodeReport,
   type Target,
 } from "./explain/cluster_reports.ts";
-export { clusterStatuses, type NodeStatus, statusesOf, statusOf } from "./explain/node_status.ts";
+export {
+  fetchClusterStatuses,
+  fetchNodeStatus,
+  type NodeStatus,
+  toNodeStatuses,
+} from "./explain/node_status.ts";
 export { explainCluster, explainNode } from "./explain/explanation.ts";
 export {
+  adviseUnreachable,
+  diagnoseUnreachable,
   isRejection,
   REJECTION_LABELS,
-  remedyOf,
-  silenceAt,
-  SILENCES,
+  UNREACHABLE_MESSAGES,
 } from "./explain/unreachable_reason.ts";
-export { OBSTACLE_WORDS } from "./explain/write_blocks.ts";
-export { unreadinessOf } from "./explain/readiness.ts";
-export { jsonFrom, textOf } from "./explain/json.ts";
+export { WRITE_BLOCK_MESSAGES } from "./explain/write_blocks.ts";
+export { explainNotReady } from "./explain/readiness.ts";
+export { toJsonValue, tryDecodeUtf8 } from "./explain/json.ts";
 export type { ClusterAdviser } from "./explain/advice.ts";

@@ -1,6 +1,6 @@
 /**
- * The keys and values of Deno KV as bytes: tuple keys, V8's values and numbers of 64 bits. These are plain functions
- * that run in any engine.
+ * Deno KV's encodings: tuple keys, V8-serialized values and unsigned 64-bit integers. They work in any
+ * JavaScript engine.
  *
  * @module
  */
@@ -8,9 +8,9 @@ export {
   decodeTupleKey,
   encodeTupleKey,
   type KeyPart,
-  prefixRangeOf,
-  tupleIn,
+  tryDecodeTupleKey,
   type TupleKey,
+  tuplePrefixRange,
 } from "./tuple_key.ts";
 export { decodeU64, encodeU64, MAX_U64 } from "./u64.ts";
 export { decodeV8Number, encodeV8Number } from "./v8_numbers.ts";

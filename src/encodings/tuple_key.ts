@@ -1,14 +1,13 @@
 /**
- * Tuple keys in the bytes of Deno KV, which are those of FoundationDB's tuple layer. The bytes are ordered as the
- * tuples are, part by part: bytes, text, BigInts, numbers, booleans. A tuple comes before longer ones that begin with
- * it.
+ * Deno KV's order-preserving key encoding, which is FoundationDB's tuple layer. Keys sort part by part, with
+ * types in the order listed below. A tuple sorts before any longer tuple that it is a prefix of.
  *
  * ```
- * bytes    01, the bytes with each 00 as 00 ff, 00
- * text     02, UTF-8 with each 00 as 00 ff, 00
- * bigint   14 + n, the magnitude in n bytes, big-endian; if negative 14 - n, and its ones' complement; n to 8
- *          longer: 1d, n, magnitude; if negative 0b and both of them complemented; n to 255
- * number   21, IEEE 754, big-endian, the sign bit flipped; if negative all bits
+ * bytes    01, the bytes with 00 escaped as 00 ff, 00
+ * string   02, UTF-8 with 00 escaped as 00 ff, 00
+ * bigint   n ≤ 8:   14 + n, the n-byte big-endian magnitude; if negative, 14 - n and its ones' complement
+ *          n ≤ 255: 1d, n, magnitude; if negative, 0b and both complemented
+ * number   21, big-endian IEEE 754 with the sign bit flipped; if negative, all bits flipped
  * boolean  26 for false, 27 for true
  * ```
  *
@@ -16,9 +15,9 @@
  */
 import { ByteWriter } from "../../packraft/mod.ts";
 
-/** A part of a key. */
+/** One element of a {@linkcode TupleKey}. */
 export type KeyPart = Uint8Array | string | number | bigint | boolean;
-/** A key of Deno KV. Keys are ordered by their parts. */
+/** A Deno KV key, such as `["users", 42]`. Keys sort part by part. */
 export type TupleKey = readonly KeyPart[];
 
 const BYTES = 0x01;
@@ -29,7 +28,7 @@ const LONG_POSITIVE = 0x1d;
 const NUMBER = 0x21;
 const FALSE = 0x26;
 const TRUE = 0x27;
-/** Ends bytes and text. Where this byte occurs within them, an `ESCAPED` follows it. */
+/** Terminates bytes and strings. A literal 0x00 is followed by `ESCAPED`. */
 const END = 0x00;
 const ESCAPED = 0xff;
 const SHORT_INTEGER_BYTES = 8;
@@ -39,14 +38,32 @@ const KEY_BYTES = 64;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Throws a `TypeError` in Deno's words if a part has a type that keys cannot have. */
+/**
+ * Encodes a key as Deno KV does. Encoded keys sort in the same order as their tuples.
+ *
+ * @example
+ * ```ts
+ * console.log(encodeTupleKey(["a", true]).toHex()); // 02610027
+ * ```
+ *
+ * @throws {TypeError} if a part has an unsupported type or is a bigint of more than 255 bytes
+ */
 export function encodeTupleKey(key: TupleKey): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter(KEY_BYTES);
   for (const part of key) writePart(writer, part);
   return writer.finish();
 }
 
-/** Throws a `TypeError` if the bytes are no tuple. */
+/**
+ * Decodes a Deno KV key.
+ *
+ * @example
+ * ```ts
+ * console.log(decodeTupleKey(Uint8Array.fromHex("02610027"))); // [ "a", true ]
+ * ```
+ *
+ * @throws {TypeError} if the bytes are not a valid tuple
+ */
 export function decodeTupleKey(bytes: Uint8Array): KeyPart[] {
   const reader = new TupleReader(bytes);
   const parts: KeyPart[] = [];
@@ -54,8 +71,8 @@ export function decodeTupleKey(bytes: Uint8Array): KeyPart[] {
   return parts;
 }
 
-/** The same; undefined if the bytes are no tuple. The store takes any bytes for a key, and a client may send such. */
-export function tupleIn(bytes: Uint8Array): KeyPart[] | undefined {
+/** Returns undefined for an invalid tuple. Clients can store arbitrary bytes as keys. */
+export function tryDecodeTupleKey(bytes: Uint8Array): KeyPart[] | undefined {
   try {
     return decodeTupleKey(bytes);
   } catch {
@@ -63,8 +80,8 @@ export function tupleIn(bytes: Uint8Array): KeyPart[] | undefined {
   }
 }
 
-/** The range of all longer keys that begin with the parts of `prefix`: from `from` on and before `before`. */
-export function prefixRangeOf(
+/** The half-open range of all keys that extend the encoded tuple `prefix`, excluding `prefix` itself. */
+export function tuplePrefixRange(
   prefix: Uint8Array,
 ): { readonly from: Uint8Array; readonly before: Uint8Array } {
   const from = new Uint8Array(prefix.length + 1);
@@ -105,11 +122,11 @@ function writeEscaped(writer: ByteWriter, tag: number, bytes: Uint8Array): void 
 
 function writeNumber(writer: ByteWriter, value: number): void {
   const bytes = new Uint8Array(8);
-  // A NaN can have several bit patterns. The engine must not choose, because the bits are a part of the key.
+  // Canonicalize NaN, so that the key does not depend on the engine's bit pattern.
   if (Number.isNaN(value)) bytes.set([0x7f, 0xf8]);
   else new DataView(bytes.buffer).setFloat64(0, value);
   writer.u8(NUMBER);
-  writer.raw(withSignFlipped(bytes, isNegative(bytes)));
+  writer.raw(flipSign(bytes, isNegative(bytes)));
 }
 
 function isNegative(bytes: Uint8Array): boolean {
@@ -117,16 +134,16 @@ function isNegative(bytes: Uint8Array): boolean {
 }
 
 /**
- * Changes `bytes` in place. For a negative number it flips all bits, because there the greater magnitude comes first.
+ * Modifies `bytes` in place. Negative numbers have all bits flipped, so that larger magnitudes sort first.
  */
-function withSignFlipped(bytes: Uint8Array, isAllFlipped: boolean): Uint8Array {
-  if (isAllFlipped) return complemented(bytes);
+function flipSign(bytes: Uint8Array, isAllFlipped: boolean): Uint8Array {
+  if (isAllFlipped) return complement(bytes);
   bytes[0] = (bytes[0] ?? 0) ^ 0x80;
   return bytes;
 }
 
-/** Changes `bytes` in place. */
-function complemented(bytes: Uint8Array): Uint8Array {
+/** Modifies `bytes` in place. */
+function complement(bytes: Uint8Array): Uint8Array {
   for (let i = 0; i < bytes.length; i++) bytes[i] = ~(bytes[i] ?? 0);
   return bytes;
 }
@@ -135,7 +152,7 @@ function writeInteger(writer: ByteWriter, value: bigint): void {
   if (value === 0n) return writer.u8(ZERO);
   const isBelowZero = value < 0n;
   const magnitude = (isBelowZero ? -value : value).toString(16);
-  const bytes = bytesOfHex(magnitude.length % 2 === 0 ? magnitude : `0${magnitude}`);
+  const bytes = decodeHex(magnitude.length % 2 === 0 ? magnitude : `0${magnitude}`);
   const { length } = bytes;
   if (length > LONGEST_INTEGER_BYTES) {
     throw new TypeError(`BigUint requires more than ${LONGEST_INTEGER_BYTES} bytes to be represented`);
@@ -145,10 +162,10 @@ function writeInteger(writer: ByteWriter, value: bigint): void {
     writer.u8(isBelowZero ? LONG_NEGATIVE : LONG_POSITIVE);
     writer.u8(isBelowZero ? length ^ 0xff : length);
   }
-  writer.raw(isBelowZero ? complemented(bytes) : bytes);
+  writer.raw(isBelowZero ? complement(bytes) : bytes);
 }
 
-function bytesOfHex(digits: string): Uint8Array {
+function decodeHex(digits: string): Uint8Array {
   return Uint8Array.from({ length: digits.length / 2 }, (_, i) => {
     return Number.parseInt(digits.slice(2 * i, 2 * i + 2), 16);
   });
@@ -156,14 +173,14 @@ function bytesOfHex(digits: string): Uint8Array {
 
 class TupleReader {
   readonly #bytes: Uint8Array;
-  #at = 0;
+  #offset = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
   }
 
   get isAtEnd(): boolean {
-    return this.#at >= this.#bytes.length;
+    return this.#offset >= this.#bytes.length;
   }
 
   part(): KeyPart {
@@ -185,20 +202,20 @@ class TupleReader {
         return this.#magnitude(this.#byte(), false);
     }
     const length = Math.abs(tag - ZERO);
-    if (length > SHORT_INTEGER_BYTES) throw this.#broken(`${tag} begins no part`);
+    if (length > SHORT_INTEGER_BYTES) throw this.#malformed(`unknown tag ${tag}`);
     return tag < ZERO ? -this.#magnitude(length, true) : this.#magnitude(length, false);
   }
 
   #byte(): number {
-    const byte = this.#bytes[this.#at++];
-    if (byte === undefined) throw this.#broken("a part is cut short");
+    const byte = this.#bytes[this.#offset++];
+    if (byte === undefined) throw this.#malformed("truncated key part");
     return byte;
   }
 
   #take(count: number): Uint8Array {
-    const bytes = new Uint8Array(this.#bytes.subarray(this.#at, this.#at + count)); // a copy, also of a Buffer
-    if (bytes.length < count) throw this.#broken("a part is cut short");
-    this.#at += count;
+    const bytes = new Uint8Array(this.#bytes.subarray(this.#offset, this.#offset + count)); // Buffer.slice() would not copy
+    if (bytes.length < count) throw this.#malformed("truncated key part");
+    this.#offset += count;
     return bytes;
   }
 
@@ -207,8 +224,8 @@ class TupleReader {
     for (;;) {
       const byte = this.#byte();
       if (byte === END) {
-        if (this.#bytes[this.#at] !== ESCAPED) return Uint8Array.from(bytes);
-        this.#at++;
+        if (this.#bytes[this.#offset] !== ESCAPED) return Uint8Array.from(bytes);
+        this.#offset++;
       }
       bytes.push(byte);
     }
@@ -216,18 +233,20 @@ class TupleReader {
 
   #number(): number {
     const bytes = this.#take(8);
-    withSignFlipped(bytes, !isNegative(bytes));
+    flipSign(bytes, !isNegative(bytes));
     return new DataView(bytes.buffer).getFloat64(0);
   }
 
   #magnitude(length: number, isComplemented: boolean): bigint {
     const bytes = this.#take(length);
     let value = 0n;
-    for (const byte of isComplemented ? complemented(bytes) : bytes) value = value << 8n | BigInt(byte);
+    for (const byte of isComplemented ? complement(bytes) : bytes) value = value << 8n | BigInt(byte);
     return value;
   }
 
-  #broken(why: string): TypeError {
-    return new TypeError(`these ${this.#bytes.length} B are no tuple key: ${why}, at ${this.#at - 1}`);
+  #malformed(reason: string): TypeError {
+    return new TypeError(
+      `invalid tuple key (${this.#bytes.length} B): ${reason} at offset ${this.#offset - 1}`,
+    );
   }
 }

@@ -1,41 +1,43 @@
 /**
- * Reads the parts of V8's value format: tags, varints, numbers and texts. It checks each length before it uses it.
+ * A bounds-checked reader for the primitives of V8's serialization format: tags, varints, numbers and
+ * strings.
  *
  * @module
  */
 import { NEWEST_VERSION, OLDEST_VERSION, TAG } from "./v8_tags.ts";
 
 const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
-/** How many characters become text in one call. An engine may refuse a call with more arguments. */
-const CHARACTERS_AT_ONCE = 4_096;
+/** Keeps `String.fromCharCode` calls below the engine's argument limit. */
+const DECODE_CHUNK_LENGTH = 4_096;
 const MAX_VARINT_BYTES = 8;
-/** Each byte as two digits. */
 const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
 
 export class V8Input {
   readonly version: number;
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
-  #at = 0;
+  #offset = 0;
 
-  /** Throws if the bytes do not begin like a value of V8. */
+  /** Throws if the version header is missing or unsupported. */
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    if (bytes[0] !== TAG.version) throw this.broken("it does not begin with a version");
-    this.#at = 1;
+    if (bytes[0] !== TAG.version) throw this.malformed("missing version header");
+    this.#offset = 1;
     this.version = this.varint();
     if (this.version < OLDEST_VERSION || this.version > NEWEST_VERSION) {
-      throw this.broken(`its version is ${this.version}, not ${OLDEST_VERSION} to ${NEWEST_VERSION}`);
+      throw this.malformed(
+        `unsupported version ${this.version} (expected ${OLDEST_VERSION} to ${NEWEST_VERSION})`,
+      );
     }
   }
 
   get remaining(): number {
-    return this.#bytes.length - this.#at;
+    return this.#bytes.length - this.#offset;
   }
 
-  broken(why: string): TypeError {
-    return new TypeError(`these ${this.#bytes.length} B are no value of V8: ${why}, at ${this.#at}`);
+  malformed(reason: string): TypeError {
+    return new TypeError(`invalid V8 value (${this.#bytes.length} B): ${reason} at offset ${this.#offset}`);
   }
 
   /** The next tag. Skips padding. */
@@ -49,9 +51,9 @@ export class V8Input {
 
   /** Skips the next tag if it equals `tag`. Returns whether it did. */
   skipTag(tag: number): boolean {
-    const start = this.#at;
+    const start = this.#offset;
     if (this.remaining > 0 && this.tag() === tag) return true;
-    this.#at = start;
+    this.#offset = start;
     return false;
   }
 
@@ -64,7 +66,7 @@ export class V8Input {
       if (byte < 0x80) return value;
       scale *= 0x80;
     }
-    throw this.broken("a number is too long");
+    throw this.malformed("varint too long");
   }
 
   int32(): number {
@@ -88,7 +90,7 @@ export class V8Input {
 
   /** The next `count` bytes, as a copy. */
   raw(count: number): Uint8Array<ArrayBuffer> {
-    return new Uint8Array(this.view(count)); // a copy, also of a Buffer
+    return new Uint8Array(this.view(count)); // Buffer.slice() would not copy
   }
 
   /** The next `count` bytes, without copying. */
@@ -97,7 +99,7 @@ export class V8Input {
     return this.#bytes.subarray(start, start + count);
   }
 
-  /** The number that follows `tag`, which has been read; undefined if `tag` begins no number. */
+  /** Reads the number after `tag`; undefined if `tag` is not a numeric tag. */
   number(tag: number): number | bigint | undefined {
     switch (tag) {
       case TAG.int32:
@@ -111,7 +113,7 @@ export class V8Input {
     }
   }
 
-  /** The text that follows `tag`, which has been read; undefined if `tag` begins no text. Skips what exceeds `maxBytes`. */
+  /** Reads the string after `tag`, truncated to `maxBytes`; undefined if `tag` is not a string tag. */
   text(tag: number, maxBytes = Infinity): string | undefined {
     switch (tag) {
       case TAG.latin1:
@@ -126,11 +128,11 @@ export class V8Input {
   }
 
   #characters(count: number, width: 1 | 2, maxBytes: number): string {
-    if (!Number.isInteger(count)) throw this.broken("a text ends within a character");
+    if (!Number.isInteger(count)) throw this.malformed("UTF-16 string with an odd byte length");
     let at = this.#skip(count * width);
     let text = "";
-    for (let left = Math.min(count, Math.floor(maxBytes / width)); left > 0; left -= CHARACTERS_AT_ONCE) {
-      const units = new Array<number>(Math.min(left, CHARACTERS_AT_ONCE));
+    for (let left = Math.min(count, Math.floor(maxBytes / width)); left > 0; left -= DECODE_CHUNK_LENGTH) {
+      const units = new Array<number>(Math.min(left, DECODE_CHUNK_LENGTH));
       for (let i = 0; i < units.length; i++, at += width) {
         units[i] = width === 1 ? this.#view.getUint8(at) : this.#view.getUint16(at, true);
       }
@@ -139,18 +141,17 @@ export class V8Input {
     return text;
   }
 
-  /** The next byte. Throws if there is none. */
   byte(): number {
-    const byte = this.#bytes[this.#at];
-    if (byte === undefined) throw this.broken("it is cut short");
-    this.#at++;
+    const byte = this.#bytes[this.#offset];
+    if (byte === undefined) throw this.malformed("unexpected end of input");
+    this.#offset++;
     return byte;
   }
 
   #skip(count: number): number {
-    if (count > this.remaining) throw this.broken(`${count} B are due where ${this.remaining} are left`);
-    const start = this.#at;
-    this.#at += count;
+    if (count > this.remaining) throw this.malformed(`expected ${count} B but only ${this.remaining} remain`);
+    const start = this.#offset;
+    this.#offset += count;
     return start;
   }
 }

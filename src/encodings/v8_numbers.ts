@@ -1,5 +1,5 @@
 /**
- * Reads single numbers in V8's value format. A store that adds them up needs nothing else of the format.
+ * Encodes and decodes single V8-serialized numbers, which is all that atomic sums need of the format.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import { V8Input } from "./v8_input.ts";
 import { V8Output } from "./v8_output.ts";
 import { TAG } from "./v8_tags.ts";
 
-/** The number or BigInt in these bytes; undefined if they hold anything else. */
+/** Returns undefined unless the bytes encode a number or bigint. */
 export function decodeV8Number(bytes: Uint8Array): number | bigint | undefined {
   try {
     const input = new V8Input(bytes);

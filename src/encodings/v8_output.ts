@@ -1,18 +1,18 @@
 /**
- * Writes the parts of V8's value format: tags, varints, numbers and texts.
+ * Writes the primitives of V8's serialization format: tags, varints, numbers and strings.
  *
  * @module
  */
 import { ByteWriter } from "../../packraft/mod.ts";
 import { TAG, WRITTEN_VERSION } from "./v8_tags.ts";
 
-const FIRST_BYTES = 64;
+const INITIAL_BUFFER_BYTES = 64;
 const BIGINT_DIGIT_BYTES = 8;
 const scratch = new DataView(new ArrayBuffer(8));
 const scratchBytes = new Uint8Array(scratch.buffer);
 
 export class V8Output {
-  readonly #writer = new ByteWriter(FIRST_BYTES);
+  readonly #writer = new ByteWriter(INITIAL_BUFFER_BYTES);
 
   constructor() {
     this.#writer.u8(TAG.version);
@@ -40,7 +40,7 @@ export class V8Output {
     this.#writer.raw(scratchBytes);
   }
 
-  /** Writes a number with its tag. As in V8, whole numbers of 32 bits take few bytes. */
+  /** Writes a tagged number. As in V8, int32 values become zigzag varints. */
   number(value: number): void {
     if (value === (value | 0) && !Object.is(value, -0)) {
       this.tag(TAG.int32);
@@ -52,8 +52,8 @@ export class V8Output {
   }
 
   /**
-   * Writes no tag, because there are two for BigInts. First come the sign and the byte count, then the magnitude,
-   * lowest byte first.
+   * Writes the sign and byte count, then the little-endian magnitude. The caller writes the primitive or
+   * boxed tag.
    */
   bigint(value: bigint): void {
     const isNegative = value < 0n;
@@ -67,17 +67,17 @@ export class V8Output {
     }
   }
 
-  /** Writes a text with its tag. */
+  /** Writes a tagged string. */
   text(text: string): void {
     const { length } = text;
-    const latin1 = latin1Of(text);
+    const latin1 = tryEncodeLatin1(text);
     if (latin1 !== undefined) {
       this.tag(TAG.latin1);
       this.varint(length);
       return this.raw(latin1);
     }
     const byteCount = 2 * length;
-    // V8 reads two bytes at a time, and they must begin at an even position.
+    // V8 requires UTF-16 data to be 2-byte aligned.
     if ((this.#writer.length + 1 + varintBytes(byteCount)) % 2 === 1) this.tag(TAG.padding);
     this.tag(TAG.utf16);
     this.varint(byteCount);
@@ -91,8 +91,8 @@ export class V8Output {
   }
 }
 
-/** The text with one byte for each character; undefined if a character needs more. */
-function latin1Of(text: string): Uint8Array | undefined {
+/** Returns undefined if a character is outside Latin-1. */
+function tryEncodeLatin1(text: string): Uint8Array | undefined {
   const bytes = new Uint8Array(text.length);
   for (let i = 0; i < text.length; i++) {
     const unit = text.charCodeAt(i);

@@ -113,7 +113,7 @@ class Formatter {
 
   #reference(): void {
     const referent = this.#referents[this.#input.varint()];
-    if (referent === undefined) throw this.#input.broken("dangling reference");
+    if (referent === undefined) throw this.#input.malformed("dangling reference");
     if (referent instanceof Uint8Array) this.#buffer(referent);
     else if (referent.end === undefined) this.#writeNonJson("[Circular]");
     else this.#write(this.#output.slice(referent.start, referent.end).join(""));
@@ -157,7 +157,7 @@ class Formatter {
       case TAG.error:
         return this.#error();
     }
-    throw input.broken(`unsupported tag ${tag}`);
+    throw input.malformed(`unsupported tag ${tag}`);
   }
 
   #items(open: string, close: string, endTag: number, formatItem: (tag: number) => void): void {
@@ -229,7 +229,7 @@ class Formatter {
       } else if (tag === ERROR_TAG.stack && !hasStack) {
         hasStack = true; // stacks produce no output, so repeating them would bypass the limit
         input.text(input.tag(), 0);
-      } else throw input.broken(`unexpected tag ${tag} in an error`);
+      } else throw input.malformed(`unexpected tag ${tag} in an error`);
     }
     this.#write("]");
   }
@@ -242,7 +242,7 @@ class Formatter {
 
   #readName(tag = this.#input.tag()): string {
     const name = this.#readScalar(tag);
-    if (name === undefined) throw this.#input.broken("expected a string or a number");
+    if (name === undefined) throw this.#input.malformed("expected a string or a number");
     return `${name}`;
   }
 

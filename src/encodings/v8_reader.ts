@@ -1,5 +1,5 @@
 /**
- * Reads a JavaScript value that V8 has serialised, versions 13 to 16. Works in any engine.
+ * A portable deserializer for V8's serialization format, versions 13 to 16.
  *
  * @module
  */
@@ -16,8 +16,15 @@ import {
 import { viewClass } from "./view_class.ts";
 
 /**
- * Throws a `TypeError` if the bytes are no such value, or if this runtime lacks the class of an object.
- * A crafted value can exhaust CPU or memory, so decode only values from writers that you trust.
+ * Deserializes a V8-encoded value. A crafted value can exhaust CPU or memory, so decode only values from
+ * writers that you trust.
+ *
+ * @example
+ * ```ts
+ * console.log(decodeV8(Uint8Array.fromHex("ff0f22026869"))); // hi
+ * ```
+ *
+ * @throws {TypeError} if the bytes are malformed or need a class that this runtime lacks
  */
 export function decodeV8(bytes: Uint8Array): unknown {
   return new V8Reader(bytes).value();
@@ -35,7 +42,7 @@ const ERROR_NAMES = new Map(Object.entries(ERROR_CLASS_TAGS).map(([name, tag]) =
 
 class V8Reader {
   readonly #input: V8Input;
-  /** The objects in the order in which they began. References name their positions. */
+  /** Indexed by object id, for resolving back-references. */
   readonly #objects: object[] = [];
 
   constructor(bytes: Uint8Array) {
@@ -56,25 +63,25 @@ class V8Reader {
     const input = this.#input;
     switch (tag) {
       case TAG.reference:
-        return this.#viewOf(this.#referred());
+        return this.#readOptionalView(this.#readReference());
       case TAG.object:
-        return this.#withProperties(this.#begun({}), TAG.objectEnd);
+        return this.#withProperties(this.#register({}), TAG.objectEnd);
       case TAG.denseArray:
         return this.#denseArray();
       case TAG.sparseArray:
         return this.#sparseArray();
       case TAG.date:
-        return this.#begun(new Date(input.double()));
+        return this.#register(new Date(input.double()));
       case TAG.trueObject:
-        return this.#begun(Object(true));
+        return this.#register(Object(true));
       case TAG.falseObject:
-        return this.#begun(Object(false));
+        return this.#register(Object(false));
       case TAG.numberObject:
-        return this.#begun(Object(input.double()));
+        return this.#register(Object(input.double()));
       case TAG.bigintObject:
-        return this.#begun(Object(input.bigint()));
+        return this.#register(Object(input.bigint()));
       case TAG.stringObject:
-        return this.#begun(Object(this.#text()));
+        return this.#register(Object(this.#text()));
       case TAG.regExp:
         return this.#regExp();
       case TAG.map:
@@ -82,45 +89,47 @@ class V8Reader {
       case TAG.set:
         return this.#set();
       case TAG.buffer:
-        return this.#viewOf(this.#begun(input.raw(input.varint()).buffer));
+        return this.#readOptionalView(this.#register(input.raw(input.varint()).buffer));
       case TAG.resizableBuffer:
-        return this.#viewOf(this.#resizableBuffer());
+        return this.#readOptionalView(this.#resizableBuffer());
       case TAG.error:
         return this.#error();
       case TAG.hostObject:
         throw new TypeError(
-          "this value holds an object of Deno, such as a Blob: only Deno.openKv can read it",
+          "value contains a Deno host object, such as a Blob; read it with Deno.openKv",
         );
     }
-    throw input.broken(`nothing begins with ${tag}`);
+    throw input.malformed(`unknown tag ${tag}`);
   }
 
-  #begun<T extends object>(object: T): T {
+  #register<T extends object>(object: T): T {
     this.#objects.push(object);
     return object;
   }
 
-  #referred(): object {
-    const place = this.#input.varint();
-    const object = this.#objects[place];
-    if (object === undefined) throw this.#input.broken(`there is no object ${place} yet`);
+  #readReference(): object {
+    const id = this.#input.varint();
+    const object = this.#objects[id];
+    if (object === undefined) throw this.#input.malformed(`dangling reference to object ${id}`);
     return object;
   }
 
   #text(): string {
     const text = this.#input.text(this.#input.tag());
-    if (text === undefined) throw this.#input.broken("a text is due");
+    if (text === undefined) throw this.#input.malformed("expected a string");
     return text;
   }
 
-  /** Reads names and values up to the tag `end`, and checks their number. */
+  /** Reads properties up to the `end` tag and verifies their count. */
   #withProperties<T extends object>(object: T, end: number): T {
     const input = this.#input;
     let count = 0;
     for (let tag = input.tag(); tag !== end; tag = input.tag()) {
       const name = this.#value(tag);
-      if (typeof name !== "string" && typeof name !== "number") throw input.broken("a name is due");
-      // Defined and not assigned, because "__proto__" is a name like any other.
+      if (typeof name !== "string" && typeof name !== "number") {
+        throw input.malformed("expected a property name");
+      }
+      // Assignment would let a "__proto__" key change the prototype.
       Object.defineProperty(object, name, {
         value: this.value(),
         configurable: true,
@@ -129,15 +138,15 @@ class V8Reader {
       });
       count++;
     }
-    if (input.varint() !== count) throw input.broken(`there are ${count} properties, and it says otherwise`);
+    if (input.varint() !== count) throw input.malformed(`property count mismatch (read ${count})`);
     return object;
   }
 
   #denseArray(): unknown[] {
     const input = this.#input;
     const length = input.varint();
-    if (length > input.remaining) throw input.broken(`an array of ${length} does not fit`);
-    const array = this.#begun<unknown[]>([]);
+    if (length > input.remaining) throw input.malformed(`array length ${length} exceeds the input`);
+    const array = this.#register<unknown[]>([]);
     for (let i = 0; i < length; i++) {
       const tag = input.tag();
       if (tag === TAG.hole) array.length = i + 1;
@@ -148,9 +157,9 @@ class V8Reader {
 
   #sparseArray(): unknown[] {
     const length = this.#input.varint();
-    if (length >= 2 ** 32) throw this.#input.broken(`no array is as long as ${length}`);
-    const array = this.#begun<unknown[]>([]);
-    // At the greatest length V8 keeps no room for holes, and then stays so. Else 10 B could take 240 MB.
+    if (length >= 2 ** 32) throw this.#input.malformed(`invalid array length ${length}`);
+    const array = this.#register<unknown[]>([]);
+    // Force V8's dictionary mode, where holes take no memory. Otherwise 10 B of input could allocate 240 MB.
     array.length = 2 ** 32 - 1;
     array.length = length;
     return this.#withLength(array, TAG.sparseArrayEnd, length);
@@ -158,7 +167,7 @@ class V8Reader {
 
   #withLength(array: unknown[], end: number, length: number): unknown[] {
     this.#withProperties(array, end);
-    if (this.#input.varint() !== length) throw this.#input.broken("the lengths of an array differ");
+    if (this.#input.varint() !== length) throw this.#input.malformed("array length mismatch");
     return array;
   }
 
@@ -166,10 +175,10 @@ class V8Reader {
     const source = this.#text();
     const bits = this.#input.varint();
     const flags = REG_EXP_FLAGS.filter((_, i) => Math.floor(bits / 2 ** i) % 2 === 1).join("");
-    return this.#begun(new RegExp(source, flags));
+    return this.#register(new RegExp(source, flags));
   }
 
-  /** Reads the items of a map or set up to its end. */
+  /** Reads map or set items up to the `end` tag and verifies their count. */
   *#items(end: number): Generator<unknown> {
     let count = 0;
     for (let tag = this.#input.tag(); tag !== end; tag = this.#input.tag()) {
@@ -177,23 +186,23 @@ class V8Reader {
       count++;
     }
     if (this.#input.varint() !== count) {
-      throw this.#input.broken(`there are ${count} items, and it says otherwise`);
+      throw this.#input.malformed(`item count mismatch (read ${count})`);
     }
   }
 
   #map(): Map<unknown, unknown> {
-    const map = this.#begun(new Map<unknown, unknown>());
+    const map = this.#register(new Map<unknown, unknown>());
     const items = this.#items(TAG.mapEnd);
     for (let key = items.next(); key.done !== true; key = items.next()) {
       const value = items.next();
-      if (value.done === true) throw this.#input.broken("a key of a map has no value");
+      if (value.done === true) throw this.#input.malformed("map key without a value");
       map.set(key.value, value.value);
     }
     return map;
   }
 
   #set(): Set<unknown> {
-    const set = this.#begun(new Set<unknown>());
+    const set = this.#register(new Set<unknown>());
     for (const item of this.#items(TAG.setEnd)) set.add(item);
     return set;
   }
@@ -201,15 +210,15 @@ class V8Reader {
   #resizableBuffer(): ArrayBuffer {
     const input = this.#input;
     const [byteLength, maxByteLength] = [input.varint(), input.varint()];
-    if (byteLength > maxByteLength) throw input.broken("a buffer is longer than it may be");
+    if (byteLength > maxByteLength) throw input.malformed("buffer exceeds its maxByteLength");
     const bytes = input.raw(byteLength);
     const buffer = new ArrayBuffer(byteLength, { maxByteLength });
     new Uint8Array(buffer).set(bytes);
-    return this.#begun(buffer);
+    return this.#register(buffer);
   }
 
-  /** The view that follows this buffer, if there is one; else the object itself. */
-  #viewOf(object: object): object {
+  /** If `object` is a buffer followed by a view, returns the view; otherwise `object`. */
+  #readOptionalView(object: object): object {
     const input = this.#input;
     if (!(object instanceof ArrayBuffer) || !input.skipTag(TAG.view)) return object;
     const name = VIEW_NAMES.get(input.byte()) ?? "";
@@ -217,10 +226,10 @@ class V8Reader {
     const byteLength = input.varint();
     const flags = input.version >= VIEW_FLAGS_VERSION ? input.varint() : 0;
     const View = viewClass(name);
-    if (View === undefined) throw input.broken(`there is no ${name || "such view"} in this runtime`);
-    if (byteOffset + byteLength > object.byteLength) throw input.broken("a view is longer than its buffer");
-    if (flags % 2 === VIEW_TRACKS_LENGTH) return this.#begun(new View(object, byteOffset));
-    return this.#begun(new View(object, byteOffset, byteLength / (View.BYTES_PER_ELEMENT ?? 1)));
+    if (View === undefined) throw input.malformed(`unsupported view type ${name || "(unknown)"}`);
+    if (byteOffset + byteLength > object.byteLength) throw input.malformed("view exceeds its buffer");
+    if (flags % 2 === VIEW_TRACKS_LENGTH) return this.#register(new View(object, byteOffset));
+    return this.#register(new View(object, byteOffset, byteLength / (View.BYTES_PER_ELEMENT ?? 1)));
   }
 
   #error(): Error {
@@ -229,18 +238,18 @@ class V8Reader {
     const className = ERROR_NAMES.get(tag);
     if (className !== undefined) tag = input.tag();
     const ErrorClass = ERROR_CLASSES[className ?? "Error"] ?? Error;
-    const error = this.#begun(new ErrorClass());
+    const error = this.#register(new ErrorClass());
     for (; tag !== ERROR_TAG.end; tag = input.tag()) {
       if (tag === ERROR_TAG.message) define(error, "message", this.#text());
       else if (tag === ERROR_TAG.stack) define(error, "stack", this.#text());
       else if (tag === ERROR_TAG.cause) define(error, "cause", this.value());
-      else throw input.broken(`nothing in an error begins with ${tag}`);
+      else throw input.malformed(`unexpected tag ${tag} in an error`);
     }
     return error;
   }
 }
 
-/** Defines the property as it is on errors that are made here: loops over the properties do not show it. */
+/** Defines a non-enumerable property, as on native errors. */
 function define(error: Error, name: "message" | "stack" | "cause", value: unknown): void {
   Object.defineProperty(error, name, { value, configurable: true, writable: true });
 }

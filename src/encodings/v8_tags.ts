@@ -1,12 +1,12 @@
 /**
- * The tags of V8's value format, versions 13 to 16. Each is a character. A value begins with `version` and its number.
+ * The one-byte tags of V8's serialization format, versions 13 to 16. Each value starts with a version header.
  *
  * @module
  */
 
 export const OLDEST_VERSION = 13;
 export const NEWEST_VERSION = 16;
-/** The version that is written. Node 20 reads no newer one, and up to 4 GiB the newer one differs in nothing else. */
+/** Node 20 cannot read version 16, which differs only for sizes above 4 GiB. */
 export const WRITTEN_VERSION = 15;
 
 const code = (character: string) => character.charCodeAt(0);
@@ -14,7 +14,7 @@ const code = (character: string) => character.charCodeAt(0);
 export const TAG = {
   version: 0xff,
   padding: 0,
-  /** An old check of the number of objects. */
+  /** A legacy consistency check, which readers skip. */
   objectCount: code("?"),
   hole: code("-"),
   undefined: code("_"),
@@ -28,7 +28,7 @@ export const TAG = {
   utf8: code("S"),
   latin1: code('"'),
   utf16: code("c"),
-  /** A reference to an earlier object, by its position among the objects. */
+  /** A back-reference to an earlier object, by id. */
   reference: code("^"),
   object: code("o"),
   objectEnd: code("{"),
@@ -37,7 +37,7 @@ export const TAG = {
   denseArray: code("A"),
   denseArrayEnd: code("$"),
   date: code("D"),
-  /** An object of the runtime, in a format of that runtime. */
+  /** An object in a runtime-specific format. */
   hostObject: code("\\"),
   trueObject: code("y"),
   falseObject: code("x"),
@@ -56,7 +56,6 @@ export const TAG = {
   error: code("r"),
 } as const;
 
-/** The tag of each class of views. */
 export const VIEW_TAGS: Readonly<Record<string, number>> = {
   Int8Array: code("b"),
   Uint8Array: code("B"),
@@ -72,14 +71,14 @@ export const VIEW_TAGS: Readonly<Record<string, number>> = {
   BigUint64Array: code("Q"),
   DataView: code("?"),
 };
-/** From this version on, a view has flags. */
+/** The first version in which views have flags. */
 export const VIEW_FLAGS_VERSION = 14;
 export const VIEW_TRACKS_LENGTH = 1;
 export const VIEW_OF_RESIZABLE = 2;
 
-/** What follows `TAG.error`. */
+/** The field tags that follow `TAG.error`. */
 export const ERROR_TAG = { message: code("m"), cause: code("c"), stack: code("s"), end: code(".") } as const;
-/** The tag of each class of errors. All others are written as an Error. */
+/** Other error classes are serialized as `Error`. */
 export const ERROR_CLASS_TAGS: Readonly<Record<string, number>> = {
   EvalError: code("E"),
   RangeError: code("R"),
@@ -89,5 +88,5 @@ export const ERROR_CLASS_TAGS: Readonly<Record<string, number>> = {
   URIError: code("U"),
 };
 
-/** The flags of a regular expression, from the lowest bit. The seventh bit is V8's own and no flag of the language. */
+/** RegExp flags by bit position. Bit 6 is a nonstandard V8 flag. */
 export const REG_EXP_FLAGS = ["g", "i", "m", "y", "u", "s", "", "d", "v"] as const;

@@ -1,7 +1,6 @@
 /**
- * Writes a JavaScript value in V8's format, as Deno KV stores it. Works in any engine. The bytes are those that V8
- * writes, with two exceptions: arrays that could have had holes, and views of a part of a buffer, which are stored
- * without the rest.
+ * A portable serializer for V8's format. Its output matches V8's except for arrays that V8 marks as holey,
+ * and for partial buffer views, which are stored without the rest of their buffer.
  *
  * @module
  */
@@ -10,8 +9,15 @@ import { ERROR_CLASS_TAGS, ERROR_TAG, REG_EXP_FLAGS, TAG, VIEW_OF_RESIZABLE, VIE
 import { viewClass } from "./view_class.ts";
 
 /**
- * Throws a `TypeError` for what cannot be stored: functions, symbols, promises, weak collections, objects of the runtime
- * such as a `Blob`, and what is nested more than 1,000 deep.
+ * Serializes a value in V8's structured clone format, as Deno KV stores it.
+ *
+ * @example
+ * ```ts
+ * console.log(encodeV8("hi").toHex()); // ff0f22026869
+ * ```
+ *
+ * @throws {TypeError} for functions, symbols, promises, weak collections, host objects such as `Blob`, and
+ * nesting deeper than 1,000 levels
  */
 export function encodeV8(value: unknown): Uint8Array<ArrayBuffer> {
   const writer = new V8Writer();
@@ -19,7 +25,7 @@ export function encodeV8(value: unknown): Uint8Array<ArrayBuffer> {
   return writer.output.finish();
 }
 
-/** Classes whose state does not show in their properties. */
+/** Classes with internal state that their properties do not expose. */
 const UNCLONABLE = new Set([
   "Arguments",
   "AsyncGenerator",
@@ -35,15 +41,15 @@ const UNCLONABLE = new Set([
   "WeakSet",
 ]);
 
-/** Classes that have a format of their own, also if a subclass gives itself another name. */
+/** Classes with a dedicated encoding, even if a subclass overrides `Symbol.toStringTag`. */
 const BUILT_IN = [Map, Set, Date, RegExp, Error, ArrayBuffer];
-/** The reader needs more stack than the writer. What is stored has to be readable. */
+/** Ensures that stored values can be decoded: the reader uses more stack than the writer. */
 const MAX_DEPTH = 1_000;
 
 class V8Writer {
   readonly output = new V8Output();
-  /** The position of each object so far. An object that comes again is written as a reference, so circles end. */
-  readonly #places = new Map<object, number>();
+  /** Repeated objects are written as back-references, which also handles cycles. */
+  readonly #objectIds = new Map<object, number>();
   #depth = 0;
 
   value(value: unknown): void {
@@ -73,28 +79,28 @@ class V8Writer {
   }
 
   #object(object: object): void {
-    if (ArrayBuffer.isView(object) && !this.#places.has(object)) {
-      // V8 writes the whole buffer. But the rest of it may be secret: Node cuts many Buffers from one, and this client
-      // does so with values that it has read.
-      const isPart = object.byteLength < object.buffer.byteLength;
-      if (isPart && !this.#places.has(object.buffer)) return this.#object(copyOf(object));
+    if (ArrayBuffer.isView(object) && !this.#objectIds.has(object)) {
+      // V8 writes the whole backing buffer, which could leak secrets: Node pools its Buffers, and this client
+      // does the same with values it has read.
+      const isPartial = object.byteLength < object.buffer.byteLength;
+      if (isPartial && !this.#objectIds.has(object.buffer)) return this.#object(copyView(object));
       this.#object(object.buffer);
     }
-    const place = this.#places.get(object);
-    if (place !== undefined) {
+    const id = this.#objectIds.get(object);
+    if (id !== undefined) {
       this.output.tag(TAG.reference);
-      return this.output.varint(place);
+      return this.output.varint(id);
     }
-    this.#places.set(object, this.#places.size);
+    this.#objectIds.set(object, this.#objectIds.size);
     if (Array.isArray(object)) return this.#array(object);
     if (ArrayBuffer.isView(object)) return this.#view(object);
-    // Checked by its kind and not by its class, because it may come from another realm.
-    const kind = kindOf(object);
+    // `instanceof` alone would miss objects from other realms.
+    const kind = getTypeTag(object);
     if (kind === "Object") return this.#plain(object);
     if (!UNCLONABLE.has(kind) && !kind.startsWith("Temporal.") && !(object instanceof Blob)) {
       const name = BUILT_IN.find((Class) => object instanceof Class)?.name ?? kind;
       if (Object.hasOwn(this.#writers, name)) return this.#writers[name]?.(object as never);
-      // A class with a name of its own and no properties keeps its state elsewhere. It would come back as {}.
+      // A tagged object without properties has internal state and would be decoded as {}.
       if (Object.keys(object).length > 0) return this.#plain(object);
     }
     throw new TypeError(`#<${kind}> could not be cloned.`);
@@ -155,7 +161,7 @@ class V8Writer {
   #properties(object: object, names: readonly string[]): number {
     let count = 0;
     for (const name of names) {
-      // Reading an earlier property may have removed this one.
+      // An earlier getter may have deleted this property.
       if (!Object.hasOwn(object, name)) continue;
       const index = Number(name);
       if (isIndex(name, index)) this.output.number(index);
@@ -187,7 +193,7 @@ class V8Writer {
   }
 
   #view(view: ArrayBufferView): void {
-    const kind = kindOf(view);
+    const kind = getTypeTag(view);
     const tag = VIEW_TAGS[kind];
     if (tag === undefined) throw new TypeError(`#<${kind}> could not be cloned.`);
     this.output.tag(TAG.view);
@@ -218,20 +224,20 @@ class V8Writer {
   }
 }
 
-/** The kind of an object: "Map", "Uint8Array", "Object". */
-function kindOf(object: object): string {
+/** The `toString` tag, such as "Map", "Uint8Array" or "Object". */
+function getTypeTag(object: object): string {
   return Object.prototype.toString.call(object).slice("[object ".length, -1);
 }
 
-/** The same view, of a buffer that holds nothing else. */
-function copyOf(view: ArrayBufferView): ArrayBufferView {
+/** Copies a view into a buffer of exactly its size. */
+function copyView(view: ArrayBufferView): ArrayBufferView {
   const { buffer, byteOffset, byteLength } = view;
-  const View = viewClass(kindOf(view));
-  if (View === undefined) throw new TypeError(`#<${kindOf(view)}> could not be cloned.`);
+  const View = viewClass(getTypeTag(view));
+  if (View === undefined) throw new TypeError(`#<${getTypeTag(view)}> could not be cloned.`);
   return new View((buffer as ArrayBuffer).slice(byteOffset, byteOffset + byteLength), 0);
 }
 
-/** Whether the name of a property is an array index. Those are written as numbers. */
+/** Array indexes are serialized as numbers. */
 function isIndex(name: string, index: number): boolean {
   return index >= 0 && index < 2 ** 32 - 1 && Number.isInteger(index) && `${index}` === name;
 }

@@ -1,5 +1,5 @@
 /**
- * Finds the classes of views into buffers by name, because an engine may lack one.
+ * Looks up typed array and DataView constructors by name, because an engine may lack some.
  *
  * @module
  */
@@ -9,7 +9,6 @@ export type ViewClass = {
   readonly BYTES_PER_ELEMENT?: number;
 };
 
-/** Looked for when it is needed. */
 export function viewClass(name: string): ViewClass | undefined {
   return (globalThis as unknown as Readonly<Record<string, ViewClass | undefined>>)[name];
 }

@@ -1,49 +1,50 @@
 /**
- * What a service knows of the way on which a request has come, and on which its answer leaves.
+ * The transport as seen by request handlers.
  *
  * @module
  */
 
-/** How far a client of HTTP/2 has come with its answers. */
-export interface Outflow {
-  /** How much has left of the bodies that have not ended. */
-  readonly takenBytes: number;
-  /** How much more the client has room for, beyond a reserve for short answers. It may be negative. */
+/** Send-side flow control state of an HTTP/2 connection. */
+export interface SendProgress {
+  /** Body bytes sent on the streams that are still open. */
+  readonly sentBytes: number;
+  /** The client's remaining window, minus a reserve for small responses. May be negative. */
   readonly spareBytes: number;
-  /** Is called when these may have changed. */
-  onTaken: (() => void) | undefined;
+  /** Called when either value may have changed. */
+  onProgress: (() => void) | undefined;
 }
 
-/** The connection of a client. All its requests have the same object. */
-export interface ClientLine {
-  /** Closes it because its client takes no answers, and logs why. */
-  closeAsStalled(why: string): void;
-  /** Whether no answer can arrive any more. */
+/** A client connection. All requests on it share one handle. */
+export interface ConnectionHandle {
+  /** Closes the connection because the client is not reading responses, and logs the reason. */
+  closeAsStalled(reason: string): void;
+  /** True once responses can no longer be delivered. */
   readonly isClosed?: boolean;
   /** Undefined with HTTP/1.1. */
-  readonly outflow?: Outflow | undefined;
+  readonly sendProgress?: SendProgress | undefined;
 }
 
-/** One request and its answer. */
+/** One request and its response. */
 export interface Exchange {
   /** The IP address of the client. */
   readonly peerHost: string;
-  readonly line: ClientLine;
-  /** Resolves when an answer that is a stream has left, or never will. Of other answers Deno does not tell that. */
+  readonly connection: ConnectionHandle;
+  /** Resolves when a streamed response has been sent or aborted. Deno reports this only for streams. */
   whenSent(): Promise<void>;
-  /** Says that the body has been read. What comes after it is then held back until the answer is made. */
-  bodyCame?(): void;
+  /** Call once the body has been read. Pipelined input is then held back until the response is ready. */
+  onBodyRead?(): void;
 }
 
-/** Counts long answers until they have left, because a client need not take them. */
-export interface AnswerCounter {
+/** Limits the memory held by large responses, which a client may never read. */
+export interface ResponseLimiter {
   /**
-   * An answer that counts in `http_responses` until it has left, if it is long. While there is no room it waits, and is
-   * then made again. Rejects with a `Refusal` if no room comes.
+   * Builds a response and, if it is large, charges it to the `http_responses` pool until it is sent. If the
+   * pool is full, waits for capacity and calls `build` again. Rejects with an `HttpError` if the wait times
+   * out.
    */
-  countedAnswer(
+  limitResponse(
     exchange: Exchange,
     headers: HeadersInit,
-    make: (isAgain: boolean) => Promise<Uint8Array<ArrayBuffer>>,
+    build: (isRetry: boolean) => Promise<Uint8Array<ArrayBuffer>>,
   ): Promise<Response>;
 }

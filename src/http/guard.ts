@@ -1,38 +1,38 @@
 /**
- * Decides who may use a route: whoever has a token with the role for it. If the cluster has no tokens, people on this
- * machine may.
+ * Route authorization. A request needs a token with the route's role or, if the cluster has no tokens, must
+ * be local.
  *
  * @module
  */
 import { forbidden, hasRole } from "../auth/mod.ts";
-import type { Callers } from "./authenticator.ts";
-import { type Audience, sentence, type Visit } from "./route.ts";
+import type { HttpAuthenticator } from "./authenticator.ts";
+import { type RequestContext, type RequiredRole, textResponse } from "./route.ts";
 
 export interface Guard {
-  /** The answer to a visitor who may not use a route; undefined if the visitor may. */
-  refuse(visit: Visit, audience: Audience): Response | undefined;
+  /** Returns an error response if access is denied, otherwise undefined. */
+  check(context: RequestContext, role: RequiredRole): Response | undefined;
 }
 
 export class AccessGuard implements Guard {
-  readonly #callers: Callers;
+  readonly #authenticator: HttpAuthenticator;
 
-  constructor(callers: Callers) {
-    this.#callers = callers;
+  constructor(authenticator: HttpAuthenticator) {
+    this.#authenticator = authenticator;
   }
 
-  refuse({ request, peerHost }: Visit, audience: Audience): Response | undefined {
-    if (audience === "anybody") return undefined;
-    const identity = this.#callers.identityOf(request, peerHost);
-    if (this.#callers.access.isOpen) {
+  check({ request, peerHost }: RequestContext, role: RequiredRole): Response | undefined {
+    if (role === "none") return undefined;
+    const identity = this.#authenticator.authenticate(request, peerHost);
+    if (this.#authenticator.access.isOpen) {
       if (identity !== undefined) return undefined;
-      return sentence(403, "this cluster has no tokens, and so the node shows this to its own machine only");
+      return textResponse(403, "remote access is disabled because this cluster has no tokens configured");
     }
     if (identity === undefined) {
-      return sentence(401, "this needs a token of the cluster, as a bearer token", {
+      return textResponse(401, "authentication failed: missing or invalid bearer token", {
         "www-authenticate": "Bearer",
       });
     }
-    if (hasRole(identity, audience)) return undefined;
-    return sentence(403, forbidden(identity, { lacks: "role", needed: audience }).message);
+    if (hasRole(identity, role)) return undefined;
+    return textResponse(403, forbidden(identity, { kind: "role", needed: role }).message);
   }
 }

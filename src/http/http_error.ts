@@ -1,12 +1,12 @@
 /**
- * Why a request over HTTP is not served, as an error that knows its status.
+ * Request errors and their HTTP status codes.
  *
  * @module
  */
 import { DraftyError, type Fault } from "../../packraft/mod.ts";
 
-/** The status of each refusal, and who can do something about it. `docs/operations.md` lists the codes. */
-const REFUSALS = {
+/** HTTP status and responsible party for each error code. Keep docs/reference/errors.md in sync. */
+const ERROR_CODES = {
   badRequest: { status: 400, fault: "sender" },
   unauthenticated: { status: 401, fault: "sender" },
   forbidden: { status: 403, fault: "sender" },
@@ -20,20 +20,20 @@ const REFUSALS = {
   overloaded: { status: 503, fault: "machine" },
 } as const satisfies Record<string, { status: number; fault: Fault }>;
 
-/** An answer that reports a failure: a code, its status and one sentence. */
-export class Refusal extends DraftyError {
-  override readonly name = "Refusal";
-  override readonly code: keyof typeof REFUSALS;
+/** An error that is sent to the client as a status code and a one-line message. */
+export class HttpError extends DraftyError {
+  override readonly name = "HttpError";
+  override readonly code: keyof typeof ERROR_CODES;
   override readonly fault: Fault;
   readonly status: number;
-  /** The code travels in a header, because clients show the body to people as it is. */
+  /** The code is sent in a header because clients show the body to users verbatim. */
   readonly headers: Readonly<Record<string, string>>;
 
-  constructor(code: Refusal["code"], message: string, headers: Readonly<Record<string, string>> = {}) {
+  constructor(code: HttpError["code"], message: string, headers: Readonly<Record<string, string>> = {}) {
     super(message);
     this.code = code;
-    this.fault = REFUSALS[code].fault;
-    this.status = REFUSALS[code].status;
+    this.fault = ERROR_CODES[code].fault;
+    this.status = ERROR_CODES[code].status;
     this.headers = { ...headers, "drafty-error-code": code };
   }
 }

@@ -1,36 +1,39 @@
 /**
- * The HTTP port of a node. It accepts HTTP/1.1, which browsers, Prometheus and npm's client of Deno KV speak, and
- * HTTP/2 without an upgrade, which Deno speaks.
+ * The HTTP listener. Accepts HTTP/1.1 (browsers, Prometheus, npm's `@deno/kv`) and HTTP/2 with prior
+ * knowledge (Deno).
  *
  * @module
  */
 import { DEFAULT_LIMITS } from "../config/mod.ts";
-import type { ShareReport } from "../observability/metrics/mod.ts";
-import { type ConnectionCounts, memorySharesOf } from "../node/mod.ts";
-import { within } from "../platform/deno/mod.ts";
+import type { PoolReport } from "../observability/metrics/mod.ts";
+import { computeMemoryPools, type ConnectionCounts } from "../node/mod.ts";
+import { waitAtMost } from "../platform/deno/mod.ts";
 import { HttpConnections, type HttpConnectionsOptions } from "./transport/connections.ts";
 import type { Exchange } from "./exchange.ts";
 
-/** When the port closes, open requests get this time to end, and after that their final answers get it to leave. */
+/**
+ * On shutdown, in-flight requests get `GRACE_MS` to finish, and then their responses get `FLUSH_MS` to be
+ * sent.
+ */
 const GRACE_MS = 1_000;
-const LAST_ANSWERS_MS = 500;
+const FLUSH_MS = 500;
 
-/** What stands behind the port. */
+/** Handles the listener's requests. */
 export interface HttpService {
-  answer(request: Request, exchange: Exchange): Response | Promise<Response>;
-  /** Ends the answers that would go on for ever, and begins no more of them. */
+  handle(request: Request, exchange: Exchange): Response | Promise<Response>;
+  /** Ends long-lived streaming responses and rejects new ones. */
   close(): void;
 }
 
-/** The address to listen at. By default the limits are those of a configuration that says nothing of them. */
+/** Omitted limits take the configuration defaults. */
 export type HttpListenerOptions =
   & Pick<HttpConnectionsOptions, "hostname" | "port">
   & Partial<
-    Pick<HttpConnectionsOptions, "limits" | "onTrouble" | "certificate" | "isKnown" | "backlogBytes">
+    Pick<HttpConnectionsOptions, "limits" | "onWarning" | "certificate" | "isAuthenticated" | "backlogBytes">
   >;
 
 export class HttpListener {
-  /** The port that was opened. */
+  /** The bound port. */
   readonly port: number;
   readonly #service: HttpService;
   readonly #connections: HttpConnections;
@@ -41,11 +44,11 @@ export class HttpListener {
     this.#service = service;
     this.#connections = new HttpConnections({
       limits: DEFAULT_LIMITS,
-      backlogBytes: memorySharesOf(undefined, 0).httpRequestBytes,
-      onTrouble: () => {},
-      isKnown: () => true,
+      backlogBytes: computeMemoryPools(undefined, 0).httpRequestBytes,
+      onWarning: () => {},
+      isAuthenticated: () => true,
       ...options,
-      handler: (request, exchange) => service.answer(request, exchange),
+      handler: (request, exchange) => service.handle(request, exchange),
     });
     this.port = this.#connections.port;
   }
@@ -54,31 +57,31 @@ export class HttpListener {
     return this.#connections.counts;
   }
 
-  get memory(): readonly ShareReport[] {
+  get memory(): readonly PoolReport[] {
     return [this.#connections.memory];
   }
 
-  /** Serves new connections with the certificate as it is now. Those that are open go on as they are. */
-  renew(): void {
-    this.#connections.renew();
+  /** Uses the current certificate for new connections. Open connections are unaffected. */
+  reloadCertificate(): void {
+    this.#connections.reloadCertificate();
   }
 
   /**
-   * Accepts no more requests and ends the open ones: watches end in the normal way, and requests get their answers.
+   * Shuts down gracefully: stops accepting requests, ends watches and drains in-flight requests.
    *
-   * @param giveUp called if requests do not end by themselves; it must end them
+   * @param abort called after draining or when the grace period expires; must abort any remaining requests
    */
-  close(giveUp: () => void): Promise<void> {
-    return this.#closed ??= this.#close(giveUp);
+  close(abort: () => void): Promise<void> {
+    return this.#closed ??= this.#close(abort);
   }
 
-  async #close(giveUp: () => void): Promise<void> {
+  async #close(abort: () => void): Promise<void> {
     this.#service.close();
-    const ended = this.#connections.shutdown();
-    await within(GRACE_MS, ended);
-    giveUp();
-    await within(LAST_ANSWERS_MS, ended);
-    // A client that does not take its answer, or never sent its whole request, must not keep the process alive.
+    const drained = this.#connections.shutdown();
+    await waitAtMost(GRACE_MS, drained);
+    abort();
+    await waitAtMost(FLUSH_MS, drained);
+    // Unread responses and incomplete requests must not keep the process alive.
     this.#connections.close();
   }
 }

@@ -1,19 +1,25 @@
 /**
- * The HTTP port of a node: one listener, and a table of what is at which path.
+ * A node's HTTP server: KV Connect, health checks, metrics and the dashboard on one port.
  *
  * @module
  */
-export type { AnswerCounter, ClientLine, Exchange, Outflow } from "./exchange.ts";
-export { type Databases, FrontDoor, pathOf } from "./router.ts";
+export type { ConnectionHandle, Exchange, ResponseLimiter, SendProgress } from "./exchange.ts";
+export { type Databases, HttpRouter, parsePath } from "./router.ts";
 export { AccessGuard, type Guard } from "./guard.ts";
 export { healthRoutes } from "./admin/health.ts";
 export { HttpListener, type HttpService } from "./listener.ts";
-export { DatabaseMetrics, type FigureSource, metricsRoutes } from "./admin/metrics.ts";
-export { Refusal } from "./http_error.ts";
-export { type Audience, limitConcurrency, type Route, sentence, type Visit } from "./route.ts";
+export { DatabaseMetrics, metricsRoutes, type MetricsSource } from "./admin/metrics.ts";
+export { HttpError } from "./http_error.ts";
+export {
+  limitConcurrency,
+  type RequestContext,
+  type RequiredRole,
+  type Route,
+  textResponse,
+} from "./route.ts";
 export { statusRoute } from "./admin/status.ts";
-export { type Door, type NodeBehindDoor, type OpenDoor, openDoor } from "./server.ts";
+export { type HttpBackend, type HttpServer, type StartHttpServer, startHttpServer } from "./server.ts";
 export { RELAY_HOST } from "./transport/socket_pairs.ts";
 export type { Channel } from "./worker/rpc.ts";
-export { serveDoor } from "./worker/http_side.ts";
-export { openDoorIn } from "./worker/node_side.ts";
+export { runHttpWorker } from "./worker/http_side.ts";
+export { startHttpServerInWorker } from "./worker/node_side.ts";

@@ -1,36 +1,35 @@
 /**
- * The entries of the table of routes: what is at a path, and who may see it.
+ * Route definitions and helpers for their handlers.
  *
  * @module
  */
 import type { Exchange } from "./exchange.ts";
 import { Semaphore } from "../node/mod.ts";
 
-/** A request, and what the port knows of it already. */
-export interface Visit {
+export interface RequestContext {
   readonly request: Request;
-  /** The path of its URL, as it was sent. */
+  /** The URL path, not percent-decoded. */
   readonly path: string;
   /** The IP address of the client. */
   readonly peerHost: string;
 }
 
-/** Who may use a route: anybody, or whoever has at least this role. */
-export type Audience = "anybody" | "read" | "write" | "admin";
+/** The minimum role for a route. "none" allows unauthenticated access. */
+export type RequiredRole = "none" | "read" | "write" | "admin";
 
 export interface Route {
-  /** The whole path; with `/*` at its end all paths below it too. */
+  /** An exact path, or a prefix followed by `/*`. */
   readonly path: string;
-  /** A route for GET answers HEAD too. */
+  /** GET routes also handle HEAD. */
   readonly method: "GET" | "POST";
-  /** Only for requests that ask for this type of content by name, as browsers ask for `text/html`. */
+  /** Matches only requests whose Accept header names this media type explicitly. */
   readonly accepts?: string;
-  readonly audience: Audience;
-  answer(visit: Visit, exchange: Exchange): Response | Promise<Response>;
+  readonly role: RequiredRole;
+  handle(context: RequestContext, exchange: Exchange): Response | Promise<Response>;
 }
 
-/** An answer of one line for people: most often it says what is wrong. */
-export function sentence(status: number, text: string, headers: Readonly<Record<string, string>> = {}) {
+/** A one-line plain text response. */
+export function textResponse(status: number, text: string, headers: Readonly<Record<string, string>> = {}) {
   return new Response(`${text}\n`, {
     status,
     headers: { "content-type": "text/plain; charset=utf-8", "cache-control": "no-store", ...headers },
@@ -45,9 +44,9 @@ export function limitConcurrency(maxRequests: number, routes: readonly Route[]):
   const semaphore = new Semaphore(maxRequests);
   return routes.map((route) => ({
     ...route,
-    answer: (visit, exchange) =>
+    handle: (context, exchange) =>
       semaphore.hasCapacity
-        ? semaphore.run(1, async () => await route.answer(visit, exchange))
-        : sentence(503, `this node is busy with ${maxRequests} such requests, which is its limit; try again`),
+        ? semaphore.run(1, async () => await route.handle(context, exchange))
+        : textResponse(503, `too many concurrent requests for this endpoint (max ${maxRequests}); try again`),
   }));
 }

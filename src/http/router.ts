@@ -1,73 +1,73 @@
 /**
- * What stands behind the HTTP port: the databases of Deno KV, and a table of routes for all else.
+ * Dispatches requests to the KV Connect gateway or the route table.
  *
  * @module
  */
 import type { Exchange } from "./exchange.ts";
 import type { Guard } from "./guard.ts";
 import type { HttpService } from "./listener.ts";
-import { type Route, sentence, type Visit } from "./route.ts";
+import { type RequestContext, type Route, textResponse } from "./route.ts";
 
-/** The databases for clients of Deno KV. They know their own paths. */
+/** The KV Connect gateway, which does its own routing. */
 export interface Databases extends HttpService {
   hasPath(path: string): boolean;
 }
 
-export interface FrontDoorOptions {
+export interface HttpRouterOptions {
   /** Undefined on a node whose state machine has no databases. */
   readonly databases: Databases | undefined;
   readonly routes: readonly Route[];
   readonly guard: Guard;
 }
 
-export class FrontDoor implements HttpService {
+export class HttpRouter implements HttpService {
   readonly #databases: Databases | undefined;
   readonly #routes: readonly Route[];
   readonly #guard: Guard;
 
-  constructor({ databases, routes, guard }: FrontDoorOptions) {
+  constructor({ databases, routes, guard }: HttpRouterOptions) {
     this.#databases = databases;
     this.#routes = routes;
     this.#guard = guard;
   }
 
-  answer(request: Request, exchange: Exchange): Response | Promise<Response> {
-    const path = pathOf(request.url);
+  handle(request: Request, exchange: Exchange): Response | Promise<Response> {
+    const path = parsePath(request.url);
     const databases = this.#databases;
-    // The databases come first, because they get thousands of requests a second, and all other requests are rare.
+    // Fast path: KV Connect gets thousands of requests per second, and all other requests are rare.
     if (databases !== undefined && request.method === "POST" && databases.hasPath(path)) {
-      return databases.answer(request, exchange);
+      return databases.handle(request, exchange);
     }
-    return this.#answerByTable({ request, path, peerHost: exchange.peerHost }, exchange);
+    return this.#dispatch({ request, path, peerHost: exchange.peerHost }, exchange);
   }
 
   close(): void {
     this.#databases?.close();
   }
 
-  #answerByTable(visit: Visit, exchange: Exchange): Response | Promise<Response> {
-    const { request, path } = visit;
-    const here = this.#routes.filter((route) => isAt(route.path, path));
+  #dispatch(context: RequestContext, exchange: Exchange): Response | Promise<Response> {
+    const { request, path } = context;
+    const candidates = this.#routes.filter((route) => matchesPath(route.path, path));
     const method = request.method === "HEAD" ? "GET" : request.method;
     const accepted = request.headers.get("accept") ?? "";
-    const route = here.find((route) => {
+    const route = candidates.find((route) => {
       return route.method === method && (route.accepts === undefined || accepted.includes(route.accepts));
     });
     if (route !== undefined) {
-      return this.#guard.refuse(visit, route.audience) ?? route.answer(visit, exchange);
+      return this.#guard.check(context, route.role) ?? route.handle(context, exchange);
     }
-    if (this.#databases?.hasPath(path)) return this.#databases.answer(request, exchange);
+    if (this.#databases?.hasPath(path)) return this.#databases.handle(request, exchange);
     if (this.#databases === undefined && (path === "/" || path.startsWith("/db/"))) {
-      return sentence(
+      return textResponse(
         404,
-        "this node runs another state machine, and is no database of Deno KV; / is a page for browsers",
+        "KV Connect is unavailable because this node runs a custom state machine; the dashboard is at /",
       );
     }
-    if (here.length === 0) {
-      return sentence(404, `there is nothing here; there is something at ${this.#paths().join(", ")}`);
+    if (candidates.length === 0) {
+      return textResponse(404, `not found; available paths: ${this.#paths().join(", ")}`);
     }
-    const allow = [...new Set(here.map((route) => route.method))].join(", ");
-    return sentence(405, `${path} takes ${allow}`, { allow });
+    const allow = [...new Set(candidates.map((route) => route.method))].join(", ");
+    return textResponse(405, `method not allowed; ${path} accepts ${allow}`, { allow });
   }
 
   #paths(): string[] {
@@ -75,12 +75,12 @@ export class FrontDoor implements HttpService {
   }
 }
 
-function isAt(pattern: string, path: string): boolean {
+function matchesPath(pattern: string, path: string): boolean {
   return pattern.endsWith("/*") ? path.startsWith(pattern.slice(0, -1)) : path === pattern;
 }
 
-/** The path alone: parsing the whole URL would cost more than a get may. */
-export function pathOf(url: string): string {
+/** Avoids `new URL()`, which is too slow for the hot path. */
+export function parsePath(url: string): string {
   const start = url.indexOf("/", url.indexOf("://") + 3);
   const end = url.indexOf("?", start);
   return end < 0 ? url.slice(start) : url.slice(start, end);

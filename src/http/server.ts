@@ -1,176 +1,174 @@
 /**
- * Opens the HTTP port of a node, with all that stands behind it: databases, metrics, health and the page.
- *
- * It knows the node only as a {@linkcode NodeBehindDoor}, so that it can run in another thread (`thread/`).
+ * Assembles and starts the HTTP server. It accesses the node only through {@linkcode HttpBackend}, so it
+ * can run in a worker thread (`worker/`).
  *
  * @module
  */
 import type { AccessPolicy } from "../auth/mod.ts";
 import { type ClientPlatform, runtimePlatform, tlsPlatform } from "../client/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
-import { type ClusterAdviser, clusterStatuses, fetchReport, MAX_WAIT_MS } from "../diagnostics/mod.ts";
+import { type ClusterAdviser, fetchClusterStatuses, fetchReport, MAX_WAIT_MS } from "../diagnostics/mod.ts";
 import {
+  computeMemoryPools,
   type LocalConnection,
   type Log,
-  memorySharesOf,
   type NodeCertificate,
-  TroubleLog,
+  ThrottledLog,
 } from "../node/mod.ts";
-import { listenErrorOf, machineBytes } from "../platform/deno/mod.ts";
-import { Callers } from "./authenticator.ts";
+import { getHostMemoryBytes, toListenError } from "../platform/deno/mod.ts";
+import { HttpAuthenticator } from "./authenticator.ts";
 import { AccessGuard } from "./guard.ts";
-import { DatabaseMetrics, type FigureSource, metricsRoutes } from "./admin/metrics.ts";
-import { FrontDoor } from "./router.ts";
+import { DatabaseMetrics, metricsRoutes, type MetricsSource } from "./admin/metrics.ts";
+import { HttpRouter } from "./router.ts";
 import { healthRoutes } from "./admin/health.ts";
 import { HttpListener } from "./listener.ts";
 import { limitConcurrency } from "./route.ts";
 import { statusRoute } from "./admin/status.ts";
 import { ClusterStore } from "./kv_connect/cluster_store.ts";
-import { databaseIdOf, KvConnectGateway, systemClock } from "./kv_connect/mod.ts";
-import { pageOf } from "./ui/mod.ts";
+import { deriveDatabaseId, KvConnectGateway, systemClock } from "./kv_connect/mod.ts";
+import { createDashboard } from "./ui/mod.ts";
 
-/** Each has a connection to every node, and waits for those that are silent. */
-const MAX_STATUS_VISITS = 16;
+/** Each request connects to every node and waits for unresponsive ones. */
+const MAX_STATUS_REQUESTS = 16;
 
-/** Which port to open, and for which node. It is plain data. */
-export interface DoorPlan {
+/** Plain data, so that it can be sent to a worker. */
+export interface HttpServerOptions {
   readonly config: ClusterConfig;
   readonly node: number;
   readonly host: string;
   readonly clientPort: number;
   readonly httpPort: number;
-  /** Only drafty's own store has databases; another state machine has none. */
+  /** False for custom state machines. */
   readonly hasDatabases: boolean;
 }
 
-/** What the port needs of its node. */
-export interface NodeBehindDoor extends FigureSource {
+/** The node as seen by the HTTP server. */
+export interface HttpBackend extends MetricsSource {
   readonly access: AccessPolicy;
-  /** With it the port serves HTTPS only, unless TLS is optional. */
-  readonly certificate: Omit<NodeCertificate, "endsMs"> | undefined;
-  readonly tell: Log;
-  /** Undefined once the node takes no more connections. */
+  /** If set, the server accepts only HTTPS, unless TLS is optional. */
+  readonly certificate: Omit<NodeCertificate, "expiresAtMs"> | undefined;
+  readonly log: Log;
+  /** Resolves to undefined once the node has stopped accepting connections. */
   connect(): Promise<LocalConnection | undefined>;
-  /** Resolves when the loop of the node has turned. */
+  /** Resolves after one iteration of the node's event loop. */
   ping(): Promise<void>;
 }
 
-export interface Door {
-  /** Resolves when the open requests have ended. It may be called twice. */
+export interface HttpServer {
+  /** Resolves when in-flight requests have finished. Idempotent. */
   close(): Promise<void>;
 }
 
-export type OpenDoor = typeof openDoor;
+export type StartHttpServer = typeof startHttpServer;
 
 /** @throws {ListenError} if the port cannot be opened */
-export async function openDoor(
-  plan: DoorPlan,
-  node: NodeBehindDoor,
+export async function startHttpServer(
+  options: HttpServerOptions,
+  node: HttpBackend,
   advise: ClusterAdviser | undefined,
-): Promise<Door> {
-  const { host, httpPort, config: { clusterId, isInsecure, limits, tls } } = plan;
-  // While a cluster changes over to TLS, its HTTP clients go on without TLS.
+): Promise<HttpServer> {
+  const { host, httpPort, config: { clusterId, insecure, limits, tls } } = options;
+  // During a migration to TLS, the HTTP port stays plaintext.
   const certificate = tls?.optional === true ? undefined : node.certificate;
-  const own = { node: plan.node, address: { host, port: plan.clientPort } };
-  const platform = platformBeside(node, plan);
-  const callers = new Callers(node.access, isInsecure);
+  const own = { node: options.node, address: { host, port: options.clientPort } };
+  const platform = createLocalPlatform(node, options);
+  const authenticator = new HttpAuthenticator(node.access, insecure);
   const metrics = new DatabaseMetrics();
-  const trouble = new TroubleLog(node.tell, () => performance.now());
-  const furtherConnections = { count: 0 };
-  const shares = memorySharesOf(limits.memoryBytes, machineBytes());
-  const databases = plan.hasDatabases
+  const warnings = new ThrottledLog(node.log, () => performance.now());
+  const extraConnections = { count: 0 };
+  const pools = computeMemoryPools(limits.memoryBytes, getHostMemoryBytes());
+  const databases = options.hasDatabases
     ? new KvConnectGateway({
-      callers,
-      storeFor: (token) => new ClusterStore(own.address, platform, token, limits, furtherConnections),
-      databaseId: await databaseIdOf(clusterId),
-      shares,
+      authenticator,
+      createStore: (token) => new ClusterStore(own.address, platform, token, limits, extraConnections),
+      databaseId: await deriveDatabaseId(clusterId),
+      pools,
       limits,
       clock: systemClock,
       metrics,
-      onOverload: (why) => trouble.say("overloaded", `http port: answers 503: ${why}`),
+      onOverload: (reason) => warnings.warn("overloaded", `http port: responding with 503: ${reason}`),
     })
     : undefined;
-  const page = pageOf(
+  const dashboard = createDashboard(
     own,
     platform,
     databases &&
-      { counter: databases, identify: ({ request, peerHost }) => callers.identityOf(request, peerHost) },
+      {
+        limiter: databases,
+        identify: ({ request, peerHost }) => authenticator.authenticate(request, peerHost),
+      },
     advise,
   );
-  const asking = { timeoutMs: MAX_WAIT_MS, platform };
+  const fetchOptions = { timeoutMs: MAX_WAIT_MS, platform };
   let listener: HttpListener | undefined;
   const memory = () => [...databases?.memory ?? [], ...listener?.memory ?? []];
-  const front = new FrontDoor({
+  const router = new HttpRouter({
     databases,
     routes: [
       ...metricsRoutes(node, metrics, () => listener?.counts, memory),
       ...healthRoutes(
-        async () => (await fetchReport(own, asking)).report,
+        async () => (await fetchReport(own, fetchOptions)).report,
         () => platform.now(),
         () => node.ping(),
       ),
-      ...limitConcurrency(MAX_STATUS_VISITS, [
+      ...limitConcurrency(MAX_STATUS_REQUESTS, [
         statusRoute((token) =>
-          clusterStatuses([own], { ...asking, ...(token === undefined ? {} : { token }) })
+          fetchClusterStatuses([own], { ...fetchOptions, ...(token === undefined ? {} : { token }) })
         ),
       ]),
-      ...page.routes,
+      ...dashboard.routes,
     ],
-    guard: new AccessGuard(callers),
+    guard: new AccessGuard(authenticator),
   });
   try {
-    const door = listener = new HttpListener(front, {
+    const server = listener = new HttpListener(router, {
       hostname: host,
       port: httpPort,
       limits,
-      backlogBytes: shares.httpRequestBytes,
-      onTrouble: (kind, what) => trouble.say(kind, what),
+      backlogBytes: pools.httpRequestBytes,
+      onWarning: (kind, message) => warnings.warn(kind, message),
       certificate,
-      isKnown: (request, peerHost) => callers.identityOf(request, peerHost) !== undefined,
+      isAuthenticated: (request, peerHost) => authenticator.authenticate(request, peerHost) !== undefined,
     });
-    const stopRenewing = certificate?.onChange(() => door.renew());
-    const giveUp = () => {
-      page.close();
-      databases?.giveUp();
+    const unsubscribe = certificate?.onChange(() => server.reloadCertificate());
+    const abort = () => {
+      dashboard.close();
+      databases?.abort();
     };
     return {
       close() {
-        stopRenewing?.();
-        return door.close(giveUp);
+        unsubscribe?.();
+        return server.close(abort);
       },
     };
   } catch (error) {
-    throw listenErrorOf(error, host, httpPort, "http");
+    throw toListenError(error, host, httpPort, "http");
   }
 }
 
-/**
- * The platform of a client in the process of a node. It reaches that node without a socket, and all others over the
- * network.
- */
-function platformBeside(node: NodeBehindDoor, plan: DoorPlan): ClientPlatform {
-  const platform = platformOf(node, plan);
+/** A client platform that connects to the local node in-process and to other nodes over the network. */
+function createLocalPlatform(node: HttpBackend, options: HttpServerOptions): ClientPlatform {
+  const platform = createNetworkPlatform(node, options);
   return {
     ...platform,
     async connect(address, signal) {
-      if (address.host !== plan.host || address.port !== plan.clientPort) {
+      if (address.host !== options.host || address.port !== options.clientPort) {
         return platform.connect(address, signal);
       }
       const connection = await node.connect();
-      if (connection === undefined) throw new Error("the node takes no more requests");
+      if (connection === undefined) throw new Error("the node is no longer accepting requests");
       return connection;
     },
   };
 }
 
-/** How the other nodes are reached. */
-function platformOf(
-  { certificate }: NodeBehindDoor,
-  { config: { tls, clusterId } }: DoorPlan,
+function createNetworkPlatform(
+  { certificate }: HttpBackend,
+  { config: { tls, clusterId } }: HttpServerOptions,
 ): ClientPlatform {
   if (tls === undefined || certificate === undefined) return runtimePlatform();
   const { optional } = tls;
-  // What the node trusts at present, and not what the file holds: that may be of no use.
+  // Use the CAs that the node has loaded. The file on disk may be invalid.
   return tlsPlatform({
     optional,
     get ca() {

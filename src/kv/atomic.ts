@@ -1,6 +1,6 @@
 /**
- * Atomic operations. If all checks hold and all mutations are possible, everything is done, else nothing. So the store
- * first works out all results, each with the mutations before it, and writes only after that.
+ * Atomic transactions. All mutations are validated and evaluated first, each seeing the effects of earlier
+ * ones. Nothing is written unless every check and mutation succeeds.
  *
  * @module
  */
@@ -10,23 +10,23 @@ import {
   ByteWriter,
   type Check,
   compareBytes,
+  formatVersionstamp,
   isBetween,
   KEY,
-  MAX_DELETED_PAIRS,
+  MAX_DELETED_KEYS,
   MAX_FAILED_CHECKS,
   MAX_KEY_BYTES,
   MAX_RANGES,
   MAX_VALUE_BYTES,
   type Mutation,
   VALUE,
-  versionstampOf,
 } from "../../packraft/mod.ts";
-import { digestOf } from "../state_machine/mod.ts";
-import { type PairStore, type Part, partsOfPair } from "./engine/entry_store.ts";
+import { hashBytes } from "../state_machine/mod.ts";
+import { type EntryStore, type ScanRange, splitEntry } from "./engine/entry_store.ts";
 import { keyHash } from "./engine/key_index.ts";
-import { ELAPSED, type EndSpec, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
-import { endAfter, type Leases, type Moment } from "./expiry/leases.ts";
-import { calculated, type EncodedValue, type Refusal } from "./numbers.ts";
+import { ELAPSED, type ExpirySpec, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
+import { expiryAfter, type Leases, type StoreTime } from "./expiry/leases.ts";
+import { calculate, type EncodedValue, type MutationRejection } from "./numbers.ts";
 import type { KeyValueState } from "./state.ts";
 
 type Encoding = Mutation["encoding"];
@@ -34,187 +34,192 @@ const ENCODINGS: readonly Encoding[] = ["bytes", "v8", "u64"];
 
 /** The effect of a mutation. */
 type Step =
-  | { readonly kind: "put"; readonly key: Uint8Array; readonly value: EncodedValue; readonly end?: EndSpec }
+  | {
+    readonly kind: "put";
+    readonly key: Uint8Array;
+    readonly value: EncodedValue;
+    readonly expiry?: ExpirySpec;
+  }
   | { readonly kind: "delete"; readonly key: Uint8Array }
-  | { readonly kind: "deletePart"; readonly part: Part };
+  | { readonly kind: "deleteRange"; readonly range: ScanRange };
 
-/** The checks that fail, each with the present version of its key. Empty if all hold. */
+/** Returns the failed checks, each with its key's current version. */
 export function failedChecks(
   checks: readonly Check[],
-  pairs: PairStore | undefined,
-  now: Moment,
+  entries: EntryStore | undefined,
+  now: StoreTime,
 ): AtomicResult["failed"] {
   const failed: { check: number; version: number }[] = [];
   for (const [check, { key, version: wanted }] of checks.entries()) {
-    const version = pairs?.versionOf(key, now) ?? 0;
+    const version = entries?.versionOf(key, now) ?? 0;
     if (version !== wanted && failed.length < MAX_FAILED_CHECKS) failed.push({ check, version });
   }
   return failed;
 }
 
-/** Whether this version gives a mutation a meaning: one key unless it is a range, and at most one end for what is set. */
-export function hasMeaning(mutation: Mutation): boolean {
+/** A mutation needs a key unless it deletes a range, and a write may specify at most one kind of expiry. */
+export function isValidMutation(mutation: Mutation): boolean {
   const { kind, key } = mutation;
-  return kind === "deleteRange" || (key.length > 0 && (kind === "delete" || !hasSeveralEnds(mutation)));
+  return kind === "deleteRange" ||
+    (key.length > 0 && (kind === "delete" || !hasConflictingExpiries(mutation)));
 }
 
-function hasSeveralEnds({ expiresAtMs, ttlMs, lease }: Mutation): boolean {
+function hasConflictingExpiries({ expiresAtMs, ttlMs, lease }: Mutation): boolean {
   return Math.sign(expiresAtMs) + Math.sign(ttlMs) + Math.sign(lease) > 1;
 }
 
 export class AtomicPlan {
-  readonly #pairs: PairStore | undefined;
+  readonly #entries: EntryStore | undefined;
   readonly #leases: Leases;
-  readonly #now: Moment;
+  readonly #now: StoreTime;
   /** The identity that submitted the operation. */
   readonly #owner: string;
   readonly #steps: Step[] = [];
-  /** The last step for each key. Only needed if there are several steps. */
-  readonly #stepOf: KeyMap<number> | undefined;
-  /** The deleted ranges, each with the number of its step. */
-  readonly #deleted: { readonly part: Part; readonly at: number }[] = [];
-  #deletedPairs = 0;
+  /** The index of each key's last step. Omitted for a single mutation. */
+  readonly #lastStepByKey: KeyMap<number> | undefined;
+  /** Deleted ranges with their step indexes. */
+  readonly #deleted: { readonly range: ScanRange; readonly at: number }[] = [];
+  #deletedKeyCount = 0;
 
   constructor(
     { mutations }: Atomic,
-    pairs: PairStore | undefined,
+    entries: EntryStore | undefined,
     { leases, now, hashSeed }: KeyValueState,
     owner: string,
   ) {
     this.#owner = owner;
-    this.#pairs = pairs;
+    this.#entries = entries;
     this.#leases = leases;
     this.#now = now;
-    if (mutations.length > 1) this.#stepOf = new KeyMap(hashSeed);
+    if (mutations.length > 1) this.#lastStepByKey = new KeyMap(hashSeed);
   }
 
-  /** Whether any pair will be set. */
-  get isSetting(): boolean {
+  get hasPuts(): boolean {
     return this.#steps.some(({ kind }) => kind === "put");
   }
 
-  /** How many of its steps set a pair with this kind of end. */
-  countEndingBy(kind: number): number {
+  /** Counts the puts with this kind of expiry. */
+  countExpiring(kind: number): number {
     let count = 0;
-    for (const step of this.#steps) if (step.kind === "put" && step.end?.kind === kind) count++;
+    for (const step of this.#steps) if (step.kind === "put" && step.expiry?.kind === kind) count++;
     return count;
   }
 
-  /** Adds the next mutation. If it is impossible, returns the reason. */
-  add(mutation: Mutation): Refusal | undefined {
-    const wanted = this.#stepFor(mutation);
+  /** Plans the next mutation, or returns the reason for rejecting it. */
+  add(mutation: Mutation): MutationRejection | undefined {
+    const wanted = this.#planStep(mutation);
     if (typeof wanted === "string") return wanted;
-    const step: Step = this.#isPast(wanted) ? { kind: "delete", key: wanted.key } : wanted;
-    if (step.kind !== "deletePart") this.#stepOf?.set(step.key, this.#steps.length);
+    const step: Step = this.#isExpired(wanted) ? { kind: "delete", key: wanted.key } : wanted;
+    if (step.kind !== "deleteRange") this.#lastStepByKey?.set(step.key, this.#steps.length);
     this.#steps.push(step);
   }
 
-  /** Whether a pair has already ended when it is set. It is then gone at once. */
-  #isPast(step: Step): step is Extract<Step, { kind: "put" }> {
-    if (step.kind !== "put" || step.end?.kind !== WALL_CLOCK) return false;
-    return step.end.atMs <= this.#now.timeMs;
+  /** A put whose expiry has already passed acts as a delete. */
+  #isExpired(step: Step): step is Extract<Step, { kind: "put" }> {
+    if (step.kind !== "put" || step.expiry?.kind !== WALL_CLOCK) return false;
+    return step.expiry.atMs <= this.#now.timeMs;
   }
 
   /**
-   * Carries out all steps. Returns how many existing pairs are gone. Each key is written only once, with its final
-   * value: otherwise watchers would hear of values that nobody could ever read.
+   * Executes the plan and returns the number of keys deleted. Each key is written only once, so that watchers
+   * never see intermediate values.
    */
-  perform(pairs: PairStore): number {
+  execute(entries: EntryStore): number {
     let deletedCount = 0;
     for (const [at, step] of this.#steps.entries()) {
-      if (step.kind === "deletePart") {
-        deletedCount += pairs.deletePart(step.part, Infinity, this.#now, (key) => this.#isSetInTheEnd(key));
-      } else if (this.#isUndone(step.key, at)) continue;
-      else if (step.kind === "put") this.#put(pairs, step);
-      else deletedCount += pairs.delete(step.key, this.#now) ? 1 : 0;
+      if (step.kind === "deleteRange") {
+        deletedCount += entries.deleteRange(step.range, Infinity, this.#now, (key) => this.#hasFinalPut(key));
+      } else if (this.#isSuperseded(step.key, at)) continue;
+      else if (step.kind === "put") this.#put(entries, step);
+      else deletedCount += entries.delete(step.key, this.#now) ? 1 : 0;
     }
     return deletedCount;
   }
 
-  #isSetInTheEnd(key: Uint8Array): boolean {
-    const last = this.#stepOf?.get(key);
+  #hasFinalPut(key: Uint8Array): boolean {
+    const last = this.#lastStepByKey?.get(key);
     return last !== undefined && this.#steps[last]?.kind === "put" && !this.#isDeletedAfter(key, last);
   }
 
-  #isUndone(key: Uint8Array, at: number): boolean {
-    const last = this.#stepOf?.get(key) ?? at;
+  #isSuperseded(key: Uint8Array, at: number): boolean {
+    const last = this.#lastStepByKey?.get(key) ?? at;
     return last > at || this.#isDeletedAfter(key, at);
   }
 
   #isDeletedAfter(key: Uint8Array, at: number): boolean {
     return this.#deleted.some((deleted) =>
-      deleted.at > at && isBetween(key, deleted.part.from, deleted.part.before)
+      deleted.at > at && isBetween(key, deleted.range.from, deleted.range.before)
     );
   }
 
-  #put(pairs: PairStore, { key, value, end }: Extract<Step, { kind: "put" }>): void {
+  #put(entries: EntryStore, { key, value, expiry }: Extract<Step, { kind: "put" }>): void {
     writer.reset();
     KEY.write(writer, key);
     VALUE.write(writer, value.value);
-    const pair = writer.view();
-    pairs.put(pair, digestOf(pair), this.#now.index, ENCODINGS.indexOf(value.encoding), end);
+    const entry = writer.view();
+    entries.put(entry, hashBytes(entry), this.#now.index, ENCODINGS.indexOf(value.encoding), expiry);
   }
 
-  #stepFor(mutation: Mutation): Step | Refusal {
+  #planStep(mutation: Mutation): Step | MutationRejection {
     const { kind, key, before } = mutation;
-    if (!hasMeaning(mutation)) return "notUnderstood";
-    if (kind === "deleteRange") return this.#deletePart({ from: key, before });
+    if (!isValidMutation(mutation)) return "invalidCommand";
+    if (kind === "deleteRange") return this.#deleteRange({ from: key, before });
     if (key.length > MAX_KEY_BYTES) return "keyTooLong";
     if (kind === "delete") return { kind, key };
-    const end = this.#endOf(mutation);
-    if (typeof end === "string") return end;
-    if (isCalculation(mutation)) return this.#calculate(mutation, end);
+    const expiry = this.#resolveExpiry(mutation);
+    if (typeof expiry === "string") return expiry;
+    if (isCalculation(mutation)) return this.#calculate(mutation, expiry);
     if (mutation.encoding === "u64" && mutation.value.length !== 8) return "operandNotU64";
-    if (kind === "set") return { kind: "put", key, value: mutation, end };
-    const stamped = versionstamped(key, this.#now.index);
+    if (kind === "set") return { kind: "put", key, value: mutation, expiry };
+    const stamped = appendVersionstamp(key, this.#now.index);
     return stamped.length > MAX_KEY_BYTES
       ? "keyTooLong"
-      : { kind: "put", key: stamped, value: mutation, end };
+      : { kind: "put", key: stamped, value: mutation, expiry };
   }
 
-  #deletePart(part: Part): Step | Refusal {
-    this.#deletedPairs += this.#pairs?.countIn(part) ?? 0;
-    if (this.#deletedPairs > MAX_DELETED_PAIRS) return "tooManyPairs";
-    if (this.#deleted.push({ part, at: this.#steps.length }) > MAX_RANGES) return "tooManyRanges";
-    return { kind: "deletePart", part };
+  #deleteRange(range: ScanRange): Step | MutationRejection {
+    this.#deletedKeyCount += this.#entries?.countIn(range) ?? 0;
+    if (this.#deletedKeyCount > MAX_DELETED_KEYS) return "tooManyKeys";
+    if (this.#deleted.push({ range, at: this.#steps.length }) > MAX_RANGES) return "tooManyRanges";
+    return { kind: "deleteRange", range };
   }
 
-  #calculate(mutation: Mutation, end: EndSpec | undefined): Step | Refusal {
+  #calculate(mutation: Mutation, expiry: ExpirySpec | undefined): Step | MutationRejection {
     const { key } = mutation;
-    const stored = this.#currentOf(key);
-    const value = calculated(mutation, stored);
+    const stored = this.#currentValue(key);
+    const value = calculate(mutation, stored);
     if (typeof value === "string") return value;
     if (value.value.length > MAX_VALUE_BYTES) return "outOfRange";
-    return { kind: "put", key, value, end: end ?? stored?.end };
+    return { kind: "put", key, value, expiry: expiry ?? stored?.expiry };
   }
 
   /** The value of a key after the steps so far. */
-  #currentOf(key: Uint8Array): (EncodedValue & { readonly end?: EndSpec }) | undefined {
-    const at = this.#stepOf?.get(key) ?? -1;
+  #currentValue(key: Uint8Array): (EncodedValue & { readonly expiry?: ExpirySpec }) | undefined {
+    const at = this.#lastStepByKey?.get(key) ?? -1;
     if (this.#isDeletedAfter(key, at)) return undefined;
     const step = this.#steps[at];
-    if (step !== undefined) return step.kind === "put" ? { ...step.value, end: step.end } : undefined;
-    const pair = this.#pairs?.seen(key, this.#now);
-    if (pair === undefined) return undefined;
-    const encoding = ENCODINGS[pair.encoding] ?? "bytes";
-    return { value: partsOfPair(pair.bytes).value, encoding, end: pair.end };
+    if (step !== undefined) return step.kind === "put" ? { ...step.value, expiry: step.expiry } : undefined;
+    const entry = this.#entries?.getEntry(key, this.#now);
+    if (entry === undefined) return undefined;
+    const encoding = ENCODINGS[entry.encoding] ?? "bytes";
+    return { value: splitEntry(entry.bytes).value, encoding, expiry: entry.expiry };
   }
 
-  #endOf({ expiresAtMs, ttlMs, lease: id }: Mutation): EndSpec | undefined | Refusal {
+  #resolveExpiry({ expiresAtMs, ttlMs, lease: id }: Mutation): ExpirySpec | undefined | MutationRejection {
     if (expiresAtMs > 0) return { kind: WALL_CLOCK, atMs: expiresAtMs, lease: undefined };
     if (ttlMs > 0) {
-      return { kind: ELAPSED, atMs: endAfter(this.#now.elapsedMs, ttlMs), lease: undefined };
+      return { kind: ELAPSED, atMs: expiryAfter(this.#now.elapsedMs, ttlMs), lease: undefined };
     }
     if (id === 0) return undefined;
     const lease = this.#leases.get(id);
-    if (lease === undefined || lease.isOver(this.#now)) return "noSuchLease";
+    if (lease === undefined || lease.isExpired(this.#now)) return "noSuchLease";
     // No exception for admins: the lease's owner could then delete a key outside its scopes by revoking the lease.
     if (lease.owner !== this.#owner) return "notLeaseOwner";
     return { kind: LEASE, atMs: 0, lease };
   }
 }
 
-/** Reused for every operation, because the store copies what it takes. */
+/** Safe to reuse, because the store copies its input. */
 const writer = new ByteWriter(4_096);
 
 function isCalculation({ kind }: Mutation): boolean {
@@ -224,9 +229,9 @@ function isCalculation({ kind }: Mutation): boolean {
 const TEXT_PART = 0x02, PART_END = 0x00;
 const encoder = new TextEncoder();
 
-/** A key, followed by a versionstamp in the form of a tuple part. */
-function versionstamped(key: Uint8Array, version: number): Uint8Array {
-  const part = [TEXT_PART, ...encoder.encode(versionstampOf(version)), PART_END];
+/** Appends a versionstamp to a key as a tuple part. */
+function appendVersionstamp(key: Uint8Array, version: number): Uint8Array {
+  const part = [TEXT_PART, ...encoder.encode(formatVersionstamp(version)), PART_END];
   const stamped = new Uint8Array(key.length + part.length);
   stamped.set(key);
   stamped.set(part, key.length);
@@ -234,28 +239,28 @@ function versionstamped(key: Uint8Array, version: number): Uint8Array {
 }
 
 /**
- * A map whose keys are bytes, for the keys of one command. To make a string of each took a seventh of a large atomic.
+ * A byte-keyed map for one command. Converting keys to strings took a seventh of the time of a large
+ * transaction.
  */
 export class KeyMap<Value> {
   readonly #hashSeed: number;
-  /** A key has the first free slot from its hash on. */
+  /** Collisions are resolved by linear probing. */
   readonly #slots = new Map<number, { readonly key: Uint8Array; readonly value: Value }>();
 
-  /** @param hashSeed a number that clients do not know */
   constructor(hashSeed: number) {
     this.#hashSeed = hashSeed;
   }
 
   get(key: Uint8Array): Value | undefined {
-    return this.#slots.get(this.#slotOf(key))?.value;
+    return this.#slots.get(this.#findSlot(key))?.value;
   }
 
   /** The key is not copied. */
   set(key: Uint8Array, value: Value): void {
-    this.#slots.set(this.#slotOf(key), { key, value });
+    this.#slots.set(this.#findSlot(key), { key, value });
   }
 
-  #slotOf(key: Uint8Array): number {
+  #findSlot(key: Uint8Array): number {
     for (let slot = keyHash(this.#hashSeed, key, 0, key.length) | 0;; slot++) {
       const known = this.#slots.get(slot);
       if (known === undefined || compareBytes(known.key, key) === 0) return slot;

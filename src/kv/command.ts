@@ -1,10 +1,9 @@
 /**
- * The commands of the key-value store as bytes. A put is a PAIR of packraft and nothing else, so the store keeps it
- * unchanged. A key has at least one byte. So a command that begins with zero is no put, and its second byte names its
- * kind.
+ * Encodes key-value commands. A put is a bare packraft key-value pair, which the engine stores as is. Keys
+ * are never empty, so a leading zero marks any other command and is followed by its opcode.
  *
  * ```
- * put     PAIR: bytes key, bytes value
+ * put     bytes key, bytes value
  * delete  0, 1, bytes key
  * ```
  *
@@ -21,13 +20,12 @@ import {
   VALUE,
 } from "../../packraft/mod.ts";
 import { LoggedCommand, type Principal, type SessionFields, writeSession } from "../state_machine/mod.ts";
-import { keyLengthAt, startOfKey } from "./engine/entry_records.ts";
+import { keyLengthAt, keyPrefixBytes } from "./engine/entry_records.ts";
 
-/** Stands where a put has the length of its key. */
-export const NO_PUT = 0;
+/** The first byte of every command except a put, which starts with its key length. */
+export const OPCODE_MARKER = 0;
 const DELETE = 1;
 
-/** A write that a client asks for. */
 export interface KeyValueCommand {
   readonly kind: "put" | "delete";
   readonly key: Uint8Array;
@@ -35,12 +33,11 @@ export interface KeyValueCommand {
   readonly value: Uint8Array;
 }
 
-/** A write in the form of the log. */
+/** A write as stored in the log. */
 export interface Command extends SessionFields, KeyValueCommand {
   readonly principal?: Principal | undefined;
 }
 
-/** Appends a command to the writer. */
 export function writeCommand(writer: ByteWriter, { kind, key, value }: KeyValueCommand): void {
   if (kind === "put") return writePut(writer, key, value);
   writeDelete(writer, key);
@@ -52,27 +49,27 @@ export function writePut(writer: ByteWriter, key: Uint8Array, value: Uint8Array)
 }
 
 export function writeDelete(writer: ByteWriter, key: Uint8Array): void {
-  writer.u8(NO_PUT);
+  writer.u8(OPCODE_MARKER);
   writer.u8(DELETE);
   KEY.write(writer, key);
 }
 
 /**
- * Whether a command that does not begin with {@linkcode NO_PUT} is exactly one pair. Almost every command is checked,
- * so the usual cases need no reader.
+ * Whether a command without {@linkcode OPCODE_MARKER} is exactly one key-value pair. This is a hot path, so common
+ * lengths avoid allocating a reader.
  */
-export function isPair(command: Uint8Array): boolean {
+export function isValidPut(command: Uint8Array): boolean {
   const keyLength = command[0] ?? 0;
-  if (keyLength >= 0x80) return isLongPair(command);
+  if (keyLength >= 0x80) return isValidLongPut(command);
   const at = 1 + keyLength;
   const first = command[at] ?? 0;
   const second = command[at + 1] ?? 0;
   if (first < 0x80) return command.length === at + 1 + first;
   if (second > 0 && second < 0x80) return command.length === at + 2 + (first - 0x80) + second * 0x80;
-  return isLongPair(command);
+  return isValidLongPut(command);
 }
 
-function isLongPair(command: Uint8Array): boolean {
+function isValidLongPut(command: Uint8Array): boolean {
   try {
     const reader = new ByteReader(command);
     if (reader.skipBytes(MAX_KEY_BYTES) < MIN_KEY_BYTES) return false;
@@ -84,14 +81,14 @@ function isLongPair(command: Uint8Array): boolean {
   }
 }
 
-/** The key that a command deletes; undefined if it is no delete. */
-export function deletedKeyIn(command: Uint8Array): Uint8Array | undefined {
-  if (command[0] !== NO_PUT || command[1] !== DELETE) return undefined;
+/** Returns undefined unless the command is a valid delete. */
+export function parseDeleteKey(command: Uint8Array): Uint8Array | undefined {
+  if (command[0] !== OPCODE_MARKER || command[1] !== DELETE) return undefined;
   const key = command.subarray(2);
-  return isKey(key) ? key.subarray(startOfKey(keyLengthAt(key, 0))) : undefined;
+  return isKey(key) ? key.subarray(keyPrefixBytes(keyLengthAt(key, 0))) : undefined;
 }
 
-/** Whether the bytes are exactly one key with its length. */
+/** Whether the bytes are exactly one length-prefixed key. */
 export function isKey(bytes: Uint8Array): boolean {
   try {
     const reader = new ByteReader(bytes);
@@ -102,27 +99,27 @@ export function isKey(bytes: Uint8Array): boolean {
   }
 }
 
-/** Whether a command is a put or a delete. {@linkcode decodeCommand} reads no others. */
+/** Whether a command is a put or a delete, the only kinds that {@linkcode decodeCommand} supports. */
 export function isSingleWrite(command: Uint8Array): boolean {
-  return command[0] !== NO_PUT || command[1] === DELETE;
+  return command[0] !== OPCODE_MARKER || command[1] === DELETE;
 }
 
-/** Decodes the data of an entry. The result shares the memory of `data`. @throws PackraftError */
+/** Decodes a log entry's payload into views of `data`. @throws PackraftError */
 export function decodeCommand(data: Uint8Array): Command {
-  const { clientId, sequence, answeredUpTo, principal, command } = new LoggedCommand({ index: 0, data });
-  const session = { clientId, sequence, answeredUpTo, ...(principal && { principal }) };
+  const { clientId, sequence, acknowledgedUpTo, principal, command } = new LoggedCommand({ index: 0, data });
+  const session = { clientId, sequence, acknowledgedUpTo, ...(principal && { principal }) };
   const reader = new ByteReader(command);
-  if (command[0] !== NO_PUT) {
+  if (command[0] !== OPCODE_MARKER) {
     const put = { kind: "put", ...session, key: KEY.read(reader), value: VALUE.read(reader) } as const;
     return requireEnd(reader, put);
   }
   reader.u8();
   const kind = reader.u8();
-  if (kind !== DELETE) throw new PackraftError("invalidValue", `a command of the unknown kind ${kind}`);
+  if (kind !== DELETE) throw new PackraftError("invalidValue", `unknown command kind ${kind}`);
   return requireEnd(reader, { kind: "delete", ...session, key: KEY.read(reader), value: NO_VALUE });
 }
 
-/** Encodes the data of an entry. */
+/** Encodes a log entry's payload. */
 export function encodeCommand(command: Command): Uint8Array {
   const writer = new ByteWriter();
   writeSession(writer, command, command.principal);
@@ -134,5 +131,5 @@ const NO_VALUE = new Uint8Array();
 
 function requireEnd(reader: ByteReader, command: Command): Command {
   if (reader.remaining === 0) return command;
-  throw new PackraftError("trailingBytes", `command is followed by ${reader.remaining} B`);
+  throw new PackraftError("trailingBytes", `${reader.remaining} trailing bytes after the command`);
 }

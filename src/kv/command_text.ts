@@ -1,5 +1,5 @@
 /**
- * Describes the commands of the store, for people who read a log.
+ * Formats key-value commands for log inspection.
  *
  * @module
  */
@@ -13,69 +13,68 @@ import {
   STORE_COMMANDS,
 } from "../../packraft/mod.ts";
 
-/** How keys and values are shown. */
-type Shown = (bytes: Uint8Array) => string;
+type FormatBytes = (bytes: Uint8Array) => string;
 
-/** Describes a command that is neither a put nor a delete. Undefined if the bytes are no such command. */
-export function textOfCommand(command: Uint8Array, shown: Shown): string | undefined {
+/** Returns undefined for puts, deletes, and unknown or malformed commands. */
+export function formatStoreCommand(command: Uint8Array, format: FormatBytes): string | undefined {
   try {
-    return command[0] === 0 ? textOf(command, shown) : undefined;
+    return command[0] === 0 ? formatByOpcode(command, format) : undefined;
   } catch (error) {
     if (error instanceof PackraftError) return undefined;
     throw error;
   }
 }
 
-function textOf(command: Uint8Array, shown: Shown): string | undefined {
-  const { atomic, grantLease, renewLease, endLease, dropSpace, deleteSome } = STORE_COMMANDS;
-  const fieldsOf = <T>(schema: Schema<T>) => schema.read(new ByteReader(command, 2));
+function formatByOpcode(command: Uint8Array, format: FormatBytes): string | undefined {
+  const { atomic, grantLease, renewLease, revokeLease, dropDatabase, deleteSome } = STORE_COMMANDS;
+  const decode = <T>(schema: Schema<T>) => schema.read(new ByteReader(command, 2));
   switch (command[1]) {
     case atomic.number:
-      return textOfAtomic(fieldsOf(atomic.schema), shown);
+      return formatAtomic(decode(atomic.schema), format);
     case grantLease.number:
-      return `begin a lease of ${fieldsOf(grantLease.schema).ttlMs} ms`;
+      return `grant lease with TTL ${decode(grantLease.schema).ttlMs} ms`;
     case renewLease.number:
-      return `renew lease ${fieldsOf(renewLease.schema).lease}`;
-    case endLease.number:
-      return `end lease ${fieldsOf(endLease.schema).lease}`;
-    case dropSpace.number:
-      return `drop the database ${JSON.stringify(fieldsOf(dropSpace.schema).space)}`;
+      return `renew lease ${decode(renewLease.schema).lease}`;
+    case revokeLease.number:
+      return `revoke lease ${decode(revokeLease.schema).lease}`;
+    case dropDatabase.number:
+      return `drop database ${JSON.stringify(decode(dropDatabase.schema).database)}`;
     case STORE_COMMANDS.advanceVersion.number:
-      return `advance the version to ${fieldsOf(STORE_COMMANDS.advanceVersion.schema).version}`;
+      return `advance version to ${decode(STORE_COMMANDS.advanceVersion.schema).version}`;
     case deleteSome.number: {
-      const { space, from, before } = fieldsOf(deleteSome.schema);
-      return `${databaseText(space)}delete the first of ${rangeText(from, before, shown)}`;
+      const { database, from, before } = decode(deleteSome.schema);
+      return `${formatDatabase(database)}delete a batch of ${formatRange(from, before, format)}`;
     }
   }
 }
 
-function textOfAtomic({ space, checks, mutations }: Atomic, shown: Shown): string {
+function formatAtomic({ database, checks, mutations }: Atomic, format: FormatBytes): string {
   const conditions = checks.map(({ key, version }: Check) =>
-    version === 0 ? `there is no ${shown(key)}` : `${shown(key)} is as of entry ${version}`
+    version === 0 ? `${format(key)} does not exist` : `${format(key)} has version ${version}`
   );
   const condition = conditions.length === 0 ? "" : `if ${conditions.join(" and ")}: `;
-  const deeds = mutations.map((mutation) => textOfMutation(mutation, shown));
-  return `${databaseText(space)}${condition}${deeds.length === 0 ? "nothing" : deeds.join("; ")}`;
+  const actions = mutations.map((mutation) => formatMutation(mutation, format));
+  return `${formatDatabase(database)}${condition}${actions.length === 0 ? "nothing" : actions.join("; ")}`;
 }
 
-function textOfMutation({ kind, key, before, value }: Mutation, shown: Shown): string {
+function formatMutation({ kind, key, before, value }: Mutation, format: FormatBytes): string {
   switch (kind) {
     case "delete":
-      return `delete ${shown(key)}`;
+      return `delete ${format(key)}`;
     case "deleteRange":
-      return `delete ${rangeText(key, before, shown)}`;
+      return `delete ${formatRange(key, before, format)}`;
     case "setVersionstamped":
-      return `set ${shown(key)} and a versionstamp = ${shown(value)}`;
+      return `set ${format(key)} + versionstamp = ${format(value)}`;
     default:
-      return `${kind} ${shown(key)} = ${shown(value)}`;
+      return `${kind} ${format(key)} = ${format(value)}`;
   }
 }
 
-function rangeText(from: Uint8Array, before: Uint8Array, shown: Shown): string {
-  const start = from.length === 0 ? "all keys" : `all keys from ${shown(from)}`;
-  return before.length === 0 ? start : `${start} before ${shown(before)}`;
+function formatRange(from: Uint8Array, before: Uint8Array, format: FormatBytes): string {
+  const start = from.length === 0 ? "all keys" : `all keys from ${format(from)}`;
+  return before.length === 0 ? start : `${start} before ${format(before)}`;
 }
 
-function databaseText(space: string): string {
-  return space === "" ? "" : `in database ${JSON.stringify(space)}: `;
+function formatDatabase(database: string): string {
+  return database === "" ? "" : `in database ${JSON.stringify(database)}: `;
 }

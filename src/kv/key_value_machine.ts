@@ -1,10 +1,10 @@
 /**
- * The key-value store as a state machine. `packraft/messages/store_messages.ts` has its commands and questions, except for the
- * two shortest, which are the most frequent:
+ * The key-value state machine. Its commands and queries are defined in `packraft/messages/store_messages.ts`,
+ * except for the two most frequent, which have a short form:
  *
  * ```
- * command   PAIR       sets it, with the encoding "bytes" in the native space
- * question  bytes key  the value, if there is such a key in the native space
+ * command  bytes key, bytes value  puts a value with the "bytes" encoding in the native database
+ * query    bytes key               gets a value from the native database; no result if it is absent
  * ```
  *
  * @module
@@ -19,22 +19,22 @@ import {
   ByteWriter,
   KEY,
   KEY_VALUE_NAME,
+  type KeyValue,
   MAX_ADVANCED_VERSION,
-  MAX_DELETED_PAIRS,
+  MAX_DELETED_KEYS,
   MAX_LEASES,
   type Numbered,
   PackraftError,
-  type Pair,
   READ,
   type Schema,
   STORE_COMMANDS,
-  STORE_QUESTIONS,
+  STORE_QUERIES,
   type StoreCommands,
   type TypeOf,
 } from "../../packraft/mod.ts";
 import {
-  type CommandPlace,
-  type EntryPlace,
+  type CommandContext,
+  type EntryContext,
   type LoggedTime,
   NO_RESULT,
   ownerName,
@@ -43,43 +43,43 @@ import {
   type StateMachine,
   type Subscription,
 } from "../state_machine/mod.ts";
-import { AtomicPlan, failedChecks, hasMeaning } from "./atomic.ts";
-import { deletedKeyIn, isKey, isPair, NO_PUT } from "./command.ts";
-import { type PairStore, partsOfPair } from "./engine/entry_store.ts";
+import { AtomicPlan, failedChecks, isValidMutation } from "./atomic.ts";
+import { isKey, isValidPut, OPCODE_MARKER, parseDeleteKey } from "./command.ts";
+import { type EntryStore, splitEntry } from "./engine/entry_store.ts";
 import { withPauses } from "./engine/live_entries.ts";
-import { OldData } from "./engine/retained_data.ts";
-import { loadPages, pagesOf } from "./engine/state_pages.ts";
+import { RetainedData } from "./engine/retained_data.ts";
+import { encodeSnapshot, loadPages } from "./engine/state_pages.ts";
 import { ELAPSED, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
-import { endAfter, Lease, type Moment } from "./expiry/leases.ts";
-import type { Refusal } from "./numbers.ts";
-import { answersToRead, answersToSpaces } from "./reads.ts";
+import { expiryAfter, Lease, type StoreTime } from "./expiry/leases.ts";
+import type { MutationRejection } from "./numbers.ts";
+import { listDatabases, queryRanges } from "./reads.ts";
 import { KeyValueState } from "./state.ts";
 import { CHANGE_LOG_BYTES } from "./watch/change_log.ts";
 import { Watches } from "./watch/watches.ts";
 
-const NOTHING_TO_SAY: AtomicResult = {
+const DEFAULT_RESULT: AtomicResult = {
   status: "done",
   failed: [],
-  refusal: "none",
+  rejection: "none",
   mutation: 0,
   deletedCount: 0,
   hasMore: false,
 };
-/** Made once, because most commands end so. */
-const DONE = resultOf({});
-/** This version does not understand the command. Nothing was done. */
-const NOT_UNDERSTOOD = refused("notUnderstood");
+/** Encoded once, because it is the most common result. */
+const DONE = encodeResult({});
+/** The result of an unknown or malformed command, which has no effect. */
+const INVALID_COMMAND = encodeRejection("invalidCommand");
 
 const FIRST_VERSION = 0;
 const UNKNOWN = Infinity;
-/** A new command does not compile without a line here. Values that mean nothing yet stay free for later versions. */
+/** The type forces every command to be listed. Invalid field values stay reserved for later versions. */
 const LEVELS: { readonly [Name in keyof StoreCommands]: (fields: StoreCommands[Name]) => number } = {
   delete: () => FIRST_VERSION,
-  atomic: ({ mutations }) => mutations.every(hasMeaning) ? FIRST_VERSION : UNKNOWN,
+  atomic: ({ mutations }) => mutations.every(isValidMutation) ? FIRST_VERSION : UNKNOWN,
   grantLease: ({ ttlMs }) => ttlMs > 0 ? FIRST_VERSION : UNKNOWN,
   renewLease: () => FIRST_VERSION,
-  endLease: () => FIRST_VERSION,
-  dropSpace: ({ space }) => space !== "" ? FIRST_VERSION : UNKNOWN,
+  revokeLease: () => FIRST_VERSION,
+  dropDatabase: ({ database }) => database !== "" ? FIRST_VERSION : UNKNOWN,
   deleteSome: () => FIRST_VERSION,
   advanceVersion: ({ version }) => version <= MAX_ADVANCED_VERSION ? FIRST_VERSION : UNKNOWN,
 };
@@ -87,46 +87,45 @@ const NAMES = new Map(
   Object.entries(STORE_COMMANDS).map(([name, { number }]) => [number, name as keyof StoreCommands]),
 );
 
-/** The answer to a delete of a key that does not exist. A put answers nothing. */
+/** The results of a delete. A put has an empty result. */
 export const NOT_FOUND = Uint8Array.of(0);
 export const DELETED = Uint8Array.of(1);
 
 export class KeyValueMachine implements StateMachine {
   readonly name = KEY_VALUE_NAME;
   readonly #watches: Watches;
-  readonly #oldData = new OldData<PairStore>();
+  readonly #retainedData = new RetainedData<EntryStore>();
   #state: KeyValueState;
-  /** Memory for values that are read. */
+  /** Backs the copies returned by reads. */
   readonly #copies = new ByteArena();
 
   /**
-   * @param hashSeed a number that clients do not know; with it they could choose keys that collide in the hash table.
-   * It affects nothing else, so nodes may have different ones.
-   * @param changeLogBytes how many bytes of recent changes are kept for watchers
+   * @param hashSeed must be secret from clients, to prevent hash flooding. It may differ between nodes.
+   * @param changeLogBytes the size of the watch history
    */
   constructor(hashSeed = 0, changeLogBytes = CHANGE_LOG_BYTES) {
     this.#watches = new Watches(changeLogBytes, hashSeed, () => this.#state.now);
-    this.#state = new KeyValueState(hashSeed, this.#watches, this.#oldData);
+    this.#state = new KeyValueState(hashSeed, this.#watches, this.#retainedData);
   }
 
   /** The size of all keys and values in bytes. */
   get sizeBytes(): number {
-    return this.#state.spaces.contentBytes;
+    return this.#state.databases.contentBytes;
   }
 
-  get surplusBytes(): number {
-    return this.#state.spaces.surplusBytes;
+  get retainedBytes(): number {
+    return this.#state.databases.retainedBytes;
   }
 
   get itemCount(): number {
-    return this.#state.spaces.size;
+    return this.#state.databases.size;
   }
 
   get digest(): number {
     return this.#state.digest;
   }
 
-  get due(): LoggedTime | undefined {
+  get nextDeadline(): LoggedTime | undefined {
     return this.#state.due;
   }
 
@@ -135,45 +134,45 @@ export class KeyValueMachine implements StateMachine {
     return index + this.#state.versionOffset;
   }
 
-  passTime(place: EntryPlace): void {
-    this.#state.advance(place);
-    this.#state.removePast();
+  advanceTime(context: EntryContext): void {
+    this.#state.advance(context);
+    this.#state.runExpiry();
   }
 
-  /** Only for puts: most other writes are rare, or read their keys from longer commands. */
-  prepare(commands: readonly Uint8Array[]): void {
-    const puts = commands.filter((command) => (command[0] ?? NO_PUT) !== NO_PUT);
-    if (puts.length > 1) this.#state.spaces.native.pairs.prepare(puts);
+  /** Prefetches only puts. Other commands are rarer or would have to be decoded first. */
+  prefetch(commands: readonly Uint8Array[]): void {
+    const puts = commands.filter((command) => (command[0] ?? OPCODE_MARKER) !== OPCODE_MARKER);
+    if (puts.length > 1) this.#state.databases.native.entries.prefetch(puts);
   }
 
-  levelOf(command: Uint8Array): number {
-    return levelOfCommand(command);
+  requiredLevel(command: Uint8Array): number {
+    return requiredCommandLevel(command);
   }
 
-  apply(command: Uint8Array, place: CommandPlace): Uint8Array {
-    this.#state.advance(place);
-    const { native } = this.#state.spaces;
-    if (command[0] !== NO_PUT) {
-      if (!isPair(command)) return NOT_UNDERSTOOD;
-      native.pairs.put(command, place.digest, this.versionAt(place.index));
+  apply(command: Uint8Array, context: CommandContext): Uint8Array {
+    this.#state.advance(context);
+    const { native } = this.#state.databases;
+    if (command[0] !== OPCODE_MARKER) {
+      if (!isValidPut(command)) return INVALID_COMMAND;
+      native.entries.put(command, context.digest, this.versionAt(context.index));
       return NO_RESULT;
     }
     if (command[1] === STORE_COMMANDS.delete.number) {
-      const key = deletedKeyIn(command);
-      if (key === undefined) return NOT_UNDERSTOOD;
-      return native.pairs.delete(key, this.#state.now) ? DELETED : NOT_FOUND;
+      const key = parseDeleteKey(command);
+      if (key === undefined) return INVALID_COMMAND;
+      return native.entries.delete(key, this.#state.now) ? DELETED : NOT_FOUND;
     }
     try {
-      return this.#applyOther(command, this.#state.now, place.principal);
+      return this.#applyOther(command, this.#state.now, context.principal);
     } catch (error) {
-      if (error instanceof PackraftError) return NOT_UNDERSTOOD;
+      if (error instanceof PackraftError) return INVALID_COMMAND;
       throw error;
     }
   }
 
-  /** @throws PackraftError if the command is not understood; nothing has been done then */
-  #applyOther(command: Uint8Array, now: Moment, principal: Principal | undefined): Uint8Array {
-    const { atomic, grantLease, renewLease, endLease, dropSpace, deleteSome } = STORE_COMMANDS;
+  /** @throws PackraftError for a malformed command, before changing any state */
+  #applyOther(command: Uint8Array, now: StoreTime, principal: Principal | undefined): Uint8Array {
+    const { atomic, grantLease, renewLease, revokeLease, dropDatabase, deleteSome } = STORE_COMMANDS;
     switch (command[1]) {
       case atomic.number:
         return this.#atomic(read(ATOMIC, command), now, ownerName(principal));
@@ -183,204 +182,203 @@ export class KeyValueMachine implements StateMachine {
         return this.#changeLease(read(renewLease.schema, command).lease, now, principal, (lease) => {
           this.#state.leases.renew(lease, now.elapsedMs);
         });
-      case endLease.number:
-        return this.#changeLease(read(endLease.schema, command).lease, now, principal, (lease) => {
-          this.#state.leases.end(lease, now.index);
-          this.#state.removePast();
+      case revokeLease.number:
+        return this.#changeLease(read(revokeLease.schema, command).lease, now, principal, (lease) => {
+          this.#state.leases.revoke(lease, now.index);
+          this.#state.runExpiry();
         });
-      case dropSpace.number:
-        return this.#dropSpace(read(dropSpace.schema, command).space, now);
+      case dropDatabase.number:
+        return this.#dropDatabase(read(dropDatabase.schema, command).database, now);
       case deleteSome.number:
         return this.#deleteSome(read(deleteSome.schema, command), now);
       case STORE_COMMANDS.advanceVersion.number:
         return this.#advanceVersion(read(STORE_COMMANDS.advanceVersion.schema, command).version, now.index);
     }
-    return NOT_UNDERSTOOD;
+    return INVALID_COMMAND;
   }
 
   /** The target is absolute, so repeating an import does not use up more versions. */
   #advanceVersion(target: number, current: number): Uint8Array {
-    if (target > MAX_ADVANCED_VERSION) return NOT_UNDERSTOOD;
+    if (target > MAX_ADVANCED_VERSION) return INVALID_COMMAND;
     if (target <= current) return DONE;
     this.#state.versionOffset += target - current;
     this.#watches.addGap(current, target);
     return DONE;
   }
 
-  #atomic(atomic: Atomic, now: Moment, owner: string): Uint8Array {
-    const { spaces } = this.#state;
-    const known = spaces.get(atomic.space);
-    const failed = failedChecks(atomic.checks, known?.pairs, now);
-    if (failed.length > 0) return resultOf({ status: "checkFailed", failed });
-    const plan = new AtomicPlan(atomic, known?.pairs, this.#state, owner);
+  #atomic(atomic: Atomic, now: StoreTime, owner: string): Uint8Array {
+    const { databases } = this.#state;
+    const known = databases.get(atomic.database);
+    const failed = failedChecks(atomic.checks, known?.entries, now);
+    if (failed.length > 0) return encodeResult({ status: "checkFailed", failed });
+    const plan = new AtomicPlan(atomic, known?.entries, this.#state, owner);
     for (const [number, mutation] of atomic.mutations.entries()) {
-      const refusal = plan.add(mutation);
-      if (refusal !== undefined) return refused(refusal, number);
+      const rejection = plan.add(mutation);
+      if (rejection !== undefined) return encodeRejection(rejection, number);
     }
-    const space = plan.isSetting ? spaces.open(atomic.space) : known;
-    if (space === undefined) return plan.isSetting ? refused("tooManySpaces") : DONE;
-    const deletedCount = plan.perform(space.pairs);
-    spaces.recount(space);
-    // Each pair that will end makes room for itself. Else quick writers would fill the memory with ended ones.
-    const timedCount = plan.countEndingBy(WALL_CLOCK) + plan.countEndingBy(ELAPSED);
-    if (timedCount > 0) this.#state.removeExpired([space], timedCount);
-    this.#state.removeEndedLeases(plan.countEndingBy(LEASE));
-    return deletedCount === 0 ? DONE : resultOf({ deletedCount });
+    const database = plan.hasPuts ? databases.open(atomic.database) : known;
+    if (database === undefined) return plan.hasPuts ? encodeRejection("tooManyDatabases") : DONE;
+    const deletedCount = plan.execute(database.entries);
+    databases.updateTotals(database);
+    // Remove one expired key per expiring key written, so that fast writers cannot outpace cleanup.
+    const timedCount = plan.countExpiring(WALL_CLOCK) + plan.countExpiring(ELAPSED);
+    if (timedCount > 0) this.#state.removeExpired([database], timedCount);
+    this.#state.removeExpiredLeases(plan.countExpiring(LEASE));
+    return deletedCount === 0 ? DONE : encodeResult({ deletedCount });
   }
 
-  #deleteSome({ space: name, from, before }: DeleteSome, now: Moment): Uint8Array {
-    const space = this.#state.spaces.get(name);
-    if (space === undefined) return DONE;
-    const part = { from, before };
-    const deletedCount = space.pairs.deletePart(part, MAX_DELETED_PAIRS, now);
-    this.#state.spaces.recount(space);
-    return resultOf({ deletedCount, hasMore: space.pairs.countIn(part) > 0 });
+  #deleteSome({ database: name, from, before }: DeleteSome, now: StoreTime): Uint8Array {
+    const database = this.#state.databases.get(name);
+    if (database === undefined) return DONE;
+    const range = { from, before };
+    const deletedCount = database.entries.deleteRange(range, MAX_DELETED_KEYS, now);
+    this.#state.databases.updateTotals(database);
+    return encodeResult({ deletedCount, hasMore: database.entries.countIn(range) > 0 });
   }
 
-  /** Drops a space. The native one always exists. */
-  #dropSpace(name: string, { index }: Moment): Uint8Array {
-    return name === "" ? NOT_UNDERSTOOD : resultOf({ deletedCount: this.#state.spaces.drop(name, index) });
+  /** The native database cannot be dropped. */
+  #dropDatabase(name: string, { index }: StoreTime): Uint8Array {
+    return name === ""
+      ? INVALID_COMMAND
+      : encodeResult({ deletedCount: this.#state.databases.drop(name, index) });
   }
 
-  #grantLease(ttlMs: number, { elapsedMs, index }: Moment, owner: string): Uint8Array {
+  #grantLease(ttlMs: number, { elapsedMs, index }: StoreTime, owner: string): Uint8Array {
     const { leases } = this.#state;
-    if (ttlMs === 0) return NOT_UNDERSTOOD;
-    if (leases.count >= MAX_LEASES) return refused("tooManyLeases");
-    leases.add(new Lease(index, owner, ttlMs, endAfter(elapsedMs, ttlMs)));
+    if (ttlMs === 0) return INVALID_COMMAND;
+    if (leases.count >= MAX_LEASES) return encodeRejection("tooManyLeases");
+    leases.add(new Lease(index, owner, ttlMs, expiryAfter(elapsedMs, ttlMs)));
     return DONE;
   }
 
   #changeLease(
     id: number,
-    now: Moment,
+    now: StoreTime,
     principal: Principal | undefined,
     change: (lease: Lease) => void,
   ): Uint8Array {
     const lease = this.#state.leases.get(id);
-    if (lease === undefined || lease.isOver(now)) return refused("noSuchLease");
+    if (lease === undefined || lease.isExpired(now)) return encodeRejection("noSuchLease");
     const isAllowed = principal === undefined || principal.isAdmin || principal.name === lease.owner;
-    if (!isAllowed) return refused("notLeaseOwner");
+    if (!isAllowed) return encodeRejection("notLeaseOwner");
     change(lease);
     return DONE;
   }
 
-  query(question: Uint8Array): Iterable<Uint8Array> {
-    if (isKey(question)) {
-      const value = this.get(KEY.read(new ByteReader(question)));
+  query(query: Uint8Array): Iterable<Uint8Array> {
+    if (isKey(query)) {
+      const value = this.get(KEY.read(new ByteReader(query)));
       return value === undefined ? [] : [value];
     }
-    const { data, read: readRanges, spaces } = STORE_QUESTIONS;
-    if (question[0] === NO_PUT) {
-      if (question[1] === data.number && question.length === 2) return this.packedPairs();
-      if (question[1] === readRanges.number) {
-        return answersToRead(read(READ, question), () => this.#state);
+    const { data, read: readRanges, databases } = STORE_QUERIES;
+    if (query[0] === OPCODE_MARKER) {
+      if (query[1] === data.number && query.length === 2) return this.encodedEntries();
+      if (query[1] === readRanges.number) {
+        return queryRanges(read(READ, query), () => this.#state);
       }
-      if (question[1] === spaces.number && question.length === 2) return answersToSpaces(() => this.#state);
+      if (query[1] === databases.number && query.length === 2) return listDatabases(() => this.#state);
     }
     throw new RangeError(
-      "the question is neither a key with its length in front, nor one that the store knows",
+      "invalid query: expected a length-prefixed key or a known query type",
     );
   }
 
-  /** The same as {@linkcode KeyValueMachine.pairs}, each as a PAIR of packraft, and with pauses. */
-  *packedPairs(): Generator<Uint8Array> {
-    for (const pair of this.#captureNative()) {
-      yield pair === undefined ? PAUSE : this.#copies.copy(pair.bytes);
+  /** Like {@linkcode KeyValueMachine.entries}, but yields encoded entries and pauses. */
+  *encodedEntries(): Generator<Uint8Array> {
+    for (const entry of this.#scanNative()) {
+      yield entry === undefined ? PAUSE : this.#copies.copy(entry.bytes);
     }
   }
 
-  /** No part of the generator, whose variables would keep the other spaces after a snapshot has replaced them. */
-  #captureNative(): ReturnType<typeof withPauses> {
-    return withPauses(this.#state.spaces.native.pairs.capture(), this.#state.now);
+  /** Kept out of the generator, whose frame would pin the other databases after a snapshot restore. */
+  #scanNative(): ReturnType<typeof withPauses> {
+    return withPauses(this.#state.databases.native.entries.scan(), this.#state.now);
   }
 
-  /** A copy of the value. Later writes do not change it. */
+  /** Returns a copy of the value. */
   get(key: Uint8Array): Uint8Array | undefined {
     const value = this.view(key);
     return value === undefined ? undefined : this.#copies.copy(value);
   }
 
-  /** These keys will be read next. {@linkcode KeyValueMachine.prepare} does the same for puts. */
-  prepareKeys(keys: readonly Uint8Array[]): void {
-    this.#state.spaces.native.pairs.prepareKeys(keys);
+  /** Warms the CPU cache for upcoming reads. */
+  prefetchKeys(keys: readonly Uint8Array[]): void {
+    this.#state.databases.native.entries.prefetchKeys(keys);
   }
 
-  /** The value of a key without a copy. Valid until the next write. */
+  /** A view of the value, valid until the next write. */
   view(key: Uint8Array): Uint8Array | undefined {
-    return this.#state.spaces.native.pairs.get(key, this.#state.now);
+    return this.#state.databases.native.entries.get(key, this.#state.now);
   }
 
   /**
-   * All pairs of the native space in key order, as they are when the first is taken. Later writes do not change the
-   * result. If you stop before the end, return from the generator, so that the store can free the old values.
+   * All entries of the native database in key order, as of the time the first is pulled. To stop early, call
+   * the generator's `return`, which releases the read view.
    */
-  *pairs(): Generator<Pair> {
-    for (const pair of this.packedPairs()) if (pair !== PAUSE) yield partsOfPair(pair);
+  *entries(): Generator<KeyValue> {
+    for (const entry of this.encodedEntries()) if (entry !== PAUSE) yield splitEntry(entry);
   }
 
-  capture(): Generator<Uint8Array> {
-    return pagesOf(this.#state);
+  snapshot(): Generator<Uint8Array> {
+    return encodeSnapshot(this.#state);
   }
 
-  subscribe(question: Uint8Array, changed: () => void): Subscription {
-    const { watch } = STORE_QUESTIONS;
-    if (question[0] === NO_PUT && question[1] === watch.number) {
-      return this.#watches.subscribe(read(watch.schema, question), changed);
+  subscribe(query: Uint8Array, changed: () => void): Subscription {
+    const { watch } = STORE_QUERIES;
+    if (query[0] === OPCODE_MARKER && query[1] === watch.number) {
+      return this.#watches.subscribe(read(watch.schema, query), changed);
     }
-    throw new RangeError("the question is not one for a watch");
+    throw new RangeError("invalid subscription: expected a watch query");
   }
 
   restore(pages: Iterable<Uint8Array>, lastApplied = 0): void {
-    this.#state.spaces.discardAll();
-    this.#state = new KeyValueState(this.#state.hashSeed, this.#watches, this.#oldData);
+    this.#state.databases.discardAll();
+    this.#state = new KeyValueState(this.#state.hashSeed, this.#watches, this.#retainedData);
     loadPages(pages, this.#state);
     this.#watches.restart(this.versionAt(lastApplied));
   }
 }
 
-/** Decodes what follows the two bytes that name the kind of a command or question. @throws PackraftError */
+/** Decodes a command or query after its two-byte header. @throws PackraftError */
 function read<T>(schema: Schema<T>, bytes: Uint8Array): T {
   const reader = new ByteReader(bytes, 2);
   const value = schema.read(reader);
   if (reader.remaining === 0) return value;
-  throw new PackraftError("trailingBytes", `there are ${reader.remaining} B too many`);
+  throw new PackraftError("trailingBytes", `${reader.remaining} trailing bytes`);
 }
 
 type DeleteSome = TypeOf<typeof STORE_COMMANDS.deleteSome.schema>;
 
 /**
- * Which commands this version of the store understands, and which feature level each needs. A leader asks before it logs
- * one. What this version would leave undone, a later one may carry out: on another node, or when it repeats the log.
+ * The feature level that a command requires; `Infinity` if this version does not fully understand it.
  *
- * So a command is read to its last byte. A later version may bring a new kind of mutation, or a new field at the end.
- *
- * The feature level that a command needs; `Infinity` if this version does not understand all of it.
+ * The leader checks this before appending, because a command that is a no-op here could take effect in a
+ * later version, on another node or during replay. The whole command is decoded, since later versions may add
+ * mutation kinds or trailing fields.
  */
-export function levelOfCommand(command: Uint8Array): number {
-  if (command[0] !== NO_PUT) return isPair(command) ? FIRST_VERSION : UNKNOWN;
+export function requiredCommandLevel(command: Uint8Array): number {
+  if (command[0] !== OPCODE_MARKER) return isValidPut(command) ? FIRST_VERSION : UNKNOWN;
   const name = NAMES.get(command[1] ?? -1);
   try {
-    return name === undefined ? UNKNOWN : levelOfFields(name, new ByteReader(command, 2));
+    return name === undefined ? UNKNOWN : requiredFieldsLevel(name, new ByteReader(command, 2));
   } catch (error) {
     if (error instanceof PackraftError) return UNKNOWN;
     throw error;
   }
 }
 
-function levelOfFields<Name extends keyof StoreCommands>(name: Name, reader: ByteReader): number {
+function requiredFieldsLevel<Name extends keyof StoreCommands>(name: Name, reader: ByteReader): number {
   const commands: Numbered<StoreCommands> = STORE_COMMANDS;
   const fields = commands[name].schema.read(reader);
   return reader.remaining === 0 ? LEVELS[name](fields) : UNKNOWN;
 }
 
-// The results of commands, as the bytes that are kept for retries.
-
-function resultOf(result: Partial<AtomicResult>): Uint8Array {
+function encodeResult(result: Partial<AtomicResult>): Uint8Array {
   const writer = new ByteWriter(16);
-  ATOMIC_RESULT.write(writer, { ...NOTHING_TO_SAY, ...result });
+  ATOMIC_RESULT.write(writer, { ...DEFAULT_RESULT, ...result });
   return writer.finish();
 }
 
-function refused(refusal: Refusal, mutation = 0): Uint8Array {
-  return resultOf({ status: "refused", refusal, mutation });
+function encodeRejection(rejection: MutationRejection, mutation = 0): Uint8Array {
+  return encodeResult({ status: "rejected", rejection, mutation });
 }

@@ -1,5 +1,5 @@
 /**
- * The key-value store: one state machine.
+ * The key-value store, which is drafty's default state machine.
  *
  * @module
  */
@@ -10,6 +10,6 @@ export {
   isSingleWrite,
   type KeyValueCommand,
 } from "./command.ts";
-export { textOfCommand } from "./command_text.ts";
+export { formatStoreCommand } from "./command_text.ts";
 export { KeyValueMachine } from "./key_value_machine.ts";
 export { Store } from "./store.ts";

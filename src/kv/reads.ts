@@ -1,287 +1,295 @@
 /**
- * Answers questions about ranges. All ranges of a question show the same moment. Long answers are made as the reader
- * takes them.
+ * Range reads. All ranges of a query see the same point in time. Large results are built lazily as the reader
+ * consumes them.
  *
  * @module
  */
 import {
   ByteArena,
   ByteWriter,
+  DATABASE_REPORT,
+  KEY_VALUE_PAIR,
   MAX_VALUE_BYTES,
-  PAIR,
   type Range,
   type Read,
-  READ_ANSWER,
-  SPACE_REPORT,
-  STORED_PAIR,
+  READ_RESULT,
+  STORED_ENTRY,
 } from "../../packraft/mod.ts";
-import { MAX_SHORT_ANSWER_BYTES, PAUSE } from "../state_machine/mod.ts";
-import type { Moment } from "./expiry/leases.ts";
+import { MAX_SMALL_RESPONSE_BYTES, PAUSE } from "../state_machine/mod.ts";
+import type { StoreTime } from "./expiry/leases.ts";
 import { ELAPSED, WALL_CLOCK } from "./expiry/key_expiry.ts";
-import { keyLengthAt, startOfKey } from "./engine/entry_records.ts";
-import type { PairStore, Part, SeenPair } from "./engine/entry_store.ts";
+import { keyLengthAt, keyPrefixBytes } from "./engine/entry_records.ts";
+import type { EntryStore, EntryView, ScanRange } from "./engine/entry_store.ts";
 import { quickCount, slowCount, withPauses } from "./engine/live_entries.ts";
 import type { KeyValueState } from "./state.ts";
 
-/** About how many bytes of pairs one answer has. */
-const ANSWER_BYTES = 64 * 1024;
-/** Ranges with fewer pairs are read at once, if they fit into one answer. */
-const READ_AT_ONCE = 1_024;
-/** What an answer says of a pair besides its key and value takes at least so much. */
-const LEAST_STAMP_BYTES = STORED_PAIR.minBytes - PAIR.minBytes;
-/** The buffer for the pairs of an answer begins with this size. */
-const FIRST_PAIRS_BYTES = 1_024;
+/** Target size of one result page. */
+const PAGE_BYTES = 64 * 1024;
+/** Reads of up to this many entries skip the read view if they fit in one page. */
+const MAX_EAGER_ENTRIES = 1_024;
+/** The minimum encoded size of an entry's metadata. */
+const MIN_METADATA_BYTES = STORED_ENTRY.minBytes - KEY_VALUE_PAIR.minBytes;
+const INITIAL_BUFFER_BYTES = 1_024;
 
 /**
- * The answers to a question about ranges: their pairs, up to the given limits.
+ * Runs a range query.
  *
- * @param stateNow called again when the first part of a long answer is taken, because a snapshot may have replaced the
- * state
+ * @param getState called again when a lazy read starts, because a snapshot may have replaced the state by
+ * then
  */
-export function answersToRead(read: Read, stateNow: () => KeyValueState): Iterable<Uint8Array> {
-  return readAtOnce(read, stateNow(), MAX_SHORT_ANSWER_BYTES) ?? readLater(read, stateNow);
+export function queryRanges(read: Read, getState: () => KeyValueState): Iterable<Uint8Array> {
+  return readEagerly(read, getState(), MAX_SMALL_RESPONSE_BYTES) ?? readLazily(read, getState);
 }
 
 /**
- * Reads a few pairs without a capture, which would cost more. Undefined if there are more pairs or more bytes, or if the
- * number of pairs to skip is unknown.
+ * The fast path, without a read view. Returns undefined if the result is too large or expired keys might have
+ * to be skipped.
  */
-function readAtOnce(
-  { space, ranges }: Read,
+function readEagerly(
+  { database, ranges }: Read,
   state: KeyValueState,
   maxBytes: number,
 ): Uint8Array[] | undefined {
-  const pairs = state.spaces.get(space)?.pairs;
-  if (pairs === undefined) return answersOfNone(ranges);
-  const answers: Uint8Array[] = [];
-  let left = READ_AT_ONCE;
+  const entries = state.databases.get(database)?.entries;
+  if (entries === undefined) return emptyResults(ranges);
+  const results: Uint8Array[] = [];
+  let left = MAX_EAGER_ENTRIES;
   let leftBytes = maxBytes;
   for (const [number, range] of ranges.entries()) {
-    const found = isForOneKey(range)
-      ? findOne(pairs, range, state.now)
-      : findSome(pairs, range, state, left, leftBytes);
-    const answer = found && wholeAnswer(number, range, found, state.now, leftBytes);
-    if (found === undefined || answer === undefined) return undefined;
-    left -= found.pairs.length;
-    leftBytes -= answer.length;
-    answers.push(answer);
+    const found = isSingleKey(range)
+      ? findOne(entries, range, state.now)
+      : findSome(entries, range, state, left, leftBytes);
+    const result = found && encodeRangeResult(number, range, found, state.now, leftBytes);
+    if (found === undefined || result === undefined) return undefined;
+    left -= found.entries.length;
+    leftBytes -= result.length;
+    results.push(result);
   }
-  return answers;
+  return results;
 }
 
-/** The pairs of a range that are to be shown, and how many it has in all. */
+/** The entries to return, and the total number in the range. */
 interface Found {
-  readonly pairs: readonly SeenPair[];
-  readonly all: number;
+  readonly entries: readonly EntryView[];
+  readonly total: number;
 }
 
-function findOne(store: PairStore, { from, select }: Range, now: Moment): Found {
-  const pair = store.seen(from, now);
-  return pair === undefined ? { pairs: [], all: 0 } : { pairs: select === "count" ? [] : [pair], all: 1 };
+function findOne(store: EntryStore, { from, select }: Range, now: StoreTime): Found {
+  const entry = store.getEntry(from, now);
+  return entry === undefined
+    ? { entries: [], total: 0 }
+    : { entries: select === "count" ? [] : [entry], total: 1 };
 }
 
-/** Gives up early where it can tell that the answer would be too long. */
+/** Returns undefined early if the result cannot fit. */
 function findSome(
-  store: PairStore,
+  store: EntryStore,
   range: Range,
   state: KeyValueState,
   maxCount: number,
   maxBytes: number,
 ): Found | undefined {
-  if (state.mayHavePast(store)) return undefined;
-  const all = store.countIn(partOf(range));
-  if (range.select === "count") return { pairs: [], all };
-  const count = limited(range, all);
+  if (state.mayHaveExpiredKeys(store)) return undefined;
+  const total = store.countIn(toScanRange(range));
+  if (range.select === "count") return { entries: [], total };
+  const count = applyLimit(range, total);
   if (count > maxCount) return undefined;
-  const maxPairBytes = range.select === "pairs" ? maxBytes - count * LEAST_STAMP_BYTES : Infinity;
-  const pairs = store.firstIn(partOf(range), count, maxPairBytes);
-  return pairs && { pairs, all };
+  const maxEntryBytes = range.select === "entries" ? maxBytes - count * MIN_METADATA_BYTES : Infinity;
+  const entries = store.firstIn(toScanRange(range), count, maxEntryBytes);
+  return entries && { entries, total };
 }
 
-function limited({ limit }: Range, count: number): number {
+function applyLimit({ limit }: Range, count: number): number {
   return limit === 0 ? count : Math.min(count, limit);
 }
 
-/** Whether the range can hold no key but its first. Such a key is looked up by its hash, which is much faster. */
-function isForOneKey({ from, before }: Range): boolean {
+/** Whether the range can contain only its start key, which allows a much faster hash lookup. */
+function isSingleKey({ from, before }: Range): boolean {
   const { length } = from;
   if (length === 0 || before.length !== length + 1 || before[length] !== 0) return false;
   for (let i = 0; i < length; i++) if (from[i] !== before[i]) return false;
   return true;
 }
 
-/** Short answers are put together in one writer and copied: a buffer for each would cost more than all the rest. */
+/**
+ * Small results are built in a shared writer and copied out, because allocation would dominate their cost.
+ */
 const shared = new ByteWriter(2_048);
 const arena = new ByteArena();
 
-/** The only answer for a range; undefined if it is longer than `maxBytes`. */
-function wholeAnswer(
+/** Encodes a whole range as one result; undefined if it exceeds `maxBytes`. */
+function encodeRangeResult(
   number: number,
   range: Range,
-  { pairs, all }: Found,
-  now: Moment,
+  { entries, total }: Found,
+  now: StoreTime,
   maxBytes: number,
 ): Uint8Array | undefined {
-  const isValueWanted = range.select === "pairs";
+  const includeValue = range.select === "entries";
   shared.reset();
   shared.varint(number);
-  shared.varint(pairs.length);
-  for (const pair of pairs) {
-    if (shared.length + (isValueWanted ? pair.bytes.length : 0) > maxBytes) return undefined;
-    writePair(shared, pair, isValueWanted, now);
+  shared.varint(entries.length);
+  for (const entry of entries) {
+    if (shared.length + (includeValue ? entry.bytes.length : 0) > maxBytes) return undefined;
+    writeEntry(shared, entry, includeValue, now);
   }
-  const count = limited(range, all);
+  const count = applyLimit(range, total);
   shared.varint(count);
   shared.u8(1); // isEnd
-  shared.u8(all > count ? 1 : 0); // hasMore
+  shared.u8(total > count ? 1 : 0); // hasMore
   return shared.length > maxBytes ? undefined : arena.copy(shared.view());
 }
 
-/** The space is looked up only when the first answer is taken, because it may have been dropped by then. */
-function* readLater(read: Read, stateNow: () => KeyValueState): Generator<Uint8Array> {
-  const source = sourceOf(read, stateNow);
+/** Looks up the database when the first result is pulled, because it may have been dropped by then. */
+function* readLazily(read: Read, getState: () => KeyValueState): Generator<Uint8Array> {
+  const source = startRead(read, getState);
   if (Array.isArray(source)) return yield* source;
-  const { pairs, now } = source;
+  const { entries, now } = source;
   const { ranges } = read;
-  const walks = ranges.map((range) => {
-    const count = range.select === "count" ? quickCount(pairs, partOf(range), now) : undefined;
-    return count ?? pairs.capture(partOf(range));
+  const scans = ranges.map((range) => {
+    const count = range.select === "count" ? quickCount(entries, toScanRange(range), now) : undefined;
+    return count ?? entries.scan(toScanRange(range));
   });
   try {
     for (const [number, range] of ranges.entries()) {
-      const walk = walks[number] ?? 0;
-      if (typeof walk === "number") yield countAnswer(number, range, walk);
+      const scan = scans[number] ?? 0;
+      if (typeof scan === "number") yield encodeCountResult(number, range, scan);
       else if (range.select === "count") {
-        for (const count of slowCount(walk, now)) {
-          yield count === undefined ? PAUSE : countAnswer(number, range, count);
+        for (const count of slowCount(scan, now)) {
+          yield count === undefined ? PAUSE : encodeCountResult(number, range, count);
         }
-      } else for (const make of new RangeAnswers(number, range, now).of(walk)) yield make();
+      } else for (const make of new RangePaginator(number, range, now).pages(scan)) yield make();
     }
   } finally {
-    for (const walk of walks) if (typeof walk !== "number") walk.return(undefined);
+    for (const scan of scans) if (typeof scan !== "number") scan.return(undefined);
   }
 }
 
 /**
- * The answers if they are short, else what they are read from. This is no part of the generator: its variables would
- * keep all spaces for a slow reader, after a snapshot has replaced them.
+ * Returns the results if they are small, or else the store to scan. Kept out of the generator, whose frame
+ * would pin all databases for a slow reader after a snapshot restore.
  */
-function sourceOf(
+function startRead(
   read: Read,
-  stateNow: () => KeyValueState,
-): Uint8Array[] | { pairs: PairStore; now: Moment } {
-  const state = stateNow();
-  const pairs = state.spaces.get(read.space)?.pairs;
-  if (pairs === undefined) return answersOfNone(read.ranges);
-  return readAtOnce(read, state, ANSWER_BYTES) ?? { pairs, now: state.now };
+  getState: () => KeyValueState,
+): Uint8Array[] | { entries: EntryStore; now: StoreTime } {
+  const state = getState();
+  const entries = state.databases.get(read.database)?.entries;
+  if (entries === undefined) return emptyResults(read.ranges);
+  return readEagerly(read, state, PAGE_BYTES) ?? { entries, now: state.now };
 }
 
-function partOf({ from, before, reverse }: Range): Part {
+function toScanRange({ from, before, reverse }: Range): ScanRange {
   return { from, before, isReverse: reverse };
 }
 
-/** The answers for a space that has no pairs. */
-function answersOfNone(ranges: readonly Range[]): Uint8Array[] {
-  return ranges.map((range, number) => countAnswer(number, range, 0));
+function emptyResults(ranges: readonly Range[]): Uint8Array[] {
+  return ranges.map((range, number) => encodeCountResult(number, range, 0));
 }
 
-/** The answer that gives the number of pairs in a range. */
-function countAnswer(number: number, range: Range, all: number): Uint8Array {
-  const count = limited(range, all);
+function encodeCountResult(number: number, range: Range, total: number): Uint8Array {
+  const count = applyLimit(range, total);
   const writer = new ByteWriter(16);
-  READ_ANSWER.write(writer, { range: number, pairs: [], count, isEnd: true, hasMore: all > count });
+  READ_RESULT.write(writer, { range: number, entries: [], count, isEnd: true, hasMore: total > count });
   return writer.finish();
 }
 
-/** Makes the answers for one range. */
-class RangeAnswers {
+/** Splits one range into result pages. */
+class RangePaginator {
   readonly #number: number;
   readonly #range: Range;
-  readonly #now: Moment;
-  #pairs = new ByteWriter(FIRST_PAIRS_BYTES);
-  /** The number of pairs in the writer, and in the range so far. */
+  readonly #now: StoreTime;
+  #entries = new ByteWriter(INITIAL_BUFFER_BYTES);
+  /** The number of entries in the current page, and in the range so far. */
   #written = 0;
   #count = 0;
 
-  constructor(number: number, range: Range, now: Moment) {
+  constructor(number: number, range: Range, now: StoreTime) {
     this.#number = number;
     this.#range = range;
     this.#now = now;
   }
 
-  /** Yields what makes the next answer, not the answer: the caller's loop would keep that (`response_pages.ts`). */
-  *of(walk: Iterable<SeenPair>): Generator<() => Uint8Array> {
+  /** Yields thunks, because the caller's loop would retain a yielded page (see `response_pages.ts`). */
+  *pages(scan: Iterable<EntryView>): Generator<() => Uint8Array> {
     const { limit, select } = this.#range;
-    const finishPart = () => this.#finish(false, false);
+    const finishPage = () => this.#finish(false, false);
     let hasMore = false;
-    for (const pair of withPauses(walk, this.#now)) {
-      if (pair === undefined) {
-        if (this.#written > 0) yield finishPart;
+    for (const entry of withPauses(scan, this.#now)) {
+      if (entry === undefined) {
+        if (this.#written > 0) yield finishPage;
         yield () => PAUSE;
         continue;
       }
       hasMore = limit > 0 && this.#count === limit;
       if (hasMore) break;
       this.#count++;
-      if (!this.#hasRoomFor(pair)) {
-        yield finishPart;
-        this.#pairs = new ByteWriter(ANSWER_BYTES + FIRST_PAIRS_BYTES); // so that it need not grow by steps
+      if (!this.#fits(entry)) {
+        yield finishPage;
+        this.#entries = new ByteWriter(PAGE_BYTES + INITIAL_BUFFER_BYTES); // avoids repeated growth
       }
       this.#written++;
-      writePair(this.#pairs, pair, select === "pairs", this.#now);
+      writeEntry(this.#entries, entry, select === "entries", this.#now);
     }
     yield () => this.#finish(true, hasMore);
   }
 
-  /** Behind other pairs, the longest value would make an answer longer than the wire takes. */
-  #hasRoomFor({ bytes }: SeenPair): boolean {
-    const { length } = this.#pairs;
-    const isTooLong = this.#range.select === "pairs" && length + bytes.length > MAX_VALUE_BYTES;
-    return length === 0 || (length <= ANSWER_BYTES && !isTooLong);
+  /** A maximum-size value needs its own page to stay within the protocol's limit. */
+  #fits({ bytes }: EntryView): boolean {
+    const { length } = this.#entries;
+    const isTooLong = this.#range.select === "entries" && length + bytes.length > MAX_VALUE_BYTES;
+    return length === 0 || (length <= PAGE_BYTES && !isTooLong);
   }
 
-  /** Completes a READ_ANSWER of packraft whose pairs are already written. */
+  /** Wraps the buffered entries in a packraft read result. */
   #finish(isEnd: boolean, hasMore: boolean): Uint8Array {
-    const writer = new ByteWriter(this.#pairs.length + 32);
+    const writer = new ByteWriter(this.#entries.length + 32);
     writer.varint(this.#number);
     writer.varint(this.#written);
-    writer.raw(this.#pairs.view());
+    writer.raw(this.#entries.view());
     writer.varint(this.#count);
     writer.u8(isEnd ? 1 : 0);
     writer.u8(hasMore ? 1 : 0);
-    // A writer that has grown would stay as large while a slow reader takes its time.
-    if (this.#pairs.capacity > FIRST_PAIRS_BYTES) this.#pairs = new ByteWriter(FIRST_PAIRS_BYTES);
-    else this.#pairs.reset();
+    // Don't hold a grown buffer while waiting for a slow reader.
+    if (this.#entries.capacity > INITIAL_BUFFER_BYTES) this.#entries = new ByteWriter(INITIAL_BUFFER_BYTES);
+    else this.#entries.reset();
     this.#written = 0;
     return writer.finish();
   }
 }
 
-/** Writes a STORED_PAIR of packraft. The store has its first two fields in this form. */
-function writePair(
+/** Writes a packraft STORED_ENTRY. The key and value are already stored in wire format. */
+function writeEntry(
   writer: ByteWriter,
-  { bytes, version, encoding, end }: SeenPair,
-  isValueWanted: boolean,
-  { elapsedMs }: Moment,
+  { bytes, version, encoding, expiry }: EntryView,
+  includeValue: boolean,
+  { elapsedMs }: StoreTime,
 ): void {
-  if (isValueWanted) writer.raw(bytes);
+  if (includeValue) writer.raw(bytes);
   else {
     const keyLength = keyLengthAt(bytes, 0);
-    writer.raw(bytes.subarray(0, startOfKey(keyLength) + keyLength));
+    writer.raw(bytes.subarray(0, keyPrefixBytes(keyLength) + keyLength));
     writer.varint(0);
   }
   writer.u8(encoding);
   writer.varint(version);
-  writer.varint(end?.kind === WALL_CLOCK ? end.atMs : 0);
-  writer.varint(end?.kind === ELAPSED ? Math.max(1, end.atMs - elapsedMs) : 0);
-  writer.varint(end?.lease?.id ?? 0);
+  writer.varint(expiry?.kind === WALL_CLOCK ? expiry.atMs : 0);
+  writer.varint(expiry?.kind === ELAPSED ? Math.max(1, expiry.atMs - elapsedMs) : 0);
+  writer.varint(expiry?.lease?.id ?? 0);
 }
 
-/** The answers that list the spaces and their sizes. There may be a thousand, so they are made when the node has time. */
-export function* answersToSpaces(stateNow: () => KeyValueState): Generator<Uint8Array> {
-  yield* stateNow().spaces.inUse().map(({ name, pairs }) => {
+/**
+ * Lists the databases and their sizes. There may be a thousand, so a generator lets the node schedule the
+ * work.
+ */
+export function* listDatabases(getState: () => KeyValueState): Generator<Uint8Array> {
+  yield* getState().databases.inUse().map(({ name, entries }) => {
     const writer = new ByteWriter(64);
-    SPACE_REPORT.write(writer, { space: name, pairCount: pairs.size, sizeBytes: pairs.contentBytes });
+    DATABASE_REPORT.write(writer, {
+      database: name,
+      keyCount: entries.size,
+      sizeBytes: entries.contentBytes,
+    });
     return writer.finish();
   });
 }

@@ -1,23 +1,22 @@
 /**
- * The state that the log gives the key-value store: spaces with their pairs, leases, and the time up to which ended
- * pairs are gone.
+ * The key-value store's replicated state: databases, leases and the time used for expiry.
  *
  * @module
  */
-import { type EntryPlace, type LoggedTime, mixed, scrambled } from "../state_machine/mod.ts";
-import { type ExpiryCutoff, Leases, type Moment } from "./expiry/leases.ts";
-import type { OldData } from "./engine/retained_data.ts";
-import type { PairEnd, PairEnds } from "./expiry/key_expiry.ts";
-import type { PairStore } from "./engine/entry_store.ts";
-import { type Space, Spaces } from "./engine/databases.ts";
+import { type EntryContext, finalizeHash, type LoggedTime, mixNumber } from "../state_machine/mod.ts";
+import { type ExpiryCutoff, Leases, type StoreTime } from "./expiry/leases.ts";
+import type { RetainedData } from "./engine/retained_data.ts";
+import type { ExpiryIndex, KeyExpiry } from "./expiry/key_expiry.ts";
+import type { EntryStore } from "./engine/entry_store.ts";
+import { type Database, Databases } from "./engine/databases.ts";
 import type { Watches } from "./watch/watches.ts";
 
-/** How many pairs and leases are removed at once after their end. This takes some milliseconds. */
-export const REMOVED_AT_ONCE = 500;
+/** The number of expired keys or leases removed per step, which takes a few milliseconds. */
+export const EXPIRY_BATCH_SIZE = 500;
 
 export class KeyValueState {
   readonly hashSeed: number;
-  readonly spaces: Spaces;
+  readonly databases: Databases;
   readonly leases = new Leases();
   /** An entry's version minus its log index. Imports raise it, because a running Raft log cannot skip indexes. */
   versionOffset = 0;
@@ -25,23 +24,19 @@ export class KeyValueState {
   #elapsedMs = 0;
   #index = 0;
   #cutoffs: readonly ExpiryCutoff[] = [];
-  /** The values above as one object. Made on demand, because most writes do not need it. */
-  #now: Moment | undefined;
-  /** The digest of both times. They change once for a batch, and the digest is asked for after each command. */
+  /** Built lazily from the fields above, because most writes do not need it. */
+  #now: StoreTime | undefined;
+  /** Cached, because time changes once per batch but the digest is read after every command. */
   #timeDigest = 0;
   #cutoffsDigest = 0;
 
-  /**
-   * @param hashSeed a number that clients do not know
-   * @param watches hears of all changes
-   */
-  constructor(hashSeed: number, watches: Watches, oldData: OldData<PairStore>) {
+  constructor(hashSeed: number, watches: Watches, retainedData: RetainedData<EntryStore>) {
     this.hashSeed = hashSeed;
-    this.spaces = new Spaces(hashSeed, watches, oldData);
+    this.databases = new Databases(hashSeed, watches, retainedData);
   }
 
-  /** Whatever ended before this moment is gone, even if its memory has not been freed yet. */
-  get now(): Moment {
+  /** Keys that have expired by this time are invisible, even if they have not been removed yet. */
+  get now(): StoreTime {
     return this.#now ??= {
       timeMs: this.#timeMs,
       elapsedMs: this.#elapsedMs,
@@ -51,40 +46,40 @@ export class KeyValueState {
   }
 
   get digest(): number {
-    const offsetDigest = this.versionOffset === 0 ? 0 : scrambled(mixed(1, this.versionOffset));
-    return (offsetDigest + this.spaces.digest + this.leases.digest + this.#timeDigest +
+    const offsetDigest = this.versionOffset === 0 ? 0 : finalizeHash(mixNumber(1, this.versionOffset));
+    return (offsetDigest + this.databases.digest + this.leases.digest + this.#timeDigest +
       this.#cutoffsDigest) >>> 0;
   }
 
-  /** When something must be removed that no write removes. */
+  /** When the next key or lease is due for removal. */
   get due(): LoggedTime | undefined {
-    const { dueTimeMs } = this.spaces;
+    const { dueTimeMs } = this.databases;
     // Expired keys stay due even if the next entry moves the time back.
     const timeMs = dueTimeMs <= this.#timeMs ? 0 : dueTimeMs;
-    const elapsedMs = Math.min(this.spaces.dueElapsedMs, this.leases.first?.dueMs ?? Infinity);
+    const elapsedMs = Math.min(this.databases.dueElapsedMs, this.leases.first?.dueMs ?? Infinity);
     return Math.min(timeMs, elapsedMs) === Infinity ? undefined : { timeMs, elapsedMs };
   }
 
-  /** Whether a space may hold pairs whose ends have passed: they are not removed all at once. */
-  mayHavePast({ ends }: PairStore): boolean {
-    return ends.firstPast(this.now) !== undefined || this.leases.first?.isOver(this.now) === true;
+  /** Whether a database may hold expired keys that await removal. */
+  mayHaveExpiredKeys({ expiries }: EntryStore): boolean {
+    return expiries.firstExpired(this.now) !== undefined || this.leases.first?.isExpired(this.now) === true;
   }
 
-  /** Moves the time of the store to that of an entry. */
-  advance({ timeMs, elapsedMs, index }: EntryPlace): void {
+  /** Sets the store's time and version to those of a log entry. */
+  advance({ timeMs, elapsedMs, index }: EntryContext): void {
     this.#index = index + this.versionOffset;
     this.#now = undefined;
     if (timeMs === this.#timeMs && elapsedMs === this.#elapsedMs) return;
     this.#updateCutoffs(timeMs);
     this.#timeMs = timeMs;
     this.#elapsedMs = elapsedMs;
-    this.#timeDigest = timeMs + elapsedMs > 0 ? scrambled(mixed(mixed(0, timeMs), elapsedMs)) : 0;
+    this.#timeDigest = timeMs + elapsedMs > 0 ? finalizeHash(mixNumber(mixNumber(0, timeMs), elapsedMs)) : 0;
   }
 
   /** Expired keys are removed in batches, so some may remain when the time moves back. They must not reappear. */
   #updateCutoffs(nextTimeMs: number): void {
-    if (this.#cutoffs.length > 0 && this.spaces.dueTimeMs > 0) this.setCutoffs([]);
-    if (nextTimeMs < this.#timeMs && this.spaces.dueTimeMs <= this.#timeMs) {
+    if (this.#cutoffs.length > 0 && this.databases.dueTimeMs > 0) this.setCutoffs([]);
+    if (nextTimeMs < this.#timeMs && this.databases.dueTimeMs <= this.#timeMs) {
       this.setCutoffs([...this.#cutoffs, { beforeVersion: this.#index, timeMs: this.#timeMs }]);
     }
   }
@@ -93,53 +88,61 @@ export class KeyValueState {
     this.#cutoffs = cutoffs;
     this.#now = undefined;
     this.#cutoffsDigest = cutoffs.reduce(
-      (digest, { beforeVersion, timeMs }) => scrambled(mixed(mixed(digest, beforeVersion), timeMs)),
+      (digest, { beforeVersion, timeMs }) =>
+        finalizeHash(mixNumber(mixNumber(digest, beforeVersion), timeMs)),
       0,
     );
-    this.spaces.setCutoffs(cutoffs);
+    this.databases.setCutoffs(cutoffs);
   }
 
   /**
-   * Removes what has ended, up to the limit for one step. Leases have a limit of their own: else those who wait for a
-   * lock would wait for all pairs that expire.
+   * Runs one cleanup step. Leases have a separate budget, so that a backlog of expired keys does not delay
+   * lock waiters.
    */
-  removePast(): void {
-    const { now, spaces } = this;
-    const isDue = spaces.dueTimeMs <= now.timeMs || spaces.dueElapsedMs <= now.elapsedMs;
-    if (isDue) this.removeExpired(spaces.inUse(), REMOVED_AT_ONCE);
-    this.removeEndedLeases(REMOVED_AT_ONCE);
+  runExpiry(): void {
+    const { now, databases } = this;
+    const isDue = databases.dueTimeMs <= now.timeMs || databases.dueElapsedMs <= now.elapsedMs;
+    if (isDue) this.removeExpired(databases.inUse(), EXPIRY_BATCH_SIZE);
+    this.removeExpiredLeases(EXPIRY_BATCH_SIZE);
   }
 
-  /** Removes up to `most` pairs whose time is up. */
-  removeExpired(spaces: readonly Space[], most: number): void {
-    this.#removePairs(spaces, most, (ends) => ends.firstPast(this.now));
+  removeExpired(databases: readonly Database[], limit: number): void {
+    this.#removeKeys(databases, limit, (expiries) => expiries.firstExpired(this.now));
   }
 
-  /** Removes the pairs of each lease that is over, then the lease: up to `most` of both together. */
-  removeEndedLeases(most: number): void {
+  /** Removes each expired or revoked lease after its keys. Both count towards `limit`. */
+  removeExpiredLeases(limit: number): void {
     const { now, leases } = this;
-    for (let left = most; left > 0 && leases.first?.isOver(now); left--) {
+    for (let left = limit; left > 0 && leases.first?.isExpired(now); left--) {
       const lease = leases.first;
-      left = this.#removePairs(this.spaces.of(lease), left, (ends) => ends.firstOf(lease));
+      left = this.#removeKeys(
+        this.databases.attachedTo(lease),
+        left,
+        (expiries) => expiries.firstAttachedTo(lease),
+      );
       if (left > 0) leases.remove(lease);
     }
   }
 
-  /** Returns how many more may be removed in this step. */
-  #removePairs(
-    spaces: Iterable<Space>,
-    most: number,
-    next: (ends: PairEnds) => PairEnd | undefined,
+  /** Returns the unused part of `limit`. */
+  #removeKeys(
+    databases: Iterable<Database>,
+    limit: number,
+    next: (expiries: ExpiryIndex) => KeyExpiry | undefined,
   ): number {
-    let left = most;
-    for (const space of spaces) {
-      const { pairs } = space;
+    let left = limit;
+    for (const database of databases) {
+      const { entries } = database;
       const leftBefore = left;
-      for (let end = next(pairs.ends); end !== undefined && left > 0; end = next(pairs.ends)) {
-        pairs.deleteEnded(end, this.now);
+      for (
+        let expiry = next(entries.expiries);
+        expiry !== undefined && left > 0;
+        expiry = next(entries.expiries)
+      ) {
+        entries.deleteExpired(expiry, this.now);
         left--;
       }
-      if (left < leftBefore) this.spaces.recount(space);
+      if (left < leftBefore) this.databases.updateTotals(database);
       if (left === 0) break;
     }
     return left;

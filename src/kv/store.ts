@@ -1,9 +1,10 @@
 /**
- * The key-value store of a node: the state machine, its own requests, and what surrounds every state machine.
+ * A node's key-value store: the replicated state, wired to the key-value state machine and its native
+ * requests.
  *
  * @module
  */
-import { FEATURE_LEVELS, type Pair } from "../../packraft/mod.ts";
+import { FEATURE_LEVELS, type KeyValue } from "../../packraft/mod.ts";
 import { ReplicatedState, Sessions } from "../state_machine/mod.ts";
 import { KeyValueMachine } from "./key_value_machine.ts";
 import { KeyValueRequests } from "./key_value_requests.ts";
@@ -11,7 +12,7 @@ import { KeyValueRequests } from "./key_value_requests.ts";
 export class Store extends ReplicatedState<KeyValueMachine> {
   override levels: readonly string[] = FEATURE_LEVELS;
 
-  /** {@linkcode KeyValueMachine} explains the last two parameters. */
+  /** See {@linkcode KeyValueMachine} for `hashSeed` and `changeLogBytes`. */
   constructor(sessions: Sessions = new Sessions(), hashSeed = 0, changeLogBytes?: number) {
     const machine = new KeyValueMachine(hashSeed, changeLogBytes);
     super(machine, sessions, new KeyValueRequests(machine));
@@ -21,8 +22,8 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     return "drafty";
   }
 
-  /** Tests hold that this machine changes no command, so a put needs no copy. */
-  override lent(this: void, command: Uint8Array): Uint8Array {
+  /** Skips the defensive copy: tests verify that this state machine never modifies a command. */
+  override isolateCommand(this: void, command: Uint8Array): Uint8Array {
     return command;
   }
 
@@ -30,17 +31,17 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     return this.machine.versionAt(index);
   }
 
-  get pairCount(): number {
+  get keyCount(): number {
     return this.machine.itemCount;
   }
 
-  /** A copy of a value. Later writes do not change it. */
+  /** Returns a copy of the value. */
   get(key: Uint8Array): Uint8Array | undefined {
     return this.machine.get(key);
   }
 
-  /** All pairs in key order, as they are when the first is taken. */
-  pairs(): Generator<Pair> {
-    return this.machine.pairs();
+  /** All entries of the native database in key order, as of the time the first is pulled. */
+  entries(): Generator<KeyValue> {
+    return this.machine.entries();
   }
 }

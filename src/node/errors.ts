@@ -1,5 +1,5 @@
 /**
- * The errors with which a node refuses to start or to go on, besides those of the layers below.
+ * Error classes of the node layer.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import { DraftyError } from "../../packraft/mod.ts";
 
 export type NodeErrorCode = "nodeWithoutCluster" | "removed" | "connectionClosed" | "internal";
 
-/** Nothing says to which cluster a node belongs. */
+/** The node id is in neither the configuration nor the stored membership. */
 export class UnknownNodeError extends DraftyError {
   override readonly name = "UnknownNodeError";
   override readonly code = "nodeWithoutCluster";
@@ -20,7 +20,7 @@ export class UnknownNodeError extends DraftyError {
   }
 }
 
-/** The members have removed the node from the cluster, with the entry at `index`. */
+/** The node was removed from the cluster by the log entry at `index`. */
 export class RemovedError extends DraftyError {
   override readonly name = "RemovedError";
   override readonly code = "removed";
@@ -30,21 +30,21 @@ export class RemovedError extends DraftyError {
 
   constructor(node: number, index: number, dataDirectory: string) {
     super(
-      `node ${node} was removed from the cluster by entry ${index}; its data directory ${dataDirectory} is left as it is`,
+      `node ${node} was removed from the cluster by entry ${index}; data directory ${dataDirectory} was left intact`,
     );
     this.node = node;
     this.index = index;
   }
 }
 
-/** Somebody wrote to a connection inside the process after one of its ends had closed it. */
+/** An in-process connection was used after either side closed it. */
 export class ConnectionClosedError extends DraftyError {
   override readonly name = "ConnectionClosedError";
   override readonly code = "connectionClosed";
   override readonly fault = "caller";
 }
 
-/** Something happened that must never happen: a bug. */
+/** An unexpected error, which indicates a bug. */
 export class InternalError extends DraftyError {
   override readonly name = "InternalError";
   override readonly code = "internal";

@@ -1,19 +1,24 @@
 /**
- * Makes luids, "locally unique ids" such as `client-request-17`. The node uses them in logs and traces to name a
- * message or a request. They mean nothing to others, who return them unread.
+ * Generates luids ("locally unique ids") such as `client-request-17`, which identify messages and requests in
+ * logs and traces. They are opaque to other nodes.
  *
  * @module
  */
 
 /**
- * What a luid can name. A turn is everything that a node took in at once, together with the flush that followed. The
- * events of a turn have one cause or a few, and stand together in the log.
+ * An `iteration` luid groups the log lines of one event loop iteration: its inputs and the flush that
+ * follows.
  */
-export type LuidKind = "turn" | "peer-message" | "client-request" | "client-connection" | "peer-connection";
+export type LuidKind =
+  | "iteration"
+  | "peer-message"
+  | "client-request"
+  | "client-connection"
+  | "peer-connection";
 
 export class LuidSource {
   readonly #counts: Record<LuidKind, number> = {
-    "turn": 0,
+    "iteration": 0,
     "peer-message": 0,
     "client-request": 0,
     "client-connection": 0,
@@ -21,15 +26,15 @@ export class LuidSource {
   };
 
   next(kind: LuidKind): string {
-    return luidOf(kind, this.nextNumber(kind));
+    return formatLuid(kind, this.nextNumber(kind));
   }
 
-  /** The same for things that are many, and get a name only if somebody asks for it: see {@linkcode luidOf}. */
+  /** Allocates only the number, so that hot paths can defer {@linkcode formatLuid}. */
   nextNumber(kind: LuidKind): number {
     return ++this.#counts[kind];
   }
 }
 
-export function luidOf(kind: LuidKind, number: number): string {
+export function formatLuid(kind: LuidKind, number: number): string {
   return `${kind}-${number}`;
 }

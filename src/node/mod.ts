@@ -1,11 +1,16 @@
 /**
- * A node, on whatever platform: `src/platform/deno` runs one on this machine.
+ * The platform-independent node. `src/server` runs it on Deno, and `src/sim` on the virtual platform.
  *
  * @module
  */
-export { isAnyAddress } from "../config/addresses/mod.ts";
-export { type MemoryShares, memorySharesOf } from "./net/memory_pools.ts";
-export { hasPast, requireOwnMembers, storeOf, uidOfDirectory } from "./lifecycle/bootstrap.ts";
+export { isWildcardAddress } from "../config/addresses/mod.ts";
+export { computeMemoryPools, type MemoryPools } from "./net/memory_pools.ts";
+export {
+  createReplicatedState,
+  hasExistingData,
+  readClusterUid,
+  requireSameCluster,
+} from "./lifecycle/bootstrap.ts";
 export {
   ConnectionClosedError,
   InternalError,
@@ -15,47 +20,47 @@ export {
 } from "./errors.ts";
 export type { TlsConfig } from "../config/mod.ts";
 export type {
+  AddressMismatchNotice,
   BareNode,
   BareNodeOptions,
-  ElsewhereNotice,
   NodeCertificate,
-  NodeEnd,
+  NodeExit,
   NodeNotice,
   NodeOptions,
   RunningNode,
   UnregisteredNotice,
 } from "./node_options.ts";
 export { type Log, LOG_LEVELS, type LogDetails, type LogLevel } from "../observability/console/mod.ts";
-export { TroubleLog } from "./throttled_log.ts";
+export { ThrottledLog } from "./throttled_log.ts";
 export { type LocalConnection, LocalPort } from "./clients/local_port.ts";
-export { harmlessLog } from "./safe_log.ts";
-export { requireOptions } from "./lifecycle/option_validation.ts";
-export { directoryErrorOf } from "../storage/mod.ts";
+export { createSafeLog } from "./safe_log.ts";
+export { validateNodeOptions } from "./lifecycle/option_validation.ts";
+export { toDirectoryError } from "../storage/mod.ts";
 export { isLoopback } from "./net/addresses.ts";
 export { Semaphore } from "./net/semaphore.ts";
 export {
   type CloseKind,
   type ConnectionCounts,
   ConnectionTable,
-  numbersFrom,
+  getConnectionLimits,
 } from "./net/connection_table.ts";
 export { TrackedConnection } from "./net/tracked_connection.ts";
 export type {
   AcceptFailure,
   ByteStream,
-  Connecting,
+  CertificateVerification,
+  ConnectCallbacks,
   Platform,
   Port,
   Ports,
-  Proof,
-  StreamUser,
+  StreamHandler,
 } from "./platform.ts";
-export { UnreadBytes } from "./net/receive_buffer.ts";
+export { ReceiveBuffer } from "./net/receive_buffer.ts";
 export { NO_CERTIFICATE } from "./net/certificate_policy.ts";
-export { knownAddresses, type NodeAddresses } from "./lifecycle/node_addresses.ts";
+export { type NodeAddresses, resolveNodeAddresses } from "./lifecycle/node_addresses.ts";
 export { Node } from "./node.ts";
-export { ClientAsker } from "./clients/client_listener.ts";
-export type { MakeReplica } from "./dependencies.ts";
-export { AnswerBuffers } from "./clients/response_buffers.ts";
+export { ClientRequester } from "./clients/client_listener.ts";
+export type { ReplicaFactory } from "./dependencies.ts";
+export { ResponseBuffers } from "./clients/response_buffers.ts";
 export { ClientConnection } from "./clients/client_connection.ts";
-export { TurnBudget } from "./loop/loop_budget.ts";
+export { LoopBudget } from "./loop/loop_budget.ts";

@@ -1,6 +1,6 @@
 /**
- * A node: a {@linkcode Replica} with its directory, its ports and its links, on any {@linkcode Platform}. `startNode`
- * of `src/platform/deno` runs one on this machine; the simulator runs many in one process.
+ * A node: wires a {@linkcode Replica} to its data directory, listeners and peer links on any
+ * {@linkcode Platform}. `startNode` in `src/server` runs one on Deno; the simulator runs many in one process.
  *
  * @module
  */
@@ -10,379 +10,377 @@ import {
   type ClientRequest,
   type ClientRequestOf,
   type ClientResponse,
+  concatHeaders,
   crc32,
+  decodeLevelChecksums,
   decodeMembership,
-  encodeLevelMarks,
+  encodeLevelChecksums,
   encodeMachineName,
   encodeMembership,
-  joinedHeaders,
   KEY_VALUE_NAME,
-  levelMarksIn,
-  MAX_LEVEL_MARKS,
+  MAX_LEVEL_CHECKSUMS,
   type PeerEnvelope,
   type PeerMessage,
 } from "../../packraft/mod.ts";
 import { AccessPolicy } from "../auth/mod.ts";
-import { ADDRESS_BOOK, isAnyAddress, isHeardAt } from "../config/addresses/mod.ts";
+import { ADDRESS_BOOK, isReachableAt, isWildcardAddress } from "../config/addresses/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
 import {
+  ActivityTracker,
   type ConsoleNode,
   Consoles,
-  detailsOfEvent,
+  eventLogDetails,
   type Log,
-  Narrator,
-  Sightings,
+  MessageLogger,
 } from "../observability/console/mod.ts";
-import { namedEvent, sentenceOfEvent } from "../observability/mod.ts";
-import type { NodeInside } from "../observability/metrics/mod.ts";
+import { formatReplicaEvent, namedEvent } from "../observability/mod.ts";
+import type { NodeInternals } from "../observability/metrics/mod.ts";
 import { lastIndexAfter, type MemberAddress } from "../raft/mod.ts";
 import {
   type Cluster,
-  type HostFacts,
+  FOREIGN_NODE_NOTICE,
+  foreignNodeRetentionMs,
+  ForeignNodes,
+  type HostInfo,
   isSameCluster,
-  machineOf,
-  notFromHere,
+  notLocal,
   Replica,
   type ReplicaEvent,
   type ReplicaOptions,
-  STRANGER_NOTICE,
-  strangerMemoryMs,
-  Strangers,
+  senderMachineName,
 } from "../replica/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
 import { type DataDirectory, describeDamage, type DurableStorage } from "../storage/mod.ts";
-import { type ClientAsker, ClientListener } from "./clients/client_listener.ts";
-import type { MakeReplica, NodeParts } from "./dependencies.ts";
-import { beginningOf, openDirectory, requireOwnMembers, storeOf } from "./lifecycle/bootstrap.ts";
+import { ClientListener, type ClientRequester } from "./clients/client_listener.ts";
+import type { NodeDependencies, ReplicaFactory } from "./dependencies.ts";
 import {
-  amongOthersThanPinned,
-  hopeless,
-  inAnotherCluster,
-  pinnedToAnother,
-  runsElsewhere,
-  withAnotherMachine,
+  createInitialConfiguration,
+  createReplicatedState,
+  openDirectory,
+  requireSameCluster,
+} from "./lifecycle/bootstrap.ts";
+import {
+  cannotRejoinError,
+  directoryUidMismatchError,
+  duplicateNodeIdError,
+  foreignClusterError,
+  peerUidMismatchError,
+  stateMachineMismatchError,
 } from "./lifecycle/fatal_errors.ts";
 import {
-  elsewhereNotice,
+  findAddressMismatch,
+  formatAddressMismatch,
   type NodeAddresses,
-  notAMember,
-  sentenceOfNotice,
+  throwUnknownNode,
 } from "./lifecycle/node_addresses.ts";
-import { NodeEnding } from "./lifecycle/shutdown.ts";
-import { TurnLoop } from "./loop/event_loop.ts";
-import { TurnClock } from "./loop/loop_clock.ts";
-import { TurnWatch } from "./loop/stall_detector.ts";
+import { Shutdown } from "./lifecycle/shutdown.ts";
+import { EventLoop } from "./loop/event_loop.ts";
+import { LoopClock } from "./loop/loop_clock.ts";
+import { StallDetector } from "./loop/stall_detector.ts";
 import { LuidSource } from "./luids.ts";
-import { isFromHere } from "./net/addresses.ts";
-import { peerProblemOf } from "./net/certificate_policy.ts";
-import { memorySharesOf } from "./net/memory_pools.ts";
+import { isSameHost } from "./net/addresses.ts";
+import { checkPeerIdentity } from "./net/certificate_policy.ts";
+import { computeMemoryPools } from "./net/memory_pools.ts";
 import type { BareNodeOptions, NodeOptions } from "./node_options.ts";
-import { PeerLinks, sentenceOfLoss } from "./peers/peer_links.ts";
+import { formatMessageLoss, PeerLinks } from "./peers/peer_links.ts";
 import { PeerListener } from "./peers/peer_listener.ts";
 import type { Platform, Ports, Timers } from "./platform.ts";
-import { TroubleLog } from "./throttled_log.ts";
+import { ThrottledLog } from "./throttled_log.ts";
 
 const MAX_PENDING_REQUESTS = 65_536;
 /**
- * One batch is on its way while the next one is put together. More would make batches smaller, and syncs and messages
- * more frequent.
+ * One batch replicates while the next is assembled. More would mean smaller batches and more fsyncs and
+ * messages.
  */
 const MAX_UNCOMMITTED_BATCHES = 2;
 const MAX_APPEND_BYTES = 1024 * 1024;
+/** Log retained after compaction, so that a briefly disconnected follower can catch up without a snapshot. */
+const RETAINED_LOG_BYTES = 8 * 1024 * 1024;
 /**
- * How much of the log stays beside a snapshot, so that a follower that was away for a moment needs no
- * snapshot.
+ * Applied entries cached in memory; older ones are read from disk for lagging followers. At 2 MiB, entries
+ * were promoted to V8's old generation and caused two major GCs per second.
  */
-const KEPT_LOG_BYTES = 8 * 1024 * 1024;
-/**
- * How much of the applied log stays in memory. Followers that lack older entries get them from the disk. With 2 MiB,
- * entries lived long enough to count as old, and V8 searched the whole heap twice a second to free them.
- */
-const LOADED_LOG_BYTES = 256 * 1024;
+const LOG_CACHE_BYTES = 256 * 1024;
 const SNAPSHOT_CHUNK_BYTES = 512 * 1024;
 const MAX_INFLIGHT_APPENDS = 32;
 const MAX_INFLIGHT_BYTES = 16 * 1024 * 1024;
 /**
- * A whole window of appends fits, with heartbeats beside it. A smaller queue would drop appends while a follower
- * catches up.
+ * Fits a full window of appends plus heartbeats. A smaller queue would drop appends while a follower catches
+ * up.
  */
 const MAX_QUEUED_BYTES_PER_PEER = MAX_INFLIGHT_BYTES + 4 * MAX_APPEND_BYTES;
-/** The clock of each life starts at a random time up to this, so that times of two lives are never compared. */
+/**
+ * The Raft clock gets a random origin at each start, so that timestamps from different runs are not confused.
+ */
 const MAX_CLOCK_ORIGIN = 2 ** 48;
 
-const OTHER_DIGEST =
-  "has restored its snapshot, and its state machine has another digest than it had then: " +
-  "unless this build computes the digest in a new way, capture() has left out a part of the state";
+const DIGEST_MISMATCH_MESSAGE = "state machine digest mismatch after restoring a snapshot: " +
+  "unless this build changed how the digest is computed, snapshot() omits part of the state";
 
-/** How long connecting to a peer may take, and how long a peer may take nothing of a write. */
+/** Timeout for connecting to a peer and for a write that makes no progress. */
 const STALL_MS = 1_000;
-/** The log mentions a recovery that takes at least this long. */
-const TOLD_RECOVERY_MS = 1_000;
+/** A slower recovery is logged as a stall. */
+const SLOW_RECOVERY_MS = 1_000;
 
-const newReplica: MakeReplica = (...parts) => new Replica(...parts);
+const newReplica: ReplicaFactory = (...deps) => new Replica(...deps);
 
 export class Node {
   readonly #options: BareNodeOptions;
-  readonly #parts: NodeParts;
+  readonly #deps: NodeDependencies;
   readonly #platform: Platform;
   readonly #log: Log;
-  readonly #trouble: TroubleLog;
-  readonly #watch: TurnWatch;
+  readonly #warnings: ThrottledLog;
+  readonly #stallDetector: StallDetector;
   readonly #luids = new LuidSource();
-  /** The frame that was made last. Its link copies it. */
+  /** Scratch buffer for outgoing frames. The peer link copies from it. */
   readonly #frame = new ByteWriter();
-  readonly #clock: TurnClock;
-  readonly #loop: TurnLoop;
-  readonly #ending: NodeEnding;
+  readonly #clock: LoopClock;
+  readonly #loop: EventLoop;
+  readonly #shutdown: Shutdown;
   readonly #directory: DataDirectory;
-  readonly #replica: Replica<ClientAsker>;
+  readonly #replica: Replica<ClientRequester>;
   readonly #peerListener: PeerListener;
   readonly #clientListener: ClientListener;
   readonly #links: PeerLinks;
   readonly #addresses: NodeAddresses;
-  readonly #ownAddress: OwnAddress;
-  readonly #narrator: Narrator;
-  readonly #sightings: Sightings;
-  readonly #consoleDoor: ConsoleDoor | undefined;
-  readonly #strangers: Strangers;
-  /** Undefined in the first version of a program. */
+  readonly #advertiser: AddressAdvertiser;
+  readonly #messageLogger: MessageLogger;
+  readonly #activity: ActivityTracker;
+  readonly #consoleHandler: ConsoleHandler | undefined;
+  readonly #foreignNodes: ForeignNodes;
+  /** Undefined if the state machine has no feature levels. */
   readonly #levelNames: LevelNames | undefined;
-  /** What each envelope says of those, and of the state machine unless it is the key-value store. */
+  /** Headers for every envelope: the feature level checksums and the name of a custom state machine. */
   readonly #ownHeaders: Uint8Array | undefined;
-  #isPinChecked = false;
+  #isUidChecked = false;
   #isStarted = false;
 
-  /** Recovers the state from the directory. @throws {DraftyError} */
-  constructor(options: BareNodeOptions, parts: NodeParts) {
-    const { platform, log, paces } = parts;
+  /**
+   * Recovers the node's state from its data directory.
+   *
+   * @throws {DraftyError} if the directory is unusable or does not match the options
+   */
+  constructor(options: BareNodeOptions, deps: NodeDependencies) {
+    const { platform, log, rates } = deps;
     this.#options = options;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#platform = platform;
-    const { config, serverMsgs = config.logsMessages, clientMsgs = config.logsMessages } = options;
-    this.#strangers = new Strangers(strangerMemoryMs(config.electionTimeoutMs));
-    this.#narrator = new Narrator({
+    const { config, serverMsgs = config.logMessages, clientMsgs = config.logMessages } = options;
+    this.#foreignNodes = new ForeignNodes(foreignNodeRetentionMs(config.electionTimeoutMs));
+    this.#messageLogger = new MessageLogger({
       log: (line, details) => log?.(`node ${options.node} ${line}`, details),
-      turn: () => this.#loop.turn,
+      iteration: () => this.#loop.iteration,
       nextLuid: () => this.#luids.next("peer-message"),
       serverMsgs,
       clientMsgs,
-      isPolite: options.isPolite ?? config.isPolite,
+      isPolite: options.polite ?? config.polite,
     });
-    const clock = this.#clock = new TurnClock(platform);
-    this.#sightings = new Sightings({ now: () => clock.now(), wallNow: () => platform.wallNow() }, paces);
-    this.#log = this.#narrator.tell;
+    const clock = this.#clock = new LoopClock(platform);
+    this.#activity = new ActivityTracker(
+      { now: () => clock.now(), wallNow: () => platform.wallNow() },
+      rates,
+    );
+    this.#log = this.#messageLogger.logEvent;
     const now = () => platform.now();
-    const trouble = this.#trouble = new TroubleLog(this.#log, now);
-    const watch = this.#watch = new TurnWatch(trouble, now);
-    this.#loop = new TurnLoop({
+    const warnings = this.#warnings = new ThrottledLog(this.#log, now);
+    const stallDetector = this.#stallDetector = new StallDetector(warnings, now);
+    this.#loop = new EventLoop({
       clock,
       platform,
       luids: this.#luids,
-      watch,
-      fail: (error) => this.#ending.fail(error),
+      stallDetector,
+      fail: (error) => this.#shutdown.fail(error),
     });
-    this.#ending = new NodeEnding(options, parts, {
-      handOver: (ended) => this.#loop.handle("the end", () => this.#replica.handOver(ended)),
+    this.#shutdown = new Shutdown(options, deps, {
+      transferLeadership: (onDone) =>
+        this.#loop.handle("shutdown", () => this.#replica.transferLeadership(onDone)),
       stopReplica: () => this.#replica.stop(),
       abortSnapshots: () => this.#replica.abortSnapshots(),
-      disconnect: (graceMs, disconnected) => this.#disconnect(graceMs, disconnected),
+      disconnect: (graceMs, onClosed) => this.#disconnect(graceMs, onClosed),
       closeDirectory: () => this.#directory.close(),
     });
-    const store = parts.store ?? storeOf(options, platform);
+    const store = deps.store ?? createReplicatedState(options, platform);
     if (store.levels.length > 0) this.#levelNames = new LevelNames(store.levels);
-    const named = store.machineName === KEY_VALUE_NAME ? undefined : encodeMachineName(store.machineName);
-    this.#ownHeaders = joinedHeaders(named, this.#levelNames?.header);
+    const machineHeader = store.machineName === KEY_VALUE_NAME
+      ? undefined
+      : encodeMachineName(store.machineName);
+    this.#ownHeaders = concatHeaders(machineHeader, this.#levelNames?.header);
     const open = () => openDirectory(options, platform, store);
-    this.#directory = watch.during(this.#loop.turn, "recovery", open, TOLD_RECOVERY_MS);
+    this.#directory = stallDetector.measure(this.#loop.iteration, "recovery", open, SLOW_RECOVERY_MS);
     try {
-      requireOwnMembers(options, this.#directory.report.clusterUid);
-      for (const [event, text] of Object.entries(recoverySentences(this.#directory))) {
-        this.#log(`${this.#loop.turn} ${text}`, namedEvent(event));
-      }
-      if (store.hasOtherDigest) {
-        this.#log(`${this.#loop.turn} ${OTHER_DIGEST}`, namedEvent("digest_mismatch", "warn"));
-      }
-      this.#replica = this.#makeReplica(store);
-      this.#addresses = parts.addresses ??
-        { listensAt: this.#replica.addressOf(options.node) ?? notAMember(options) };
-      this.#requirePinnedCluster();
+      requireSameCluster(options, this.#directory.report.clusterUid);
+      this.#logRecovery(store);
+      this.#replica = this.#createReplica(store);
+      this.#addresses = deps.addresses ??
+        { listenAddress: this.#replica.addressOf(options.node) ?? throwUnknownNode(options) };
+      this.#checkExpectedUid();
       this.#logConfigurationNotices(options);
     } catch (error) {
-      this.letGo();
+      this.releaseDirectory();
       throw error;
     }
-    this.#ownAddress = new OwnAddress(
+    this.#advertiser = new AddressAdvertiser(
       this.#addresses,
-      (isHeardAt) => this.#replica.claimedAddress(isHeardAt),
+      (isReachable) => this.#replica.claimedAddress(isReachable),
     );
-    this.#links = this.#makeLinks(trouble);
-    const onShortage = () => this.#clientListener.makeRoom();
-    const shared = {
-      luids: this.#luids,
-      trouble,
-      timers: clock,
-      budgetTimers: platform,
-      onShortage,
-      shares: memorySharesOf(config.limits.memoryBytes, parts.machineBytes ?? 0),
-      limits: config.limits,
-      cluster: () => this.#cluster,
-      trust: config,
-    };
-    this.#peerListener = new PeerListener({
-      ...shared,
-      cluster: () => this.#meantCluster,
-      node: options.node,
-      machine: store.machineName,
-      receive: (envelope, message) => this.#loop.handle(message.type, this.#receive, envelope, message),
-      receiveStranger: (envelope, message) => this.#receiveStranger(envelope, message),
-    });
-    const { ownRequests, machine } = store;
-    this.#clientListener = new ClientListener({
-      ...shared,
-      watch,
-      machine,
-      access: options.access ?? new AccessPolicy(),
-      isKeyValueStore: ownRequests !== undefined,
-      request: (asker, request) => this.#loop.handle(request.type, this.#request, asker, request),
-    });
-    if (options.hasConsole ?? config.hasConsole) this.#consoleDoor = new ConsoleDoor(this.inside);
+    this.#links = this.#createLinks(warnings);
+    [this.#peerListener, this.#clientListener] = this.#createListeners(store);
+    if (options.consoleEnabled ?? config.consoleEnabled) {
+      this.#consoleHandler = new ConsoleHandler(this.internals);
+    }
+  }
+
+  #logRecovery(store: ReplicatedState): void {
+    for (const [event, text] of Object.entries(formatRecoveryMessages(this.#directory))) {
+      this.#log(`${this.#loop.iteration} ${text}`, namedEvent(event));
+    }
+    if (store.hasDigestMismatch) {
+      this.#log(
+        `${this.#loop.iteration} ${DIGEST_MISMATCH_MESSAGE}`,
+        namedEvent("digest_mismatch", "warn"),
+      );
+    }
   }
 
   #logConfigurationNotices(options: BareNodeOptions): void {
     const { config } = options;
-    // Only a commit shows that the pin does not fit, and the last node of a new cluster never sees one.
-    if (config.idPin !== undefined && !this.#isPinChecked) {
-      this.#log(`${this.#loop.turn} ${pinSentence(config)}`, namedEvent("cluster_pinned"));
+    // A UID mismatch is detected only on commit, which the last node left of a new cluster never sees.
+    if (config.expectedUid !== undefined && !this.#isUidChecked) {
+      this.#log(`${this.#loop.iteration} ${formatExpectedUidNotice(config)}`, namedEvent("cluster_pinned"));
     }
-    const notice = elsewhereNotice(options.node, this.#addresses, this.#replica.addressOf(options.node));
+    const notice = findAddressMismatch(options.node, this.#addresses, this.#replica.addressOf(options.node));
     if (notice !== undefined) {
       this.#log(
-        `${this.#loop.turn} ${sentenceOfNotice(notice, options.advise)}`,
+        `${this.#loop.iteration} ${formatAddressMismatch(notice, options.advise)}`,
         namedEvent("address_mismatch"),
       );
     }
   }
 
-  /** Begins to receive and to send. */
-  listenAt({ peer, client }: Ports): void {
-    this.#peerListener.listenAt(peer);
-    this.#clientListener.listenAt(client);
+  /** Starts the listeners and the event loop. */
+  listen({ peer, client }: Ports): void {
+    this.#peerListener.listen(peer);
+    this.#clientListener.listen(client);
     this.#isStarted = true;
-    this.#loop.begin(this.#replica);
+    this.#loop.start(this.#replica);
   }
 
-  /** Releases the data directory. */
-  letGo(): void {
-    this.#ending.letGo();
+  releaseDirectory(): void {
+    this.#shutdown.releaseDirectory();
   }
 
-  /** Where the node listens. */
+  /** The listen address. */
   get address(): MemberAddress {
-    return this.#addresses.listensAt;
+    return this.#addresses.listenAddress;
   }
 
-  /** Whether anybody uses the console. */
-  get isWatched(): boolean {
-    return this.#narrator.listeners.size > 0;
+  /** Whether a console is attached. */
+  get isConsoleAttached(): boolean {
+    return this.#messageLogger.listeners.size > 0;
   }
 
-  /** Stops the node cleanly (`shutdown.ts`). `ended` is called as always. */
+  /** Starts a graceful shutdown. `onExit` is called when it completes. */
   stop(): void {
-    this.#ending.stop();
+    this.#shutdown.stop();
   }
 
-  /** Stops receiving and sending. Answers that are on their way have `graceMs` to leave. */
+  /** Closes all connections, allowing responses `graceMs` to drain. */
   #disconnect(graceMs: number, disconnected: () => void): void {
-    this.#loop.end();
+    this.#loop.stop();
     this.#links.close();
-    let left = 2;
-    const closed = () => {
-      if (--left === 0) disconnected();
+    let remaining = 2;
+    const onClosed = () => {
+      if (--remaining === 0) disconnected();
     };
-    this.#peerListener.close(closed);
-    this.#clientListener.close(graceMs, closed);
+    this.#peerListener.close(onClosed);
+    this.#clientListener.close(graceMs, onClosed);
   }
 
-  // ---------------------------------------------------------------------------------- what arrives
+  // Inbound
 
   readonly #receive = (envelope: PeerEnvelope, message: PeerMessage): void => {
     const { from, luid } = envelope;
-    this.#narrator.received(from, message, luid);
-    this.#sightings.received(from, message);
-    this.#strangers.heardOwn(from);
-    this.#links.heard(from, envelope);
-    const speaker = this.#levelNames?.checked(
+    this.#messageLogger.received(from, message, luid);
+    this.#activity.received(from, message);
+    this.#foreignNodes.recordMember(from);
+    this.#links.recordContact(from, envelope);
+    const checkedEnvelope = this.#levelNames?.clampLevel(
       envelope,
       this.#replica.committedConfiguration.levels?.length ?? 0,
     );
-    this.#replica.receive(from, message, speaker ?? envelope);
+    this.#replica.receive(from, message, checkedEnvelope ?? envelope);
   };
 
-  /** Why this node cannot go on, if most of its voters are like this one. */
-  #errorAmong(stranger: PeerEnvelope, hasEntries: boolean): Error {
-    if (isSameCluster(stranger, this.#meantCluster)) {
+  /** The fatal error to report when a majority of the voters are foreign nodes like this sender. */
+  #createMismatchError(sender: PeerEnvelope, hasEntries: boolean): Error {
+    if (isSameCluster(sender, this.#expectedCluster)) {
       const own = this.#replica.store.machineName;
-      return withAnotherMachine(this.#options, { own, theirs: machineOf(stranger), hasEntries });
+      return stateMachineMismatchError(this.#options, { own, theirs: senderMachineName(sender), hasEntries });
     }
-    if (isSameCluster(stranger, this.#clusterOfData)) return amongOthersThanPinned(this.#options, stranger);
-    return inAnotherCluster(this.#options, this.#clusterOfData, stranger);
+    if (isSameCluster(sender, this.#storedCluster)) return peerUidMismatchError(this.#options, sender);
+    return foreignClusterError(this.#options, this.#storedCluster, sender);
   }
 
-  /** Tells a node of another cluster that it has the wrong address, or learns that this node has. */
-  #receiveStranger(envelope: PeerEnvelope, message: PeerMessage): void {
-    if (this.#ending.hasEnded) return;
+  /**
+   * Notifies a foreign node of the mismatch, or stops this node if it turns out to be the misconfigured one.
+   */
+  #receiveForeign(envelope: PeerEnvelope, message: PeerMessage): void {
+    if (this.#shutdown.isStopped) return;
     const { committedConfiguration, leader, lastLogIndex } = this.#replica.view();
     const voters = committedConfiguration.members.filter(({ role }) => role === "voter").map(({ id }) => id);
     const nowMs = this.#platform.now();
-    if (this.#strangers.heardStranger(envelope.from, { voters, hasLeader: leader !== 0 }, nowMs)) {
-      return this.#ending.fail(this.#errorAmong(envelope, lastLogIndex > 0));
+    if (this.#foreignNodes.recordForeign(envelope.from, { voters, hasLeader: leader !== 0 }, nowMs)) {
+      return this.#shutdown.fail(this.#createMismatchError(envelope, lastLogIndex > 0));
     }
-    if (!this.#strangers.mayTell(message, nowMs)) return;
-    const notice = this.#packetTo(envelope.from, STRANGER_NOTICE, "");
-    this.#links.sendToStranger(envelope, notice);
+    if (!this.#foreignNodes.shouldNotify(message, nowMs)) return;
+    const notice = this.#encodeFrame(envelope.from, FOREIGN_NODE_NOTICE, "");
+    this.#links.sendToForeignNode(envelope, notice);
   }
 
-  readonly #request = (asker: ClientAsker, request: ClientRequest): void => {
-    if (request.type === "ConsoleRequest" && this.#consoleDoor !== undefined) {
-      return this.#answerAfterFlush(asker, this.#consoleDoor.handle(asker, request));
+  readonly #request = (requester: ClientRequester, request: ClientRequest): void => {
+    if (request.type === "ConsoleRequest" && this.#consoleHandler !== undefined) {
+      return this.#respondAfterFlush(requester, this.#consoleHandler.handle(requester, request));
     }
-    this.#narrator.asked(asker, request);
+    this.#messageLogger.logRequest(requester, request);
     if (request.type !== "StatusRequest" || !request.includeActivity) {
-      return this.#replica.request(asker, request);
+      return this.#replica.request(requester, request);
     }
-    this.#clientListener.completeRequest(asker, [{ ...this.#replica.status(), ...this.#sightings.report() }]);
+    this.#clientListener.completeRequest(requester, [{
+      ...this.#replica.status(),
+      ...this.#activity.report(),
+    }]);
   };
 
-  #answerAfterFlush(asker: ClientAsker, answer: () => ClientResponse): void {
-    this.#platform.soon(() => this.#clientListener.completeRequest(asker, [answer()]));
+  #respondAfterFlush(requester: ClientRequester, getResponse: () => ClientResponse): void {
+    this.#platform.soon(() => this.#clientListener.completeRequest(requester, [getResponse()]));
   }
 
-  // ----------------------------------------------------------------------------------- what leaves
+  // Outbound
 
   #send(to: number, message: PeerMessage): void {
-    const luid = this.#narrator.nextLuid();
-    this.#sightings.sent(to, message, this.#narrator.sent(to, message, luid));
-    const frame = this.#packetTo(to, message, luid);
-    if (message.type === "RejoinResponse") this.#links.sendAnew(to, frame);
+    const luid = this.#messageLogger.nextLuid();
+    this.#activity.sent(to, message, this.#messageLogger.sent(to, message, luid));
+    const frame = this.#encodeFrame(to, message, luid);
+    if (message.type === "RejoinResponse") this.#links.sendOnNewConnection(to, frame);
     else this.#links.send(to, frame);
   }
 
-  #packetTo(to: number, message: PeerMessage, luid: string): Uint8Array {
-    const { host, peerPort, addressIndex } = this.#ownAddress.said;
-    // Written field by field: to merge the parts took a third of a follower's work for a heartbeat.
+  #encodeFrame(to: number, message: PeerMessage, luid: string): Uint8Array {
+    const { host, peerPort, addressIndex } = this.#advertiser.current;
+    // Avoid object spread here: it took a third of a follower's CPU time per heartbeat.
     const envelope = {
       clusterId: this.#options.config.clusterId,
       clusterUid: this.#replica.clusterUid,
       from: this.#options.node,
       to,
-      life: this.#replica.life,
+      incarnation: this.#replica.incarnation,
       wallMs: this.#loop.wallMs,
       level: this.#replica.store.levels.length,
       luid,
       host,
       peerPort,
       addressIndex,
-      headers: joinedHeaders(this.#ownHeaders, this.#parts.outgoing?.headers),
+      headers: concatHeaders(this.#ownHeaders, this.#deps.outgoing?.headers),
     };
     this.#frame.reset();
     appendPacket(this.#frame, { family: "peer", envelope, message });
@@ -393,233 +391,271 @@ export class Node {
     return { clusterId: this.#options.config.clusterId, clusterUid: this.#replica.clusterUid };
   }
 
-  /** Damage may have taken the entry with the uid. The headers of the other files still say whose they are. */
-  get #clusterOfData(): Cluster {
+  /**
+   * Falls back to the UID in the file headers, since corruption may have destroyed the log entry that holds
+   * it.
+   */
+  get #storedCluster(): Cluster {
     const clusterUid = this.#replica.clusterUid || this.#directory.report.clusterUid;
     return { clusterId: this.#options.config.clusterId, clusterUid };
   }
 
   /**
-   * Whose nodes this one listens to. Without the pin, an empty disk would begin a life in any cluster that speaks first.
-   * The node does not show the pin as its uid: others would take that for a past, and a wrong pin could end them.
+   * The cluster whose messages this node accepts. Without `expected_uid`, a node with an empty disk joins
+   * whichever cluster contacts it first. The expected UID is never advertised: peers would take it as
+   * evidence of existing data, and a wrong value could make them exit.
    */
-  get #meantCluster(): Cluster {
-    const own = this.#clusterOfData;
-    return own.clusterUid === "" ? { ...own, clusterUid: this.#options.config.idPin ?? "" } : own;
+  get #expectedCluster(): Cluster {
+    const own = this.#storedCluster;
+    return own.clusterUid === "" ? { ...own, clusterUid: this.#options.config.expectedUid ?? "" } : own;
   }
 
-  #tell(event: ReplicaEvent): void {
-    // There are as many commits as writes, so the log leaves them out. The log of messages shows each.
-    if (event.kind === "committed") return this.#requirePinnedCluster();
-    this.#sightings.happened(event);
-    if (this.#parts.log !== undefined || this.isWatched) this.#logEvent(event);
-    this.#ending.followMembership(event);
-    if (event.kind === "runsElsewhere") this.#ending.failSoon(runsElsewhere(this.#options));
+  #onEvent(event: ReplicaEvent): void {
+    // Commits are too frequent to log. They are visible in the message log.
+    if (event.kind === "committed") return this.#checkExpectedUid();
+    this.#activity.recordEvent(event);
+    if (this.#deps.log !== undefined || this.isConsoleAttached) this.#logEvent(event);
+    this.#shutdown.onMembershipEvent(event);
+    if (event.kind === "duplicateNodeId") this.#shutdown.failSoon(duplicateNodeIdError(this.#options));
     if (event.kind === "rejoinImpossible") {
-      this.#ending.failSoon(hopeless(this.#options, this.#directory.report, event.without));
+      this.#shutdown.failSoon(cannotRejoinError(this.#options, this.#directory.report, event.without));
     }
   }
 
   #logEvent(event: ReplicaEvent): void {
-    const kind = repeatedKindOf(event);
-    const log = kind === undefined ? this.#log : this.#trouble.logFor(kind);
-    log?.(`${this.#loop.turn} ${sentenceOfEvent(event)}`, detailsOfEvent(event));
+    const kind = getThrottleKey(event);
+    const log = kind === undefined ? this.#log : this.#warnings.tryAcquire(kind);
+    log?.(`${this.#loop.iteration} ${formatReplicaEvent(event)}`, eventLogDetails(event));
   }
 
-  // ----------------------------------------------------------------------------------- how it is made
+  // Construction
 
-  #makeReplica(store: ReplicatedState): Replica<ClientAsker> {
-    const { platform, hostFacts, makeReplica = newReplica } = this.#parts;
-    return makeReplica(
-      replicaOptions(this.#options, this.#directory, store, platform, hostFacts),
+  #createReplica(store: ReplicatedState): Replica<ClientRequester> {
+    const { platform, hostInfo, createReplica = newReplica } = this.#deps;
+    return createReplica(
+      replicaOptions(this.#options, this.#directory, store, platform, hostInfo),
       {
         send: (to, message) => this.#send(to, message),
-        respond: (asker, responses) => {
-          this.#clientListener.completeRequest(asker, this.#narrator.logResponses(asker, responses));
+        respond: (requester, responses) => {
+          this.#clientListener.completeRequest(
+            requester,
+            this.#messageLogger.logResponses(requester, responses),
+          );
         },
-        subscribed: (asker, news) => this.#clientListener.tell(asker, news),
+        subscribed: (requester, events) => this.#clientListener.subscribe(requester, events),
         flushResponses: () => this.#clientListener.flush(),
-        tell: (event) => this.#tell(event),
+        emit: (event) => this.#onEvent(event),
         principal: (requester) => requester.principal,
-        hasRoomForAnswers: () => this.#clientListener.hasRoomForAnswers,
-        isTurnLong: () => this.#watch.isLong,
+        hasResponseBudget: () => this.#clientListener.hasResponseBudget,
+        isIterationLong: () => this.#stallDetector.shouldYield,
         now: () => platform.now(),
-        waitForDisk: (sync) => this.#watch.waitForDisk(sync),
+        waitForDisk: (sync) => this.#stallDetector.waitForDisk(sync),
       },
       platform.now(),
-      platform.steadyNow(),
+      platform.monotonicNow(),
     );
   }
 
-  /** The node as its console and its metrics see it. */
-  get inside(): NodeInside {
-    return insideOf(this.#options.config, this.#platform, this.#parts.hostFacts, {
+  /** The internal state exposed to the console and metrics. */
+  get internals(): NodeInternals {
+    return createInternals(this.#options.config, this.#platform, this.#deps.hostInfo, {
       replica: this.#replica,
-      narrator: this.#narrator,
+      messageLogger: this.#messageLogger,
       directory: this.#directory,
       links: this.#links,
-      watch: this.#watch,
+      stallDetector: this.#stallDetector,
       peerListener: this.#peerListener,
       clientListener: this.#clientListener,
     });
   }
 
-  #makeLinks(trouble: TroubleLog): PeerLinks {
+  #createListeners(store: ReplicatedState): [PeerListener, ClientListener] {
+    const { config, node, access } = this.#options;
+    const shared = {
+      luids: this.#luids,
+      warnings: this.#warnings,
+      timers: this.#clock,
+      budgetTimers: this.#platform,
+      onShortage: () => this.#clientListener.shedConnections(),
+      pools: computeMemoryPools(config.limits.memoryBytes, this.#deps.hostMemoryBytes ?? 0),
+      limits: config.limits,
+      cluster: () => this.#cluster,
+      trust: config,
+    };
+    const peerListener = new PeerListener({
+      ...shared,
+      cluster: () => this.#expectedCluster,
+      node,
+      machine: store.machineName,
+      receive: (envelope, message) => this.#loop.handle(message.type, this.#receive, envelope, message),
+      receiveForeign: (envelope, message) => this.#receiveForeign(envelope, message),
+    });
+    const { nativeRequests, machine } = store;
+    const clientListener = new ClientListener({
+      ...shared,
+      stallDetector: this.#stallDetector,
+      machine,
+      access: access ?? new AccessPolicy(),
+      isKeyValueStore: nativeRequests !== undefined,
+      request: (requester, request) => this.#loop.handle(request.type, this.#request, requester, request),
+    });
+    return [peerListener, clientListener];
+  }
+
+  #createLinks(warnings: ThrottledLog): PeerLinks {
     const { config } = this.#options;
     return new PeerLinks({
       platform: {
         now: () => this.#clock.now(),
         after: (delayMs, run) => this.#platform.after(delayMs, run),
-        connect: (host, port, on) => this.#platform.connect(host, port, on),
+        connect: (host, port, callbacks) => this.#platform.connect(host, port, callbacks),
       },
       lingerMs: config.lingerMs,
       stallMs: STALL_MS,
       maxQueuedBytes: MAX_QUEUED_BYTES_PER_PEER,
       addressOf: (node) => this.#replica.addressOf(node),
-      problemOf: (stream, node) => peerProblemOf(stream, config, node),
+      verifyPeer: (stream, node) => checkPeerIdentity(stream, config, node),
       committed: () => this.#replica.committedConfiguration,
       view: () => this.#replica.view(),
       onLoss: (node, ...loss) =>
-        trouble.say(`link ${node}`, sentenceOfLoss(node, ...loss), {
+        warnings.warn(`link ${node}`, formatMessageLoss(node, ...loss), {
           level: "warn",
-          fields: { trouble: "link", peer: node },
+          fields: { warning: "link", peer: node },
         }),
     });
   }
 
-  /** Stops the node if the configuration names another cluster than the directory: nobody should get the wrong data. */
-  #requirePinnedCluster(): void {
-    if (this.#isPinChecked) return;
-    const own = this.#clusterOfData;
+  /**
+   * Stops the node if the data directory does not match `expected_uid`, so that it never serves the wrong
+   * data.
+   */
+  #checkExpectedUid(): void {
+    if (this.#isUidChecked) return;
+    const own = this.#storedCluster;
     if (own.clusterUid === "") return;
-    this.#isPinChecked = true;
-    const { idPin } = this.#options.config;
-    if (idPin === undefined || idPin === own.clusterUid) return;
-    const error = pinnedToAnother(this.#options, own);
-    if (this.#isStarted) this.#ending.failSoon(error);
+    this.#isUidChecked = true;
+    const { expectedUid } = this.#options.config;
+    if (expectedUid === undefined || expectedUid === own.clusterUid) return;
+    const error = directoryUidMismatchError(this.#options, own);
+    if (this.#isStarted) this.#shutdown.failSoon(error);
     else throw error;
   }
 }
 
 /**
- * Lets clients reach the console of a node through its client port. Only clients on this machine can, and only if the
- * operator allows it at the start: the console shows what clients write, and can make a leader step down.
+ * Serves the console on the client port. It is opt-in and restricted to local clients, because it reveals
+ * written data and can make a leader step down.
  */
-class ConsoleDoor {
+class ConsoleHandler {
   readonly #consoles: Consoles<object>;
 
   constructor(node: ConsoleNode) {
     this.#consoles = new Consoles(node);
   }
 
-  /** Carries out a typed line within a turn. The returned function gives the answer; call it when the turn is over. */
-  handle({ client }: ClientAsker, { line }: ClientRequestOf<"ConsoleRequest">): () => ClientResponse {
-    return isFromHere(client.stream) ? this.#consoles.run(client, line) : notFromHere;
+  /**
+   * Executes a console command. Call the returned function after the iteration's flush to get the response.
+   */
+  handle({ client }: ClientRequester, { line }: ClientRequestOf<"ConsoleRequest">): () => ClientResponse {
+    return isSameHost(client.stream) ? this.#consoles.run(client, line) : notLocal;
   }
 }
 
-interface InsideParts {
-  readonly replica: NodeInside["replica"];
-  readonly narrator: Narrator;
+interface NodeComponents {
+  readonly replica: NodeInternals["replica"];
+  readonly messageLogger: MessageLogger;
   readonly directory: Pick<DurableStorage, "logBytes">;
   readonly links: Pick<PeerLinks, "reports" | "lostMessageCount">;
-  readonly watch: Pick<TurnWatch, "longCount">;
+  readonly stallDetector: Pick<StallDetector, "stallCount">;
   readonly peerListener: Pick<PeerListener, "counts" | "memory">;
-  readonly clientListener: Pick<ClientListener, "counts" | "memory" | "refusals">;
+  readonly clientListener: Pick<ClientListener, "counts" | "memory" | "rejections">;
 }
 
-/** A node as its console and its metrics see it. */
-function insideOf(
+function createInternals(
   config: ClusterConfig,
   timers: Pick<Timers, "now">,
-  hostFacts: () => HostFacts,
-  { replica, narrator, directory, links, watch, peerListener, clientListener }: InsideParts,
-): NodeInside {
+  hostInfo: () => HostInfo,
+  { replica, messageLogger, directory, links, stallDetector, peerListener, clientListener }: NodeComponents,
+): NodeInternals {
   return {
     replica,
-    narrator,
+    messageLogger,
     config,
     clusterId: config.clusterId,
     now: () => timers.now(),
-    uptimeMs: () => hostFacts().uptimeMs,
+    uptimeMs: () => hostInfo().uptimeMs,
     links: () => links.reports(),
     lostMessageCount: () => links.lostMessageCount,
-    refusalsAtDoor: clientListener.refusals,
+    listenerRejections: clientListener.rejections,
     connectionCounts: () => ({ clients: clientListener.counts.open, peers: peerListener.counts.open }),
-    doors: () => ({ client: clientListener.counts, peer: peerListener.counts }),
+    listeners: () => ({ client: clientListener.counts, peer: peerListener.counts }),
     logBytes: () => directory.logBytes,
-    longTurnCount: () => watch.longCount,
+    stallCount: () => stallDetector.stallCount,
     memory: () => [...clientListener.memory, ...peerListener.memory],
   };
 }
 
-// Describes the data directory of a node in the log when the node starts.
-
-/** For a directory that belongs to no cluster yet. */
-function pinSentence({ idPin, source }: ClusterConfig): string {
-  return `belongs to no cluster yet, and serves only the one with uid ${idPin} (expected_uid of ${source}); ` +
-    "a new cluster draws another uid, so it can begin only without expected_uid";
+function formatExpectedUidNotice({ expectedUid, source }: ClusterConfig): string {
+  return `has no cluster yet and will only join uid ${expectedUid} (expected_uid in ${source}); ` +
+    "a new cluster gets a random uid, so bootstrapping one requires unsetting expected_uid";
 }
 
 /** Returns the messages to log, by event name. */
-function recoverySentences({ recovered, report }: DataDirectory): Record<string, string> {
-  const { hardState, base, entries, snapshot, recall } = recovered;
-  const { cutBytes, tear, damage, copied, missingSegment } = report;
+function formatRecoveryMessages({ recovered, report }: DataDirectory): Record<string, string> {
+  const { hardState, base, entries, snapshot, diskState } = recovered;
+  const { truncatedBytes, tornTail, damage, copied, missingSegment } = report;
   const lastIndex = lastIndexAfter(base, entries);
   const from = snapshot.index === 0 ? "" : ` and a snapshot up to entry ${snapshot.index}`;
-  const log = entries.length === 0 ? "an empty log" : `a log of entries ${base.index + 1} to ${lastIndex}`;
-  const sentences: Record<string, string> = {
-    log_loaded: `has ${log}${from}, is in term ${hardState.currentTerm}`,
+  const log = entries.length === 0 ? "an empty log" : `log entries ${base.index + 1} to ${lastIndex}`;
+  const messages: Record<string, string> = {
+    log_loaded: `loaded ${log}${from}, term ${hardState.currentTerm}`,
   };
-  if (cutBytes > 0) {
-    sentences.torn_tail_truncated = `has cut a torn tail of ${cutBytes} B after entry ${lastIndex}: ${tear}`;
+  if (truncatedBytes > 0) {
+    messages.torn_tail_truncated =
+      `truncated a torn tail of ${truncatedBytes} B after entry ${lastIndex}: ${tornTail}`;
   }
   if (damage !== undefined) {
-    sentences.disk_damaged = `finds its disk damaged: ${describeDamage(damage)}; ` +
-      "it takes no part until it has found out from the others what it may have promised";
+    messages.disk_damaged = `detected disk corruption: ${describeDamage(damage)}; ` +
+      "will not vote until it has rejoined the cluster";
   } else if (missingSegment !== undefined) {
-    sentences.segment_missing =
-      `lacks its last segment, ${missingSegment}: it asks the others what it may have promised`;
-  } else if (hardState.doubt?.kind === "putBack") {
-    sentences.disk_rolled_back =
-      "was put back, as a leader has told it: it asks the others what it may have promised";
-  } else if (recall === "lost") {
-    sentences.disk_untrusted =
-      "does not trust its disk, as it was told: it asks the others what it may have promised";
+    messages.segment_missing = `is missing its last segment, ${missingSegment}; rejoining the cluster`;
+  } else if (hardState.suspicion?.kind === "rolledBack") {
+    messages.disk_rolled_back = "disk rollback was reported by a leader; rejoining the cluster";
+  } else if (diskState === "damaged") {
+    messages.disk_untrusted = "disk was marked as untrusted; rejoining the cluster";
   }
-  if (copied !== undefined && recall === "copied") {
-    sentences.files_restored =
-      `finds its files copied or put back: ${copied}; it asks the others whether it has promised more since`;
+  if (copied !== undefined && diskState === "restored") {
+    messages.files_restored =
+      `detected copied or restored files: ${copied}; checking with peers whether they are stale`;
   }
-  return sentences;
+  return messages;
 }
 
-/** The options that a real node gives its replica: its limits, and values from the configuration. */
 function replicaOptions(
   options: NodeOptions,
   storage: DurableStorage,
   store: ReplicatedState,
   platform: Pick<Platform, "random" | "randomBytes">,
-  hostFacts: () => HostFacts,
+  hostInfo: () => HostInfo,
 ): ReplicaOptions {
-  const { config, node, isNewCluster = false } = options;
+  const { config, node, newCluster = false } = options;
   return {
     raft: {
       id: node,
-      configuration: beginningOf(options),
+      configuration: createInitialConfiguration(options),
       codec: { encode: encodeMembership, decode: decodeMembership },
       addresses: ADDRESS_BOOK,
       heartbeatMs: config.heartbeatMs,
       electionTimeoutMs: config.electionTimeoutMs,
       maxAppendBytes: MAX_APPEND_BYTES,
-      keptLogBytes: KEPT_LOG_BYTES,
-      loadedLogBytes: LOADED_LOG_BYTES,
+      keptLogBytes: RETAINED_LOG_BYTES,
+      loadedLogBytes: LOG_CACHE_BYTES,
       maxInflightAppends: MAX_INFLIGHT_APPENDS,
       maxInflightBytes: MAX_INFLIGHT_BYTES,
       clockOrigin: 1 + Math.floor(platform.random() * MAX_CLOCK_ORIGIN),
       random: () => platform.random(),
-      drawClusterUid: () => platform.randomBytes(16).toHex(),
-      isNewCluster,
+      generateClusterUid: () => platform.randomBytes(16).toHex(),
+      isNewCluster: newCluster,
     },
     clusterId: config.clusterId,
     storage,
@@ -628,98 +664,99 @@ function replicaOptions(
     maxUncommittedBatches: MAX_UNCOMMITTED_BATCHES,
     snapshotAfterBytes: config.snapshotAfterBytes,
     snapshotChunkBytes: SNAPSHOT_CHUNK_BYTES,
-    hostFacts,
+    hostInfo,
   };
 }
 
-type SaidAddress = Pick<PeerEnvelope, "host" | "peerPort" | "addressIndex">;
+type EnvelopeAddress = Pick<PeerEnvelope, "host" | "peerPort" | "addressIndex">;
 
-/** Finds the address for a node that hears what `isHeardAt` says, in the configurations of its log. */
+/** Searches the configurations in the log for an address of this node that satisfies the predicate. */
 type ClaimAddress = (
-  isHeardAt: (address: MemberAddress) => boolean,
+  isReachable: (address: MemberAddress) => boolean,
 ) => { readonly address: MemberAddress; readonly index: number } | undefined;
 
-/** The address that a node gives for itself in each message, so that the others find it after it has moved. */
-class OwnAddress {
-  readonly #foundAt: MemberAddress;
-  readonly #isHeardAt: (address: MemberAddress) => boolean;
+/** The address that a node advertises in every message, so that peers can reach it after it moves. */
+class AddressAdvertiser {
+  readonly #advertisedAddress: MemberAddress;
+  readonly #isReachable: (address: MemberAddress) => boolean;
   readonly #claim: ClaimAddress;
-  /** The last answer, and the host from which it was made: it hardly ever changes. */
-  #last: SaidAddress & { readonly of: string } | undefined;
+  /** The cached result and the host it was derived from. */
+  #last: EnvelopeAddress & { readonly sourceHost: string } | undefined;
 
-  constructor({ listensAt, foundAt = listensAt }: NodeAddresses, claim: ClaimAddress) {
-    // A node that listens on all interfaces is reachable wherever the others look for it. Any other is where the file
-    // says.
-    const ears = isAnyAddress(listensAt.host) ? listensAt : foundAt;
-    this.#foundAt = foundAt;
-    this.#isHeardAt = (address) => isHeardAt(address, ears);
+  constructor({ listenAddress, advertisedAddress = listenAddress }: NodeAddresses, claim: ClaimAddress) {
+    // A node on a wildcard address is reachable under any host; otherwise only at its configured address.
+    const reachableAddress = isWildcardAddress(listenAddress.host) ? listenAddress : advertisedAddress;
+    this.#advertisedAddress = advertisedAddress;
+    this.#isReachable = (address) => isReachableAt(address, reachableAddress);
     this.#claim = claim;
   }
 
-  /** The address to say now: from a configuration, or where the node listens. */
-  get said(): SaidAddress {
-    const claimed = this.#claim(this.#isHeardAt);
-    const { host, peerPort } = claimed?.address ?? this.#foundAt;
+  /** The address from a logged configuration if one matches, otherwise the locally configured one. */
+  get current(): EnvelopeAddress {
+    const claimed = this.#claim(this.#isReachable);
+    const { host, peerPort } = claimed?.address ?? this.#advertisedAddress;
     const addressIndex = claimed?.index ?? 0;
     const last = this.#last;
-    if (last?.of === host && last.peerPort === peerPort && last.addressIndex === addressIndex) return last;
-    this.#last = { of: host, host: isAnyAddress(host) ? "" : host, peerPort, addressIndex };
+    if (last?.sourceHost === host && last.peerPort === peerPort && last.addressIndex === addressIndex) {
+      return last;
+    }
+    this.#last = { sourceHost: host, host: isWildcardAddress(host) ? "" : host, peerPort, addressIndex };
     return this.#last;
   }
 }
 
 /**
- * Notices a peer that has other names for its feature levels.
+ * Detects peers whose feature levels have different names.
  *
- * Nodes tell each other how many levels they know, and a leader logs its own names when all know as many. Each node with
- * other names would then end, even a majority. So each envelope has checksums of the names, and a level with another name
- * counts as one that the peer does not know.
+ * Nodes advertise how many levels they support, and the leader logs its own names once all of them support
+ * that many. Every node with different names would then exit, even a majority. Envelopes therefore carry
+ * checksums of the names, and a mismatched level counts as unsupported by that peer.
  */
 export class LevelNames {
-  /** For each envelope of this node. */
+  /** Sent in every envelope. */
   readonly header: Uint8Array;
-  /** For each level, the checksum of all names up to it. */
-  readonly #marks: number[] = [];
+  /** Cumulative checksum of the names up to each level. */
+  readonly #checksums: number[] = [];
 
   constructor(names: readonly string[]) {
     const encoder = new TextEncoder();
-    for (const name of names) this.#marks.push(crc32(encoder.encode(`${name}\0`), this.#marks.at(-1)));
-    this.header = encodeLevelMarks(this.#marks);
+    for (const name of names) {
+      this.#checksums.push(crc32(encoder.encode(`${name}\0`), this.#checksums.at(-1)));
+    }
+    this.header = encodeLevelChecksums(this.#checksums);
   }
 
   /**
-   * The envelope, with the level that its sender can be counted on for. The levels in the log always count: a node with
-   * other names for those has to get that entry, so that it ends and says why.
+   * Lowers the envelope's level to the highest one whose names match, but never below `loggedLevel`: a node
+   * that disagrees about a logged level must receive that entry, so that it exits with an explanation.
    */
-  checked(envelope: PeerEnvelope, loggedLevel: number): PeerEnvelope {
+  clampLevel(envelope: PeerEnvelope, loggedLevel: number): PeerEnvelope {
     const { level, headers } = envelope;
-    const shared = Math.min(level, this.#marks.length);
+    const shared = Math.min(level, this.#checksums.length);
     if (shared <= loggedLevel || headers === undefined) return envelope;
-    const marks = levelMarksIn(headers, Math.min(level, MAX_LEVEL_MARKS));
-    const markOf = (one: number) => marks?.at(one - level - 1);
-    // It has none for this level if it is far ahead.
-    if (markOf(shared) === undefined) return envelope;
+    const checksums = decodeLevelChecksums(headers, Math.min(level, MAX_LEVEL_CHECKSUMS));
+    const checksumAt = (target: number) => checksums?.at(target - level - 1);
+    // A sender that is far ahead no longer includes this level's checksum.
+    if (checksumAt(shared) === undefined) return envelope;
     let agreed = shared;
-    while (agreed > loggedLevel && markOf(agreed) !== this.#marks[agreed - 1]) agreed--;
+    while (agreed > loggedLevel && checksumAt(agreed) !== this.#checksums[agreed - 1]) agreed--;
     return agreed === shared ? envelope : { ...envelope, level: agreed };
   }
 }
 
 /**
- * Names the events that others can cause again and again: a node that does not hear its leader asks for votes four
- * times a second. The log shows such an event once and then counts it.
- *
- * The kind by which equal events are counted; undefined for an event that the log always shows.
+ * Returns the throttling key of an event that can repeat rapidly, or undefined if the event is always logged.
+ * For example, a node cut off from its leader requests votes four times per second.
  */
-export function repeatedKindOf(event: ReplicaEvent): string | undefined {
+export function getThrottleKey(event: ReplicaEvent): string | undefined {
   switch (event.kind) {
     case "ignored":
       return `${event.type}: ${event.reason.replace(/\d+/g, "N")}`;
-    case "voteRefused":
+    case "voteRejected":
       return `${event.preVote ? "pre-vote" : "vote"} of ${event.to}: ${event.reason}`;
     case "entriesRejected":
       return `entries of ${event.from}: ${event.reason}`;
-    case "snapshotRefused":
+    case "snapshotRejected":
       return `snapshot of ${event.from}`;
     case "clockJump":
       return `clock jump ${event.direction}`;

@@ -1,5 +1,5 @@
 /**
- * The options of a node, and what the caller that starts one gets back.
+ * Public types for starting and controlling a node.
  *
  * @module
  */
@@ -8,126 +8,137 @@ import type { AccessPolicy } from "../auth/mod.ts";
 import type { Log } from "../observability/console/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
 import type { StateMachine } from "../state_machine/mod.ts";
-import type { NodeFigures } from "../observability/metrics/mod.ts";
+import type { MetricsProvider } from "../observability/metrics/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
 import type { LocalConnection } from "./clients/local_port.ts";
 
-/** The options of a node. */
+/** Options for running a node. */
 export interface NodeOptions {
-  /** The configuration of the cluster. */
+  /** The cluster configuration, from `loadClusterConfig()` or `parseClusterConfig()`. */
   readonly config: ClusterConfig;
-  /** The id of this node. */
+  /** This node's id: an integer from 1 to `MAX_NODE_ID`. */
   readonly node: number;
-  /** The path of the node's data directory. No other node may use it. */
+  /** Path of the data directory, which is created if missing. Each node needs its own. */
   readonly dataDirectory: string;
   /**
-   * The state machine that the cluster replicates; by default the key-value store. Every node needs the same kind of
-   * machine, and an object of its own. The log replaces whatever state the object holds.
+   * A custom state machine to replicate instead of the key-value store. All nodes must use the same
+   * implementation, each with its own instance. Recovery replaces any state that the instance holds.
    */
   readonly machine?: StateMachine;
-  /** The versions of that machine that brought new commands, oldest first, each of 1 to 64 B. `levelOf` counts them. */
-  readonly levels?: readonly string[];
-  /** Where this node listens. By default the address in the configuration file, else the one that the cluster knows. */
-  readonly address?: MemberAddress;
-  /** The members, as a running cluster has told them. By default those of the configuration file. */
-  readonly members?: Configuration;
-  /** Whether the node logs each message between nodes as a sentence. By default as configured. */
-  readonly serverMsgs?: boolean;
-  /** The same for messages from and to clients. */
-  readonly clientMsgs?: boolean;
-  /** Whether both kinds have the tone of the originals. By default as configured. */
-  readonly isPolite?: boolean;
-  /** Whether clients on this machine can reach the console. By default as configured. */
-  readonly hasConsole?: boolean;
-  /** The operator vouches that the cluster is new. The node then does not wait until all others have said so. */
-  readonly isNewCluster?: boolean;
-  /** The operator says that the directory lacks some of the node's promises. The node then asks the others. */
-  readonly isRejoining?: boolean;
-  /** Receives the log, line by line, each with what it is about as data. By default it goes to stderr, as text. */
-  readonly log?: Log;
   /**
-   * Returns the advice for a notice, in the words of the program that runs the node. The log shows it after the notice.
+   * Feature levels: the names of the state machine versions that added commands, oldest first, 1 to 64 bytes
+   * each. Level N is `levels[N - 1]`.
    */
+  readonly levels?: readonly string[];
+  /** The listen address. Defaults to the one in `config`, then to the one in the cluster's membership. */
+  readonly address?: MemberAddress;
+  /** The initial membership, as reported by a running cluster. Defaults to the nodes in `config`. */
+  readonly members?: Configuration;
+  /** Logs every peer message. Defaults to the setting in `config`. */
+  readonly serverMsgs?: boolean;
+  /** Logs every client request and response. Defaults to the setting in `config`. */
+  readonly clientMsgs?: boolean;
+  /** Logs messages in the classroom preset's courteous wording. Defaults to the setting in `config`. */
+  readonly polite?: boolean;
+  /** Lets clients on this host use the console. Defaults to the setting in `config`. */
+  readonly consoleEnabled?: boolean;
+  /**
+   * Bootstraps without waiting for every peer to confirm that it has no data. Use only for a cluster that has
+   * never run. Defaults to false.
+   */
+  readonly newCluster?: boolean;
+  /**
+   * Use after restoring a disk or VM snapshot: the node won't vote until it has resynced. Defaults to false.
+   */
+  readonly rejoin?: boolean;
+  /**
+   * Receives each log line with its level and structured fields. Errors it throws are ignored. Defaults to
+   * text on stderr.
+   */
+  readonly log?: Log;
+  /** Returns application-specific advice to append to a notice in the log, such as a command to run. */
   readonly advise?: (notice: NodeNotice) => string;
 }
 
-/** The options of a node without gateways. */
+/** Options for a node without an HTTP gateway. */
 export interface BareNodeOptions extends NodeOptions {
-  /** Who may do what. By default everybody may do everything. */
+  /** Defaults to no authentication. */
   readonly access?: AccessPolicy;
 }
 
-/** How a node ended. */
-export interface NodeEnd {
-  /** The reason, as one line for people. */
+/** Why a node stopped. */
+export interface NodeExit {
+  /** A one-line, human-readable reason. */
   readonly reason: string;
-  /** The error that ended the node; undefined if it was told to stop. */
+  /** The fatal error, or undefined after a successful `stop()`. */
   readonly error?: DraftyError;
 }
 
-/** Something about a node that people can act on. */
-export type NodeNotice = ElsewhereNotice | UnregisteredNotice;
+/** A condition that needs an operator's attention. */
+export type NodeNotice = AddressMismatchNotice | UnregisteredNotice;
 
-/** A notice: the node wants to join a cluster, and is no member of it yet. */
+/** The node is waiting to join a cluster but has not been added as a member. */
 export interface UnregisteredNotice {
   /** The kind of notice. */
   readonly code: "notRegistered";
   /** The id of the node. */
   readonly node: number;
-  /** Where the leader takes requests, as HOST:CLIENT. */
-  readonly registerAt: string;
+  /** The leader's client address, as `HOST:PORT`. */
+  readonly leaderAddress: string;
 }
 
-/** A notice: the others look for this node at another address than it listens at. */
-export interface ElsewhereNotice {
+/**
+ * The node is not listening on its registered address. Addresses have the form `HOST:PEER_PORT:CLIENT_PORT`.
+ */
+export interface AddressMismatchNotice {
   /** The kind of notice. */
-  readonly code: "foundElsewhere";
+  readonly code: "addressMismatch";
   /** The id of the node. */
   readonly node: number;
-  /** Where the node listens, as HOST:PEER:CLIENT. The two other addresses have the same form. */
-  readonly listensAt: string;
-  /** Where the others look for the node. */
-  readonly knownAt: string;
-  /** Where the node could listen so that the others find it. */
-  readonly instead: string;
+  /** The address that the node is listening on. */
+  readonly listenAddress: string;
+  /** The address in the membership, which peers connect to. */
+  readonly registeredAddress: string;
+  /** A listen address at which peers would reach the node. */
+  readonly suggestedAddress: string;
 }
 
-/** The certificate of a node as it is at present. */
+/** A live view of the node's certificate, updated on reload. */
 export interface NodeCertificate {
-  /** The certificate and its key, in PEM. */
+  /** `cert` and `key` are PEM-encoded. */
   readonly cert: string;
   readonly key: string;
-  /** The authorities that the node trusts, in PEM. */
+  /** The trusted CA certificates, PEM-encoded. */
   readonly ca: string;
-  /** When it ends, in milliseconds since 1970. */
-  readonly endsMs: number;
-  /** Calls `changed` whenever the node has got another one. The returned function ends that. */
-  onChange(changed: () => void): () => void;
+  /** Expiry of the certificate or its CA, whichever is earlier, in Unix milliseconds. */
+  readonly expiresAtMs: number;
+  /** Registers a callback for certificate reloads. Returns a function that unregisters it. */
+  onChange(listener: () => void): () => void;
 }
 
-/** A node that runs. */
+/** A handle to a running node, returned by `startNode()`. */
 export interface RunningNode {
-  /** Where the node listens. */
+  /** The listen address. */
   readonly address: MemberAddress;
-  /** Whether anybody uses the console of the node. */
-  readonly isWatched: boolean;
-  /** Begins or ends to log every message, at the level "debug". */
-  logMessages(isWanted: boolean): void;
-  /** Opens a connection to the client port without a socket. Undefined once the port takes no more connections. */
+  /** Whether a console is attached. */
+  readonly isConsoleAttached: boolean;
+  /** Turns debug-level logging of every message on or off. */
+  logMessages(enabled: boolean): void;
+  /** Opens an in-process connection to the client port. Returns undefined once the port has closed. */
   connect(): LocalConnection | undefined;
   /**
-   * Stops the node cleanly: it answers what it can, seals the log and releases the directory. Resolves when all that is
-   * done. Deno keeps the socket of an HTTP client that is stuck in a request or an answer, until that client hangs up.
+   * Shuts down gracefully: transfers leadership (waiting up to 1 s), responds to pending requests, seals the
+   * log and unlocks the data directory. Idempotent. Deno keeps the socket of an HTTP client that is stuck
+   * mid-request or mid-response open until that client disconnects.
    */
   stop(): Promise<void>;
-  /** Resolves when the node has stopped, for whatever reason. */
-  readonly ended: Promise<NodeEnd>;
+  /** Resolves when the node has stopped for any reason. A failure is reported in `error`. */
+  readonly exited: Promise<NodeExit>;
 }
 
-/** A node as its own gateways see it. */
+/** The node handle that the HTTP gateway uses. */
 export interface BareNode extends RunningNode {
   /** Undefined if the cluster does not use TLS. */
   readonly certificate?: NodeCertificate | undefined;
-  /** What the node counts and times while it runs. */
-  readonly figures: NodeFigures;
+  readonly metrics: MetricsProvider;
 }

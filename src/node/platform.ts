@@ -1,108 +1,101 @@
 /**
- * What a node needs from outside: sockets, files, clocks and chance. `src/platform/deno` takes them from this machine
- * and `src/platform/virtual` simulates them. The same tests check both against the comments here.
+ * The node's interface to sockets, files, clocks and randomness. `src/platform/deno` implements it for real
+ * and `src/platform/virtual` simulates it. One test suite checks both against the contract documented here.
  *
- * No call here waits. Whatever takes time reports its result by a later call, and never before the function that began
- * it has returned. So a node does everything in turns, and the order of the calls decides all that happens. This makes
- * a simulated run repeatable.
+ * Asynchronous operations report through callbacks, and never before the initiating call has returned. The
+ * order of the callbacks fully determines a node's behaviour, which makes simulation deterministic.
  *
  * @module
  */
-import type { CertifiedName } from "../../packraft/mod.ts";
+import type { CertificateIdentity } from "../../packraft/mod.ts";
 import type { FileSystem } from "../storage/mod.ts";
 
-/** The clock and the timers of a process. */
 export interface Timers {
-  /** A time in milliseconds that never goes back. It may stand still while the machine sleeps. */
+  /** Milliseconds since an arbitrary origin. Never decreases, but may stop while the host is suspended. */
   now(): number;
-  /** Calls `run` once after `delayMs`, or a little later. The returned function cancels that. */
+  /** Calls `run` once, after at least `delayMs`. Returns a cancel function. */
   after(delayMs: number, run: () => void): () => void;
-  /** Calls `run` after everything that has arrived by now was handed over. */
+  /** Calls `run` after all input that has already arrived has been dispatched. */
   soon(run: () => void): void;
 }
 
-/** Receives the events of a connection. None comes after `ended` or `close`. */
-export interface StreamUser {
-  /** This many bytes have come into the offered buffer. Null: the other side will send no more. */
-  came(byteCount: number | null): void;
+/** Receives a stream's events. None are delivered after `onError` or `close`. */
+export interface StreamHandler {
+  /** The pending read completed with `byteCount` bytes, or null at EOF. */
+  onRead(byteCount: number | null): void;
   /**
-   * The other side has taken a part of the present write. At 0 the write is over: its bytes may be changed, and the
-   * next write may begin.
+   * The write in flight made progress. At 0 it is complete: its buffer can be reused and the next write can
+   * start.
    */
-  taken(bytesLeft: number): void;
-  /** The connection has broken and is closed. */
-  ended(reason: Error): void;
+  onWritten(bytesLeft: number): void;
+  /** The connection failed and has been closed. */
+  onError(reason: Error): void;
 }
 
-/** What the other side of an encrypted connection has proved with a certificate. */
-export interface Proof {
-  /** The name in the certificate. Undefined if the other side has shown none that is valid here. */
-  readonly name: CertifiedName | undefined;
-  /** What is wrong with the certificate, in words that continue "refused: "; "" if it has a name. */
+/** The result of verifying the remote side's TLS certificate. */
+export interface CertificateVerification {
+  /** The certified identity. Undefined if the certificate is missing or invalid. */
+  readonly name: CertificateIdentity | undefined;
+  /** Why verification failed, or "" if it succeeded. */
   readonly problem: string;
 }
 
 /** An open connection. */
 export interface ByteStream {
-  /** Undefined if the connection is not encrypted. */
-  readonly proof?: Proof | undefined;
-  /** The address of the other side, without a port, and then that of this side. */
+  /** Undefined for a plaintext connection. */
+  readonly verification?: CertificateVerification | undefined;
+  /** Addresses without the port. */
   readonly remoteHost: string;
   readonly localHost: string;
-  /** Whether the other side is this very process. */
-  readonly isOwnProcess?: boolean;
-  /** Sets the receiver of the events. Call this before anything else. */
-  begin(user: StreamUser): void;
+  readonly isInProcess?: boolean;
+  /** Sets the event handler. Must be called first. */
+  start(handler: StreamHandler): void;
   /**
-   * Offers a buffer for the next bytes. Only one read may be under way. If nobody reads, the other side has to slow
-   * down.
+   * Starts a read into `buffer`. At most one may be pending. Not reading applies backpressure to the sender.
    */
   read(buffer: Uint8Array): void;
   /**
-   * Writes all of `bytes`. Only one write may be under way. Before this returns, the system has what it takes at once.
-   * When all is taken, the writer may use their memory again.
+   * Writes all of `bytes`, which must not change until the write completes. At most one write may be in
+   * flight. As much as the OS accepts is written before this returns.
    */
   write(bytes: Uint8Array): void;
-  /** Closes the connection, whatever is under way. A second call does nothing. */
+  /** Closes the connection and abandons pending operations. Idempotent. */
   close(): void;
 }
 
-/** An open port. */
+/** A listening port. */
 export interface Port {
-  /** Hands over every new connection. Calls `failed` when one cannot be accepted. */
-  begin(serve: (stream: ByteStream) => void, failed: (failure: AcceptFailure) => void): void;
-  /** Takes no more connections. Calls `freed` when another process can open the port. */
-  close(freed: () => void): void;
+  /** Starts accepting connections. */
+  start(serve: (stream: ByteStream) => void, onError: (failure: AcceptFailure) => void): void;
+  /** Stops accepting. Calls `onClosed` once another process can bind the port. */
+  close(onClosed: () => void): void;
 }
 
 export interface AcceptFailure {
   readonly message: string;
-  /** Whether the system lacks descriptors or memory for another connection. */
+  /** Whether the OS ran out of file descriptors or memory. */
   readonly isShortage: boolean;
 }
 
-/** The ports of a node. */
 export interface Ports {
   readonly peer: Port;
   readonly client: Port;
 }
 
-export interface Connecting {
-  readonly opened: (stream: ByteStream) => void;
-  readonly failed: (reason: Error) => void;
+export interface ConnectCallbacks {
+  readonly onConnect: (stream: ByteStream) => void;
+  readonly onError: (reason: Error) => void;
 }
 
 export interface Platform extends Timers {
   readonly files: FileSystem;
-  /** The same as `now`, but it continues while the machine sleeps. */
-  steadyNow(): number;
-  /** The time of day, in whole milliseconds since 1970. It may be wrong, and somebody may set it. */
+  /** Like `now`, but keeps advancing while the host is suspended (as `CLOCK_BOOTTIME` does). */
+  monotonicNow(): number;
+  /** Wall-clock time in whole Unix milliseconds. It can be wrong and can jump. */
   wallNow(): number;
-  /** A random number, evenly distributed in [0, 1). */
+  /** A uniform random number in [0, 1). */
   random(): number;
   randomBytes(count: number): Uint8Array<ArrayBuffer>;
-  /**
-   * Connects to a host by name or address. Calls one of the two functions of `on`. The returned function cancels that.
-   */
-  connect(host: string, port: number, on: Connecting): () => void;
+  /** Connects to a host name or address and invokes one of the callbacks. Returns a cancel function. */
+  connect(host: string, port: number, callbacks: ConnectCallbacks): () => void;
 }

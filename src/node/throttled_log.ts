@@ -1,24 +1,25 @@
 /**
- * The log of a node, and how often it repeats a message.
+ * Rate-limits repeated log messages, so that remote input cannot flood the log.
  *
  * @module
  */
 import type { Log, LogDetails } from "../observability/console/mod.ts";
 
-/** The limit for remembered kinds: kinds contain node ids, and anyone may claim to be any node. */
+/** Kinds can contain node ids, which senders control, so their number must be bounded. */
 const MAX_KINDS = 256;
-/** Further kinds count as this one while all others are fresh. Else each would push one out, and be logged as new. */
-const OTHER_KINDS = "others";
+/**
+ * Overflow kind, used while the table is full of recent entries. Evicting those would defeat the throttling.
+ */
+const OVERFLOW_KIND = "others";
 
 /**
- * Logs the first trouble of each kind at once. It counts the others, and logs one summary for each interval: a flood
- * from outside must not flood the log.
+ * Logs at most one message per kind and interval, along with the number suppressed since the previous one.
  */
-export class TroubleLog {
+export class ThrottledLog {
   readonly #log: Log;
   readonly #intervalMs: number;
   readonly #now: () => number;
-  readonly #seen = new Map<string, { saidMs: number; unsaid: number }>();
+  readonly #seen = new Map<string, { lastLoggedMs: number; suppressed: number }>();
 
   constructor(log: Log, now: () => number, intervalMs = 10_000) {
     this.#log = log;
@@ -26,34 +27,40 @@ export class TroubleLog {
     this.#intervalMs = intervalMs;
   }
 
-  /** Logs `line`, or counts it. Troubles of the same `kind` count together. */
-  say(kind: string, line: string, details: LogDetails = { level: "warn", fields: { trouble: kind } }): void {
-    this.logFor(kind)?.(line, details);
+  warn(
+    kind: string,
+    line: string,
+    details: LogDetails = { level: "warn", fields: { warning: kind } },
+  ): void {
+    this.tryAcquire(kind)?.(line, details);
   }
 
-  /** Counts a trouble. Returns where to log it, if it is to be logged: in a flood nobody has to make the lines. */
-  logFor(ownKind: string): Log | undefined {
+  /**
+   * Counts an occurrence and returns a log function, or undefined if suppressed, so that callers can skip
+   * formatting.
+   */
+  tryAcquire(requestedKind: string): Log | undefined {
     const nowMs = this.#now();
-    const kind = this.#seen.has(ownKind) || this.#hasRoom(nowMs) ? ownKind : OTHER_KINDS;
+    const kind = this.#seen.has(requestedKind) || this.#hasCapacity(nowMs) ? requestedKind : OVERFLOW_KIND;
     const seen = this.#seen.get(kind);
-    if (seen !== undefined && nowMs - seen.saidMs < this.#intervalMs) {
-      seen.unsaid++;
+    if (seen !== undefined && nowMs - seen.lastLoggedMs < this.#intervalMs) {
+      seen.suppressed++;
       return undefined;
     }
-    const unsaid = seen?.unsaid ?? 0;
+    const suppressed = seen?.suppressed ?? 0;
     this.#seen.delete(kind);
-    this.#seen.set(kind, { saidMs: nowMs, unsaid: 0 });
+    this.#seen.set(kind, { lastLoggedMs: nowMs, suppressed: 0 });
     for (const oldest of this.#seen.keys()) {
       if (this.#seen.size <= MAX_KINDS) break;
       this.#seen.delete(oldest);
     }
     return (line, details) =>
-      this.#log(unsaid > 0 ? `${line} (and ${unsaid} more like it before)` : line, details);
+      this.#log(suppressed > 0 ? `${line} (${suppressed} similar suppressed)` : line, details);
   }
 
-  #hasRoom(nowMs: number): boolean {
+  #hasCapacity(nowMs: number): boolean {
     if (this.#seen.size < MAX_KINDS) return true;
     const [oldest] = this.#seen.values();
-    return nowMs - (oldest?.saidMs ?? 0) >= this.#intervalMs;
+    return nowMs - (oldest?.lastLoggedMs ?? 0) >= this.#intervalMs;
   }
 }

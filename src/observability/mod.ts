@@ -5,9 +5,9 @@
  */
 export { type LogDetails, type LogFields, namedEvent } from "./log/log.ts";
 export {
-  sentenceOfEvent,
-  sentenceOfPeerMessage,
-  sentenceOfRequest,
-  sentenceOfResponse,
-  shown,
+  formatClientRequest,
+  formatClientResponse,
+  formatPeerMessage,
+  formatReplicaEvent,
+  previewBytes,
 } from "./log/message_format.ts";

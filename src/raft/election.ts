@@ -1,6 +1,6 @@
 /**
- * Elections (section 5.2), and the restriction on who may win them (5.4.1). A round of questions comes first, so that a
- * server without a chance does not disturb the others (PreVote; thesis, 9.6 and 4.2.3).
+ * Leader election (section 5.2) and the election restriction (5.4.1). A PreVote phase stops a server that
+ * cannot win from disrupting the cluster (thesis, 9.6 and 4.2.3).
  *
  * @module
  */
@@ -11,90 +11,103 @@ import type {
   RequestVoteResponse,
 } from "../../packraft/mod.ts";
 import { formatRoleReason } from "./role_reasons.ts";
-import { memberOf } from "./membership/configurations.ts";
-import { isRemoved, maybeAskIfRemoved, maybeBelieveRemoved, maybeTellRemoved } from "./membership/removal.ts";
-import { maybeEndLife } from "./rejoin/incarnations.ts";
-import { maybeAskAnew } from "./rejoin/moved_cluster.ts";
+import { findMember } from "./membership/configurations.ts";
+import { isRemoved, maybeAcceptRemoval, maybeEmitRemoved, maybeProbeRemoval } from "./membership/removal.ts";
+import { maybeRejoinIfSuperseded } from "./rejoin/incarnations.ts";
+import { maybeRestartRejoin } from "./rejoin/moved_cluster.ts";
 import type { ServerState } from "./state.ts";
 import type { Candidate, PreCandidate } from "./role.ts";
 import { failTransfers } from "./transfer.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./transitions.ts";
 import type { LogEnd } from "./rules.ts";
-import type { NodeId, VoteRefusal } from "./types.ts";
+import type { NodeId, VoteRejection } from "./types.ts";
 
-/** Stands for election when the timeout has passed without a leader. */
+/** Starts an election if the election timeout has elapsed. */
 export function maybeStartElection(state: ServerState): void {
   if (state.nowMs < state.electionDeadlineMs) return;
-  if (!mayStand(state)) return giveUpLeader(state);
-  if (hasBacklog(state)) return letOthersStand(state);
-  standForElection(state, formatRoleReason("electionTimeout"));
+  if (!mayCampaign(state)) return clearLeader(state);
+  if (hasBacklog(state)) return deferElection(state);
+  campaign(state, formatRoleReason("electionTimeout"));
 }
 
-/** Whether a whole election timeout was not enough to apply what its leader has committed. */
-function hasBacklog({ role, handedToApply, commitIndex }: ServerState): boolean {
-  return role.name === "follower" && role.leader !== 0 && handedToApply < commitIndex;
+/** Whether committed entries are still unapplied after a full election timeout. */
+function hasBacklog({ role, applyingIndex, commitIndex }: ServerState): boolean {
+  return role.name === "follower" && role.leader !== 0 && applyingIndex < commitIndex;
 }
 
-/** A leader answers nobody before it has applied all. This server waits only once: it may be the only one that can win. */
-function letOthersStand(state: ServerState): void {
-  becomeFollower(state, state.currentTerm, 0, "has not heard from its leader, and has much to apply");
+/**
+ * A new leader cannot serve clients until it has applied its backlog. Defer only once: this may be the only
+ * server that can win.
+ */
+function deferElection(state: ServerState): void {
+  becomeFollower(
+    state,
+    state.currentTerm,
+    0,
+    "lost contact with the leader; deferring the election to apply a backlog",
+  );
   state.resetElectionTimer();
 }
 
-/** Only for servers that {@linkcode mayStand}. */
-export function standForElection(state: ServerState, reason: string): void {
-  if (state.rules.asksBeforeStanding()) becomePreCandidate(state, reason);
+/** The caller must check {@linkcode mayCampaign}. */
+export function campaign(state: ServerState, reason: string): void {
+  if (state.rules.usesPreVote()) becomePreCandidate(state, reason);
   else becomeCandidate(state, reason);
   maybeWin(state);
 }
 
 /**
- * This server stood still, and runs again. What its leader sent meanwhile still waits to be read. So the leader counts
- * as alive for the time of one more heartbeat, and this server neither stands nor votes for another. It waits only
- * once: otherwise nobody would lead where all processes are always late.
+ * After a process stall, messages from the leader may still be queued. Treat the leader as alive for one more
+ * heartbeat interval, and neither campaign nor vote. Do this only once, or a cluster whose processes keep
+ * stalling would never elect a leader.
  */
 export function maybeWaitForLeader(state: ServerState): void {
   const { role, nowMs, options: { heartbeatMs, electionTimeoutMs } } = state;
   if (role.name !== "follower" || role.leader === 0 || role.hasWaited) return;
   role.hasWaited = true;
-  role.heardMs = Math.max(role.heardMs, nowMs + heartbeatMs - electionTimeoutMs.min);
+  role.lastContactMs = Math.max(role.lastContactMs, nowMs + heartbeatMs - electionTimeoutMs.min);
   state.electionDeadlineMs = Math.max(state.electionDeadlineMs, nowMs + heartbeatMs);
 }
 
 /**
- * Voters stand for election. So does a server that its newest configuration no longer names, as long as it does not
- * know that this configuration is committed: it may be the only server that has this entry and can win (thesis, 4.2.2).
- * It does not count its own vote. If it cannot win, the others tell it that it was removed.
+ * Voters may campaign. So may a server whose removal is not known to be committed, because it may be the only
+ * one that has that entry and can win (thesis, 4.2.2). It does not count its own vote, and if it loses, the
+ * rejections inform it of its removal.
  */
-export function mayStand(state: ServerState): boolean {
-  if (isRemoved(state) || state.isAtEnd() || state.isInDebt) return false;
-  if (!state.rules.mayCountBy(state.knowsLives)) return false;
+export function mayCampaign(state: ServerState): boolean {
+  if (isRemoved(state) || state.isCounterExhausted() || state.lacksRequiredEntries) return false;
+  if (!state.rules.mayCountVotes(state.hasCurrentIncarnations)) return false;
   const { newest } = state.configurations;
-  return state.isVoter || (newest.index > 0 && memberOf(newest, state.id) === undefined);
+  return state.isVoter || (newest.index > 0 && findMember(newest, state.id) === undefined);
 }
 
-/** A server that may not stand has lost its leader all the same: its clients have to ask elsewhere. */
-function giveUpLeader(state: ServerState): void {
+/** A server that cannot campaign must still drop its leader, so that clients retry elsewhere. */
+function clearLeader(state: ServerState): void {
   const hasLeader = state.role.name === "follower" && state.role.leader !== 0;
   if (hasLeader) {
-    becomeFollower(state, state.currentTerm, 0, "has not heard from its leader, and may not stand");
+    becomeFollower(
+      state,
+      state.currentTerm,
+      0,
+      "lost contact with the leader and is not eligible for election",
+    );
   }
-  maybeTellRemoved(state);
-  maybeAskAnew(state);
-  maybeEndLife(state);
-  maybeAskIfRemoved(state);
+  maybeEmitRemoved(state);
+  maybeRestartRejoin(state);
+  maybeRejoinIfSuperseded(state);
+  maybeProbeRemoval(state);
   failTransfers(state);
   state.resetElectionTimer();
 }
 
-/** Whether this server has a leader that it has just heard from, or is one. */
+/** Whether this server is the leader or has had recent contact with it. */
 export function isLeaderAlive(state: ServerState): boolean {
   switch (state.role.name) {
     case "leader":
       return true;
     case "follower":
-      return state.rules.refusesWhileLeaderAlive(
-        state.nowMs - state.role.heardMs,
+      return state.rules.rejectsWhileLeaderAlive(
+        state.nowMs - state.role.lastContactMs,
         state.options.electionTimeoutMs.min,
       );
     case "preCandidate":
@@ -105,38 +118,37 @@ export function isLeaderAlive(state: ServerState): boolean {
 }
 
 /**
- * A refusal says nothing of entries, so it does not hurry them to the disk. Else a server that asks all the time would
- * make a slow follower take ever more of them.
+ * A rejection waits only for the hard state. If it also forced entries to disk, a persistent candidate would
+ * defeat a slow follower's backpressure.
  */
-function answerCandidate(
+function sendVoteResponse(
   state: ServerState,
   to: NodeId,
   message: PreVoteResponse | RequestVoteResponse,
 ): void {
-  if (message.voteGranted) state.outbox.promise({ to, message });
-  else state.outbox.promiseTerm({ to, message });
+  if (message.voteGranted) state.outbox.sendAfterPersist({ to, message });
+  else state.outbox.sendAfterHardState({ to, message });
 }
 
-/** Answers whether it would vote, and changes nothing. */
+/** Reports whether this server would grant its vote. Does not change the term or vote. */
 export function handlePreVoteRequest(state: ServerState, from: NodeId, request: PreVoteRequest): void {
-  const refusal = orRemoved(state, from, refusalOfPreVote(state, request));
-  tellRefusal(state, from, request.term, refusal, true);
-  answerCandidate(state, from, {
+  const rejection = orRemoved(state, from, checkPreVote(state, request));
+  emitVoteRejected(state, from, request.term, rejection, true);
+  sendVoteResponse(state, from, {
     type: "PreVoteResponse",
     term: state.currentTerm,
     requestTerm: request.term,
-    voteGranted: refusal === "none",
-    refusal,
+    voteGranted: rejection === "none",
+    rejection,
     configurationIndex: state.committedConfiguration.index,
   });
-  if (refusal === "none") maybeYield(state, from, request);
+  if (rejection === "none") maybeYield(state, from, request);
 }
 
 /**
- * If two servers stand at the same time, both hear that they can win, and then they split the votes: nobody leads for
- * another election timeout. So the second one stops when it hears of the first. That is in vain if the first reaches
- * too few voters to win. So no server yields twice in a row: otherwise servers that cannot win could keep asking, and
- * keep the one that can from leading.
+ * Two concurrent pre-candidates can both win the pre-vote and then split the real vote, which costs another
+ * election timeout. The one with the older log, or else the higher id, therefore yields. It never yields
+ * twice in a row: the other may be unable to reach a quorum, and could then block the election forever.
  */
 function maybeYield(state: ServerState, other: NodeId, { lastLogIndex, lastLogTerm }: LogEnd): void {
   if (state.role.name !== "preCandidate") return;
@@ -145,27 +157,26 @@ function maybeYield(state: ServerState, other: NodeId, { lastLogIndex, lastLogTe
   if (isEqual && state.id < other) return;
   state.hasYielded = !state.hasYielded;
   if (!state.hasYielded) return;
-  becomeFollower(state, state.currentTerm, 0, `node ${other} stands too, and comes first`);
+  becomeFollower(state, state.currentTerm, 0, `yielded to node ${other}, which is also campaigning`);
 }
 
-/** Gives its vote, or says why not. */
 export function handleRequestVoteRequest(
   state: ServerState,
   from: NodeId,
   request: RequestVoteRequest,
 ): void {
-  const refusal = orRemoved(state, from, refusalOfVote(state, from, request));
-  tellRefusal(state, from, request.term, refusal, false);
-  if (refusal === "none") {
+  const rejection = orRemoved(state, from, checkVote(state, from, request));
+  emitVoteRejected(state, from, request.term, rejection, false);
+  if (rejection === "none") {
     state.setHardState(state.currentTerm, from);
     state.resetElectionTimer();
   }
-  answerCandidate(state, from, {
+  sendVoteResponse(state, from, {
     type: "RequestVoteResponse",
     term: state.currentTerm,
     requestTerm: request.term,
-    voteGranted: refusal === "none",
-    refusal,
+    voteGranted: rejection === "none",
+    rejection,
     configurationIndex: state.committedConfiguration.index,
   });
 }
@@ -175,7 +186,7 @@ export function handlePreVoteResponse(state: ServerState, from: NodeId, response
   if (role.name === "preCandidate" && response.requestTerm === currentTerm + 1) {
     countVote(state, role, from, response);
   } else if (role.name === "follower" && role.leader === 0 && response.requestTerm === currentTerm) {
-    maybeBelieveRemoved(state, from, response); // it has not stood, but asked
+    maybeAcceptRemoval(state, from, response); // a response to maybeProbeRemoval
   }
 }
 
@@ -200,53 +211,53 @@ function countVote(
     role.granted.push(from);
     return maybeWin(state);
   }
-  role.refused.set(from, response.refusal);
-  maybeBelieveRemoved(state, from, response);
+  role.rejected.set(from, response.rejection);
+  maybeAcceptRemoval(state, from, response);
 }
 
-/** Goes on as soon as a quorum is in favour. */
+/** Becomes candidate or leader once a quorum has granted its vote. */
 function maybeWin(state: ServerState): void {
   if (state.role.name !== "preCandidate" && state.role.name !== "candidate") return;
-  const votes = state.rules.votesOf(state.role.granted.filter((node) => state.isCounted(node)));
+  const votes = state.rules.countVotes(state.role.granted.filter((node) => state.isCounted(node)));
   if (votes < state.quorum) return;
   const tally = [votes, state.voters.length];
   if (state.role.name === "preCandidate") becomeCandidate(state, formatRoleReason("preVoteWon", ...tally));
   else becomeLeader(state, formatRoleReason("elected", ...tally));
 }
 
-function refusalOfPreVote(state: ServerState, request: PreVoteRequest): VoteRefusal {
+function checkPreVote(state: ServerState, request: PreVoteRequest): VoteRejection {
   if (isLeaderAlive(state)) return "leaderAlive";
   if (request.term <= state.currentTerm) return "staleTerm";
-  return state.rules.isUpToDate(request, state.neededEnd) ? "none" : "logBehind";
+  return state.rules.isUpToDate(request, state.minCandidateLogEnd) ? "none" : "logBehind";
 }
 
-function refusalOfVote(state: ServerState, from: NodeId, request: RequestVoteRequest): VoteRefusal {
+function checkVote(state: ServerState, from: NodeId, request: RequestVoteRequest): VoteRejection {
   if (request.term < state.currentTerm) return "staleTerm";
-  // This server has already taken over every larger term, except while a leader is alive.
+  // A higher term has already been adopted, unless the leader is alive.
   if (request.term > state.currentTerm) return "leaderAlive";
   if (!state.rules.mayVoteFor(from, state.votedFor)) return "alreadyVoted";
-  return state.rules.isUpToDate(request, state.neededEnd) ? "none" : "logBehind";
+  return state.rules.isUpToDate(request, state.minCandidateLogEnd) ? "none" : "logBehind";
 }
 
 /**
- * A candidate that is no longer a member has to learn that, whatever else keeps it from winning. It ends when it hears
- * this, but an entry that is not committed yet may have registered it again. So a server says it only if it knows of no
- * such entry, and follows a leader that has committed an entry of its own term: what is not in that leader's log then
- * never counts.
+ * Changes a rejection to `removed` if the candidate is no longer a member. That shuts the candidate down, so
+ * no uncommitted entry may exist that adds it back. This is certain only if the local log has none and a live
+ * leader has committed an entry in its own term, after which entries outside that leader's log can never
+ * commit.
  */
-function orRemoved(state: ServerState, from: NodeId, refusal: VoteRefusal): VoteRefusal {
-  if (refusal === "none" || memberOf(state.committedConfiguration, from) !== undefined) return refusal;
-  const isSure = memberOf(state.configurations.newest, from) === undefined && isLeaderAlive(state) &&
+function orRemoved(state: ServerState, from: NodeId, rejection: VoteRejection): VoteRejection {
+  if (rejection === "none" || findMember(state.committedConfiguration, from) !== undefined) return rejection;
+  const isSure = findMember(state.configurations.newest, from) === undefined && isLeaderAlive(state) &&
     state.log.termAt(state.commitIndex) === state.currentTerm;
-  return isSure ? "removed" : refusal;
+  return isSure ? "removed" : rejection;
 }
 
-function tellRefusal(
+function emitVoteRejected(
   state: ServerState,
   to: NodeId,
   term: number,
-  reason: VoteRefusal,
+  reason: VoteRejection,
   preVote: boolean,
 ): void {
-  if (reason !== "none") state.outbox.tell({ kind: "voteRefused", to, term, preVote, reason });
+  if (reason !== "none") state.outbox.emit({ kind: "voteRejected", to, term, preVote, reason });
 }

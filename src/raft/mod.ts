@@ -1,5 +1,5 @@
 /**
- * The abstracted server: what Raft decides, without the means to carry it out.
+ * The Raft consensus core: a deterministic state machine that performs no I/O.
  *
  * ```ts
  * import { decodeMembership, encodeMembership } from "../../packraft/mod.ts";
@@ -7,7 +7,7 @@
  * import { NOTHING_RECOVERED, RaftServer } from "./mod.ts";
  *
  * const address = { host: "127.0.0.1", peerPort: 8001, clientPort: 9001 };
- * const self = { id: 1, ...address, role: "voter", life: 0, admission: 0 } as const;
+ * const self = { id: 1, ...address, role: "voter", incarnation: 0, admission: 0 } as const;
  * const server = new RaftServer(
  *   {
  *     id: 1,
@@ -27,7 +27,7 @@
  *   0,
  * );
  * server.step({ kind: "time", nowMs: 1000 });
- * const { persist } = server.ready(); // its vote for itself, to be made durable
+ * const { persist } = server.ready(); // its own vote, which must be persisted
  * if (persist === undefined) throw new Error("unreachable");
  * server.step({ kind: "persisted", sequence: persist.sequence });
  * if (server.view().role !== "leader") throw new Error("unreachable");
@@ -36,14 +36,14 @@
  * @module
  */
 export * from "./types.ts";
-export { isNewer, memberOf, withAddresses } from "./membership/configurations.ts";
+export { findMember, isNewer, withAddresses } from "./membership/configurations.ts";
 export { ENTRY_OVERHEAD_BYTES } from "./log/entry_list.ts";
 export { lastIndexAfter, lastIndexOf } from "./log/entry_span.ts";
-export { hasOtherLevels } from "./membership/feature_levels.ts";
+export { hasConflictingLevels } from "./membership/feature_levels.ts";
 export type { RaftOptions } from "./options.ts";
 export { type Conflict, type LogEnd, RAFT_RULES, type Rules } from "./rules.ts";
 export { MAX_COMMITTED, RaftServer } from "./server.ts";
 export { preferKeptUp } from "./transfer.ts";
 export type { RaftView } from "./view.ts";
-export type { Entry, Member, MemberAddress, Recall } from "./types.ts";
+export type { DiskState, Entry, Member, MemberAddress } from "./types.ts";
 export { formatRoleReason, parseRoleReason } from "./role_reasons.ts";

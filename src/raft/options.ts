@@ -1,50 +1,47 @@
 /**
- * What a server is told when it is made.
+ * Options for constructing a `RaftServer`.
  *
  * @module
  */
 import type { Rules } from "./rules.ts";
-import type { AddressBook, Configuration, MembershipCodec, NodeId, TimeStamp } from "./types.ts";
+import type { AddressBook, Configuration, MembershipCodec, NodeId, Timestamp } from "./types.ts";
 
-/** Fixed for the life of a server. */
 export interface RaftOptions {
   readonly id: NodeId;
   /**
-   * The members where the recovered log begins: from the snapshot, or those that the cluster began with (index 0). A
-   * later one is right too if its entry is known to be committed.
+   * The configuration at the start of the recovered log: the snapshot's, or the initial one (index 0). A
+   * later one is also valid if it is known to be committed.
    */
   readonly configuration: Configuration;
   readonly codec: MembershipCodec;
   readonly addresses: AddressBook;
   readonly heartbeatMs: number;
-  /** Timeouts are drawn evenly from `min` to `max`. */
+  /** Each timeout is chosen uniformly between `min` and `max`. */
   readonly electionTimeoutMs: { readonly min: number; readonly max: number };
-  /** The most bytes of entry data in one AppendEntriesRequest (one entry may exceed it alone). */
+  /** Maximum entry data per AppendEntriesRequest. A single entry may exceed it. */
   readonly maxAppendBytes: number;
-  /** The most bytes of entries that are kept for slow followers though a snapshot stands for them. */
+  /** How much of the log to retain before a snapshot, for slow followers. */
   readonly keptLogBytes: number;
-  /** How many bytes of the newest entries stay in memory when they are durable and applied. By default all do. */
+  /** Memory budget for entries that are durable and applied. Unlimited by default. */
   readonly loadedLogBytes?: number;
-  /** The most AppendEntriesRequests with entries that may be unanswered at one follower, and the most bytes in them. */
+  /** Per-follower limits on the number and size of unacknowledged, non-empty AppendEntriesRequests. */
   readonly maxInflightAppends: number;
   readonly maxInflightBytes: number;
   /**
-   * What the others see this server's clock show at its start. Draw it anew for each life: it lets a server recognize
-   * an answer to a question of an earlier life.
+   * The offset added to clock readings sent to peers. Randomize it on every start, so that echoes of a
+   * previous process's readings are ignored.
    */
   readonly clockOrigin: number;
-  /** Uniform numbers in [0, 1), from a seeded generator: the server's only source of chance. */
+  /** A seeded generator of uniform numbers in [0, 1). The server's only source of randomness. */
   readonly random: () => number;
-  /**
-   * Draws what tells this cluster from all others. The first leader calls it, once. Without it the cluster has no uid.
-   */
-  readonly drawClusterUid?: () => string;
-  /** Encodes what a leader says of time as headers (packraft's `encodeTimeStamp`). Without it the log holds no time. */
-  readonly encodeTimeStamp?: (stamp: TimeStamp) => Uint8Array;
-  /** The feature levels that this server knows (`levels` of a membership). */
+  /** Called once, by the first leader. If omitted, the cluster has no uid. */
+  readonly generateClusterUid?: () => string;
+  /** packraft's `encodeTimestamp`. If omitted, entries have no timestamps. */
+  readonly encodeTimestamp?: (stamp: Timestamp) => Uint8Array;
+  /** The feature levels that this server supports. */
   readonly levels?: readonly string[];
-  /** An operator says that nodes that do not answer have no past either. This counts until somebody knows better. */
+  /** Forces bootstrap by assuming that unreachable nodes are empty, unless a peer shows existing history. */
   readonly isNewCluster?: boolean;
-  /** The decisions of Figure 2. Only the simulator ever passes rules other than `RAFT_RULES`. */
+  /** Defaults to `RAFT_RULES`. Only the simulator overrides it. */
   readonly rules?: Rules;
 }

@@ -1,10 +1,10 @@
 /**
- * Collects what is to be done while the server handles inputs, and hands it out as one {@linkcode Ready}.
+ * Collects the server's outputs and returns them as one {@linkcode Ready}.
  *
- * This file keeps the promise of durability. A message that promises something (a vote, an acknowledgement, a term)
- * goes through {@linkcode Outbox.promise}. It stays in here as long as anything that was decided before it is not
- * durable, and comes out only after `{kind: "persisted"}`. There is no other way out for it, so no caller can send it
- * early (bugs 1 and 5 of the originals: replies left before the write).
+ * This enforces persist-before-send. Votes, acknowledgements and terms go through
+ * {@linkcode Outbox.sendAfterPersist}, which holds them until `{kind: "persisted"}` covers every earlier
+ * state change. The caller never sees them sooner, so it cannot send them early (bugs 1 and 5 of the original
+ * systems, which replied before writing).
  *
  * @module
  */
@@ -21,43 +21,43 @@ import type {
   Persist,
   RaftEvent,
   Ready,
-  Refused,
+  Rejected,
   Transferred,
 } from "./types.ts";
 
-interface Promised {
+interface DeferredMessage {
   readonly outgoing: Outgoing;
-  /** May leave when this persist is durable. */
+  /** The persist that must be durable first. */
   readonly sequence: number;
 }
 
-/** A batch of entries on its way to the disk: when it is there, the log is durable up to `upTo`. */
-interface Writing {
+/** An in-flight write that will make the log durable up to `upTo`. */
+interface PendingWrite {
   readonly sequence: number;
   readonly upTo: number;
 }
 
 export class Outbox {
   #messages: Outgoing[] = [];
-  #promised: Promised[] = [];
+  #deferred: DeferredMessage[] = [];
   #hardState: HardState | undefined;
   #entries: Entry[] = [];
-  /** The commit index that the disk has, or will have after the writes that were handed out. */
+  /** The commit index on disk once all issued writes complete. */
   #recordedCommit: number;
   #accepted: Accepted[] = [];
   #reads: number[] = [];
-  #refused: Refused[] = [];
+  #rejected: Rejected[] = [];
   #transferred: Transferred[] = [];
   #chunksToSend: ChunkToSend[] = [];
   #chunksToStore: ChunkToStore[] = [];
   #events: RaftEvent[] = [];
-  #writing: Writing[] = [];
-  #handedOut = 0;
-  /** The last persist that was handed out with a hard state. */
+  #writing: PendingWrite[] = [];
+  #issuedSequence = 0;
+  /** The last issued persist that included a hard state. */
   #hardStateSequence = 0;
-  #durable = 0;
+  #durableSequence = 0;
 
-  /** @param recordedCommit the entries that the disk knows to be committed */
+  /** @param recordedCommit the commit index recovered from disk */
   constructor(recordedCommit: number) {
     this.#recordedCommit = recordedCommit;
   }
@@ -66,58 +66,59 @@ export class Outbox {
     return this.#recordedCommit;
   }
 
-  /** Whether more than acknowledgements of entries wait for the disk: a term, a vote, a snapshot. */
+  /**
+   * Whether a term, vote or snapshot response is waiting for the disk, rather than only append
+   * acknowledgements.
+   */
   get isWriteUrgent(): boolean {
-    return this.#hardStateSequence > this.#durable ||
-      this.#promised.some(({ outgoing }) => outgoing.message.type !== "AppendEntriesResponse");
+    return this.#hardStateSequence > this.#durableSequence ||
+      this.#deferred.some(({ outgoing }) => outgoing.message.type !== "AppendEntriesResponse");
   }
 
-  /** A message that promises nothing: it may leave before anything is durable. */
+  /** Sends a message that does not depend on durable state. */
   send(outgoing: Outgoing): void {
     this.#messages.push(outgoing);
   }
 
-  /** A message that must not leave before all that was decided up to now is durable. */
-  promise(outgoing: Outgoing): void {
-    this.#sendWhenDurable(outgoing, this.#hasUnwritten() ? this.#handedOut + 1 : this.#handedOut);
+  /** Sends a message once all state changes so far are durable. */
+  sendAfterPersist(outgoing: Outgoing): void {
+    this.#sendWhenDurable(outgoing, this.#hasUnwritten() ? this.#issuedSequence + 1 : this.#issuedSequence);
   }
 
   /**
-   * A message that promises the present term and vote, and of the log only what is durable already. It does not wait
-   * for entries: a follower whose disk is slow or full still says that it follows.
+   * Sends a message once the term and vote are durable. It may refer only to entries that are already
+   * durable. This lets a follower with a slow or full disk keep responding to heartbeats.
    */
-  promiseTerm(outgoing: Outgoing): void {
+  sendAfterHardState(outgoing: Outgoing): void {
     this.#sendWhenDurable(
       outgoing,
-      this.#hardState === undefined ? this.#hardStateSequence : this.#handedOut + 1,
+      this.#hardState === undefined ? this.#hardStateSequence : this.#issuedSequence + 1,
     );
   }
 
   #sendWhenDurable(outgoing: Outgoing, sequence: number): void {
-    if (sequence <= this.#durable) this.#messages.push(outgoing);
-    else this.#promised.push({ outgoing, sequence });
+    if (sequence <= this.#durableSequence) this.#messages.push(outgoing);
+    else this.#deferred.push({ outgoing, sequence });
   }
 
-  /** The hard state has changed. */
   persistHardState(hardState: HardState): void {
     this.#hardState = hardState;
   }
 
-  /** The log has a new entry at its end. */
   persistEntry(entry: Entry): void {
     this.#entries.push(entry);
   }
 
   /**
-   * The entries after `after` are gone from the log, and others follow in their place. Writes of them that are under
-   * way belong to a past log. Their terms would not show that, for a later leader can bring the same entries back.
+   * Stops pending writes of truncated entries from advancing the durable index. Comparing terms on completion
+   * would not be enough, because a later leader can append the same entries again.
    */
   truncateAfter(after: number): void {
     this.#entries = this.#entries.filter((waiting) => waiting.index <= after);
     this.#writing = this.#writing.map(({ sequence, upTo }) => ({ sequence, upTo: Math.min(upTo, after) }));
   }
 
-  /** A snapshot has taken the place of the whole log: nothing that is being written of it counts any more. */
+  /** Disregards all pending entry writes, because a snapshot has replaced the log. */
   resetLog(): void {
     this.#entries = [];
     this.#writing = [];
@@ -135,44 +136,44 @@ export class Outbox {
     this.#accepted.push(accepted);
   }
 
-  answerRead(token: number): void {
+  releaseRead(token: number): void {
     this.#reads.push(token);
   }
 
-  refuse(refused: Refused): void {
-    this.#refused.push(refused);
+  reject(rejected: Rejected): void {
+    this.#rejected.push(rejected);
   }
 
   transferred(transferred: Transferred): void {
     this.#transferred.push(transferred);
   }
 
-  tellIgnored(from: NodeId, type: PeerMessage["type"], reason: string): void {
-    this.tell({ kind: "ignored", from, type, reason });
+  emitIgnored(from: NodeId, type: PeerMessage["type"], reason: string): void {
+    this.emit({ kind: "ignored", from, type, reason });
   }
 
-  tell(event: RaftEvent): void {
+  emit(event: RaftEvent): void {
     this.#events.push(event);
   }
 
   /**
-   * All persists up to `sequence` are durable. Returns the messages that waited for it, in order, and the
-   * index up to which these persists have made the log durable, 0 if they held no entries of it.
+   * Marks the persists up to `sequence` as durable. Returns the unblocked messages in order, and the new
+   * durable index (0 if these persists had no entries).
    */
   release(sequence: number): { messages: Outgoing[]; durableIndex: number } {
-    // A report of a write that was never handed out would release messages that are not durable.
-    this.#durable = Math.max(this.#durable, Math.min(sequence, this.#handedOut));
+    // Clamp, so that a sequence that was never issued cannot release messages early.
+    this.#durableSequence = Math.max(this.#durableSequence, Math.min(sequence, this.#issuedSequence));
     const messages: Outgoing[] = [];
-    const waiting: Promised[] = [];
-    for (const promised of this.#promised) {
-      if (promised.sequence <= this.#durable) messages.push(promised.outgoing);
-      else waiting.push(promised);
+    const waiting: DeferredMessage[] = [];
+    for (const deferred of this.#deferred) {
+      if (deferred.sequence <= this.#durableSequence) messages.push(deferred.outgoing);
+      else waiting.push(deferred);
     }
-    this.#promised = waiting;
+    this.#deferred = waiting;
     let durableIndex = 0;
-    const writing: Writing[] = [];
+    const writing: PendingWrite[] = [];
     for (const write of this.#writing) {
-      if (write.sequence <= this.#durable) durableIndex = write.upTo;
+      if (write.sequence <= this.#durableSequence) durableIndex = write.upTo;
       else writing.push(write);
     }
     this.#writing = writing;
@@ -180,8 +181,7 @@ export class Outbox {
   }
 
   /**
-   * Hands out all that was collected. Entries up to `commitIndex` are committed. That index goes in front of any other
-   * write; with `isCommitDue` it is written even alone.
+   * Drains the outbox. The commit index is piggybacked on other writes, or written alone if `isCommitDue`.
    */
   take(committed: readonly Entry[], commitIndex: number, isCommitDue: boolean): Ready {
     const ready: Ready = {
@@ -190,7 +190,7 @@ export class Outbox {
       committed,
       accepted: orNone(this.#accepted),
       reads: orNone(this.#reads),
-      refused: orNone(this.#refused),
+      rejected: orNone(this.#rejected),
       transferred: orNone(this.#transferred),
       chunksToSend: orNone(this.#chunksToSend),
       chunksToStore: orNone(this.#chunksToStore),
@@ -199,7 +199,7 @@ export class Outbox {
     if (this.#messages.length > 0) this.#messages = [];
     if (this.#accepted.length > 0) this.#accepted = [];
     if (this.#reads.length > 0) this.#reads = [];
-    if (this.#refused.length > 0) this.#refused = [];
+    if (this.#rejected.length > 0) this.#rejected = [];
     if (this.#transferred.length > 0) this.#transferred = [];
     if (this.#chunksToSend.length > 0) this.#chunksToSend = [];
     if (this.#chunksToStore.length > 0) this.#chunksToStore = [];
@@ -212,15 +212,15 @@ export class Outbox {
   }
 
   #takePersist(commitIndex: number, isCommitDue: boolean): Persist | undefined {
-    // This goes in front of the entries. After a power cut the new entries may be missing, and the ones that they
-    // replace still there.
+    // The commit index is written before the entries and must not cover them: after a power failure they may
+    // be missing, with the entries they replace still on disk.
     const committed = Math.min(commitIndex, (this.#entries[0]?.index ?? Infinity) - 1);
-    const isNews = committed > this.#recordedCommit;
-    if (!this.#hasUnwritten() && !(isNews && isCommitDue)) return undefined;
-    const sequence = ++this.#handedOut;
+    const isNew = committed > this.#recordedCommit;
+    if (!this.#hasUnwritten() && !(isNew && isCommitDue)) return undefined;
+    const sequence = ++this.#issuedSequence;
     const hardState = this.#hardState;
     const entries = this.#entries;
-    const persist = isNews
+    const persist = isNew
       ? { sequence, hardState, entries, commitIndex: committed }
       : { sequence, hardState, entries };
     this.#recordedCommit = Math.max(this.#recordedCommit, committed);
@@ -234,8 +234,8 @@ export class Outbox {
 }
 
 /**
- * Most turns leave nearly all lists empty: one for all of them costs less than eight new ones each time. It is not
- * frozen, because walking a frozen list takes several times as long.
+ * A shared empty list, since most lists in a Ready are empty. Not frozen, because iterating a frozen array is
+ * several times slower.
  */
 const NONE: never[] = [];
 

@@ -1,15 +1,14 @@
 /**
  * Linearizable reads without a log entry (ReadIndex; section 8, thesis 6.4).
  *
- * A leader may have been deposed without knowing it, and then its answer could be old. So it notes its commitIndex, and
- * asks its followers in a numbered round whether they still follow it (any AppendEntries carries the number). It
- * answers when a quorum has said yes and the state machine has come to the noted index. Reads that arrive during a
- * round wait for the next: a round that began before a read arrived proves nothing about it.
+ * A deposed leader could serve stale data. The leader therefore records its commit index and confirms its
+ * leadership with a numbered heartbeat round. A read is released once a quorum has acknowledged the round and
+ * the recorded index is applied. Reads that arrive during a round wait for the next, because only a round
+ * started after a read proves anything about it.
  *
- * A follower serves reads too. It asks its leader for the index, and waits until it has applied that much. The leader
- * treats the question as a read of its own. One question stands for all reads that were there when the follower sent
- * it. Its number is random, so that an answer to an earlier question, of an earlier life or under another leader,
- * cannot pass for the answer to this one.
+ * A follower requests the read index from the leader, which handles it like a local read, and then waits
+ * until it has applied that index. One request covers all reads pending when it is sent. Its random nonce
+ * rules out responses to earlier requests, including those from before a restart or a leader change.
  *
  * @module
  */
@@ -19,30 +18,29 @@ import type { ConfirmedRead, Follower, Leader, Read } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { NodeId } from "./types.ts";
 
-/** A client of this server reads; `isForAny` if a follower may serve it too. */
-export function handleRead(state: ServerState, token: number, isForAny: boolean): void {
+export function handleRead(state: ServerState, token: number, allowFollower: boolean): void {
   const { role } = state;
   if (role.name === "leader") role.reads.waiting.push({ token });
-  else if (isForAny && role.name === "follower" && role.leader !== 0) role.reads.waiting.push(token);
-  else state.outbox.refuse({ token, reason: "notLeader" });
+  else if (allowFollower && role.name === "follower" && role.leader !== 0) role.reads.waiting.push(token);
+  else state.outbox.reject({ token, reason: "notLeader" });
 }
 
-/** Moves reads on as far as they can go. */
+/** Advances all pending reads. */
 export function flushReads(state: ServerState): void {
   const { role } = state;
   if (role.name === "leader") {
     maybeFinishRound(state, role);
     maybeStartRound(state, role);
-    role.reads.confirmed = answerConfirmed(state, role.reads.confirmed);
+    role.reads.confirmed = releaseConfirmed(state, role.reads.confirmed);
   } else if (role.name === "follower") {
-    maybeAskLeader(state, role);
-    role.reads.confirmed = answerConfirmed(state, role.reads.confirmed);
+    maybeRequestReadIndex(state, role);
+    role.reads.confirmed = releaseConfirmed(state, role.reads.confirmed);
   }
 }
 
 // --------------------------------------------------------------------------------------- the leader
 
-/** A follower serves reads and asks from which index on they are current. The term is currentTerm or past. */
+/** The request's term is at most currentTerm. */
 export function handleReadIndexRequest(
   state: ServerState,
   from: NodeId,
@@ -62,17 +60,17 @@ function maybeStartRound(state: ServerState, leader: Leader): void {
   reads.waiting = [];
   broadcastHeartbeat(state, leader);
   reads.awaitedRound = reads.round;
-  maybeFinishRound(state, leader); // a cluster of one needs no answers
+  maybeFinishRound(state, leader); // a single voter is its own quorum
 }
 
 function maybeFinishRound(state: ServerState, leader: Leader): void {
   const { reads } = leader;
   if (reads.inRound.length === 0) return;
-  let answers = state.isVoter ? 1 : 0;
+  let responses = state.isVoter ? 1 : 0;
   for (const [node, { readRound }] of leader.progress) {
-    if (readRound >= reads.awaitedRound && state.isCounted(node)) answers++;
+    if (readRound >= reads.awaitedRound && state.isCounted(node)) responses++;
   }
-  if (!state.rules.readConfirmed(answers, state.quorum)) return;
+  if (!state.rules.readConfirmed(responses, state.quorum)) return;
   for (const read of reads.inRound) confirm(state, leader, read, reads.roundReadIndex);
   reads.inRound = [];
 }
@@ -82,7 +80,7 @@ function confirm(state: ServerState, leader: Leader, read: Read, readIndex: numb
   else respond(state, read.from, state.currentTerm, read.round, readIndex);
 }
 
-/** Without an index it says that this server cannot tell. */
+/** An undefined `readIndex` rejects the request. */
 function respond(
   state: ServerState,
   to: NodeId,
@@ -90,7 +88,7 @@ function respond(
   round: number,
   readIndex: number | undefined,
 ): void {
-  state.outbox.promiseTerm({
+  state.outbox.sendAfterHardState({
     to,
     message: {
       type: "ReadIndexResponse",
@@ -105,16 +103,16 @@ function respond(
 
 // ------------------------------------------------------------------------------------- the follower
 
-function maybeAskLeader(state: ServerState, { leader, reads }: Follower): void {
-  if (leader === 0 || (reads.waiting.length === 0 && reads.asked.length === 0)) return;
-  if (reads.asked.length > 0) {
-    // A message was lost. The new question stands for the reads that have come meanwhile, too.
-    if (state.nowMs - reads.askedMs < state.options.electionTimeoutMs.min) return;
-    reads.waiting = [...reads.asked, ...reads.waiting];
+function maybeRequestReadIndex(state: ServerState, { leader, reads }: Follower): void {
+  if (leader === 0 || (reads.waiting.length === 0 && reads.inFlight.length === 0)) return;
+  if (reads.inFlight.length > 0) {
+    // After a timeout, assume that a message was lost and retry, including any newer reads.
+    if (state.nowMs - reads.requestedMs < state.options.electionTimeoutMs.min) return;
+    reads.waiting = [...reads.inFlight, ...reads.waiting];
   }
-  reads.asked = reads.waiting;
+  reads.inFlight = reads.waiting;
   reads.waiting = [];
-  reads.askedMs = state.nowMs;
+  reads.requestedMs = state.nowMs;
   reads.round = 1 + Math.floor(state.options.random() * (2 ** 48 - 1));
   const { round } = reads;
   state.outbox.send({ to: leader, message: { type: "ReadIndexRequest", term: state.currentTerm, round } });
@@ -122,25 +120,25 @@ function maybeAskLeader(state: ServerState, { leader, reads }: Follower): void {
 
 export function handleReadIndexResponse(state: ServerState, from: NodeId, response: ReadIndexResponse): void {
   const { role } = state;
-  if (role.name !== "follower" || !state.rules.answersRound(response.round, role.reads.round)) return;
+  if (role.name !== "follower" || !state.rules.matchesRound(response.round, role.reads.round)) return;
   const { reads } = role;
-  if (reads.asked.length === 0) return;
+  if (reads.inFlight.length === 0) return;
   if (response.confirmed) {
-    for (const token of reads.asked) reads.confirmed.push({ token, readIndex: response.readIndex });
+    for (const token of reads.inFlight) reads.confirmed.push({ token, readIndex: response.readIndex });
   } else {
-    const told = `node ${from} cannot tell how current a read is`;
-    state.outbox.tellIgnored(from, response.type, told);
-    for (const token of reads.asked) state.outbox.refuse({ token, reason: "notLeader" });
+    const reason = `node ${from} could not confirm a read index`;
+    state.outbox.emitIgnored(from, response.type, reason);
+    for (const token of reads.inFlight) state.outbox.reject({ token, reason: "notLeader" });
   }
-  reads.asked = [];
+  reads.inFlight = [];
 }
 
 // --------------------------------------------------------------------------------------------- both
 
-/** Answers the reads that can be answered; returns the rest. */
-function answerConfirmed(state: ServerState, confirmed: ConfirmedRead[]): ConfirmedRead[] {
+/** Releases the reads whose index is applied, and returns the rest. */
+function releaseConfirmed(state: ServerState, confirmed: ConfirmedRead[]): ConfirmedRead[] {
   if (confirmed.length === 0) return confirmed;
-  const isReady = (read: ConfirmedRead) => state.rules.mayAnswerRead(state.lastApplied, read.readIndex);
-  for (const read of confirmed) if (isReady(read)) state.outbox.answerRead(read.token);
+  const isReady = (read: ConfirmedRead) => state.rules.mayReleaseRead(state.lastApplied, read.readIndex);
+  for (const read of confirmed) if (isReady(read)) state.outbox.releaseRead(read.token);
   return confirmed.filter((read) => !isReady(read));
 }

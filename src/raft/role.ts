@@ -1,35 +1,39 @@
 /**
- * The roles of a server. Each holds only the state that exists in that role. So a follower has no old vote count, and a
- * leader has no other leader that it could mistake for the present one (raft.model by Diego Ongaro has the same shape).
+ * Per-role server state. Each role holds only its own fields, so stale state such as old votes or a previous
+ * leader cannot survive a transition (as in Diego Ongaro's raft.model).
  *
  * @module
  */
 import type { Readings } from "./time/clock_readings.ts";
 import type { Progress } from "./replication/progress.ts";
-import type { Configuration, NodeId, RaftEvent, Recall, RejoinResponse, VoteRefusal } from "./types.ts";
+import type { Configuration, DiskState, NodeId, RaftEvent, RejoinResponse, VoteRejection } from "./types.ts";
 
 export interface Follower {
   readonly name: "follower";
   /** The leader of currentTerm, or 0 while none is known. */
   leader: NodeId;
-  /** When it was last heard from. */
-  heardMs: number;
-  /** Whether it got more time since then, because this server stood still. */
+  /** When the leader's last message arrived. */
+  lastContactMs: number;
+  /** Whether the election timeout has since been extended because of a process stall. */
   hasWaited: boolean;
-  /** The committed entry that the leader's log contradicts, since when the leader has said so, and when last. */
-  contradiction: { readonly index: number; readonly sinceMs: number; readonly saidMs: number } | undefined;
+  /**
+   * The committed index that the leader's log conflicts with, and the times of the first and latest conflict.
+   */
+  contradiction:
+    | { readonly index: number; readonly sinceMs: number; readonly reportedMs: number }
+    | undefined;
   readonly reads: FollowerReads;
 }
 
-/** Reads that a follower serves: it asks its leader from which index on they are current. */
+/** Linearizable reads pending on a follower. */
 export interface FollowerReads {
-  /** Not asked for yet. */
+  /** Reads not yet covered by a ReadIndexRequest. */
   waiting: number[];
-  /** What was asked last, and for which reads; 0 for nothing. */
+  /** The nonce of the latest request, or 0. */
   round: number;
-  asked: readonly number[];
-  askedMs: number;
-  /** Answered when `readIndex` is applied. */
+  inFlight: readonly number[];
+  requestedMs: number;
+  /** Released once `readIndex` is applied. */
   confirmed: ConfirmedRead[];
 }
 
@@ -40,112 +44,116 @@ export interface ConfirmedRead {
 
 export interface PreCandidate {
   readonly name: "preCandidate";
-  /** Who would vote for this server, itself included. */
+  /** The nodes that granted a pre-vote, including this one. */
   readonly granted: NodeId[];
-  /** Who would not, and why. */
-  readonly refused: Map<NodeId, VoteRefusal>;
+  readonly rejected: Map<NodeId, VoteRejection>;
 }
 
 export interface Candidate {
   readonly name: "candidate";
-  /** Who did vote for this server. Its own vote is in here once it is durable. */
+  /** The nodes that granted a vote. Includes this one once its vote is durable. */
   readonly granted: NodeId[];
-  /** Who did not, and why. */
-  readonly refused: Map<NodeId, VoteRefusal>;
+  readonly rejected: Map<NodeId, VoteRejection>;
 }
 
 export interface Leader {
   readonly name: "leader";
-  /** The other members, and those who have just left and are told so. */
+  /** The other members, including recently removed ones. */
   readonly progress: Map<NodeId, Progress>;
-  /** The index of the no-op that this leader began its term with. */
+  /** The index of this term's initial no-op. */
   readonly termStartIndex: number;
   heartbeatDueMs: number;
   readonly reads: LeaderReads;
-  /** The readings of its own clock. */
+  /** The leader's own clock readings (`staleness.ts`). */
   readonly readings: Readings;
-  /** Set while it hands over. */
   transfer: LeaderTransfer | undefined;
-  /** The leader asks its followers for the hash of their states after this entry. */
+  /** The index whose state hash is requested from followers. */
   hashIndex: number;
-  /** The entry to ask about next: by then, followers will have applied what this leader had at the last heartbeat. */
+  /** `lastApplied` at the previous heartbeat, which followers should have applied by the next. */
   nextHashIndex: number;
 }
 
-/** A leader on its way out of the leadership. */
+/** A leadership transfer in progress. */
 export interface LeaderTransfer {
   readonly to: NodeId;
   readonly deadlineMs: number;
   /** The tokens of the requests that wait for the outcome. */
   readonly tokens: number[];
-  /** When the other was last told to stand. */
+  /** When the last TimeoutNowRequest was sent. */
   sentMs: number;
 }
 
-/** A read of this server's own client, or of another server that serves one. */
+/** A local client's read, or a follower's ReadIndexRequest. */
 export type Read =
   | { readonly token: number }
   | { readonly from: NodeId; readonly round: number };
 
-/** Reads on their way through a leader: waiting for a round, then for its answers, then for the application. */
+/** Linearizable reads pending on the leader. They move from `waiting` to `inRound` to `confirmed`. */
 export interface LeaderReads {
   /** Not in a round yet. */
   waiting: Read[];
-  /** The newest round. Each heartbeat begins one. */
+  /** The latest round. Each heartbeat starts one. */
   round: number;
-  /** The reads that wait for answers, and to which round. */
+  /** Reads waiting for a quorum to acknowledge `awaitedRound`. */
   inRound: readonly Read[];
   awaitedRound: number;
-  /** What must be applied before the reads of the round are answered. */
+  /** The read index for `inRound`. */
   roundReadIndex: number;
-  /** Leadership confirmed; answered when `readIndex` is applied. */
+  /** Released once `readIndex` is applied. */
   confirmed: ConfirmedRead[];
 }
 
-/** A server whose recall is not whole. It asks the others, and takes no part until it knows enough (`rejoin.ts`). */
+/** A server whose disk is not intact. It does not participate in Raft until it has rejoined (`rejoin.ts`). */
 export interface Rejoining {
   readonly name: "rejoining";
-  readonly recall: Exclude<Recall, "whole">;
-  /** The number of its question, and of the life that is to begin with it. */
+  readonly diskState: Exclude<DiskState, "intact">;
+  /** The nonce of this rejoin attempt. */
   readonly round: number;
-  /** The newest answer of each. */
-  readonly answers: Map<NodeId, RejoinAnswer>;
-  /** Configurations that others have told of, the committed ones apart. */
+  /** The latest response from each peer. */
+  readonly responses: Map<NodeId, PeerRejoinState>;
+  /** The latest known committed configuration, and any uncommitted ones. */
   committed: Configuration;
   others: Configuration[];
-  /** Whether nodes of more than one cluster have answered. */
+  /** Whether nodes from more than one cluster have responded. */
   isMixed: boolean;
-  /** Nodes that have spoken to it though it had not asked them. They may know of members of whom it has never heard. */
-  readonly heard: Set<NodeId>;
-  readonly beganMs: number;
-  askDueMs: number;
-  /** The leader that says that another life of this node is alive, and since when it does. */
-  elsewhere: { readonly saidBy: NodeId; readonly term: number; readonly sinceMs: number } | undefined;
-  /** Since when too few of the others have remembered anything. */
-  hopelessSinceMs: number | undefined;
-  /** What people were last told of its progress, for each kind of event. */
-  readonly told: Map<RaftEvent["kind"], string>;
+  /** Senders of unsolicited messages. They may know of newer members. */
+  readonly contactedBy: Set<NodeId>;
+  readonly startedMs: number;
+  retryDueMs: number;
+  /** The leader that reports another active incarnation of this node, and since when. */
+  duplicate: { readonly reportedBy: NodeId; readonly term: number; readonly sinceMs: number } | undefined;
+  /** Since when the responses have shown that no quorum has a usable log. */
+  noQuorumSinceMs: number | undefined;
+  /** The last event of each kind, for deduplication. */
+  readonly emitted: Map<RaftEvent["kind"], string>;
 }
 
-/** What another has told of itself, and of what it knows of this server. */
-export interface RejoinAnswer extends
+/** The retained fields of a peer's RejoinResponse. */
+export interface PeerRejoinState extends
   Pick<
     RejoinResponse,
-    "recall" | "term" | "readRound" | "life" | "commitIndex" | "commitTerm" | "lastLogIndex" | "lastLogTerm"
+    | "diskState"
+    | "term"
+    | "readRound"
+    | "incarnation"
+    | "commitIndex"
+    | "commitTerm"
+    | "lastLogIndex"
+    | "lastLogTerm"
   > {
-  /** The life of the one that answers; `life` is that of the one that asks. */
-  readonly ownLife: number;
+  /** The responder's incarnation. `incarnation` is the requester's. */
+  readonly senderIncarnation: number;
 }
 
 export type Role = Follower | PreCandidate | Candidate | Leader | Rejoining;
 
-/** When a server in this role next has something to do. */
-export function dueMsOf(role: Role, electionDeadlineMs: number): number {
+/** Returns when the role's next timer fires. */
+export function nextDeadlineMs(role: Role, electionDeadlineMs: number): number {
   switch (role.name) {
     case "leader":
       return role.heartbeatDueMs;
     case "rejoining":
-      return role.askDueMs;
+      return role.retryDueMs;
     default:
       return electionDeadlineMs;
   }

@@ -5,22 +5,25 @@
  * @module
  */
 
-/** Each `#` stands for a number. Templates must be distinct and contain no digits. */
+/**
+ * Each `#` stands for a number. Templates must be distinct and contain no digits. The reasons that start an
+ * election also become the `reason` label of `drafty_elections_total`.
+ */
 const ROLE_REASONS = {
   started: "it has just started",
   electionTimeout: "election timeout",
-  preVoteWon: "# of # votes likely",
+  preVoteWon: "won the pre-vote with # of # votes",
   elected: "# of # votes",
-  leaderFound: "node # leads term #",
+  leaderFound: "node # is the leader in term #",
   higherTerm: "node # is in term #",
-  quorumLost: "heard from # of # voters",
-  transfer: "node # hands over",
+  quorumLost: "could reach only # of # voters",
+  transfer: "node # requested a leadership transfer",
   removed: "was removed by entry #",
   diskEmpty: "its disk is empty",
-  diskDamaged: "its disk does not hold all that it promised",
-  diskRestored: "its files were copied or put back, and may be older than what it promised",
-  supersededByPeer: "node # knows that it has forgotten something",
-  supersededByLog: "its own log says that it has begun anew with entry #",
+  diskDamaged: "its disk is damaged or has lost data",
+  diskRestored: "its data directory was copied or restored and may be out of date",
+  supersededByPeer: "node # reports that its data is out of date",
+  supersededByLog: "its log shows that incarnation # has superseded it",
 } as const;
 
 /** Identifies a reason regardless of its wording. */

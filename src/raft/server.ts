@@ -1,20 +1,21 @@
 /**
- * The abstracted server: Raft without a socket, a file, a clock or chance of its own.
+ * The Raft server, with no I/O, clock or randomness of its own.
  *
- * One door in, {@linkcode RaftServer.step}; one door out, {@linkcode RaftServer.ready}. The same inputs give
- * the same outputs, so a real node and a simulated one do the same. The replica around the server has these
- * duties, in this order, after every batch of inputs and until `ready()` has nothing more to say:
+ * Inputs go to {@linkcode RaftServer.step}, and outputs come from {@linkcode RaftServer.ready}. It is
+ * deterministic, so real and simulated nodes behave identically. After each batch of inputs, the replica must
+ * do the following, in order, until `ready()` is empty:
  *
- * 1. send `messages`, with the entries from the disk that they ask for;
- * 2. write and sync `persist`, then `step({ kind: "persisted", sequence })`;
+ * 1. send `messages`, loading any unloaded entries from disk;
+ * 2. write and fsync `persist`, then `step({ kind: "persisted", sequence })`;
  * 3. apply `committed`, then `step({ kind: "applied", upTo })`;
- * 4. answer `reads` from the state machine, and tell those in `refused`;
- * 5. send and store pieces of snapshots, and report those that are stored;
- * 6. call again no later than `nextWakeMs()` with `step({ kind: "time", nowMs })`.
+ * 4. serve `reads` from the state machine, and fail the requests in `rejected`;
+ * 5. send and store snapshot chunks, and report the stored ones;
+ * 6. call `step({ kind: "time", nowMs })` no later than `nextWakeMs()`.
  *
  * @module
  */
 import {
+  campaign,
   handlePreVoteRequest,
   handlePreVoteResponse,
   handleRequestVoteRequest,
@@ -22,28 +23,27 @@ import {
   isLeaderAlive,
   maybeStartElection,
   maybeWaitForLeader,
-  mayStand,
-  standForElection,
+  mayCampaign,
 } from "./election.ts";
 import { InvariantChecker } from "./integrity/assertions.ts";
-import { malformationOf } from "./integrity/malformed.ts";
-import { absurdityOf } from "./integrity/range_checks.ts";
+import { validateMessage } from "./integrity/malformed.ts";
+import { checkRanges } from "./integrity/range_checks.ts";
 import { lastIndexOf } from "./log/entry_span.ts";
-import { memberOf } from "./membership/configurations.ts";
+import { findMember } from "./membership/configurations.ts";
 import { levelAt, maybeRaiseLevel } from "./membership/level_upgrade.ts";
 import { handleChangeMembers } from "./membership/membership.ts";
 import type { RaftOptions } from "./options.ts";
 import { flushReads, handleRead, handleReadIndexRequest, handleReadIndexResponse } from "./reads.ts";
-import { maybeDoubtVouching } from "./rejoin/bootstrap.ts";
-import { handleLifeNotice, whyOfAnotherLife } from "./rejoin/incarnations.ts";
+import { maybeAbortForcedBootstrap } from "./rejoin/bootstrap.ts";
+import { checkIncarnation, handleIncarnationNotice } from "./rejoin/incarnations.ts";
 import {
-  askAgain,
   handleRejoinRequest,
   handleRejoinResponse,
   handleWhileRejoining,
+  maybeSendRejoinRequests,
   REJOIN_REASONS,
 } from "./rejoin/rejoin.ts";
-import { becomeRejoining, toldAddressOf } from "./rejoin/rejoin_role.ts";
+import { becomeRejoining, findReportedAddress } from "./rejoin/rejoin_role.ts";
 import { broadcastHeartbeat, flushAppends } from "./replication/appends.ts";
 import {
   checkQuorum,
@@ -63,19 +63,19 @@ import {
   handleSnapshotInstalled,
   handleSnapshotTaken,
   resendChunks,
-  wantedAfter,
+  retainAfter,
 } from "./replication/snapshots.ts";
-import { dueMsOf } from "./role.ts";
+import { nextDeadlineMs } from "./role.ts";
 import { formatRoleReason } from "./role_reasons.ts";
 import { ServerState } from "./state.ts";
 import { maybeFreshen, readOwnClock } from "./time/staleness.ts";
-import { timeStampOf } from "./time/timestamps.ts";
+import { currentTimestamp } from "./time/timestamps.ts";
 import {
   flushTransfer,
   handleLeadershipRequest,
   handleTimeoutNow,
   handleTransfer,
-  maybeEndTransfer,
+  maybeAbortTransfer,
 } from "./transfer.ts";
 import { becomeFollower } from "./transitions.ts";
 import type {
@@ -86,44 +86,46 @@ import type {
   PeerMessage,
   Ready,
   Recovered,
-  Speaker,
-  TimeStamp,
-  WishedRole,
+  RequestedRole,
+  SenderInfo,
+  Timestamp,
 } from "./types.ts";
-import { type RaftView, viewOf } from "./view.ts";
+import { createView, type RaftView } from "./view.ts";
 
-const REASON = "a person wishes it";
+const OPERATOR_REASON = "requested by an operator";
 
-/** By default so many entries are handed out at once. A server must still hear its leader while it applies a million. */
+/**
+ * The default limit on committed entries per Ready, so that a large backlog does not starve message handling.
+ */
 export const MAX_COMMITTED = 512;
 
 export class RaftServer {
   readonly #state: ServerState;
   readonly #invariants: InvariantChecker;
-  /** The replica's clock when it was told last. */
+  /** `nowMs` from the last `time` input. */
   #clockMs: number;
-  /** The same for the clock that measures ages. */
-  #steadyMs: number;
-  /** The last view. It stays right until something is done, and several callers ask after each turn. */
+  /** `monotonicMs` from the last `time` input. */
+  #monotonicMs: number;
+  /** Cached until the next `step` or `ready`, since several callers need it in each event loop iteration. */
   #view: RaftView | undefined;
 
   /**
-   * A server as recovery found it: a follower with a fresh election timeout (section 5.2). It may not be a member yet,
-   * or no longer be one: then it votes for others and never stands.
+   * Starts from recovered state as a follower (section 5.2), or as rejoining if the disk is not intact. A
+   * non-member votes but does not campaign.
    */
-  constructor(options: RaftOptions, recovered: Recovered, nowMs: number, steadyMs = nowMs) {
+  constructor(options: RaftOptions, recovered: Recovered, nowMs: number, monotonicMs = nowMs) {
     this.#clockMs = nowMs;
-    this.#steadyMs = steadyMs;
+    this.#monotonicMs = monotonicMs;
     this.#state = new ServerState(options, recovered, nowMs);
     this.#invariants = new InvariantChecker(this.#state);
     this.#state.resetElectionTimer();
-    const { recall } = recovered;
-    if (recall !== "whole") becomeRejoining(this.#state, recall, REJOIN_REASONS[recall]);
-    // A lone voter has nobody to wait for.
+    const { diskState } = recovered;
+    if (diskState !== "intact") becomeRejoining(this.#state, diskState, REJOIN_REASONS[diskState]);
+    // A single voter can campaign immediately.
     if (this.#state.isVoter && this.#state.voters.length === 1) this.#state.electionDeadlineMs = nowMs;
   }
 
-  /** Takes one input. What follows from it is collected until {@linkcode RaftServer.ready}. */
+  /** Processes one input. Outputs accumulate until {@linkcode RaftServer.ready}. */
   step(input: Input): void {
     const state = this.#state;
     this.#view = undefined;
@@ -138,7 +140,7 @@ export class RaftServer {
         handleLogTime(state);
         break;
       case "read":
-        handleRead(state, input.token, input.isForAny ?? false);
+        handleRead(state, input.token, input.allowFollower ?? false);
         break;
       case "watched":
         state.isWatched = input.isWatched;
@@ -153,8 +155,8 @@ export class RaftServer {
         handleNewState(state, input.role);
         break;
       case "time":
-        this.#stepTime(input.nowMs, input.steadyMs ?? input.nowMs, input.stoodStillMs ?? 0);
-        if (input.wallMs !== undefined) state.clocks.noteWallClock(state.id, input.wallMs);
+        this.#stepTime(input.nowMs, input.monotonicMs ?? input.nowMs, input.stalledMs ?? 0);
+        if (input.wallMs !== undefined) state.clocks.recordWallClock(state.id, input.wallMs);
         break;
       case "persisted":
         this.#stepPersisted(input.sequence);
@@ -181,7 +183,7 @@ export class RaftServer {
     this.#invariants.check(input.kind === "message" ? input.message.type : input.kind);
   }
 
-  /** All that is to be done now. Each thing is handed out once. A batch comes whole, even beyond `maxCommitted`. */
+  /** Returns and clears the pending outputs. A batch is never split, so `maxCommitted` may be exceeded. */
   ready(maxCommitted = MAX_COMMITTED): Ready {
     const state = this.#state;
     this.#view = undefined;
@@ -189,22 +191,22 @@ export class RaftServer {
     flushSnapshots(state);
     flushAppends(state);
     flushTransfer(state);
-    // This includes entries that are not durable here: a quorum has them. So a leader whose disk is full still answers
-    // reads.
-    const upTo = Math.min(state.commitIndex, state.handedToApply + (this.#mayApply ? maxCommitted : 0));
-    const committed = state.log.slice(state.handedToApply, upTo);
+    // Committed entries are durable on a quorum, so don't wait for the local disk. A leader with a full disk
+    // can then still serve reads.
+    const upTo = Math.min(state.commitIndex, state.applyingIndex + (this.#mayApply ? maxCommitted : 0));
+    const committed = state.log.slice(state.applyingIndex, upTo);
     const last = committed.at(-1);
-    if (last !== undefined) state.handedToApply = lastIndexOf(last);
+    if (last !== undefined) state.applyingIndex = lastIndexOf(last);
     this.#invariants.check("ready");
     return state.outbox.take(committed, state.commitIndex, state.isCommitDue());
   }
 
-  /** When `{kind: "time"}` is wanted next, in milliseconds of the same clock. */
+  /** Returns the deadline for the next `time` input, on the caller's `nowMs` clock. */
   nextWakeMs(): number {
-    const { role, electionDeadlineMs, nowMs, handedToApply, commitIndex, appliesFromMs } = this.#state;
-    if (handedToApply < commitIndex && this.#mayApply) return this.#clockMs;
-    const applyMs = handedToApply < commitIndex ? appliesFromMs : Infinity;
-    return this.#clockMs + (Math.min(applyMs, dueMsOf(role, electionDeadlineMs)) - nowMs);
+    const { role, electionDeadlineMs, nowMs, applyingIndex, commitIndex, appliesFromMs } = this.#state;
+    if (applyingIndex < commitIndex && this.#mayApply) return this.#clockMs;
+    const applyMs = applyingIndex < commitIndex ? appliesFromMs : Infinity;
+    return this.#clockMs + (Math.min(applyMs, nextDeadlineMs(role, electionDeadlineMs)) - nowMs);
   }
 
   get #mayApply(): boolean {
@@ -215,18 +217,18 @@ export class RaftServer {
     return this.#state.role.name === "leader";
   }
 
-  /** The server's own time. It leaves out the time in which the process stood still. */
+  /** The server's logical clock, which excludes process stalls. */
   get nowMs(): number {
     return this.#state.nowMs;
   }
 
-  get life(): number {
-    return this.#state.life;
+  get incarnation(): number {
+    return this.#state.incarnation;
   }
 
-  /** The time stamp that this server would write into the log if it led. */
-  get timeStamp(): TimeStamp {
-    return timeStampOf(this.#state);
+  /** The timestamp that this server would log now as leader. */
+  get timestamp(): Timestamp {
+    return currentTimestamp(this.#state);
   }
 
   get lastLogIndex(): number {
@@ -237,89 +239,89 @@ export class RaftServer {
     return this.#state.commitIndex;
   }
 
-  /** The newest configuration that is known here to be committed; index 0 for that of the beginning. */
+  /** The latest configuration known to be committed. The initial one has index 0. */
   get committedConfiguration(): Configuration {
     return this.#state.committedConfiguration;
   }
 
-  /** A follower will want the entries after this one, even if a snapshot stands for them; else `Infinity`. */
-  get wantedAfter(): number {
-    return wantedAfter(this.#state);
+  /** Followers need the entries after this index even if a snapshot covers them. `Infinity` if none do. */
+  get retainAfter(): number {
+    return retainAfter(this.#state);
   }
 
-  /** What is committed and on the disk too; 0 for a server that takes no part. */
+  /** The highest index that is both committed and locally durable; 0 while rejoining. */
   get durableCommitIndex(): number {
     const { role, commitIndex, log } = this.#state;
     return role.name === "rejoining" ? 0 : Math.min(commitIndex, log.durableIndex);
   }
 
   /**
-   * Whether this follower has durable entries to apply, and would delay only acknowledgements by writing after that.
-   * Never for a write without entries: to delay it saves no memory, and the answer to a repeated append waits for it.
+   * Whether this follower can apply its durable backlog before writing, delaying only acknowledgements. Never
+   * true for a write without entries: deferring it saves no memory and blocks the response to a duplicate
+   * append.
    */
-  get mayWriteLater(): boolean {
-    const { role, handedToApply, outbox, log } = this.#state;
-    return role.name === "follower" && this.#mayApply && handedToApply < this.durableCommitIndex &&
+  get mayDeferWrite(): boolean {
+    const { role, applyingIndex, outbox, log } = this.#state;
+    return role.name === "follower" && this.#mayApply && applyingIndex < this.durableCommitIndex &&
       log.durableIndex < log.lastIndex && !outbox.isWriteUrgent;
   }
 
   /**
-   * Where the others are to look for this server, and the index of the configuration that has it there; undefined if
-   * none names it. `isHeardAt` says whether the server hears what is sent to an address. If the server listens at the
-   * address in its log, it is sure of it, committed or not: after a restart it cannot know how much of its log is
-   * committed. If it listens elsewhere, it is not sure, and says so with index 0. An entry that it lacks may have told
-   * it to move, and it must not mislead servers that have this entry.
+   * Returns the address to advertise and the index of the configuration it comes from, or undefined if there
+   * is none. A logged address that the server is listening at is advertised even if uncommitted, because the
+   * commit index may lag after a restart. Otherwise the index is 0: an entry that this server lacks may have
+   * moved it, and it must not override peers that have that entry.
    */
-  claimedAddress(
-    isHeardAt: (address: MemberAddress) => boolean,
+  advertisedAddress(
+    isListeningAt: (address: MemberAddress) => boolean,
   ): { address: MemberAddress; index: number } | undefined {
     const { configurations: { newest }, committedConfiguration, id } = this.#state;
     for (const configuration of [newest, committedConfiguration]) {
-      const address = memberOf(configuration, id);
-      if (address !== undefined && isHeardAt(address)) {
+      const address = findMember(configuration, id);
+      if (address !== undefined && isListeningAt(address)) {
         return { address, index: configuration.index };
       }
     }
-    const address = memberOf(committedConfiguration, id);
+    const address = findMember(committedConfiguration, id);
     return committedConfiguration.index === 0 || address === undefined ? undefined : { address, index: 0 };
   }
 
-  /** Where a node is found, if this one has known it as a member since its log begins. */
+  /** Returns a node's address from any retained configuration. */
   addressOf(node: NodeId): MemberAddress | undefined {
     const { role, configurations } = this.#state;
-    const told = role.name === "rejoining" ? toldAddressOf(role, node) : undefined;
-    return told ?? configurations.addressOf(node);
+    const reported = role.name === "rejoining" ? findReportedAddress(role, node) : undefined;
+    return reported ?? configurations.addressOf(node);
   }
 
-  /** A look at the server as it is now. `log` and `progress` are live: look, do not keep. */
+  /** Returns the current state. `log` and `progress` are live references, so don't retain the view. */
   view(): RaftView {
-    return this.#view ??= viewOf(this.#state);
+    return this.#view ??= createView(this.#state);
   }
 
-  /** How many feature levels a leader can count on at a member; undefined if it has yet to answer. */
+  /** On the leader, the feature level that a member supports; undefined if it has yet to respond. */
   levelAt(node: NodeId): number | undefined {
     return levelAt(this.#state, node);
   }
 
-  #stepTime(clockMs: number, steadyMs: number, stoodStillMs: number): void {
+  #stepTime(clockMs: number, monotonicMs: number, stalledMs: number): void {
     const state = this.#state;
-    // The server counts the time that has passed, not what the clock shows. So a clock that steps back loses only that
-    // one step. Otherwise the heartbeats would stop until the clock had caught up.
-    const ranMs = Math.max(0, clockMs - this.#clockMs - stoodStillMs);
-    const passedMs = Math.max(0, steadyMs - this.#steadyMs);
+    // Accumulate deltas, so that a backward clock jump does not suspend heartbeats until the clock catches
+    // up.
+    const runningMs = Math.max(0, clockMs - this.#clockMs - stalledMs);
+    const passedMs = Math.max(0, monotonicMs - this.#monotonicMs);
     this.#clockMs = clockMs;
-    this.#steadyMs = steadyMs;
-    state.nowMs += ranMs;
-    state.steadyMs += passedMs;
-    state.clocks.ranMs += Math.min(ranMs, passedMs);
+    this.#monotonicMs = monotonicMs;
+    state.nowMs += runningMs;
+    state.monotonicMs += passedMs;
+    state.clocks.runningMs += Math.min(runningMs, passedMs);
     state.log.unload(state.options.loadedLogBytes ?? Infinity, state.lastApplied);
-    if (stoodStillMs > 0) maybeWaitForLeader(state);
+    if (stalledMs > 0) maybeWaitForLeader(state);
     if (state.role.name === "leader") {
       readOwnClock(state, state.role);
       return this.#heartbeat();
     }
-    askAgain(state);
-    // It may have come back just now, and be alone.
+    maybeSendRejoinRequests(state);
+    // A single voter may have just finished rejoining.
     if (state.role.name !== "rejoining") maybeStartElection(state);
   }
 
@@ -328,7 +330,7 @@ export class RaftServer {
     if (state.role.name !== "leader" || state.nowMs < state.role.heartbeatDueMs) return;
     checkQuorum(state, state.role);
     if (state.role.name !== "leader") return;
-    maybeEndTransfer(state, state.role);
+    maybeAbortTransfer(state, state.role);
     if (state.role.name !== "leader") return;
     maybeRaiseLevel(state, state.role);
     resendChunks(state, state.role);
@@ -338,8 +340,8 @@ export class RaftServer {
   #stepApplied(upTo: number, stateHashes: readonly number[]): void {
     const state = this.#state;
     let index = upTo - stateHashes.length;
-    for (const hash of stateHashes) state.stateHashes.note(++index, hash);
-    state.lastApplied = Math.max(state.lastApplied, Math.min(upTo, state.handedToApply));
+    for (const hash of stateHashes) state.stateHashes.record(++index, hash);
+    state.lastApplied = Math.max(state.lastApplied, Math.min(upTo, state.applyingIndex));
     maybeFreshen(state);
   }
 
@@ -354,53 +356,58 @@ export class RaftServer {
     maybeCommit(state);
   }
 
-  #stepMessage(from: NodeId, speaker: Speaker, message: PeerMessage): void {
-    const { life, wallMs, level } = speaker;
+  #stepMessage(from: NodeId, sender: SenderInfo, message: PeerMessage): void {
+    const { incarnation, wallMs, level } = sender;
     const state = this.#state;
     const { type } = message;
     const { rules, currentTerm, log } = state;
     const own = { rules, currentTerm, lastLogIndex: log.lastIndex };
-    const malformation = malformationOf(state.options, from, message) ?? absurdityOf(own, message);
-    if (malformation !== undefined) return state.outbox.tellIgnored(from, type, malformation);
-    if (wallMs !== undefined) state.clocks.noteWallClock(from, wallMs);
+    const problem = validateMessage(state.options, from, message) ?? checkRanges(own, message);
+    if (problem !== undefined) return state.outbox.emitIgnored(from, type, problem);
+    if (wallMs !== undefined) state.clocks.recordWallClock(from, wallMs);
     if (level !== undefined) state.levels.set(from, level);
-    this.#noteDisbelief(from, message.term);
-    maybeDoubtVouching(state, message, speaker); // a node that only asks to begin anew may tell of a past too
+    this.#maybeEmitTermOutOfRange(from, message.term);
+    maybeAbortForcedBootstrap(state, message, sender); // rejoin messages can reveal history too
     switch (type) {
       case "RejoinRequest":
         return handleRejoinRequest(state, from, message);
       case "RejoinResponse":
-        return handleRejoinResponse(state, from, life, message);
-      case "LifeNotice":
+        return handleRejoinResponse(state, from, incarnation, message);
+      case "IncarnationNotice":
         return isKnown(state, from)
-          ? handleLifeNotice(state, from, message)
-          : state.outbox.tellIgnored(from, type, "it is no member");
+          ? handleIncarnationNotice(state, from, message)
+          : state.outbox.emitIgnored(from, type, "sender is not a member");
       default:
         break;
     }
     if (state.role.name === "rejoining") return handleWhileRejoining(state, from, type);
-    const strange = whyOfAnotherLife(state, from, life, message) ?? whyStrange(state, from, message);
-    if (strange !== undefined) return state.outbox.tellIgnored(from, type, strange);
+    const ignoreReason = checkIncarnation(state, from, incarnation, message) ??
+      checkSender(state, from, message);
+    if (ignoreReason !== undefined) return state.outbox.emitIgnored(from, type, ignoreReason);
     this.#gateTerm(from, message);
     this.#dispatch(from, message);
   }
 
-  /** A server that is absurdly far behind ignores all that this one says. This server's term may be the wrong one. */
-  #noteDisbelief(by: NodeId, term: number): void {
-    const { currentTerm: ownTerm, disbelievers, outbox, rules } = this.#state;
-    if (rules.isBelievable(ownTerm, term) || disbelievers.has(by)) return;
-    disbelievers.add(by);
-    outbox.tell({ kind: "notBelieved", by, term, ownTerm });
+  /**
+   * Warns once if a peer is so far behind that it rejects this server's term, which may be the corrupt one.
+   */
+  #maybeEmitTermOutOfRange(by: NodeId, term: number): void {
+    const { currentTerm: ownTerm, outOfRangePeers, outbox, rules } = this.#state;
+    if (rules.isPlausible(ownTerm, term) || outOfRangePeers.has(by)) return;
+    outOfRangePeers.add(by);
+    outbox.emit({ kind: "termOutOfRange", by, term, ownTerm });
   }
 
-  /** A larger term is taken once, here, before any handler looks at the message (section 5.1). */
+  /** Adopts a higher term before any handler sees the message (section 5.1). */
   #gateTerm(from: NodeId, message: PeerMessage): void {
     const state = this.#state;
     if (!state.rules.adoptsTerm(message.term, state.currentTerm)) return;
-    // Two requests may name a larger term without anyone taking it over. One asks about a term that no server is in
-    // yet. The other comes from a candidate that has not noticed the leader (thesis, 4.2.3).
+    // Two exceptions: a pre-vote, whose term is hypothetical, and a disruptive candidate while the leader is
+    // alive (thesis, 4.2.3).
     if (message.type === "PreVoteRequest") return;
-    if (message.type === "RequestVoteRequest" && !isWished(state, from, message) && isLeaderAlive(state)) {
+    if (
+      message.type === "RequestVoteRequest" && !isTransferVote(state, from, message) && isLeaderAlive(state)
+    ) {
       return;
     }
     const isFromLeader = message.type === "AppendEntriesRequest" || message.type === "InstallSnapshotRequest";
@@ -437,26 +444,24 @@ export class RaftServer {
         return handleReadIndexResponse(state, from, message);
       case "RejoinRequest":
       case "RejoinResponse":
-      case "LifeNotice":
-        return; // taken before the term is looked at
+      case "IncarnationNotice":
+        return; // handled before the term check
     }
   }
 }
 
-// Which senders a server listens to: members, and others as long as they disturb nobody.
-
 /**
- * Why this server does not take a message from a sender that is no member as far as it knows. The sender may be a
- * leader that joined without this server's knowledge, so it is believed. But not while another leader is alive: nodes
- * that do not belong to a cluster must not disturb it while it works. The handlers judge the requests of candidates.
+ * Returns why a non-member's message must be ignored, or undefined. The sender may be a leader that was added
+ * without this server's knowledge, so it is accepted unless another leader is alive: outsiders must not
+ * disrupt a healthy cluster. Vote requests are left to their handlers.
  */
-function whyStrange(state: ServerState, from: NodeId, message: PeerMessage): string | undefined {
+function checkSender(state: ServerState, from: NodeId, message: PeerMessage): string | undefined {
   const isVote = message.type === "PreVoteRequest" || message.type === "RequestVoteRequest";
   if (isVote || isKnown(state, from) || !isLeaderAlive(state)) return undefined;
-  return "it is no member, and a leader is alive";
+  return "sender is not a member and the leader is alive";
 }
 
-/** Whether `node` is a member, was one lately, is being told that it has left, or leads a server that never knew it. */
+/** Whether `node` is a current or recently removed member, or this server's leader. */
 function isKnown(state: ServerState, node: NodeId): boolean {
   const { configurations, role } = state;
   return configurations.addressOf(node) !== undefined ||
@@ -464,8 +469,8 @@ function isKnown(state: ServerState, node: NodeId): boolean {
     (role.name === "follower" && role.leader === node);
 }
 
-/** Whether a candidate stands because the leader asked it to. */
-function isWished(
+/** Whether a vote request is part of a leadership transfer. */
+function isTransferVote(
   state: ServerState,
   from: NodeId,
   { isTransfer }: { readonly isTransfer: boolean },
@@ -474,38 +479,39 @@ function isWished(
 }
 
 /**
- * What a person can ask of a server's role: to try things out, or to see an election happen.
+ * Handles an operator's request to change role, for experiments and demonstrations.
  *
- * These wishes give nobody a new power. A server that is to lead asks the leader, or asks the others for their votes,
- * as always. A server that is to stand does what it does when its election timer rings, and is refused while a leader
- * is alive. A leader that is to follow does what a leader does that has lost its majority. So the wishes can come at
- * any time and as often as people like.
+ * It uses only normal protocol transitions, so it is safe at any time. `leader` requests a transfer or
+ * campaigns. `candidate` acts like an election timeout, and is rejected while a leader is alive. `follower`
+ * steps down as on losing the quorum.
  */
-function handleNewState(state: ServerState, role: WishedRole): void {
-  const reason = refusalOf(state, role);
-  if (reason !== undefined) return state.outbox.tell({ kind: "wishRefused", role, reason });
-  const { role: present } = state;
-  const hasLeader = present.name === "follower" && present.leader !== 0;
+function handleNewState(state: ServerState, role: RequestedRole): void {
+  const reason = checkRoleChange(state, role);
+  if (reason !== undefined) return state.outbox.emit({ kind: "roleChangeRejected", role, reason });
+  const { role: current } = state;
+  const hasLeader = current.name === "follower" && current.leader !== 0;
   if (role === "leader" && hasLeader) {
     state.outbox.send({
-      to: present.leader,
+      to: current.leader,
       message: { type: "LeadershipRequest", term: state.currentTerm },
     });
-    return state.outbox.tell({ kind: "asksToLead", leader: present.leader });
+    return state.outbox.emit({ kind: "leadershipRequested", leader: current.leader });
   }
-  // A leader gives up its place first: a server cannot stand while it leads.
-  if (present.name === "leader" || role === "follower") becomeFollower(state, state.currentTerm, 0, REASON);
-  if (role !== "follower") standForElection(state, REASON);
+  // A leader must step down before it can campaign.
+  if (current.name === "leader" || role === "follower") {
+    becomeFollower(state, state.currentTerm, 0, OPERATOR_REASON);
+  }
+  if (role !== "follower") campaign(state, OPERATOR_REASON);
 }
 
-/** Why a server keeps the role that it has. */
-function refusalOf(state: ServerState, role: WishedRole): string | undefined {
+/** Returns why the role change is rejected, or undefined if it is allowed. */
+function checkRoleChange(state: ServerState, role: RequestedRole): string | undefined {
   const { name } = state.role;
-  if (name === "rejoining") return "it does not remember all that it promised, and takes no part yet";
-  if (name === role && name === "leader") return "it leads already";
-  if (name === role && name === "follower") return "it follows already";
-  if (role === "follower" || mayStand(state)) return undefined;
+  if (name === "rejoining") return "it is still rejoining the cluster";
+  if (name === role && name === "leader") return "it is already the leader";
+  if (name === role && name === "follower") return "it is already a follower";
+  if (role === "follower" || mayCampaign(state)) return undefined;
   return state.isVoter
-    ? "it may not stand for election: it lacks entries that it once had, its life has ended, or there is no next term"
-    : "only voters stand for election, and it is none";
+    ? "it is not eligible for election: it has lost entries, was superseded or has reached the maximum term"
+    : "it is not a voter";
 }

@@ -1,32 +1,31 @@
 /**
- * The state of a server (Figure 2, "State"), which the handlers share. It is plain data, with the few steps that more
- * than one handler takes.
+ * The server state (Figure 2, "State") and the operations that several handlers share.
  *
  * @module
  */
 import { Clocks } from "./time/clocks.ts";
-import { Configurations, isNewer, memberOf, votersOf } from "./membership/configurations.ts";
+import { Configurations, findMember, isNewer, voterIds } from "./membership/configurations.ts";
 import { RaftLog } from "./log/log.ts";
 import { assertMayTruncate } from "./integrity/assertions.ts";
-import { LAST_NUMBER } from "./integrity/range_checks.ts";
+import { MAX_COUNTER } from "./integrity/range_checks.ts";
 import type { RaftOptions } from "./options.ts";
 import { Outbox } from "./outbox.ts";
-import { Rivals } from "./rejoin/duplicate_ids.ts";
+import { DuplicateIdDetector } from "./rejoin/duplicate_ids.ts";
 import type { Role } from "./role.ts";
 import { type LogEnd, RAFT_RULES, type Rules } from "./rules.ts";
 import { StateHashes } from "./integrity/state_hashes.ts";
 import type {
   Configuration,
-  Doubt,
   Entry,
   LogPosition,
   Member,
   Membership,
   NodeId,
   Recovered,
+  Suspicion,
 } from "./types.ts";
 
-/** How long a commit may be unknown to the disk while nothing else is written. */
+/** How long an idle server waits before persisting the commit index on its own. */
 const RECORD_COMMIT_AFTER_MS = 1_000;
 
 export class ServerState {
@@ -36,57 +35,56 @@ export class ServerState {
   readonly configurations: Configurations;
   readonly outbox: Outbox;
 
-  // Persistent, with the log.
+  // Persistent state, in addition to the log.
   currentTerm: number;
   votedFor: NodeId;
-  /** The index of the entry with which the present life began; 0 for the cluster's own beginning (`incarnations.ts`). */
-  life: number;
-  /** A server whose log ends before this must not lead. This server's own log may end before it (`moved_cluster.ts`). */
-  owedEnd: LogPosition | undefined;
-  /** The newest snapshot, which stands for all entries up to its index; index 0 if there is none. */
+  /** The index of the entry that started this incarnation, or 0 for an initial member (`incarnations.ts`). */
+  incarnation: number;
+  /**
+   * After a restore, the position that any leader's log must reach. The local log may not
+   * (`moved_cluster.ts`).
+   */
+  requiredLogEnd: LogPosition | undefined;
+  /** The last entry covered by the latest snapshot; index 0 if there is none. */
   snapshot: LogPosition;
 
   // Volatile.
   /** The highest index known to be committed. */
   commitIndex: number;
-  /** The highest index that the disk knows to be committed, and since when it has not grown. */
+  /** The persisted commit index, and since when it has been behind. */
   #recorded = { commitIndex: -1, sinceMs: 0 };
-  /** The highest index handed out to be applied. */
-  handedToApply: number;
+  /** The highest index returned in `Ready.committed`. */
+  applyingIndex: number;
   /** The highest index that the application has reported as applied. */
   lastApplied: number;
   role: Role = newFollower();
-  /** The hashes of the state machine after the entries applied last. */
   readonly stateHashes = new StateHashes();
   readonly clocks = new Clocks();
-  /** The feature level that each node knows, as it said last. */
+  /** The feature level that each node last advertised. */
   readonly levels = new Map<NodeId, number>();
-  /** The newest round that the leader of currentTerm has named, in this life. */
-  heardRound = 0;
-  /** Whether clients wait to hear of what is applied here. */
+  /** The latest heartbeat round received from the leader of currentTerm since startup. */
+  leaderRound = 0;
+  /** Whether any client is watching this node. */
   isWatched = false;
-  /** The tokens of requests that wait to hear that this node's successor leads. */
+  /** Transfer requests waiting for a new leader after this node stepped down. */
   transferTokens: number[] = [];
-  /** Whether this server yielded to another candidate the last time that one stood. */
+  /** Whether this server yielded to the last competing pre-candidate. */
   hasYielded = false;
-  /** Nothing is applied before this time, because a snapshot is arriving that will take the place of it. */
+  /** Applying is paused until this time while a snapshot is being received. */
   appliesFromMs = -Infinity;
-  /**
-   * The entry that removed this node, since when it waits for an entry that takes it in again, and how often it has
-   * waited.
-   */
-  removal: { readonly index: number; sinceMs: number; waits: number; isTold: boolean } | undefined;
-  /** The servers that find this server's term absurd, as far as people were told. */
-  readonly disbelievers = new Set<NodeId>();
-  /** Which numbers have come to their end, as far as people were told. */
-  readonly toldEnds = new Set<"term" | "entry">();
-  /** How often it has waited in vain for a leader, since it knows that it must not lead itself. */
-  waitsInDebt = 0;
-  readonly rivals: Rivals;
-  doubt: Doubt | undefined;
-  /** Since the start of this life, by the clock that measures ages (`staleness.ts`). */
-  steadyMs = 0;
-  /** All writes that were answered before the clock showed this are applied here; undefined if that was never so. */
+  /** The index that removed this node, and the state of the grace period (`maybeEmitRemoved`). */
+  removal: { readonly index: number; sinceMs: number; waits: number; isEmitted: boolean } | undefined;
+  /** Peers for which `termOutOfRange` has been emitted. */
+  readonly outOfRangePeers = new Set<NodeId>();
+  /** Counters for which `counterExhausted` has been emitted. */
+  readonly reportedExhausted = new Set<"term" | "entry">();
+  /** Election timeouts spent waiting for a leader while lacking required entries. */
+  timeoutsWhileBehind = 0;
+  readonly duplicateIds: DuplicateIdDetector;
+  suspicion: Suspicion | undefined;
+  /** Time since startup, including stalls. Used for staleness bounds (`staleness.ts`). */
+  monotonicMs = 0;
+  /** Every write acknowledged before this `monotonicMs` is applied here. Undefined until first caught up. */
   currentMs: number | undefined;
   /** `currentMs` becomes `sinceMs` as soon as `upTo` is applied. */
   applying: { readonly upTo: number; readonly sinceMs: number } | undefined;
@@ -95,7 +93,6 @@ export class ServerState {
     ids: [],
   };
   nowMs: number;
-  /** When a server that is not a leader stands for election. */
   electionDeadlineMs = 0;
 
   constructor(options: RaftOptions, recovered: Recovered, nowMs: number) {
@@ -105,24 +102,24 @@ export class ServerState {
     this.configurations = new Configurations(options.codec, options.configuration, recovered.entries);
     this.currentTerm = recovered.hardState.currentTerm;
     this.votedFor = recovered.hardState.votedFor;
-    this.life = recovered.hardState.life ?? 0;
-    this.owedEnd = recovered.hardState.owedEnd;
-    this.doubt = recovered.hardState.doubt;
+    this.incarnation = recovered.hardState.incarnation ?? 0;
+    this.requiredLogEnd = recovered.hardState.requiredLogEnd;
+    this.suspicion = recovered.hardState.suspicion;
     this.snapshot = recovered.snapshot;
-    // What a snapshot stands for is committed, and the state machine was restored from it.
+    // The snapshot's entries are committed and already applied.
     this.commitIndex = Math.max(this.snapshot.index, Math.min(recovered.commitIndex, this.log.lastIndex));
     this.outbox = new Outbox(this.commitIndex);
-    this.handedToApply = this.snapshot.index;
+    this.applyingIndex = this.snapshot.index;
     this.lastApplied = this.snapshot.index;
     this.nowMs = nowMs;
-    this.rivals = new Rivals(options.electionTimeoutMs.max);
+    this.duplicateIds = new DuplicateIdDetector(options.electionTimeoutMs.max);
   }
 
   get id(): NodeId {
     return this.options.id;
   }
 
-  /** The configuration that counts. */
+  /** The configuration in effect. */
   get configuration(): Configuration {
     return this.rules.configurationInForce(
       this.configurations.newest,
@@ -134,12 +131,12 @@ export class ServerState {
     return this.configurations.committed(this.commitIndex);
   }
 
-  /** All who may vote, this server among them if it may. */
+  /** All voters, including this server if it is one. */
   get voters(): readonly NodeId[] {
-    // This is read several times for each answer of a follower, and hardly ever changes.
+    // Cached, because it is read several times per response and rarely changes.
     const { configuration } = this;
     if (this.#voters.of !== configuration) {
-      this.#voters = { of: configuration, ids: votersOf(configuration) };
+      this.#voters = { of: configuration, ids: voterIds(configuration) };
     }
     return this.#voters.ids;
   }
@@ -148,21 +145,21 @@ export class ServerState {
     return this.isCounted(this.id);
   }
 
-  /** Whether the votes and answers of `node` count. */
+  /** Whether `node` counts towards a quorum. */
   isCounted(node: NodeId): boolean {
-    return this.rules.counts(memberOf(this.configuration, node)?.role);
+    return this.rules.countsTowardsQuorum(findMember(this.configuration, node)?.role);
   }
 
   /**
-   * Whether the log has the configuration by which this server would count votes, and with it the entry of its own
-   * life. A server that has just begun a new life was told who the members are, and forgets that when it stops. Its log
-   * may be so old that it would count earlier lives of others. If the log has a later life of this server, its own
-   * vote would be that of an earlier life.
+   * Whether the log contains the configuration in effect, and that configuration has this server's
+   * incarnation. A newly admitted server holds it only in memory, and after a restart its old log could count
+   * superseded incarnations of peers. If the log has a later incarnation of this server, its own vote is
+   * superseded.
    */
-  get knowsLives(): boolean {
-    const { configurations: { newest }, log, life, id } = this;
+  get hasCurrentIncarnations(): boolean {
+    const { configurations: { newest }, log, incarnation, id } = this;
     const isInLog = newest.index <= log.base.index || log.termAt(newest.index) === newest.term;
-    return isInLog && life === (memberOf(newest, id)?.life ?? life);
+    return isInLog && incarnation === (findMember(newest, id)?.incarnation ?? incarnation);
   }
 
   get quorum(): number {
@@ -178,65 +175,63 @@ export class ServerState {
     return { lastLogIndex: this.log.lastIndex, lastLogTerm: this.log.lastTerm };
   }
 
-  /** The end that a candidate's log must reach to get this server's vote: its own end, or one that this server owes. */
-  get neededEnd(): LogEnd {
-    const { owedEnd, logEnd } = this;
-    if (owedEnd === undefined || !this.isInDebt) return logEnd;
-    return { lastLogIndex: owedEnd.index, lastLogTerm: owedEnd.term };
+  /** The position that a candidate's log must reach to get this server's vote. */
+  get minCandidateLogEnd(): LogEnd {
+    const { requiredLogEnd, logEnd } = this;
+    if (requiredLogEnd === undefined || !this.lacksRequiredEntries) return logEnd;
+    return { lastLogIndex: requiredLogEnd.index, lastLogTerm: requiredLogEnd.term };
   }
 
-  /** Whether its log ends before the end that it owes: then it must not lead. */
-  get isInDebt(): boolean {
-    return this.owedEnd !== undefined &&
-      isNewer(this.owedEnd, { index: this.log.lastIndex, term: this.log.lastTerm });
+  /** Whether the log is behind `requiredLogEnd`, in which case this server must not become leader. */
+  get lacksRequiredEntries(): boolean {
+    return this.requiredLogEnd !== undefined &&
+      isNewer(this.requiredLogEnd, { index: this.log.lastIndex, term: this.log.lastTerm });
   }
 
   /**
-   * Whether there is no term after `currentTerm`, or no entry after the last: nobody can be elected here any more. That
-   * is told once.
+   * Whether the term or log index has reached its maximum, which rules out elections. Emits an event once.
    */
-  isAtEnd(currentTerm = this.currentTerm): boolean {
-    const end = currentTerm >= LAST_NUMBER ? "term" : this.log.lastIndex >= LAST_NUMBER ? "entry" : undefined;
+  isCounterExhausted(currentTerm = this.currentTerm): boolean {
+    const end = currentTerm >= MAX_COUNTER ? "term" : this.log.lastIndex >= MAX_COUNTER ? "entry" : undefined;
     if (end === undefined) return false;
-    if (!this.toldEnds.has(end)) this.outbox.tell({ kind: "atEnd", what: end });
-    this.toldEnds.add(end);
+    if (!this.reportedExhausted.has(end)) this.outbox.emit({ kind: "counterExhausted", what: end });
+    this.reportedExhausted.add(end);
     return true;
   }
 
-  /** Sets term and vote, in memory and on their way to the disk. */
+  /** Updates the term and vote, and queues them for persistence. */
   setHardState(currentTerm: number, votedFor: NodeId): void {
     if (currentTerm === this.currentTerm && votedFor === this.votedFor) return;
-    if (currentTerm !== this.currentTerm) this.heardRound = 0; // another leader counts its own rounds
+    if (currentTerm !== this.currentTerm) this.leaderRound = 0; // rounds restart with each leader
     this.currentTerm = currentTerm;
     this.votedFor = votedFor;
-    if (votedFor !== 0 && this.doubt?.kind === "vouchedFor" && this.doubt.firstVoteTerm === 0) {
-      this.doubt = { kind: "vouchedFor", firstVoteTerm: currentTerm };
+    if (votedFor !== 0 && this.suspicion?.kind === "forcedBootstrap" && this.suspicion.firstVoteTerm === 0) {
+      this.suspicion = { kind: "forcedBootstrap", firstVoteTerm: currentTerm };
     }
     this.#persistHardState();
   }
 
-  /** Writes to the disk that it was put back. Else a restart would make this server whole. */
-  notePutBack(): void {
-    this.doubt = { kind: "putBack" };
+  /** Persists a detected rollback, so that the disk does not appear intact after a restart. */
+  markRolledBack(): void {
+    this.suspicion = { kind: "rolledBack" };
     this.#persistHardState();
   }
 
-  /** Enters `term` without a vote in it, and writes that to the disk even if nothing has changed. */
-  enterTerm(term: number, owedEnd?: LogPosition): void {
+  /** Enters `term` with no vote, and persists the hard state even if it is unchanged. */
+  enterTerm(term: number, requiredLogEnd?: LogPosition): void {
     this.currentTerm = term;
     this.votedFor = 0;
-    this.owedEnd = owedEnd;
+    this.requiredLogEnd = requiredLogEnd;
     this.#persistHardState();
   }
 
-  /** Begins a new life in the term of the leader that has noted it, as a server that voted for this leader. */
-  beginLife(term: number, leader: NodeId, life: number): void {
-    this.life = life;
-    this.owedEnd = undefined;
-    this.doubt = undefined;
-    // Its disk may know of this term or a later one. No server goes back, and a vote that the disk knows stays as it
-    // was. In a later term the server may have forgotten its vote: there it records one for itself, so that nobody else
-    // gets one.
+  /** Starts an incarnation in the admitting leader's term, recording a vote for that leader. */
+  startIncarnation(term: number, leader: NodeId, incarnation: number): void {
+    this.incarnation = incarnation;
+    this.requiredLogEnd = undefined;
+    this.suspicion = undefined;
+    // The disk may already have this term or a later one. Never lower the term or change a recorded vote. In
+    // a later term the vote may have been lost, so vote for self to prevent a second one.
     const known = this.currentTerm < term ? 0 : this.votedFor;
     this.votedFor = known || (this.currentTerm > term ? this.id : leader);
     this.currentTerm = Math.max(this.currentTerm, term);
@@ -244,17 +239,17 @@ export class ServerState {
   }
 
   #persistHardState(): void {
-    const { currentTerm, votedFor, life, owedEnd, doubt } = this;
+    const { currentTerm, votedFor, incarnation, requiredLogEnd, suspicion } = this;
     this.outbox.persistHardState({
       currentTerm,
       votedFor,
-      ...(life === 0 ? {} : { life }),
-      ...(owedEnd === undefined ? {} : { owedEnd }),
-      ...(doubt === undefined ? {} : { doubt }),
+      ...(incarnation === 0 ? {} : { incarnation }),
+      ...(requiredLogEnd === undefined ? {} : { requiredLogEnd }),
+      ...(suspicion === undefined ? {} : { suspicion }),
     });
   }
 
-  /** Appends a configuration to the log of a leader: the present one with these changes. */
+  /** Appends the current configuration with `changes` applied. Leader only. */
   appendMembership(changes: Partial<Membership>): void {
     const index = this.log.lastIndex + 1;
     const { index: _index, term: _term, ...membership } = this.configuration;
@@ -262,36 +257,36 @@ export class ServerState {
     this.appendEntry({ index, term: this.currentTerm, kind: "configuration", data });
   }
 
-  /** Appends an entry, in memory and on its way to the disk. */
+  /** Appends an entry and queues it for persistence. */
   appendEntry(entry: Entry): void {
     this.log.append(entry);
     this.outbox.persistEntry(entry);
     if (!this.configurations.append(entry)) return;
-    this.#tellConfiguration(`entry ${entry.index}`);
+    this.#emitConfiguration(`entry ${entry.index}`);
   }
 
-  /** Removes all entries after `after`, which a leader has contradicted. */
+  /** Removes the entries after `after`, which conflict with the leader's. */
   truncateAfter(after: number): void {
     assertMayTruncate(this, after);
     this.log.truncateAfter(after);
     this.outbox.truncateAfter(after);
     const keeps = ({ index }: Configuration) => this.rules.keepsConfiguration(index, after);
     if (this.configurations.truncate(keeps)) {
-      this.#tellConfiguration("the newer one is gone from the log");
+      this.#emitConfiguration("a newer configuration was truncated");
     }
   }
 
-  /** Takes in a committed configuration that another server has told of. */
+  /** Adopts a committed configuration reported by a peer. */
   advanceConfiguration(configuration: Configuration): void {
     this.configurations.advance(configuration);
-    this.#tellConfiguration("the others have it so");
+    this.#emitConfiguration("reported by peers");
   }
 
-  #tellConfiguration(reason: string): void {
-    this.outbox.tell({ kind: "configuration", configuration: this.configurations.newest, reason });
+  #emitConfiguration(reason: string): void {
+    this.outbox.emit({ kind: "configuration", configuration: this.configurations.newest, reason });
   }
 
-  /** Whether the log contains the last entry that a snapshot stands for. */
+  /** Whether the log contains a snapshot's last included entry. */
   keepsLog({ index, term }: LogPosition): boolean {
     return this.rules.keepsLog(this.log.termAt(index), term);
   }
@@ -307,18 +302,18 @@ export class ServerState {
       this.outbox.resetLog();
       this.configurations.restart(configuration);
     }
-    if (this.configurations.newest.index !== index) this.#tellConfiguration("the snapshot has it so");
+    if (this.configurations.newest.index !== index) this.#emitConfiguration("restored from a snapshot");
     this.log.markDurable(position.index);
-    this.clocks.stampedMs = this.clocks.ranMs;
+    this.clocks.stampedMs = this.clocks.runningMs;
     this.snapshot = position;
     this.commitIndex = Math.max(this.commitIndex, position.index);
-    this.handedToApply = position.index;
+    this.applyingIndex = position.index;
     this.lastApplied = position.index;
   }
 
   /**
-   * Whether to record what is committed though there is nothing else to write. That is due at once if it includes the
-   * membership, which says which cluster this is. Otherwise it is due when nothing has been written for a while.
+   * Whether to persist the commit index with nothing else to write: immediately if it covers a new
+   * configuration, which identifies the cluster, and otherwise after an idle period.
    */
   isCommitDue(): boolean {
     const { recordedCommit } = this.outbox;
@@ -330,20 +325,20 @@ export class ServerState {
       this.nowMs - this.#recorded.sinceMs >= RECORD_COMMIT_AFTER_MS;
   }
 
-  /** Draws a new election timeout, so that split votes are rare and resolve themselves (section 5.2). */
+  /** Randomizes the election timeout, so that split votes are rare and resolve quickly (section 5.2). */
   resetElectionTimer(): void {
     const { min, max } = this.options.electionTimeoutMs;
     this.electionDeadlineMs = this.nowMs + min + this.options.random() * (max - min);
   }
 }
 
-/** A follower that knows no leader yet. */
+/** Returns a follower role with no known leader. */
 export function newFollower(): Role & { name: "follower" } {
-  const reads = { waiting: [], round: 0, asked: [], askedMs: 0, confirmed: [] };
+  const reads = { waiting: [], round: 0, inFlight: [], requestedMs: 0, confirmed: [] };
   return {
     name: "follower",
     leader: 0,
-    heardMs: -Infinity,
+    lastContactMs: -Infinity,
     hasWaited: false,
     contradiction: undefined,
     reads,

@@ -1,167 +1,182 @@
 /**
- * Handing over the leadership (thesis, 3.10): before a node stops, or because an operator wants it.
+ * Leadership transfer (thesis, 3.10), on shutdown or at an operator's request.
  *
- * The leader takes nothing new, waits until its successor has all that it has, and tells the successor to stand at
- * once. The successor stands without asking first. Its request says that the leader wishes it, so that nobody refuses
- * because a leader is alive. If the successor does not lead within an election timeout, the old leader goes on.
+ * The leader stops accepting proposals, waits for the target to catch up and sends it a TimeoutNowRequest.
+ * The target skips PreVote and sets `isTransfer`, so that voters don't reject it with `leaderAlive`. If it is
+ * not elected within an election timeout, the old leader resumes.
  *
  * @module
  */
 import type { LeadershipRequest, TimeoutNowRequest } from "../../packraft/mod.ts";
 import { formatRoleReason } from "./role_reasons.ts";
-import { memberOf } from "./membership/configurations.ts";
-import { isHeard } from "./replication/followers.ts";
+import { findMember } from "./membership/configurations.ts";
+import { isRecentlyActive } from "./replication/followers.ts";
 import { notMember } from "./membership/membership.ts";
 import { broadcastHeartbeat } from "./replication/appends.ts";
 import type { Progress } from "./replication/progress.ts";
 import type { Leader, LeaderTransfer } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import { becomeCandidate, becomeFollower } from "./transitions.ts";
-import type { NodeId, Obstacle, RefusalCode } from "./types.ts";
+import type { NodeId, RejectionCode, RejectionDetail } from "./types.ts";
 
-/** Another node is to lead; 0 for whichever is best. */
+/** Starts a transfer to node `to`, or to the best successor if `to` is 0. */
 export function handleTransfer(state: ServerState, token: number, to: NodeId): void {
   const { role } = state;
-  if (role.name !== "leader") return state.outbox.refuse({ token, reason: "notLeader" });
+  if (role.name !== "leader") return state.outbox.reject({ token, reason: "notLeader" });
   if (to === state.id) return state.outbox.transferred({ token, leader: to });
   const target = to === 0 ? role.transfer?.to ?? bestSuccessor(state, role) : to;
-  const obstacle = obstacleTo(state, role, target);
-  if (obstacle !== undefined) return state.outbox.refuse({ token, ...obstacle });
-  beginTransfer(state, role, target).tokens.push(token);
+  const rejection = checkTransferTarget(state, role, target);
+  if (rejection !== undefined) return state.outbox.reject({ token, ...rejection });
+  startTransfer(state, role, target).tokens.push(token);
 }
 
-/** A follower wants to lead. Nobody waits for an answer: it will be told to stand, or not. */
+/** Starts a transfer to the requesting follower. A rejection is only logged. */
 export function handleLeadershipRequest(
   state: ServerState,
   from: NodeId,
   request: LeadershipRequest,
 ): void {
   const { role } = state;
-  const isForThis = role.name === "leader" && request.term === state.currentTerm;
-  const reason = isForThis ? obstacleTo(state, role, from)?.detail : "this node does not lead that term";
-  if (reason === undefined && role.name === "leader") return void beginTransfer(state, role, from);
-  state.outbox.tellIgnored(from, request.type, reason ?? "");
+  const isLeaderOfTerm = role.name === "leader" && request.term === state.currentTerm;
+  const reason = isLeaderOfTerm
+    ? checkTransferTarget(state, role, from)?.detail
+    : "this node is not the leader of that term";
+  if (reason === undefined && role.name === "leader") return void startTransfer(state, role, from);
+  state.outbox.emitIgnored(from, request.type, reason ?? "");
 }
 
-/** Why `target` cannot take over the leadership. */
-function obstacleTo(
+/** Returns why `target` cannot take over, or undefined if it can. */
+function checkTransferTarget(
   state: ServerState,
   role: Leader,
   target: NodeId,
-): Obstacle & { readonly reason: "badRequest" | "failedPrecondition" } | undefined {
+): RejectionDetail & { readonly reason: "badRequest" | "failedPrecondition" } | undefined {
   const failedPrecondition = (
-    code: RefusalCode,
+    code: RejectionCode,
     detail: string,
   ) => ({ reason: "failedPrecondition", code, detail } as const);
-  if (target === 0) return failedPrecondition("noSuccessor", "no other voter has been heard from");
-  const member = memberOf(state.configuration, target);
+  if (target === 0) return failedPrecondition("noSuccessor", "no other voter is reachable");
+  const member = findMember(state.configuration, target);
   if (member === undefined) {
     return { reason: "badRequest", ...notMember(target, state.configuration.members) };
   }
   if (member.role !== "voter") {
-    return failedPrecondition("learner", `node ${target} is a learner, which cannot lead`);
+    return failedPrecondition("learner", `node ${target} is a learner and cannot become leader`);
   }
-  if (!isHeard(state, role, target)) {
-    return failedPrecondition("silentNode", `node ${target} has not been heard from lately`);
+  if (!isRecentlyActive(state, role, target)) {
+    return failedPrecondition("unreachableNode", `node ${target} has not responded recently`);
   }
   if (role.transfer === undefined || role.transfer.to === target) return undefined;
-  return failedPrecondition("otherTransfer", `it is being handed over to node ${role.transfer.to} already`);
+  return failedPrecondition(
+    "transferInProgress",
+    `a transfer to node ${role.transfer.to} is already in progress`,
+  );
 }
 
-function beginTransfer(state: ServerState, role: Leader, to: NodeId): LeaderTransfer {
+function startTransfer(state: ServerState, role: Leader, to: NodeId): LeaderTransfer {
   role.transfer ??= {
     to,
     deadlineMs: state.nowMs + state.options.electionTimeoutMs.max,
     tokens: [],
     sentMs: -Infinity,
   };
-  state.outbox.tell({ kind: "transferBegun", to });
+  state.outbox.emit({ kind: "transferStarted", to });
   return role.transfer;
 }
 
-/** Tells the successor to stand as soon as it has everything; again with each heartbeat, since messages get lost. */
+/**
+ * Sends TimeoutNow once the target has caught up, and repeats it every heartbeat interval in case it is lost.
+ */
 export function flushTransfer(state: ServerState): void {
   if (state.role.name !== "leader" || state.role.transfer === undefined) return;
   const { transfer, progress } = state.role;
   if (state.nowMs - transfer.sentMs < state.options.heartbeatMs) return;
   const { lastIndex } = state.log;
-  // With less than the leader has, the successor could not win. All entries must be committed, too: then no client that
-  // waits for a write has to ask the successor what became of it.
+  // The target needs the full log to win. Also wait for it to commit, so that no pending write has an unknown
+  // outcome.
   if (progress.get(transfer.to)?.matchIndex !== lastIndex || state.commitIndex !== lastIndex) return;
   transfer.sentMs = state.nowMs;
   state.outbox.send({ to: transfer.to, message: { type: "TimeoutNowRequest", term: state.currentTerm } });
 }
 
-/** Gives up a transfer that takes too long: the leader goes on. */
-export function maybeEndTransfer(state: ServerState, leader: Leader): void {
+/** Aborts a transfer that has timed out. */
+export function maybeAbortTransfer(state: ServerState, leader: Leader): void {
   const { transfer } = leader;
   if (transfer === undefined || state.nowMs < transfer.deadlineMs) return;
   leader.transfer = undefined;
-  const mayYetHappen = transfer.sentMs !== -Infinity;
-  const reason = mayYetHappen
-    ? `node ${transfer.to} was told to stand, and was not elected in time`
+  const mayStillSucceed = transfer.sentMs !== -Infinity;
+  const reason = mayStillSucceed
+    ? `node ${transfer.to} caught up but was not elected in time`
     : `node ${transfer.to} did not catch up in time`;
-  state.outbox.tell({ kind: "transferFailed", to: transfer.to, reason });
+  state.outbox.emit({ kind: "transferFailed", to: transfer.to, reason });
   for (const token of transfer.tokens) {
-    state.outbox.refuse({
+    state.outbox.reject({
       token,
       reason: "failedPrecondition",
-      code: "notInTime",
+      code: "transferTimeout",
       detail: reason,
-      mayYetHappen,
+      mayStillSucceed,
     });
   }
 }
 
-/** Nobody leads after a transfer, as far as this server hears. */
+/** Fails pending transfers when no new leader has appeared. */
 export function failTransfers(state: ServerState): void {
   for (const token of state.transferTokens) {
-    const detail = "it leads no more, and has not heard of another leader since";
-    state.outbox.refuse({
+    const detail = "the leader stepped down, but no new leader is known yet";
+    state.outbox.reject({
       token,
       reason: "failedPrecondition",
-      code: "notInTime",
+      code: "transferTimeout",
       detail,
-      mayYetHappen: true,
+      mayStillSucceed: true,
     });
   }
   state.transferTokens = [];
 }
 
 /**
- * The leader asks this server to stand. Only the leader that it follows may do so. Nobody refuses a candidate that
- * stands on a leader's wish because a leader is alive, so any other node could depose a leader that works.
+ * Starts an election immediately. Only the current leader may request this: a transfer bypasses the
+ * `leaderAlive` check, so any other sender could depose a healthy leader.
  */
 export function handleTimeoutNow(state: ServerState, from: NodeId, request: TimeoutNowRequest): void {
   const isFromLeader = state.role.name === "follower" && request.term === state.currentTerm &&
     state.role.leader === from;
-  const canLead = state.isVoter && !state.isInDebt && state.rules.mayCountBy(state.knowsLives);
-  if (!isFromLeader || !canLead || state.isAtEnd()) {
-    const reason = isFromLeader ? "may not stand" : "that term is over, or its leader is another";
-    return state.outbox.tellIgnored(from, request.type, reason);
+  const canLead = state.isVoter && !state.lacksRequiredEntries &&
+    state.rules.mayCountVotes(state.hasCurrentIncarnations);
+  if (!isFromLeader || !canLead || state.isCounterExhausted()) {
+    const reason = isFromLeader
+      ? "this node is not eligible for election"
+      : "sender is not the current leader";
+    return state.outbox.emitIgnored(from, request.type, reason);
   }
   becomeCandidate(state, formatRoleReason("transfer", from), true);
 }
 
-/** Steps down at once, for good, and lets the best successor stand without waiting for a timeout. */
-export function handOverAndLeave(state: ServerState, leader: Leader, reason: string): void {
-  broadcastHeartbeat(state, leader); // the others learn that it is committed
+/** Steps down after removal, and has the best successor campaign without waiting for a timeout. */
+export function transferAndStepDown(state: ServerState, leader: Leader, reason: string): void {
+  broadcastHeartbeat(state, leader); // propagate the commit index
   const to = bestSuccessor(state, leader);
   if (to !== 0) state.outbox.send({ to, message: { type: "TimeoutNowRequest", term: state.currentTerm } });
   becomeFollower(state, state.currentTerm, 0, reason);
 }
 
-/** The voter with the most of the log among those that answer, or 0. */
+/** Returns the most up-to-date active voter, or 0. */
 function bestSuccessor(state: ServerState, leader: Leader): NodeId {
-  const able = [...leader.progress].filter(([node]) => state.isCounted(node) && isHeard(state, leader, node));
-  const [best] = preferKeptUp(able, state.nowMs - state.options.electionTimeoutMs.max)
+  const eligible = [...leader.progress].filter(([node]) =>
+    state.isCounted(node) && isRecentlyActive(state, leader, node)
+  );
+  const [best] = preferKeptUp(eligible, state.nowMs - state.options.electionTimeoutMs.max)
     .toSorted(([, a], [, b]) => b.matchIndex - a.matchIndex);
   return best?.[0] ?? 0;
 }
 
 type Followers = readonly (readonly [NodeId, Readonly<Progress>])[];
 
-/** Leaves out those with a backlog, unless all have one. Such a leader would answer nobody until it has applied all. */
+/**
+ * Excludes followers with an apply backlog, unless all have one. As leader, they could not serve clients
+ * until it clears.
+ */
 export function preferKeptUp(followers: Followers, sinceMs: number): Followers {
   const keptUp = followers.filter(([, { keptUpMs }]) => keptUpMs >= sinceMs);
   return keptUp.length > 0 ? keptUp : followers;

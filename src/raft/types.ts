@@ -1,200 +1,195 @@
 /**
- * What goes into the abstracted server and what comes out of it: one door in ({@linkcode Input}), one door
- * out ({@linkcode Ready}).
+ * The Raft server's inputs ({@linkcode Input}) and outputs ({@linkcode Ready}).
  *
- * Indexes and terms count from 1 as in the paper; 0 means "none". Times are milliseconds of a monotonic
- * clock. A node id is a whole number from 1; 0 means "no node".
+ * Indexes, terms and node ids start at 1, and 0 means "none". Times are milliseconds on a monotonic clock.
  *
  * @module
  */
 import type {
   Configuration,
+  DiskState,
   Entry,
   InstallSnapshotRequest,
   Member,
   MemberAddress,
   Membership,
   PeerMessage,
-  Recall,
   RejoinRequest,
   RejoinResponse,
   RoleName,
-  TimeStamp,
-  VoteRefusal,
+  Timestamp,
+  VoteRejection,
 } from "../../packraft/mod.ts";
 
 export type {
   Configuration,
+  DiskState,
   Entry,
   InstallSnapshotRequest,
   Member,
   MemberAddress,
   Membership,
   PeerMessage,
-  Recall,
   RejoinRequest,
   RejoinResponse,
   RoleName,
-  TimeStamp,
-  VoteRefusal,
+  Timestamp,
+  VoteRejection,
 };
 
-/** A node's id, from 1. */
+/** A positive integer, or 0 for no node. */
 export type NodeId = number;
 
-/** What must survive a restart besides the log (Figure 2, "persistent state"). */
+/** The state that must survive a restart besides the log (Figure 2, "persistent state"). */
 export interface HardState {
   readonly currentTerm: number;
-  /** The node that got this node's vote in currentTerm, or 0. */
+  /** The candidate voted for in currentTerm, or 0. */
   readonly votedFor: NodeId;
-  /** Which life this is: the index of the entry with which it began. Absent if that was the cluster's own beginning. */
-  readonly life?: number;
+  /** The index of the entry that started this incarnation. Absent for an initial member. */
+  readonly incarnation?: number;
   /**
-   * The files may be older than what the node promised, and another node had this entry. So the node votes for nobody
-   * who lacks it. Absent if that has never been so in this life.
+   * Set after resuming from restored files: a peer's last entry, which this node may have acknowledged and
+   * lost. The node does not vote for candidates that are behind it.
    */
-  readonly owedEnd?: LogPosition;
-  /** Why the node may not be what its files make it seem. A restart must not forget that. */
-  readonly doubt?: Doubt;
+  readonly requiredLogEnd?: LogPosition;
+  readonly suspicion?: Suspicion;
 }
 
-/** What a node knows against its own files. It ends when the others have let the node go on. */
-export type Doubt =
-  /** A leader has found that its disk was put back. It surely lacks something, so its recall is lost. */
-  | { readonly kind: "putBack" }
+/** A persisted reason to distrust files that appear intact. Cleared when the node rejoins. */
+export type Suspicion =
+  /** A leader detected that the disk was rolled back, so its state is `damaged`. */
+  | { readonly kind: "rolledBack" }
   /**
-   * It began on an operator's word that the cluster is new (`bootstrap.ts`). That counts only while its log is empty.
-   * `firstVoteTerm` is 0 until it has voted.
+   * The node bootstrapped without responses from all voters (`bootstrap.ts`). Applies only while its log is
+   * empty. `firstVoteTerm` is 0 until it votes.
    */
-  | { readonly kind: "vouchedFor"; readonly firstVoteTerm: number };
+  | { readonly kind: "forcedBootstrap"; readonly firstVoteTerm: number };
 
-/** A place in the log: an index and the term of the entry there. 0 and 0 for the place before the first. */
+/** An entry's index and term. Both are 0 for the position before the first entry. */
 export interface LogPosition {
   readonly index: number;
   readonly term: number;
 }
 
-/** How the membership of a cluster becomes the data of a log entry, and back (packraft's `encodeMembership`). */
+/** The codec for configuration entries (packraft's `encodeMembership` and `decodeMembership`). */
 export interface MembershipCodec {
   encode(membership: Membership): Uint8Array;
-  /** Throws for bytes that `encode` does not make. */
+  /** Throws on malformed data. */
   decode(data: Uint8Array): Membership;
 }
 
-/** What consensus asks about addresses: it carries them, and does not read them itself. */
+/** Operations on member addresses, which are opaque to Raft. */
 export interface AddressBook {
-  /** The address as text for people. */
-  show(address: MemberAddress): string;
+  format(address: MemberAddress): string;
   isSame(a: MemberAddress, b: MemberAddress): boolean;
-  /** What keeps a node from being found at an address, beside these members; undefined if nothing does. */
-  problemOf(address: MemberAddress, node: NodeId, members: readonly Member[]): Obstacle | undefined;
+  /** Returns why `address` is invalid for `node` or conflicts with one of `members`, or undefined. */
+  validate(address: MemberAddress, node: NodeId, members: readonly Member[]): RejectionDetail | undefined;
 }
 
-/** A change of the members that an operator asks for. A learner becomes a voter by itself. */
+/** A membership change requested by an operator. Learners are promoted automatically. */
 export type MemberChange =
   | { readonly kind: "register"; readonly id: NodeId; readonly address: MemberAddress }
   | { readonly kind: "deregister"; readonly id: NodeId }
   | { readonly kind: "move"; readonly id: NodeId; readonly address: MemberAddress };
 
-/** What recovery found on the disk. */
+/** The state recovered from disk. */
 export interface Recovered {
   readonly hardState: HardState;
-  /** The position that the state machine has already reached: 0 and 0, or the snapshot that it was restored from. */
+  /** The snapshot that the state machine was restored from; index 0 if there is none. */
   readonly snapshot: LogPosition;
-  /** The place right before the first of `entries`: not after the snapshot. */
+  /** The position just before `entries`. Never after `snapshot`. */
   readonly base: LogPosition;
   /** The log after `base`, without gaps. */
   readonly entries: readonly Entry[];
-  /** Entries up to this one were known to be committed; those that the log has are. */
+  /** The persisted commit index. It may exceed the last recovered entry. */
   readonly commitIndex: number;
-  readonly recall: Recall;
+  readonly diskState: DiskState;
 }
 
-/** What there is at the very beginning. */
+/** The state of a newly bootstrapped server. */
 export const NOTHING_RECOVERED: Recovered = {
   hardState: { currentTerm: 0, votedFor: 0 },
   snapshot: { index: 0, term: 0 },
   base: { index: 0, term: 0 },
   entries: [],
   commitIndex: 0,
-  recall: "whole",
+  diskState: "intact",
 };
 
-/** A client's wish, with a token from the replica that comes back with the outcome. */
+/** A command or batch to append. `token` is the replica's correlation id, returned with the outcome. */
 export interface Proposal {
   readonly token: number;
-  /** How many commands `data` has, if it is a batch. */
+  /** The number of commands, if `data` is a batch. */
   readonly count?: number;
   readonly data: Uint8Array;
 }
 
-/** The roles that a person can wish for (`server.ts`). */
-export type WishedRole = "follower" | "candidate" | "leader";
+/** The roles that an operator can request (`server.ts`). */
+export type RequestedRole = "follower" | "candidate" | "leader";
 
-/** What a node says of itself with each message. */
-export interface Speaker {
-  /** In which life it is: without it the message is taken for one of the life that is known here. */
-  readonly life?: number | undefined;
-  /** What its wall clock shows, in ms since 1970. */
+/** Sender metadata from a message's envelope. */
+export interface SenderInfo {
+  /** If absent, the sender is assumed to be the locally known incarnation. */
+  readonly incarnation?: number | undefined;
+  /** The sender's wall clock, as Unix time in ms. */
   readonly wallMs?: number | undefined;
-  /** The feature level that it knows. */
+  /** The feature level that the sender supports. */
   readonly level?: number | undefined;
-  /** The uid of its cluster; empty until it knows that a first configuration is committed. */
+  /** Empty until the sender knows that the first configuration is committed. */
   readonly clusterUid?: string | undefined;
 }
 
-/** All that a server can be told. */
+/** An input to `RaftServer.step`. */
 export type Input =
-  /** A message arrived. The node has checked its cluster and its sender. */
-  | ({ readonly kind: "message"; readonly from: NodeId; readonly message: PeerMessage } & Speaker)
-  /** Clients want these commands in the log, in this order. */
+  /** A peer message. The node has already verified its cluster and sender. */
+  | ({ readonly kind: "message"; readonly from: NodeId; readonly message: PeerMessage } & SenderInfo)
+  /** Appends commands in this order. */
   | { readonly kind: "propose"; readonly proposals: readonly Proposal[] }
-  /** Something is due, and nobody writes: a leader writes down the time. */
+  /** Makes an idle leader log a timestamp, because a state machine deadline is due. */
   | { readonly kind: "logTime" }
   /**
-   * A client wants to read: the token comes back in `Ready.reads` once a read is linearizable. With `isForAny` a
-   * follower asks its leader; without, it refuses.
+   * A linearizable read. `token` appears in `Ready.reads` once it can be served. A follower rejects it unless
+   * `allowFollower` is set.
    */
-  | { readonly kind: "read"; readonly token: number; readonly isForAny?: boolean }
-  /** The first client has begun to watch the state here, or the last has stopped. */
+  | { readonly kind: "read"; readonly token: number; readonly allowFollower?: boolean }
+  /** The node gained its first watcher or lost its last. */
   | { readonly kind: "watched"; readonly isWatched: boolean }
-  /** An operator wants other members: accepted as a proposal is, or refused. */
+  /** Accepted or rejected like a proposal. */
   | { readonly kind: "changeMembers"; readonly token: number; readonly change: MemberChange }
   /**
-   * Another node is to lead: `to`, or for 0 whichever is best. The token comes back when that node leads, or with a
-   * refusal.
+   * Transfers leadership to `to`, or to the best successor if 0. Completes in `Ready.transferred` or
+   * `Ready.rejected`.
    */
   | { readonly kind: "transfer"; readonly token: number; readonly to: NodeId }
-  /** A person wants this server in another role. It does what the protocol allows, or tells why not. */
-  | { readonly kind: "newState"; readonly role: WishedRole }
+  /** An operator's role change request. Emits `roleChangeRejected` if the protocol does not allow it. */
+  | { readonly kind: "newState"; readonly role: RequestedRole }
   /**
-   * Time has passed. One of these may follow any other input; no other input carries a time. Elections go by `nowMs`.
-   * The age of a state goes by `steadyMs`, from a clock that goes on while the process or the machine stands still;
-   * without it, `nowMs` has to come from such a clock. `stoodStillMs` is the part of the time in which this server did
-   * not run, though it had asked to. That part counts as nobody's silence. `wallMs` is the time of day, which may be
-   * wrong.
+   * Advances the clocks; no other input does. May follow any input.
+   *
+   * - `nowMs` drives elections and heartbeats.
+   * - `monotonicMs` drives staleness bounds, and must keep running while the process or host is suspended. It
+   *   defaults to `nowMs`, which must then do the same.
+   * - `stalledMs` is how long this server was overdue to run. It does not count towards timeouts.
+   * - `wallMs` is the wall clock, which may be wrong.
    */
   | {
     readonly kind: "time";
     readonly nowMs: number;
-    readonly steadyMs?: number;
-    readonly stoodStillMs?: number;
+    readonly monotonicMs?: number;
+    readonly stalledMs?: number;
     readonly wallMs?: number | undefined;
   }
   /** All `Ready.persist` up to this sequence are durable. */
   | { readonly kind: "persisted"; readonly sequence: number }
-  /**
-   * The state machine has applied all entries up to this index; the hashes are of its states after the last of them,
-   * one for each entry.
-   */
+  /** Entries up to `upTo` are applied. `stateHashes` has one hash per index, ending at `upTo`. */
   | { readonly kind: "applied"; readonly upTo: number; readonly stateHashes?: readonly number[] }
-  /** A snapshot of the state after this index, which is applied, is durable: the log may begin after it. */
+  /** A snapshot at this applied index is durable, so the log can be compacted. */
   | { readonly kind: "snapshotTaken"; readonly index: number }
   /** Unloaded entries up to this one could not be read from the disk. Their message was not sent. */
   | { readonly kind: "entriesUnreadable"; readonly upTo: number }
-  /** The piece of a snapshot that was to go to `to` could not be read. */
+  /** The snapshot chunk for `to` could not be read. */
   | { readonly kind: "chunkUnreadable"; readonly to: NodeId }
-  /** So far, this many bytes of the snapshot from `from` have arrived. */
+  /** `nextOffset` bytes of the incoming snapshot have been stored. */
   | {
     readonly kind: "chunkStored";
     readonly from: NodeId;
@@ -206,22 +201,22 @@ export type Input =
     readonly kind: "snapshotInstalled";
     readonly from: NodeId;
     readonly position: LogPosition;
-    /** The members as the snapshot has them. */
+    /** The snapshot's configuration. */
     readonly configuration: Configuration;
   };
 
 /**
- * What must become durable, in this order, with one sync at the end: the hard state, then the entries.
- * Entries at indexes that the log already holds replace those and everything after them.
+ * Data to write, followed by a single fsync: first the hard state, then the entries. An entry at an existing
+ * index replaces that entry and all later ones.
  */
 export interface Persist {
-  /** Reported back with `{kind: "persisted"}`. Counts up by one. */
+  /** A consecutive number to report back with `{kind: "persisted"}`. */
   readonly sequence: number;
   readonly hardState: HardState | undefined;
   readonly entries: readonly Entry[];
   /**
-   * Entries up to this one are committed, and all of them are before the entries of this batch. The disk remembers it,
-   * so that a node that starts alone can say what it has. Absent if the disk knows it already.
+   * The commit index, always below the first of `entries`. Persisted so that a node that restarts without a
+   * quorum can rebuild its state. Absent if unchanged.
    */
   readonly commitIndex?: number;
 }
@@ -231,15 +226,15 @@ export interface Outgoing {
   readonly to: NodeId;
   readonly message: PeerMessage;
   /**
-   * Set for an AppendEntriesRequest whose entries are not in memory. The sender reads those after its `prevLogIndex`,
-   * up to this one, from the disk, and puts them in.
+   * Set if an AppendEntriesRequest's entries are not in memory. The caller must load `(prevLogIndex,
+   * unloadedUpTo]` from disk into the message.
    */
   readonly unloadedUpTo?: number;
 }
 
 /**
- * A proposal that is in the leader's log now, a batch from `index` on. It is committed when `index` is, if its term is
- * still `term`.
+ * A proposal appended at `index` (the first index, for a batch). It succeeds if that index commits with
+ * `term`.
  */
 export interface Accepted {
   readonly token: number;
@@ -247,8 +242,8 @@ export interface Accepted {
   readonly term: number;
 }
 
-/** What exactly stands in the way of an operator's wish. */
-export type RefusalCode =
+/** Why an administrative request was rejected. */
+export type RejectionCode =
   | "alreadyMember"
   | "tooManyMembers"
   | "notMember"
@@ -256,58 +251,58 @@ export type RefusalCode =
   | "sameAddress"
   | "badId"
   | "badAddress"
-  /** An address that stands for all interfaces of a machine, where the others need one at which they find the node. */
-  | "everyAddress"
+  /** A wildcard such as 0.0.0.0, which peers cannot connect to. */
+  | "wildcardAddress"
   | "addressTaken"
-  /** A change would leave no majority that answers. */
+  /** The change would leave no active quorum. */
   | "noMajority"
-  /** Another change is under way, or the leader is too new to begin one. */
-  | "changeUnderWay"
-  /** The log has come to its last entry. */
-  | "logAtEnd"
-  /** No server could take over: none is heard from, or not the one that was asked for, or that one is a learner. */
+  /** Another change is pending, or the leader has yet to commit an entry in its term. */
+  | "changeInProgress"
+  /** The log has reached the maximum index. */
+  | "indexExhausted"
+  /** No other voter is active. The next two codes apply to an explicit transfer target. */
   | "noSuccessor"
-  | "silentNode"
+  | "unreachableNode"
   | "learner"
-  /** The leadership is being handed to another. */
-  | "otherTransfer"
-  /** The successor did not come to lead in time. */
-  | "notInTime";
+  /** Leadership is already being transferred to another node. */
+  | "transferInProgress"
+  /** The target was not elected in time. */
+  | "transferTimeout";
 
-/** The same, with a sentence for people. */
-export interface Obstacle {
-  readonly code: RefusalCode;
+/** A rejection code with a human-readable message. */
+export interface RejectionDetail {
+  readonly code: RejectionCode;
   readonly detail: string;
 }
 
-/** A proposal, a read or an operator's wish that this server cannot serve. Nothing was done for it, but see `mayYetHappen`. */
-export interface Refused {
+/** A rejected proposal, read or administrative request. It had no effect, unless `mayStillSucceed` is set. */
+export interface Rejected {
   readonly token: number;
   readonly reason:
     | "notLeader"
     | "leadershipLost"
-    /** The leader is handing over and takes no proposals meanwhile. */
-    | "handingOver"
-    /** The request makes no sense, and asking again will not change that. */
+    /** A leadership transfer is in progress. */
+    | "transferring"
+    /** The request is invalid. Don't retry. */
     | "badRequest"
-    /** It has to wait for something that is under way, and may be asked for again in a moment. */
+    /** Another operation is pending. Retry shortly. */
     | "busy"
-    /** It cannot be done as things stand; somebody has to change that first, or look whether it has changed. */
+    /** The cluster's state must change before a retry can succeed. */
     | "failedPrecondition";
-  /** For the last three, what exactly is in the way; and the same as a sentence. */
-  readonly code?: RefusalCode;
+  /** `code` and `detail` are set for the last three reasons. */
+  readonly code?: RejectionCode;
   readonly detail?: string;
-  /** A transfer may come about all the same: the successor has been told to stand. */
-  readonly mayYetHappen?: boolean;
+  /** Set if a transfer failed after TimeoutNow may have been sent. */
+  readonly mayStillSucceed?: boolean;
 }
 
-/** A transfer that has come about: `leader` leads. */
+/** A completed leadership transfer. */
 export interface Transferred {
   readonly token: number;
   readonly leader: NodeId;
 }
 
-/** A piece of the newest snapshot for a follower, to be sent as an InstallSnapshotRequest. */
+/** A snapshot chunk to read and send as an InstallSnapshotRequest. */
 export interface ChunkToSend {
   readonly to: NodeId;
   /** The leader's term. */
@@ -317,13 +312,13 @@ export interface ChunkToSend {
   readonly offset: number;
 }
 
-/** A piece of a snapshot that the leader sent, to be kept and then reported. */
+/** A received snapshot chunk to store and then report. */
 export interface ChunkToStore {
   readonly from: NodeId;
   readonly request: InstallSnapshotRequest;
 }
 
-/** Something that a person may want to know, with the reason. */
+/** An event for logs, metrics and diagnostics. Some make the node stop. */
 export type RaftEvent =
   | {
     readonly kind: "role";
@@ -334,11 +329,11 @@ export type RaftEvent =
   }
   | { readonly kind: "leader"; readonly term: number; readonly leader: NodeId }
   | {
-    readonly kind: "voteRefused";
+    readonly kind: "voteRejected";
     readonly to: NodeId;
     readonly term: number;
     readonly preVote: boolean;
-    readonly reason: VoteRefusal;
+    readonly reason: VoteRejection;
   }
   | {
     readonly kind: "entriesRejected";
@@ -349,53 +344,50 @@ export type RaftEvent =
   }
   | { readonly kind: "truncated"; readonly after: number; readonly lastLogIndex: number }
   | { readonly kind: "committed"; readonly upTo: number }
-  | { readonly kind: "sendsSnapshot"; readonly to: NodeId; readonly index: number }
+  | { readonly kind: "sendingSnapshot"; readonly to: NodeId; readonly index: number }
   | { readonly kind: "snapshotInstalled"; readonly from: NodeId; readonly index: number }
-  | { readonly kind: "rejoinAsks"; readonly recall: Recall; readonly silent: readonly NodeId[] }
+  | { readonly kind: "rejoinWaiting"; readonly diskState: DiskState; readonly unreachable: readonly NodeId[] }
   | { readonly kind: "rejoined"; readonly term: number }
-  /** It waits for an operator: it is no member, according to the others. */
+  /** Peers don't list this node as a member. It waits for an operator to add it. */
   | { readonly kind: "notRegistered"; readonly members: readonly NodeId[] }
-  /** There is no next term, or no next entry: the numbers have come to their end. */
-  | { readonly kind: "atEnd"; readonly what: "term" | "entry" }
-  /** This server is so far ahead of `by`, which is in `term`, that `by` does not believe it (`range_checks.ts`). */
-  | { readonly kind: "notBelieved"; readonly by: NodeId; readonly term: number; readonly ownTerm: number }
-  /** The cluster has a feature level that this server does not know: it came with that version. */
-  | { readonly kind: "outdatedProgram"; readonly neededVersion: string }
-  /** Other members count from now on, committed or not. */
+  /** The term or log index has reached its maximum. */
+  | { readonly kind: "counterExhausted"; readonly what: "term" | "entry" }
+  /** Node `by`, in `term`, is so far behind that it rejects `ownTerm` (`range_checks.ts`). */
+  | { readonly kind: "termOutOfRange"; readonly by: NodeId; readonly term: number; readonly ownTerm: number }
+  /** The cluster's feature level requires a newer version. */
+  | { readonly kind: "upgradeRequired"; readonly neededVersion: string }
+  /** A new configuration took effect, committed or not. */
   | { readonly kind: "configuration"; readonly configuration: Configuration; readonly reason: string }
-  /** This node is no member any more: the entry at `index` is committed. */
+  /** The committed entry at `index` removed this node. */
   | { readonly kind: "removed"; readonly index: number }
-  /** A person wants it in another role: it asks its leader to let it lead, or keeps its role. */
-  | { readonly kind: "asksToLead"; readonly leader: NodeId }
-  | { readonly kind: "wishRefused"; readonly role: WishedRole; readonly reason: string }
-  | { readonly kind: "transferBegun"; readonly to: NodeId }
+  /** At an operator's request, this node sent a LeadershipRequest. */
+  | { readonly kind: "leadershipRequested"; readonly leader: NodeId }
+  | { readonly kind: "roleChangeRejected"; readonly role: RequestedRole; readonly reason: string }
+  | { readonly kind: "transferStarted"; readonly to: NodeId }
   | { readonly kind: "transferFailed"; readonly to: NodeId; readonly reason: string }
-  /** A replica's state is not the majority's, first after the entry at `index`. */
+  /** The state of `node` differs from the majority's, starting at `index`. */
   | { readonly kind: "diverged"; readonly node: NodeId; readonly index: number }
-  /** The entry at `index` is committed here, but `leader` has another one there, and says so again and again. */
+  /** The leader's log persistently conflicts with the locally committed entry at `index`. */
   | { readonly kind: "contradicted"; readonly leader: NodeId; readonly index: number }
-  /**
-   * Another node says that this one has forgotten something: a later life of it has begun, or it lacks what it
-   * acknowledged.
-   */
-  | { readonly kind: "superseded"; readonly saidBy: NodeId; readonly life: number }
-  /** A follower lacks what it has acknowledged, and is told so. */
+  /** A peer reports that this node has a later incarnation or has lost acknowledged entries. */
+  | { readonly kind: "superseded"; readonly reportedBy: NodeId; readonly incarnation: number }
+  /** A follower has lost acknowledged entries and was sent an IncarnationNotice. */
   | {
-    readonly kind: "forgetful";
+    readonly kind: "followerLostEntries";
     readonly node: NodeId;
     readonly matchIndex: number;
-    readonly lackedIndex: number;
+    readonly missingIndex: number;
   }
-  /** The same node runs elsewhere too, and is alive there. */
-  | { readonly kind: "runsElsewhere"; readonly saidBy: NodeId }
-  /** Its files were copied or put back, and others know more than they hold. */
-  | { readonly kind: "outdated"; readonly by: readonly NodeId[] }
-  /** It knows of no other voter. But other nodes speak to it, which may remember more. */
-  | { readonly kind: "notAlone"; readonly recall: Recall; readonly by: readonly NodeId[] }
-  /** This leader's state differs from that of `by`, and neither is the majority's: nobody can say which is wrong. */
+  /** Another process is running with this node's id. */
+  | { readonly kind: "duplicateNodeId"; readonly reportedBy: NodeId }
+  /** This node's files were restored, and the nodes in `by` have committed entries that no voter has. */
+  | { readonly kind: "restoreOutdated"; readonly by: readonly NodeId[] }
+  /** This node appears to be the only voter, but nodes that may have newer data are contacting it. */
+  | { readonly kind: "unknownPeers"; readonly diskState: DiskState; readonly by: readonly NodeId[] }
+  /** The leader's state differs from that of `by`, and no majority shows which is correct. */
   | { readonly kind: "disputed"; readonly by: readonly NodeId[]; readonly index: number }
-  /** Too few nodes remember enough: this one can never be sure of what it promised. */
-  | { readonly kind: "rejoinImpossible"; readonly recall: Recall; readonly without: readonly NodeId[] }
+  /** Too few nodes have a usable log to form a quorum, so this node cannot rejoin. */
+  | { readonly kind: "rejoinImpossible"; readonly diskState: DiskState; readonly without: readonly NodeId[] }
   | {
     readonly kind: "ignored";
     readonly from: NodeId;
@@ -404,20 +396,20 @@ export type RaftEvent =
   };
 
 /**
- * All that is now to be done, and nothing that must wait: a message, an answer or a commit that depends on
- * durability is not in here before `{kind: "persisted"}` has told the server that it is durable.
+ * The work that is safe to do now. Anything that depends on durability is withheld until `{kind:
+ * "persisted"}`.
  */
 export interface Ready {
-  /** Messages that may leave at once. Send them first: the followers work while this disk does. */
+  /** Send these first, so that followers write in parallel with the local disk. */
   readonly messages: readonly Outgoing[];
-  /** To be made durable, then reported. */
+  /** Write and fsync this, then report it with `{kind: "persisted"}`. */
   readonly persist: Persist | undefined;
   /** Committed entries, to be applied in order, then reported with `{kind: "applied"}`. */
   readonly committed: readonly Entry[];
   readonly accepted: readonly Accepted[];
-  /** Tokens of reads that may be answered from the state machine as it is once `committed` is applied. */
+  /** Tokens of reads that can be served once `committed` is applied. */
   readonly reads: readonly number[];
-  readonly refused: readonly Refused[];
+  readonly rejected: readonly Rejected[];
   readonly transferred: readonly Transferred[];
   readonly chunksToSend: readonly ChunkToSend[];
   readonly chunksToStore: readonly ChunkToStore[];

@@ -1,52 +1,50 @@
 /**
- * What can be seen of a server from outside.
+ * A read-only view of a server's state, for the replica, diagnostics and the simulator.
  *
  * @module
  */
-import { ageMsOf, isOutOfTouch } from "./time/staleness.ts";
+import { isOutOfSync, stalenessMs } from "./time/staleness.ts";
 import type { RaftLog } from "./log/log.ts";
 import type { Progress } from "./replication/progress.ts";
 import type { Role } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { Configuration, LogPosition, NodeId, RoleName } from "./types.ts";
 
-/** What can be seen of a server from outside. */
 export interface RaftView {
   readonly id: NodeId;
   readonly role: RoleName;
   readonly currentTerm: number;
   readonly votedFor: NodeId;
-  /** The leader that this server knows, itself included, or 0. */
+  /** The current leader, possibly this server, or 0 if unknown. */
   readonly leader: NodeId;
   readonly lastLogIndex: number;
   readonly commitIndex: number;
   readonly lastApplied: number;
   /** The newest snapshot; index 0 if there is none. */
   readonly snapshot: LogPosition;
-  /** Which life of the node this is (`incarnations.ts`). */
-  readonly life: number;
+  /** See `incarnations.ts`. */
+  readonly incarnation: number;
   readonly log: Pick<
     RaftLog,
     "base" | "termAt" | "entryAt" | "slice" | "lastIndex" | "durableIndex" | "loadedAfter" | "spanOfBytes"
   >;
-  /** The members, committed or not; and as far as that is known to be committed. */
+  /** The latest configuration, committed or not. */
   readonly configuration: Configuration;
   readonly committedConfiguration: Configuration;
-  /** A leader's followers. */
+  /** Set only on the leader. */
   readonly progress: ReadonlyMap<NodeId, Readonly<Progress>> | undefined;
-  /** All that the role consists of. */
-  readonly part: Readonly<Role>;
-  /** How old the state may be: all writes that were answered before are in it. Undefined if that cannot be told. */
+  readonly roleState: Readonly<Role>;
+  /** The staleness bound, or undefined if unknown (`staleness.ts`). */
   readonly ageMs: number | undefined;
-  /** Whether the state is so old that the others may have gone on without this server. */
-  readonly isOutOfTouch: boolean;
-  /** The longest election timeout. */
+  /** Whether the state is so stale that this server may be partitioned from the cluster. */
+  readonly isOutOfSync: boolean;
+  /** The maximum election timeout. */
   readonly electionTimeoutMs: number;
-  /** The server's own time, for comparison with the times in here. */
+  /** The server's logical clock, which the other times in this view are relative to. */
   readonly nowMs: number;
 }
 
-export function viewOf(state: ServerState): RaftView {
+export function createView(state: ServerState): RaftView {
   const { role } = state;
   return {
     id: state.id,
@@ -58,14 +56,14 @@ export function viewOf(state: ServerState): RaftView {
     commitIndex: state.commitIndex,
     lastApplied: state.lastApplied,
     snapshot: state.snapshot,
-    life: state.life,
+    incarnation: state.incarnation,
     log: state.log,
     configuration: state.configuration,
     committedConfiguration: state.committedConfiguration,
     progress: role.name === "leader" ? role.progress : undefined,
-    part: role,
-    ageMs: ageMsOf(state),
-    isOutOfTouch: isOutOfTouch(state),
+    roleState: role,
+    ageMs: stalenessMs(state),
+    isOutOfSync: isOutOfSync(state),
     electionTimeoutMs: state.options.electionTimeoutMs.max,
     nowMs: state.nowMs,
   };

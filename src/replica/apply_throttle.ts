@@ -1,74 +1,82 @@
 /**
- * How many commands the state machine can apply in one go. Meanwhile the node hears nobody, so 512 commands of a
- * millisecond each would cost a leader its leadership, and the next one too.
+ * Adapts the batch size to the speed of the state machine. Applying blocks the event loop, so 512 commands of
+ * 1 ms each would depose the leader, and then its successor.
  *
- * It limits the batches that a leader makes, because a batch is applied whole. Between two batches it says whether the
- * flush goes on.
+ * A batch is applied as a whole, so the throttle limits the batches that a leader creates. Between batches,
+ * it decides whether the flush continues.
  *
  * @module
  */
 import { MAX_COMMITTED } from "../raft/mod.ts";
 
-const AIMED_MS = 10;
-/** A batch that took this long is followed by a rest. After every full batch, rests would cost a seventh of the writes. */
-const OVERLONG_MS = 1.5 * AIMED_MS;
-/** The count changes by these factors at most. One slow go may have been a pause of the process. */
-const MOST_SHRINKING = 8;
-const MOST_GROWTH = 2;
-/** Even a turn that is long already applies one go, for up to this time. Else it would log faster than it applies. */
-const LEAST_MS = 3;
-/** This many entries take some ten milliseconds, where no clock is asked. Then other inputs have their turn. */
+const TARGET_BATCH_MS = 10;
+/**
+ * Yield after a batch that takes this long. Yielding after every full batch would cost a seventh of the
+ * throughput.
+ */
+const SLOW_BATCH_MS = 1.5 * TARGET_BATCH_MS;
+/** Bounds each adjustment, because one slow batch may just be a process pause. */
+const MAX_SHRINK_FACTOR = 8;
+const MAX_GROWTH_FACTOR = 2;
+/**
+ * Even a long iteration applies up to one batch for this long; otherwise appending would outpace applying.
+ */
+const MIN_APPLY_MS = 3;
+/** Roughly 10 ms of work. Bounds a flush when no clock is available. */
 const MAX_APPLIED_PER_FLUSH = 4_096;
 
-export class ApplyPace {
+export class ApplyThrottle {
   readonly #maxCount: number;
   #count: number;
   #flushedCommitIndex = 0;
-  /** The present flush: where its first go ends, where it ends at the latest, and for how long it has applied. */
-  #goUpTo = 0;
+  /** The index that the current flush may reach even in a long iteration. */
+  #guaranteedUpTo = 0;
   #flushUpTo = 0;
   #appliedMs = 0;
-  #needsRest = false;
+  #shouldYield = false;
 
-  /** @param maxCount what a quick machine gets */
+  /** @param maxCount the batch size for a fast state machine */
   constructor(maxCount = MAX_COMMITTED) {
     this.#count = this.#maxCount = maxCount;
   }
 
-  /** The most commands in one go. */
+  /** The current limit on commands per batch. */
   get count(): number {
     return this.#count;
   }
 
-  get needsRest(): boolean {
-    return this.#needsRest;
+  get shouldYield(): boolean {
+    return this.#shouldYield;
   }
 
   beginFlush(lastApplied: number, commitIndex: number): void {
-    // At least as many as have come: behind a slow disk few turns bring many, and the state would lag ever more.
+    // Allow at least the newly committed entries. With a slow disk, iterations are few and large, and a fixed
+    // limit would let the apply lag grow without bound.
     const newCount = Math.max(0, commitIndex - this.#flushedCommitIndex);
-    this.#goUpTo = lastApplied + this.#count;
+    this.#guaranteedUpTo = lastApplied + this.#count;
     this.#flushUpTo = lastApplied + newCount + MAX_APPLIED_PER_FLUSH;
     this.#appliedMs = 0;
-    this.#needsRest = false;
+    this.#shouldYield = false;
   }
 
-  /** Whether the present flush applies another batch. */
-  mayGoOn(lastApplied: number, isTurnLong: () => boolean): boolean {
-    if (lastApplied < this.#goUpTo && this.#appliedMs < LEAST_MS) return true;
-    return lastApplied < this.#flushUpTo && !isTurnLong();
+  /** Whether the current flush may apply another batch. */
+  mayContinue(lastApplied: number, isIterationLong: () => boolean): boolean {
+    if (lastApplied < this.#guaranteedUpTo && this.#appliedMs < MIN_APPLY_MS) return true;
+    return lastApplied < this.#flushUpTo && !isIterationLong();
   }
 
   endFlush(commitIndex: number): void {
     this.#flushedCommitIndex = commitIndex;
   }
 
-  /** The machine has carried out `count` commands. Retries do not count: they are quick, and come after each election. */
-  note(count: number, tookMs: number): void {
-    this.#appliedMs += tookMs;
-    this.#needsRest ||= tookMs > OVERLONG_MS;
+  /**
+   * `count` excludes deduplicated retries, which are cheap and would skew the estimate after each election.
+   */
+  recordBatch(count: number, durationMs: number): void {
+    this.#appliedMs += durationMs;
+    this.#shouldYield ||= durationMs > SLOW_BATCH_MS;
     if (count === 0) return;
-    const fitting = Math.max(count * AIMED_MS / tookMs, this.#count / MOST_SHRINKING, 1);
-    this.#count = Math.floor(Math.min(fitting, this.#count * MOST_GROWTH, this.#maxCount));
+    const idealCount = Math.max(count * TARGET_BATCH_MS / durationMs, this.#count / MAX_SHRINK_FACTOR, 1);
+    this.#count = Math.floor(Math.min(idealCount, this.#count * MAX_GROWTH_FACTOR, this.#maxCount));
   }
 }

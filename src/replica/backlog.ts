@@ -1,13 +1,14 @@
 /**
- * The committed entries that a follower has yet to apply. They wait in memory.
+ * Backpressure for a follower's committed but unapplied entries, which are held in memory.
  *
- * Writers wait for a leader that is behind, but nobody waits for what a follower applies. A slow one would log entries
- * faster than it applies them, until its memory is full. So a follower that stays behind applies as much as its last
- * write has brought, and only then writes again. It has fewer syncs to pay for. And it acknowledges later, so the
- * leader's window closes: the rest waits on the leader's disk, until a snapshot lets the follower skip it.
+ * Clients wait for the leader to apply, but nothing waits for a follower, so a slow one would append faster
+ * than it applies until it ran out of memory. A follower that stays behind therefore applies as many bytes as
+ * its last disk write added before it writes again. This saves fsyncs and delays its acknowledgements, which
+ * closes the leader's replication window. The remaining entries stay on the leader's disk until a snapshot
+ * lets the follower skip them.
  *
- * Writers do wait for that acknowledgement if another node is down. So the follower keeps it back for long only while
- * the leader commits without it, or when its memory allows nothing else.
+ * If another node is down, commits depend on those acknowledgements. So the follower delays them for long
+ * only while the leader is committing without it, or when it reaches its memory limit.
  *
  * @module
  */
@@ -15,76 +16,75 @@ import type { Entry, PeerMessage } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
 import { ENTRY_OVERHEAD_BYTES, type NodeId, type RaftView } from "../raft/mod.ts";
 
-/** A backlog that is gone after this much work delays no write, unless it outgrows its limit. */
+/** A backlog that drains within this time delays no disk write, unless it exceeds the memory limit. */
 const BURST_MS = 250;
-/** For how long a write waits if the leader may need it. */
-const NEEDED_MS = 100;
-/** By how much a backlog may grow while the leader commits without this node, on top of what a snapshot would take. */
-const SPARED_BYTES = 32 * 1024 * 1024;
+/** The longest delay of a disk write that the leader may need for its quorum. */
+const MAX_DELAY_MS = 100;
+/** Allowed growth, in addition to the state's size, while the leader is committing without this node. */
+const SOFT_LIMIT_BYTES = 32 * 1024 * 1024;
 /**
- * By how much it may grow at all, on top of twice that. So a node that is suddenly needed can still take the leader's
- * whole log, which grows as long as the state.
+ * The hard limit on growth, in addition to twice the state's size. A node that is suddenly needed for the
+ * quorum can thus accept the leader's whole log, which grows as large as the state.
  */
-const MAX_BYTES = 192 * 1024 * 1024;
+const HARD_LIMIT_BYTES = 192 * 1024 * 1024;
 
 type SizedState = Pick<ReplicatedState, "approximateBytes">;
 
-/** Lives from a flush that leaves entries unapplied to the next that leaves none. Its times are those of applying. */
+/** Exists while flushes leave entries unapplied. All durations count only the time spent applying. */
 export class Backlog {
   readonly #state: SizedState;
-  /** Only growth counts: a node that starts with a long log has that in memory anyway. */
+  /** Only growth counts: a long log recovered at startup is in memory anyway. */
   #grownBytes = 0;
   #unwrittenBytes = 0;
-  /** How much is to be applied before the next write. */
+  /** Bytes to apply before the next disk write. */
   #dueBytes = 0;
   #workedMs = 0;
-  /** For how long the leader may have waited for the next write. */
-  #neededMs = 0;
+  /** How long the leader may have been waiting for the next disk write. */
+  #delayedMs = 0;
   #leaderCommit = 0;
 
   constructor(state: SizedState) {
     this.#state = state;
   }
 
-  /** Whether the next write should wait. */
-  get comesFirst(): boolean {
+  get shouldDelayWrite(): boolean {
     if (this.#dueBytes <= 0) return false;
-    if (this.#grownBytes > MAX_BYTES + 2 * this.#state.approximateBytes) return true;
-    return this.#workedMs >= BURST_MS && this.#neededMs < NEEDED_MS;
+    if (this.#grownBytes > HARD_LIMIT_BYTES + 2 * this.#state.approximateBytes) return true;
+    return this.#workedMs >= BURST_MS && this.#delayedMs < MAX_DELAY_MS;
   }
 
-  noteReceived(entries: readonly Entry[]): void {
-    const bytes = bytesOf(entries);
+  onReceived(entries: readonly Entry[]): void {
+    const bytes = totalBytes(entries);
     this.#grownBytes += bytes;
     this.#unwrittenBytes += bytes;
   }
 
-  /** A write without entries changes nothing. Else each pause of the leader would let another window in. */
-  noteWritten(): void {
+  /** Ignores writes without entries; otherwise each pause by the leader would admit another window. */
+  onWritten(): void {
     if (this.#unwrittenBytes === 0) return;
     this.#dueBytes = this.#unwrittenBytes;
-    this.#unwrittenBytes = this.#neededMs = 0;
+    this.#unwrittenBytes = this.#delayedMs = 0;
   }
 
-  noteApplied(entries: readonly Entry[], tookMs: number): void {
-    const bytes = bytesOf(entries);
+  onApplied(entries: readonly Entry[], durationMs: number): void {
+    const bytes = totalBytes(entries);
     this.#grownBytes = Math.max(0, this.#grownBytes - bytes);
     this.#dueBytes -= bytes;
-    this.#workedMs += tookMs;
-    this.#neededMs += tookMs;
+    this.#workedMs += durationMs;
+    this.#delayedMs += durationMs;
   }
 
-  /** Only the present leader can show that it commits without this node. */
-  noteMessage(from: NodeId, message: PeerMessage, view: Pick<RaftView, "leader" | "currentTerm">): void {
+  /** Detects that the current leader is committing without this node. */
+  onMessage(from: NodeId, message: PeerMessage, view: Pick<RaftView, "leader" | "currentTerm">): void {
     if (message.type !== "AppendEntriesRequest") return;
     if (from !== view.leader || message.term !== view.currentTerm) return;
     const index = message.leaderCommit;
-    const isLarge = this.#grownBytes > SPARED_BYTES + this.#state.approximateBytes;
-    if (index > this.#leaderCommit && isLarge) this.#neededMs = 0;
+    const isLarge = this.#grownBytes > SOFT_LIMIT_BYTES + this.#state.approximateBytes;
+    if (index > this.#leaderCommit && isLarge) this.#delayedMs = 0;
     this.#leaderCommit = index;
   }
 }
 
-function bytesOf(entries: readonly Entry[]): number {
+function totalBytes(entries: readonly Entry[]): number {
   return entries.reduce((sum, { data }) => sum + data.length + ENTRY_OVERHEAD_BYTES, 0);
 }

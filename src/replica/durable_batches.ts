@@ -1,54 +1,52 @@
 /**
- * Brings what Raft has to keep to the disk, in order.
+ * Persists Raft's output in order.
  *
- * A node waits out a full disk, and the other obstacles after which nothing was written. A batch that met one stays
- * here, and the node tries it again. Nothing that depends on it leaves the node meanwhile, because the server is not
- * told that it is durable. So such a node promises nothing, answers reads as long as it leads, and goes on by itself
- * when the obstacle is gone.
+ * A batch that hits a recoverable error, such as a full disk, stays queued and is retried. The Raft core is
+ * not notified until the batch is durable, so no message that depends on it is sent. A blocked node thus
+ * acknowledges nothing, keeps serving reads while it is the leader, and resumes automatically.
  *
  * @module
  */
-import type { WriteObstacle } from "../../packraft/mod.ts";
+import type { WriteBlock } from "../../packraft/mod.ts";
 import type { Persist } from "../raft/mod.ts";
 import { type DurableStorage, StorageBlockedError } from "../storage/mod.ts";
 import type { ReplicaOutput } from "./options.ts";
 
-type DiskOutput = Pick<ReplicaOutput<unknown>, "tell" | "waitForDisk">;
+type DiskOutput = Pick<ReplicaOutput<unknown>, "emit" | "waitForDisk">;
 
-/** How long the disk is left alone after an obstacle. */
 const RETRY_MS = 200;
 
 export class DurableBatches {
   readonly #storage: DurableStorage;
   readonly #output: DiskOutput;
-  #waiting: Persist[] = [];
+  #queue: Persist[] = [];
   #retryMs = -Infinity;
-  #obstacle: WriteObstacle = "none";
+  #writeBlock: WriteBlock = "none";
 
   constructor(storage: DurableStorage, output: DiskOutput) {
     this.#storage = storage;
     this.#output = output;
   }
 
-  /** What the last attempt met. */
-  get obstacle(): WriteObstacle {
-    return this.#obstacle;
+  /** Why the last write was blocked, or "none". */
+  get writeBlock(): WriteBlock {
+    return this.#writeBlock;
   }
 
   get isBlocked(): boolean {
-    return this.#obstacle !== "none";
+    return this.#writeBlock !== "none";
   }
 
-  /** When another attempt is due. */
+  /** The time of the next attempt. */
   get retryMs(): number {
     return this.isBlocked ? this.#retryMs : Infinity;
   }
 
   push(persist: Persist): void {
-    this.#waiting.push(persist);
+    this.#queue.push(persist);
   }
 
-  /** Remembers that entries up to `commitIndex`, which are durable, are committed: the last thing that a node writes. */
+  /** Records the commit index at shutdown. The entries up to it must be durable. */
   recordCommit(commitIndex: number): void {
     if (this.isBlocked || commitIndex === 0) return;
     try {
@@ -58,17 +56,17 @@ export class DurableBatches {
     }
   }
 
-  /** A snapshot has taken the place of the whole log: entries that were to be appended to it are void. */
+  /** Discards queued entries after a snapshot has replaced the whole log. */
   dropEntries(): void {
-    this.#waiting = this.#waiting.map((persist) => ({ ...persist, entries: [] }));
+    this.#queue = this.#queue.map((persist) => ({ ...persist, entries: [] }));
   }
 
   /**
-   * Writes what waits, with one sync for all of it. Returns the sequence up to which all is durable, or undefined if
-   * nothing was written. Throws what the storage throws, except for an obstacle.
+   * Writes all queued batches with one fsync. Returns the last durable sequence, or undefined if nothing was
+   * written. Propagates storage errors other than `StorageBlockedError`.
    */
   write(nowMs: number): number | undefined {
-    if (this.#waiting.length === 0 || (this.isBlocked && nowMs < this.#retryMs)) return undefined;
+    if (this.#queue.length === 0 || (this.isBlocked && nowMs < this.#retryMs)) return undefined;
     const sequence = this.#append(nowMs);
     if (sequence === undefined) return undefined;
     if (this.#output.waitForDisk === undefined) this.#sync();
@@ -81,23 +79,23 @@ export class DurableBatches {
   #append(nowMs: number): number | undefined {
     let count = 0;
     try {
-      for (const persist of this.#waiting) {
+      for (const persist of this.#queue) {
         this.#storage.append(persist);
         count++;
       }
-      this.#meet(undefined);
+      this.#setBlocked(undefined);
     } catch (error) {
       if (!(error instanceof StorageBlockedError)) throw error;
       this.#retryMs = nowMs + RETRY_MS;
-      this.#meet(error);
+      this.#setBlocked(error);
     }
-    return this.#waiting.splice(0, count).at(-1)?.sequence;
+    return this.#queue.splice(0, count).at(-1)?.sequence;
   }
 
-  #meet(blocked: StorageBlockedError | undefined): void {
-    const obstacle = blocked?.obstacle ?? "none";
-    if (obstacle === this.#obstacle) return;
-    this.#obstacle = obstacle;
-    this.#output.tell({ kind: "writeObstacle", obstacle, detail: blocked?.message ?? "" });
+  #setBlocked(blocked: StorageBlockedError | undefined): void {
+    const writeBlock = blocked?.writeBlock ?? "none";
+    if (writeBlock === this.#writeBlock) return;
+    this.#writeBlock = writeBlock;
+    this.#output.emit({ kind: "writeBlock", writeBlock, detail: blocked?.message ?? "" });
   }
 }

@@ -1,5 +1,5 @@
 /**
- * How far a clock is off, in a unit that people can grasp.
+ * Formats clock offsets in a readable unit.
  *
  * @module
  */

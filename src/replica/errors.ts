@@ -1,26 +1,26 @@
 /**
- * What a replica refuses to go on with.
+ * Fatal replica errors.
  *
  * @module
  */
 import { DraftyError } from "../../packraft/mod.ts";
 import type { RaftEvent } from "../raft/mod.ts";
 
-export type ReplicaErrorCode = Divergence["kind"] | "otherMembers";
+export type ReplicaErrorCode = Divergence["kind"] | "memberMismatch";
 
 /**
- * This replica's state is not that of the majority, or not that of the leader. Or it leads, and as many voters
- * contradict its state as agree with it.
+ * This replica's state differs from the majority's or the leader's, or it is the leader and the voters are
+ * evenly split.
  */
 export class DivergedError extends DraftyError {
   override readonly name = "DivergedError";
   override readonly code: Divergence["kind"];
   override readonly fault = "machine";
-  /** The first entry that differs, or the last after which all was the same. */
+  /** The first entry that differs, or the last one at which the states matched. */
   readonly index: number;
 
   constructor(event: Divergence) {
-    super(sentenceOf(event));
+    super(formatDivergence(event));
     this.code = event.kind;
     this.index = event.index;
   }
@@ -28,48 +28,46 @@ export class DivergedError extends DraftyError {
 
 type Divergence = Extract<RaftEvent, { kind: "diverged" | "disputed" | "contradicted" }>;
 
-function sentenceOf(event: Divergence): string {
+function formatDivergence(event: Divergence): string {
   switch (event.kind) {
     case "diverged":
-      return wrongSince(event.index);
+      return formatDiverged(event.index);
     case "disputed":
-      return disputedSince(event.index, event.by);
+      return formatDisputed(event.index, event.by);
     case "contradicted":
-      return contradictedAt(event.index, event.leader);
+      return formatConflict(event.index, event.leader);
   }
 }
 
-/** The configuration and the cluster's own state name different members. */
+/** The configured members differ from those in the cluster's snapshot. */
 export class MembersError extends DraftyError {
   override readonly name = "MembersError";
-  override readonly code = "otherMembers";
+  override readonly code = "memberMismatch";
   override readonly fault = "operator";
   readonly members: readonly number[];
   readonly configured: readonly number[];
 
   constructor(members: readonly number[], configured: readonly number[]) {
     super(
-      `the configuration has nodes ${configured.join(", ")}, and the cluster's snapshot nodes ${
-        members.join(", ")
-      }: ` +
-        "give every node the configuration that the cluster was started with",
+      `member mismatch: the configuration has nodes ${configured.join(", ")}, but the snapshot has nodes ` +
+        `${members.join(", ")}; start every node with the cluster's initial configuration`,
     );
     this.members = members;
     this.configured = configured;
   }
 }
 
-function wrongSince(index: number): string {
-  return `the state of this node differs from the states of a majority since entry ${index}: it must not be read any more`;
+function formatDiverged(index: number): string {
+  return `this node's state diverged from the majority at entry ${index} and must not be read`;
 }
 
-function disputedSince(index: number, nodes: readonly number[]): string {
+function formatDisputed(index: number, nodes: readonly number[]): string {
   const others = `${nodes.length > 1 ? "nodes" : "node"} ${nodes.join(" and ")}`;
-  return `the states of this node and of ${others} differ since entry ${index}, and no majority says which is wrong: ` +
-    "each data directory may have the only good copy";
+  return `this node's state diverged from ${others} at entry ${index}, with no majority on either side; ` +
+    "any of the data directories may hold the only correct copy";
 }
 
-function contradictedAt(index: number, leader: number): string {
-  return `entry ${index} is committed here, and node ${leader}, which leads, has another in its place: the others were ` +
-    "started from older files. Nothing was changed, and this data directory may have the only copy of what they lack";
+function formatConflict(index: number, leader: number): string {
+  return `committed entry ${index} conflicts with the log of the leader, node ${leader}: the other nodes were started ` +
+    "from older data. Nothing was changed; this data directory may hold the only copy of the entries they lack";
 }

@@ -1,9 +1,9 @@
 /**
- * What happens in a replica that a person may want to know: what its server decides, and what it does with its disk.
+ * The events that a replica emits for logs and metrics: Raft decisions and storage activity.
  *
  * @module
  */
-import type { WriteObstacle } from "../../packraft/mod.ts";
+import type { WriteBlock } from "../../packraft/mod.ts";
 import type { ClockJump } from "./clock_jumps.ts";
 import type { NodeId, RaftEvent } from "../raft/mod.ts";
 
@@ -12,11 +12,11 @@ export type ReplicaEvent =
   | ClockJump
   | { readonly kind: "snapshotTaken"; readonly index: number; readonly totalBytes: number }
   | { readonly kind: "snapshotFailed"; readonly reason: string }
-  /** A snapshot that was not what its sender had announced, or for which there is no room. */
-  | { readonly kind: "snapshotRefused"; readonly from: NodeId; readonly reason: string }
-  /** Old entries that a follower lacks could not be read back. */
+  /** A received snapshot failed validation or could not be stored. */
+  | { readonly kind: "snapshotRejected"; readonly from: NodeId; readonly reason: string }
+  /** Old entries that a follower needs could not be read from disk. */
   | { readonly kind: "logUnreadable"; readonly reason: string }
-  /** The snapshot that a follower lacks is damaged. */
+  /** The snapshot that a follower needs is damaged. */
   | { readonly kind: "snapshotUnreadable"; readonly reason: string }
-  /** The node cannot write, and `detail` says why and what to do. With the obstacle "none", it can write again. */
-  | { readonly kind: "writeObstacle"; readonly obstacle: WriteObstacle; readonly detail: string };
+  /** Writes are blocked, or unblocked if the reason is "none". `detail` has the cause and the fix. */
+  | { readonly kind: "writeBlock"; readonly writeBlock: WriteBlock; readonly detail: string };

@@ -1,23 +1,23 @@
 /**
- * Makes a cluster of one node out of what a single directory has, when the majority of its cluster is gone for good
- * (`drafty recover`).
+ * Creates a single-node cluster from one data directory after a permanent loss of quorum (`drafty recover`).
  *
- * Nobody can know what is lost: the other nodes may have held writes that were answered, and that never came here. So
- * this becomes another cluster, and nobody must mix it up with the old one:
- * - it has a uid of its own, so that nodes, directories and clients of the old one are refused;
- * - it goes on {@linkcode SKIPPED_ENTRIES} after the last entry that is known here, which is after all that the old one
- *   can have written unseen. Whoever holds an index as a version or as a token never meets it again with another meaning.
+ * The lost nodes may have held acknowledged writes that never reached this one, so the result must not be
+ * mistaken for the old cluster:
+ * - It gets a new uid, so the old cluster's nodes, directories and clients are rejected.
+ * - Its log resumes {@linkcode SKIPPED_ENTRIES} after the last local entry, beyond anything that the old
+ *   cluster can have written. Versions and fencing tokens are therefore never reused.
  *
- * The new cluster keeps all entries that are here, even if nobody knows whether they were committed: a client may have
- * had its answer for each of them.
+ * All local entries are kept, even those not known to be committed, because any of them may have been
+ * acknowledged.
  *
  * @module
  */
-import { allSinglesOf, type Configuration, RESTORE_VERSION_MARGIN } from "../../packraft/mod.ts";
+import { type Configuration, RESTORE_VERSION_MARGIN, splitBatches } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
 import {
   DataDirectory,
   DataDirectoryError,
+  type DirectoryScan,
   type FileSystem,
   FileSystemError,
   inspectDirectory,
@@ -25,14 +25,13 @@ import {
   LOCK_FILE_NAME,
   NO_POSITION,
   recoverLog,
-  type Survey,
-  surveyDirectory,
+  scanDirectory,
 } from "../storage/mod.ts";
 
-/** More than a cluster writes while one of its nodes does not hear of it. */
+/** More entries than a node can plausibly lag behind its cluster. */
 export const SKIPPED_ENTRIES = RESTORE_VERSION_MARGIN;
 
-/** What a directory has. */
+/** The contents of the surviving node's data directory. */
 export interface Survivor {
   readonly inspection: Inspection;
   readonly clusterId: string;
@@ -41,62 +40,65 @@ export interface Survivor {
 }
 
 /**
- * Reads all that is there into `store`, which is as new, and changes nothing.
+ * Loads the snapshot and all log entries into the empty `store`, without modifying the directory.
  *
- * @throws DataDirectoryError if that is nothing that a node has written
+ * @throws DataDirectoryError if the directory has no readable node data
  */
 export function readSurvivor(fileSystem: FileSystem, path: string, store: ReplicatedState): Survivor {
   const inspection = inspectDirectory(fileSystem, path, store);
   const { owner, entries, damage: [damage] } = inspection;
   if (owner === undefined) {
-    const why = damage === undefined ? "is empty" : `cannot be read (${damage.problem})`;
-    throw new DataDirectoryError(path, `data directory ${path} ${why}: name the directory of another node`);
+    const problem = damage === undefined ? "is empty" : `cannot be read (${damage.problem})`;
+    throw new DataDirectoryError(path, `data directory ${path} ${problem}; specify another node's directory`);
   }
-  for (const entry of allSinglesOf(entries)) if (entry.index > store.lastApplied) store.apply(entry);
+  for (const entry of splitBatches(entries)) if (entry.index > store.lastApplied) store.apply(entry);
   return { inspection, clusterId: owner.clusterId, node: owner.node, store };
 }
 
-/** @throws DataDirectoryError if there is nothing to begin a cluster with */
+/** @throws DataDirectoryError if the directory has no readable entries */
 export function requireEntries({ inspection: { path, lastIndex, damage: [damage] } }: Survivor): void {
   if (lastIndex > 0) return;
-  const why = damage === undefined ? "holds no entry" : "holds no entry that can be read";
-  throw new DataDirectoryError(path, `data directory ${path} ${why}: recover the directory of another node`);
+  const problem = damage === undefined ? "has no entries" : "has no readable entries";
+  throw new DataDirectoryError(
+    path,
+    `data directory ${path} ${problem}; recover from another node's directory`,
+  );
 }
 
-export interface NewBeginning {
-  /** 32 hex digits that no other cluster has. */
+export interface NewClusterOptions {
+  /** 32 hex digits, unique to the new cluster. */
   readonly clusterUid: string;
-  readonly drawId: () => Uint8Array;
-  /** Hears after each page how many bytes are written. */
+  readonly generateId: () => Uint8Array;
+  /** Progress callback, called after each snapshot page. */
   readonly onPage?: (writtenBytes: number) => void;
 }
 
 /**
- * Writes the directory of the new cluster to `path`, durably.
+ * Durably writes the new cluster's data directory to `path`.
  *
- * @returns the index after which it goes on
+ * @returns the index after which the new log starts
  * @throws StorageError
  */
-export function writeNewBeginning(
+export function writeNewCluster(
   fileSystem: FileSystem,
   path: string,
   { inspection, clusterId, node, store }: Survivor,
-  { clusterUid, drawId, onPage }: NewBeginning,
+  { clusterUid, generateId, onPage }: NewClusterOptions,
 ): number {
-  const configuration = aloneIn(store.configuration, node, {
+  const configuration = singleNodeConfiguration(store.configuration, node, {
     index: inspection.lastIndex + SKIPPED_ENTRIES,
     term: inspection.hardState.currentTerm + 1,
     clusterUid,
   });
   const { index, term } = configuration;
   store.continueAfter(configuration);
-  const nothingYet = { machineName: store.machineName, restore: () => {} };
-  const directory = DataDirectory.open(fileSystem, path, { clusterId, node }, { drawId }, nothingYet);
+  const emptyState = { machineName: store.machineName, restore: () => {} };
+  const directory = DataDirectory.open(fileSystem, path, { clusterId, node }, { generateId }, emptyState);
   try {
-    directory.nameCluster(clusterUid);
+    directory.setClusterUid(clusterUid);
     directory.append({
       sequence: 1,
-      hardState: { currentTerm: term, votedFor: 0, life: index },
+      hardState: { currentTerm: term, votedFor: 0, incarnation: index },
       entries: [],
     });
     directory.sync();
@@ -108,7 +110,7 @@ export function writeNewBeginning(
       }
       writer.finish();
     } finally {
-      writer.abort(); // closes its file if the machine or the disk has failed
+      writer.abort(); // closes the file if the state machine or the disk failed
     }
   } finally {
     directory.close();
@@ -117,85 +119,85 @@ export function writeNewBeginning(
 }
 
 /**
- * Puts the directory of the new cluster in the place of the old one, which is kept beside it.
+ * Moves the old data directory to `backupPath` and the new one to `path`.
  *
- * The new directory first gets a name that says that it is whole. A stop between the next two renames leaves nothing in
- * the place of the old one: then {@linkcode finishReplacing} does the rest.
+ * The new directory is first renamed to mark it complete. A crash between the next two renames leaves nothing
+ * at `path`; {@linkcode finishReplacing} recovers from that.
  */
-export function replaceDirectory(fileSystem: FileSystem, path: string, keptAs: string): void {
-  fileSystem.rename(newPathOf(path), wholePathOf(path));
+export function replaceDirectory(fileSystem: FileSystem, path: string, backupPath: string): void {
+  fileSystem.rename(stagingPath(path), completedPath(path));
   fileSystem.syncDirectory(parentOf(path));
   try {
-    fileSystem.rename(path, keptAs);
+    fileSystem.rename(path, backupPath);
   } catch (error) {
     if (!(error instanceof FileSystemError) || error.code !== "badPath") throw error;
-    prepareNewPath(fileSystem, path); // removes the new one, which can never take this place
+    prepareStagingPath(fileSystem, path); // removes the new directory, which cannot be moved into place
     throw new DataDirectoryError(
       path,
-      `data directory ${path} cannot be renamed (${error.detail}), and nothing was changed: ` +
-        "if it is a mount point, copy it elsewhere and recover the copy",
+      `cannot rename data directory ${path} (${error.detail}); nothing was changed. ` +
+        "If it is a mount point, copy it elsewhere and recover the copy",
     );
   }
-  fileSystem.rename(wholePathOf(path), path);
+  fileSystem.rename(completedPath(path), path);
   fileSystem.syncDirectory(parentOf(path));
 }
 
-/** Whether the new directory waits to be put in the place of one that was moved away already. */
+/** Whether {@linkcode replaceDirectory} was interrupted before its last rename. */
 export function isReplacing(fileSystem: FileSystem, path: string): boolean {
-  return fileSystem.kindOf(path) === "nothing" && fileSystem.kindOf(wholePathOf(path)) === "directory";
+  return fileSystem.kindOf(path) === "nothing" && fileSystem.kindOf(completedPath(path)) === "directory";
 }
 
-/** Does the last step if only that one is missing. Returns whether that was so. */
+/** Completes an interrupted replacement. Returns whether there was one. */
 export function finishReplacing(fileSystem: FileSystem, path: string): boolean {
   if (!isReplacing(fileSystem, path)) return false;
-  fileSystem.rename(wholePathOf(path), path);
+  fileSystem.rename(completedPath(path), path);
   fileSystem.syncDirectory(parentOf(path));
   return true;
 }
 
 /**
- * Where the new directory stays until it is whole. Removes what an earlier attempt left: that was made from the same
- * files.
+ * Returns the staging path for the new directory. Removes the leftovers of an earlier attempt, which were
+ * derived from the same files.
  *
- * @throws DataDirectoryError if something else has one of these names
+ * @throws DataDirectoryError if unrelated files occupy a staging path
  */
-export function prepareNewPath(fileSystem: FileSystem, path: string): string {
-  for (const left of [newPathOf(path), wholePathOf(path)]) {
-    if (fileSystem.kindOf(left) === "nothing") continue;
-    const { segments, snapshots, unfinished } = surveyLeftover(fileSystem, left);
+export function prepareStagingPath(fileSystem: FileSystem, path: string): string {
+  for (const leftover of [stagingPath(path), completedPath(path)]) {
+    if (fileSystem.kindOf(leftover) === "nothing") continue;
+    const { segments, snapshots, temporary } = scanLeftover(fileSystem, leftover);
     const files = [...segments, ...snapshots].map((file) => file.path);
-    for (const one of [...files, ...unfinished]) fileSystem.remove(one);
-    const lockPath = `${left}/${LOCK_FILE_NAME}`;
+    for (const file of [...files, ...temporary]) fileSystem.remove(file);
+    const lockPath = `${leftover}/${LOCK_FILE_NAME}`;
     if (fileSystem.kindOf(lockPath) !== "nothing") fileSystem.remove(lockPath);
-    fileSystem.remove(left);
+    fileSystem.remove(leftover);
   }
-  return newPathOf(path);
+  return stagingPath(path);
 }
 
 /**
- * People use such names too, for a backup that they have fetched. An attempt leaves no more than a first segment
- * without entries, and a snapshot beyond the skipped ones.
+ * Guards against deleting an operator's backup that happens to have a staging name. An earlier attempt leaves
+ * at most an empty first segment and a snapshot beyond the skipped entries.
  */
-function surveyLeftover(fileSystem: FileSystem, path: string): Survey {
+function scanLeftover(fileSystem: FileSystem, path: string): DirectoryScan {
   if (fileSystem.kindOf(path) === "directory") {
-    const survey = surveyDirectory(fileSystem, path);
-    const { segments, snapshots, unknown } = survey;
-    const hasItsNames = unknown.length === 0 && segments.every(({ sequence }) => sequence === 1) &&
+    const scan = scanDirectory(fileSystem, path);
+    const { segments, snapshots, unknown } = scan;
+    const hasExpectedFiles = unknown.length === 0 && segments.every(({ sequence }) => sequence === 1) &&
       snapshots.every(({ index }) => index > SKIPPED_ENTRIES);
-    const log = hasItsNames ? recoverLog(fileSystem, path, segments, NO_POSITION, false) : undefined;
-    if (log?.entries.length === 0 && log.damage === undefined) return survey;
+    const log = hasExpectedFiles ? recoverLog(fileSystem, path, segments, NO_POSITION, false) : undefined;
+    if (log?.entries.length === 0 && log.damage === undefined) return scan;
   }
   throw new DataDirectoryError(
     path,
-    `${path} is not what an earlier recovery has left, and a recovery needs that name: move it elsewhere`,
+    `recovery needs the path ${path}, which exists and was not left by an earlier attempt; move it elsewhere`,
   );
 }
 
-function newPathOf(path: string): string {
+function stagingPath(path: string): string {
   return `${path}.recovering`;
 }
 
-function wholePathOf(path: string): string {
+function completedPath(path: string): string {
   return `${path}.recovered`;
 }
 
@@ -204,21 +206,21 @@ function parentOf(path: string): string {
   return end < 0 ? "." : path.slice(0, end) || "/";
 }
 
-/** The node alone, where the log had it. If it did not say where, the node's own configuration does. */
-function aloneIn(
+/** Keeps the node's address from the log. If the log has none, the node's configuration file supplies it. */
+function singleNodeConfiguration(
   old: Configuration | undefined,
   node: number,
-  anew: Pick<Configuration, "index" | "term" | "clusterUid">,
+  base: Pick<Configuration, "index" | "term" | "clusterUid">,
 ): Configuration {
   const self = old?.members.find(({ id }) => id === node);
   return {
-    ...anew,
+    ...base,
     ...(old?.levels === undefined ? {} : { levels: old.levels }),
     hasAddresses: old?.hasAddresses === true && self !== undefined,
     members: [{
       ...(self ?? { id: node, host: "127.0.0.1", peerPort: 0, clientPort: 0 }),
       role: "voter",
-      life: anew.index,
+      incarnation: base.index,
       admission: 0,
     }],
   };

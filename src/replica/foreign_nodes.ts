@@ -1,38 +1,48 @@
 /**
- * Which nodes turn out to belong to another cluster, and whether this node is the one that is in the wrong place.
+ * Detects foreign nodes, which belong to another cluster, and decides whether this node is the misplaced one.
  *
- * Two clusters can have the same name, the same ids and, one after the other, the same addresses: somebody copies a
- * configuration, or puts a directory where another one was. Only the uid that each cluster was born with tells them
- * apart. A message of another cluster changes nothing here. Its sender is told so, because nobody else would tell it.
+ * After a configuration is copied or a data directory is swapped, two clusters can share a name, node ids and
+ * addresses, and differ only in their uid. A node that runs a different state machine is also foreign,
+ * because it would derive a different state from the same log. Foreign messages are dropped, and the sender
+ * is notified because it has no other way to find out.
  *
- * A node that runs another state machine is a stranger too: it would make another state of the same log.
+ * Each side then sees the other as foreign. A node that has a quorum keeps running. A node that finds foreign
+ * nodes in place of a majority of its voters exits. In an even split, both sides report the conflict and keep
+ * running.
  *
- * Then both sides see a stranger. A node that has a majority of its own cluster goes on. A node is in the wrong place
- * if it finds strangers at the addresses of most of its own voters. Then it ends. Where it is half against half, nobody
- * can tell who is wrong: both sides refuse each other, say so, and stay.
- *
- * Only strangers that have spoken lately count. Followers say nothing to each other, so a node does not learn that a
- * member has its address back. Else a stranger of last year and one of today would end a node that the cluster needs.
+ * Only recent contact counts. Followers don't exchange messages, so a node may never learn that a member has
+ * its address back, and two unrelated incidents could otherwise add up and stop a healthy node.
  *
  * @module
  */
-import { KEY_VALUE_NAME, machineNameIn, type PeerEnvelope, type PeerMessage } from "../../packraft/mod.ts";
+import {
+  decodeMachineName,
+  KEY_VALUE_NAME,
+  type PeerEnvelope,
+  type PeerMessage,
+} from "../../packraft/mod.ts";
 
-/** How often this node tells strangers that they belong to another cluster. */
-const TELL_EVERY_MS = 100;
+const NOTICE_INTERVAL_MS = 100;
 
-/** A node without a leader asks all voters in each election timeout. One of their answers may get lost. */
-const TIMEOUTS_REMEMBERED = 2;
+/**
+ * A leaderless node contacts all voters once per election timeout. Two timeouts tolerate one lost response.
+ */
+const RETENTION_TIMEOUTS = 2;
 
-/** For how long a stranger counts after its last message. */
-export function strangerMemoryMs(electionTimeoutMs: { readonly max: number }): number {
-  return TIMEOUTS_REMEMBERED * electionTimeoutMs.max;
+/** How long a foreign node counts after its last message. */
+export function foreignNodeRetentionMs(electionTimeoutMs: { readonly max: number }): number {
+  return RETENTION_TIMEOUTS * electionTimeoutMs.max;
 }
 
-/** The message for a stranger. All that the stranger needs to learn is in the envelope. */
-export const STRANGER_NOTICE = { type: "LifeNotice", term: 0, life: 0, hasForgotten: false } as const;
+/** Sent to a foreign node. Only the envelope matters, which identifies this cluster. */
+export const FOREIGN_NODE_NOTICE = {
+  type: "IncarnationNotice",
+  term: 0,
+  incarnation: 0,
+  hasLostEntries: false,
+} as const;
 
-/** A cluster by its name and its uid, which is empty while it is not known. */
+/** The uid is empty until it is known. */
 export type Cluster = Pick<PeerEnvelope, "clusterId" | "clusterUid">;
 
 export function isSameCluster(a: Cluster, b: Cluster): boolean {
@@ -40,55 +50,55 @@ export function isSameCluster(a: Cluster, b: Cluster): boolean {
     (a.clusterUid === b.clusterUid || a.clusterUid === "" || b.clusterUid === "");
 }
 
-/** The name of the state machine that the sender runs. Nodes of the key-value store save the bytes. */
-export function machineOf({ headers }: Pick<PeerEnvelope, "headers">): string {
-  return (headers && machineNameIn(headers)) ?? KEY_VALUE_NAME;
+/** The sender's state machine. Key-value nodes omit the header to save bytes. */
+export function senderMachineName({ headers }: Pick<PeerEnvelope, "headers">): string {
+  return (headers && decodeMachineName(headers)) ?? KEY_VALUE_NAME;
 }
 
 /** `cluster "drafty" (uid 0f…)`. */
-export function nameOfCluster({ clusterId, clusterUid }: Cluster): string {
+export function formatClusterName({ clusterId, clusterUid }: Cluster): string {
   if (clusterId === "") return `the cluster with uid ${clusterUid}`;
   return clusterUid === "" ? `cluster "${clusterId}"` : `cluster "${clusterId}" (uid ${clusterUid})`;
 }
 
-/** What is known of the members of this node's own cluster. */
 export interface OwnCluster {
   readonly voters: readonly number[];
-  /** Whether it leads, or follows a leader. */
+  /** Whether this node is the leader or follows one. */
   readonly hasLeader: boolean;
 }
 
-export class Strangers {
-  readonly #memoryMs: number;
-  /** When a stranger last spoke, by the node id that it claimed. */
-  readonly #heardMs = new Map<number, number>();
-  #toldMs = -Infinity;
+export class ForeignNodes {
+  readonly #retentionMs: number;
+  /** Keyed by the id that the foreign node claimed. */
+  readonly #lastContactMs = new Map<number, number>();
+  #lastNoticeMs = -Infinity;
 
-  constructor(memoryMs: number) {
-    this.#memoryMs = memoryMs;
+  constructor(retentionMs: number) {
+    this.#retentionMs = retentionMs;
   }
 
-  /** A node of this cluster speaks: there is no stranger in its place any more. */
-  heardOwn(node: number): void {
-    if (this.#heardMs.size > 0) this.#heardMs.delete(node);
-  }
-
-  /** Somebody speaks as `node` of another cluster. Returns whether this node is the one in the wrong place. */
-  heardStranger(node: number, { voters, hasLeader }: OwnCluster, nowMs: number): boolean {
-    // Anyone may claim to be anybody: only members are counted.
-    if (!voters.includes(node)) return false;
-    this.#heardMs.set(node, nowMs);
-    const taken = voters.filter((voter) => nowMs - (this.#heardMs.get(voter) ?? -Infinity) <= this.#memoryMs);
-    return !hasLeader && 2 * taken.length > voters.length;
+  /** A message from the real member shows that no foreign node is in its place. */
+  recordMember(node: number): void {
+    if (this.#lastContactMs.size > 0) this.#lastContactMs.delete(node);
   }
 
   /**
-   * Whether to tell the sender of this message now. Not too often; and never in answer to a notice, or two nodes would
-   * go on for ever.
+   * Records a foreign message that claims to be from `node`. Returns whether this node is the misplaced one.
    */
-  mayTell({ type }: PeerMessage, nowMs: number): boolean {
-    if (type === STRANGER_NOTICE.type || nowMs - this.#toldMs < TELL_EVERY_MS) return false;
-    this.#toldMs = nowMs;
+  recordForeign(node: number, { voters, hasLeader }: OwnCluster, nowMs: number): boolean {
+    // Ids can be spoofed, so track only those of voters.
+    if (!voters.includes(node)) return false;
+    this.#lastContactMs.set(node, nowMs);
+    const foreign = voters.filter((voter) =>
+      nowMs - (this.#lastContactMs.get(voter) ?? -Infinity) <= this.#retentionMs
+    );
+    return !hasLeader && 2 * foreign.length > voters.length;
+  }
+
+  /** Rate-limits notices. Never replies to a notice, which would loop forever. */
+  shouldNotify({ type }: PeerMessage, nowMs: number): boolean {
+    if (type === FOREIGN_NODE_NOTICE.type || nowMs - this.#lastNoticeMs < NOTICE_INTERVAL_MS) return false;
+    this.#lastNoticeMs = nowMs;
     return true;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * One node without its platform.
+ * The platform-independent part of a node: Raft, storage and the state machine, wired together.
  *
  * @module
  */
@@ -9,26 +9,26 @@ export { DivergedError, MembersError, type ReplicaErrorCode } from "./errors.ts"
 export type { ReplicaEvent } from "./events.ts";
 export {
   type Cluster,
+  FOREIGN_NODE_NOTICE,
+  foreignNodeRetentionMs,
+  ForeignNodes,
+  formatClusterName,
   isSameCluster,
-  machineOf,
-  nameOfCluster,
-  STRANGER_NOTICE,
-  strangerMemoryMs,
-  Strangers,
+  senderMachineName,
 } from "./foreign_nodes.ts";
-export type { NewsStream } from "./requests/watch_stream.ts";
-export type { WaitingRequest } from "./requests/pending_writes.ts";
-export { type HostFacts, NO_HOST, nodeList, notFromHere, notUnderstood } from "./requests/responses.ts";
+export type { WatchStream } from "./requests/watch_stream.ts";
+export type { PendingRequestInfo } from "./requests/pending_writes.ts";
+export { type HostInfo, invalidCommand, NO_HOST, nodeList, notLocal } from "./requests/responses.ts";
 export {
   finishReplacing,
   isReplacing,
-  prepareNewPath,
+  prepareStagingPath,
   readSurvivor,
   replaceDirectory,
   requireEntries,
   type Survivor,
-  writeNewBeginning,
+  writeNewCluster,
 } from "./force_new_cluster.ts";
-export { startOf } from "./requests/truncate.ts";
+export { truncateUtf8 } from "./requests/truncate.ts";
 export { formatClockJump } from "./clock_jumps.ts";
 export { formatDuration } from "./durations.ts";

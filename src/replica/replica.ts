@@ -1,32 +1,32 @@
 /**
- * One node without its platform: the abstracted server, the log and the state machine, joined by the loop that the
- * server's contract asks for (`src/raft/server.ts`). A node runs it over sockets, files and timers; the
- * simulator runs the very same code over a world of its own, so that what is proved there holds here.
+ * Drives the Raft core (`src/raft/server.ts`) and connects it to storage and the state machine. The code is
+ * platform-independent: a node runs it with real sockets, files and timers, and the simulator runs it with
+ * simulated ones.
  *
- * How one `put` goes through a leader:
+ * The path of a `put` through the leader:
  *
- * 1. {@linkcode Replica.request} takes the request and proposes its command;
- * 2. {@linkcode Replica.flush} sends it to the followers, writes and syncs it, and tells the server so;
- * 3. {@linkcode Replica.receive} takes a follower's acknowledgement; the entry is committed;
+ * 1. {@linkcode Replica.request} queues the command.
+ * 2. {@linkcode Replica.flush} proposes it, sends it to the followers and persists it.
+ * 3. {@linkcode Replica.receive} handles a follower's acknowledgement, which commits the entry.
  * 4. `flush` applies it, and `WriteRequests.applied` passes the result to {@linkcode ReplicaOutput.respond}.
  *
- * {@linkcode Replica.work} does long work that is not urgent (a snapshot) in slices.
+ * {@linkcode Replica.work} runs background work (snapshots) in time slices.
  *
  * @module
  */
 import {
   type ClientRequest,
   type ClientResponseOf,
-  encodeTimeStamp,
+  encodeTimestamp,
   type Entry,
   type PeerMessage,
 } from "../../packraft/mod.ts";
 import {
   type ChunkToStore,
   type Configuration,
+  findMember,
   type LogPosition,
   type MemberAddress,
-  memberOf,
   type NodeId,
   type Outgoing,
   preferKeptUp,
@@ -34,112 +34,109 @@ import {
   RaftServer,
   type RaftView,
   type Ready,
-  type Speaker,
-  type WishedRole,
+  type RequestedRole,
+  type SenderInfo,
   withAddresses,
 } from "../raft/mod.ts";
-import { OutdatedProgramError, type ReplicatedState } from "../state_machine/mod.ts";
+import { type ReplicatedState, UpgradeRequiredError } from "../state_machine/mod.ts";
 import type { DurableStorage, EntriesRead } from "../storage/mod.ts";
-import { ApplyPace } from "./apply_throttle.ts";
+import { ApplyThrottle } from "./apply_throttle.ts";
 import { Backlog } from "./backlog.ts";
 import { ClockJumpDetector } from "./clock_jumps.ts";
 import { DurableBatches } from "./durable_batches.ts";
 import { DivergedError, MembersError } from "./errors.ts";
-import { TimePassing } from "./expiry_ticker.ts";
+import { ExpiryTicker } from "./expiry_ticker.ts";
 import type { ReplicaOptions, ReplicaOutput } from "./options.ts";
-import type { WaitingRequest } from "./requests/pending_writes.ts";
+import type { PendingRequestInfo } from "./requests/pending_writes.ts";
 import { Requests } from "./requests/requests.ts";
 import { NO_HOST, shuttingDown } from "./requests/responses.ts";
-import { SnapshotWork } from "./snapshots/snapshot_scheduler.ts";
-import { SnapshotReceiving, SnapshotSending } from "./snapshots/snapshot_transfer.ts";
+import { SnapshotScheduler } from "./snapshots/snapshot_scheduler.ts";
+import { SnapshotInstaller, SnapshotSender } from "./snapshots/snapshot_transfer.ts";
 
-/** A shortage that passes is not worth an election. */
-const FIRST_AFTER_MS = 1_000;
-/** All disks may be full: then the attempts become rare. */
-const LONGEST_PAUSE_MS = 60_000;
+/** A brief disk shortage is not worth an election. */
+const INITIAL_STEP_DOWN_DELAY_MS = 1_000;
+/** Caps the backoff, which matters when all disks are full. */
+const MAX_STEP_DOWN_DELAY_MS = 60_000;
 
-/**
- * A replica. An `Asker` is whoever has asked for something, in the form that the node knows. The replica hands it back
- * with the answer, and never looks at it.
- */
-export class Replica<Asker = string, State extends ReplicatedState = ReplicatedState> {
-  /** While this is set, a flush applies nothing. */
-  isResting = false;
+/** `Requester` is an opaque handle that the caller passes with a request and gets back with the response. */
+export class Replica<Requester = string, State extends ReplicatedState = ReplicatedState> {
+  /** While set, flushes apply no entries. */
+  isApplyPaused = false;
   readonly #options: ReplicaOptions<State>;
-  readonly #output: ReplicaOutput<Asker>;
+  readonly #output: ReplicaOutput<Requester>;
   readonly #raft: RaftServer;
   readonly #store: State;
   readonly #batches: DurableBatches;
-  readonly #snapshots: SnapshotWork<Asker>;
-  readonly #sending: SnapshotSending;
-  readonly #receiving: SnapshotReceiving;
-  readonly #requests: Requests<Asker>;
-  readonly #pace: ApplyPace;
-  readonly #succession = new Succession();
-  readonly #timePassing: TimePassing;
+  readonly #snapshots: SnapshotScheduler<Requester>;
+  readonly #sender: SnapshotSender;
+  readonly #installer: SnapshotInstaller;
+  readonly #requests: Requests<Requester>;
+  readonly #throttle: ApplyThrottle;
+  readonly #stepDown = new StepDownPolicy();
+  readonly #expiryTicker: ExpiryTicker;
   readonly #clockJumps: ClockJumpDetector;
   #backlog: Backlog | undefined;
   #isStopping = false;
-  /** The time that has passed, and the node's clock when it was told last. */
+  /** Never decreases, unlike `#clockMs`, the last value passed to `advance`. */
   #nowMs: number;
   #clockMs: number;
-  /** When it wants to be woken, as of the last flush; `Infinity` before it and after it was woken. */
+  /** The wake-up time set by the last flush; `Infinity` between `advance` and the next flush. */
   #dueMs = Infinity;
-  readonly #isTurnLong = (): boolean => this.#output.isTurnLong?.() === true;
+  readonly #isIterationLong = (): boolean => this.#output.isIterationLong?.() === true;
 
   constructor(
     options: ReplicaOptions<State>,
-    output: ReplicaOutput<Asker>,
+    output: ReplicaOutput<Requester>,
     nowMs: number,
-    steadyMs = nowMs,
+    monotonicMs = nowMs,
   ) {
     const { storage, store } = options;
     this.#options = options;
     this.#output = output;
     this.#nowMs = nowMs;
     this.#clockMs = nowMs;
-    const configuration = configurationToStartWith(options.raft.configuration, store);
-    const raftOptions = { ...options.raft, configuration, encodeTimeStamp, levels: store.levels };
-    this.#raft = new RaftServer(raftOptions, storage.takeRecovered(), nowMs, steadyMs);
+    const configuration = startupConfiguration(options.raft.configuration, store);
+    const raftOptions = { ...options.raft, configuration, encodeTimestamp, levels: store.levels };
+    this.#raft = new RaftServer(raftOptions, storage.takeRecovered(), nowMs, monotonicMs);
     this.#store = store;
-    this.#pace = new ApplyPace(options.maxCommandsAtOnce);
-    this.#noteRestored();
-    this.#timePassing = new TimePassing(this.#raft, store);
+    this.#throttle = new ApplyThrottle(options.maxBatchCommands);
+    this.#reportRestoredHash();
+    this.#expiryTicker = new ExpiryTicker(this.#raft, store);
     this.#clockJumps = new ClockJumpDetector(store.time);
     this.#batches = new DurableBatches(storage, output);
-    this.#snapshots = new SnapshotWork({
+    this.#snapshots = new SnapshotScheduler({
       node: options.raft.id,
       storage,
       store,
       afterBytes: options.snapshotAfterBytes,
       termAt: (index) => this.#raft.view().log.termAt(index),
-      tell: (event) => output.tell(event),
+      emit: (event) => output.emit(event),
       respond: output.respond,
     });
-    this.#sending = new SnapshotSending(storage, options.snapshotChunkBytes, this.#snapshots);
-    this.#receiving = new SnapshotReceiving(storage);
+    this.#sender = new SnapshotSender(storage, options.snapshotChunkBytes, this.#snapshots);
+    this.#installer = new SnapshotInstaller(storage);
     this.#requests = new Requests({
       raft: this.#raft,
       store,
-      pace: this.#pace,
+      throttle: this.#throttle,
       clusterId: options.clusterId,
       maxPending: options.maxPendingRequests,
       maxUncommittedBatches: options.maxUncommittedBatches,
-      writeObstacle: () => this.#batches.obstacle,
+      writeBlock: () => this.#batches.writeBlock,
       principal: (requester) => output.principal?.(requester),
-      hasRoomForAnswers: () => output.hasRoomForAnswers?.() ?? true,
-      isTurnLong: this.#isTurnLong,
-      hostFacts: options.hostFacts ?? (() => NO_HOST),
+      hasResponseBudget: () => output.hasResponseBudget?.() ?? true,
+      isIterationLong: this.#isIterationLong,
+      hostInfo: options.hostInfo ?? (() => NO_HOST),
       warnings: () => [
         ...this.#snapshots.warnings,
-        ...this.#receiving.warningsAt(store.lastApplied),
+        ...this.#installer.warningsAt(store.lastApplied),
         ...this.#clockJumps.warnings(this.#nowMs),
       ],
-      requestSnapshot: (asker) => this.#snapshots.request(asker, this.#nowMs),
+      requestSnapshot: (requester) => this.#snapshots.request(requester, this.#nowMs),
       respond: output.respond,
-      subscribed: (asker, news) => {
-        if (output.subscribed === undefined) output.respond(asker, [news.end()]);
-        else output.subscribed(asker, news);
+      subscribed: (requester, stream) => {
+        if (output.subscribed === undefined) output.respond(requester, [stream.close()]);
+        else output.subscribed(requester, stream);
       },
     });
   }
@@ -152,114 +149,123 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return this.#raft.view();
   }
 
-  /** The entries of the log that have an index after `after`, up to `upTo`, from the disk where they are not loaded. */
+  /** Returns the entries in (`after`, `upTo`], reading from disk those that are not in memory. */
   readEntries(after: number, upTo: number): EntriesRead {
     const { log } = this.#raft.view();
     const read = this.#options.storage.readEntries(after, Math.min(upTo, log.loadedAfter));
     return "problem" in read ? read : { entries: [...read.entries, ...log.slice(after, upTo)] };
   }
 
-  /** The newest configuration that is known here to be committed; index 0 for that of the beginning. */
+  /** The latest configuration known to be committed. The initial one has index 0. */
   get committedConfiguration(): RaftServer["committedConfiguration"] {
     return this.#raft.committedConfiguration;
   }
 
-  /** What tells this cluster from all others, as far as it is known to be committed; else empty. */
+  /** Empty until the uid is known to be committed. */
   get clusterUid(): string {
     return this.#raft.committedConfiguration.clusterUid;
   }
 
-  /** Which life of its node this is (`src/raft/rejoin/incarnations.ts`). */
-  get life(): number {
-    return this.#raft.life;
+  /** See `src/raft/rejoin/incarnations.ts`. */
+  get incarnation(): number {
+    return this.#raft.incarnation;
   }
 
-  /** Where the others are to look for this node, and the index of the configuration that has it there, if one does. */
-  claimedAddress(isHeardAt: (address: MemberAddress) => boolean): ReturnType<RaftServer["claimedAddress"]> {
-    return this.#raft.claimedAddress(isHeardAt);
+  /** The address to advertise to peers, with the index of the configuration that records it, if any. */
+  claimedAddress(
+    isReachableAt: (address: MemberAddress) => boolean,
+  ): ReturnType<RaftServer["advertisedAddress"]> {
+    return this.#raft.advertisedAddress(isReachableAt);
   }
 
-  /** Where a node is found, as far as the log tells. */
+  /** A node's address according to the log. */
   addressOf(node: NodeId): MemberAddress | undefined {
     return this.#raft.addressOf(node);
   }
 
-  /** When {@linkcode Replica.advance} is wanted next. */
+  /** The deadline for the next call to {@linkcode Replica.advance}. */
   nextWakeMs(): number {
     if (this.#requests.reads.hasReadable) return this.#clockMs;
-    const dueMs = Math.min(this.#batches.retryMs, this.#timePassing.dueMs(this.#nowMs));
+    const dueMs = Math.min(this.#batches.retryMs, this.#expiryTicker.dueMs(this.#nowMs));
     return Math.min(this.#raft.nextWakeMs(), this.#clockMs + (dueMs - this.#nowMs));
   }
 
-  /** Whether nothing can be written for now, as on a full disk. */
+  /** Whether disk writes are blocked, for example by a full disk. */
   get isBlocked(): boolean {
     return this.#batches.isBlocked;
   }
 
-  /** Whether a batch of the last flush took so long that all sockets and timers should come before the next. */
-  get needsRest(): boolean {
-    return this.#pace.needsRest;
+  /**
+   * Whether the last flush applied a batch so slow that sockets and timers should run before the next one.
+   */
+  get shouldYield(): boolean {
+    return this.#throttle.shouldYield;
   }
 
   /** Whether there is something for {@linkcode Replica.work} to do. */
   get hasWork(): boolean {
-    return this.#snapshots.isUnderWay;
+    return this.#snapshots.isInProgress;
   }
 
   /**
-   * Does a slice of what is not urgent: about a millisecond. Call it when nothing else waits, as long as there is
-   * work, and `flush` after it. Throws what the storage throws.
+   * Runs about a millisecond of background work. Call it when idle while `hasWork` is true, then call
+   * `flush`. Propagates storage errors.
    */
   work(): void {
-    if (!this.#snapshots.isUnderWay) return;
-    // A full disk keeps nothing for followers: this snapshot may be the only way to get room.
-    const wantedAfter = this.isBlocked ? Infinity : this.#raft.wantedAfter;
-    const taken = this.#snapshots.slice(this.#nowMs, wantedAfter, this.#isTurnLong);
+    if (!this.#snapshots.isInProgress) return;
+    // On a full disk, retain no log for followers: this snapshot may be the only way to free space.
+    const retainAfter = this.isBlocked ? Infinity : this.#raft.retainAfter;
+    const taken = this.#snapshots.slice(this.#nowMs, retainAfter, this.#isIterationLong);
     if (taken !== undefined) this.#raft.step({ kind: "snapshotTaken", index: taken.index });
   }
 
   /**
-   * Tells the time. Call it before what arrived at that time, and at `nextWakeMs` at the latest. `steadyMs` is what a clock
-   * shows that goes on while the process or the machine stands still: it measures the ages of reads. `wallMs` is the
-   * time of day, for the state machine; without it the log tells none.
+   * Advances the clocks. Call it before delivering input, and no later than `nextWakeMs`.
    *
-   * A replica that is woken much too late did not run meanwhile: the machine was busy, or the process stopped. What the
-   * others sent waits to be read, and taking that for silence would depose a healthy leader.
+   * A very late wake-up means that the process was stalled and that peer messages are still unread. The stall
+   * is reported to Raft, because counting it toward a timeout would depose a healthy leader.
+   *
+   * @param monotonicMs keeps running while the process or host is suspended; measures read staleness
+   * @param wallMs wall-clock time for the state machine; if omitted, entries carry none
    */
-  advance(nowMs: number, steadyMs = nowMs, wallMs?: number): void {
-    // As the server counts it: a clock that steps back loses that one step.
+  advance(nowMs: number, monotonicMs = nowMs, wallMs?: number): void {
+    // Ignore backward steps, as the Raft core does.
     this.#nowMs += Math.max(0, nowMs - this.#clockMs);
     this.#clockMs = nowMs;
     const lateMs = nowMs - this.#dueMs;
     this.#dueMs = Infinity;
-    const stoodStillMs = lateMs > this.#options.raft.heartbeatMs / 2 ? lateMs : 0;
-    this.#raft.step({ kind: "time", nowMs, steadyMs, stoodStillMs, wallMs });
+    const stalledMs = lateMs > this.#options.raft.heartbeatMs / 2 ? lateMs : 0;
+    this.#raft.step({ kind: "time", nowMs, monotonicMs, stalledMs, wallMs });
   }
 
-  /** A peer's message, and what it says of itself. The node has checked its cluster and its sender. */
-  receive(from: NodeId, message: PeerMessage, { life, wallMs, level, clusterUid }: Speaker = {}): void {
-    this.#raft.step({ kind: "message", from, life, wallMs, level, clusterUid, message });
-    this.#backlog?.noteMessage(from, message, this.#raft.view());
-  }
-
-  /**
-   * A client's request, to be answered through {@linkcode ReplicaOutput.respond}. This copies whatever it keeps of the
-   * request before it returns.
-   */
-  request(asker: Asker, request: ClientRequest): void {
-    this.#requests.handle(asker, request);
+  /** Handles a peer message. The caller has verified its cluster and sender. */
+  receive(
+    from: NodeId,
+    message: PeerMessage,
+    { incarnation, wallMs, level, clusterUid }: SenderInfo = {},
+  ): void {
+    this.#raft.step({ kind: "message", from, incarnation, wallMs, level, clusterUid, message });
+    this.#backlog?.onMessage(from, message, this.#raft.view());
   }
 
   /**
-   * Lets another node lead, if this one does. `ended` is called once, from a flush or at once: when another leads, or
-   * when that did not come about (then it is told why).
+   * Handles a client request; the result goes to {@linkcode ReplicaOutput.respond}. The caller may reuse the
+   * request's buffers after this returns.
    */
-  handOver(ended: (failure: string | undefined) => void): void {
-    this.#requests.cluster.handOver(ended, 0);
+  request(requester: Requester, request: ClientRequest): void {
+    this.#requests.handle(requester, request);
   }
 
-  /** A person wants this node in another role. An event tells the outcome. */
-  wishFor(role: WishedRole): void {
+  /**
+   * Transfers leadership if this node is the leader. Calls `onDone` exactly once, immediately or from a
+   * flush, with the reason if the transfer failed.
+   */
+  transferLeadership(onDone: (failure: string | undefined) => void): void {
+    this.#requests.cluster.transferLeadership(onDone, 0);
+  }
+
+  /** Handles an operator's request for a role change. The outcome is reported as an event. */
+  requestRole(role: RequestedRole): void {
     this.#raft.step({ kind: "newState", role });
   }
 
@@ -268,14 +274,13 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return this.#requests.status();
   }
 
-  /** The requests that wait for an answer. */
-  waitingRequests(): Iterable<WaitingRequest<Asker>> {
-    return this.#requests.waiting();
+  pendingRequests(): Iterable<PendingRequestInfo<Requester>> {
+    return this.#requests.pending();
   }
 
   /**
-   * Refuses new requests from now on and tells those under way that their outcome will not be known here. Remembers what
-   * is committed, so that this node can say what it has if it starts alone.
+   * Fails pending requests and rejects new ones. Records the commit index, so that the node can serve stale
+   * reads if it restarts without its peers.
    */
   stop(): void {
     this.#isStopping = true;
@@ -285,53 +290,57 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.abortSnapshots();
   }
 
-  /** Closes their files, and ends the machine's capture. The process may go on, and the machine serve another node. */
+  /**
+   * Closes snapshot files and releases the state machine's snapshot, because another node in this process may
+   * reuse the state machine.
+   */
   abortSnapshots(): void {
-    this.#sending.keepFor(undefined);
-    this.#receiving.abort();
-    this.#snapshots.abort(); // last: the machine may throw
+    this.#sender.closeUnused(undefined);
+    this.#installer.abort();
+    this.#snapshots.abort(); // last, because the state machine may throw
   }
 
   /**
-   * Does all that follows from what was taken in since the last call. Whatever came together is written with one
-   * sync. After very many entries, it leaves the rest to the next call, which `nextWakeMs` asks for.
-   * Throws what the log throws: then this replica has promised nothing that it cannot keep, and must go.
+   * Processes all input since the last call, persisting it with one fsync. Entries beyond the apply budget
+   * are left for the next call, which `nextWakeMs` schedules.
+   *
+   * Storage errors propagate and are fatal. Nothing has been acknowledged that is not durable.
    */
   flush(): void {
-    this.#maybeLetAnotherLead();
+    this.#stepDownIfDiskFull();
     this.#requests.writes.propose();
     this.#requests.reads.beginFlush();
-    this.#timePassing.maybeLog(this.#nowMs);
-    this.#pace.beginFlush(this.#store.lastApplied, this.#raft.commitIndex);
-    while (this.#processReady() && this.#mayGoOn());
-    if (!this.isResting) this.#pace.endFlush(this.#raft.commitIndex);
+    this.#expiryTicker.maybeLog(this.#nowMs);
+    this.#throttle.beginFlush(this.#store.lastApplied, this.#raft.commitIndex);
+    while (this.#processReady() && this.#mayContinue());
+    if (!this.isApplyPaused) this.#throttle.endFlush(this.#raft.commitIndex);
     const isBehind = this.#store.lastApplied < this.#raft.commitIndex && !this.#raft.isLeader;
     this.#backlog = isBehind ? this.#backlog ?? new Backlog(this.#store) : undefined;
-    this.#receiving.endUpTo(this.#store.lastApplied);
+    this.#installer.abortIfObsolete(this.#store.lastApplied);
     this.#requests.handOverWatchersIfIsolated();
-    if (!this.#isStopping) this.#snapshots.maybeBegin(this.#nowMs);
-    this.#dueMs = Math.max(this.nextWakeMs(), this.#workedUpToMs());
+    if (!this.#isStopping) this.#snapshots.maybeStart(this.#nowMs);
+    this.#dueMs = Math.max(this.nextWakeMs(), this.#busyUntilMs());
   }
 
-  /** Own work is no standstill. Else the clock would stop during a backlog: no heartbeats would leave, and no votes. */
-  #workedUpToMs(): number {
+  /** The flush's own duration must not count as a stall, or Raft's timers would freeze during a backlog. */
+  #busyUntilMs(): number {
     return Math.min(this.#output.now?.() ?? -Infinity, this.#clockMs + this.#options.raft.heartbeatMs);
   }
 
   /**
-   * Once all is applied, by entries or by a snapshot, the waiting requests get their answers now: nobody asks for
-   * another flush.
+   * Also true once everything is applied, so that pending requests get their responses: no further flush is
+   * scheduled.
    */
-  #mayGoOn(): boolean {
+  #mayContinue(): boolean {
     const { lastApplied } = this.#store;
-    return lastApplied >= this.#raft.commitIndex || this.#pace.mayGoOn(lastApplied, this.#isTurnLong);
+    return lastApplied >= this.#raft.commitIndex ||
+      this.#throttle.mayContinue(lastApplied, this.#isIterationLong);
   }
 
-  /** A leader without room is of little use. */
-  #maybeLetAnotherLead(): void {
+  #stepDownIfDiskFull(): void {
     const isFull = this.#batches.isBlocked || this.#snapshots.isStuck;
-    const successor = this.#succession.next(isFull, this.#raft, this.#nowMs);
-    if (successor !== undefined) this.#requests.cluster.handOver(() => {}, successor);
+    const successor = this.#stepDown.next(isFull, this.#raft, this.#nowMs);
+    if (successor !== undefined) this.#requests.cluster.transferLeadership(() => {}, successor);
   }
 
   /** Carries out one round of the Raft core's output. Returns whether it applied entries, so that more may follow. */
@@ -351,7 +360,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#applyAndRespond(ready);
     // Batches that were committed together must not wait for one fsync each.
     while (
-      hasCommittedEntries(ready) && this.#store.lastApplied < this.#raft.commitIndex && this.#mayGoOn()
+      hasCommittedEntries(ready) && this.#store.lastApplied < this.#raft.commitIndex && this.#mayContinue()
     ) {
       ready = this.#takeReadyAndSend();
       this.#applyAndRespond(ready);
@@ -364,7 +373,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   /** A follower persists first: its acknowledgement is on the commit path, and applying is not. */
   #persistThenApply(first: Ready): Ready[] {
-    const drainsBacklog = this.#backlog?.comesFirst && this.#raft.mayWriteLater && !hasSnapshotChunks(first);
+    const drainsBacklog = this.#backlog?.shouldDelayWrite && this.#raft.mayDeferWrite &&
+      !hasSnapshotChunks(first);
     const readies = drainsBacklog ? [first] : this.#persist(first);
     for (const ready of readies) this.#applyAndRespond(ready);
     return readies;
@@ -379,7 +389,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       const sequence = this.#batches.write(this.#nowMs);
       if (sequence === undefined) return readies;
       this.#raft.step({ kind: "persisted", sequence });
-      this.#backlog?.noteWritten();
+      this.#backlog?.onWritten();
       readies.push(this.#takeReadyAndSend(mayApply));
     }
   }
@@ -387,14 +397,14 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   /** Takes the core's next output, sends its messages and queues its disk writes. */
   #takeReadyAndSend(mayApply = true): Ready {
     // One batch at a time: each may take milliseconds.
-    const ready = this.#raft.ready(mayApply && !this.isResting ? 1 : 0);
-    requireSoundState(ready.events, this.#options.raft.id, this.#store.programName);
+    const ready = this.#raft.ready(mayApply && !this.isApplyPaused ? 1 : 0);
+    throwOnFatalEvent(ready.events, this.#options.raft.id, this.#store.programName);
     for (const outgoing of ready.messages) {
-      const message = wholeMessageOf(outgoing, this.#raft, this.#options.storage, this.#replaceEntries);
+      const message = loadMessageEntries(outgoing, this.#raft, this.#options.storage, this.#onLogUnreadable);
       if (message !== undefined) this.#output.send(outgoing.to, message);
     }
     if (ready.persist !== undefined) this.#batches.push(ready.persist);
-    this.#backlog?.noteReceived(ready.persist?.entries ?? []);
+    this.#backlog?.onReceived(ready.persist?.entries ?? []);
     return ready;
   }
 
@@ -402,71 +412,71 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     for (const accepted of ready.accepted) this.#requests.accepted(accepted);
     this.applyAll(ready.committed);
     for (const token of ready.reads) this.#requests.readable(token);
-    for (const refused of ready.refused) this.#requests.refused(refused);
+    for (const rejected of ready.rejected) this.#requests.rejected(rejected);
     for (const transferred of ready.transferred) this.#requests.cluster.transferred(transferred);
-    this.#sending.send(ready.chunksToSend, this.#raft, this.#output);
+    this.#sender.send(ready.chunksToSend, this.#raft, this.#output);
     for (const event of ready.events) {
-      this.#output.tell(event);
-      if (event.kind === "role") this.#requests.noteRole(event);
+      this.#output.emit(event);
+      if (event.kind === "role") this.#requests.onRoleChange(event);
     }
   }
 
   protected applyAll(committed: readonly Entry[]): void {
     if (committed.length === 0) return;
     const stateHashes: number[] = [];
-    const beganMs = this.#output.now?.() ?? 0;
+    const startMs = this.#output.now?.() ?? 0;
     let executedCount = 0;
     for (const entry of committed) {
       this.#store.apply(entry, (index, result) => {
-        if (entry.kind === "configuration") this.#nameCluster();
+        if (entry.kind === "configuration") this.#updateClusterUid();
         this.#output.applied?.(entry, index, result);
         this.#requests.writes.applied(entry, index, result);
         if (result?.kind === "done" && result.index === this.store.versionAt(index)) executedCount++;
         stateHashes.push(this.#store.digest);
       });
       const jump = this.#clockJumps.observe(entry, this.#store.time, this.#nowMs);
-      if (jump !== undefined) this.#output.tell(jump);
+      if (jump !== undefined) this.#output.emit(jump);
     }
-    const tookMs = (this.#output.now?.() ?? 0) - beganMs;
-    this.#pace.note(executedCount, tookMs);
-    this.#backlog?.noteApplied(committed, tookMs);
+    const durationMs = (this.#output.now?.() ?? 0) - startMs;
+    this.#throttle.recordBatch(executedCount, durationMs);
+    this.#backlog?.onApplied(committed, durationMs);
     this.#raft.step({ kind: "applied", upTo: this.#store.lastApplied, stateHashes });
   }
 
   // --------------------------------------------------------------------------------------- snapshots
 
-  readonly #replaceEntries = (upTo: number, reason: string): void => {
-    this.#output.tell({ kind: "logUnreadable", reason });
-    this.#snapshots.need(upTo);
+  readonly #onLogUnreadable = (upTo: number, reason: string): void => {
+    this.#output.emit({ kind: "logUnreadable", reason });
+    this.#snapshots.requireUpTo(upTo);
   };
 
   #storeChunk(chunk: ChunkToStore): void {
-    const whole = this.#receiving.handle(chunk, this.#raft, this.#snapshots, this.#output);
-    if (whole !== undefined) this.#install(chunk.from, whole.position, whole.keepsLog);
+    const installed = this.#installer.handle(chunk, this.#raft, this.#snapshots, this.#output);
+    if (installed !== undefined) this.#install(chunk.from, installed.position, installed.keepsLog);
   }
 
   #install(from: NodeId, position: LogPosition, keepsLog: boolean): void {
     const { configuration } = this.#store;
-    if (configuration === undefined) throw new Error("a snapshot without members");
-    requireSameBeginning(configuration, this.#options.raft.configuration);
-    this.#nameCluster();
+    if (configuration === undefined) throw new Error("snapshot has no configuration");
+    checkInitialMembers(configuration, this.#options.raft.configuration);
+    this.#updateClusterUid();
     if (!keepsLog) this.#batches.dropEntries();
-    this.#snapshots.noteInstalled();
+    this.#snapshots.onInstalled();
     this.#raft.step({ kind: "snapshotInstalled", from, position, configuration });
-    this.#noteRestored();
+    this.#reportRestoredHash();
     this.#output.installed?.(position);
-    // A former leader may have writes in its log up to there. The snapshot has their outcome, but not their askers.
-    this.#requests.writes.loseUpTo(position.index);
+    // A former leader may have pending writes in this range, and a snapshot yields no results for them.
+    this.#requests.writes.failUpTo(position.index);
   }
 
-  /** The state of a snapshot is compared too. Else a learner of an idle cluster would have none to show. */
-  #noteRestored(): void {
+  /** Reports the restored state's hash; otherwise a learner in an idle cluster would have none to compare. */
+  #reportRestoredHash(): void {
     const { lastApplied: upTo } = this.#store;
     if (upTo > 0) this.#raft.step({ kind: "applied", upTo, stateHashes: [this.#store.digest] });
   }
 
-  #nameCluster(): void {
-    this.#options.storage.nameCluster(this.#store.configuration?.clusterUid ?? "");
+  #updateClusterUid(): void {
+    this.#options.storage.setClusterUid(this.#store.configuration?.clusterUid ?? "");
   }
 }
 
@@ -479,87 +489,82 @@ function hasSnapshotChunks(ready: Ready): boolean {
 }
 
 /**
- * The events of the server after which a replica must not go on.
- *
- * Call it before anything is sent or answered: nobody may see an unsound state.
+ * Throws on fatal Raft events. Call it before sending or responding, so that a diverged state is never
+ * exposed.
  */
-function requireSoundState(events: readonly RaftEvent[], self: NodeId, programName: string): void {
+function throwOnFatalEvent(events: readonly RaftEvent[], self: NodeId, programName: string): void {
   for (const event of events) {
     if (event.kind === "diverged" && event.node === self) throw new DivergedError(event);
     if (event.kind === "disputed" || event.kind === "contradicted") throw new DivergedError(event);
-    if (event.kind === "outdatedProgram") throw new OutdatedProgramError(programName, event.neededVersion);
+    if (event.kind === "upgradeRequired") throw new UpgradeRequiredError(programName, event.neededVersion);
   }
 }
 
-// The members with which a replica starts, from its configuration file or from its snapshot.
-
 /**
- * The members where the log begins: as the snapshot has them, unless newer ones are known. A cluster whose members have
- * never changed has them from its configuration file.
+ * Returns the snapshot's configuration unless `given` is newer. A cluster whose membership has never changed
+ * uses its configuration file.
  */
-function configurationToStartWith(given: Configuration, store: ReplicatedState): Configuration {
+function startupConfiguration(given: Configuration, store: ReplicatedState): Configuration {
   const stored = store.configuration;
   if (stored === undefined || stored.members.length === 0) {
-    store.begin(given);
+    store.bootstrap(given);
     return given;
   }
   if (given.index > stored.index) return given;
-  requireSameBeginning(stored, given);
+  checkInitialMembers(stored, given);
   return stored.index > 0 ? withAddresses(stored, given) : given;
 }
 
-/** If two nodes began with different members, there could be two majorities that share no node. */
-function requireSameBeginning(stored: Configuration, given: Configuration): void {
+/** Nodes that bootstrap with different members could form disjoint quorums. */
+function checkInitialMembers(stored: Configuration, given: Configuration): void {
   if (stored.index > 0 || given.index > 0) return;
   const ids = ({ members }: Configuration) => members.map(({ id }) => id);
   if (ids(stored).join() !== ids(given).join()) throw new MembersError(ids(stored), ids(given));
 }
 
 /**
- * When a leader whose disk is full lets another server lead: it can only refuse writes, and another may take them. A
- * server whose disk is full too cannot win, because it cannot write down its vote.
+ * Schedules leadership transfers away from a leader whose disk is full, since it can only reject writes. A
+ * target whose disk is also full cannot win, because it cannot persist its vote.
  */
-class Succession {
+class StepDownPolicy {
   #dueMs: number | undefined;
-  #pauseMs = FIRST_AFTER_MS;
+  #backoffMs = INITIAL_STEP_DOWN_DELAY_MS;
   #attempts = 0;
 
   /**
-   * The server to try, if the next attempt is due. Call it often, with the present facts. While there is room, the
-   * attempts start over; while another server leads, none is due.
+   * Returns the transfer target if an attempt is due. Call it regularly. The backoff resets once the disk has
+   * space.
    */
   next(isFull: boolean, raft: RaftServer, nowMs: number): NodeId | undefined {
-    if (!isFull) this.#pauseMs = FIRST_AFTER_MS;
+    if (!isFull) this.#backoffMs = INITIAL_STEP_DOWN_DELAY_MS;
     if (!isFull || !raft.isLeader) this.#dueMs = undefined;
-    else this.#dueMs ??= nowMs + this.#pauseMs;
+    else this.#dueMs ??= nowMs + this.#backoffMs;
     if (this.#dueMs === undefined || nowMs < this.#dueMs) return undefined;
-    this.#pauseMs = Math.min(this.#pauseMs * 2, LONGEST_PAUSE_MS);
-    this.#dueMs = nowMs + this.#pauseMs;
-    return successorIn(raft.view(), this.#attempts++);
+    this.#backoffMs = Math.min(this.#backoffMs * 2, MAX_STEP_DOWN_DELAY_MS);
+    this.#dueMs = nowMs + this.#backoffMs;
+    return pickSuccessor(raft.view(), this.#attempts++);
   }
 }
 
-/** The voters that answer a leader take turns, because they may have no room either. */
-function successorIn(view: RaftView, attempt: number): NodeId | undefined {
+/** Rotates through the responsive voters, because their disks may be full too. */
+function pickSuccessor(view: RaftView, attempt: number): NodeId | undefined {
   const sinceMs = view.nowMs - view.electionTimeoutMs;
-  const heard = [...view.progress ?? []].filter(([node, { heardMs }]) =>
-    memberOf(view.configuration, node)?.role === "voter" && heardMs >= sinceMs
+  const responsive = [...view.progress ?? []].filter(([node, { lastContactMs }]) =>
+    findMember(view.configuration, node)?.role === "voter" && lastContactMs >= sinceMs
   );
-  const able = preferKeptUp(heard, sinceMs);
-  return able[attempt % able.length]?.[0];
+  const candidates = preferKeptUp(responsive, sinceMs);
+  return candidates[attempt % candidates.length]?.[0];
 }
 
 /**
- * Gets entries from the disk that the server no longer has in memory (`src/raft/log/entry_list.ts`).
+ * Fills a message with the entries that were evicted from memory (`src/raft/log/entry_list.ts`).
  *
- * That can fail: a snapshot has removed their segment, or the disk has damaged them. Nothing is lost then, because
- * unloaded entries are applied. The message is dropped, as the network may drop any, and the follower gets a snapshot.
+ * Returns undefined if they were compacted or are damaged on disk. Dropping the message is safe: evicted
+ * entries are already applied, so the follower can get a snapshot instead.
  *
- * A message with all its entries in it, or undefined if they cannot be read.
- *
- * @param needsSnapshot called if there is no snapshot yet that could be sent in the place of the entries
+ * @param needsSnapshot called if no existing snapshot covers the unreadable entries
  */
-function wholeMessageOf(
+function loadMessageEntries(
   { message, unloadedUpTo: upTo }: Outgoing,
   raft: RaftServer,
   storage: DurableStorage,
@@ -568,7 +573,8 @@ function wholeMessageOf(
   if (upTo === undefined || message.type !== "AppendEntriesRequest") return message;
   const { log, snapshot } = raft.view();
   const read = storage.readEntries(message.prevLogIndex, upTo);
-  // A snapshot makes entries durable that still wait for room. The disk may have those that they have replaced.
+  // A snapshot can make entries durable while their log write is blocked, so the disk may still hold the
+  // entries that they replaced.
   if ("entries" in read && read.entries.every(({ index, term }) => log.termAt(index) === term)) {
     return { ...message, entries: read.entries };
   }

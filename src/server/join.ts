@@ -1,6 +1,6 @@
 /**
- * Finds out who the members are, for a node that joins a running cluster. The node needs this before it starts, and
- * must be a member itself.
+ * Joining a running cluster: before the node starts, fetches the membership and waits until it includes this
+ * node.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import {
   ClientError,
   ClusterMismatchError,
   FailedPreconditionError,
-  nameOf,
+  formatServerAddress,
   RpcClient,
   type ServerAddress,
   type TlsOptions,
@@ -17,22 +17,25 @@ import {
 } from "../client/mod.ts";
 import { ConfigError } from "../config/mod.ts";
 import {
-  hasPast,
+  hasExistingData,
   type Log,
   type NodeOptions,
-  requireOwnMembers,
-  TroubleLog,
-  uidOfDirectory,
+  readClusterUid,
+  requireSameCluster,
+  ThrottledLog,
 } from "../node/mod.ts";
 import { namedEvent } from "../observability/mod.ts";
 import { DenoFileSystem } from "../platform/deno/mod.ts";
 
 const ATTEMPT = { timeoutMs: 2_000 };
-const PAUSE_MS = 500;
-/** How often a waiting node repeats its message. */
+const RETRY_INTERVAL_MS = 500;
+/** How often the waiting message is logged. */
 const REMINDER_MS = 30_000;
-/** To ask again does not help with these: a person has to fix something, or wants no more waiting. */
-const LASTING_ERRORS: readonly ClientError["code"][] = ["clusterMismatch", "unauthenticated", "clientClosed"];
+const NON_RETRYABLE_ERRORS: readonly ClientError["code"][] = [
+  "clusterMismatch",
+  "unauthenticated",
+  "clientClosed",
+];
 
 /** How a new node reaches the cluster that it joins. */
 export interface JoinOptions {
@@ -60,24 +63,24 @@ export interface JoiningClient {
   ): Promise<
     { readonly clusterId: string; readonly clusterUid: string; readonly configuration: Configuration }
   >;
-  /** The members as the leader knows them. */
+  /** The membership according to the leader. */
   members(options: { readonly timeoutMs: number }): Promise<Configuration & { readonly leader: number }>;
 }
 
 /**
- * Asks until the cluster says that `node` is a member, however long that takes: the other node may be down or without a
- * leader, or its name may be unknown for now. The node logs what it waits for, and repeats that now and then.
+ * Polls until the cluster lists this node as a member. There is no timeout, since the join target may be
+ * temporarily down, leaderless or unresolvable.
  *
- * In two cases the node does not wait for a leader, because the others may need it to elect one. A node with data
- * starts with what it knows (undefined). And a node of a new cluster starts if the node that is asked already has it as
- * a voter.
+ * In two cases the node does not wait for a leader, because its vote may be needed to elect one. A node with
+ * data starts from its stored membership (the result is undefined), and a node of a new cluster starts if the
+ * join target already lists it as a voter.
  *
- * @throws {ClientError} for another cluster, for a token that is not known if the node has no data, and when the
- * client is closed
- * @throws {ConfigError} if the cluster demands TLS and the client has none, and the node has no data
- * @throws {IdentityError} if the node is no member, and has data of another cluster
+ * @throws {ClientError} on a cluster mismatch, if the client is closed, or if authentication fails and the
+ * node has no data
+ * @throws {ConfigError} if the cluster requires TLS, the client does not use it and the node has no data
+ * @throws {IdentityError} if the node is not a member and its data belongs to another cluster
  */
-export async function membersToJoin(
+export async function joinCluster(
   join: JoinOptions | JoiningClient,
   options: NodeOptions,
   log: Log,
@@ -100,98 +103,104 @@ export async function membersToJoin(
 async function waitForMembership(
   client: JoiningClient,
   options: NodeOptions,
-  tell: Log,
+  log: Log,
 ): Promise<Configuration | undefined> {
   const { node, dataDirectory } = options;
   const files = new DenoFileSystem();
-  const knowsMembers = hasPast(files, dataDirectory);
+  const hasData = hasExistingData(files, dataDirectory);
   let ownUid: string | undefined;
-  const trouble = new TroubleLog(tell, () => performance.now(), REMINDER_MS);
-  const ask = <Answer>(question: () => Promise<Answer>) =>
-    requireOwnCluster(client, options).then(question).catch((error) =>
-      passingProblemOf(error, knowsMembers, options)
-    );
+  const warnings = new ThrottledLog(log, () => performance.now(), REMINDER_MS);
+  const attempt = <Result>(call: () => Promise<Result>) =>
+    verifyJoinTarget(client, options).then(call).catch((error) => tolerateError(error, hasData, options));
   for (;;) {
-    const members = await ask(() => client.members(ATTEMPT));
+    const members = await attempt(() => client.members(ATTEMPT));
     if (typeof members !== "string") {
       if (hasMember(members, node)) return members;
-      // The start checks this too. But nobody should be advised to register a node in the wrong cluster.
-      ownUid ??= knowsMembers ? uidOfDirectory(files, dataDirectory) : "";
-      requireOwnMembers({ ...options, members }, ownUid);
-      trouble.say(
+      // Startup checks this too, but don't advise the operator to add the node to the wrong cluster.
+      ownUid ??= hasData ? readClusterUid(files, dataDirectory) : "";
+      requireSameCluster({ ...options, members }, ownUid);
+      warnings.warn(
         "not a member",
-        sentenceOfWaiting(members, options),
+        formatWaitingMessage(members, options),
         namedEvent("awaiting_registration", "warn"),
       );
-    } else if (knowsMembers) {
-      tell(`goes on with what its data directory says: ${members}`);
+    } else if (hasData) {
+      log(`could not fetch the membership, using the one in its data directory: ${members}`);
       return undefined;
     } else {
-      const report = await ask(() => client.status(ATTEMPT));
+      const report = await attempt(() => client.status(ATTEMPT));
       if (typeof report !== "string" && hasMember(report.configuration, node, "voter")) {
         return report.configuration;
       }
-      trouble.say(
-        "no answer",
-        `waits to join: ${members}. The nodes of a new cluster start without joining`,
+      warnings.warn(
+        "no response",
+        `is waiting to join: ${members}. To bootstrap a new cluster, start its nodes without the join option`,
         namedEvent("join_retry", "warn"),
       );
     }
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+    await new Promise((resolve) => setTimeout(resolve, RETRY_INTERVAL_MS));
   }
 }
 
-/** The client need not know which cluster is meant. With the members of another, the node would take a stranger's ports. */
-async function requireOwnCluster(client: JoiningClient, { config }: NodeOptions): Promise<void> {
+/**
+ * The client may not verify the cluster itself. With the wrong membership, the node would bind a foreign
+ * node's ports.
+ */
+async function verifyJoinTarget(client: JoiningClient, { config }: NodeOptions): Promise<void> {
   const { clusterId, clusterUid } = await client.status(ATTEMPT);
-  const refuse = (theirs: string, own: string) => {
+  const throwMismatch = (theirs: string, own: string) => {
     throw new ClusterMismatchError(
-      `the node to join belongs to the cluster ${theirs}, and this one to ${own} (${config.source}); ` +
-        "join a node of that cluster, or give the configuration of the other",
+      `cluster mismatch: the join target belongs to cluster ${theirs}, but ${config.source} specifies ${own}; ` +
+        "fix the join address or the configuration",
     );
   };
-  if (clusterId !== config.clusterId) refuse(`"${clusterId}"`, `"${config.clusterId}"`);
-  // Many clusters keep the default name.
-  const { idPin = clusterUid } = config;
-  if (clusterUid === idPin) return;
+  if (clusterId !== config.clusterId) throwMismatch(`"${clusterId}"`, `"${config.clusterId}"`);
+  // Also compare the UID, since many clusters keep the default name.
+  const { expectedUid = clusterUid } = config;
+  if (clusterUid === expectedUid) return;
   if (clusterUid === "") {
-    throw new FailedPreconditionError("the node to join does not know the uid of its cluster yet");
+    throw new FailedPreconditionError("the join target does not know its cluster uid yet");
   }
-  refuse(`with the uid ${clusterUid}`, `expected_uid ${idPin}`);
+  throwMismatch(`uid ${clusterUid}`, `expected_uid ${expectedUid}`);
 }
 
-function hasMember({ members }: Pick<Configuration, "members">, node: number, wanted?: "voter"): boolean {
-  return members.some(({ id, role }) => id === node && (wanted === undefined || role === wanted));
+function hasMember(
+  { members }: Pick<Configuration, "members">,
+  node: number,
+  requiredRole?: "voter",
+): boolean {
+  return members.some(({ id, role }) => id === node && (requiredRole === undefined || role === requiredRole));
 }
 
-/** Why nobody answers, if that may pass soon or need not. Throws all other errors. */
-function passingProblemOf(error: unknown, knowsMembers: boolean, { config }: NodeOptions): string {
-  if (!knowsMembers && error instanceof ClientError && error.reason === "noTls") {
+/**
+ * Returns the message of an error that is transient or does not prevent startup. Throws for any other error.
+ */
+function tolerateError(error: unknown, hasData: boolean, { config }: NodeOptions): string {
+  if (!hasData && error instanceof ClientError && error.reason === "noTls") {
     const fix = config.tls === undefined
-      ? `give ${config.source} the table [tls] of the others`
-      : "give the client of join the option tls";
-    throw new ConfigError("join", `the node to join demands TLS, and was asked without it; ${fix}`, {
+      ? `add the cluster's [tls] table to ${config.source}`
+      : "set the join.tls option";
+    throw new ConfigError("join", `the join target requires TLS; ${fix}`, {
       field: "tls",
     });
   }
-  if (error instanceof ClientError && !LASTING_ERRORS.includes(error.code)) return error.message;
-  // The option to join stays in a unit file, and its token is replaced some day. A node with data needs neither.
-  if (knowsMembers && error instanceof UnauthenticatedError) return error.message;
+  if (error instanceof ClientError && !NON_RETRYABLE_ERRORS.includes(error.code)) return error.message;
+  // The join option tends to stay in a unit file after its token is rotated. A node with data needs neither.
+  if (hasData && error instanceof UnauthenticatedError) return error.message;
   throw error;
 }
 
-function sentenceOfWaiting(
+function formatWaitingMessage(
   { members, leader }: Configuration & { readonly leader: number },
   { node, advise }: NodeOptions,
 ): string {
   const ids = members.map(({ id }) => id).join(", ");
-  const at = members.find(({ id }) => id === leader);
-  const advice = at && advise?.({
+  const leaderMember = members.find(({ id }) => id === leader);
+  const advice = leaderMember && advise?.({
     code: "notRegistered",
     node,
-    registerAt: nameOf({ host: at.host, port: at.clientPort }),
+    leaderAddress: formatServerAddress({ host: leaderMember.host, port: leaderMember.clientPort }),
   });
-  return `is not a member yet (the members are ${ids}); it waits until it is registered${
-    advice === undefined ? "" : `: ${advice}`
-  }`;
+  return `is not a member yet (members: ${ids}); ` +
+    `waiting to be added${advice === undefined ? "" : `: ${advice}`}`;
 }

@@ -1,8 +1,15 @@
 /**
- * The gateways of a node: its doors for protocols other than packraft.
+ * The composition root: assembles a node, the Deno platform and the HTTP gateway into a server.
  *
  * @module
  */
 export type { JoinOptions } from "./join.ts";
-export { type ServingOptions, startNode, startNodeWith } from "./serve.ts";
-export { type Channel, type OpenDoor, openDoor, openDoorIn, RELAY_HOST, serveDoor } from "../http/mod.ts";
+export { startNode, type StartNodeOptions, startNodeWith } from "./serve.ts";
+export {
+  type Channel,
+  RELAY_HOST,
+  runHttpWorker,
+  type StartHttpServer,
+  startHttpServer,
+  startHttpServerInWorker,
+} from "../http/mod.ts";

@@ -1,72 +1,98 @@
 /**
- * Makes a new cluster out of one data directory on this machine. `src/replica/force_new_cluster.ts` has the theory.
+ * Disaster recovery: forces a new cluster from one data directory. See `src/replica/force_new_cluster.ts` for
+ * the design.
  *
  * @module
  */
-import { hasPast, type NodeOptions, requireOptions, storeOf } from "../node/mod.ts";
+import {
+  createReplicatedState,
+  hasExistingData,
+  type NodeOptions,
+  validateNodeOptions,
+} from "../node/mod.ts";
 import {
   finishReplacing,
-  prepareNewPath,
+  prepareStagingPath,
   readSurvivor,
   replaceDirectory,
   requireEntries,
   type Survivor,
-  writeNewBeginning,
+  writeNewCluster,
 } from "../replica/mod.ts";
 import {
+  checkLockFileType,
   CorruptLogError,
   DataDirectoryError,
-  directoryErrorOf,
   type FileSystem,
   FileSystemError,
   IdentityError,
-  refuseLinkAsLock,
+  toDirectoryError,
 } from "../storage/mod.ts";
 import { DenoFileSystem } from "../platform/deno/mod.ts";
 
-/** What {@linkcode recoverDirectory} needs. `machine` and `levels` are as for `startNode`; give a new machine. */
+/**
+ * Options for {@linkcode recoverDirectory}. Pass `machine` (a fresh instance) and `levels` as for
+ * `startNode()`.
+ */
 export interface RecoveryOptions extends Pick<NodeOptions, "dataDirectory" | "machine" | "levels"> {
   /**
-   * The uid of the cluster that is lost, as `drafty check` shows it. The new cluster gets another one. So a call that
-   * stays in your program by mistake cannot split that cluster again.
+   * The UID of the lost cluster, as shown by `drafty check`. The new cluster gets a different UID, so a call
+   * accidentally left in your program cannot split it again.
    */
   readonly lostClusterUid: string;
-  /** Whether a damaged directory will do. All entries from the first damage on are then lost. By default it is refused. */
-  readonly acceptsDamage?: boolean;
+  /**
+   * Allows recovery from a corrupt directory, losing every entry from the first corruption onward. Defaults
+   * to false.
+   */
+  readonly allowCorruption?: boolean;
 }
 
-/** The cluster that a recovery has made. */
+/** The result of {@linkcode recoverDirectory}. */
 export interface Recovery {
-  /** Its uid: 32 hex digits. */
+  /** The new cluster's UID: 32 hex digits. */
   readonly clusterUid: string;
-  /** It goes on after this entry, which is far above all that the lost cluster can have written. */
+  /**
+   * The log index after which the new cluster continues, far above any that the lost cluster could have
+   * reached.
+   */
   readonly index: number;
-  /** The path under which the old directory is kept. */
-  readonly keptAs: string;
+  /** The path to which the original directory was moved. */
+  readonly backupPath: string;
 }
 
 /**
- * Does what `drafty recover` does, for any state machine and without asking: the node of this directory becomes a
- * cluster of its own. **What only the other nodes have is lost.** So call this only when a majority of them is gone for
- * good (`docs/machines.md`).
+ * Turns a stopped node's data directory into a new single-node cluster. This is `drafty recover` for any
+ * state machine, without the confirmation prompt. **Writes that only other nodes have are lost**, so use it
+ * only after permanent loss of quorum (`docs/guides/state-machines.md`).
  *
- * ```ts ignore
- * const recovery = recoverDirectory({ dataDirectory: "data/1", machine, levels, lostClusterUid });
+ * @example A recovery script, run with a data directory and the UID from `drafty check`
+ * ```ts
+ * import { recoverDirectory } from "@drafty/drafty/node";
+ *
+ * const [dataDirectory, lostClusterUid] = Deno.args;
+ * if (dataDirectory && lostClusterUid) {
+ *   const recovery = recoverDirectory({ dataDirectory, lostClusterUid });
+ *   if (recovery) console.log(`new cluster ${recovery.clusterUid}, old data in ${recovery.backupPath}`);
+ * }
  * ```
  *
- * @returns undefined if an earlier call was stopped before its last step, and this one has only done that step
- * @throws {DraftyError} with the code `foreignDirectory` for another cluster or machine, `directoryInUse` while the
- * node runs, `corruptLog` for damage, `outdatedProgram` if `levels` lacks one that the cluster has reached,
- * `otherLevels` if it has other names, and `badDirectory` if there is no entry to be read. The directory is then as it
- * was. After an error of the disk, call it again.
+ * @returns undefined if this call only completed the last step of an interrupted recovery
+ * @throws {DraftyError} with one of these codes, leaving the directory unchanged. After a disk error, call it
+ * again.
+ * - `foreignDirectory`: the directory belongs to another cluster or state machine
+ * - `directoryInUse`: the node is running
+ * - `corruptLog`: the log is corrupt and `allowCorruption` is not set
+ * - `upgradeRequired`: `levels` lacks a feature level that the cluster has reached
+ * - `levelMismatch`: the names in `levels` differ from the cluster's
+ * - `badDirectory`: there are no readable entries
  */
 export function recoverDirectory(options: RecoveryOptions): Recovery | undefined {
-  requireOptions("recoverDirectory", options, ["dataDirectory", "levels"]);
-  const path = nameOfDirectory(options.dataDirectory);
+  validateNodeOptions("recoverDirectory", options, ["dataDirectory", "levels"]);
+  const path = normalizeDirectoryPath(options.dataDirectory);
   try {
     return recoverAt(path, options);
   } catch (error) {
-    throw directoryErrorOf(error, path);
+    throw toDirectoryError(error, path);
   }
 }
 
@@ -75,39 +101,45 @@ function recoverAt(path: string, options: RecoveryOptions): Recovery | undefined
   const files = new DenoFileSystem();
   if (finishReplacing(files, path)) return undefined;
   using _lock = lockForRecovery(files, path);
-  const survivor = readSurvivor(files, path, storeOf(options, Math));
+  const survivor = readSurvivor(files, path, createReplicatedState(options, Math));
   const [damage] = survivor.inspection.damage;
-  if (damage !== undefined && options.acceptsDamage !== true) {
+  if (damage !== undefined && options.allowCorruption !== true) {
     throw new CorruptLogError(damage, path, survivor.node);
   }
   requireEntries(survivor);
   const uid = survivor.inspection.clusterUid;
   if (uid !== lostClusterUid) {
     throw new IdentityError(
-      `data directory ${path} belongs to the cluster with the uid "${uid}", and lostClusterUid is "${lostClusterUid}"; ` +
-        "if it was recovered before, start the node",
+      `data directory ${path} has cluster uid "${uid}", but lostClusterUid is "${lostClusterUid}"; ` +
+        "if it was already recovered, start the node",
     );
   }
-  const keptAs = freeNameBeside(files, path);
-  const made = writeBeside(files, path, survivor);
-  replaceDirectory(files, path, keptAs);
-  return { ...made, keptAs };
+  const backupPath = findBackupPath(files, path);
+  const cluster = writeRecoveredDirectory(files, path, survivor);
+  replaceDirectory(files, path, backupPath);
+  return { ...cluster, backupPath };
 }
 
-/** A directory by its name, and never as `.`: the names of new directories beside it begin with that name. */
-export function nameOfDirectory(path: string): string {
-  const plain = path.replace(/(?<=.)\/+$/, "");
+/**
+ * Strips trailing slashes and resolves a final `.` or `..`, so that appending a suffix names a sibling
+ * directory.
+ */
+export function normalizeDirectoryPath(path: string): string {
+  const trimmed = path.replace(/(?<=.)\/+$/, "");
   try {
-    return /(^|\/)\.\.?$/.test(plain) ? Deno.realPathSync(plain) : plain;
+    return /(^|\/)\.\.?$/.test(trimmed) ? Deno.realPathSync(trimmed) : trimmed;
   } catch {
-    return plain; // whoever opens it says what is wrong
+    return trimmed; // opening it will report the error
   }
 }
 
-/** Keeps nodes away from a directory. One that no node has used gets no lock file: `readSurvivor` refuses it. */
+/**
+ * Locks the directory. One without data is skipped, so that no lock file is left behind when `readSurvivor`
+ * rejects it.
+ */
 export function lockForRecovery(files: FileSystem, path: string): Disposable | undefined {
-  if (!hasPast(files, path)) return undefined;
-  refuseLinkAsLock(files, path);
+  if (!hasExistingData(files, path)) return undefined;
+  checkLockFileType(files, path);
   try {
     const lock = files.lock(path);
     return { [Symbol.dispose]: () => lock.close() };
@@ -121,8 +153,8 @@ export function lockForRecovery(files: FileSystem, path: string): Disposable | u
   }
 }
 
-/** A free name, under which the old directory is kept. */
-export function freeNameBeside(files: FileSystem, path: string): string {
+/** Returns an unused sibling path for keeping the original directory. */
+export function findBackupPath(files: FileSystem, path: string): string {
   const name = `${path}.before-recovery-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}`;
   for (let count = 1;; count++) {
     const numbered = count === 1 ? name : `${name}-${count}`;
@@ -130,27 +162,27 @@ export function freeNameBeside(files: FileSystem, path: string): string {
   }
 }
 
-/** Writes the directory of the new cluster beside the old one. If that fails, it removes what it has written. */
-export function writeBeside(
+/** Writes the new cluster's data to a sibling directory, and cleans up on failure. */
+export function writeRecoveredDirectory(
   files: FileSystem,
   path: string,
   survivor: Survivor,
   onPage: (writtenBytes: number) => void = () => {},
-): Omit<Recovery, "keptAs"> {
-  const drawId = () => crypto.getRandomValues(new Uint8Array(16));
-  const clusterUid = drawId().toHex();
+): Omit<Recovery, "backupPath"> {
+  const generateId = () => crypto.getRandomValues(new Uint8Array(16));
+  const clusterUid = generateId().toHex();
   try {
-    const index = writeNewBeginning(files, prepareNewPath(files, path), survivor, {
+    const index = writeNewCluster(files, prepareStagingPath(files, path), survivor, {
       clusterUid,
-      drawId,
+      generateId,
       onPage,
     });
     return { clusterUid, index };
   } catch (error) {
     try {
-      prepareNewPath(files, path); // a full disk is not to stay full because of this
+      prepareStagingPath(files, path); // deletes the partial output, which may have filled the disk
     } catch {
-      // The same problem may have stopped this step too. It is reported.
+      // Report the original error, which probably has the same cause.
     }
     throw error;
   }

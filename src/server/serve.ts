@@ -1,40 +1,45 @@
 /**
- * Starts a node with all gateways that its configuration asks for. The node itself serves packraft. The gateway for
- * HTTP uses the node as any client does.
+ * Starts a node and, if configured, its HTTP gateway. The node serves packraft, and the gateway is an
+ * ordinary client of it.
  *
  * @module
  */
 import type { AccessPolicy } from "../auth/mod.ts";
-import { nameOf } from "../client/mod.ts";
+import { formatServerAddress } from "../client/mod.ts";
 import { type ClusterConfig, ConfigError } from "../config/mod.ts";
 import type { ClusterAdviser } from "../diagnostics/mod.ts";
-import { type Door, type NodeBehindDoor, type OpenDoor, openDoor } from "../http/mod.ts";
+import { type HttpBackend, type HttpServer, type StartHttpServer, startHttpServer } from "../http/mod.ts";
 import {
   type BareNode,
-  directoryErrorOf,
-  harmlessLog,
+  createSafeLog,
   type Log,
-  type NodeEnd,
+  type NodeExit,
   type NodeOptions,
-  requireOptions,
   type RunningNode,
+  toDirectoryError,
+  validateNodeOptions,
 } from "../node/mod.ts";
-import { textOfFamilies } from "../observability/metrics/mod.ts";
-import { followedAccess, lineLog, requireDenoVersion, untestedDenoWarning } from "../platform/deno/mod.ts";
-import { type JoiningClient, type JoinOptions, membersToJoin } from "./join.ts";
+import { formatMetrics } from "../observability/metrics/mod.ts";
+import {
+  createLineLog,
+  requireDenoVersion,
+  untestedDenoWarning,
+  watchAccessPolicy,
+} from "../platform/deno/mod.ts";
+import { joinCluster, type JoiningClient, type JoinOptions } from "./join.ts";
 import { startNode as startBareNode } from "./start.ts";
 
-/** The node of each machine that is in use. */
-const users = new WeakMap<object, number>();
+/** Maps each state machine instance in use to its node id. */
+const machineOwners = new WeakMap<object, number>();
 
 type MemberAddress = RunningNode["address"];
 
-/** Gets ready to open the HTTP port. It is called only for a node that has one. */
-type PrepareDoor = () => Promise<OpenDoor>;
+/** Prepares the HTTP gateway. Called only if the node has an HTTP port. */
+type PrepareHttpServer = () => Promise<StartHttpServer>;
 
-/** The options of a node and of its gateways. */
-export interface ServingOptions extends NodeOptions {
-  /** Returns the advice that the page of the node shows, in the words of the program that runs it. */
+/** Options for {@linkcode startNode}. */
+export interface StartNodeOptions extends NodeOptions {
+  /** Returns application-specific advice for a notice on the dashboard, such as a command to run. */
   readonly adviseOnCluster?: ClusterAdviser;
   /**
    * The running cluster to join. Startup waits until the node has been added as a member. Pass it on every start: a
@@ -44,75 +49,93 @@ export interface ServingOptions extends NodeOptions {
 }
 
 /**
- * Starts a node on this machine: recovers its log, then listens.
+ * Starts a node in this process: recovers its data directory, then starts listening. It does not wait for a
+ * leader to be elected. Relative paths are resolved against the working directory at the time of the call.
  *
- * @throws {DraftyError} with a code and a one-line message, for a wrong configuration, data directory or identity, for
- * corruption, for a port that is in use, for an outdated Deno, and for a cluster that refuses the client of `join`
+ * @example Start and stop a single-node cluster
+ * ```ts
+ * import { parseClusterConfig, startNode } from "@drafty/drafty/node";
+ *
+ * const toml = `
+ *   cluster.id = "example"
+ *   nodes = [{ id = 1, host = "127.0.0.1", peer_port = 8102, client_port = 9102 }]`;
+ * const config = parseClusterConfig(toml, "example.toml");
+ * const node = await startNode({ config, node: 1, dataDirectory: await Deno.makeTempDir() });
+ * await node.stop();
+ * console.log((await node.exited).reason); // "stopped"
+ * ```
+ *
+ * @throws {DraftyError} if the options are invalid, the data directory is unusable or belongs to another
+ * node, a port is in use, Deno is too old, or the cluster rejects the `join` request. `code` identifies the
+ * cause.
  */
-export function startNode(options: ServingOptions): Promise<RunningNode> {
-  return startNodeWith(() => Promise.resolve(openDoor), {
+export function startNode(options: StartNodeOptions): Promise<RunningNode> {
+  return startNodeWith(() => Promise.resolve(startHttpServer), {
     ...options,
-    config: withAnchoredFiles(options?.config),
-    dataDirectory: anchored(options?.dataDirectory),
+    config: withAbsolutePaths(options?.config),
+    dataDirectory: toAbsolutePath(options?.dataDirectory),
   });
 }
 
-/** These files are read again when they change. After a change of directory, a token could not be taken back. */
-function withAnchoredFiles(config: ClusterConfig): ClusterConfig {
+/** These files are reloaded on change. With relative paths, a later `chdir` would break token revocation. */
+function withAbsolutePaths(config: ClusterConfig): ClusterConfig {
   const { tokensFile, tls } = config ?? {};
   if (tokensFile === undefined && tls === undefined) return config;
   return {
     ...config,
-    tokensFile: tokensFile && anchored(tokensFile),
+    tokensFile: tokensFile && toAbsolutePath(tokensFile),
     tls: tls &&
       {
         ...tls,
-        ca: anchored(tls.ca),
-        cert: tls.cert && anchored(tls.cert),
-        key: tls.key && anchored(tls.key),
+        ca: toAbsolutePath(tls.ca),
+        cert: tls.cert && toAbsolutePath(tls.cert),
+        key: tls.key && toAbsolutePath(tls.key),
       },
   };
 }
 
-/** The program may change its directory later. With a relative path, the next file of the log would go there. */
-function anchored(path: string): string {
+/** Guards against a later `chdir`, which would otherwise redirect new log segments. */
+function toAbsolutePath(path: string): string {
   if (typeof path !== "string" || path === "" || path.startsWith("/")) return path;
   try {
     return `${Deno.cwd()}/${path}`;
   } catch {
-    return path; // the current directory is gone, and the start will say so
+    return path; // the working directory was deleted; startup will report it
   }
 }
 
-/** The same, with another way to open the HTTP port. */
-export async function startNodeWith(prepare: PrepareDoor, options: ServingOptions): Promise<RunningNode> {
+/** Like {@linkcode startNode}, with a custom way to start the HTTP gateway. */
+export async function startNodeWith(
+  prepare: PrepareHttpServer,
+  options: StartNodeOptions,
+): Promise<RunningNode> {
   requireDenoVersion();
-  requireOptions("startNode", options);
+  validateNodeOptions("startNode", options);
   try {
-    const log = harmlessLog(options.log ?? lineLog());
+    const log = createSafeLog(options.log ?? createLineLog());
     const warning = untestedDenoWarning();
     if (warning !== undefined) log(warning, { level: "warn" });
-    return await withOwnMachine(options, () => startWithAccess(prepare, options, log));
+    return await withExclusiveMachine(options, () => startWithAccess(prepare, options, log));
   } catch (error) {
-    throw directoryErrorOf(error, options.dataDirectory);
+    throw toDirectoryError(error, options.dataDirectory);
   }
 }
 
 async function startWithAccess(
-  prepare: PrepareDoor,
-  options: ServingOptions,
+  prepare: PrepareHttpServer,
+  options: StartNodeOptions,
   log: Log,
 ): Promise<RunningNode> {
-  const tell: Log = (sentence, details) => log(`node ${options.node} ${sentence}`, details);
-  const members = options.join && await membersToJoin(options.join, options, tell);
-  const { access, stop } = await followedAccess(options.config, tell);
+  const nodeLog: Log = (message, details) => log(`node ${options.node} ${message}`, details);
+  const members = options.join && await joinCluster(options.join, options, nodeLog);
+  const { access, stop } = await watchAccessPolicy(options.config, nodeLog);
   try {
-    const node = await startWithDoors(
+    const node = await startWithHttp(
       prepare,
       { ...options, ...(members && { members }), log, access },
-      tell,
+      nodeLog,
     );
-    void node.ended.then(stop);
+    void node.exited.then(stop);
     return node;
   } catch (error) {
     stop();
@@ -120,77 +143,83 @@ async function startWithAccess(
   }
 }
 
-/** The options of a node that knows who may do what. */
-type OptionsWithAccess = ServingOptions & { readonly access: AccessPolicy };
+type OptionsWithAccess = StartNodeOptions & { readonly access: AccessPolicy };
 
-async function startWithDoors(
-  prepare: PrepareDoor,
+async function startWithHttp(
+  prepare: PrepareHttpServer,
   options: OptionsWithAccess,
-  tell: Log,
+  nodeLog: Log,
 ): Promise<RunningNode> {
-  // Before the node begins: whoever sees it answer takes its HTTP port for open too.
-  const prepared = httpPortOf(options) === undefined ? undefined : await prepare();
+  // Prepare first: once the node responds, clients assume that its HTTP port is open too.
+  const prepared = resolveHttpPort(options) === undefined ? undefined : await prepare();
   const node = await startBareNode(options);
-  const httpPort = httpPortOf(options, node.address);
+  const httpPort = resolveHttpPort(options, node.address);
   if (httpPort === undefined) return node;
   try {
     const { host, clientPort } = node.address;
     const hasDatabases = options.machine === undefined;
-    const plan = { config: options.config, node: options.node, host, clientPort, httpPort, hasDatabases };
-    const behind = behindDoor(node, options, tell);
-    const open = prepared ?? await prepare();
-    const door = await open(plan, behind, options.adviseOnCluster);
-    const url = `${behind.certificate === undefined ? "http" : "https"}://${
-      nameOf({ host, port: httpPort })
+    const httpOptions = {
+      config: options.config,
+      node: options.node,
+      host,
+      clientPort,
+      httpPort,
+      hasDatabases,
+    };
+    const backend = createHttpBackend(node, options, nodeLog);
+    const startHttp = prepared ?? await prepare();
+    const httpServer = await startHttp(httpOptions, backend, options.adviseOnCluster);
+    const url = `${backend.certificate === undefined ? "http" : "https"}://${
+      formatServerAddress({ host, port: httpPort })
     }`;
-    const whom = options.access.isOpen
-      ? options.config.isInsecure ? "everybody" : "this machine only, as there are no tokens"
-      : "those who have a token";
-    tell(
-      `${hasDatabases ? `is a database for Deno.openKv("${url}")` : `answers at ${url}`}, for ${whom}`,
+    const accessNote = options.access.isOpen
+      ? options.config.insecure ? "no authentication" : "local clients only, no tokens configured"
+      : "token required";
+    nodeLog(
+      `is serving ${hasDatabases ? `Deno.openKv("${url}")` : url} (${accessNote})`,
     );
-    return new ServingNode(node, door);
+    return new NodeWithHttp(node, httpServer);
   } catch (error) {
     await node.stop();
     throw error;
   }
 }
 
-/** The program's options come first, then the file, then what the cluster knows of the node. */
-function httpPortOf({ address, config, node }: NodeOptions, known?: MemberAddress): number | undefined {
-  const portIn = (member?: MemberAddress) => member?.endpoints?.find(({ name }) => name === "http")?.port;
-  return portIn(address) ?? config.nodes.find(({ id }) => id === node)?.httpPort ?? portIn(known);
+/** Precedence: `options.address`, then the configuration file, then the cluster's membership. */
+function resolveHttpPort({ address, config, node }: NodeOptions, known?: MemberAddress): number | undefined {
+  const findPort = (member?: MemberAddress) => member?.endpoints?.find(({ name }) => name === "http")?.port;
+  return findPort(address) ?? config.nodes.find(({ id }) => id === node)?.httpPort ?? findPort(known);
 }
 
-function behindDoor(node: BareNode, { access }: OptionsWithAccess, tell: Log): NodeBehindDoor {
-  const { figures } = node;
+function createHttpBackend(node: BareNode, { access }: OptionsWithAccess, nodeLog: Log): HttpBackend {
+  const { metrics } = node;
   return {
     access,
-    tell,
+    log: nodeLog,
     certificate: node.certificate,
     connect: () => Promise.resolve(node.connect()),
     ping: () => Promise.resolve(),
-    figures: () =>
+    metrics: () =>
       Promise.resolve({
-        text: textOfFamilies(figures.families()),
-        doors: figures.doors(),
-        memory: figures.memory(),
+        text: formatMetrics(metrics.families()),
+        ports: metrics.listeners(),
+        memory: metrics.memory(),
       }),
-    recent: () => Promise.resolve({ intervals: figures.recent.intervals, gaps: figures.recent.gaps }),
+    recent: () => Promise.resolve({ intervals: metrics.recent.intervals, gaps: metrics.recent.gaps }),
   };
 }
 
-class ServingNode implements RunningNode {
+class NodeWithHttp implements RunningNode {
   readonly #node: BareNode;
-  readonly #door: Door;
-  readonly ended: Promise<NodeEnd>;
+  readonly #httpServer: HttpServer;
+  readonly exited: Promise<NodeExit>;
 
-  constructor(node: BareNode, door: Door) {
+  constructor(node: BareNode, httpServer: HttpServer) {
     this.#node = node;
-    this.#door = door;
-    this.ended = node.ended.then(async (end) => {
-      await door.close();
-      return end;
+    this.#httpServer = httpServer;
+    this.exited = node.exited.then(async (exit) => {
+      await httpServer.close();
+      return exit;
     });
   }
 
@@ -198,49 +227,47 @@ class ServingNode implements RunningNode {
     return this.#node.address;
   }
 
-  logMessages(isWanted: boolean) {
-    this.#node.logMessages(isWanted);
+  logMessages(enabled: boolean) {
+    this.#node.logMessages(enabled);
   }
 
-  get isWatched() {
-    return this.#node.isWatched;
+  get isConsoleAttached() {
+    return this.#node.isConsoleAttached;
   }
 
   connect() {
     return this.#node.connect();
   }
 
-  /** The gateway closes first, because its open requests need the node. */
+  /** Closes the gateway first, because its in-flight requests need the node. */
   async stop(): Promise<void> {
-    await this.#door.close();
+    await this.#httpServer.close();
     await this.#node.stop();
-    await this.ended;
+    await this.exited;
   }
 }
 
 /**
- * Keeps two nodes of one program from sharing a state machine. Each would apply every command to it, and since they
- * would have one state, they might never find it different.
- *
- * Starts a node, and holds its machine until it has ended.
+ * Starts a node with exclusive use of its state machine instance. Two nodes sharing one would apply every
+ * command twice, and might never detect a divergence because their states are identical.
  */
-async function withOwnMachine(
+async function withExclusiveMachine(
   { machine, node }: NodeOptions,
   start: () => Promise<RunningNode>,
 ): Promise<RunningNode> {
   if (machine === undefined) return await start();
-  const user = users.get(machine);
-  if (user !== undefined) {
-    const problem = `machine is the object that node ${user} uses already; give each node a new one`;
+  const owner = machineOwners.get(machine);
+  if (owner !== undefined) {
+    const problem = `machine is already in use by node ${owner}; create a separate instance for each node`;
     throw new ConfigError("startNode", problem, { field: "machine" });
   }
-  users.set(machine, node);
+  machineOwners.set(machine, node);
   try {
     const running = await start();
-    void running.ended.then(() => users.delete(machine));
+    void running.exited.then(() => machineOwners.delete(machine));
     return running;
   } catch (error) {
-    users.delete(machine);
+    machineOwners.delete(machine);
     throw error;
   }
 }

@@ -1,43 +1,43 @@
 /**
- * Starts a node on this machine.
+ * Starts a node on the Deno platform, without the HTTP gateway.
  *
  * @module
  */
-import { offerNativeCrc32 } from "../../packraft/mod.ts";
+import { registerNativeCrc32 } from "../../packraft/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
 import {
   type BareNode,
   type BareNodeOptions,
   isLoopback,
-  knownAddresses,
   LocalPort,
   type Log,
   Node,
   type NodeAddresses,
   type NodeCertificate,
-  type NodeEnd,
+  type NodeExit,
   type NodeOptions,
+  resolveNodeAddresses,
 } from "../node/mod.ts";
 import {
-  familiesOf,
-  familiesOfTraffic,
+  collectMetrics,
   type Family,
   gauge,
   MeasuredReplica,
-  type NodeFigures,
+  type MetricsProvider,
   NodeMetrics,
-  paceReportsOf,
+  toRateReports,
   TracedReplica,
+  trafficFamilies,
 } from "../observability/metrics/mod.ts";
 import {
   closePorts,
+  createDenoTracer,
+  createHostInfoProvider,
+  createLineLog,
   DenoPlatform,
-  denoTracer,
-  holderOf,
-  hostFactsOf,
-  lineLog,
+  findLockHolder,
+  getHostMemoryBytes,
   ListenError,
-  machineBytes,
   type OpenPorts,
   openPorts,
   PortInUseError,
@@ -46,177 +46,178 @@ import {
 import type { MemberAddress } from "../raft/mod.ts";
 
 /**
- * Starts a node on this machine: recovers its log, then listens.
+ * Recovers the data directory, then serves the peer and client ports.
  *
- * @throws {DraftyError} with a code and a one-line message, for a wrong configuration, data directory or identity, for
- * corruption, and for a port that is in use
+ * @throws {DraftyError} if the configuration is invalid, the data directory is unusable or belongs to another
+ * node, or a port is in use
  */
 export async function startNode(options: BareNodeOptions): Promise<BareNode> {
-  // Imported here because it loads more slowly than all that a command without a node needs.
-  offerNativeCrc32((await import("node:zlib")).crc32);
-  const log = options.log ?? lineLog();
-  const tell: Log = (sentence, details) => log(`node ${options.node} ${sentence}`, details);
-  const tls = await tlsDoorOf(options, tell);
-  const platform = new DenoPlatform(tls?.open);
-  const end = Promise.withResolvers<NodeEnd>();
+  // Imported lazily: it takes longer to load than everything that a client command needs.
+  registerNativeCrc32((await import("node:zlib")).crc32);
+  const log = options.log ?? createLineLog();
+  const nodeLog: Log = (message, details) => log(`node ${options.node} ${message}`, details);
+  const tls = await createTlsTransport(options, nodeLog);
+  const platform = new DenoPlatform(tls?.dial);
+  const exit = Promise.withResolvers<NodeExit>();
   const approve = (addresses: readonly string[]) => requireProtection(addresses, options.config);
-  const open = (address: MemberAddress) => openPorts(address, tell, systemLookup, tls?.makePort, approve);
-  const insecurity = insecurityOf(options.config);
-  if (insecurity !== undefined) log(`node ${options.node} is ${insecurity}`, { level: "warn" });
+  const open = (address: MemberAddress) =>
+    openPorts(address, nodeLog, systemLookup, tls?.createPort, approve);
+  const insecureWarning = getInsecureWarning(options.config);
+  if (insecureWarning !== undefined) log(`node ${options.node} is ${insecureWarning}`, { level: "warn" });
   let ports: OpenPorts | undefined;
   let node: Node | undefined;
   try {
-    // Ports are opened before files, so that a second start of the same node fails without touching its data.
-    const known = knownAddresses(options, platform.files);
+    // Bind ports before opening files, so that starting a node twice fails without touching its data.
+    const known = resolveNodeAddresses(options, platform.files);
     ports = known && await openKnownPorts(options, known, open);
-    const hostFacts = await hostFactsOf(
+    const hostInfo = await createHostInfoProvider(
       options.dataDirectory,
-      () => [insecurity, tls?.warning].filter((warning) => warning !== undefined),
+      () => [insecureWarning, tls?.warning].filter((warning) => warning !== undefined),
     );
     const now = () => platform.now();
-    const tracer = denoTracer();
+    const tracer = createDenoTracer();
     const outgoing = { headers: undefined };
     const metrics = new NodeMetrics({
       now,
       wallNow: () => platform.wallNow(),
-      requestCounts: () => node?.inside.narrator.requestCounts ?? [],
+      requestCounts: () => node?.internals.messageLogger.requestCounts ?? [],
     });
     node = new Node(options, {
       platform,
-      makeReplica: (...parts) => {
+      createReplica: (...args) => {
         return tracer === undefined
-          ? new MeasuredReplica(metrics, now, ...parts)
-          : new TracedReplica({ tracer, outgoing }, metrics, now, ...parts);
+          ? new MeasuredReplica(metrics, now, ...args)
+          : new TracedReplica({ tracer, outgoing }, metrics, now, ...args);
       },
       outgoing,
       log,
       addresses: known,
-      hostFacts,
-      paces: () => paceReportsOf(metrics.recent),
-      machineBytes: machineBytes(),
-      ended: (ended) => {
+      hostInfo,
+      rates: () => toRateReports(metrics.recent),
+      hostMemoryBytes: getHostMemoryBytes(),
+      onExit: (exited) => {
         tls?.close();
-        void platform.files.whenRemoved().then(() => end.resolve(ended));
+        void platform.files.whenRemoved().then(() => exit.resolve(exited));
       },
     });
     ports ??= await open(node.address);
     const client = new LocalPort(ports.client, platform);
-    node.listenAt({ peer: ports.peer, client });
-    const { inside } = node;
+    node.listen({ peer: ports.peer, client });
+    const { internals } = node;
     const traffic = { peer: [ports.peer.traffic, platform.traffic], client: [ports.client.traffic] };
-    const figures = {
+    const metricsSource = {
       recent: metrics.recent,
-      doors: inside.doors,
-      memory: inside.memory,
+      listeners: internals.listeners,
+      memory: internals.memory,
       families: () => [
-        ...familiesOf(inside, metrics),
-        ...familiesOfTraffic(traffic),
-        ...(tls === undefined ? [] : [certificateEnd(tls.endsMs)]),
+        ...collectMetrics(internals, metrics),
+        ...trafficFamilies(traffic),
+        ...(tls === undefined ? [] : [certificateExpiryGauge(tls.expiresAtMs)]),
       ],
     };
-    return runningNode(node, client, end.promise, figures, tls);
+    return createNodeHandle(node, client, exit.promise, metricsSource, tls);
   } catch (error) {
     if (ports !== undefined) closePorts(ports);
-    node?.letGo();
+    node?.releaseDirectory();
     tls?.close();
     throw error;
   }
 }
 
-/** Imported here because it loads slowly, and most nodes in tests and on one machine do without. */
-async function tlsDoorOf({ config, node }: NodeOptions, tell: Log) {
+/** Imports the TLS code lazily: it loads slowly, and most test and local nodes don't need it. */
+async function createTlsTransport({ config, node }: NodeOptions, nodeLog: Log) {
   const { tls, clusterId } = config;
   if (tls === undefined) return undefined;
-  const { TlsDoor } = await import("../platform/deno/tls/tls_transport.ts");
-  return new TlsDoor({ tls, clusterId, node, tell });
+  const { TlsTransport } = await import("../platform/deno/tls/tls_transport.ts");
+  return new TlsTransport({ tls, clusterId, node, log: nodeLog });
 }
 
-function certificateEnd(endsMs: number): Family {
+function certificateExpiryGauge(expiresAtMs: number): Family {
   return gauge(
     "drafty_certificate_expiration_timestamp_seconds",
     "Unix time at which the node's certificate or its CA expires, whichever is earlier.",
-    endsMs / 1_000,
+    expiresAtMs / 1_000,
   );
 }
 
-/** The node in the form that callers get. */
-function runningNode(
+function createNodeHandle(
   node: Node,
   clientPort: LocalPort,
-  ended: Promise<NodeEnd>,
-  figures: NodeFigures,
+  exited: Promise<NodeExit>,
+  metricsSource: MetricsProvider,
   certificate: NodeCertificate | undefined,
 ): BareNode {
   return {
     certificate,
-    ended,
-    figures,
+    exited,
+    metrics: metricsSource,
     connect: () => clientPort.connect(),
-    logMessages(isWanted) {
-      node.inside.narrator.isVerbose = isWanted;
+    logMessages(enabled) {
+      node.internals.messageLogger.isVerbose = enabled;
     },
     get address() {
       return node.address;
     },
-    get isWatched() {
-      return node.isWatched;
+    get isConsoleAttached() {
+      return node.isConsoleAttached;
     },
     async stop() {
       node.stop();
-      await ended;
+      await exited;
     },
   };
 }
 
-/** Opens the ports, if the address is known before the directory is opened. */
+/** Binds the ports before the data directory is opened. */
 async function openKnownPorts(
   { node, dataDirectory }: NodeOptions,
-  { listensAt }: NodeAddresses,
+  { listenAddress }: NodeAddresses,
   open: (address: MemberAddress) => Promise<OpenPorts>,
 ): Promise<OpenPorts> {
   try {
-    return await open(listensAt);
+    return await open(listenAddress);
   } catch (error) {
-    // If this very node has the ports, its directory is in use too. Another port would be wrong advice.
-    const holder = error instanceof PortInUseError ? holderOf(dataDirectory) : undefined;
+    // If the directory is locked too, this node is already running, and suggesting another port would
+    // mislead.
+    const holder = error instanceof PortInUseError ? findLockHolder(dataDirectory) : undefined;
     if (holder === undefined) throw error;
     throw new ListenError(
-      `node ${node} runs already: data directory ${dataDirectory} is in use ${holder}`,
-      "alreadyRuns",
+      `node ${node} is already running: data directory ${dataDirectory} is in use ${holder}`,
+      "alreadyRunning",
     );
   }
 }
 
-type Protection = Pick<ClusterConfig, "isInsecure" | "tls" | "tokensFile">;
+type SecurityConfig = Pick<ClusterConfig, "insecure" | "tls" | "tokensFile">;
 
-/** "without TLS and without tokens": what a cluster does without; undefined if it has both. */
-function missingIn({ tls, tokensFile }: Protection): string | undefined {
+/** Returns a phrase such as "without TLS and without tokens", or undefined if both are enforced. */
+function describeMissingProtection({ tls, tokensFile }: SecurityConfig): string | undefined {
   const missing = [
-    // Whoever may do without TLS will.
+    // Optional TLS is no protection, since an attacker can decline it.
     ...(tls === undefined || tls.optional ? ["without TLS"] : []),
     ...(tokensFile === undefined ? ["without tokens"] : []),
   ];
   return missing.length === 0 ? undefined : missing.join(" and ");
 }
 
-// Who can reach a node, and what stands between them and its data. On loopback only this machine does. Anywhere else a
-// node wants TLS and tokens, unless its operator says that he knows better.
-
-/** @throws {ListenError} if others could reach the node at these addresses, and nothing would stop them */
-function requireProtection(addresses: readonly string[], protection: Protection): void {
+/**
+ * Non-loopback addresses require TLS and tokens, unless the operator has opted into insecure mode.
+ *
+ * @throws {ListenError} with code `exposed`
+ */
+function requireProtection(addresses: readonly string[], security: SecurityConfig): void {
   const exposed = addresses.find((address) => !isLoopback(address));
-  const missing = missingIn(protection);
-  if (exposed === undefined || missing === undefined || protection.isInsecure) return;
+  const missing = describeMissingProtection(security);
+  if (exposed === undefined || missing === undefined || security.insecure) return;
   throw new ListenError(
-    `the node would listen at ${exposed}, where other machines may reach it, ${missing}: they could read and change ` +
-      "everything",
+    `refusing to listen on ${exposed} ${missing}: other hosts could read and modify all data`,
     "exposed",
   );
 }
 
-/** What people should know about a node that is insecure on purpose; undefined for any other. */
-function insecurityOf(protection: Protection): string | undefined {
-  const missing = missingIn(protection);
-  if (!protection.isInsecure || missing === undefined) return undefined;
-  return `insecure on purpose, ${missing}; whoever reaches the ports can read and change everything`;
+/** Returns a warning if the node is unprotected because of insecure mode. */
+function getInsecureWarning(security: SecurityConfig): string | undefined {
+  const missing = describeMissingProtection(security);
+  if (!security.insecure || missing === undefined) return undefined;
+  return `running in insecure mode, ${missing}; anyone who can reach its ports can read and modify all data`;
 }

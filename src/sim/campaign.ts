@@ -1,22 +1,20 @@
 /**
- * Many seeds, one after the other, and what they add up to: faults and operations are counted, to show that they did
- * happen.
+ * Runs many seeds and totals their faults and operations, to show what the campaign exercised.
  *
  * @module
  */
 import type { Mutant } from "./mutant.ts";
 import type { Failure, RunResult } from "./run.ts";
 
-/** At this interval a run is repeated, beginning with the first. Both times must give the same result. */
+/** Every n-th run, starting with the first, is repeated to check determinism. */
 const RUNS_PER_REPEAT = 50;
 
-/** Runs one seed: by itself, in a scenario, or through the promises of the client. */
+/** Runs one seed: as a random run, in a scenario, or through the client's promise API. */
 export type Runner<Result = RunResult | Promise<RunResult>> = (
   seed: number,
-  options: { readonly records: boolean },
+  options: { readonly recordTrace: boolean },
 ) => Result;
 
-/** A seed and the promise that it saw broken. */
 export interface FailedSeed {
   readonly seed: number;
   readonly failure: Failure;
@@ -28,8 +26,7 @@ export type Outcome = Pick<
   "seed" | "failure" | "simulatedMs" | "events" | "faults" | "operations"
 >;
 
-/** The sums of a campaign. */
-export class Tally {
+export class CampaignTotals {
   seeds = 0;
   simulatedMs = 0;
   events = 0;
@@ -51,36 +48,35 @@ export class Tally {
   }
 }
 
-/** Runs `count` seeds from `firstSeed` on. Runs as far as the results are taken. */
+/** Lazily runs `count` seeds starting at `firstSeed`. */
 export async function* campaign(firstSeed: number, count: number, run: Runner): AsyncGenerator<RunResult> {
   for (let i = 0; i < count; i++) {
-    const result = await run(firstSeed + i, { records: false });
-    yield i % RUNS_PER_REPEAT === 0 ? repeated(result, run) : result;
+    const result = await run(firstSeed + i, { recordTrace: false });
+    yield i % RUNS_PER_REPEAT === 0 ? checkDeterminism(result, run) : result;
   }
 }
 
-/** Repeats a run. A difference is a failure of its own, and the worst: no other seed can be trusted. */
-async function repeated(first: RunResult, run: Runner): Promise<RunResult> {
-  const again = await run(first.seed, { records: false });
+/** Repeats a run. A mismatch overrides any other failure, since no seed can then be reproduced. */
+async function checkDeterminism(first: RunResult, run: Runner): Promise<RunResult> {
+  const again = await run(first.seed, { recordTrace: false });
   if (again.traceHash === first.traceHash && again.failure?.detail === first.failure?.detail) return first;
   const detail =
     `the traces of two runs of seed ${first.seed} differ: ${first.traceHash}, ${again.traceHash}`;
   return { ...first, failure: { invariant: "determinism", detail, atMs: first.simulatedMs } };
 }
 
-/** How a mutant fared. */
-export interface MutantVerdict {
+export interface MutantResult {
   readonly mutant: Mutant;
-  /** The seed that killed it and the promise that it broke; undefined for a survivor. */
+  /** The seed that killed the mutant; undefined if it survived. */
   readonly killed: FailedSeed | undefined;
   /** How many seeds were run, the last one included. */
   readonly seeds: number;
 }
 
-/** Runs a mutant on seeds from 1 until it is noticed, `maxSeeds` at most. */
-export function hunt(mutant: Mutant, maxSeeds: number, run: Runner<RunResult>): MutantVerdict {
+/** Runs seeds 1 to `maxSeeds` until one kills the mutant. */
+export function runUntilKilled(mutant: Mutant, maxSeeds: number, run: Runner<RunResult>): MutantResult {
   for (let seed = 1; seed <= maxSeeds; seed++) {
-    const { failure } = run(seed, { records: false });
+    const { failure } = run(seed, { recordTrace: false });
     if (failure !== undefined) return { mutant, killed: { seed, failure }, seeds: seed };
   }
   return { mutant, killed: undefined, seeds: maxSeeds };

@@ -1,12 +1,18 @@
 /**
- * One simulated machine: a disk, a clock, and at times a process on it that runs the node that ships.
+ * A simulated host: a disk, a clock and, while it is up, a process running the production node.
  *
  * @module
  */
 import { encodePacket } from "../../packraft/mod.ts";
 import { defaultClusterConfig } from "../config/mod.ts";
 import { Store } from "../kv/mod.ts";
-import { type MakeReplica, Node, type NodeEnd, type NodeOptions, type Proof } from "../node/mod.ts";
+import {
+  type CertificateVerification,
+  Node,
+  type NodeExit,
+  type NodeOptions,
+  type ReplicaFactory,
+} from "../node/mod.ts";
 import {
   type DiskOperation,
   type LocalClock,
@@ -22,78 +28,82 @@ import {
   RAFT_RULES,
   type RaftView,
   type Recovered,
-  type WishedRole,
+  type RequestedRole,
 } from "../raft/mod.ts";
 import { DivergedError, NO_HOST, type ReplicaEvent, type ReplicaOptions } from "../replica/mod.ts";
 import { DataDirectory, FileSystemError, StorageError } from "../storage/mod.ts";
-import { addressAt, beginDirectory, beginningOf, firstPort, openDirectory } from "./bootstrap.ts";
-import { WatchedReplica } from "./checkers/instrumented_replica.ts";
-import { WatchedStorage } from "./checkers/instrumented_storage.ts";
-import { crashOf, Violation } from "./checkers/violation.ts";
-import type { MachineCondition, MachineWorld } from "./host_world.ts";
+import {
+  addressAt,
+  firstPort,
+  initialConfiguration,
+  initializeDirectory,
+  openDirectory,
+} from "./bootstrap.ts";
+import { InstrumentedReplica } from "./checkers/instrumented_replica.ts";
+import { InstrumentedStorage } from "./checkers/instrumented_storage.ts";
+import { crashViolation, Violation } from "./checkers/violation.ts";
+import type { HostStatus, HostWorld } from "./host_world.ts";
 import type { Mutant, MutantHooks } from "./mutant.ts";
 import type { Settings } from "./settings.ts";
 
-const LOSSES = {
-  whole: "",
-  lost: "; its disk is damaged",
-  new: "; its disk is empty",
-  copied: "; its files were copied or put back",
+const DISK_STATE_SUFFIXES = {
+  intact: "",
+  damaged: "; its disk is damaged",
+  empty: "; its disk is empty",
+  restored: "; its files were copied or restored",
 } as const;
 
 const DEFAULTS = defaultClusterConfig();
 const MAX_PENDING_REQUESTS = 1_000;
-/** Longer than any run: the clocks of two lives never show the same time. */
-const CLOCKS_APART_MS = 2 ** 40;
+/** Longer than any run, so the clock readings of successive processes never overlap. */
+const CLOCK_ORIGIN_STEP_MS = 2 ** 40;
 const CLUSTER = "sim";
 
-/** Where a machine's directory is, on its own disk. */
+/** Path of the data directory on each host's disk. */
 export const DATA_PATH = "/data";
 const SYNC_MS = 0.3;
 
-export class Machine {
+export class Host {
   readonly id: NodeId;
   readonly disk: SimDisk;
-  readonly trouble: DiskTrouble;
-  readonly #world: MachineWorld;
+  readonly diskFaults: DiskFaultInjector;
+  readonly #world: HostWorld;
   readonly #random: Random;
   readonly #hooks: MutantHooks;
   readonly #clock: LocalClock;
-  #condition: MachineCondition = "down";
+  #status: HostStatus = "down";
   #process: Process | undefined;
   #node: Node | undefined;
-  #replica: WatchedReplica | undefined;
+  #replica: InstrumentedReplica | undefined;
   #isStopping = false;
-  /** Whether it was healed while it was stopping. It has to end by itself, and then starts at once. */
+  /** Set if the host was healed during a graceful shutdown. It restarts as soon as the shutdown completes. */
   #isStartDue = false;
-  /** Counts the processes. */
-  #life = 0;
-  /** The options in its unit file. */
-  readonly flags = { isRejoining: false, isNewCluster: false };
-  /** The feature levels of its program, if a scenario has upgraded it. */
+  #startCount = 0;
+  /** Flags in the node's unit file. */
+  readonly flags = { rejoin: false, newCluster: false };
+  /** Supported feature levels, if a scenario has upgraded the node. */
   levels: readonly string[] | undefined;
   /** How long it takes to apply a command. */
   msPerCommand = 0;
-  /** Whether it has ever had anything on its disk. */
+  /** Whether the disk was ever written. */
   hasDisk = false;
-  /** The members that it was told of when it was to join. */
+  /** The membership the node was given when it joined. */
   #joined: Configuration | undefined;
-  /** What its node has found out about itself: that it is no member any more, or that nobody can help it. */
-  #fate: "removed" | "hopeless" | undefined;
+  /** Set when the node learns that it was removed or cannot rejoin. */
+  #exitReason: "removed" | "cannotRejoin" | undefined;
   /**
-   * Whether it was registered again while its old process still ran, and nobody has told that process. It ends as one
-   * that was removed, and only then can the operator start the new one.
+   * Set if the node was re-registered while its old process was still running. The new process can start only
+   * after the old one learns of its removal and exits.
    */
   #isJoinDue = false;
-  /** Where it takes messages. */
   #port: number;
-  /** Whether the world has decided when this machine starts again. */
+  /** Whether a restart is scheduled. */
   isRestartDue = false;
 
-  constructor(id: NodeId, world: MachineWorld, random: Random, diskRandom: Random, clock: LocalClock) {
+  constructor(id: NodeId, world: HostWorld, random: Random, diskRandom: Random, clock: LocalClock) {
     this.id = id;
     this.#port = firstPort(id);
-    if (id > world.settings.nodes) this.#condition = "away";
+    if (id > world.settings.nodes) this.#status = "nonMember";
     this.#world = world;
     this.#random = random;
     this.#clock = clock;
@@ -105,17 +115,17 @@ export class Machine {
       onStall: (ms) => this.#process?.wait(ms),
       beforeOperation: (operation, path) => this.#beforeOperation(operation, path),
     });
-    this.trouble = new DiskTrouble(this.disk);
+    this.diskFaults = new DiskFaultInjector(this.disk);
     if (world.mutant?.lyingSync) this.disk.faults.lyingSync = 1;
     this.#hooks.disk?.(this.disk);
   }
 
-  get condition(): MachineCondition {
-    return this.#condition;
+  get status(): HostStatus {
+    return this.#status;
   }
 
   get isUp(): boolean {
-    return this.#condition === "up";
+    return this.#status === "up";
   }
 
   get port(): number {
@@ -126,7 +136,7 @@ export class Machine {
     return this.#clock.wall;
   }
 
-  get replica(): WatchedReplica | undefined {
+  get replica(): InstrumentedReplica | undefined {
     return this.#replica;
   }
 
@@ -134,79 +144,79 @@ export class Machine {
     return this.#replica?.view();
   }
 
-  // ------------------------------------------------------------------------------------ life and death
+  // ----------------------------------------------------------------------------------------- lifecycle
 
-  /** Starts the process: recovers what is on the disk. */
+  /** Starts the process, which recovers from disk. */
   start(): void {
-    if (this.#condition !== "down") return;
+    if (this.#status !== "down") return;
     const { queue, streams } = this.#world;
     const process = new Process({
-      end: this.id,
+      hostId: this.id,
       name: `node ${this.id}`,
       files: this.disk,
       queue,
       clock: this.#clock,
       random: this.#random,
-      connect: streams.connectLoosely,
-      proof: proofOf(this.id, this.#world),
+      connect: streams.connectUnreliable,
+      verification: certificateIdentity(this.id, this.#world),
     });
     this.#process = process;
-    this.#life++;
+    this.#startCount++;
     process.handle(() => {
       try {
         this.#boot(process);
       } catch (error) {
-        this.#onEnd(error, "starting");
+        this.#onExit(error, "starting");
       }
     });
   }
 
   #boot(process: Process): void {
     const { settings, streams } = this.#world;
-    if (!this.hasDisk && this.#joined === undefined && settings.hasBegun) {
-      beginDirectory(this.open(new Store()));
+    if (!this.hasDisk && this.#joined === undefined && settings.isBootstrapped) {
+      initializeDirectory(this.open(new Store()));
     }
-    const listensAt = addressAt(this.#port);
-    const members = this.#joined ?? beginningOf(settings.nodes);
-    const store = this.#hooks.makeStore?.() ?? new Store();
+    const listenAddress = addressAt(this.#port);
+    const members = this.#joined ?? initialConfiguration(settings.nodes);
+    const store = this.#hooks.createStore?.() ?? new Store();
     const node = this.#node = new Node(nodeOptions(this.id, settings, members, this.flags), {
       platform: this.#hooks.platform?.(process) ?? process,
       log: undefined,
-      addresses: { listensAt },
-      hostFacts: () => NO_HOST,
+      addresses: { listenAddress },
+      hostInfo: () => NO_HOST,
       store: this.levels === undefined ? store : Object.assign(store, { levels: this.levels }),
-      makeReplica: (...parts) => this.#makeReplica(process, ...parts),
-      ended: (end, error) => this.#onEnd(error ?? end, "running"),
+      createReplica: (...parts) => this.#createReplica(process, ...parts),
+      onExit: (end, error) => this.#onExit(error ?? end, "running"),
     });
     this.hasDisk = true;
-    this.#condition = "up";
+    this.#status = "up";
     const [peer, client] = [
-      streams.open(process, listensAt.peerPort),
-      streams.open(process, listensAt.clientPort),
+      streams.open(process, listenAddress.peerPort),
+      streams.open(process, listenAddress.clientPort),
     ];
     client.wrap = this.#hooks.clientStream;
-    node.listenAt({ peer, client });
+    node.listen({ peer, client });
   }
 
-  #makeReplica(process: Process, ...[options, output, nowMs, steadyMs]: Parameters<MakeReplica>) {
+  #createReplica(process: Process, ...[options, output, nowMs, monotonicMs]: Parameters<ReplicaFactory>) {
     const { storage, store } = options as ReplicaOptions<Store>;
     const { checker, settings, mutant } = this.#world;
     const found = storage.takeRecovered();
     const recovered = this.#hooks.recover?.(found) ?? found;
-    this.#fate = undefined;
+    this.#exitReason = undefined;
     this.#isJoinDue = false;
     checker.onStart(this.id, recovered, store.digest);
-    const cutBytes = storage instanceof DataDirectory ? storage.report.cutBytes : 0;
-    this.#world.tell(this.id, 1, () => sentenceOfStart(recovered, cutBytes));
-    const replica = this.#replica = new WatchedReplica(
+    const truncatedBytes = storage instanceof DataDirectory ? storage.report.truncatedBytes : 0;
+    this.#world.traceHost(this.id, 1, () => formatStartup(recovered, truncatedBytes));
+    const replica = this.#replica = new InstrumentedReplica(
       {
-        ...replicaOptions(options, settings, mutant, this.#life),
-        storage: new WatchedStorage(this.id, storage, recovered, checker, this.#hooks),
+        ...replicaOptions(options, settings, mutant, this.#startCount),
+        storage: new InstrumentedStorage(this.id, storage, recovered, checker, this.#hooks),
         store,
       },
       output,
       nowMs,
-      steadyMs,
+      monotonicMs,
       {
         node: this.id,
         world: this.#world,
@@ -220,42 +230,48 @@ export class Machine {
     return replica;
   }
 
-  /** Starts as a new member, with the members that it was told of; by default with those that it was told of before. */
+  /** Starts as a new member with the given membership, by default the one from the previous join. */
   join(configuration: Configuration | undefined): void {
-    this.#joined = configuration ?? this.#joined ?? beginningOf(this.#world.settings.nodes);
-    if (this.#condition === "away") this.#condition = "down";
+    this.#joined = configuration ?? this.#joined ?? initialConfiguration(this.#world.settings.nodes);
+    if (this.#status === "nonMember") this.#status = "down";
     this.#isJoinDue = this.isUp;
     this.start();
   }
 
-  /** Somebody has mended its directory: it may be started, even if it has refused to go on. */
+  /** Allows a halted node to start again after its directory was repaired. */
   allowStart(): void {
-    if (this.#condition === "refused") this.#condition = "down";
+    if (this.#status === "halted") this.#status = "down";
   }
 
-  /** Ends the process. From the next start on, others find it at another port. */
+  /** Kills the process. It listens on `port` from its next start. */
   moveTo(port: number): void {
     this.kill();
     this.#port = port;
-    this.#world.tell(this.id, 11, () => `moves to port ${port}`);
+    this.#world.traceHost(this.id, 11, () => `moves to port ${port}`);
   }
 
-  /** Opens what is on the disk as a process would that starts now, and restores `store` from it. */
+  /** Opens the data directory as a starting process would, and restores `store` from it. */
   open(store: Store): DataDirectory {
     const { settings: { segmentBytes } } = this.#world;
-    if (this.#process?.isAlive === false) this.#process = undefined; // there is power again
-    return openDirectory(this.disk, DATA_PATH, this.id, { segmentBytes, ...this.flags }, store);
+    if (this.#process?.isAlive === false) this.#process = undefined; // power is back
+    return openDirectory(
+      this.disk,
+      DATA_PATH,
+      this.id,
+      { segmentBytes, isRejoining: this.flags.rejoin },
+      store,
+    );
   }
 
-  /** The process ends at once. The machine runs on, and keeps what was written. */
+  /** Kills the process. Unsynced writes survive. */
   kill(): void {
     if (!this.isUp) return;
     this.#die();
     this.disk.killProcess();
-    this.#world.tell(this.id, 2, () => "is killed");
+    this.#world.traceHost(this.id, 2, () => "is killed");
   }
 
-  /** The node is told to end. That takes a while. */
+  /** Starts a graceful shutdown. */
   stop(): void {
     const node = this.#node;
     if (node === undefined) return;
@@ -263,136 +279,139 @@ export class Machine {
     this.#process?.handle(() => node.stop());
   }
 
-  /** Power is cut: what was not synced may be lost. */
+  /** Unsynced writes may be lost. */
   cutPower(): void {
     const wasUp = this.isUp;
     this.#die();
     this.disk.crash();
-    if (wasUp) this.#world.tell(this.id, 3, () => "loses power");
+    if (wasUp) this.#world.traceHost(this.id, 3, () => "loses power");
   }
 
-  /** The disk is replaced by an empty one. */
+  /** Replaces the disk with an empty one. */
   wipe(): void {
     this.#die();
     this.disk.wipe();
-    this.#world.tell(this.id, 4, () => "loses its disk, and gets an empty one");
+    this.#world.traceHost(this.id, 4, () => "has its disk wiped");
   }
 
-  /** Takes nothing in for a while (a stopped process, a long pause for garbage). */
+  /** Pauses the process, like SIGSTOP or a long GC pause. */
   pause(forMs: number): void {
     this.#process?.pause(forMs);
-    this.#world.tell(this.id, 5, () => `pauses for ${Math.round(forMs)} ms`);
+    this.#world.traceHost(this.id, 5, () => `pauses for ${Math.round(forMs)} ms`);
   }
 
-  /** All faults of this machine end, and it runs. */
-  recoverFully(): void {
-    this.trouble.end();
+  /** Clears all faults and ensures that the node is running. */
+  heal(): void {
+    this.diskFaults.clear();
     this.msPerCommand = 0;
     this.setClockRate(1);
     this.#isStartDue = this.#isStopping;
     if (this.isUp) this.#process?.wake();
-    else if (this.#condition === "away") this.join(undefined);
+    else if (this.#status === "nonMember") this.join(undefined);
     else this.start();
   }
 
   /**
-   * It stays down, unless the operator was about to add it. Then its disk must work: a simulated client that watches a
-   * stuck node never asks another, as the real one does.
+   * Takes the host down for the liveness phase. A pending registration may still restart it, so disk faults
+   * are cleared: unlike the real client, a simulated watcher never fails over from a stuck node.
    */
-  setAside(): void {
+  takeDown(): void {
     this.kill();
-    this.trouble.end();
+    this.diskFaults.clear();
     this.msPerCommand = 0;
   }
 
-  /** Its clock jumps. */
   stepClock(byMs: number): void {
     this.#setClock(this.#clock.nowMs + byMs, this.#clock.rate);
     this.#clock.wall.step();
-    this.#world.tell(this.id, 6, () => `sees its clock jump by ${Math.round(byMs)} ms`);
+    this.#world.traceHost(this.id, 6, () => `sees its clock jump by ${Math.round(byMs)} ms`);
   }
 
-  /** Its clock runs at `rate` times the true speed from now on. */
+  /** Runs the clock at `rate` times true speed. */
   setClockRate(rate: number): void {
     if (rate === this.#clock.rate) return;
     this.#setClock(this.#clock.nowMs, rate);
-    this.#world.tell(this.id, 7, () => `has a clock that runs at ${rate.toFixed(2)} times the true speed`);
+    this.#world.traceHost(
+      this.id,
+      7,
+      () => `has a clock that runs at ${rate.toFixed(2)} times the true speed`,
+    );
   }
 
-  /** Somebody at its console wants its node in another role. */
-  wishFor(role: WishedRole): void {
+  /** Runs the console command `new-state`. */
+  requestRole(role: RequestedRole): void {
     const process = this.#process;
     const port = this.#world.streams.portAt(addressAt(this.#port).clientPort);
     if (process === undefined || port === undefined || !this.isUp) return;
     process.handle(() => {
-      const typist = new Stream(process, process);
-      port.accept(typist);
+      const stream = new Stream(process, process);
+      port.accept(stream);
       const message = { type: "ConsoleRequest", line: `new-state ${role}` } as const;
-      typist.arrive(encodePacket({ family: "request", envelope: { transactionId: "console" }, message }));
-      typist.end();
+      stream.receive(encodePacket({ family: "request", envelope: { transactionId: "console" }, message }));
+      stream.end();
     });
   }
 
-  // ------------------------------------------------------------------------------------------- within
+  // ---------------------------------------------------------------------------------------- internals
 
   #onEvent(event: ReplicaEvent): void {
-    if (event.kind === "removed") this.#fate = "removed";
+    if (event.kind === "removed") this.#exitReason = "removed";
     if (event.kind === "superseded") this.#isJoinDue = false;
-    if (event.kind === "rejoinImpossible") this.#fate = "hopeless";
+    if (event.kind === "rejoinImpossible") this.#exitReason = "cannotRejoin";
     this.#world.onEvent(this.id, event);
   }
 
   #beforeOperation(operation: DiskOperation, path: string): void {
-    // Without power nothing is written any more, whatever the node still tries.
+    // Nothing can be written after a power cut, although the node's code may still be running.
     if (this.#process?.isAlive === false) throw new PowerCut();
     if (operation === "sync" || operation === "syncDirectory") this.#process?.wait(SYNC_MS);
     try {
-      this.trouble.before(operation, path);
+      this.diskFaults.before(operation, path);
     } catch (error) {
       if (error instanceof PowerCut) this.#losePower();
       throw error;
     }
   }
 
-  /** In the middle of what it does. */
+  /** Cuts the power in the middle of a disk operation. */
   #losePower(): void {
     const process = this.#process;
     const when = this.isUp ? "running" : "starting";
     this.#die();
-    this.#process = process; // it is dead, and may not have noticed
+    this.#process = process; // dead, but its code may still be on the stack
     this.disk.crash();
-    this.#world.tell(this.id, 8, () => `loses power while it is ${when}`);
+    this.#world.traceHost(this.id, 8, () => `loses power while ${when}`);
   }
 
-  /** The process ends. If neither its disk nor the person who started it is the cause, its code is. */
-  #onEnd(cause: unknown | NodeEnd, when: "starting" | "running"): void {
-    if (cause instanceof PowerCut) return; // that has been noticed
+  /** Handles process exit. Any error other than a storage failure or divergence is a bug. */
+  #onExit(cause: unknown | NodeExit, when: "starting" | "running"): void {
+    if (cause instanceof PowerCut) return; // already handled
     if (cause instanceof Violation) throw cause;
     const isKnown = cause instanceof StorageError || cause instanceof DivergedError ||
       !(cause instanceof Error);
-    if (!isKnown) throw crashOf(this.id, cause);
-    if (cause instanceof DivergedError) this.#world.checker.wrongStates.checkStop(this.id, cause);
+    if (!isKnown) throw crashViolation(this.id, cause);
+    if (cause instanceof DivergedError) this.#world.checker.corruptedStates.checkStop(this.id, cause);
     const [open] = this.disk.handles;
     if (open !== undefined) {
-      throw new Violation("nothing-left-open", `node ${this.id} ends, and leaves ${open.path} open`);
+      throw new Violation("no-file-leaks", `node ${this.id} exited without closing ${open.path}`);
     }
-    // A state that differs is made anew by the next start. A log that differs stays.
+    // A restart rebuilds a diverged state machine, but cannot repair a diverged log.
     const isContradicted = cause instanceof DivergedError && cause.code === "contradicted";
-    const fate = this.#fate;
+    const exitReason = this.#exitReason;
     if (this.#isStartDue) this.#world.queue.after(0, () => this.start());
     this.#die();
     this.disk.killProcess();
-    if (fate === "removed") {
-      this.#condition = "away";
+    if (exitReason === "removed") {
+      this.#status = "nonMember";
       if (this.#isJoinDue) this.#world.queue.after(0, () => this.join(undefined));
-      this.#world.tell(this.id, 12, () => "ends: it was removed from the cluster");
-    } else if (fate === "hopeless" || isContradicted) {
-      this.#condition = "refused";
-      const reason = isContradicted ? cause.message : "too few of the others remember what it has forgotten";
-      this.#world.tell(this.id, 9, () => `refuses to go on: ${reason}`, cause);
+      this.#world.traceHost(this.id, 12, () => "exits: removed from the cluster");
+    } else if (exitReason === "cannotRejoin" || isContradicted) {
+      this.#status = "halted";
+      const reason = isContradicted ? cause.message : "too few intact nodes remain for it to rejoin";
+      this.#world.traceHost(this.id, 9, () => `halts: ${reason}`, cause);
     } else {
-      const reason = cause instanceof Error ? cause.message : "it was stopped";
-      this.#world.tell(this.id, 10, () => `ends while it is ${when}: ${reason}`, cause);
+      const reason = cause instanceof Error ? cause.message : "shutdown requested";
+      this.#world.traceHost(this.id, 10, () => `exits while ${when}: ${reason}`, cause);
     }
   }
 
@@ -401,31 +420,27 @@ export class Machine {
     this.#process = undefined;
     this.#node = this.#replica = undefined;
     this.#isStopping = this.#isStartDue = false;
-    this.trouble.cutAfter = 0;
-    if (this.#condition === "up") this.#condition = "down";
+    this.diskFaults.cutAfter = 0;
+    if (this.#status === "up") this.#status = "down";
   }
 
   #setClock(localMs: number, rate: number): void {
     const beforeMs = this.#process?.now() ?? 0;
     this.#clock.set(localMs, rate);
-    this.#process?.clockWasSet(beforeMs);
+    this.#process?.onClockChange(beforeMs);
   }
 }
 
-/**
- * What is wrong with a machine's disk: what is to happen at its next operations (each comes once, when its turn has
- * come), how slow it is, and whether there is room.
- *
- * Power was cut in the middle of a disk operation.
- */
+/** Thrown when power is cut in the middle of a disk operation. */
 class PowerCut extends Error {}
 
-class DiskTrouble {
+/** Injects faults into a disk. Each scheduled failure fires once. */
+class DiskFaultInjector {
   /** The next operation of this kind fails. */
   failNext: "sync" | "append" | undefined;
-  /** The operation of this number from now fails, whatever it is; 0 for none. */
+  /** The n-th operation from now fails; 0 for none. */
   failAfter = 0;
-  /** Power is cut at the operation of this number from now; 0 for never. */
+  /** Power is cut at the n-th operation from now; 0 for never. */
   cutAfter = 0;
 
   readonly #disk: SimDisk;
@@ -434,19 +449,17 @@ class DiskTrouble {
     this.#disk = disk;
   }
 
-  /** Syncs take up to `upToMs` from now on. */
+  /** Delays some fsyncs by up to `upToMs`. */
   stall(upToMs: number): void {
     this.#disk.faults.stall = upToMs > 0 ? 0.3 : 0;
     this.#disk.faults.stallUpToMs = upToMs;
   }
 
-  /** No more bytes fit, or as many as ever. */
   fill(isFull: boolean): void {
     this.#disk.capacityBytes = isFull ? 0 : Infinity;
   }
 
-  /** All is well from now on. */
-  end(): void {
+  clear(): void {
     Object.assign(this.#disk.faults, {
       stall: 0,
       shortWrite: 0,
@@ -460,26 +473,23 @@ class DiskTrouble {
     this.cutAfter = 0;
   }
 
-  /** Call this before each operation. It throws the error that is to happen instead. */
+  /** Called before each disk operation. Throws if a fault is due. */
   before(operation: DiskOperation, path: string): void {
-    const isItsTurn = operation === this.failNext || (this.failAfter > 0 && --this.failAfter === 0);
+    const isDue = operation === this.failNext || (this.failAfter > 0 && --this.failAfter === 0);
     if (operation === this.failNext) this.failNext = undefined;
-    if (isItsTurn) throw new FileSystemError("io", operation, path, "simulated I/O error");
+    if (isDue) throw new FileSystemError("io", operation, path, "simulated I/O error");
     if (this.cutAfter > 0 && --this.cutAfter === 0) throw new PowerCut();
   }
 }
 
-// What a simulated node is told: the settings of the run in the place of a configuration file, and of limits that a short
-// run would never meet.
-
-/** What the certificate of a node proves to the nodes of the cluster; undefined without TLS. */
-function proofOf(
+/** The result of verifying a node's certificate; undefined without TLS. */
+function certificateIdentity(
   node: NodeId,
-  { settings, isForeign = false }: Pick<MachineWorld, "settings" | "isForeign">,
-): Proof | undefined {
+  { settings, isForeign = false }: Pick<HostWorld, "settings" | "isForeign">,
+): CertificateVerification | undefined {
   if (!settings.hasTls) return undefined;
   return isForeign
-    ? { name: undefined, problem: "its certificate is not from an authority that is trusted here" }
+    ? { name: undefined, problem: "certificate is not signed by a trusted CA" }
     : { name: { cluster: CLUSTER, node }, problem: "" };
 }
 
@@ -487,37 +497,35 @@ function nodeOptions(
   node: NodeId,
   { heartbeatMs, electionTimeoutMs, lingerMs, segmentBytes, snapshotAfterBytes, hasTls }: Settings,
   members: Configuration,
-  flags: Pick<NodeOptions, "isNewCluster" | "isRejoining">,
+  flags: Host["flags"],
 ): NodeOptions {
   return {
     config: {
       ...DEFAULTS,
       clusterId: CLUSTER,
-      // Optional, because simulated clients have no TLS. Nodes always use it then.
+      // Optional because simulated clients have no TLS. Peers still use it.
       tls: hasTls ? { ca: "", optional: true } : undefined,
       heartbeatMs,
       electionTimeoutMs,
       lingerMs,
-      hasConsole: true,
+      consoleEnabled: true,
       segmentBytes,
       snapshotAfterBytes,
     },
     node,
     dataDirectory: "/data",
     members,
-    ...flags,
+    newCluster: flags.newCluster,
+    rejoin: flags.rejoin,
   };
 }
 
-/**
- * The options of a real node, except that some sizes are small, so that runs meet their edges. `life` counts the
- * processes.
- */
+/** Production options, with some sizes reduced so that short runs reach the limits. */
 function replicaOptions(
   options: ReplicaOptions,
   settings: Settings,
   mutant: Mutant | undefined,
-  life: number,
+  startCount: number,
 ): ReplicaOptions {
   return {
     ...options,
@@ -528,26 +536,22 @@ function replicaOptions(
       loadedLogBytes: settings.loadedLogBytes,
       maxInflightAppends: settings.maxInflightAppends,
       maxInflightBytes: settings.maxAppendBytes * 4,
-      clockOrigin: mutant?.clocksBeginAlike ? 1 : life * CLOCKS_APART_MS,
+      clockOrigin: mutant?.reusesClockOrigin ? 1 : startCount * CLOCK_ORIGIN_STEP_MS,
       ...(mutant?.rules === undefined ? {} : { rules: { ...RAFT_RULES, ...mutant.rules } }),
     },
     maxPendingRequests: MAX_PENDING_REQUESTS,
-    maxCommandsAtOnce: settings.maxCommandsAtOnce,
+    maxBatchCommands: settings.maxBatchCommands,
     snapshotChunkBytes: settings.snapshotChunkBytes,
   };
 }
 
-/**
- * What a simulated node starts with, as a sentence.
- *
- * To be put after "node 1 ".
- */
-function sentenceOfStart(recovered: Recovered, cutBytes: number): string {
-  const { hardState: { currentTerm, votedFor }, base, entries, snapshot, recall } = recovered;
+/** Describes the recovered state, to follow "node N " in the trace. */
+function formatStartup(recovered: Recovered, truncatedBytes: number): string {
+  const { hardState: { currentTerm, votedFor }, base, entries, snapshot, diskState } = recovered;
   const last = lastIndexAfter(base, entries);
   const log = entries.length === 0 ? "no entries" : `entries ${base.index + 1} to ${last}`;
   const from = snapshot.index === 0 ? "" : ` and a snapshot up to entry ${snapshot.index}`;
-  const vote = votedFor === 0 ? "" : `, its vote given to node ${votedFor}`;
-  const cut = cutBytes > 0 ? `, after cutting a torn tail of ${cutBytes} B` : "";
-  return `starts with ${log}${from} in term ${currentTerm}${vote}${cut}${LOSSES[recall]}`;
+  const vote = votedFor === 0 ? "" : `, having voted for node ${votedFor}`;
+  const cut = truncatedBytes > 0 ? `, after truncating a torn tail of ${truncatedBytes} B` : "";
+  return `starts with ${log}${from} in term ${currentTerm}${vote}${cut}${DISK_STATE_SUFFIXES[diskState]}`;
 }

@@ -1,5 +1,5 @@
 /**
- * What a simulated machine needs of the world that it is in.
+ * The part of the simulated world that a host depends on.
  *
  * @module
  */
@@ -11,31 +11,30 @@ import type { Checker } from "./checkers/checker.ts";
 import type { Mutant } from "./mutant.ts";
 import type { Settings } from "./settings.ts";
 
-/** What a machine does at present. One that is `away` is no member, as far as it knows; `refused` is for good. */
-export type MachineCondition = "up" | "down" | "away" | "refused";
+/** `nonMember`: a spare or removed node. `halted`: stopped by an error that a restart cannot fix. */
+export type HostStatus = "up" | "down" | "nonMember" | "halted";
 
-/** What a machine needs of its world. */
-export interface MachineWorld {
+export interface HostWorld {
   readonly queue: EventQueue;
   readonly streams: Streams;
   readonly settings: Settings;
   readonly checker: Checker;
   readonly mutant: Mutant | undefined;
-  /** Whether this is another cluster, whose certificates another authority has made. */
+  /** Whether this is another cluster, with certificates from a different CA. */
   readonly isForeign?: boolean;
-  /** A message leaves a node. */
+  /** Called when a node sends a peer message. */
   onMessage(from: NodeId, to: NodeId, message: PeerMessage, departMs: number): void;
-  /** A node takes a request; `client` says whose. */
+  /** Called when a node receives a client request. */
   onRequest(node: NodeId, client: string, request: ClientRequest): void;
-  /** The answer leaves. */
-  onAnswer(
+  /** Called when a node sends a client response. */
+  onResponse(
     node: NodeId,
     client: string,
     request: ClientRequest,
     response: ClientResponse,
-    times: { readonly askedMs: number; readonly departMs: number },
+    times: { readonly requestedMs: number; readonly departMs: number },
   ): void;
-  /** Something happened that a reader of the trace wants to know. */
-  tell(node: NodeId, kind: number, text: () => string, error?: unknown): void;
+  /** Adds a host lifecycle event to the trace. `kind` identifies it in the trace hash. */
+  traceHost(node: NodeId, kind: number, text: () => string, error?: unknown): void;
   onEvent(node: NodeId, event: ReplicaEvent): void;
 }

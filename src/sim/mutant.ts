@@ -1,80 +1,79 @@
 /**
- * How a bug is put back, for a simulation that must notice it: a rule of Raft replaced, or one of the seams between
- * a server and its world tampered with. The server itself knows nothing of this.
+ * A mutant is a deliberately injected bug that the simulator must detect. It replaces a Raft rule or hooks
+ * one of the node's interfaces, so production code contains no mutant logic.
  *
  * @module
  */
 import type { ClientRequest, ClientResponse, Entry, PeerMessage } from "../../packraft/mod.ts";
-import type { EventPlatform, RequestProgress } from "../client/mod.ts";
+import type { EventPlatform, RetryPolicy } from "../client/mod.ts";
 import type { Store } from "../kv/mod.ts";
-import type { ByteStream, ClientAsker, Platform } from "../node/mod.ts";
+import type { ByteStream, ClientRequester, Platform } from "../node/mod.ts";
 import type { NodeId, Persist, RaftView, Recovered, Rules } from "../raft/mod.ts";
 import type { Replica } from "../replica/mod.ts";
 import type { SimDisk } from "../platform/virtual/mod.ts";
 import type { SettingsOverride } from "./settings.ts";
 
 /** A simulated cluster runs the key-value store. */
-export type StoreReplica = Replica<ClientAsker, Store>;
+export type StoreReplica = Replica<ClientRequester, Store>;
 
-/** One bug. Every part is optional; what is absent works as it should. */
+/** Anything a mutant does not override behaves correctly. */
 export interface Mutant {
   readonly name: string;
-  /** What is wrong, in one line. */
+  /** One-line description of the bug. */
   readonly summary: string;
   /** Where the bug was found: an ancestor of drafty, another system, a textbook. */
   readonly origin: string;
-  /** Rules of Raft that answer wrongly. */
+  /** Faulty replacements for Raft rules. */
   readonly rules?: Partial<Rules>;
-  /** What is done at a node's seams; made once for each node of a run, so that it may remember. */
+  /** Called once per node and run, so hooks can keep state. */
   readonly hooks?: (node: NodeId) => MutantHooks;
-  /** What is wrong with the clients. */
   readonly client?: ClientHooks;
-  /** Whether a sync lies: returns without having made anything durable. */
+  /** Whether fsync returns without making anything durable. */
   readonly lyingSync?: boolean;
-  /** Whether ages go by the clock of elections, which may stand still, run slow and be set. */
+  /** Whether staleness is measured with the election clock, which can stop, drift and jump. */
   readonly hasOneClock?: boolean;
-  /** Whether a node that has started again shows the others the same times as before. */
-  readonly clocksBeginAlike?: boolean;
-  /** The scenario in which the bug shows itself, if random seeds do not lead to it. */
+  /** Whether a restarted node reuses the clock origin of its previous process. */
+  readonly reusesClockOrigin?: boolean;
+  /** A scenario that triggers the bug, if random seeds do not. */
   readonly scenario?: string;
-  /** What to change in the settings drawn from a seed, so that the bug has its occasion. */
+  /** Overrides that make the bug more likely to trigger. */
   readonly settings?: SettingsOverride;
 }
 
 export interface ClientHooks {
-  /** What decides after each attempt, instead of `RequestProgress`. */
-  readonly Progress?: typeof RequestProgress;
-  /** What each client is given instead of its platform. */
+  /** Replaces the client's retry policy. */
+  readonly Policy?: typeof RetryPolicy;
+  /** Wraps each client's platform. */
   readonly platform?: (platform: EventPlatform) => EventPlatform;
 }
 
 export interface MutantHooks {
-  /** Something done to a node's disk before anything uses it. */
+  /** Modifies the node's disk before first use. */
   readonly disk?: (disk: SimDisk) => void;
-  /** What each process of a node is given instead of its platform. */
+  /** Wraps the platform of each of the node's processes. */
   readonly platform?: (platform: Platform) => Platform;
-  /** What a node is given instead of each connection of a client. */
+  /** Wraps each client connection. */
   readonly clientStream?: (stream: ByteStream) => ByteStream;
-  /** A state machine with a bug. */
-  readonly makeStore?: () => Store;
-  /** What is written instead of `persist`. */
+  /** Creates a faulty state machine. */
+  readonly createStore?: () => Store;
+  /** Rewrites a batch before it is written. */
   readonly persist?: (persist: Persist) => Persist;
-  /** Whether this batch is reported as durable without a sync. */
+  /** Whether to report this batch as durable without an fsync. */
   readonly skipsSync?: (persist: Persist) => boolean;
-  /** What a node believes it has read back from its log. */
+  /** Rewrites entries read back from the log. */
   readonly readBack?: (entries: readonly Entry[]) => readonly Entry[];
-  /** What a restarted node believes it has recovered. */
+  /** Rewrites the state recovered at startup. */
   readonly recover?: (recovered: Recovered) => Recovered;
-  /** Something done to a node right after it has (re)started. */
+  /** Runs right after each start. */
   readonly afterStart?: (replica: StoreReplica, recovered: Recovered) => void;
-  /** The message that leaves instead, or none. */
+  /** Rewrites an outgoing message; undefined drops it. */
   readonly send?: (message: PeerMessage, to: NodeId, view: RaftView) => PeerMessage | undefined;
-  /** The message that is taken in instead, or none. */
+  /** Rewrites an incoming message; undefined drops it. */
   readonly receive?: (message: PeerMessage, from: NodeId, view: RaftView) => PeerMessage | undefined;
-  /** The life that the receiver assumes for a node that says it is in `life`. */
-  readonly lifeOf?: (life: number, from: NodeId, view: RaftView) => number;
-  /** What a node answers to a request without asking anyone, or undefined to go on as usual. */
-  readonly answer?: (request: ClientRequest, replica: StoreReplica) => ClientResponse | undefined;
-  /** What leaves instead of an answer, or undefined for the answer itself. */
+  /** Rewrites the sender's incarnation on an incoming message. */
+  readonly incarnationOf?: (incarnation: number, from: NodeId, view: RaftView) => number;
+  /** Serves a request locally, bypassing Raft; undefined falls through to normal handling. */
+  readonly serveLocally?: (request: ClientRequest, replica: StoreReplica) => ClientResponse | undefined;
+  /** Rewrites outgoing responses; undefined leaves them unchanged. */
   readonly respond?: (responses: readonly ClientResponse[]) => readonly ClientResponse[] | undefined;
 }

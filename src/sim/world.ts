@@ -1,20 +1,20 @@
 /**
- * A simulated world: machines, a network, clients, and the checker that watches all of them. One seed decides
- * everything in it; nothing in it knows the real time.
+ * The simulated world: hosts, network, clients and checker. It is fully determined by the seed and never
+ * reads real time.
  *
  * @module
  */
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../packraft/mod.ts";
 import {
-  sentenceOfEvent,
-  sentenceOfPeerMessage,
-  sentenceOfRequest,
-  sentenceOfResponse,
+  formatClientRequest,
+  formatClientResponse,
+  formatPeerMessage,
+  formatReplicaEvent,
 } from "../observability/mod.ts";
 import {
-  CALM_NETWORK,
-  type End,
   EventQueue,
+  HEALTHY_NETWORK,
+  type HostId,
   LocalClock,
   Network,
   Process,
@@ -25,76 +25,75 @@ import {
 } from "../platform/virtual/mod.ts";
 import type { Configuration, NodeId } from "../raft/mod.ts";
 import { type ReplicaEvent } from "../replica/mod.ts";
-import { addressAt, beginningOf } from "./bootstrap.ts";
+import { addressAt, initialConfiguration } from "./bootstrap.ts";
 import { writtenAt } from "./checkers/acknowledged_writes.ts";
 import { Checker } from "./checkers/checker.ts";
-import { Soundness, type SoundnessWorld } from "./checkers/disk_integrity.ts";
+import { DiskIntegrity, type DiskIntegrityWorld } from "./checkers/disk_integrity.ts";
 import { Violation } from "./checkers/violation.ts";
-import { type Fault, sentenceOfFault } from "./faults/actions.ts";
-import { Ambush } from "./faults/ambush.ts";
+import { type Fault, formatFault } from "./faults/actions.ts";
+import { LeaderIsolation } from "./faults/leader_isolation.ts";
 import { Directories, type DirectoriesWorld, isDirectoryFault } from "./faults/directories.ts";
 import { canLose, loseFiles } from "./faults/file_losses.ts";
 import { isMembershipFault, Membership, type MembershipWorld } from "./faults/membership.ts";
 import { Operator } from "./faults/operator.ts";
-import { DATA_PATH, Machine } from "./host.ts";
-import type { MachineWorld } from "./host_world.ts";
+import { DATA_PATH, Host } from "./host.ts";
+import type { HostWorld } from "./host_world.ts";
 import { HistoryRecorder } from "./linearizability/history.ts";
 import type { Mutant } from "./mutant.ts";
 import { KIND_OF_EVENT, kindOfRequest, Trace } from "./report/trace.ts";
 import type { Settings } from "./settings.ts";
 import { type ClientConfiguration, type ClientWorld, SimClient } from "./workload/client.ts";
-import { packetsIn, Questions } from "./workload/raw_client.ts";
+import { decodePackets, RawClient } from "./workload/raw_client.ts";
 import { StoreClient } from "./workload/store_client.ts";
-import { Hearing } from "./workload/watch_connection.ts";
+import { WatchConnection } from "./workload/watch_connection.ts";
 
 export interface WorldOptions {
   readonly seed: number;
   readonly settings: Settings;
   readonly mutant?: Mutant;
-  /** Whether the trace is kept as sentences. */
-  readonly records?: boolean;
+  /** Whether to keep human-readable trace lines. */
+  readonly recordTrace?: boolean;
 }
 
-/** Many times what the busiest cluster of the drawn settings does. */
+/** Far above the event rate of the busiest generated settings. */
 const MAX_EVENTS_PER_SECOND = 200_000;
 
-const INQUIRIES = [{ type: "StatusRequest", includeActivity: false }, { type: "MembersRequest" }, {
+const STATUS_REQUESTS = [{ type: "StatusRequest", includeActivity: false }, { type: "MembersRequest" }, {
   type: "StatusRequest",
   includeActivity: true,
 }] as const;
 
-export class World implements MachineWorld, ClientWorld, MembershipWorld, SoundnessWorld, DirectoriesWorld {
+export class World implements HostWorld, ClientWorld, MembershipWorld, DiskIntegrityWorld, DirectoriesWorld {
   readonly queue = new EventQueue();
   readonly history = new HistoryRecorder();
   readonly trace: Trace;
   readonly settings: Settings;
   readonly mutant: Mutant | undefined;
-  /** All machines, whether they are members or not. */
+  /** All hosts, including non-members. */
   readonly nodes: readonly NodeId[];
   readonly checker: Checker;
   readonly network: Network;
   readonly streams: Streams;
-  readonly machines: readonly Machine[];
+  readonly hosts: readonly Host[];
   readonly operator: Operator;
   readonly membership: Membership;
-  readonly soundness: Soundness;
+  readonly diskIntegrity: DiskIntegrity;
   readonly directories: Directories;
   readonly clients: SimClient[] = [];
   readonly storeClients: StoreClient[] = [];
-  /** How often each kind of fault was done to the cluster. */
+  /** Number of injected faults by kind. */
   readonly faultCounts: Record<string, number> = {};
   events = 0;
-  /** How many requests of clients the nodes have read. */
+  /** Number of client requests the nodes have read. */
   requestCount = 0;
   readonly #seed: number;
-  readonly #ambush: Ambush;
+  readonly #leaderIsolation: LeaderIsolation;
   readonly #restartRandom: Random;
-  readonly #questions: Questions;
+  readonly #rawClient: RawClient;
   readonly #processRandom: Random;
-  /** How many events until the next look at how long they took. */
+  /** Events until the next livelock check. */
   #eventsLeft = MAX_EVENTS_PER_SECOND;
   #countedFromMs = 0;
-  /** Whether a machine that is down comes back by itself. */
   #restarts = true;
 
   constructor(options: WorldOptions) {
@@ -102,46 +101,48 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     this.#seed = seed;
     this.settings = settings;
     this.mutant = options.mutant;
-    this.trace = new Trace(options.records ?? false);
+    this.trace = new Trace(options.recordTrace ?? false);
     this.nodes = Array.from({ length: settings.nodes + settings.spares }, (_, i) => i + 1);
-    this.checker = new Checker(this.nodes, beginningOf(settings.nodes));
+    this.checker = new Checker(this.nodes, initialConfiguration(settings.nodes));
     this.network = new Network(this.queue, new Random(seed, "network"), settings.network);
     this.streams = new Streams(this.queue, this.network);
-    if (this.trace.isRecording) this.streams.onLost = (...lost) => this.#tellLoss(...lost);
+    if (this.trace.isRecording) this.streams.onLost = (...lost) => this.#traceLoss(...lost);
     this.#processRandom = new Random(seed, "processes");
-    this.#questions = new Questions(
+    this.#rawClient = new RawClient(
       this.streams,
       (client) => this.process(client === 0 ? "an operator" : `client ${client}`),
     );
-    this.#ambush = new Ambush(this, new Random(seed, "ambush"));
+    this.#leaderIsolation = new LeaderIsolation(this, new Random(seed, "ambush"));
     this.#restartRandom = new Random(seed, "restarts");
-    // One of two clocks is half of them: no majority is right then.
-    const liar = settings.nodes < 3 ? 0 : 1 + new Random(seed, "wrong clock").below(settings.nodes);
-    this.machines = this.nodes.map((id) => {
-      const wall = new WallClock(this.queue, new Random(seed, `wall clock ${id}`), id === liar);
+    // With fewer than three nodes, one faulty clock would leave no correct majority.
+    const faultyClockNode = settings.nodes < 3
+      ? 0
+      : 1 + new Random(seed, "wrong clock").below(settings.nodes);
+    this.hosts = this.nodes.map((id) => {
+      const wall = new WallClock(this.queue, new Random(seed, `wall clock ${id}`), id === faultyClockNode);
       const clock = new LocalClock(this.queue, wall, this.mutant?.hasOneClock);
-      return new Machine(id, this, new Random(seed, `node ${id}`), new Random(seed, `disk ${id}`), clock);
+      return new Host(id, this, new Random(seed, `node ${id}`), new Random(seed, `disk ${id}`), clock);
     });
-    this.soundness = new Soundness(this, () => this.queue.nowMs);
+    this.diskIntegrity = new DiskIntegrity(this, () => this.queue.nowMs);
     this.directories = new Directories(this, new Random(seed, "directories"));
     this.operator = new Operator(this, new Random(seed, "operator"));
     this.membership = new Membership(this, this.operator, new Random(seed, "membership"));
-    for (const machine of this.machines) machine.start();
+    for (const host of this.hosts) host.start();
   }
 
-  machine(node: NodeId): Machine {
-    const machine = this.machines[node - 1];
-    if (machine === undefined) throw new RangeError(`node ${node} is not in the simulated cluster`);
-    return machine;
+  host(node: NodeId): Host {
+    const host = this.hosts[node - 1];
+    if (host === undefined) throw new RangeError(`node ${node} is not in the simulated cluster`);
+    return host;
   }
 
-  /** Adds a program. Its connections are worse than any network, unless it `hasTcp`. */
+  /** Adds a client. Without `hasTcp`, its connections can lose, duplicate and reorder messages. */
   addClient({ hasTcp = false } = {}): SimClient {
     const id = this.clients.length + 1;
     const random = new Random(this.#seed, `client ${id}`);
-    const { connect, connectClientLoosely } = this.streams;
+    const { connect, connectClientUnreliable } = this.streams;
     const process = this.process(`client ${id}`, {
-      connect: hasTcp ? connect : connectClientLoosely,
+      connect: hasTcp ? connect : connectClientUnreliable,
       random,
     });
     const client = new SimClient(id, this, { ...this.settings, hasTcp }, random, process);
@@ -158,8 +159,8 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
   }
 
   clientConfiguration(): ClientConfiguration {
-    const servers = this.machines.map(({ port }) => addressAt(port));
-    const known = this.checker.configurationsInPlay()[0];
+    const servers = this.hosts.map(({ port }) => addressAt(port));
+    const known = this.checker.activeConfigurations()[0];
     return {
       servers: servers.map(({ host, clientPort }) => ({ host, port: clientPort })),
       clusterUid: known?.clusterUid ?? "",
@@ -168,22 +169,21 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
 
   // --------------------------------------------------------------------------------------------- time
 
-  /** Lets `forMs` pass. */
   advance(forMs: number): void {
     const untilMs = this.queue.nowMs + forMs;
     while (this.step(untilMs));
   }
 
-  /** Lets the next thing happen, if it does by `untilMs`. */
+  /** Runs the next event if it is due by `untilMs`. */
   step(untilMs: number): boolean {
     if (!this.queue.runNext(untilMs)) return false;
     this.#afterEvent();
     return true;
   }
 
-  /** Lets time pass until `isReached`, for at most `limitMs`. Returns whether it was reached. */
-  advanceUntil(isReached: () => boolean, limitMs: number): boolean {
-    const untilMs = this.queue.nowMs + limitMs;
+  /** Advances time until `isReached` holds. Returns false on timeout. */
+  advanceUntil(isReached: () => boolean, timeoutMs: number): boolean {
+    const untilMs = this.queue.nowMs + timeoutMs;
     while (!isReached()) {
       if (!this.step(untilMs)) return isReached();
     }
@@ -194,10 +194,10 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
   leader(): NodeId {
     let leader = 0;
     let leaderTerm = 0;
-    for (const machine of this.machines) {
-      const view = machine.view();
+    for (const host of this.hosts) {
+      const view = host.view();
       if (view?.role !== "leader" || view.currentTerm < leaderTerm) continue;
-      leader = machine.id;
+      leader = host.id;
       leaderTerm = view.currentTerm;
     }
     return leader;
@@ -206,16 +206,16 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
   #afterEvent(): void {
     this.events++;
     if (--this.#eventsLeft < 0) this.#checkWork();
-    if (this.#restarts) { for (const machine of this.machines) this.#maybeRestart(machine); }
+    if (this.#restarts) { for (const host of this.hosts) this.#maybeRestart(host); }
   }
 
-  /** A node that answers each answer with a question would keep a run going without end. */
+  /** Detects livelock, such as a node that reacts to every response with another request. */
   #checkWork(): void {
     const { nowMs } = this.queue;
     if (nowMs - this.#countedFromMs < 1_000) {
       throw new Violation(
         "bounded-work",
-        `more than ${MAX_EVENTS_PER_SECOND} things happened within one second`,
+        `more than ${MAX_EVENTS_PER_SECOND} events within one second`,
       );
     }
     this.#countedFromMs = nowMs;
@@ -224,22 +224,22 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
 
   // ------------------------------------------------------------------------------------------- faults
 
-  /** Does a fault to the cluster. One that would take more than a minority for good is left out. */
+  /** Injects a fault, unless it would permanently damage more than a minority. */
   apply(fault: Fault): void {
-    if ((fault.kind === "bitFlip" || fault.kind === "wipe") && !this.mayForget(fault.node)) return;
-    if (fault.kind === "fileLoss" && !(this.mayForget(fault.node) && canLose(this, fault))) return;
-    if (isDirectoryFault(fault) && !this.directories.mayDo(fault)) return;
+    if ((fault.kind === "bitFlip" || fault.kind === "wipe") && !this.mayLoseData(fault.node)) return;
+    if (fault.kind === "fileLoss" && !(this.mayLoseData(fault.node) && canLose(this, fault))) return;
+    if (isDirectoryFault(fault) && !this.directories.mayApply(fault)) return;
     this.force(fault);
   }
 
-  /** Does a fault, whatever comes of it. Members change in `apply`. */
+  /** Injects a fault without the checks of `apply`. Unsafe membership changes are still skipped. */
   force(fault: Fault): void {
-    const isOut = "node" in fault && this.directories.isOut(fault.node);
-    if (isMembershipFault(fault) && (isOut || !this.membership.apply(fault))) return;
+    const isDisplaced = "node" in fault && this.directories.isDisplaced(fault.node);
+    if (isMembershipFault(fault) && (isDisplaced || !this.membership.apply(fault))) return;
     this.faultCounts[fault.kind] = (this.faultCounts[fault.kind] ?? 0) + 1;
     this.trace.mix(this.queue.nowMs, 99, fault.kind.length, "node" in fault ? fault.node : 0);
-    this.trace.say(this.queue.nowMs, () => sentenceOfFault(fault), "fault");
-    if (isDirectoryFault(fault)) return this.directories.do(fault);
+    this.trace.log(this.queue.nowMs, () => formatFault(fault), "fault");
+    if (isDirectoryFault(fault)) return this.directories.apply(fault);
     switch (fault.kind) {
       case "partition":
         return this.network.partition(this.nodes, fault.groups);
@@ -250,40 +250,40 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
       case "clog":
         return this.network.clog(fault.from, fault.to, this.queue.nowMs + fault.forMs);
       case "kill":
-        return this.machine(fault.node).kill();
+        return this.host(fault.node).kill();
       case "stop":
-        return this.machine(fault.node).stop();
+        return this.host(fault.node).stop();
       case "inquiry":
-        return INQUIRIES.forEach((request) => this.ask(0, fault.node, request, () => {}));
+        return STATUS_REQUESTS.forEach((request) => this.send(0, fault.node, request, () => {}));
       case "powerCut":
-        return this.machine(fault.node).cutPower();
+        return this.host(fault.node).cutPower();
       case "cutInOperation":
-        this.machine(fault.node).trouble.cutAfter = fault.operations;
+        this.host(fault.node).diskFaults.cutAfter = fault.operations;
         return;
       case "pause":
-        return this.machine(fault.node).pause(fault.forMs);
+        return this.host(fault.node).pause(fault.forMs);
       case "clockStep":
-        return this.machine(fault.node).stepClock(fault.byMs);
+        return this.host(fault.node).stepClock(fault.byMs);
       case "clockDrift":
-        return this.machine(fault.node).setClockRate(fault.rate);
+        return this.host(fault.node).setClockRate(fault.rate);
       case "slowApply":
-        return void (this.machine(fault.node).msPerCommand = fault.msPerCommand);
+        return void (this.host(fault.node).msPerCommand = fault.msPerCommand);
       case "diskStall":
-        return this.machine(fault.node).trouble.stall(fault.upToMs);
+        return this.host(fault.node).diskFaults.stall(fault.upToMs);
       case "diskError":
-        this.machine(fault.node).trouble.failNext = fault.operation;
+        this.host(fault.node).diskFaults.failNext = fault.operation;
         return;
       case "diskFull":
-        return this.machine(fault.node).trouble.fill(fault.isFull);
+        return this.host(fault.node).diskFaults.fill(fault.isFull);
       case "bitFlip":
         return this.flipBit(fault.node);
       case "fileLoss":
         return loseFiles(this, fault);
       case "wipe":
-        this.soundness.forgets(fault.node);
-        return this.machine(fault.node).wipe();
+        this.diskIntegrity.markDamaged(fault.node);
+        return this.host(fault.node).wipe();
       case "newState":
-        return this.machine(fault.node).wishFor(fault.role);
+        return this.host(fault.node).requestRole(fault.role);
       case "addMember":
       case "removeMember":
       case "moveMember":
@@ -292,67 +292,68 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     }
   }
 
-  /** Whether a machine that is down comes back by itself after a while. */
+  /** Sets whether stopped hosts restart automatically after a random delay. */
   setRestarts(restarts: boolean): void {
     this.#restarts = restarts;
   }
 
-  /** Ends all faults for these nodes, starts them, and takes the others down for good. */
+  /** Clears all faults on the `core` nodes, starts them, and takes the other nodes down. */
   healCore(core: readonly NodeId[]): void {
     this.#restarts = false;
-    this.#ambush.end();
-    this.directories.end();
+    this.#leaderIsolation.stop();
+    this.directories.clear();
     this.network.heal();
-    this.network.dials = CALM_NETWORK;
-    for (const machine of this.machines) {
-      if (core.includes(machine.id)) machine.recoverFully();
-      else machine.setAside();
+    this.network.conditions = HEALTHY_NETWORK;
+    for (const host of this.hosts) {
+      if (core.includes(host.id)) host.heal();
+      else host.takeDown();
     }
-    this.trace.say(
+    this.trace.log(
       this.queue.nowMs,
       () => `nodes ${core.join(", ")} are healed, the others stay down`,
       "fault",
     );
   }
 
-  mayForget(node: NodeId): boolean {
-    // Its file names nobody whom it could ask, so it may begin a second cluster (docs/operations.md).
+  mayLoseData(node: NodeId): boolean {
+    // Its configuration file lists no peers, so it could bootstrap a second cluster (docs/operating/running.md).
     if (this.settings.nodes === 1 && node === 1) return false;
-    // A node that has not begun yet remembers nothing either: a cluster of which a majority has no past cannot help
-    // anyone. And while members change, nobody knows yet which nodes must keep a majority.
-    return this.soundness.sound.includes(node) && !this.isChanging && !this.directories.isOut(node) &&
-      this.membership.isSound([node, ...this.soundness.notBegun]);
+    // Nodes that have not bootstrapped have no data and cannot help another node rejoin. During a membership
+    // change, it is unknown which nodes must keep a majority.
+    return this.diskIntegrity.intact.includes(node) && !this.isChanging &&
+      !this.directories.isDisplaced(node) &&
+      this.membership.hasIntactMajority([node, ...this.diskIntegrity.notBootstrapped]);
   }
 
   get isChanging(): boolean {
     return this.membership.isChanging;
   }
 
-  configurationsInPlay(): readonly Configuration[] {
-    const fromServers = this.machines.flatMap((machine) => machine.view()?.configuration ?? []);
-    const durable = this.checker.configurationsInPlay();
+  activeConfigurations(): readonly Configuration[] {
+    const fromServers = this.hosts.flatMap((host) => host.view()?.configuration ?? []);
+    const durable = this.checker.activeConfigurations();
     const newest = durable[0]?.index ?? 0;
-    // What a leader has in its log and not on its disk may yet get there.
+    // A configuration that is only in a leader's memory may still become durable.
     return [...durable, ...fromServers.filter(({ index }) => index > newest)];
   }
 
-  get hasBegun(): boolean {
+  get isBootstrapped(): boolean {
     return this.checker.committedUpTo > 0;
   }
 
-  /** Flips a durable bit of a node's files, and ends the node: it finds the damage when it starts again. */
+  /** Flips a durable bit in a node's files and kills it, so that it finds the damage on restart. */
   flipBit(node: NodeId, target?: FlipTarget): void {
-    if (!flipBit(this.machine(node).disk, this.#restartRandom, target)) return;
-    this.soundness.forgets(node);
-    this.machine(node).kill();
+    if (!flipBit(this.host(node).disk, this.#restartRandom, target)) return;
+    this.diskIntegrity.markDamaged(node);
+    this.host(node).kill();
   }
 
-  #maybeRestart(machine: Machine): void {
-    if (machine.condition !== "down" || machine.isRestartDue) return;
-    machine.isRestartDue = true;
+  #maybeRestart(host: Host): void {
+    if (host.status !== "down" || host.isRestartDue) return;
+    host.isRestartDue = true;
     this.queue.after(this.#restartRandom.between(20, 3_000), () => {
-      machine.isRestartDue = false;
-      if (this.#restarts && this.directories.impostorOf(machine.id) === undefined) machine.start();
+      host.isRestartDue = false;
+      if (this.#restarts && this.directories.impostorOf(host.id) === undefined) host.start();
     });
   }
 
@@ -360,23 +361,26 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
 
   onMessage(from: NodeId, to: NodeId, message: PeerMessage, departMs: number): void {
     this.trace.mix(departMs, from * 16 + to, message.type.length, message.term);
-    this.trace.say(
+    this.trace.log(
       departMs,
-      () => `node ${from} to node ${to}: ${sentenceOfPeerMessage(message)}`,
+      () => `node ${from} to node ${to}: ${formatPeerMessage(message)}`,
       "message",
       { from, message },
     );
   }
 
-  #tellLoss(from: End, to: End, bytes: Uint8Array, why: "lost" | "cut"): void {
+  #traceLoss(from: HostId, to: HostId, bytes: Uint8Array, reason: "lost" | "cut"): void {
     if (from === 0 || to === 0) return;
-    for (const { message } of packetsIn(bytes)) {
-      const sentence = sentenceOfPeerMessage(message as PeerMessage);
-      this.trace.say(this.queue.nowMs, () => `${why}: node ${from} to node ${to}: ${sentence}`, "lost");
+    for (const { message } of decodePackets(bytes)) {
+      const lostMessage = message as PeerMessage;
+      const text = formatPeerMessage(lostMessage);
+      this.trace.log(this.queue.nowMs, () => `${reason}: node ${from} to node ${to}: ${text}`, "lost", {
+        lostMessage,
+      });
     }
   }
 
-  /** A process that is none of the cluster's. */
+  /** Creates a process outside the cluster. */
   process(
     name: string,
     { end = 0, connect = this.streams.connect, random = this.#processRandom } = {},
@@ -384,76 +388,83 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     const { queue } = this;
     const files = new SimDisk({ random: random.next });
     const clock = new LocalClock(queue, new WallClock(queue, random, false));
-    return new Process({ end, name, files, queue, clock, random, connect });
+    return new Process({ hostId: end, name, files, queue, clock, random, connect });
   }
 
-  /** Asks a node, once. `answered` may be called any number of times. */
-  ask(
+  /** Sends one request without retries. The callback may run any number of times. */
+  send(
     client: number,
     node: NodeId,
     request: ClientRequest,
-    answered: (response: ClientResponse | "refused") => void,
+    onResponse: (response: ClientResponse | "refused") => void,
     isOpen?: () => boolean,
   ): void {
-    this.#questions.ask(client, addressAt(this.machine(node).port).clientPort, request, answered, isOpen);
+    this.#rawClient.send(client, addressAt(this.host(node).port).clientPort, request, onResponse, isOpen);
   }
 
-  hear(
+  watch(
     client: number,
     node: NodeId,
-    question: Uint8Array,
-    told: (response: ClientResponse | "refused") => void,
-  ): Hearing {
+    query: Uint8Array,
+    onResponse: (response: ClientResponse | "refused") => void,
+  ): WatchConnection {
     const process = this.process(`client ${client}`);
-    const known = this.checker.configurationsInPlay().find(({ clusterUid }) => clusterUid !== "");
-    const { clientPort } = addressAt(this.machine(node).port);
-    return new Hearing(process, clientPort, { clusterUid: known?.clusterUid ?? "", question }, told);
+    const known = this.checker.activeConfigurations().find(({ clusterUid }) => clusterUid !== "");
+    const { clientPort } = addressAt(this.host(node).port);
+    return new WatchConnection(
+      process,
+      clientPort,
+      { clusterUid: known?.clusterUid ?? "", query },
+      onResponse,
+    );
   }
 
   onRequest(node: NodeId, client: string, request: ClientRequest): void {
     this.requestCount++;
     this.trace.mix(this.queue.nowMs, node, 33, request.type.length);
-    this.trace.say(
+    this.trace.log(
       this.queue.nowMs,
-      () => `${client} to node ${node}: ${sentenceOfRequest(request)}`,
+      () => `${client} to node ${node}: ${formatClientRequest(request)}`,
       kindOfRequest(request),
       { request },
     );
   }
 
-  onAnswer(
+  onResponse(
     node: NodeId,
     client: string,
     request: ClientRequest,
     response: ClientResponse,
-    times: { readonly askedMs: number; readonly departMs: number },
+    times: { readonly requestedMs: number; readonly departMs: number },
   ): void {
     this.trace.mix(times.departMs, node, 34, response.type.length);
-    this.trace.say(
+    this.trace.log(
       times.departMs,
       () =>
-        `node ${node} to ${client}: ${sentenceOfResponse(response)} (asked to ${sentenceOfRequest(request)})`,
+        `node ${node} to ${client}: ${formatClientResponse(response)} (request: ${
+          formatClientRequest(request)
+        })`,
       kindOfRequest(request),
       { request, response },
     );
     if ("sequence" in request) {
-      for (const [place, index] of writtenAt(response).entries()) {
-        if (index > 0) this.checker.onAcknowledged(node, index, request, place);
+      for (const [offset, index] of writtenAt(response).entries()) {
+        if (index > 0) this.checker.onAcknowledged(node, index, request, offset);
       }
     }
-    this.checker.reads.onAnswer(node, request, response, times);
+    this.checker.reads.onResponse(node, request, response, times);
   }
 
-  readonly tell = (node: NodeId, kind: number, text: () => string, error?: unknown): void => {
+  readonly traceHost = (node: NodeId, kind: number, text: () => string, error?: unknown): void => {
     this.trace.mix(this.queue.nowMs, node, 77, kind);
-    this.trace.say(this.queue.nowMs, () => `node ${node} ${text()}`, "life", { error });
+    this.trace.log(this.queue.nowMs, () => `node ${node} ${text()}`, "lifecycle", { error });
   };
 
   onEvent(node: NodeId, event: ReplicaEvent): void {
     this.trace.mix(this.queue.nowMs, node, 55, event.kind.length);
     const kind = KIND_OF_EVENT[event.kind] ?? "note";
-    this.trace.say(this.queue.nowMs, () => `node ${node} ${sentenceOfEvent(event)}`, kind, { event });
-    this.#ambush.onEvent(node, event);
+    this.trace.log(this.queue.nowMs, () => `node ${node} ${formatReplicaEvent(event)}`, kind, { event });
+    this.#leaderIsolation.onEvent(node, event);
   }
 }
 
@@ -463,11 +474,7 @@ interface FlipTarget {
   readonly offsetOf: (durableBytes: number) => number;
 }
 
-/**
- * Damage to the files of a simulated node: one bit is flipped.
- *
- * Flips a durable bit: at the target, or anywhere. Returns false if there is none.
- */
+/** Flips a durable bit at `target`, or at random. Returns false if there is nothing to flip. */
 function flipBit(disk: SimDisk, random: Random, target?: FlipTarget): boolean {
   const paths = disk.paths().filter((name) => name.startsWith(`${DATA_PATH}/`) && name.endsWith(".pack"));
   if (target === undefined) return paths.length > 0 && disk.flipRandomBit(random.pick(paths)) !== undefined;

@@ -1,20 +1,23 @@
 /**
- * The parts of the contract that types do not enforce. A node and `checkStateMachine` both go through here, so that the
- * check passes nothing that a node refuses.
+ * Runtime checks for the parts of the contract that types cannot enforce. Nodes and `checkStateMachine` share
+ * them, so the conformance test accepts nothing that a node would reject.
  *
  * @module
  */
-import { shownKind } from "./errors.ts";
-import type { EntryPlace, LoggedTime, StateMachine } from "./state_machine.ts";
+import { describeType } from "./errors.ts";
+import type { EntryContext, LoggedTime, StateMachine } from "./state_machine.ts";
 
-/** When a machine next has something to do, if ever. Throws if that would make a leader log the time without end. */
-export function dueOf(machine: StateMachine): LoggedTime | undefined {
-  const due = machine.due ?? undefined;
-  if (due === undefined) return undefined;
-  if (machine.passTime === undefined) throw new TypeError("it has a due, and no passTime() to carry it out");
-  if (isTime(due.timeMs) && isTime(due.elapsedMs)) return due;
+/** Throws for a deadline that would make the leader append timestamps forever. */
+export function readDeadline(machine: StateMachine): LoggedTime | undefined {
+  const deadline = machine.nextDeadline ?? undefined;
+  if (deadline === undefined) return undefined;
+  if (machine.advanceTime === undefined) {
+    throw new TypeError("nextDeadline is set, but advanceTime() is not implemented");
+  }
+  if (isTime(deadline.timeMs) && isTime(deadline.elapsedMs)) return deadline;
   throw new TypeError(
-    `its due has timeMs ${due.timeMs} and elapsedMs ${due.elapsedMs}; give two numbers, Infinity for never`,
+    `nextDeadline must hold two numbers (Infinity for never), ` +
+      `got timeMs ${deadline.timeMs} and elapsedMs ${deadline.elapsedMs}`,
   );
 }
 
@@ -22,20 +25,22 @@ function isTime(ms: unknown): boolean {
   return typeof ms === "number" && !Number.isNaN(ms);
 }
 
-/** Throws if the machine goes on later. A start applies the log without a pause, and would come to another state. */
-export function passTimeAtOnce(machine: StateMachine, place: EntryPlace): void {
-  const result: unknown = machine.passTime?.(place);
+/** Rejects an async implementation: log replay does not yield, so it would reach a different state. */
+export function advanceTimeSync(machine: StateMachine, context: EntryContext): void {
+  const result: unknown = machine.advanceTime?.(context);
   if (result instanceof Promise) {
-    throw new TypeError(`passTime() gave ${shownKind(result)}; do its work at once`);
+    throw new TypeError(`advanceTime() must be synchronous, but returned ${describeType(result)}`);
   }
 }
 
-/** Throws if the machine goes on restoring later: it would overwrite the commands in between. */
-export function restoreAtOnce(
+/** Rejects an async implementation, which would overwrite commands applied in the meantime. */
+export function restoreSync(
   machine: StateMachine,
   pages: Iterable<Uint8Array>,
   lastApplied?: number,
 ): void {
   const result: unknown = machine.restore(pages, lastApplied);
-  if (result instanceof Promise) throw new TypeError(`restore() gave ${shownKind(result)}; restore at once`);
+  if (result instanceof Promise) {
+    throw new TypeError(`restore() must be synchronous, but returned ${describeType(result)}`);
+  }
 }

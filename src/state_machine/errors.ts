@@ -1,83 +1,83 @@
 /**
- * What a state machine must not do, and did.
+ * Errors for contract violations and incompatible feature levels.
  *
  * @module
  */
 import { DraftyError } from "../../packraft/mod.ts";
 
-export type MachineErrorCode = "brokenMachine" | "otherLevels" | "outdatedProgram";
+export type StateMachineErrorCode = "brokenMachine" | "levelMismatch" | "upgradeRequired";
 
-const MEND_IT = "Nothing is lost: mend it, and start the node again";
+const DEFAULT_ADVICE = "No data was lost; fix the state machine and restart the node";
 
 /**
- * A state machine has broken its contract. Then the node answers nothing, and ends. The entry is in the log: the node
- * applies it again when it starts with a mended machine.
+ * A state machine violated its contract, so the node stops without responding. The entry stays in the log and
+ * is replayed when the node restarts with a fix.
  */
-export class MachineError extends DraftyError {
-  override readonly name = "MachineError";
+export class StateMachineError extends DraftyError {
+  override readonly name = "StateMachineError";
   override readonly code = "brokenMachine";
   override readonly fault = "program";
-  /** Its name. */
+  /** The state machine's name. */
   readonly machine: string;
 
-  /** @param cause what the machine has thrown, if anything */
-  constructor(machine: string, problem: string, cause?: unknown, advice = MEND_IT) {
-    const thrown = cause === undefined ? "" : `: ${messageOf(cause)}`;
-    super(`the state machine "${machine}" ${problem}${thrown}. ${advice}`, { cause });
+  /** @param cause the value that the state machine threw, if any */
+  constructor(machine: string, problem: string, cause?: unknown, advice = DEFAULT_ADVICE) {
+    const thrown = cause === undefined ? "" : `: ${formatThrown(cause)}`;
+    super(`state machine "${machine}" ${problem}${thrown}. ${advice}`, { cause });
     this.machine = machine;
   }
 }
 
-/** The cluster has gone on to a feature level that this program does not know. It is nobody's fault, and nothing differs. */
-export class OutdatedProgramError extends DraftyError {
-  override readonly name = "OutdatedProgramError";
-  override readonly code = "outdatedProgram";
+/** The cluster has moved to a feature level that this build does not support. The state has not diverged. */
+export class UpgradeRequiredError extends DraftyError {
+  override readonly name = "UpgradeRequiredError";
+  override readonly code = "upgradeRequired";
   override readonly fault = "operator";
-  /** The first version that knows it. */
+  /** The first version that supports the level. */
   readonly neededVersion: string;
 
-  /** `program` is drafty, or the name of another state machine. */
+  /** `program` is "drafty" or the name of a custom state machine. */
   constructor(program: string, neededVersion: string) {
     super(
-      `this log needs ${program} ${neededVersion} or later: start the node with that version. Its data is as it should be`,
+      `this log requires ${program} ${neededVersion} or later; upgrade the node (its data is intact)`,
     );
     this.neededVersion = neededVersion;
   }
 }
 
-/** The log and this program have different names for one feature level, so they may mean different commands by it. */
-export class OtherLevelsError extends DraftyError {
-  override readonly name = "OtherLevelsError";
-  override readonly code = "otherLevels";
+/** The log and this build name a feature level differently, so they may disagree about its commands. */
+export class LevelMismatchError extends DraftyError {
+  override readonly name = "LevelMismatchError";
+  override readonly code = "levelMismatch";
   override readonly fault = "program";
-  /** Those of the log. */
+  /** The levels recorded in the log. */
   readonly levels: readonly string[];
   readonly knownLevels: readonly string[];
 
   constructor(program: string, levels: readonly string[], knownLevels: readonly string[]) {
     const [logged, known] = [JSON.stringify(levels), JSON.stringify(knownLevels)];
     super(
-      `this log has the levels ${logged}, and this build of ${program} has ${known}: ` +
-        "begin its levels with those of the log, and count levelOf() by that list. Its data is as it should be",
+      `feature level mismatch: the log has ${logged}, but this build of ${program} has ${known}; ` +
+        "levels must start with the log's list, and requiredLevel() must match it (the data is intact)",
     );
     this.levels = levels;
     this.knownLevels = knownLevels;
   }
 }
 
-/** What a machine gave where it had to give bytes, for an error. The caller drops the value. */
-export function shownKind(value: unknown): string {
+/** Describes an invalid return value for an error message. The caller discards the value. */
+export function describeType(value: unknown): string {
   if (value === undefined || value === null) return "nothing";
   if (!(value instanceof Promise)) return `a value of type ${typeof value}`;
-  value.catch(() => {}); // a rejection that nobody handles would end the whole process
+  value.catch(() => {}); // an unhandled rejection would crash the process
   return "a promise";
 }
 
-/** What a machine has thrown, which need not be an error. */
-export function messageOf(thrown: unknown): string {
+/** Accepts any thrown value, not only an `Error`. */
+export function formatThrown(thrown: unknown): string {
   try {
     return String(thrown instanceof Error ? thrown.message : thrown);
   } catch {
-    return shownKind(thrown); // an object without a prototype has no text
+    return describeType(thrown); // String() throws for an object without a prototype
   }
 }

@@ -1,18 +1,21 @@
 /**
- * What a state machine says about its size. No state depends on these figures, so a wrong one must not end a node:
- * anyone who may read can ask for them.
+ * Reads a state machine's size estimates defensively. They do not affect the state and any reader can request
+ * them, so a bad value must not crash the node.
  *
  * @module
  */
 
-/** One figure as a whole number from 0, which is what the wire carries; 0 if it is missing, no number, or throws. */
-export function estimateOf<Name extends string>(
-  teller: { readonly [name in Name]?: number },
+/**
+ * Returns a non-negative integer, as the wire format requires; 0 if the property is missing, is NaN or
+ * throws.
+ */
+export function readEstimate<Name extends string>(
+  source: { readonly [name in Name]?: number },
   name: Name,
 ): number {
   try {
-    const figure = Math.round(Number(teller[name]));
-    return figure > 0 ? Math.min(figure, Number.MAX_SAFE_INTEGER) : 0;
+    const value = Math.round(Number(source[name]));
+    return value > 0 ? Math.min(value, Number.MAX_SAFE_INTEGER) : 0;
   } catch {
     return 0;
   }

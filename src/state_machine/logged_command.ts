@@ -1,18 +1,17 @@
 /**
- * What a log entry of kind `command` carries: who wrote, which of that client's writes it is, and a command of the
- * state machine, which is only bytes here. The byte format is in `docs/protocol.md`, because disks and wires hold it
- * for the life of a cluster.
+ * The payload of a `command` log entry: session fields, the principal, and an opaque state machine command.
+ * This format is persistent and is specified in `docs/reference/protocol.md`.
  *
  * ```
  *   0  16  client id
- *  16      varint sequence, varint answeredUpTo
+ *  16      varint sequence, varint acknowledgedUpTo
  *          text name of the principal, empty if there is none; after a non-empty name, bool isAdmin
  *          the command, to the end
  * ```
  *
  * @module
  */
-import { wordAt } from "../../packraft/bytes/byte_reader.ts";
+import { readU32 } from "../../packraft/bytes/byte_reader.ts";
 import {
   bool,
   ByteReader,
@@ -21,7 +20,7 @@ import {
   type Entry,
   MAX_IDENTITY_NAME_BYTES,
 } from "../../packraft/mod.ts";
-import { digestOf, mixed, mixText } from "./digests.ts";
+import { hashBytes, mixNumber, mixText } from "./digests.ts";
 import type { Principal } from "./state_machine.ts";
 
 /** The name under which a principal owns sessions and leases. Clients without one share "", which no token can have. */
@@ -29,46 +28,49 @@ export function ownerName(principal: Principal | undefined): string {
   return principal?.name ?? "";
 }
 
-/** What makes a write take effect once. */
+/** The fields used to deduplicate a write. */
 export interface SessionFields {
   readonly clientId: Uint8Array;
-  /** The number of this write among those of the client, from 1. */
+  /** The per-client sequence number, starting at 1. */
   readonly sequence: number;
-  /** The client holds the answers of all its writes up to this one. */
-  readonly answeredUpTo: number;
+  /** The client has received the responses to all its writes up to this sequence number. */
+  readonly acknowledgedUpTo: number;
 }
 
-/** Begins the data of a write, or of the one that follows `place` writes later. The machine's command is to be written behind it. */
+/**
+ * Writes the header that precedes a command. `sequenceOffset` is the write's position in a multi-put request.
+ */
 export function writeSession(
   writer: ByteWriter,
-  { clientId, sequence, answeredUpTo }: SessionFields,
+  { clientId, sequence, acknowledgedUpTo }: SessionFields,
   principal?: Principal,
-  place = 0,
+  sequenceOffset = 0,
 ): void {
   writer.raw(clientId);
-  writer.varint(sequence + place);
-  writer.varint(answeredUpTo);
+  writer.varint(sequence + sequenceOffset);
+  writer.varint(acknowledgedUpTo);
   writer.text(ownerName(principal), MAX_IDENTITY_NAME_BYTES);
   if (principal !== undefined) bool.write(writer, principal.isAdmin);
 }
 
-/** A write as its entry holds it, and where it stands in the log. Byte strings share the memory of the entry. */
+/** A decoded write and its log index. Byte fields are views into the entry. */
 export class LoggedCommand implements SessionFields {
   readonly index: number;
   readonly clientId: Uint8Array;
   readonly sequence: number;
-  readonly answeredUpTo: number;
+  readonly acknowledgedUpTo: number;
   readonly principal: Principal | undefined;
-  /** The machine's part. */
+  /** The state machine's payload. */
   readonly command: Uint8Array;
-  /** With a sign: V8 keeps a greater number in an object of its own. */
+  /** Signed, because V8 boxes integers outside the int32 range. */
   #digest = 0;
 
   /**
-   * Reads the write that `data` has from `start` to `end`.
+   * Decodes the write in `data` between `start` and `end`.
    *
-   * @param previous the preceding write. It usually has the same client id and principal, which saves allocating them
-   * @throws PackraftError if the data is not that of a write
+   * @param previous the preceding write, whose client id and principal are reused if equal, to save
+   * allocations
+   * @throws PackraftError if the data is malformed
    */
   constructor(
     { index, data }: Pick<Entry, "index" | "data">,
@@ -79,7 +81,7 @@ export class LoggedCommand implements SessionFields {
     const reader = new ByteReader(data, start + CLIENT_ID_BYTES, end);
     this.index = index;
     this.sequence = reader.varint();
-    this.answeredUpTo = reader.varint();
+    this.acknowledgedUpTo = reader.varint();
     this.principal = readPrincipal(reader, previous?.principal);
     this.command = data.subarray(reader.offset, end);
     this.clientId = previous !== undefined && isIdAt(data, start, previous.clientId)
@@ -87,19 +89,19 @@ export class LoggedCommand implements SessionFields {
       : data.subarray(start, start + CLIENT_ID_BYTES);
   }
 
-  /** The digest of the machine's part. Never 0. */
+  /** The hash of `command`. Never 0. */
   get digest(): number {
-    return (this.#digest ||= digestOf(this.command) | 0) >>> 0;
+    return (this.#digest ||= hashBytes(this.command) | 0) >>> 0;
   }
 
-  /** The digest of a history that goes on with this write. It covers the whole write, and reads the bytes once. */
+  /** Extends a history digest with all fields of this write, reusing the cached command hash. */
   digestAfter(history: number): number {
-    let digest = mixed(mixed(mixed(history, this.digest), this.sequence), this.answeredUpTo);
-    for (let at = 0; at < CLIENT_ID_BYTES; at += 4) digest = mixed(digest, wordAt(this.clientId, at));
+    let digest = mixNumber(mixNumber(mixNumber(history, this.digest), this.sequence), this.acknowledgedUpTo);
+    for (let at = 0; at < CLIENT_ID_BYTES; at += 4) digest = mixNumber(digest, readU32(this.clientId, at));
     const { principal } = this;
     return principal === undefined
       ? digest
-      : mixText(mixed(digest, principal.isAdmin ? 1 : 0), principal.name);
+      : mixText(mixNumber(digest, principal.isAdmin ? 1 : 0), principal.name);
   }
 }
 

@@ -1,26 +1,32 @@
 /**
- * State machines: the contract, and what stands around every machine alike.
+ * The state machine contract, and the replicated state that wraps every state machine.
  *
  * @module
  */
-export { checkedLength, inPages, MAX_PAGE_ITEMS, MAX_SHORT_ANSWER_BYTES, PAUSE } from "./response_pages.ts";
-export { dueOf, passTimeAtOnce, restoreAtOnce } from "./checked_calls.ts";
-export { digestOf, mixed, mixText, scrambled } from "./digests.ts";
 export {
-  MachineError,
-  type MachineErrorCode,
-  messageOf,
-  OtherLevelsError,
-  OutdatedProgramError,
-  shownKind,
+  checkedLength,
+  MAX_PAGE_ITEMS,
+  MAX_SMALL_RESPONSE_BYTES,
+  paginate,
+  PAUSE,
+} from "./response_pages.ts";
+export { advanceTimeSync, readDeadline, restoreSync } from "./checked_calls.ts";
+export { finalizeHash, hashBytes, mixNumber, mixText } from "./digests.ts";
+export {
+  describeType,
+  formatThrown,
+  LevelMismatchError,
+  StateMachineError,
+  type StateMachineErrorCode,
+  UpgradeRequiredError,
 } from "./errors.ts";
-export { estimateOf } from "./estimates.ts";
+export { readEstimate } from "./estimates.ts";
 export { LoggedCommand, ownerName, type SessionFields, writeSession } from "./logged_command.ts";
 export { OpaqueState } from "./opaque_state.ts";
-export type { OwnRead, OwnRequests, OwnWrite, Read, Seen } from "./native_requests.ts";
-export { type OnApplied, PREPARED_AT_ONCE, ReplicatedState } from "./replicated_state.ts";
+export type { NativeRead, NativeRequests, NativeWrite, Read, ReadFreshness } from "./native_requests.ts";
+export { type OnApplied, PREFETCH_BATCH_SIZE, ReplicatedState } from "./replicated_state.ts";
 export {
-  type Done,
+  type AppliedWrite,
   MAX_CLIENTS,
   MAX_RESULTS_PER_CLIENT,
   MAX_SESSION_BYTES,
@@ -29,11 +35,11 @@ export {
   type SessionWrite,
   type WriteResult,
 } from "./sessions.ts";
-export { lastAppliedIn } from "./snapshot_pages.ts";
+export { decodeLastApplied } from "./snapshot_pages.ts";
 export {
   CLOCK_JITTER_MS,
-  type CommandPlace,
-  type EntryPlace,
+  type CommandContext,
+  type EntryContext,
   type LoggedTime,
   NO_RESULT,
   NO_TIME,

@@ -1,32 +1,38 @@
 /**
- * Requests of packraft that one machine alone serves, beside SubmitRequest and QueryRequest, which are for every machine.
- * They say in fields what would otherwise be bytes within bytes, and so cost less: a `put` is read, logged and answered
- * without a copy in between.
+ * Native requests are packraft messages specific to one state machine, unlike the generic SubmitRequest and
+ * QueryRequest. They avoid a nested encoding, so a put is decoded, logged and acknowledged without
+ * intermediate copies.
  *
  * @module
  */
 import type { ByteWriter, ClientRequestOf, ClientResponse, ClientResponseOf } from "../../packraft/mod.ts";
 
-export type OwnWrite = ClientRequestOf<"PutRequest" | "PutManyRequest" | "DeleteRequest">;
-/** A read, of any machine. */
-export type Read = OwnRead | ClientRequestOf<"QueryRequest">;
-export type OwnRead = ClientRequestOf<"GetRequest" | "DataRequest">;
+export type NativeWrite = ClientRequestOf<"PutRequest" | "PutManyRequest" | "DeleteRequest">;
+export type Read = NativeRead | ClientRequestOf<"QueryRequest">;
+export type NativeRead = ClientRequestOf<"GetRequest" | "DataRequest">;
 
-/** Which state a read has seen, and how old that may be. */
-export type Seen = Pick<ClientResponseOf<"GetResponse">, "appliedIndex" | "isAgeKnown" | "ageMs">;
+/** The applied index at which a read was served, and its staleness bound. */
+export type ReadFreshness = Pick<ClientResponseOf<"GetResponse">, "appliedIndex" | "isAgeKnown" | "ageMs">;
 
-export interface OwnRequests {
-  /** For how many puts a command counts in a batch; at least 1. The machine has given it a level before. */
-  weightOf(command: Uint8Array): number;
-  /** Writes the command that a request stands for; of several, the one at `place`. */
-  writeCommand(writer: ByteWriter, request: OwnWrite, place: number): void;
-  /** The response for the result of such a command, which the entry at `index` carried out. */
-  responseTo(type: "PutRequest" | "DeleteRequest", index: number, result: Uint8Array): ClientResponse;
-  /** These reads come next, so the machine may fetch what they need all at once. This changes nothing. */
-  prepare?(reads: readonly Read[]): void;
+export interface NativeRequests {
   /**
-   * The answer to a read: an array if it was read now, else responses that are read as they are taken. `seen` tells which
-   * state that is, at the moment at which it is asked. The bytes of a response are valid until the next write.
+   * A command's cost in a batch, measured in puts; at least 1. `requiredLevel` has already accepted the
+   * command.
    */
-  answerTo(request: OwnRead, seen: () => Seen): Iterable<ClientResponse>;
+  weightOf(command: Uint8Array): number;
+  /** Encodes a request as a command. `position` selects one write of a multi-put request. */
+  writeCommand(writer: ByteWriter, request: NativeWrite, position: number): void;
+  /** Builds the response for a command that was applied at `index`. */
+  createWriteResponse(
+    type: "PutRequest" | "DeleteRequest",
+    index: number,
+    result: Uint8Array,
+  ): ClientResponse;
+  /** Announces the next reads, so that their data can be loaded into the CPU cache together. */
+  prefetch?(reads: readonly Read[]): void;
+  /**
+   * Serves a read, either eagerly (an array) or lazily (any other iterable). `freshness` describes the state
+   * at the time it is called. A response's bytes are valid until the next write.
+   */
+  serveRead(request: NativeRead, freshness: () => ReadFreshness): Iterable<ClientResponse>;
 }

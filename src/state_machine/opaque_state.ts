@@ -1,6 +1,6 @@
 /**
- * Stands in for a state machine that is not at hand, when somebody looks at a directory and does not ask what its
- * commands do. It is enough to tell whose directory it is, who the members are and how much there is.
+ * A placeholder for inspecting a data directory whose state machine is not available. It recovers the name,
+ * membership and size without interpreting commands.
  *
  * @module
  */
@@ -12,10 +12,10 @@ export class OpaqueState extends ReplicatedState {
     super(new OpaqueMachine(machineName));
   }
 
-  /** It carries out no command, so none is too new for it. */
+  /** No commands are executed, so every feature level is acceptable. */
   protected override requireLevels(): void {}
 
-  /** It keeps nothing of the pages. */
+  /** The pages are discarded, so there is nothing to verify. */
   protected override requireRestored(): void {}
 }
 
@@ -41,7 +41,7 @@ class OpaqueMachine implements StateMachine {
     throw this.#error();
   }
 
-  capture(): Iterable<Uint8Array> {
+  snapshot(): Iterable<Uint8Array> {
     throw this.#error();
   }
 
@@ -51,6 +51,6 @@ class OpaqueMachine implements StateMachine {
   }
 
   #error(): Error {
-    return new Error(`the state machine "${this.name}" is not at hand: use the program that runs it`);
+    return new Error(`state machine "${this.name}" is not available; use the program that implements it`);
   }
 }

@@ -1,11 +1,9 @@
 /**
- * What the entries of the log add up to: a state machine, and what every machine needs around it. The sessions make
- * sure that a write takes effect once. The members of the cluster belong to the state too, as do the time that leaders
- * have logged and a digest of all that was done.
+ * Everything derived from the committed log: the state machine, client sessions, cluster membership,
+ * replicated time and a digest of the history.
  *
- * Committed entries go in, in the order of the log, and the same entries give the same state on every node. No entry
- * can make it throw: one that it cannot read does nothing, on every node alike (bug 11 of the originals: an odd command
- * killed the commit loop).
+ * The same entries produce the same state on every node. A malformed command is a no-op everywhere rather
+ * than an exception (bug 11 of the original systems: an unexpected command killed the commit loop).
  *
  * @module
  */
@@ -13,78 +11,82 @@ import {
   BatchCursor,
   type Configuration,
   decodeMembership,
+  decodeTimestamp,
   type Entry,
   MAX_PAGE_BYTES,
   MAX_RESULT_BYTES,
   NO_CONFIGURATION,
   PackraftError,
-  type TimeStamp,
-  timeStampIn,
+  type Timestamp,
 } from "../../packraft/mod.ts";
-import { dueOf, passTimeAtOnce, restoreAtOnce } from "./checked_calls.ts";
-import { digestOfData, mixed, scrambled } from "./digests.ts";
-import { MachineError, messageOf, OtherLevelsError, OutdatedProgramError, shownKind } from "./errors.ts";
-import { estimateOf } from "./estimates.ts";
-import { LoggedCommand } from "./logged_command.ts";
-import type { OwnRequests } from "./native_requests.ts";
-import { checksumOf, PageSource } from "./page_source.ts";
-import { digestWithResult, type Done, Sessions, type WriteResult } from "./sessions.ts";
+import { advanceTimeSync, readDeadline, restoreSync } from "./checked_calls.ts";
+import { finalizeHash, mixEntryData, mixNumber } from "./digests.ts";
 import {
-  headPage,
+  describeType,
+  formatThrown,
+  LevelMismatchError,
+  StateMachineError,
+  UpgradeRequiredError,
+} from "./errors.ts";
+import { readEstimate } from "./estimates.ts";
+import { LoggedCommand } from "./logged_command.ts";
+import type { NativeRequests } from "./native_requests.ts";
+import { checksumPages, PageSource } from "./page_source.ts";
+import { type AppliedWrite, mixResult, Sessions, type WriteResult } from "./sessions.ts";
+import {
+  decodeHeaderPage,
+  encodeHeaderPage,
   malformed,
   OVERSIZED_RESULT,
-  readHead,
   readSessions,
   sessionPages,
 } from "./snapshot_pages.ts";
 import { CLOCK_JITTER_MS, type LoggedTime, NO_TIME, type StateMachine } from "./state_machine.ts";
 
-/** This many commands or reads are prepared together: what they need fits into the fast memory of a processor. */
-export const PREPARED_AT_ONCE = 64;
+/** The number of commands or reads prefetched together, chosen so that their data fits in the CPU cache. */
+export const PREFETCH_BATCH_SIZE = 64;
 
-/** Hears of each index of an entry, right after it was applied. `result` is that of its command, if it has one. */
+/** Called after each log index is applied. `result` is undefined if the entry is not a command. */
 export type OnApplied = (index: number, result: WriteResult | undefined) => void;
 
 export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   readonly machine: Machine;
-  /** What clients can ask of this machine beside commands and questions in bytes. */
-  readonly ownRequests: OwnRequests | undefined;
-  /** The feature levels that this program knows: at a higher one it does not go on. */
+  readonly nativeRequests: NativeRequests | undefined;
+  /** The feature levels that this build supports. The node stops if the log requires a higher one. */
   levels: readonly string[] = [];
   protected readonly sessions: Sessions;
-  /** One function for all writes: making one for each would cost more than the call. */
+  /** Avoids allocating a closure per write. */
   readonly #execute = (write: LoggedCommand) => this.execute(write);
   #lastApplied = 0;
   #historyDigest = 0;
   #time = NO_TIME;
   #configuration: Configuration | undefined;
-  #hasOtherDigest = false;
+  #hasDigestMismatch = false;
 
-  constructor(machine: Machine, sessions: Sessions = new Sessions(), ownRequests?: OwnRequests) {
+  constructor(machine: Machine, sessions: Sessions = new Sessions(), nativeRequests?: NativeRequests) {
     this.machine = machine;
     this.sessions = sessions;
-    this.ownRequests = ownRequests;
+    this.nativeRequests = nativeRequests;
   }
 
-  /** Written into every file of a data directory, so that no other machine is started with it. */
+  /** Recorded in every file of a data directory, so that a different state machine cannot open it. */
   get machineName(): string {
     return this.machine.name;
   }
 
-  /** Whose versions the feature levels are, for people. */
+  /** The program name shown in feature level errors. */
   get programName(): string {
     return this.machine.name;
   }
 
   /**
-   * A command as the machine gets it: a copy. If a machine wrote into the entry, followers that come later would get
-   * other bytes than the first, with a checksum that fits.
+   * Makes a defensive copy. If a state machine modified the entry, lagging followers would receive different
+   * bytes with a valid checksum.
    */
-  lent(this: void, command: Uint8Array): Uint8Array {
-    return new Uint8Array(command); // not slice(): that of a Buffer shares its memory
+  isolateCommand(this: void, command: Uint8Array): Uint8Array {
+    return new Uint8Array(command); // Buffer.slice() would not copy
   }
 
-  /** The index of the last entry applied. */
   get lastApplied(): number {
     return this.#lastApplied;
   }
@@ -94,73 +96,70 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     return index;
   }
 
-  /** Whether its snapshot has another digest than it had when it was restored: `capture` may have dropped something. */
-  get hasOtherDigest(): boolean {
-    return this.#hasOtherDigest;
+  /**
+   * Whether the restored digest differs from the recorded one, which suggests that `snapshot` omits state.
+   */
+  get hasDigestMismatch(): boolean {
+    return this.#hasDigestMismatch;
   }
 
-  /** What leaders have logged of time, up to the last entry applied. */
+  /** Replicated time as of `lastApplied`. */
   get time(): LoggedTime {
     return this.#time;
   }
 
-  /** The members of the cluster as of the last entry applied; undefined while no entry and no snapshot has told. */
+  /** Cluster membership as of `lastApplied`; undefined until known. */
   get configuration(): Configuration | undefined {
     return this.#configuration;
   }
 
-  /** The members that the cluster began with: the log does not hold them, and snapshots do. */
-  begin(configuration: Configuration): void {
+  /** Sets the initial membership, which is stored in snapshots but not in the log. */
+  bootstrap(configuration: Configuration): void {
     this.#configuration = configuration;
   }
 
-  /** Goes on after the entry of `configuration`, as if that and all before it had been applied. */
+  /** Skips ahead as if all entries up to `configuration.index` had been applied. */
   continueAfter(configuration: Configuration): void {
     this.#configuration = configuration;
     this.#lastApplied = configuration.index;
   }
 
-  /** How many retries of finished writes have come since this process began. */
-  get repeatedWriteCount(): number {
-    return this.sessions.repeatedCount;
+  /** The number of writes deduplicated since the process started. */
+  get deduplicatedWriteCount(): number {
+    return this.sessions.deduplicatedCount;
   }
 
-  /** About how long a snapshot would be, but for its sessions. */
+  /** Approximate snapshot size, excluding sessions. */
   get approximateBytes(): number {
-    return estimateOf(this.machine, "sizeBytes");
+    return readEstimate(this.machine, "sizeBytes");
   }
 
-  /**
-   * When the machine next has something to do, if ever.
-   *
-   * @throws MachineError
-   */
-  get due(): LoggedTime | undefined {
+  /** @throws StateMachineError if the state machine's deadline is invalid */
+  get nextDeadline(): LoggedTime | undefined {
     try {
-      return dueOf(this.machine);
+      return readDeadline(this.machine);
     } catch (error) {
-      throw this.#broken("failed to say what is due", error);
+      throw this.#violation("failed in nextDeadline", error);
     }
   }
 
   /**
-   * A number that is equal on all nodes that have applied the same entries with the same results and hold the
-   * same state. Cheap, if the machine's is: it is asked for after every entry.
+   * A hash of the applied entries, their results and the current state. Read after every entry, so it must be
+   * cheap.
    */
   get digest(): number {
     try {
-      // Each by itself: a NaN from the machine would hide the history too.
+      // Coerce before adding: a NaN from the state machine would erase the history digest too.
       return ((this.machine.digest | 0) + this.#historyDigest) >>> 0;
     } catch (error) {
-      throw this.#broken(`failed to give its digest after entry ${this.#lastApplied}`, error);
+      throw this.#violation(`failed to compute its digest after entry ${this.#lastApplied}`, error);
     }
   }
 
   /**
-   * Applies the next entry of the log, which may be a batch. Entries come in order, each once. Returns the result of its
-   * last command.
+   * Applies the next log entry, which may be a batch, and returns the result of its last command.
    *
-   * @throws MachineError
+   * @throws StateMachineError
    */
   apply(entry: Entry, onApplied?: OnApplied): WriteResult | undefined {
     if (entry.index !== this.#lastApplied + 1) {
@@ -173,22 +172,24 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     onApplied?.(entry.index, undefined);
   }
 
-  /** In runs of a few: what the machine has prepared must still be at hand when it is applied. */
+  /** Works in short runs, so that prefetched data is still cached when it is used. */
   #applyCommands(entry: Entry, onApplied: OnApplied | undefined): WriteResult | undefined {
     const cursor = new BatchCursor(entry);
     const end = entry.index + (entry.count ?? 1);
     let result: WriteResult | undefined;
     for (let index = entry.index; index < end;) {
-      for (const write of this.#nextRun(entry.data, cursor, index, Math.min(end, index + PREPARED_AT_ONCE))) {
+      for (
+        const write of this.#nextRun(entry.data, cursor, index, Math.min(end, index + PREFETCH_BATCH_SIZE))
+      ) {
         this.#lastApplied = index++;
-        result = write instanceof LoggedCommand ? this.#applyWrite(write) : this.#passOver(write);
+        result = write instanceof LoggedCommand ? this.#applyWrite(write) : this.#skipMalformed(write);
         onApplied?.(this.#lastApplied, result);
       }
     }
     return result;
   }
 
-  /** Reads the writes from index `from` to before `end`, and lets the machine prepare. What is no write stays bytes. */
+  /** Decodes and prefetches the writes in `[from, end)`. Malformed writes are returned as raw bytes. */
   #nextRun(data: Uint8Array, cursor: BatchCursor, from: number, end: number): (LoggedCommand | Uint8Array)[] {
     const run: (LoggedCommand | Uint8Array)[] = [];
     const commands: Uint8Array[] = [];
@@ -206,42 +207,42 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
       }
     }
     try {
-      if (commands.length > 1) this.machine.prepare?.(commands.map(this.lent));
+      if (commands.length > 1) this.machine.prefetch?.(commands.map(this.isolateCommand));
     } catch (error) {
-      throw this.#broken(`failed to prepare for entry ${from}`, error);
+      throw this.#violation(`failed in prefetch() at entry ${from}`, error);
     }
     return run;
   }
 
   #applyWrite(write: LoggedCommand): WriteResult {
     const result = this.sessions.once(write, this.#execute);
-    const history = write.digestAfter(mixed(this.#historyDigest, write.index));
-    this.#historyDigest = scrambled(digestWithResult(history, result));
+    const history = write.digestAfter(mixNumber(this.#historyDigest, write.index));
+    this.#historyDigest = finalizeHash(mixResult(history, result));
     return result;
   }
 
-  #passOver(data: Uint8Array): WriteResult {
-    this.#historyDigest = digestOfData(this.#historyDigest, this.#lastApplied, data);
+  #skipMalformed(data: Uint8Array): WriteResult {
+    this.#historyDigest = mixEntryData(this.#historyDigest, this.#lastApplied, data);
     return { kind: "invalid" };
   }
 
   #readHeaders(index: number, headers: Uint8Array): void {
-    const stamp = timeStampIn(headers);
+    const stamp = decodeTimestamp(headers);
     if (stamp === undefined) return;
     this.#time = this.timeAfter(stamp);
     const { timeMs, elapsedMs } = this.#time;
-    this.#historyDigest = scrambled(mixed(mixed(this.#historyDigest, timeMs), elapsedMs));
-    const { due } = this;
-    if (due === undefined || (timeMs < due.timeMs && elapsedMs < due.elapsedMs)) return;
+    this.#historyDigest = finalizeHash(mixNumber(mixNumber(this.#historyDigest, timeMs), elapsedMs));
+    const { nextDeadline: deadline } = this;
+    if (deadline === undefined || (timeMs < deadline.timeMs && elapsedMs < deadline.elapsedMs)) return;
     try {
-      passTimeAtOnce(this.machine, { index, timeMs, elapsedMs });
+      advanceTimeSync(this.machine, { index, timeMs, elapsedMs });
     } catch (error) {
-      throw this.#broken(`failed when time passed, at entry ${index}`, error);
+      throw this.#violation(`failed in advanceTime() at entry ${index}`, error);
     }
   }
 
   /** Wall-clock time follows corrected clocks back; otherwise a brief jump ahead would keep expiring new keys. */
-  protected timeAfter({ timeMs, passedMs }: TimeStamp): LoggedTime {
+  protected timeAfter({ timeMs, passedMs }: Timestamp): LoggedTime {
     const isSetBack = timeMs > 0 && timeMs < this.#time.timeMs - CLOCK_JITTER_MS;
     return {
       timeMs: isSetBack ? timeMs : Math.max(this.#time.timeMs, timeMs),
@@ -253,69 +254,78 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     const configuration = { index, term, ...decodeMembership(data) };
     this.requireLevels(configuration);
     this.#configuration = configuration;
-    this.#historyDigest = digestOfData(this.#historyDigest, index, data);
+    this.#historyDigest = mixEntryData(this.#historyDigest, index, data);
   }
 
-  /** Throws unless this program knows all that may be in a log with this configuration. */
+  /** Throws unless this build supports the configuration's feature levels. */
   protected requireLevels({ levels = [] }: Configuration): void {
-    // Nodes tell each other only how many levels they know. Under another name the same number means other commands.
+    // Peers exchange only level counts, so a renamed level would go unnoticed there.
     if (levels.some((version, at) => version !== (this.levels[at] ?? version))) {
-      throw new OtherLevelsError(this.programName, levels, this.levels);
+      throw new LevelMismatchError(this.programName, levels, this.levels);
     }
     const neededVersion = levels.at(-1);
     if (neededVersion !== undefined && levels.length > this.levels.length) {
-      throw new OutdatedProgramError(this.programName, neededVersion);
+      throw new UpgradeRequiredError(this.programName, neededVersion);
     }
   }
 
-  /** Does what a write says, without asking whether it was done before: {@linkcode ReplicatedState.apply} has. */
-  protected execute(write: LoggedCommand): Done {
-    if (this.ownRequests === undefined) this.#requireKnown(write); // the leader does not judge those
-    let result = this.#applied(write);
+  /** Executes a write that has already passed deduplication. */
+  protected execute(write: LoggedCommand): AppliedWrite {
+    if (this.nativeRequests === undefined) this.#requireKnown(write); // leaders don't level-check native requests
+    let result = this.#callApply(write);
     if (!(result instanceof Uint8Array)) {
-      throw this.#broken(`gave ${shownKind(result)} for entry ${write.index}; give a Uint8Array, at once`);
+      throw this.#violation(
+        `returned ${describeType(result)} for entry ${write.index}; ` +
+          "apply() must return a Uint8Array synchronously",
+      );
     }
     if (result.length > MAX_RESULT_BYTES) result = OVERSIZED_RESULT;
     return { kind: "done", index: this.versionAt(write.index), digest: write.digest | 0, result };
   }
 
   /**
-   * A leader logs only what its machine knows. If this one does not know it, `levels` and `levelOf` do not fit each
-   * other. To go on would leave undone here what a client was told is done.
+   * A leader logs only commands that it understands, so an unknown one means that `levels` and
+   * `requiredLevel` are inconsistent. Continuing would skip an acknowledged write.
    */
   #requireKnown({ command, index }: LoggedCommand): void {
     const version = this.#configuration?.levels?.at(-1);
     if (version === undefined) return;
     let level: number | undefined;
     try {
-      level = this.machine.levelOf?.(this.lent(command));
+      level = this.machine.requiredLevel?.(this.isolateCommand(command));
     } catch (error) {
-      throw this.#broken(`failed to give the level of entry ${index}`, error);
+      throw this.#violation(`failed in requiredLevel() at entry ${index}`, error);
     }
     if (level !== Infinity) return;
-    throw this.#broken(
-      `does not know the command of entry ${index}, which a leader has accepted at the level of ${version}; ` +
-        "if this build is older, start the newer one, and see that levels leaves out the first version; if it is newer, " +
-        "let levelOf() go on knowing the command, and apply() do nothing",
+    throw this.#violation(
+      `does not recognize the command in entry ${index}, accepted at feature level ${version}; ` +
+        "if this build is older, upgrade it and check that levels omits the first version; if it is newer, " +
+        "keep accepting the command in requiredLevel() and make it a no-op in apply()",
     );
   }
 
-  #applied({ command, index, digest, principal }: LoggedCommand): Uint8Array {
+  #callApply({ command, index, digest, principal }: LoggedCommand): Uint8Array {
     const { timeMs, elapsedMs } = this.#time;
     try {
-      // Plain data: a machine may keep or copy it.
-      return this.machine.apply(this.lent(command), { index, timeMs, elapsedMs, digest, principal });
+      // Pass a plain object, because the state machine may retain or clone it.
+      return this.machine.apply(this.isolateCommand(command), {
+        index,
+        timeMs,
+        elapsedMs,
+        digest,
+        principal,
+      });
     } catch (error) {
-      throw this.#broken(`failed at entry ${index}`, error);
+      throw this.#violation(`failed in apply() at entry ${index}`, error);
     }
   }
 
   /**
-   * The whole state as it is at this call, in pages (`snapshot_pages.ts`), to be taken as wanted while writes go on.
-   * Whoever stops before the end should return from the generator.
+   * Returns a point-in-time snapshot (`snapshot_pages.ts`) that can be read lazily while writes continue.
+   * Call the generator's `return` to stop early.
    */
   snapshotPages(): Generator<Uint8Array> {
-    const head = headPage({
+    const header = encodeHeaderPage({
       lastApplied: this.#lastApplied,
       historyDigest: this.#historyDigest,
       digest: this.digest,
@@ -324,25 +334,27 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
       machineName: this.machine.name,
       configuration: this.#configuration ?? NO_CONFIGURATION,
     });
-    const pages = this.#pagesAfterNone(head, sessionPages(this.sessions.capture()));
-    pages.next(); // to where the machine's first page is taken: that is the moment which it captures
+    const pages = this.#primedPages(header, sessionPages(this.sessions.snapshot()));
+    pages.next(); // pulls the state machine's first page, which fixes the point in time
     return pages;
   }
 
-  *#pagesAfterNone(head: Uint8Array, sessions: Iterable<Uint8Array>): Generator<Uint8Array> {
+  *#primedPages(header: Uint8Array, sessions: Iterable<Uint8Array>): Generator<Uint8Array> {
     const pages = this.#machinePages();
     try {
       let page = pages.next();
       yield NO_PAGE;
-      yield head;
+      yield header;
       yield* sessions;
       for (; page.done !== true; page = pages.next()) {
         if (!(page.value instanceof Uint8Array)) {
-          throw this.#broken(`captured ${shownKind(page.value)}; give each page as a Uint8Array`);
+          throw this.#violation(
+            `returned ${describeType(page.value)} as a snapshot page; expected a Uint8Array`,
+          );
         }
         const { length } = page.value;
         if (length < 1 || length > MAX_PAGE_BYTES) {
-          throw this.#broken(`captured a page of ${length} B; give 1 to ${MAX_PAGE_BYTES}`);
+          throw this.#violation(`returned a snapshot page of ${length} B; expected 1 to ${MAX_PAGE_BYTES} B`);
         }
         yield page.value;
       }
@@ -353,70 +365,71 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
 
   *#machinePages(): Generator<Uint8Array, void> {
     try {
-      yield* this.machine.capture();
+      yield* this.machine.snapshot();
     } catch (error) {
-      throw this.#broken("failed to capture its state", error);
+      throw this.#violation("failed in snapshot()", error);
     }
   }
 
   /**
-   * Forgets everything and loads the pages of a snapshot. No pages at all stand for the state of the beginning. If the
-   * pages are invalid, or their iterator throws, the state is that of the beginning too, and the error is rethrown.
+   * Replaces the state with a snapshot; zero pages mean the initial state. On any failure, resets to the
+   * initial state and throws.
    *
-   * @throws PackraftError for pages that are not those of such a state
-   * @throws MachineError if the machine makes another state of them
+   * @throws PackraftError if the pages are malformed
+   * @throws StateMachineError if the restored state does not match the snapshot
    */
   restore(pages: Iterable<Uint8Array>): void {
-    this.#forget();
+    this.#clear();
     const source = new PageSource(pages);
     try {
-      const head = source.next();
-      const digest = head && this.#restoreHead(head, source);
+      const header = source.next();
+      const digest = header && this.#restoreHeader(header, source);
       source.checksum = 0;
-      restoreAtOnce(this.machine, source, this.#lastApplied);
-      if (source.next() !== undefined) throw malformed("the machine does not know what to do with all pages");
+      restoreSync(this.machine, source, this.#lastApplied);
+      if (source.next() !== undefined) throw malformed("the state machine did not consume all pages");
       if (digest !== undefined) this.requireRestored(digest, source.checksum);
     } catch (error) {
-      this.#beginAnew();
-      const isOurs = [PackraftError, MachineError, OutdatedProgramError, OtherLevelsError]
+      this.#reset();
+      const isKnownError = [PackraftError, StateMachineError, UpgradeRequiredError, LevelMismatchError]
         .some((Kind) => error instanceof Kind);
-      if (isOurs || source.hasFailed) throw error;
-      throw malformed(`"${this.machine.name}" cannot read it: ${messageOf(error)}`, error);
+      if (isKnownError || source.hasFailed) throw error;
+      throw malformed(`state machine "${this.machine.name}" cannot read it: ${formatThrown(error)}`, error);
     } finally {
       source.close();
     }
   }
 
   /**
-   * All nodes restore alike, so their comparison would not show what a machine drops here. Either sign is enough: a
-   * later version may have other pages for the same state, or a mended digest.
+   * A lossy `restore` affects all nodes equally, so comparing them would not reveal it. A match of either the
+   * digest or the pages is enough, because a later version may change one of them.
    */
   protected requireRestored(digest: number, checksum: number): void {
-    this.#hasOtherDigest = this.digest !== digest;
-    if (!this.#hasOtherDigest || checksumOf(this.#machinePages()) === checksum) return;
-    const problem = `has restored another state than it captured after entry ${this.#lastApplied}: ` +
-      "both its digest and its pages differ";
-    const advice = "The snapshot is as it was: mend restore(), or start the build that wrote it";
-    throw new MachineError(this.machine.name, problem, undefined, advice);
+    this.#hasDigestMismatch = this.digest !== digest;
+    if (!this.#hasDigestMismatch || checksumPages(this.#machinePages()) === checksum) return;
+    const problem = `did not restore its snapshot of entry ${this.#lastApplied} correctly: ` +
+      "both the digest and the pages differ";
+    const advice = "The snapshot is unchanged; fix restore() or run the build that wrote it";
+    throw new StateMachineError(this.machine.name, problem, undefined, advice);
   }
 
-  /** Returns the digest that the state had. */
-  #restoreHead(page: Uint8Array, source: PageSource): number {
-    const { lastApplied, historyDigest, digest, sessionCount, time, machineName, configuration } = readHead(
-      page,
-    );
-    this.requireLevels(configuration); // before the machine reads what it may not understand
+  /** Restores the header and sessions. Returns the recorded digest. */
+  #restoreHeader(page: Uint8Array, source: PageSource): number {
+    const { lastApplied, historyDigest, digest, sessionCount, time, machineName, configuration } =
+      decodeHeaderPage(
+        page,
+      );
+    this.requireLevels(configuration); // before the state machine reads a format it may not support
     const { name } = this.machine;
     if (machineName !== name) {
-      throw malformed(`it is of the state machine "${machineName}", and this is "${name}"`);
+      throw malformed(`written by state machine "${machineName}", expected "${name}"`);
     }
     let count = 0;
     while (count < sessionCount) {
       const sessions = source.next();
-      if (sessions === undefined) throw malformed(`${count} of ${sessionCount} sessions`);
+      if (sessions === undefined) throw malformed(`expected ${sessionCount} sessions, got ${count}`);
       count += readSessions(sessions, this.sessions);
     }
-    if (count > sessionCount) throw malformed(`${count} sessions instead of ${sessionCount}`);
+    if (count > sessionCount) throw malformed(`expected ${sessionCount} sessions, got ${count}`);
     this.#lastApplied = lastApplied;
     this.#historyDigest = historyDigest;
     this.#time = time;
@@ -424,26 +437,26 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     return digest;
   }
 
-  #beginAnew(): void {
-    this.#forget();
+  #reset(): void {
+    this.#clear();
     try {
-      restoreAtOnce(this.machine, []);
+      restoreSync(this.machine, []);
     } catch (error) {
-      throw this.#broken("failed to restore its first state, from no pages", error);
+      throw this.#violation("failed to reset in restore([])", error);
     }
   }
 
-  #forget(): void {
+  #clear(): void {
     this.sessions.clear();
     this.#lastApplied = 0;
     this.#historyDigest = 0;
     this.#time = NO_TIME;
     this.#configuration = undefined;
-    this.#hasOtherDigest = false;
+    this.#hasDigestMismatch = false;
   }
 
-  #broken(problem: string, cause?: unknown): MachineError {
-    return new MachineError(this.machine.name, problem, cause);
+  #violation(problem: string, cause?: unknown): StateMachineError {
+    return new StateMachineError(this.machine.name, problem, cause);
   }
 }
 

@@ -1,15 +1,15 @@
 /**
- * The results of one client, in the order of their sequences. Nearly always a new one has the highest sequence, and the
- * lowest are forgotten. So they stand in a row: adding to a map and deleting from it took a sixth of applying a put.
+ * One client's cached results, ordered by sequence number. Inserts are nearly always at the end and evictions
+ * at the front, so this uses arrays: a `Map` took a sixth of the time to apply a put.
  *
  * @module
  */
 
-/** This many places of forgotten results may always stay at the front, so that a short row is not moved each time. */
-const KEPT_GONE = 8;
+/** Compact only after this many evictions, so that short arrays are not copied every time. */
+const MIN_COMPACTION_SLOTS = 8;
 
-export class KeptResults<Result> {
-  /** Those before `#first` are forgotten. */
+export class ResultCache<Result> {
+  /** Slots before `#first` have been evicted. */
   #sequences: number[] = [];
   #results: (Result | undefined)[] = [];
   #first = 0;
@@ -24,51 +24,51 @@ export class KeptResults<Result> {
   }
 
   get(sequence: number): Result | undefined {
-    const place = this.#placeOf(sequence);
-    return this.#sequences[place] === sequence ? this.#results[place] : undefined;
+    const index = this.#search(sequence);
+    return this.#sequences[index] === sequence ? this.#results[index] : undefined;
   }
 
-  /** Adds the result of a sequence that has none. */
+  /** `sequence` must not be in the cache yet. */
   add(sequence: number, result: Result): void {
-    const place = this.#placeOf(sequence);
-    if (place === this.#sequences.length) {
+    const index = this.#search(sequence);
+    if (index === this.#sequences.length) {
       this.#sequences.push(sequence);
       this.#results.push(result);
     } else {
-      this.#sequences.splice(place, 0, sequence);
-      this.#results.splice(place, 0, result);
+      this.#sequences.splice(index, 0, sequence);
+      this.#results.splice(index, 0, result);
     }
   }
 
-  /** Takes out the result with the lowest sequence. */
+  /** Removes and returns the result with the lowest sequence number. */
   shift(): Result | undefined {
     const result = this.#results[this.#first];
     if (result === undefined) return undefined;
     this.#results[this.#first++] = undefined;
-    if (this.#first >= KEPT_GONE && this.#first >= this.size) this.#copyFrom(this);
+    if (this.#first >= MIN_COMPACTION_SLOTS && this.#first >= this.size) this.#copyFrom(this);
     return result;
   }
 
-  copy(): KeptResults<Result> {
-    const copy = new KeptResults<Result>();
+  copy(): ResultCache<Result> {
+    const copy = new ResultCache<Result>();
     copy.#copyFrom(this);
     return copy;
   }
 
   forEach(visit: (sequence: number, result: Result) => void): void {
-    for (let place = this.#first; place < this.#results.length; place++) {
-      visit(this.#sequences[place] ?? 0, this.#results[place] as Result);
+    for (let index = this.#first; index < this.#results.length; index++) {
+      visit(this.#sequences[index] ?? 0, this.#results[index] as Result);
     }
   }
 
-  #copyFrom(other: KeptResults<Result>): void {
+  #copyFrom(other: ResultCache<Result>): void {
     this.#sequences = other.#sequences.slice(other.#first);
     this.#results = other.#results.slice(other.#first);
     this.#first = 0;
   }
 
-  /** Where this sequence stands, or would stand. */
-  #placeOf(sequence: number): number {
+  /** The index of `sequence`, or its insertion point. */
+  #search(sequence: number): number {
     let low = this.#first;
     let high = this.#sequences.length;
     if (low === high || sequence > (this.#sequences[high - 1] ?? 0)) return high;

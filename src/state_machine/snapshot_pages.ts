@@ -1,22 +1,22 @@
 /**
- * What stands around a machine's state in a snapshot. Equal states have equal pages on every node, so that a transfer
- * between nodes can go on with another sender. Numbers are big-endian; varints and texts are encoded as packraft does.
+ * The snapshot pages that precede the state machine's own. Equal states produce equal pages on every node, so
+ * a transfer can resume from another sender. Fixed-width numbers are big-endian; varints and text use
+ * packraft's encoding.
  *
  * ```
- * the head, the first page
- *   0      varint content version (7), lastApplied, history digest, digest of the whole state, number of sessions, the
- *          time of day and how much time has passed, as logged; text name of the machine; then the members as of
- *          lastApplied: CONFIGURATION of packraft
+ * header page
+ *   0      varint content version (7), lastApplied, history digest, state digest, session count,
+ *          wall-clock time, elapsed time; text state machine name; packraft CONFIGURATION as of lastApplied
  *
- * session pages, until all sessions are there: grouped by owner, each group least recently used first
- *   0   4  number of sessions in this page, from 1
- *   4      each: 16 bytes client id, text owner, varint forgottenUpTo, varint number of results, then each,
- *          by sequence: varint sequence, varint index, 4 bytes digest of the command, bytes result
+ * session pages: grouped by owner, each group least recently used first
+ *   0   4  number of sessions in this page, at least 1
+ *   4      each: 16 bytes client id, text owner, varint evictedUpTo, varint result count, then per result,
+ *          in sequence order: varint sequence, varint index, 4 bytes command digest, bytes result
  *
- * all other pages are the machine's own
+ * state machine pages
  * ```
  *
- * A session page is closed when it has {@linkcode PAGE_BYTES}; what is in it then may make it longer.
+ * A session page ends with the session that brings it to {@linkcode PAGE_BYTES} or more.
  *
  * @module
  */
@@ -31,9 +31,15 @@ import {
   MAX_RESULT_BYTES,
   PackraftError,
 } from "../../packraft/mod.ts";
-import { nameOfBytes, writeName } from "./byte_strings.ts";
-import { KeptResults } from "./result_cache.ts";
-import { bytesOf, type Kept, keptOf, type Session, type Sessions } from "./sessions.ts";
+import { toByteString, writeByteString } from "./byte_strings.ts";
+import { ResultCache } from "./result_cache.ts";
+import {
+  type CachedResult,
+  cachedResultBytes,
+  type Session,
+  type Sessions,
+  toCachedResult,
+} from "./sessions.ts";
 import type { LoggedTime } from "./state_machine.ts";
 
 const PAGE_BYTES = 64 * 1024;
@@ -45,11 +51,10 @@ const CONTENT_VERSION = 7;
  */
 export const OVERSIZED_RESULT: Uint8Array = new Uint8Array(MAX_RESULT_BYTES + 1);
 
-/** What the head says. */
-export interface SnapshotHead {
+export interface StateHeader {
   readonly lastApplied: number;
   readonly historyDigest: number;
-  /** That of the history and the machine together, as nodes compare it. */
+  /** The combined history and state machine digest that nodes compare. */
   readonly digest: number;
   readonly sessionCount: number;
   readonly time: LoggedTime;
@@ -58,9 +63,9 @@ export interface SnapshotHead {
   readonly configuration: Configuration;
 }
 
-export function headPage(head: SnapshotHead): Uint8Array {
+export function encodeHeaderPage(header: StateHeader): Uint8Array {
   const writer = new ByteWriter(64);
-  const { lastApplied, historyDigest, digest, sessionCount, time, machineName, configuration } = head;
+  const { lastApplied, historyDigest, digest, sessionCount, time, machineName, configuration } = header;
   for (const number of [CONTENT_VERSION, lastApplied, historyDigest, digest, sessionCount]) {
     writer.varint(number);
   }
@@ -72,9 +77,9 @@ export function headPage(head: SnapshotHead): Uint8Array {
 }
 
 /** @throws PackraftError */
-export function readHead(page: Uint8Array): SnapshotHead {
+export function decodeHeaderPage(page: Uint8Array): StateHeader {
   const reader = new ByteReader(page);
-  const head = {
+  const header = {
     lastApplied: readLastApplied(reader),
     historyDigest: reader.varint(),
     digest: reader.varint(),
@@ -84,23 +89,23 @@ export function readHead(page: Uint8Array): SnapshotHead {
     configuration: CONFIGURATION.read(reader),
   };
   requireEnd(reader);
-  return head;
+  return header;
 }
 
-/** The entry that a snapshot ends with, from the first bytes of its first page. @throws PackraftError */
-export function lastAppliedIn(firstPage: Uint8Array): number {
+/** Reads a snapshot's last included index from the start of its first page. @throws PackraftError */
+export function decodeLastApplied(firstPage: Uint8Array): number {
   return readLastApplied(new ByteReader(firstPage));
 }
 
 function readLastApplied(reader: ByteReader): number {
   const version = reader.varint();
   if (version !== CONTENT_VERSION) {
-    throw malformed(`content version ${version}, this build reads ${CONTENT_VERSION}`);
+    throw malformed(`unsupported content version ${version}, expected ${CONTENT_VERSION}`);
   }
   return reader.varint();
 }
 
-/** The pages of sessions, by name, in the order of their last write. */
+/** Encodes `[client id, session]` tuples in the order given. */
 export function* sessionPages(sessions: Iterable<readonly [string, Session]>): Generator<Uint8Array> {
   let writer: ByteWriter | undefined;
   let count = 0;
@@ -123,63 +128,62 @@ export function* sessionPages(sessions: Iterable<readonly [string, Session]>): G
   if (writer !== undefined) yield finished(writer);
 }
 
-/** Loads the sessions of a page. Returns their number. @throws PackraftError */
+/** Loads one page and returns its session count. @throws PackraftError */
 export function readSessions(page: Uint8Array, sessions: Sessions): number {
   const reader = new ByteReader(page);
   const count = reader.u32();
-  // A page without anything in it is never made: equal states would not have equal pages.
-  if (count === 0) throw malformed("a page with nothing in it");
+  // The encoding is canonical, so it has no empty pages.
+  if (count === 0) throw malformed("empty session page");
   for (let i = 0; i < count; i++) {
-    const name = nameOfBytes(reader.raw(CLIENT_ID_BYTES));
-    if (!sessions.restore(name, readSession(reader))) throw malformed("two sessions of one client");
+    const name = toByteString(reader.raw(CLIENT_ID_BYTES));
+    if (!sessions.restore(name, readSession(reader))) throw malformed("duplicate client session");
   }
   requireEnd(reader);
   return count;
 }
 
-function writeSession(writer: ByteWriter, name: string, { owner, forgottenUpTo, results }: Session): void {
-  writeName(writer, name);
+function writeSession(writer: ByteWriter, name: string, { owner, evictedUpTo, results }: Session): void {
+  writeByteString(writer, name);
   writer.text(owner, MAX_IDENTITY_NAME_BYTES);
-  writer.varint(forgottenUpTo);
+  writer.varint(evictedUpTo);
   writer.varint(results.size);
   results.forEach((sequence, { index, digest, result }) => {
     writer.varint(sequence);
     writer.varint(index);
     writer.u32(digest >>> 0);
     writer.varint(result.length);
-    writeName(writer, result);
+    writeByteString(writer, result);
   });
 }
 
 function readSession(reader: ByteReader): Session {
   const owner = reader.text(MAX_IDENTITY_NAME_BYTES);
-  const forgottenUpTo = reader.varint();
-  const results = new KeptResults<Kept>();
+  const evictedUpTo = reader.varint();
+  const results = new ResultCache<CachedResult>();
   const count = reader.varint();
   let bytes = 0;
   for (let i = 0; i < count; i++) {
     const sequence = reader.varint();
     const result = readResult(reader);
-    if (results.get(sequence) !== undefined) throw malformed("two results of one sequence");
+    if (results.get(sequence) !== undefined) throw malformed("duplicate sequence number in a session");
     results.add(sequence, result);
-    bytes += bytesOf(result);
+    bytes += cachedResultBytes(result);
   }
-  return { owner, forgottenUpTo, results, bytes, epoch: 0 };
+  return { owner, evictedUpTo, results, bytes, epoch: 0 };
 }
 
-function readResult(reader: ByteReader): Kept {
+function readResult(reader: ByteReader): CachedResult {
   const index = reader.varint();
   const digest = reader.u32() | 0;
-  return keptOf({ index, digest, result: reader.bytes(OVERSIZED_RESULT.length) });
+  return toCachedResult({ index, digest, result: reader.bytes(OVERSIZED_RESULT.length) });
 }
 
 function requireEnd(reader: ByteReader): void {
-  if (reader.remaining > 0) throw malformed(`${reader.remaining} B after the content of a page`);
+  if (reader.remaining > 0) throw malformed(`${reader.remaining} trailing bytes in a page`);
 }
 
-/** The error for pages that cannot be loaded. */
 export function malformed(problem: string, cause?: unknown): PackraftError {
-  const error = new PackraftError("invalidValue", `not a snapshot of this state: ${problem}`);
+  const error = new PackraftError("invalidValue", `invalid snapshot: ${problem}`);
   if (cause !== undefined) error.cause = cause;
   return error;
 }

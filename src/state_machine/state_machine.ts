@@ -1,38 +1,35 @@
 /**
- * The contract of a state machine, which is what a cluster replicates. The log brings the same commands in the same
- * order to every node. The machine turns them into the same state everywhere, and answers questions about it.
+ * The state machine contract. Raft delivers the same commands in the same order to every node, and the state
+ * machine turns them into the same state.
  *
- * A machine knows nothing of clients, nodes or disks. What every machine needs stands around it
- * (`replicated_state.ts`): it makes sure that a write takes effect once, and keeps the members of the cluster, the
- * digest of the history and the head of a snapshot.
- *
- * A machine is synchronous. It reads no clock, file or socket, and draws no random numbers, because whatever it does
- * not learn from its commands differs from node to node. `checkStateMachine` (`src/state_machine/conformance`) tests a machine against
- * most of what is said here; `docs/machines.md` lists what it cannot see.
+ * A state machine knows nothing about clients, nodes or disks. `replicated_state.ts` wraps it with write
+ * deduplication, cluster membership, the history digest and the snapshot header.
  *
  * @module
  */
 
-/** The time that leaders have written to the log. */
+/** Replicated time, which leaders write to the log. It is the only clock a state machine may use. */
 export interface LoggedTime {
   /**
-   * The wall-clock time that a majority of the voters had reached, in ms since 1970; 0 until known. Not monotonic: it
-   * follows clocks that are set back.
+   * The wall-clock time that a majority of the voters had reached, in Unix ms; 0 until known. Not monotonic:
+   * it follows clocks that are set back.
    */
   readonly timeMs: number;
-  /** The total time for which the cluster has had a leader. Monotonic, and unaffected by setting a clock. */
+  /**
+   * Total time for which the cluster has had a leader, in ms. Monotonic, and unaffected by clock adjustments.
+   */
   readonly elapsedMs: number;
 }
 
 /** Clock readings jitter with network delay. `timeMs` pauses instead of following a step back of at most this size. */
 export const CLOCK_JITTER_MS = 1_000;
 
-/** As it is before anything is logged. */
+/** The time before the first timestamp is logged. */
 export const NO_TIME: LoggedTime = { timeMs: 0, elapsedMs: 0 };
 
-/** A place in the log, and the time that had been logged up to there. */
-export interface EntryPlace extends LoggedTime {
-  /** The index of the entry: greater than that of every one that the machine was told of before. */
+/** A log entry's index and the replicated time at that entry. */
+export interface EntryContext extends LoggedTime {
+  /** The log index. It increases with each entry, but the state machine may see gaps. */
   readonly index: number;
 }
 
@@ -44,135 +41,184 @@ export interface Principal {
   readonly isAdmin: boolean;
 }
 
-/** Where in the log a command stands, and what is known of it there. */
-export interface CommandPlace extends EntryPlace {
-  /** 32 bits that tell the bytes of the command from others, for a machine that builds its own digest from them. */
+/** The metadata passed to {@linkcode StateMachine.apply} with each command. */
+export interface CommandContext extends EntryContext {
+  /** A 32-bit hash of the command, which a state machine can use to update its own digest. */
   readonly digest: number;
   /** Undefined if the client needed no credentials: authentication is off, or it runs in the node's process. */
   readonly principal?: Principal | undefined;
 }
 
-/** What a cluster replicates. `checkStateMachine` of `@drafty/drafty/testing` holds a machine to it. */
+/**
+ * A deterministic state machine that a cluster replicates.
+ *
+ * All methods are synchronous. They must not read clocks, files, sockets or random numbers, or replicas will
+ * diverge. `checkStateMachine` from `@drafty/drafty/testing` tests most of this contract.
+ *
+ * @example A register that holds one byte
+ * ```ts
+ * import type { StateMachine } from "@drafty/drafty";
+ *
+ * class Register implements StateMachine {
+ *   readonly name = "register";
+ *   readonly sizeBytes = 1;
+ *   #value = 0;
+ *
+ *   get digest() {
+ *     return this.#value;
+ *   }
+ *   apply(command: Uint8Array) {
+ *     this.#value = command[0] ?? this.#value;
+ *     return Uint8Array.of(this.#value);
+ *   }
+ *   query() {
+ *     return [Uint8Array.of(this.#value)];
+ *   }
+ *   snapshot() {
+ *     return [Uint8Array.of(this.#value)];
+ *   }
+ *   restore([page]: Iterable<Uint8Array>) {
+ *     this.#value = page?.[0] ?? 0;
+ *   }
+ * }
+ *
+ * const [original, copy] = [new Register(), new Register()];
+ * original.apply(Uint8Array.of(7));
+ * copy.restore(original.snapshot());
+ * console.log(copy.digest); // 7
+ * ```
+ */
 export interface StateMachine {
   /**
-   * Tells its data from that of other machines, so never change it: a node refuses a directory or a snapshot with
-   * another name. 1 to 64 B.
+   * Identifies this state machine's data: 1 to 64 bytes of UTF-8. Never change it, because a node rejects
+   * data directories and snapshots written under another name.
    */
   readonly name: string;
 
-  /** About how many bytes `capture` gives. The log may grow by as much before there is a snapshot. */
+  /** Approximate snapshot size in bytes. The log may grow by this much before it is compacted. */
   readonly sizeBytes: number;
 
   /**
-   * About how much memory it keeps of earlier states for answers that are not finished, beyond one copy of the state.
-   * If that is too much, the node ends the oldest answers.
+   * Approximate bytes of old state retained for unfinished queries, beyond one full copy of the state. If
+   * this grows too large, the node aborts the oldest queries.
    */
-  readonly surplusBytes?: number;
+  readonly retainedBytes?: number;
 
-  /** How many things it holds, for those who ask how a node is. */
+  /** The number of stored items, for status reports. */
   readonly itemCount?: number;
 
   /**
-   * 32 bits that are equal if two states are equal, and differ if they differ. Nodes compare them all the time, and a
-   * node whose state went astray stops. Nodes read it after every command, so update it with each write instead of
-   * computing it anew.
+   * A 32-bit hash of the state. Nodes compare digests continuously, and a node that has diverged stops. It is
+   * read after every command, so maintain it incrementally.
    */
   readonly digest: number;
 
   /**
-   * Does what a command says, and returns what the client is told: at most 1,024 bytes. They are kept for retries, so
-   * do not change them afterwards. Do not change the command's bytes, and read them only until you return. A longer result
+   * Applies a committed command and returns the result for the client, at most 1,024 bytes. A longer result
    * is discarded: the command stays applied, and the request fails with the reason `resultTooLarge`.
    *
-   * It must not throw, whatever the bytes: they are in the log by then, and every node would end there, again and
-   * again. If it does not understand a command, it does nothing, and says so in its result.
-   */
-  apply(command: Uint8Array, place: CommandPlace): Uint8Array;
-
-  /**
-   * These commands come next, in this order. A machine may look at what they will need, for all of them at once: the
-   * processor then waits for its memory once, and not for each. This changes nothing. It is only a hint: a retry among
-   * them is not applied, and a command may come without it.
-   */
-  prepare?(commands: readonly Uint8Array[]): void;
-
-  /**
-   * Which feature level of the cluster a command needs; without it all commands are of the first version. What a later
-   * version brings is refused until every member knows it: an earlier one would leave it undone, and have another state.
+   * Results are cached for retries, so do not modify one after returning it. Do not modify or retain
+   * `command`.
    *
-   * Return `Infinity` for all that this version does not understand to the last byte: an unknown kind, an unknown value
-   * of a field, bytes at the end. The leader then refuses it. In the log it would do nothing here, and something on a
-   * node of a later version. So a machine that may ever get new commands needs this from its first version on.
+   * Must not throw for any input: the command is already committed, so every node would stop at this entry,
+   * even after a restart. For an invalid command, leave the state unchanged and report the error in the
+   * result.
+   */
+  apply(command: Uint8Array, context: CommandContext): Uint8Array;
+
+  /**
+   * Announces the next commands in order, so that the state machine can load their data into the CPU cache
+   * together. Must not change the state. It is only a hint: duplicates among them are not applied, and
+   * commands may arrive unannounced.
+   */
+  prefetch?(commands: readonly Uint8Array[]): void;
+
+  /**
+   * Returns the cluster feature level that a command requires; 0 if this method is omitted. The leader
+   * rejects the command until every member supports that level, because older versions would ignore it and
+   * diverge.
    *
-   * It goes by the bytes alone, changes nothing, and must not throw: the bytes are any client's.
-   */
-  levelOf?(command: Uint8Array): number;
-
-  /**
-   * When the machine next has something to do even if no command comes: as soon as either of the two times is reached.
-   * `Infinity` is never reached. A machine that has this needs `passTime`.
-   */
-  readonly due?: LoggedTime | undefined;
-
-  /**
-   * Time has gone on, and what was due has come. Time goes on with an entry, the first of a batch: its own command, if it
-   * has one, follows. If nobody writes, a leader logs an entry for this alone. It must be quick, and not async:
-   * do long work in slices, and leave `due` in the past to be called again with the next batch.
-   */
-  passTime?(place: EntryPlace): void;
-
-  /**
-   * The answers to a question, each of at most 1 MiB. The node takes them one at a time, as it has room for them; if it
-   * does not want them all, it calls `return`. All of them show the state at the moment at which the first was taken,
-   * whatever is applied or restored in between. Give each answer memory of its own: the node takes several before it
-   * sends them. Give short answers as an array: they leave at once. If an array has more than 4 KiB, the node drops it,
-   * and asks again when it has room.
+   * Return `Infinity` for any command that this version does not fully understand: an unknown kind, an
+   * unknown field value or trailing bytes. The leader then keeps it out of the log, where a later version
+   * might interpret it differently. If you may ever add commands, implement this from the first release.
    *
-   * It changes nothing. If it throws, the client gets the message of the error, which should say what is wrong.
+   * Must be a pure function of `command`, which is untrusted, and must not throw.
    */
-  query(question: Uint8Array): Iterable<Uint8Array>;
+  requiredLevel?(command: Uint8Array): number;
 
   /**
-   * The whole state in pages of 1 B to 2 MiB, as it is when the first page is taken. The node takes the others while it
-   * goes on applying commands; if it does not want them all, it calls `return`. No capture is open during `restore`.
-   * Equal states have equal pages. No pages at all stand for the state of the beginning. Give each page memory of its
-   * own.
+   * When to call `advanceTime` next: as soon as either time is reached. Use `Infinity` for a clock that has
+   * no deadline. Requires `advanceTime`.
    */
-  capture(): Iterable<Uint8Array>;
+  readonly nextDeadline?: LoggedTime | undefined;
 
   /**
-   * Forgets everything, and takes over the state that `capture` gave, here or on another node, right after the entry at
-   * `lastApplied`. The machine may keep the memory of the pages. If it throws, it is called again without pages.
-   * Afterwards it must have the digest that it had then, or capture the same pages. Else the node ends.
+   * Called once `nextDeadline` has been reached. Time advances at the first entry of a batch, before that
+   * entry's command is applied. In an idle cluster, the leader appends an entry just for this.
+   *
+   * Must be fast and synchronous. Split long work into steps, and leave `nextDeadline` in the past to be
+   * called again with the next batch.
+   */
+  advanceTime?(context: EntryContext): void;
+
+  /**
+   * Runs a read-only query and returns its results, each at most 1 MiB. If it throws, the client receives the
+   * error message.
+   *
+   * The node pulls results as backpressure allows, and calls the iterator's `return` if it stops early. All
+   * results must reflect the state at the time the first was pulled, even if `apply` or `restore` runs in
+   * between. Do not reuse a buffer: the node pulls several results before sending them.
+   *
+   * Return small results as an array, which is sent immediately. If an array exceeds 4 KiB, the node discards
+   * it and repeats the query when it has capacity.
+   */
+  query(query: Uint8Array): Iterable<Uint8Array>;
+
+  /**
+   * Serializes the state, as of the time the first page is pulled, into pages of 1 byte to 2 MiB. The node
+   * keeps applying commands while it pulls the rest, and calls the iterator's `return` if it stops early. No
+   * snapshot is open during `restore`.
+   *
+   * Equal states must produce equal pages, and zero pages represent the initial state. Do not reuse a buffer
+   * between pages.
+   */
+  snapshot(): Iterable<Uint8Array>;
+
+  /**
+   * Replaces the state with a snapshot that any node took at log index `lastApplied`. `pages` can be iterated
+   * only once, and their buffers may be retained. If this throws, it is called again with no pages.
+   *
+   * The restored state must reproduce either the original digest or the original pages; otherwise the node
+   * stops.
    */
   restore(pages: Iterable<Uint8Array>, lastApplied?: number): void;
 
   /**
-   * Tells what happens from now on, as far as it answers the question. The machine calls `changed` from within `apply`,
-   * `passTime` or `restore` when there is news after there was none. A call without news makes the node say how far it
-   * has got. `changed` does not call back. A machine need not have this.
+   * Subscribes to future events that match `query`. Call `changed` from `apply`, `advanceTime` or `restore`
+   * when the event queue becomes non-empty. Calling it with no pending event makes the node send a progress
+   * notification. `changed` never re-enters the state machine.
    */
-  subscribe?(question: Uint8Array, changed: () => void): Subscription;
+  subscribe?(query: Uint8Array, changed: () => void): Subscription;
 }
 
-/** What happens in a machine, for one subscriber. */
+/** One subscriber's event stream, returned by {@linkcode StateMachine.subscribe}. */
 export interface Subscription {
   /**
-   * The oldest news that has not been taken, or undefined if there is none yet. No bytes: there is too much to look
-   * through at once, so call `next` again later. At most 1 MiB, in memory of its own. Longer news, or an error, ends
-   * the subscription.
+   * Returns the oldest pending event (at most 1 MiB, in a buffer that is not reused), or undefined if there
+   * is none. Return an empty array to yield during a long scan; the node calls again later. An oversized
+   * event or an exception closes the subscription.
    */
   next(): Uint8Array | undefined;
-  /** Whether there will be no more, once `next` has given nothing. */
-  readonly isOver?: boolean;
+  /** Whether the stream has ended. Checked after `next` returns undefined. */
+  readonly done?: boolean;
   /**
-   * About how much memory it takes, if that can be much more than the bytes of its question. The node reads it once, and
-   * refuses subscriptions when they take too much together. So what a subscription holds should not grow.
+   * Approximate memory use in bytes, if it can far exceed the size of the query. The node reads it once to
+   * enforce its subscription budget, so it should not grow.
    */
   readonly sizeBytes?: number;
-  /** Nobody wants to know any more, or it is over. The node calls this once, however it ends. */
-  end(): void;
+  /** Releases resources. The node calls this exactly once, however the subscription ends. */
+  close(): void;
 }
 
-/** The result of a command that has nothing to say. */
+/** The result of a command that returns nothing. */
 export const NO_RESULT = new Uint8Array();

@@ -1,8 +1,8 @@
 /**
- * Trusts a copied directory as the newest that there is, because a person says so (`drafty adopt`).
+ * Marks a copied data directory as up to date, on the operator's authority (`drafty adopt`).
  *
- * Without this, a start first asks the other nodes whether this one has promised more since, and waits for all of them.
- * That takes for ever where some of them will never answer.
+ * Normally, a node with a copied directory asks all peers whether it has acknowledged anything newer, which
+ * never finishes if some of them are permanently lost.
  *
  * @module
  */
@@ -10,19 +10,22 @@ import { DataDirectory, type DirectoryIdentity } from "./data_directory.ts";
 import type { FileSystem } from "./file_system.ts";
 
 /**
- * Writes down that the files are where they belong: from then on they are trusted as if they had never been moved.
+ * Durably binds the files to their current location, so that they no longer count as a copy.
  *
- * @throws DataDirectoryError, IdentityError, StorageIoError, StorageBlockedError: nothing has changed
+ * @throws DataDirectoryError, IdentityError, StorageIoError, StorageBlockedError; the directory is then
+ * unchanged
  */
 export function adoptDirectory(fileSystem: FileSystem, path: string, identity: DirectoryIdentity): void {
   const state = { restore: (pages: Iterable<Uint8Array>) => [...pages].length };
-  const directory = DataDirectory.open(fileSystem, path, identity, { drawId: noId }, state);
+  const directory = DataDirectory.open(fileSystem, path, identity, { generateId: noId }, state);
   try {
-    const { hardState, recall } = directory.recovered;
-    if (recall !== "copied") throw new Error(`${path}: the recall is ${recall}, and not that of a copy`);
-    // The first batch begins a new segment, and its header says where the directory is.
-    // A doubt stays: whoever adopts says that these files are the newest, and not that the node never had others.
-    const { owedEnd: _, ...trusted } = hardState;
+    const { hardState, diskState } = directory.recovered;
+    if (diskState !== "restored") {
+      throw new Error(`${path}: cannot adopt a directory whose disk state is ${diskState}`);
+    }
+    // The first batch starts a new segment, whose header records the current lock file. The rollback suspicion
+    // stays: the operator asserts that these files are the newest, not that the node never had others.
+    const { requiredLogEnd: _, ...trusted } = hardState;
     directory.append({ sequence: 1, hardState: trusted, entries: [] });
     directory.sync();
   } finally {
@@ -31,5 +34,5 @@ export function adoptDirectory(fileSystem: FileSystem, path: string, identity: D
 }
 
 function noId(): never {
-  throw new Error("a directory that is adopted has its id already");
+  throw new Error("an adopted directory must already have an id");
 }

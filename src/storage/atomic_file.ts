@@ -1,7 +1,6 @@
 /**
- * A file that is made under another name and gets its own only when it is whole and durable: whatever stands under
- * the final name was synced before. A crash leaves the file, no file, or one under the other name, which the next
- * start removes.
+ * Atomic file creation: write to a temporary name, fsync, then rename. A crash leaves the complete file, no
+ * file, or a temporary file that the next startup removes.
  *
  * @module
  */
@@ -10,33 +9,34 @@ import { displacedError, StorageBlockedError } from "./errors.ts";
 import { type AppendFile, type DirectoryLock, type FileSystem, FileSystemError } from "./file_system.ts";
 import { requireOwnLock } from "./file_watch.ts";
 
-/** Where a file is made. */
-export interface FilePlace {
+export interface DirectoryContext {
   readonly fileSystem: FileSystem;
   readonly guard: DiskGuard;
   readonly directory: string;
   readonly lock: Pick<DirectoryLock, "isReplaced">;
 }
 
-/** Each method throws StorageBlockedError where there is no room or no place: then the file can only be discarded. */
-export class UnfinishedFile {
-  readonly #place: FilePlace;
+/**
+ * Methods throw StorageBlockedError if the disk is full or the directory was moved. After that, only
+ * `discard` works.
+ */
+export class AtomicFile {
+  readonly #context: DirectoryContext;
   readonly #finalPath: string;
   readonly #file: AppendFile;
   readonly path: string;
   #isOpen = true;
-  /** There was no room for a part of it. */
-  #full: StorageBlockedError | undefined;
+  #blockedError: StorageBlockedError | undefined;
 
-  /** @param suffix what the name ends with until it is final */
-  constructor(place: FilePlace, name: string, suffix = ".tmp") {
-    const { fileSystem, directory } = place;
-    requireOwnLock(place);
-    this.#place = place;
+  /** @param suffix appended to `name` to form the temporary name */
+  constructor(context: DirectoryContext, name: string, suffix = ".tmp") {
+    const { fileSystem, directory } = context;
+    requireOwnLock(context);
+    this.#context = context;
     this.#finalPath = `${directory}/${name}`;
     this.path = this.#finalPath + suffix;
     this.#file = this.#attempt(() => {
-      // A full disk may have refused to remove that of an earlier attempt.
+      // On a full disk, removing an earlier attempt's file may have failed.
       if (fileSystem.kindOf(this.path) === "file") fileSystem.remove(this.path);
       return fileSystem.openAppend(this.path, { create: true });
     });
@@ -50,41 +50,42 @@ export class UnfinishedFile {
     this.#attempt(() => this.#file.sync());
   }
 
-  /** Syncs it, gives it its name, and makes the name durable. Returns the path. */
+  /** Fsyncs the file, renames it, and fsyncs the directory. Returns the final path. */
   publish(): string {
     this.sync();
-    // A backup may have taken the place of the directory. A new file would replace its files, or have them removed.
-    requireOwnLock(this.#place);
+    // If a backup has replaced the directory, publishing would overwrite its files or get them
+    // garbage-collected.
+    requireOwnLock(this.#context);
     this.#attempt(() => {
       this.#close();
-      this.#place.fileSystem.rename(this.path, this.#finalPath);
+      this.#context.fileSystem.rename(this.path, this.#finalPath);
     });
-    this.#place.guard.attempt(() => this.#place.fileSystem.syncDirectory(this.#place.directory));
+    this.#context.guard.attempt(() => this.#context.fileSystem.syncDirectory(this.#context.directory));
     return this.#finalPath;
   }
 
-  /** Removes it, unless it has been published. After a failure of the disk it is left for the next start. */
+  /** Removes the file unless it was published. After a disk failure, leaves it for the next startup. */
   discard(): void {
     this.#close();
-    if (!this.#place.guard.hasFailed) {
-      this.#place.guard.removeIfPossible(() =>
-        this.#place.fileSystem.remove(this.path, { isUnfinished: true })
+    if (!this.#context.guard.hasFailed) {
+      this.#context.guard.removeIfPossible(() =>
+        this.#context.fileSystem.remove(this.path, { isUnfinished: true })
       );
     }
   }
 
-  /** Nothing to undo for want of room: nobody relies on the file, and it goes away as a whole. */
+  /** A blocked write needs no rollback, because the whole file is discarded. */
   #attempt<Result>(run: () => Result): Result {
-    if (this.#full !== undefined) throw this.#full;
-    this.#place.guard.requireUsable();
+    if (this.#blockedError !== undefined) throw this.#blockedError;
+    this.#context.guard.requireUsable();
     try {
       return run();
     } catch (cause) {
-      // A file or a directory that was taken away is no failure of the disk.
+      // A removed file or directory is not a disk failure.
       const error = cause instanceof FileSystemError && cause.code === "notFound"
-        ? displacedError(this.#place.directory, "removed, moved or changed")
-        : this.#place.guard.failUnlessUndone(cause, () => {});
-      if (error instanceof StorageBlockedError) this.#full = error;
+        ? displacedError(this.#context.directory, "removed, moved or changed")
+        : this.#context.guard.failUnlessUndone(cause, () => {});
+      if (error instanceof StorageBlockedError) this.#blockedError = error;
       throw error;
     }
   }

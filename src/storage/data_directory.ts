@@ -1,10 +1,9 @@
 /**
- * The directory in which a node keeps all that it must not forget: one lock, one log, one snapshot.
+ * A node's durable state: a lock file, the write-ahead log and the latest snapshot.
  *
- * It refuses a directory that another user could have read or written, that another process uses, that another node
- * wrote, or that holds files it does not know. If it let one of these pass, a vote or a write could be forgotten. It
- * does not refuse damage, or files that were copied or put back: it reports them, and leaves them as they are. Only the
- * other nodes know whether they can make up for it.
+ * Opening fails if the directory is accessible to other users, is locked, belongs to another node, or
+ * contains unknown files, because any of these could lose a vote or a write. Damaged, copied or restored
+ * files are reported and left untouched, since only the peers can determine whether the node can recover.
  *
  * @module
  */
@@ -33,23 +32,22 @@ import { WriteAheadLog } from "./wal/write_ahead_log.ts";
 
 export type { OpenOptions, RecoveryReport };
 
-/** Whose directory it is. */
 export interface DirectoryIdentity {
   readonly clusterId: string;
-  /** The node's id, from 1. */
+  /** At least 1. */
   readonly node: number;
 }
 
-/** A locked directory that a replica keeps its log and its snapshots in. */
+/** An open, locked data directory. */
 export class DataDirectory implements DurableStorage {
   readonly path: string;
   #recovered: Recovered;
-  /** What was found, for the node's first lines of output. */
+  /** For the startup log. */
   readonly report: RecoveryReport;
   readonly #log: WriteAheadLog;
   readonly #snapshots: SnapshotFiles;
   readonly #lock: DirectoryLock;
-  readonly #nameCluster: (clusterUid: string) => void;
+  readonly #setClusterUid: (clusterUid: string) => void;
 
   private constructor(
     path: string,
@@ -61,11 +59,11 @@ export class DataDirectory implements DurableStorage {
     this.report = parts.report;
     this.#log = parts.log;
     this.#snapshots = parts.snapshots;
-    this.#nameCluster = parts.nameCluster;
+    this.#setClusterUid = parts.setClusterUid;
     this.#lock = lock;
   }
 
-  /** What was found at the start; without its entries once they were taken. */
+  /** The state recovered at startup. Its entries are empty after `takeRecovered`. */
   get recovered(): Recovered {
     return this.#recovered;
   }
@@ -77,9 +75,9 @@ export class DataDirectory implements DurableStorage {
   }
 
   /**
-   * Opens the directory at `path`, or makes one, and brings `state` to its newest snapshot. All that `recovered` says
-   * is durable. Damage is in `report.damage`; then nothing was changed, and the first batch that is appended must say
-   * in which term the node rejoins.
+   * Opens or creates the directory, and restores `state` from the latest snapshot. Everything in `recovered`
+   * is durable. If `report.damage` is set, the files are unchanged, and the first appended batch must contain
+   * the hard state with which the node rejoins.
    *
    * @throws DataDirectoryError, IdentityError, StorageIoError
    */
@@ -105,11 +103,11 @@ export class DataDirectory implements DurableStorage {
         throw error;
       }
     } catch (error) {
-      // There is no node yet that could wait for room.
+      // A full disk is fatal at startup, because there is no running node to retry.
       if (error instanceof StorageBlockedError && error.cause instanceof FileSystemError) {
         throw new StorageIoError(error.cause);
       }
-      throw directoryErrorOf(error, path);
+      throw toDirectoryError(error, path);
     }
   }
 
@@ -125,8 +123,8 @@ export class DataDirectory implements DurableStorage {
     return this.#log.readEntries(after, upTo);
   }
 
-  nameCluster(clusterUid: string): void {
-    this.#nameCluster(clusterUid);
+  setClusterUid(clusterUid: string): void {
+    this.#setClusterUid(clusterUid);
   }
 
   get logBytes(): number {
@@ -149,7 +147,7 @@ export class DataDirectory implements DurableStorage {
     return this.#snapshots.beginReceiving(info);
   }
 
-  /** Seals and closes the log, then lets go of the lock. */
+  /** Seals and closes the log, then releases the lock. */
   close(): void {
     try {
       this.#log.close();
@@ -165,25 +163,27 @@ function prepareDirectory(fileSystem: FileSystem, path: string): void {
     const what = kind === "file" ? "a file" : "a symbolic link or a special file";
     throw new DataDirectoryError(
       path,
-      `data directory ${path} is ${what}: name a directory, or one to be made`,
+      `data directory ${path} is ${what}; specify a directory or a path that does not exist yet`,
     );
   }
-  if (kind === "nothing") refuseFileAbove(fileSystem, path);
-  // Even if it exists: the process that made it may have been killed before it synced the parent.
+  if (kind === "nothing") rejectFileAncestor(fileSystem, path);
+  // Even if it exists: its creator may have been killed before it fsynced the parent.
   fileSystem.makeDirectory(path);
-  const problem = modeProblemOf(fileSystem, path);
+  const problem = checkDirectoryMode(fileSystem, path);
   if (problem !== undefined) throw new DataDirectoryError(path, problem);
 }
 
-/** Why a start refuses the mode of this directory, or undefined. */
-export function modeProblemOf(fileSystem: FileSystem, path: string): string | undefined {
+/** Returns an error message if the directory's permissions are too broad. */
+export function checkDirectoryMode(fileSystem: FileSystem, path: string): string | undefined {
   const mode = fileSystem.modeOf(path);
   if (mode === undefined || (mode & 0o077) === 0) return undefined;
-  return `data directory ${path} has mode 0${mode.toString(8)}, which lets other users in: chmod 700 ${path}`;
+  return `data directory ${path} is accessible to other users (mode 0${
+    mode.toString(8)
+  }); run: chmod 700 ${path}`;
 }
 
-/** Looks no further up than the first thing that is there: a node may not be allowed to see more. */
-function refuseFileAbove(fileSystem: FileSystem, path: string): void {
+/** Stops at the first existing ancestor, because the process may lack permission to read higher ones. */
+function rejectFileAncestor(fileSystem: FileSystem, path: string): void {
   for (let end = path.lastIndexOf("/"); end > 0; end = path.lastIndexOf("/", end - 1)) {
     const above = path.slice(0, end);
     const kind = fileSystem.kindOf(above);
@@ -191,51 +191,52 @@ function refuseFileAbove(fileSystem: FileSystem, path: string): void {
     if (kind !== "file") return;
     throw new DataDirectoryError(
       path,
-      `data directory ${path} cannot be made, because ${above} is a file: name a directory, or one to be made`,
+      `cannot create data directory ${path}: ${above} is a file; specify another path`,
     );
   }
 }
 
-/** Taking the lock writes to the file, and would overwrite whatever a link leads to. */
-export function refuseLinkAsLock(fileSystem: FileSystem, path: string): void {
+/** Locking writes to the file, which would overwrite a symbolic link's target. */
+export function checkLockFileType(fileSystem: FileSystem, path: string): void {
   const lockPath = `${path}/${LOCK_FILE_NAME}`;
   if (fileSystem.kindOf(lockPath) === "other") {
     throw new DataDirectoryError(
       lockPath,
-      `${lockPath} is not a file but a symbolic link or a special file: move it away`,
+      `${lockPath} is a symbolic link or a special file, not a regular file; move it elsewhere`,
     );
   }
 }
 
 function takeLock(fileSystem: FileSystem, path: string): DirectoryLock {
-  refuseLinkAsLock(fileSystem, path);
+  checkLockFileType(fileSystem, path);
   try {
     return fileSystem.lock(path);
   } catch (error) {
     if (!(error instanceof FileSystemError) || error.code !== "locked") throw error;
     throw new DataDirectoryError(
       path,
-      `data directory ${path} is in use (${error.detail}): stop that process or use another data directory`,
+      `data directory ${path} is in use (${error.detail}); stop that process or use another data directory`,
       "directoryInUse",
     );
   }
 }
 
 /**
- * The error to throw for one that came while the directory at `path` was opened. What the operating system refuses
- * before anything is written is the directory's fault, not the disk's.
+ * Translates an error from opening the directory. Path and permission errors are operator errors, not disk
+ * failures.
  */
-export function directoryErrorOf(error: unknown, path: string): unknown {
+export function toDirectoryError(error: unknown, path: string): unknown {
   if (!(error instanceof FileSystemError)) return error;
   if (error.code === "io" || isShortage(error.code)) return new StorageIoError(error);
   if (error.operation === "makeDirectory" && error.code === "exists") {
     return new DataDirectoryError(
       path,
-      `data directory ${path} cannot be made, because a link above it leads to no directory: is its volume mounted?`,
+      `cannot create data directory ${path}: a symbolic link in the path does not point to a directory; ` +
+        "is its volume mounted?",
     );
   }
   const problem = error.code === "badPath"
-    ? `${error.detail}: check the path and the links in it`
-    : `${error.message}: let the user that runs the node create, read and write it`;
+    ? `${error.detail}; check the path and its symbolic links`
+    : `${error.message}; grant the node's user permission to create, read and write it`;
   return new DataDirectoryError(path, `data directory ${path}: ${problem}`);
 }

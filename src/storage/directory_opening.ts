@@ -1,83 +1,83 @@
 /**
- * What happens between the lock of a directory and the first batch: finding out whose it is, what it holds, and where
- * the log goes on.
+ * Recovers a locked data directory: verifies its owner, loads its contents and finds where the log resumes.
  *
- * A directory that is sound is tidied up: files that the chain of segments and the newest snapshot make superfluous
- * are removed, a torn tail is cut. One that is damaged, or a copy, or superseded, is left exactly as it is until the
- * first batch begins a new segment: that is one rename, and a stop before it finds everything as it was.
+ * An intact directory is cleaned up: obsolete files are removed and a torn tail is truncated. A damaged,
+ * copied or superseded one is left untouched until the first batch starts a new segment, which is a single
+ * atomic rename.
  *
- * The file system shows whether files were copied or put back, by two things that no tool can set: which file the lock
- * is, and when the log was last changed. The other nodes know whether the files are older than what this node has
- * promised since (`rejoin.ts`).
+ * Copied or restored files are detected by two attributes that no tool can set: the lock file's inode and the
+ * log's ctime. Only the peers know whether such files lack state that this node has acknowledged
+ * (`rejoin.ts`).
  *
  * @module
  */
-import { isNewer, lastIndexAfter, type LogPosition, type Recall, type Recovered } from "../raft/mod.ts";
+import { type DiskState, isNewer, lastIndexAfter, type LogPosition, type Recovered } from "../raft/mod.ts";
 import { NO_POSITION, type RecoveredLog, recoverLog } from "./wal/recovery.ts";
 import {
   checkOwner,
-  committedUidOf,
+  type DirectoryScan,
+  findCommittedUid,
+  scanDirectory,
   type SnapshotFile,
-  type Survey,
-  surveyDirectory,
 } from "./directory_scan.ts";
 import { type DiskGuard } from "./disk_guard.ts";
 import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
 import type { FileOwner } from "./file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
-import { CHANGED_AFTER_MS, LOCK_FILE_NAME, type LockNote } from "./lock_file.ts";
+import { CTIME_TOLERANCE_MS, LOCK_FILE_NAME, type LockRecord } from "./lock_file.ts";
 import { encodeSegmentHeader, segmentName } from "./wal/segment_format.ts";
 import { restoreFrom, SnapshotFiles } from "./snapshot/snapshot_files.ts";
 import { SnapshotDamage } from "./snapshot/snapshot_reader.ts";
 import { type LogSettings, type OpenSegment, publishSegment, WriteAheadLog } from "./wal/write_ahead_log.ts";
 
-/** How large a segment is unless said otherwise. */
 export const DEFAULT_SEGMENT_BYTES = 64 * 1024 * 1024;
 
 export interface OpenOptions {
-  /** Draws the 16 random bytes that tell a directory from all others; called when one is made. */
-  readonly drawId: () => Uint8Array;
-  /** A segment that has reached this size is followed by a new one. */
+  /** Generates the 16 random bytes that identify a new directory. */
+  readonly generateId: () => Uint8Array;
+  /** The size at which the log rotates to a new segment. */
   readonly segmentBytes?: number;
-  /** The operator knows that the directory has forgotten something. */
+  /** Set when the operator knows that the directory has lost acknowledged state. */
   readonly isRejoining?: boolean;
 }
 
-/** What was found when a directory was opened. */
+/** The result of opening a data directory. */
 export interface RecoveryReport {
   readonly path: string;
-  /** Whether the directory was made just now. */
+  /** Whether the directory is new. */
   readonly created: boolean;
-  /** The uid of its cluster, as far as that is known to be committed; else "". */
+  /** Empty unless the uid is known to be committed. */
   readonly clusterUid: string;
-  /** How many segments the log consists of. */
+  /** The number of log segments. */
   readonly segments: number;
   readonly logBytes: number;
-  /** The bytes of a torn tail that were cut, or 0; why; and the last entry before them. */
-  readonly cutBytes: number;
-  readonly tear: string | undefined;
-  readonly cutAfterIndex: number;
-  /** Whether the node stopped in good order the last time. */
+  /**
+   * The size of the torn tail that was truncated, or 0. The next fields give the cause and the last entry
+   * kept.
+   */
+  readonly truncatedBytes: number;
+  readonly tornTail: string | undefined;
+  readonly truncatedAfterIndex: number;
+  /** Whether the last shutdown was clean. */
   readonly sealed: boolean;
   readonly damage: Damage | undefined;
-  /** Why the files may be older than what the node promised, though every byte is there. */
+  /** Why the files appear to be copied or restored, and so may be outdated. */
   readonly copied: string | undefined;
-  /** The name of the last segment, if the lock file tells of it and it is not there. */
+  /** The name of the last segment, if the lock file records it but it is missing. */
   readonly missingSegment: string | undefined;
   readonly snapshot: SnapshotInfo | undefined;
-  /** The paths of files that nothing depends on: removed, or to be removed with the first batch. */
+  /** Obsolete files, which are removed now or with the first batch. */
   readonly dropped: readonly string[];
 }
 
-/** The parts of an open directory. */
 export interface OpenedDirectory {
   readonly recovered: Recovered;
   readonly report: RecoveryReport;
   readonly log: WriteAheadLog;
   readonly snapshots: SnapshotFiles;
-  /** Says which cluster it is: in the header of every file that is made from now on. */
-  nameCluster(clusterUid: string): void;
+  /** Sets the cluster uid for the headers of files created from now on. */
+  setClusterUid(clusterUid: string): void;
 }
 
 /** @throws StorageError, FileSystemError */
@@ -90,33 +90,34 @@ export function openDirectory(
   options: OpenOptions,
   state: RestorableState,
 ): OpenedDirectory {
-  const { survey, settings, owner, created } = prepareDirectory(
+  const { scan, settings, owner, created } = prepareDirectory(
     { fileSystem, guard, directory: path, lock },
     identity,
     options,
     state,
   );
-  const newest = survey.snapshots.at(-1);
+  const newest = scan.snapshots.at(-1);
   const restored = restoreNewest(fileSystem, newest, state);
   const snapshot: LogPosition = restored.info ?? NO_POSITION;
-  const log = recoverLog(fileSystem, path, survey.segments, snapshot, newest !== undefined);
+  const log = recoverLog(fileSystem, path, scan.segments, snapshot, newest !== undefined);
   const damage = restored.damage === undefined
     ? log.damage
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
-  const copied = whyCopied(fileSystem, path, survey, owner.lockIdentity, log, lock);
-  const missingSegment = missingSegmentOf(survey.segments, lock.lastSegment);
-  const recall = recallOf(
+  const copied = detectCopy(fileSystem, path, scan, owner.lockIdentity, log, lock);
+  const missingSegment = findMissingSegment(scan.segments, lock.lastSegment);
+  const diskState = classifyDiskState(
     { log, damage, missingSegment, copied, hasSnapshot: newest !== undefined },
     options,
   );
-  // This includes a copy of an empty directory: its one file would say for ever that it was made elsewhere.
-  const mustBegin = recall === "lost" || recall === "copied" || copied !== undefined || log.end === undefined;
-  const garbage = garbageOf(survey, log, restored.info);
+  // Includes a copy of an empty directory, whose only segment would otherwise mark it as a copy forever.
+  const mustRotate = diskState === "damaged" || diskState === "restored" || copied !== undefined ||
+    log.end === undefined;
+  const garbage = findObsoleteFiles(scan, log, restored.info);
   const tail = copied === undefined && damage === undefined ? log.tail : undefined;
-  const noteTails = (pending?: number) => lock.note({ synced: tail, written: tail, pending }, true);
-  const exposed = mustBegin ? [] : findExposedFiles(fileSystem, survey);
+  const recordTails = (pending?: number) => lock.recordTails({ synced: tail, written: tail, pending }, true);
+  const exposed = mustRotate ? [] : findExposedFiles(fileSystem, scan);
   // Both chmod and truncating a torn tail change the ctime without writing a mark.
-  if (exposed.length > 0 || (!mustBegin && log.tear !== undefined)) noteTails(tail);
+  if (exposed.length > 0 || (!mustRotate && log.tornTail !== undefined)) recordTails(tail);
   for (const file of exposed) fileSystem.makePrivate(file);
   const lastIndex = log.end?.position.index ?? log.base.index;
   const commitIndex = Math.min(log.mark.commitIndex, lastIndex);
@@ -125,24 +126,24 @@ export function openDirectory(
     commitIndex,
     last: { index: lastIndex, term: log.end?.position.term ?? log.base.term },
     closed: listClosedSegments(log),
-    places: log.places,
-    current: openCurrent(fileSystem, log, mustBegin),
-    // The name of a segment that is lost is not used again. Where there is none at all, that is the first one.
-    highestSequence: Math.max(survey.segments.at(-1)?.sequence ?? 1, lock.lastSegment ?? 1),
+    offsets: log.offsets,
+    current: openCurrent(fileSystem, log, mustRotate),
+    // Never reuse a lost segment's name. If no segment exists, assume that the first was lost.
+    highestSequence: Math.max(scan.segments.at(-1)?.sequence ?? 1, lock.lastSegment ?? 1),
     tail,
-    mustBegin,
-    mustRejoin: recall === "lost",
-    voided: mustBegin ? garbage : [],
+    mustRotate,
+    mustRejoin: diskState === "damaged",
+    obsolete: mustRotate ? garbage : [],
   });
   try {
-    if (lock.tails?.pending !== undefined) guard.attempt(noteTails);
-    if (!mustBegin) {
-      for (const one of garbage) guard.removeIfPossible(() => fileSystem.remove(one));
-      // The log notes only the segments that it begins itself, and a crash may have come before that note.
+    if (lock.tails?.pending !== undefined) guard.attempt(recordTails);
+    if (!mustRotate) {
+      for (const file of garbage) guard.removeIfPossible(() => fileSystem.remove(file));
+      // The log records only the segments that it creates, and may have crashed before doing so.
       const last = log.end?.segment.sequence;
-      if (last !== undefined && last !== lock.lastSegment) guard.attempt(() => lock.noteSegment(last));
-      // The time in the mark shows that this node itself changed the file, by cutting it.
-      if (log.tear !== undefined) writeAheadLog.markIfThereIsRoom();
+      if (last !== undefined && last !== lock.lastSegment) guard.attempt(() => lock.recordSegment(last));
+      // The mark's timestamp accounts for the ctime change caused by the truncation.
+      if (log.tornTail !== undefined) writeAheadLog.tryWriteMark();
     }
   } catch (error) {
     writeAheadLog.close(); // the disk has failed, so this writes nothing
@@ -155,17 +156,17 @@ export function openDirectory(
       base: { index: log.base.index, term: log.base.term },
       entries: log.entries,
       commitIndex,
-      recall,
+      diskState,
     },
     report: {
       path,
       created,
-      clusterUid: committedUidOf(survey, log.entries, commitIndex),
+      clusterUid: findCommittedUid(scan, log.entries, commitIndex),
       segments: writeAheadLog.segmentCount,
       logBytes: writeAheadLog.sizeBytes,
-      cutBytes: damage === undefined ? log.tear?.bytes ?? 0 : 0,
-      tear: damage === undefined ? log.tear?.problem : undefined,
-      cutAfterIndex: writeAheadLog.lastIndex,
+      truncatedBytes: damage === undefined ? log.tornTail?.bytes ?? 0 : 0,
+      tornTail: damage === undefined ? log.tornTail?.problem : undefined,
+      truncatedAfterIndex: writeAheadLog.lastIndex,
       sealed: log.isSealed,
       damage,
       copied,
@@ -175,7 +176,7 @@ export function openDirectory(
     },
     log: writeAheadLog,
     snapshots: new SnapshotFiles(settings, writeAheadLog, restored.info),
-    nameCluster: (clusterUid) => owner.clusterUid = clusterUid,
+    setClusterUid: (clusterUid) => owner.clusterUid = clusterUid,
   };
 }
 
@@ -189,29 +190,29 @@ function prepareDirectory(
   state: RestorableState,
 ) {
   const lockIdentity = fileSystem.identityOf(`${path}/${LOCK_FILE_NAME}`) ?? 0;
-  let survey = surveyDirectory(fileSystem, path);
-  checkNames(path, survey);
-  checkOwner(survey, identity.clusterId, identity.node, state.machineName);
-  for (const unfinished of survey.unfinished) fileSystem.remove(unfinished);
-  // A process that was killed may have renamed files without making that durable. And the lock file
-  // must be there to stay before the first file that names it.
+  let scan = scanDirectory(fileSystem, path);
+  checkNames(path, scan);
+  checkOwner(scan, identity.clusterId, identity.node, state.machineName);
+  for (const temporary of scan.temporary) fileSystem.remove(temporary);
+  // A killed process may have left renames that are not durable. The lock file must also be durable before
+  // any header refers to it.
   fileSystem.syncDirectory(path);
   const owner = {
     ...identity,
-    clusterUid: survey.owner?.clusterUid ?? "",
-    machineName: state.machineName ?? survey.owner?.machineName ?? "",
+    clusterUid: scan.owner?.clusterUid ?? "",
+    machineName: state.machineName ?? scan.owner?.machineName ?? "",
     lockIdentity,
-    directoryId: survey.owner?.directoryId ?? options.drawId(),
+    directoryId: scan.owner?.directoryId ?? options.generateId(),
   };
   const segmentBytes = options.segmentBytes ?? DEFAULT_SEGMENT_BYTES;
   const settings: LogSettings = { fileSystem, guard, directory: path, lock, owner, segmentBytes };
-  const created = survey.segments.length === 0 && survey.snapshots.length === 0;
-  // Not where segments were lost: a new one has another directory id, and files that are put back would not fit to it.
+  const created = scan.segments.length === 0 && scan.snapshots.length === 0;
+  // Skip this if segments were lost: a new directory id would not match the files if they were restored.
   if (created && lock.lastSegment === undefined) {
     publishSegment(settings, 1, firstHeader(owner));
-    survey = surveyDirectory(fileSystem, path);
+    scan = scanDirectory(fileSystem, path);
   }
-  return { survey, settings, owner, created };
+  return { scan, settings, owner, created };
 }
 
 function listClosedSegments(log: RecoveredLog) {
@@ -223,21 +224,21 @@ function listClosedSegments(log: RecoveredLog) {
 }
 
 /**
- * Files that a backup has brought back may have wider modes. The directory keeps other users out, but a copy of the files
- * might not. The node changes this itself: after a chmod by hand they would look as if they had been put back.
+ * Restored files may have broader permissions, which would expose a copy made outside the private directory.
+ * The node fixes them itself, because a manual chmod changes the ctime and looks like another restore.
  */
-function findExposedFiles(fileSystem: FileSystem, { segments, snapshots }: Survey): string[] {
+function findExposedFiles(fileSystem: FileSystem, { segments, snapshots }: DirectoryScan): string[] {
   return [...segments, ...snapshots].map(({ path }) => path).filter((path) =>
     ((fileSystem.modeOf(path) ?? 0) & 0o077) !== 0
   );
 }
 
-function checkNames(path: string, { unknown: [unknown] }: Survey): void {
+function checkNames(path: string, { unknown: [unknown] }: DirectoryScan): void {
   if (unknown === undefined) return;
   throw new DataDirectoryError(
     path,
-    `data directory ${path} holds "${unknown}", which this build does not know: ` +
-      "move it elsewhere, use another data directory, or use the build that made it",
+    `data directory ${path} contains an unknown file, "${unknown}"; ` +
+      "move it elsewhere, use another data directory, or use the version that created it",
   );
 }
 
@@ -245,49 +246,50 @@ function checkNames(path: string, { unknown: [unknown] }: Survey): void {
  * Why the files may have been copied or restored, or undefined. The lock file names the last segment, the newest file
  * names the lock file's inode, and the node must be able to account for the last segment's ctime.
  */
-export function whyCopied(
+export function detectCopy(
   fileSystem: FileSystem,
   directory: string,
-  { owner, segments }: Survey,
+  { owner, segments }: DirectoryScan,
   lockIdentity: number,
-  { lastPath: path, tear, damage, mark, tail }: RecoveredLog,
-  { notedMs, lastSegment, tails = {} }: Omit<LockNote, "pid">,
+  { lastPath: path, tornTail, damage, mark, tail }: RecoveredLog,
+  { recordedMs, lastSegment, tails = {} }: Omit<LockRecord, "pid">,
 ): string | undefined {
-  // This comes first: other copies only may be old, and whoever adopts or recovers this one loses writes for certain.
-  const missing = damage === undefined ? missingSegmentOf(segments, lastSegment) : undefined;
+  // Checked first: other copies only might be outdated, but adopting or recovering this one certainly loses
+  // writes.
+  const missing = damage === undefined ? findMissingSegment(segments, lastSegment) : undefined;
   if (missing !== undefined) return `its last segment, ${missing}, is missing`;
   if (
     owner !== undefined && owner.lockIdentity !== 0 && lockIdentity !== 0 &&
     owner.lockIdentity !== lockIdentity
   ) {
-    return "its lock file is not the one it was made with";
+    return "its lock file is not the original";
   }
-  if (damage !== undefined) return undefined; // the last mark that was read is not the last that was written
-  if (path === undefined || tear !== undefined || mark.writtenMs === 0) return undefined;
-  // The note applies only to the log that it describes, not to an older one that replaced it.
-  const isNoted = [tails.synced, tails.written, tails.pending].includes(tail);
-  const recordedMs = Math.max(mark.writtenMs, isNoted ? notedMs : 0);
-  const delayMs = (file: string) => (fileSystem.changedMsOf(file) ?? 0) - recordedMs;
+  if (damage !== undefined) return undefined; // the last readable mark is not the last one written
+  if (path === undefined || tornTail !== undefined || mark.writtenMs === 0) return undefined;
+  // The lock record applies only to the log that it describes, not to an older one that replaced it.
+  const isRecorded = [tails.synced, tails.written, tails.pending].includes(tail);
+  const expectedMs = Math.max(mark.writtenMs, isRecorded ? recordedMs : 0);
+  const delayMs = (file: string) => (fileSystem.changedMsOf(file) ?? 0) - expectedMs;
   const laterMs = delayMs(path);
-  if (laterMs <= CHANGED_AFTER_MS) return undefined;
+  if (laterMs <= CTIME_TOLERANCE_MS) return undefined;
   // The node announced this state and was killed; the change may have taken arbitrarily long. A backup can hold the
   // same announcement, but restoring it changes the lock file's ctime too.
-  if (tail === tails.pending && delayMs(`${directory}/${LOCK_FILE_NAME}`) <= CHANGED_AFTER_MS) {
+  if (tail === tails.pending && delayMs(`${directory}/${LOCK_FILE_NAME}`) <= CTIME_TOLERANCE_MS) {
     return undefined;
   }
-  return `${path} was changed ${shownSeconds(laterMs)} after the node wrote to it last`;
+  return `${path} was modified ${formatSeconds(laterMs)} after the node last wrote to it`;
 }
 
-/** The name of the last segment, if the lock file tells of it and it is not there. */
-export function missingSegmentOf(segments: Survey["segments"], lastSegment = 0): string | undefined {
+/** The name of the last segment, if the lock file records it but it is missing. */
+export function findMissingSegment(segments: DirectoryScan["segments"], lastSegment = 0): string | undefined {
   return (segments.at(-1)?.sequence ?? 0) < lastSegment ? segmentName(lastSegment) : undefined;
 }
 
-function shownSeconds(ms: number): string {
+function formatSeconds(ms: number): string {
   return `${(ms / 1_000).toFixed(1)} s`;
 }
 
-/** The one segment that begins without a hard state: a node that has promised nothing yet has none. */
+/** The only segment that does not start with a hard state, because a new node has none. */
 function firstHeader(owner: FileOwner): Uint8Array {
   return encodeSegmentHeader({
     owner,
@@ -300,7 +302,7 @@ function firstHeader(owner: FileOwner): Uint8Array {
   });
 }
 
-/** Brings the state to a snapshot, or to the beginning if there is none or it is damaged. */
+/** Restores `state` from the snapshot, or resets it if the snapshot is absent or damaged. */
 export function restoreNewest(
   fileSystem: FileSystem,
   newest: SnapshotFile | undefined,
@@ -312,7 +314,7 @@ export function restoreNewest(
   };
   if (newest === undefined) return fail(undefined);
   const { path, header, problem } = newest;
-  if (header === undefined) return fail({ path, offset: 0, problem: problem ?? "the header cannot be read" });
+  if (header === undefined) return fail({ path, offset: 0, problem: problem ?? "unreadable header" });
   const file = fileSystem.openRead(path);
   try {
     return { info: { ...header.position, ...restoreFrom(file, state) }, damage: undefined };
@@ -324,8 +326,7 @@ export function restoreNewest(
   }
 }
 
-/** What a directory remembers of its node's past. */
-export function recallOf(
+export function classifyDiskState(
   { log, damage, missingSegment, copied, hasSnapshot }: {
     readonly log: RecoveredLog;
     readonly damage: Damage | undefined;
@@ -334,39 +335,45 @@ export function recallOf(
     readonly hasSnapshot: boolean;
   },
   { isRejoining }: Pick<OpenOptions, "isRejoining">,
-): Recall {
-  // What is left looks like a copy, or like an empty disk. But such nodes would go on together, or begin a cluster,
-  // without writes that they have answered (docs/internals/design/storage.md).
-  if (missingSegment !== undefined) return "lost";
-  if (!log.hasHardState && !hasSnapshot && damage === undefined) return "new";
-  if (damage !== undefined || isRejoining === true) return "lost";
-  if (log.hardState.doubt?.kind === "putBack") return "lost";
-  // A copied directory may have begun, and still lack what others had: then it asks once more, or a person adopts it.
-  const { hardState: { owedEnd }, entries, base } = log;
+): DiskState {
+  // The remaining files look like a copy or an empty disk. Treated as such, the nodes could resume together
+  // or bootstrap a cluster without acknowledged writes (docs/internals/design/storage.md).
+  if (missingSegment !== undefined) return "damaged";
+  if (!log.hasHardState && !hasSnapshot && damage === undefined) return "empty";
+  if (damage !== undefined || isRejoining === true) return "damaged";
+  if (log.hardState.suspicion?.kind === "rolledBack") return "damaged";
+  // A restored node may have resumed but not yet caught up. It then checks with its peers again, unless it is
+  // adopted.
+  const { hardState: { requiredLogEnd }, entries, base } = log;
   const end = { index: lastIndexAfter(base, entries), term: entries.at(-1)?.term ?? base.term };
-  return copied === undefined && (owedEnd === undefined || !isNewer(owedEnd, end)) ? "whole" : "copied";
+  return copied === undefined && (requiredLogEnd === undefined || !isNewer(requiredLogEnd, end))
+    ? "intact"
+    : "restored";
 }
 
-/** Files that are not a part of what was recovered. */
-function garbageOf(survey: Survey, log: RecoveredLog, snapshot: SnapshotInfo | undefined): string[] {
+function findObsoleteFiles(
+  scan: DirectoryScan,
+  log: RecoveredLog,
+  snapshot: SnapshotInfo | undefined,
+): string[] {
   const used = new Set(log.segments.map(({ sequence }) => sequence));
   return [
-    ...survey.segments.filter(({ sequence }) => !used.has(sequence)),
-    ...survey.snapshots.filter(({ index }) => index !== snapshot?.index),
+    ...scan.segments.filter(({ sequence }) => !used.has(sequence)),
+    ...scan.snapshots.filter(({ index }) => index !== snapshot?.index),
   ].map(({ path }) => path);
 }
 
-/** Opens the segment in which the log ends, without a torn tail, and durable: a killed process may not have synced it. */
+/** Opens the last segment, truncates a torn tail, and fsyncs it, which a killed process may not have done. */
 function openCurrent(
   fileSystem: FileSystem,
-  { end, tear, isSealed }: RecoveredLog,
+  { end, tornTail, isSealed }: RecoveredLog,
   isDamaged: boolean,
 ): OpenSegment | undefined {
   if (end === undefined) return undefined;
   const { segment: { path, sequence, header: { firstIndex } }, endBytes, crc } = end;
   const file: AppendFile = fileSystem.openAppend(path, { create: false });
   try {
-    if (tear !== undefined && !isDamaged) file.truncate(tear.offset);
+    if (tornTail !== undefined && !isDamaged) file.truncate(tornTail.offset);
     file.sync();
   } catch (error) {
     file.close();

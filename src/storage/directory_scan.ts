@@ -1,5 +1,5 @@
 /**
- * What is in a data directory, by name and by header: read once, never changed.
+ * A read-only scan of a data directory's file names and headers.
  *
  * @module
  */
@@ -10,55 +10,58 @@ import { type DecodedHeader, FILE_HEADER_BYTES, type FileOwner, FORMAT_VERSION }
 import type { FileSystem } from "./file_system.ts";
 import { LOCK_FILE_NAME } from "./lock_file.ts";
 import {
-  contradictionOf,
   decodeSegmentHeader,
   type SegmentHeader,
   segmentSequence,
+  validateSegmentHeader,
 } from "./wal/segment_format.ts";
 import { decodeSnapshotHeader, type SnapshotHeader, snapshotIndex } from "./snapshot/snapshot_format.ts";
 
-/** The names that files have until they are whole: a segment, a snapshot, one that is received. */
-const UNFINISHED_NAME = /^(log-\d{16}\.pack|snapshot-\d{16}\.pack(\.received)?)\.tmp$/;
+const TEMPORARY_NAME = /^(log-\d{16}\.pack|snapshot-\d{16}\.pack(\.received)?)\.tmp$/;
 
-/** The directory may be whole without it. A backup, which is the advice for other damage, would then lose writes. */
-const STRANGE_SNAPSHOT = " than the log: if it was copied here, move it away first, and start the node again";
+/**
+ * The directory may be intact without that file. Restoring a backup, the usual advice for damage, would lose
+ * writes.
+ */
+const FOREIGN_SNAPSHOT_HINT =
+  " than the log; if it was copied here, first move it elsewhere and restart the node";
 
-/** A file by its name, and its header or what is wrong with it. */
-interface SurveyedFile<Header> {
+/** A file with its header, or the reason why the header is invalid. */
+interface ScannedFile<Header> {
   readonly path: string;
   readonly sizeBytes: number;
   readonly header: Header | undefined;
   readonly problem: string | undefined;
-  /** The version of a format that this build does not read. */
+  /** Set if the format version is unsupported. */
   readonly otherVersion: number | undefined;
 }
 
-export interface SegmentFile extends SurveyedFile<SegmentHeader> {
+export interface SegmentFile extends ScannedFile<SegmentHeader> {
   readonly sequence: number;
 }
 
-export interface SnapshotFile extends SurveyedFile<SnapshotHeader> {
+export interface SnapshotFile extends ScannedFile<SnapshotHeader> {
   readonly index: number;
 }
 
-export interface Survey {
-  /** By sequence, the lowest first. */
+export interface DirectoryScan {
+  /** Sorted by sequence. */
   readonly segments: readonly SegmentFile[];
-  /** By index, the lowest first. */
+  /** Sorted by index. */
   readonly snapshots: readonly SnapshotFile[];
-  /** The paths of files that were being made. */
-  readonly unfinished: readonly string[];
-  /** Names that this build does not know. */
+  /** Paths of temporary files. */
+  readonly temporary: readonly string[];
+  /** Unrecognized file names. */
   readonly unknown: readonly string[];
-  /** Whose directory it is, according to its newest readable file. */
+  /** Taken from the newest readable header. */
   readonly owner: FileOwner | undefined;
 }
 
-export function surveyDirectory(fileSystem: FileSystem, path: string): Survey {
+export function scanDirectory(fileSystem: FileSystem, path: string): DirectoryScan {
   const names = fileSystem.list(path);
   const segments: SegmentFile[] = [];
   const snapshots: SnapshotFile[] = [];
-  const unfinished: string[] = [];
+  const temporary: string[] = [];
   const unknown: string[] = [];
   for (const name of names) {
     const [sequence, index] = [segmentSequence(name), snapshotIndex(name)];
@@ -66,92 +69,94 @@ export function surveyDirectory(fileSystem: FileSystem, path: string): Survey {
       const file = readHeader(fileSystem, `${path}/${name}`, decodeSegmentHeader);
       segments.push({
         sequence,
-        ...withProblem(file, file.header && contradictionOf(file.header, sequence)),
+        ...withProblem(file, file.header && validateSegmentHeader(file.header, sequence)),
       });
     } else if (index !== undefined) {
       const file = readHeader(fileSystem, `${path}/${name}`, decodeSnapshotHeader);
-      snapshots.push({ index, ...withProblem(file, file.header && misnamed(file.header, index)) });
-    } else if (UNFINISHED_NAME.test(name)) unfinished.push(`${path}/${name}`);
+      snapshots.push({ index, ...withProblem(file, file.header && checkSnapshotName(file.header, index)) });
+    } else if (TEMPORARY_NAME.test(name)) temporary.push(`${path}/${name}`);
     else if (name !== LOCK_FILE_NAME) unknown.push(name);
   }
   const owner = (segments.findLast(({ header }) => header !== undefined) ??
     snapshots.findLast(({ header }) => header !== undefined))?.header?.owner;
   return {
-    segments: segments.map((file) => withProblem(file, strangeTo(owner, file.header))),
-    snapshots: snapshots.map((file) => withProblem(file, strangeTo(owner, file.header, STRANGE_SNAPSHOT))),
-    unfinished,
+    segments: segments.map((file) => withProblem(file, checkDirectoryId(owner, file.header))),
+    snapshots: snapshots.map((file) =>
+      withProblem(file, checkDirectoryId(owner, file.header, FOREIGN_SNAPSHOT_HINT))
+    ),
+    temporary,
     unknown,
     owner,
   };
 }
 
 /**
- * Refuses files of another format, and a directory of another cluster, node or state machine.
+ * Rejects unsupported formats, and files that belong to another cluster, node or state machine.
  *
- * @param machineName undefined for a caller that does not look at what the entries say
+ * @param machineName undefined if the caller does not interpret the entries
  * @throws DataDirectoryError, IdentityError
  */
 export function checkOwner(
-  survey: Survey,
+  scan: DirectoryScan,
   clusterId: string,
   node: number,
   machineName: string | undefined,
 ): void {
-  const files = [...survey.segments, ...survey.snapshots];
+  const files = [...scan.segments, ...scan.snapshots];
   const other = files.find(({ otherVersion }) => otherVersion !== undefined);
   if (other !== undefined) {
     throw new DataDirectoryError(
       other.path,
-      `${other.path}: format ${other.otherVersion}, this build reads ${FORMAT_VERSION}..${FORMAT_VERSION}: ` +
+      `${other.path}: unsupported format version ${other.otherVersion} (expected ${FORMAT_VERSION}); ` +
         "use the build that wrote it",
     );
   }
-  refuseMixedFiles(files);
+  rejectMixedOwners(files);
   for (const { path, header } of files) {
     if (header === undefined) continue;
     if (header.owner.clusterId !== clusterId) {
       throw new IdentityError(
-        `${path}: belongs to cluster "${header.owner.clusterId}", this node is of cluster "${clusterId}": ` +
+        `${path}: belongs to cluster "${header.owner.clusterId}", but this node is configured for "${clusterId}"; ` +
           "use that cluster's configuration or another data directory",
       );
     }
     if (header.owner.node !== node) {
       throw new IdentityError(
-        `${path}: belongs to node ${header.owner.node}, this is node ${node}: ` +
-          `start node ${header.owner.node} with it or use another data directory`,
+        `${path}: belongs to node ${header.owner.node}, but this is node ${node}; ` +
+          `start it as node ${header.owner.node} or use another data directory`,
       );
     }
-    const theirs = header.owner.machineName;
-    if (machineName !== undefined && theirs !== "" && theirs !== machineName) {
+    const storedName = header.owner.machineName;
+    if (machineName !== undefined && storedName !== "" && storedName !== machineName) {
       throw new IdentityError(
-        `${path}: belongs to the state machine "${theirs}", and this program runs "${machineName}": ` +
-          "use the program that runs that one, or another data directory",
+        `${path}: belongs to the state machine "${storedName}", but this program runs "${machineName}"; ` +
+          "use the matching program or another data directory",
       );
     }
   }
 }
 
-/** No node starts with such a directory. And with another one in its place, the node would lack what this one holds. */
-function refuseMixedFiles(files: readonly (SegmentFile | SnapshotFile)[]): void {
+/** Needs its own advice: no node can use this directory, and switching to another one would lose its data. */
+function rejectMixedOwners(files: readonly (SegmentFile | SnapshotFile)[]): void {
   const [first, ...others] = files.flatMap(({ path, header }) =>
     header === undefined
       ? []
-      : { path, whose: `node ${header.owner.node} of cluster "${header.owner.clusterId}"` }
+      : { path, ownerName: `node ${header.owner.node} of cluster "${header.owner.clusterId}"` }
   );
-  const other = others.find(({ whose }) => whose !== first?.whose);
+  const other = others.find(({ ownerName }) => ownerName !== first?.ownerName);
   if (first === undefined || other === undefined) return;
   throw new IdentityError(
-    `${other.path}: belongs to ${other.whose}, and ${first.path} to ${first.whose}: ` +
-      "move away the files that were copied here, and keep the others; a node uses only files that it wrote itself",
+    `${other.path}: belongs to ${other.ownerName}, but ${first.path} belongs to ${first.ownerName}; ` +
+      "a node can only use its own files, so move the copied files elsewhere and keep the rest",
   );
 }
 
 /**
- * The uid of the cluster that a directory surely belongs to, else "". An entry counts only if it is committed: a later
- * leader may replace it, and draw another uid. A header gets the uid only after that.
+ * Returns the committed cluster uid, or "". An uncommitted entry does not count, because a later leader may
+ * overwrite it with another uid. Headers only ever contain a committed uid.
  */
-export function committedUidOf(
-  { segments, snapshots }: Pick<Survey, "segments" | "snapshots">,
+export function findCommittedUid(
+  { segments, snapshots }: Pick<DirectoryScan, "segments" | "snapshots">,
   entries: readonly Entry[],
   commitIndex: number,
 ): string {
@@ -165,10 +170,13 @@ function readHeader<Header>(
   fileSystem: FileSystem,
   path: string,
   decode: (bytes: Uint8Array) => DecodedHeader<Header>,
-): SurveyedFile<Header> {
+): ScannedFile<Header> {
   const kind = fileSystem.kindOf(path);
   if (kind !== "file") {
-    throw new DataDirectoryError(path, `${path} is not a file but ${KINDS[kind]}: move it elsewhere`);
+    throw new DataDirectoryError(
+      path,
+      `${path}: expected a regular file, found ${KINDS[kind]}; move it elsewhere`,
+    );
   }
   const file = fileSystem.openRead(path);
   try {
@@ -193,32 +201,32 @@ const KINDS = {
   nothing: "nothing",
 } as const;
 
-function withProblem<File extends SurveyedFile<unknown>>(file: File, problem: string | undefined): File {
+function withProblem<File extends ScannedFile<unknown>>(file: File, problem: string | undefined): File {
   return problem === undefined ? file : { ...file, header: undefined, problem };
 }
 
-function misnamed({ position }: SnapshotHeader, index: number): string | undefined {
+function checkSnapshotName({ position }: SnapshotHeader, index: number): string | undefined {
   if (position.index === index) return undefined;
-  return `the file is named as the snapshot of entry ${index}, and its header is that of entry ${position.index}`;
+  return `snapshot index mismatch: ${index} in the file name, ${position.index} in the header`;
 }
 
-/** A file that was copied here from another directory of the same node is not a part of this one. */
-function strangeTo(
+/** Detects a file copied from another data directory of the same node. */
+function checkDirectoryId(
   owner: FileOwner | undefined,
   header: { readonly owner: FileOwner } | undefined,
-  more = "",
+  suffix = "",
 ): string | undefined {
   if (owner === undefined || header === undefined) return undefined;
   if (
     header.owner.clusterId !== owner.clusterId || header.owner.node !== owner.node ||
     header.owner.directoryId.every((byte, at) => byte === owner.directoryId[at])
   ) return undefined;
-  return `the file is from another data directory${more}`;
+  return `the file belongs to a different data directory${suffix}`;
 }
 
-/** The name of the state machine of a directory, unless that is the key-value store, or no file says it. */
-export function otherMachineIn(fileSystem: FileSystem, path: string): string | undefined {
-  const owner = fileSystem.kindOf(path) === "directory" ? surveyDirectory(fileSystem, path).owner : undefined;
+/** The directory's state machine name; undefined if it is the key-value store or is not recorded. */
+export function findCustomMachineName(fileSystem: FileSystem, path: string): string | undefined {
+  const owner = fileSystem.kindOf(path) === "directory" ? scanDirectory(fileSystem, path).owner : undefined;
   const { machineName = "" } = owner ?? {};
   return machineName === "" || machineName === KEY_VALUE_NAME ? undefined : machineName;
 }

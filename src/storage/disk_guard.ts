@@ -1,7 +1,7 @@
 /**
- * Stands between storage and its disk: the first failure is final. After a failed write or sync nothing is known of
- * what is on the disk (the operating system may drop the pages and report success the next time), so everything is
- * refused from then on. Only a full disk is no failure, where what was begun could be undone.
+ * Makes the first I/O error permanent. After a failed write or fsync, the disk's contents are unknown (the
+ * kernel may drop the dirty pages and report success next time), so every later operation fails too. The
+ * exception is a resource shortage, such as a full disk, if the operation can be rolled back.
  *
  * @module
  */
@@ -15,12 +15,12 @@ export class DiskGuard {
     return this.#failure !== undefined;
   }
 
-  /** Throws the failure if there was one. */
+  /** Rethrows the recorded failure, if any. */
   requireUsable(): void {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** Runs file operations. @throws StorageIoError for every failure, now and from then on */
+  /** Runs file operations. @throws StorageIoError if this or an earlier operation failed */
   attempt<Result>(run: () => Result): Result {
     this.requireUsable();
     try {
@@ -31,9 +31,10 @@ export class DiskGuard {
   }
 
   /**
-   * Runs file operations which `undo` takes back if there is no room for them.
+   * Runs file operations, and rolls them back with `undo` on a resource shortage.
    *
-   * @throws StorageBlockedError if they were taken back; StorageIoError for every other failure, also of `undo`
+   * @throws StorageBlockedError after a rollback; StorageIoError for any other failure, including one in
+   * `undo`
    */
   attemptOrUndo<Result>(run: () => Result, undo: () => void): Result {
     this.requireUsable();
@@ -44,14 +45,14 @@ export class DiskGuard {
     }
   }
 
-  /** Returns the error to throw for a failure of operations that `undo` takes back. */
+  /** Rolls back after a resource shortage, or else records the failure. Returns the error to throw. */
   failUnlessUndone(error: unknown, undo: () => void): Error {
     if (!(error instanceof FileSystemError) || !isShortage(error.code)) return this.fail(error);
     this.attempt(undo);
     return new StorageBlockedError(error);
   }
 
-  /** Removes a file that nothing depends on: only a failing disk is an error, all else is tried again some day. */
+  /** Removes an obsolete file. Only an I/O error is fatal; otherwise the file is left for a later cleanup. */
   removeIfPossible(remove: () => void): void {
     this.attempt(() => {
       try {
@@ -62,7 +63,7 @@ export class DiskGuard {
     });
   }
 
-  /** Records an error as the failure, and returns the error to throw. */
+  /** Records the first failure and returns it. */
   fail(error: unknown): Error {
     this.#failure ??= error instanceof FileSystemError
       ? new StorageIoError(error)
@@ -73,13 +74,13 @@ export class DiskGuard {
   }
 }
 
-/** Appends all of `bytes`, in as many writes as the file system needs. */
+/** Appends all of `bytes`, continuing after short writes. */
 export function appendAll(file: AppendFile, bytes: Uint8Array): void {
   let done = 0;
   while (done < bytes.length) {
     const count = file.append(done === 0 ? bytes : bytes.subarray(done));
-    // A write that takes nothing and reports nothing would otherwise be tried for ever.
-    if (count < 1) throw new FileSystemError("io", "append", file.path, "the file takes no more bytes");
+    // Avoid looping forever on a write that makes no progress.
+    if (count < 1) throw new FileSystemError("io", "append", file.path, "write returned 0 bytes");
     done += count;
   }
 }

@@ -1,9 +1,9 @@
 /**
- * What a replica keeps on its disk, as it sees it: a log that is appended to, and snapshots that take the place of
- * its beginning. Implemented by `DataDirectory`; the simulator puts itself in between.
+ * The replica's storage interface: an append-only log, and snapshots that replace its prefix. `DataDirectory`
+ * implements it, and the simulator wraps it.
  *
- * A snapshot travels and is stored as *pages*: pieces of the state machine's own making, each of at most
- * {@linkcode MAX_PAGE_BYTES}, which storage checks and never looks into.
+ * A snapshot is stored and sent as a sequence of *pages* of at most {@linkcode MAX_PAGE_BYTES}. The state
+ * machine produces them; storage checksums them and treats them as opaque.
  *
  * @module
  */
@@ -12,9 +12,9 @@ import type { Entry, LogPosition, Persist, Recovered } from "../raft/mod.ts";
 
 export { MAX_PAGE_BYTES };
 
-/** A snapshot, and what makes two of them the same. */
+/** Identifies a snapshot. */
 export interface SnapshotInfo extends LogPosition {
-  /** The size of its body: of what is sent to other nodes. */
+  /** The size of the body, which is the part sent to peers. */
   readonly totalBytes: number;
   /** The checksum of its body. */
   readonly checksum: number;
@@ -22,89 +22,89 @@ export interface SnapshotInfo extends LogPosition {
 
 /** A state that can be replaced as a whole. */
 export interface RestorableState {
-  /** The name of its state machine, if it has one: a directory of another is refused. */
+  /** If set, a directory written by another state machine is rejected. */
   readonly machineName?: string;
   /**
-   * Forgets everything, then takes in these pages. If the iterator throws, what was taken in is forgotten too and
-   * the error goes on to the caller. No pages: the state of the beginning.
+   * Replaces the state with the contents of `pages`; no pages means the initial state. If the iterator
+   * throws, the partial state is discarded and the error propagates.
    */
   restore(pages: Iterable<Uint8Array>): void;
 }
 
-/** A snapshot that is being taken, page by page. Each method may throw StorageIoError or StorageBlockedError. */
+/** Writes a snapshot page by page. Any method may throw StorageIoError or StorageBlockedError. */
 export interface SnapshotWriter {
   readonly position: LogPosition;
-  /** The bytes written so far. */
   readonly writtenBytes: number;
   write(page: Uint8Array): void;
-  /** Brings what was written to the disk, so that the last sync has little left to do. */
+  /** Fsyncs the pages written so far, to keep the final fsync short. */
   sync(): void;
   /**
-   * Makes it durable and the newest, and removes the segments of the log that it makes superfluous. Those with entries
-   * after `wantedAfter` stay until the next snapshot.
+   * Durably publishes the snapshot and removes the log segments that it covers. Segments with entries after
+   * `retainAfter` are kept until the next snapshot.
    */
-  finish(wantedAfter?: number): SnapshotInfo;
-  /** Removes what was written. */
+  finish(retainAfter?: number): SnapshotInfo;
+  /** Removes the partial file. */
   abort(): void;
 }
 
-/** Reads the body of a snapshot, which stays readable while newer ones take its place. */
+/** Reads a snapshot's body, even after a newer snapshot has replaced it. */
 export interface SnapshotReader {
   readonly info: SnapshotInfo;
-  /** Up to `maxBytes` of the body from `offset` on: fewer only at its end. May throw SnapshotDamage. */
+  /** Returns fewer than `maxBytes` only at the end of the body. May throw SnapshotDamage. */
   read(offset: number, maxBytes: number): Uint8Array;
   close(): void;
 }
 
-/** A snapshot that arrives from another node in pieces of any length, in order. */
+/** Receives a peer's snapshot as in-order chunks of any size. */
 export interface SnapshotReceiver {
   readonly info: SnapshotInfo;
-  /** How much has arrived: where the next piece begins. */
+  /** The offset of the next chunk. */
   readonly receivedBytes: number;
-  /** Takes the next piece. Throws BadSnapshotError for bytes that cannot be a snapshot's. */
+  /** Appends the next chunk. Throws BadSnapshotError if it is invalid. */
   write(data: Uint8Array): void;
   /**
-   * Checks that it is whole (else BadSnapshotError: nothing has changed), makes it durable and the newest, and
-   * restores `state` from it.
+   * Verifies the snapshot, durably publishes it, and restores `state` from it.
    *
-   * @param keepsLog whether the log holds the entry that the snapshot ends with: what follows it is kept. If not,
-   * the log begins anew after the snapshot.
+   * @param keepsLog whether the log contains the snapshot's last entry; if not, the whole log is discarded
+   * @throws BadSnapshotError if verification fails; nothing has changed
    */
   finish(state: RestorableState, keepsLog: boolean): void;
-  /** Removes what has arrived. */
+  /** Removes the partial file. */
   abort(): void;
 }
 
-/** Entries that were read back from the log, or why that could not be done. */
 export type EntriesRead = { readonly entries: readonly Entry[] } | { readonly problem: string };
 
 export interface DurableStorage {
-  /** What was found at the start. For one caller only: if both sides kept the entries, they would never be freed. */
+  /**
+   * Returns the state recovered at startup. Call it once: storage releases the entries so that they can be
+   * freed.
+   */
   takeRecovered(): Recovered;
   /**
-   * Writes a batch, to be made durable by `sync`.
+   * Writes a batch, which becomes durable on `sync`.
    *
-   * @throws StorageBlockedError if there is no room: then nothing was appended, and it may be tried again
-   * @throws StorageIoError if the disk failed: then nothing can be relied on any more
+   * @throws StorageBlockedError if nothing was appended, for example on a full disk; retryable
+   * @throws StorageIoError if the disk failed; fatal
    */
   append(persist: Persist): void;
-  /** Makes all that was appended durable. @throws StorageIoError */
+  /** Makes all appended batches durable. @throws StorageIoError */
   sync(): void;
-  /** Reads back the durable entries that have an index after `after`, up to `upTo`. */
+  /** Reads the durable entries in (`after`, `upTo`]. */
   readEntries(after: number, upTo: number): EntriesRead;
-  /** Says which cluster it is, as that is committed: in the header of every file that is made from now on. */
-  nameCluster(clusterUid: string): void;
-  /** How many bytes of log a restart would have to read. */
+  /** Sets the committed cluster uid for the headers of files created from now on. */
+  setClusterUid(clusterUid: string): void;
+  /** The size of the log that a restart would replay. */
   readonly logBytes: number;
   /** The newest durable snapshot. */
   readonly snapshot: SnapshotInfo | undefined;
-  /** Begins the file of a snapshot of the state right after `position`. One at a time. */
+  /** Starts writing a snapshot whose last entry is `position`. Only one may be in progress. */
   beginSnapshot(position: LogPosition): SnapshotWriter;
   /**
-   * Opens the newest snapshot. Throws StorageBlockedError while the process may open no more files, and SnapshotDamage if
-   * somebody has removed it.
+   * Opens the newest snapshot. Throws StorageBlockedError at the open file limit, and SnapshotDamage if the
+   * file was removed.
    */
   openSnapshot(): SnapshotReader | undefined;
-  /** Begins to receive a snapshot. One at a time. */
+  /** Starts receiving a snapshot. Only one may be in progress. */
   beginReceiving(info: SnapshotInfo): SnapshotReceiver;
 }

@@ -1,6 +1,6 @@
 /**
- * What storage refuses to do, and why: one line for a person, a code for a program. A message about a wrong directory
- * ends in the fix. What to do about a disk that fails is said by the command line (`src/cli/hints.ts`).
+ * Storage errors. Messages about a misconfigured directory end with the fix; the CLI adds advice for disk
+ * failures (`src/cli/hints.ts`).
  *
  * @module
  */
@@ -21,28 +21,28 @@ export type StorageErrorCode =
   | "noSpace"
   | "badSnapshot";
 
-/** Any refusal of storage. */
+/** The base class of all storage errors. */
 export abstract class StorageError extends DraftyError {
   abstract override readonly code: StorageErrorCode;
 }
 
 export type DirectoryErrorCode =
   | "badDirectory"
-  /** Another process has it. */
+  /** Another process holds the lock. */
   | "directoryInUse"
-  /** The last step of a recovery is still to be done. */
+  /** `drafty recover` was interrupted before its last step. */
   | "unfinishedRecovery"
-  /** Its last segment is gone, and there is no other voter. */
+  /** The last segment is missing, and there is no other voter. */
   | "missingSegment"
-  /** It lacks what the node has promised, and nobody can help. */
-  | "forgottenPromises";
+  /** Acknowledged state was lost, and no peer can restore it. */
+  | "lostDurableState";
 
-/** The data directory is not one that this node may use (its kind, its mode, its lock, its files). */
+/** The data directory is unusable because of its file type, permissions, lock or contents. */
 export class DataDirectoryError extends StorageError {
   override readonly name = "DataDirectoryError";
   override readonly code: DirectoryErrorCode;
   override readonly fault = "operator";
-  /** The directory, or the file in it. */
+  /** The directory or the offending file. */
   readonly path: string;
 
   constructor(path: string, message: string, code: DirectoryErrorCode = "badDirectory") {
@@ -52,20 +52,19 @@ export class DataDirectoryError extends StorageError {
   }
 }
 
-/** Where bytes that were once durable are not what was written, and what is lost with them. */
+/** The location and extent of corruption in durable data. */
 export interface Damage {
   readonly path: string;
-  /** Where in the file the first invalid bytes start. */
+  /** The file offset of the first invalid data. */
   readonly offset: number;
-  /** The first entry that cannot be relied on any more. */
+  /** The first entry that cannot be trusted. */
   readonly index: number;
   readonly problem: string;
 }
 
 /**
- * A node cannot go on from damaged bytes. Nothing was cut, nothing is served. Opening a directory never throws
- * this: it reports {@linkcode Damage}, and a caller that knows that nobody else has the lost entries turns that into
- * this error.
+ * The node cannot start because of corruption; the files are unchanged. Opening a directory only reports
+ * {@linkcode Damage}. The caller throws this if no peer can supply the lost entries.
  */
 export class CorruptLogError extends StorageError {
   override readonly name = "CorruptLogError";
@@ -84,12 +83,12 @@ export class CorruptLogError extends StorageError {
   }
 }
 
-/** One line without a fix: `PATH: corrupt at byte N (entry I): problem`. */
+/** Formats as `PATH: corrupt at byte N (entry I): problem`. */
 export function describeDamage({ path, offset, index, problem }: Damage): string {
   return `${path}: corrupt at byte ${offset} (entry ${index}): ${problem}`;
 }
 
-/** The operating system failed a file operation. Whether the bytes are durable is unknown. */
+/** A file operation failed, and it is unknown whether the data is durable. */
 export class StorageIoError extends StorageError {
   override readonly name = "StorageIoError";
   override readonly code = "diskFailed";
@@ -104,37 +103,37 @@ export class StorageIoError extends StorageError {
   }
 }
 
-/** There is no room, or the files are not in their place. Nothing was written, and the same may be tried again. */
+/** A resource is exhausted or the files were moved. Nothing was written, so the operation can be retried. */
 export class StorageBlockedError extends StorageError {
   override readonly name = "StorageBlockedError";
   override readonly code = "noSpace";
   override readonly fault = "machine";
   readonly path: string;
-  readonly obstacle: Shortage | "displacedFiles";
+  readonly writeBlock: Shortage | "displacedFiles";
 
   constructor(cause: FileSystemError) {
-    const obstacle = isShortage(cause.code) ? cause.code : "displacedFiles";
-    const advice = obstacle === "displacedFiles"
-      ? "if it was moved, move it back; else restart the node, but first export its data unless other nodes have it " +
-        "on their disks"
-      : `${SHORTAGE_REMEDIES[obstacle]}: writes go on as soon as there is room`;
-    super(`${cause.message}: ${advice}`, { cause });
+    const writeBlock = isShortage(cause.code) ? cause.code : "displacedFiles";
+    const advice = writeBlock === "displacedFiles"
+      ? "if it was moved, move it back; otherwise export the node's data (unless other nodes have it on disk), " +
+        "then restart the node"
+      : `${SHORTAGE_REMEDIES[writeBlock]}, and writes will resume automatically`;
+    super(`${cause.message}; ${advice}`, { cause });
     this.path = cause.path;
-    this.obstacle = obstacle;
+    this.writeBlock = writeBlock;
   }
 }
 
 /**
- * Somebody has taken a file away from under the running node. That is waited out like a full disk, and does not end the
- * node: its memory may hold the last copy of the data.
+ * A file was removed or replaced under a running node. Like a full disk, this blocks writes but is not fatal,
+ * because the node's memory may hold the last copy of the data.
  */
 export function displacedError(path: string, what: string): StorageBlockedError {
   return new StorageBlockedError(
-    new FileSystemError("notFound", "write", path, `it was ${what} while the node ran`),
+    new FileSystemError("notFound", "write", path, `${what} while the node was running`),
   );
 }
 
-/** Bytes that another node sent are not the snapshot that it announced. Nothing of them was used. */
+/** A snapshot received from a peer failed validation and was not installed. */
 export class BadSnapshotError extends StorageError {
   override readonly name = "BadSnapshotError";
   override readonly code = "badSnapshot";
@@ -142,12 +141,12 @@ export class BadSnapshotError extends StorageError {
 }
 
 export type IdentityErrorCode =
-  /** The directory is that of another node, cluster or state machine. */
+  /** The directory belongs to another node, cluster or state machine. */
   | "foreignDirectory"
-  /** The nodes at the addresses of the members are of another cluster. */
+  /** The nodes at the members' addresses belong to another cluster. */
   | "foreignCluster"
-  /** The same node runs with another directory. */
-  | "runsElsewhere";
+  /** Another process is running with the same node id and a different directory. */
+  | "duplicateNodeId";
 
 /** The directory belongs to another node or another cluster, or is a copy. */
 export class IdentityError extends StorageError {

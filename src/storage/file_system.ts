@@ -1,19 +1,19 @@
 /**
- * The little that storage asks of a file system. The platform implements it over `Deno`, the simulator over
- * memory with faults. All calls are synchronous: a node has nothing better to do than to wait for its disk
- * before it promises anything, and one blocking call is faster than a round through the event loop.
+ * The file system interface that storage depends on. The platform implements it with `Deno`, and the
+ * simulator in memory with fault injection.
  *
- * Every call may throw {@linkcode FileSystemError} and nothing else.
+ * All calls are synchronous: a node must wait for the disk before acknowledging anyway, and a blocking call
+ * is faster than a trip through the event loop. Calls throw only {@linkcode FileSystemError}.
  *
  * @module
  */
 import { DraftyError } from "../../packraft/drafty_error.ts";
 
-/** What a node can lack for a time, and what ends that. */
+/** Recoverable resource shortages and their fixes. */
 export const SHORTAGE_REMEDIES = {
-  noSpace: "free some space",
-  noDescriptor: "raise the limit for open files (ulimit -n, or that of the whole system)",
-  fileTooLarge: "raise the limit for the size of files (ulimit -f)",
+  noSpace: "free up disk space",
+  noDescriptor: "raise the open file limit (ulimit -n, or the system-wide limit)",
+  fileTooLarge: "raise the file size limit (ulimit -f)",
 } as const;
 
 export type Shortage = keyof typeof SHORTAGE_REMEDIES;
@@ -22,23 +22,22 @@ export function isShortage(code: FileSystemErrorCode): code is Shortage {
   return code in SHORTAGE_REMEDIES;
 }
 
-/** What went wrong, in the operating system's words where there are any. */
 export type FileSystemErrorCode =
   | "notFound"
   | "exists"
   | "denied"
-  /** Nobody can use this path so, whatever the rights and the disk: a loop of links, too long a name, a mount point. */
+  /** Unusable regardless of permissions: a symbolic link loop, an overlong name or a mount point. */
   | "badPath"
   | Shortage
   | "locked"
   | "io";
 
-/** A file operation failed. After a failed `sync` nothing is known of what is on the disk: never retry it. */
+/** A file operation failed. Never retry a failed `sync`: the disk's contents are unknown. */
 export class FileSystemError extends DraftyError {
   override readonly name = "FileSystemError";
   override readonly code: FileSystemErrorCode;
   override readonly fault = "machine";
-  /** The operation (`sync`, `append`, …) and the path, for the one line that a person gets to see. */
+  /** For example, `sync` or `append`. */
   readonly operation: string;
   readonly path: string;
   readonly detail: string;
@@ -52,27 +51,27 @@ export class FileSystemError extends DraftyError {
   }
 }
 
-/** An open file that grows at its end only. */
+/** An open append-only file. */
 export interface AppendFile {
   readonly path: string;
-  /** The size in bytes, unsynced bytes included. */
+  /** Includes bytes that are not yet durable. */
   readonly sizeBytes: number;
-  /** Appends some of `bytes` and returns how many (a short write is allowed: call again with the rest). */
+  /** Returns the number of bytes written, which may be short. */
   append(bytes: Uint8Array): number;
-  /** Makes all that was appended or truncated durable (`fdatasync`). */
+  /** Makes appends and truncations durable (`fdatasync`). */
   sync(): void;
-  /** Cuts the file to `sizeBytes`; durable only after `sync`. */
+  /** Durable only after `sync`. */
   truncate(sizeBytes: number): void;
-  /** Whether `path` still leads to this file, and nobody else has changed its size. */
+  /** Whether `path` still refers to this file, and no other process has changed its size. */
   isInPlace(): boolean;
   close(): void;
 }
 
-/** An open file that is read in pieces. It stays readable when its name is removed meanwhile. */
+/** A file open for random-access reads. It stays readable after being unlinked. */
 export interface ReadFile {
   readonly path: string;
   readonly sizeBytes: number;
-  /** Fills `into` from `offset` on and returns how many bytes that were: fewer only at the end of the file. */
+  /** Returns the number of bytes read, which is short only at the end of the file. */
   read(offset: number, into: Uint8Array): number;
   close(): void;
 }
@@ -87,69 +86,72 @@ export interface LogTails {
   readonly pending?: number | undefined;
 }
 
-/** A lock on a directory: held until closed or until the process ends, however it ends. */
+/** A directory lock, held until it is closed or the process exits or crashes. */
 export interface DirectoryLock {
-  /** The last note of any holder of the lock, now or before; 0 for none. */
-  readonly notedMs: number;
-  /** The state of the log at `notedMs`. */
+  /** The time of the last `recordTails` by this or an earlier holder; 0 if none. */
+  readonly recordedMs: number;
+  /** The state of the log at `recordedMs`. */
   readonly tails: LogTails | undefined;
   /** Records the time and the state of the log (`lock_file.ts`). A full disk is not an error. */
-  note(tails: LogTails, durable: boolean): void;
-  /** The sequence of the last segment that any holder has noted. */
+  recordTails(tails: LogTails, durable: boolean): void;
+  /** The last segment sequence recorded by any holder. */
   readonly lastSegment: number | undefined;
-  /** Notes, durably, that this segment is there. Want of room is no failure: the log is whole without the note. */
-  noteSegment(sequence: number): void;
-  /** Whether another file has the name of the lock file now. Whoever made that one was not kept out. */
+  /**
+   * Durably records that this segment exists. A full disk is not an error: the log is valid without the
+   * record.
+   */
+  recordSegment(sequence: number): void;
+  /** Whether the lock file was replaced, in which case the lock no longer excludes other processes. */
   isReplaced(): boolean;
   close(): void;
 }
 
-/** What lets a large file go without holding up the node. */
-export interface Removal {
-  /** Nobody waits for it, and the name is never used again. The file may then go later, and stays if that fails. */
+/** Hints that allow a large file to be removed without blocking the event loop. */
+export interface RemoveOptions {
+  /** The name is never reused, so the removal may be asynchronous and may fail silently. */
   readonly isGarbage?: boolean;
-  /** Nobody needs its content, not even whoever has it open. The name goes at once, and its room may be free later. */
+  /**
+   * Not even open handles need the content. The file is unlinked immediately; its space may be freed later.
+   */
   readonly isUnfinished?: boolean;
 }
 
 export interface FileSystem {
   /**
-   * Creates a directory and its missing parents, mode 0700, and syncs the parent directories; where it is
-   * there already, it only syncs.
+   * Creates a directory and any missing parents with mode 0700. Fsyncs the parents even if it already exists.
    */
   makeDirectory(path: string): void;
-  /** Whether something is at `path`, and what. A symbolic link is "other": it is not followed. */
+  /** Does not follow symbolic links, which count as "other". */
   kindOf(path: string): "file" | "directory" | "other" | "nothing";
   /** The permission bits of a path (0o700 …), or undefined where the platform has none. */
   modeOf(path: string): number | undefined;
-  /** Closes a file to all users but its owner: mode 0600. */
+  /** Sets mode 0600. */
   makePrivate(path: string): void;
   /** Names in a directory, sorted. */
   list(path: string): string[];
-  /** The whole content of a file. */
   read(path: string): Uint8Array;
   openRead(path: string): ReadFile;
   /**
-   * A whole number from 1 that a file keeps as long as it exists and that a copy of it does not have (from its
-   * inode and its time of birth), or undefined where the platform has none.
+   * A positive integer, derived from the inode and birth time, that is stable for a file and differs for a
+   * copy. Undefined if the platform has none.
    */
   identityOf(path: string): number | undefined;
   /**
-   * When a file was last changed, its attributes included, in milliseconds of `nowMs`; it may be rounded down to a second.
-   * Nobody can set it, so it tells when a file was copied or put back. Undefined where the platform has none.
+   * The file's ctime, on the clock of `nowMs` and possibly rounded down to a second. It cannot be set, so it
+   * reveals when a file was copied or restored. Undefined if the platform has none.
    */
   changedMsOf(path: string): number | undefined;
-  /** The clock by which files are stamped. */
+  /** The clock used for file timestamps. */
   nowMs(): number;
-  /** Opens a file for appending; `create` makes a new one (mode 0600) and fails with `exists` if it is there. */
+  /** With `create`, creates the file with mode 0600 and fails with `exists` if it already exists. */
   openAppend(path: string, options: { create: boolean }): AppendFile;
   rename(from: string, to: string): void;
-  remove(path: string, options?: Removal): void;
+  remove(path: string, options?: RemoveOptions): void;
   /** Makes creations, renames and removals in a directory durable (`fsync` on the directory). */
   syncDirectory(path: string): void;
   /**
-   * Locks a directory against other processes by a file in it (`lock_file.ts`), which is made if it is missing and
-   * is empty again after `close`; throws `locked` with the holder's pid where it is known.
+   * Locks a directory against other processes, creating its lock file (`lock_file.ts`) if needed. Throws
+   * `locked`, with the holder's pid if known.
    */
   lock(path: string): DirectoryLock;
 }

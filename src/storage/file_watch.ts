@@ -1,6 +1,6 @@
 /**
- * Notices that somebody has taken the files away from under a running node. An open file takes writes and syncs when it
- * has lost its name, too. But no start would find them.
+ * Detects that a running node's files were removed or replaced. Writes to an unlinked file still succeed, but
+ * would be lost on restart.
  *
  * @module
  */
@@ -9,8 +9,8 @@ import { displacedError } from "./errors.ts";
 import { type AppendFile, type DirectoryLock, type FileSystem, FileSystemError } from "./file_system.ts";
 import { LOCK_FILE_NAME } from "./lock_file.ts";
 
-/** A look before each batch made a lone put a tenth dearer. And no look saves what was written before it. */
-export const LOOK_EVERY_MS = 20;
+/** Checking before every batch made a single put 10% more expensive, and no check can save earlier writes. */
+export const CHECK_INTERVAL_MS = 20;
 
 interface WatchedDirectory {
   readonly fileSystem: Pick<FileSystem, "nowMs">;
@@ -21,44 +21,44 @@ interface WatchedDirectory {
 
 export class FileWatch {
   readonly #watched: WatchedDirectory;
-  /** When all was last found in its place. */
-  #foundMs = -Infinity;
+  /** The time of the last successful check. */
+  #checkedMs = -Infinity;
 
   constructor(watched: WatchedDirectory) {
     this.#watched = watched;
   }
 
-  /** @throws StorageBlockedError if the segment is not under its name, or the lock file is another one */
+  /** @throws StorageBlockedError if the segment was moved or the lock file was replaced */
   requireInPlace(segment: AppendFile): void {
     const { fileSystem, guard } = this.#watched;
     const nowMs = fileSystem.nowMs();
-    // This clock may be set back.
-    if (Math.abs(nowMs - this.#foundMs) < LOOK_EVERY_MS) return;
-    this.#foundMs = -Infinity;
-    if (sees(guard, () => !segment.isInPlace())) {
+    // This clock can step backward.
+    if (Math.abs(nowMs - this.#checkedMs) < CHECK_INTERVAL_MS) return;
+    this.#checkedMs = -Infinity;
+    if (checkUnlessDenied(guard, () => !segment.isInPlace())) {
       throw displacedError(segment.path, "removed, moved or changed");
     }
-    // Another process may have begun a segment, which makes void all that is added to this one.
+    // Another process may have started a segment, which would invalidate further appends to this one.
     requireOwnLock(this.#watched);
-    this.#foundMs = nowMs;
+    this.#checkedMs = nowMs;
   }
 }
 
-/** @throws StorageBlockedError if the lock file is another one */
+/** @throws StorageBlockedError if the lock file was replaced */
 export function requireOwnLock({ guard, lock, directory }: Omit<WatchedDirectory, "fileSystem">): void {
-  if (sees(guard, () => lock.isReplaced())) {
+  if (checkUnlessDenied(guard, () => lock.isReplaced())) {
     throw displacedError(`${directory}/${LOCK_FILE_NAME}`, "replaced");
   }
 }
 
 /**
- * A look that is denied shows nothing, and the open files still work. It must not end the node: a wrong chmod of a
- * directory above them often comes to all nodes at once.
+ * A permission error is inconclusive, and open files still work. It must not be fatal, because a bad chmod of
+ * a parent directory often hits all nodes simultaneously.
  */
-function sees(guard: DiskGuard, look: () => boolean): boolean {
+function checkUnlessDenied(guard: DiskGuard, check: () => boolean): boolean {
   return guard.attempt(() => {
     try {
-      return look();
+      return check();
     } catch (error) {
       if (error instanceof FileSystemError && error.code === "denied") return false;
       throw error;

@@ -1,6 +1,5 @@
 /**
- * A storage that hands every call on to another. Whoever times, traces or checks a storage overrides the calls that it
- * cares about.
+ * A base class for storage decorators that measure, trace or check selected calls.
  *
  * @module
  */
@@ -14,7 +13,9 @@ import type {
   SnapshotWriter,
 } from "./durable_storage.ts";
 
-/** A class, because V8 keeps an object literal with getters as a slow dictionary, and every turn reads these. */
+/**
+ * A class because V8 puts object literals with getters in slow dictionary mode, and these getters are hot.
+ */
 export class ForwardingStorage implements DurableStorage {
   readonly #storage: DurableStorage;
 
@@ -34,8 +35,8 @@ export class ForwardingStorage implements DurableStorage {
     return this.#storage.takeRecovered();
   }
 
-  nameCluster(clusterUid: string): void {
-    this.#storage.nameCluster(clusterUid);
+  setClusterUid(clusterUid: string): void {
+    this.#storage.setClusterUid(clusterUid);
   }
 
   append(persist: Persist): void {

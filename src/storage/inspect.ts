@@ -1,25 +1,25 @@
 /**
- * Looks at a data directory without changing it and without the lock: for people, while the node is down. It reads
- * with the same code as a start, and then reads on, to find every problem and not only the first.
+ * Offline, read-only inspection of a data directory, without taking the lock. It uses the startup recovery
+ * code, then continues past the first problem to find them all.
  *
  * @module
  */
 import { decodeMembership } from "../../packraft/mod.ts";
-import { type Entry, lastIndexAfter, lastIndexOf, type Recall } from "../raft/mod.ts";
-import { modeProblemOf } from "./data_directory.ts";
+import { type DiskState, type Entry, lastIndexAfter, lastIndexOf } from "../raft/mod.ts";
+import { checkDirectoryMode } from "./data_directory.ts";
 import { findChain } from "./wal/segment_chain.ts";
-import { type RecoveredLog, recoverLog, type Tear } from "./wal/recovery.ts";
-import { missingSegmentOf, recallOf, restoreNewest, whyCopied } from "./directory_opening.ts";
-import { checkOwner, type SegmentFile, type Survey, surveyDirectory } from "./directory_scan.ts";
+import { type RecoveredLog, recoverLog, type TornTail } from "./wal/recovery.ts";
+import { classifyDiskState, detectCopy, findMissingSegment, restoreNewest } from "./directory_opening.ts";
+import { checkOwner, type DirectoryScan, scanDirectory, type SegmentFile } from "./directory_scan.ts";
 import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
 import type { FileOwner } from "./file_header.ts";
 import type { FileSystem } from "./file_system.ts";
-import { decodeLockText, LOCK_FILE_NAME, type LockNote, NO_NOTE } from "./lock_file.ts";
+import { decodeLockText, EMPTY_LOCK_RECORD, LOCK_FILE_NAME, type LockRecord } from "./lock_file.ts";
 import { decodeRecord, type RecordContent } from "./wal/log_content.ts";
 import { SegmentReader } from "./wal/segment_reader.ts";
 
-/** What a start would make of a file. A `spare` one would not be needed, if the newest snapshot could be used. */
+/** How recovery would treat a file. A `spare` file would be obsolete if the newest snapshot were usable. */
 export type FileUse = "used" | "notNeeded" | "spare" | "damaged";
 
 export interface InspectedSegment {
@@ -27,10 +27,10 @@ export interface InspectedSegment {
   readonly sequence: number;
   readonly bytes: number;
   readonly use: FileUse;
-  /** Undefined where the header cannot be read: `problem` says why. */
+  /** Undefined if the header is unreadable; see `problem`. */
   readonly firstIndex: number | undefined;
   readonly baseTerm: number | undefined;
-  /** How much of it counts, if a later segment says so. */
+  /** The valid length according to the next segment's header, if any. */
   readonly endBytes: number | undefined;
   readonly problem: string | undefined;
 }
@@ -40,12 +40,12 @@ export interface InspectedSnapshot {
   readonly bytes: number;
   readonly use: FileUse;
   readonly index: number;
-  /** Undefined for one that is damaged, or too old to be looked at. */
+  /** Undefined if the snapshot is damaged or is not the newest. */
   readonly info: SnapshotInfo | undefined;
   readonly pages: number;
 }
 
-/** A record, or a place where none can be read. */
+/** A record or an unreadable range. */
 export type InspectedRecord =
   | {
     readonly kind: "record";
@@ -53,57 +53,56 @@ export type InspectedRecord =
     readonly bytes: number;
     readonly content: RecordContent;
   }
-  /** Nobody was told that it is durable (`torn`), or somebody may have been (`damaged`). */
+  /** `torn` data was never acknowledged; `damaged` data may have been. */
   | {
     readonly kind: "torn" | "damaged";
     readonly offset: number;
-    /** Up to the next record that can be read, or to the end. */
+    /** The distance to the next readable record or the end of the segment. */
     readonly bytes: number;
     readonly problem: string;
   };
 
 export interface Inspection {
   readonly path: string;
-  /** Whose directory it is, as far as a file says so. */
+  /** Undefined if no header is readable. */
   readonly owner: FileOwner | undefined;
-  /** The uid of its cluster; "" if no file has one. */
+  /** Empty if no file records it. */
   readonly clusterUid: string;
   readonly segments: readonly InspectedSegment[];
   readonly snapshots: readonly InspectedSnapshot[];
-  /** All damage that can be seen, in files that are needed. A start reports the first. */
+  /** All damage in the files that recovery needs. Startup reports only the first. */
   readonly damage: readonly Damage[];
-  readonly tear: Tear | undefined;
-  /** Files that a start removes: unfinished ones, and those that nothing depends on. */
-  readonly superfluous: readonly string[];
-  /** Names that make a start refuse the directory. */
+  readonly tornTail: TornTail | undefined;
+  /** Temporary and obsolete files, which startup removes. */
+  readonly obsolete: readonly string[];
+  /** Unrecognized file names, which make startup fail. */
   readonly unknown: readonly string[];
-  /** Why a start refuses the mode of the directory. */
+  /** Set if the directory's permissions make startup fail. */
   readonly modeProblem: string | undefined;
-  /** What is wrong with the text of the lock file: it misleads, but nothing depends on it. */
+  /** Set if the lock file's content is invalid, which does not prevent startup. */
   readonly lockProblem: string | undefined;
-  /** Why the files may be older than what the node promised: a start asks the other nodes. */
+  /** Why the files appear to be copied or restored. The node then checks with its peers at startup. */
   readonly copied: string | undefined;
-  /** The name of the last segment, if the lock file tells of it and it is not there. */
+  /** The name of the last segment, if the lock file records it but it is missing. */
   readonly missingSegment: string | undefined;
-  /** The last entry that can be relied on, its term, and the hard state. */
+  /** The index of the last valid entry. */
   readonly lastIndex: number;
   readonly lastTerm: number;
   readonly hardState: RecoveredLog["hardState"];
-  /** Entries up to this one were known to be committed when the last batch was written. */
+  /** The commit index as of the last batch. */
   readonly commitIndex: number;
-  /** When the last batch was written, by the clock that stamps files; 0 if there was none. */
+  /** The time of the last batch, on the file system's clock; 0 if there was none. */
   readonly writtenMs: number;
-  /** The entries that can be relied on. The first of them may be in the snapshot too. */
+  /** The valid entries, which may overlap the snapshot. */
   readonly entries: readonly Entry[];
-  /** What a start would find. */
-  readonly recall: Recall;
-  /** The records of a segment, in order, past damage as well. Without a header there are none. */
+  readonly diskState: DiskState;
+  /** A segment's records in order, continuing past damage. Empty if the header is invalid. */
   records(segment: InspectedSegment): Iterable<InspectedRecord>;
 }
 
 /**
- * @param state is brought to the newest snapshot, or to the beginning if none can be read
- * @throws DataDirectoryError for what is no data directory of this format; FileSystemError
+ * @param state restored from the newest snapshot, or reset if that is absent or unreadable
+ * @throws DataDirectoryError if `path` is not a data directory in a supported format; FileSystemError
  */
 export function inspectDirectory(
   fileSystem: FileSystem,
@@ -112,21 +111,21 @@ export function inspectDirectory(
 ): Inspection {
   const kind = fileSystem.kindOf(path);
   if (kind !== "directory") {
-    const what = { file: "a file", other: "a symbolic link or a special file", nothing: "not there" }[kind];
+    const what = { file: "a file", other: "a symbolic link or a special file", nothing: "missing" }[kind];
     throw new DataDirectoryError(
       path,
-      `data directory ${path} is ${what}: name the directory of one node, as DIR/N`,
+      `data directory ${path} is ${what}; specify a single node's directory, such as DIR/N`,
     );
   }
-  const survey = surveyDirectory(fileSystem, path);
-  checkOwner(survey, survey.owner?.clusterId ?? "", survey.owner?.node ?? 0, state.machineName);
+  const scan = scanDirectory(fileSystem, path);
+  checkOwner(scan, scan.owner?.clusterId ?? "", scan.owner?.node ?? 0, state.machineName);
   const counter = new PageCounter(state);
-  const newest = survey.snapshots.at(-1);
+  const newest = scan.snapshots.at(-1);
   const restored = restoreNewest(fileSystem, newest, counter);
   const log = recoverLog(
     fileSystem,
     path,
-    survey.segments,
+    scan.segments,
     restored.info ?? { index: 0, term: 0 },
     newest !== undefined,
   );
@@ -134,16 +133,17 @@ export function inspectDirectory(
   const firstDamage = restored.damage === undefined
     ? log.damage
     : { ...restored.damage, index: lastIndex + 1 };
-  const note = lockNoteOf(fileSystem, path);
-  const copied = whyCopied(fileSystem, path, survey, lockIdentityOf(fileSystem, path), log, note);
-  const missingSegment = missingSegmentOf(survey.segments, note.lastSegment);
-  const chained = inspectSegments(path, survey, newest?.index ?? 0);
-  const damage = allDamage(fileSystem, survey, chained, firstDamage, log);
-  // What a damaged or a stray snapshot seems to replace may be the only copy. Nobody must be told that it can go.
+  const lockRecord = readLockRecord(fileSystem, path);
+  const copied = detectCopy(fileSystem, path, scan, readLockIdentity(fileSystem, path), log, lockRecord);
+  const missingSegment = findMissingSegment(scan.segments, lockRecord.lastSegment);
+  const chained = inspectSegments(path, scan, newest?.index ?? 0);
+  const damage = findAllDamage(fileSystem, scan, chained, firstDamage, log);
+  // Files that a damaged or foreign snapshot appears to cover may be the only copy, so never report them as
+  // obsolete.
   const replaced: FileUse = restored.damage === undefined ? "notNeeded" : "spare";
-  const segments = chained.map((one) => one.use === "notNeeded" ? { ...one, use: replaced } : one);
+  const segments = chained.map((item) => item.use === "notNeeded" ? { ...item, use: replaced } : item);
   const isUsed = (file: { readonly use: FileUse }) => file.use !== "notNeeded";
-  const snapshots = survey.snapshots.map((file): InspectedSnapshot => ({
+  const snapshots = scan.snapshots.map((file): InspectedSnapshot => ({
     path: file.path,
     bytes: file.sizeBytes,
     use: file !== newest ? replaced : restored.damage === undefined ? "used" : "damaged",
@@ -153,19 +153,19 @@ export function inspectDirectory(
   }));
   return {
     path,
-    owner: survey.owner,
-    clusterUid: clusterUidOf(survey, log.entries),
+    owner: scan.owner,
+    clusterUid: findClusterUid(scan, log.entries),
     segments,
     snapshots,
     damage,
-    tear: firstDamage === undefined ? log.tear : undefined,
-    superfluous: [
-      ...survey.unfinished,
+    tornTail: firstDamage === undefined ? log.tornTail : undefined,
+    obsolete: [
+      ...scan.temporary,
       ...[...segments, ...snapshots].filter((file) => !isUsed(file)).map((file) => file.path),
     ],
-    unknown: survey.unknown,
-    modeProblem: modeProblemOf(fileSystem, path),
-    lockProblem: lockProblemOf(fileSystem, path),
+    unknown: scan.unknown,
+    modeProblem: checkDirectoryMode(fileSystem, path),
+    lockProblem: checkLockFile(fileSystem, path),
     copied,
     missingSegment,
     lastIndex,
@@ -174,22 +174,21 @@ export function inspectDirectory(
     commitIndex: Math.max(restored.info?.index ?? 0, Math.min(log.mark.commitIndex, lastIndex)),
     writtenMs: log.mark.writtenMs,
     entries: log.entries,
-    recall: recallOf(
+    diskState: classifyDiskState(
       { log, damage: firstDamage, missingSegment, copied, hasSnapshot: newest !== undefined },
       {},
     ),
-    records: (segment) => recordsOf(fileSystem, survey, segment),
+    records: (segment) => readRecords(fileSystem, scan, segment),
   };
 }
 
-/** For callers that only want to know whether the pages are what was written. */
+/** Verifies the pages' checksums and discards them. */
 const NO_STATE: RestorableState = {
   restore(pages) {
     for (const _ of pages);
   },
 };
 
-/** Counts the pages that a state takes in. */
 class PageCounter implements RestorableState {
   pages = 0;
 
@@ -208,16 +207,19 @@ class PageCounter implements RestorableState {
   }
 }
 
-/** A damaged snapshot counts here: missing segments before it are no extra damage. */
-function inspectSegments(directory: string, survey: Survey, snapshotIndex: number): InspectedSegment[] {
-  const chain = findChain(directory, survey.segments, snapshotIndex);
+/**
+ * `snapshotIndex` may be a damaged snapshot's, so that the segments it covers are not also reported as
+ * missing.
+ */
+function inspectSegments(directory: string, scan: DirectoryScan, snapshotIndex: number): InspectedSegment[] {
+  const chain = findChain(directory, scan.segments, snapshotIndex);
   const inChain = new Set(chain.segments.map(({ sequence }) => sequence));
   const lowest = chain.segments[0]?.sequence ?? 0;
-  return survey.segments.map((file) => ({
+  return scan.segments.map((file) => ({
     path: file.path,
     sequence: file.sequence,
     bytes: file.sizeBytes,
-    // Above a break nothing tells what is needed.
+    // After a break in the chain, it is unknown which segments are needed.
     use: inChain.has(file.sequence)
       ? "used"
       : chain.break !== undefined && file.sequence > lowest
@@ -231,10 +233,10 @@ function inspectSegments(directory: string, survey: Survey, snapshotIndex: numbe
   }));
 }
 
-/** What a start finds first, and what else is wrong in the segments that it would have to read. */
-function allDamage(
+/** The damage that startup would report, followed by any other damage in the required segments. */
+function findAllDamage(
   fileSystem: FileSystem,
-  survey: Survey,
+  scan: DirectoryScan,
   segments: readonly InspectedSegment[],
   first: Damage | undefined,
   log: RecoveredLog,
@@ -246,7 +248,7 @@ function allDamage(
     if (segment.problem !== undefined) {
       found.push({ path: segment.path, offset: 0, index, problem: segment.problem });
     }
-    for (const record of recordsOf(fileSystem, survey, segment)) {
+    for (const record of readRecords(fileSystem, scan, segment)) {
       if (record.kind === "record") {
         if (record.content.type === "entry") index = lastIndexOf(record.content.entry) + 1;
       } else if (record.kind === "damaged") {
@@ -254,17 +256,17 @@ function allDamage(
       }
     }
   }
-  return found.filter((one, at) =>
-    found.findIndex(({ path, offset }) => path === one.path && offset === one.offset) === at
+  return found.filter((item, at) =>
+    found.findIndex(({ path, offset }) => path === item.path && offset === item.offset) === at
   );
 }
 
-function* recordsOf(
+function* readRecords(
   fileSystem: FileSystem,
-  survey: Survey,
+  scan: DirectoryScan,
   segment: InspectedSegment,
 ): Generator<InspectedRecord> {
-  const file: SegmentFile | undefined = survey.segments.find(({ sequence }) => sequence === segment.sequence);
+  const file: SegmentFile | undefined = scan.segments.find(({ sequence }) => sequence === segment.sequence);
   if (file?.header === undefined) return;
   const reader = new SegmentReader(fileSystem.read(file.path), file.header, segment.endBytes);
   for (let record = reader.next(); record !== undefined; record = reader.next()) {
@@ -290,27 +292,27 @@ function* recordsOf(
   }
 }
 
-/** A start makes a lock file that is missing. That is another one than any header names. */
-function lockIdentityOf(fileSystem: FileSystem, path: string): number {
+/** Returns -1 for a missing lock file, because startup would create one that matches no header. */
+function readLockIdentity(fileSystem: FileSystem, path: string): number {
   const lockPath = `${path}/${LOCK_FILE_NAME}`;
   return fileSystem.kindOf(lockPath) === "file" ? fileSystem.identityOf(lockPath) ?? 0 : -1;
 }
 
-function lockNoteOf(fileSystem: FileSystem, path: string): LockNote {
+function readLockRecord(fileSystem: FileSystem, path: string): LockRecord {
   const lockPath = `${path}/${LOCK_FILE_NAME}`;
-  if (fileSystem.kindOf(lockPath) !== "file") return NO_NOTE;
-  return decodeLockText(fileSystem.read(lockPath)) ?? NO_NOTE;
+  if (fileSystem.kindOf(lockPath) !== "file") return EMPTY_LOCK_RECORD;
+  return decodeLockText(fileSystem.read(lockPath)) ?? EMPTY_LOCK_RECORD;
 }
 
-function lockProblemOf(fileSystem: FileSystem, path: string): string | undefined {
+function checkLockFile(fileSystem: FileSystem, path: string): string | undefined {
   const lockPath = `${path}/${LOCK_FILE_NAME}`;
   if (fileSystem.kindOf(lockPath) !== "file") return undefined;
   if (decodeLockText(fileSystem.read(lockPath)) !== undefined) return undefined;
-  return `${lockPath}: the text is not one that a node writes`;
+  return `${lockPath}: invalid lock file content`;
 }
 
-/** The first segment of a cluster is older than the uid, which then stands in a snapshot or in an entry only. */
-function clusterUidOf({ owner, snapshots }: Survey, entries: readonly Entry[]): string {
+/** A cluster's first segment predates its uid, which may therefore appear only in a snapshot or an entry. */
+function findClusterUid({ owner, snapshots }: DirectoryScan, entries: readonly Entry[]): string {
   const entry = entries.findLast(({ kind }) => kind === "configuration");
   return owner?.clusterUid || snapshots.at(-1)?.header?.owner.clusterUid ||
     (entry === undefined ? "" : decodeMembership(entry.data).clusterUid);

@@ -1,60 +1,58 @@
 /**
- * The file by which a directory is locked. The lock itself is held by the operating system and ends with the process;
- * the text in the file only tells others something:
+ * The contents of a data directory's lock file. The lock itself is an operating system lock, released when
+ * the process exits.
  *
  * ```
- * <pid> <notedMs> [<lastSegment>] [<synced>,<written>,<pending>] <CRC-32 of what stands before this, 8 hex digits>\n
+ * <pid> <expectedMs> [<lastSegment>] [<synced>,<written>,<pending>] <CRC-32 of the preceding text, 8 hex digits>\n
  * ```
  *
- * `pid` is the process that holds it, 0 after a clean stop. The three {@linkcode LogTails} describe the log at
- * `notedMs`; each is 8 hex digits, or 8 dashes if absent. The node records them *before* each change to the log, so
- * that after a crash it can distinguish its own last change from a restore (`whyCopied`).
+ * `pid` is the holder, or 0 after a clean shutdown. The three {@linkcode LogTails} describe the log at
+ * `expectedMs`; each is 8 hex digits, or 8 dashes if absent. The node records them *before* each change to
+ * the log, so that after a crash it can distinguish its own last change from a restore (`detectCopy`).
  *
- * `lastSegment` is the sequence of the newest segment. The log cannot witness that itself: without
- * its last segment it looks like the whole log of an earlier day.
+ * `lastSegment` is the sequence of the newest segment. It must be stored outside the log, because a log
+ * without its last segment looks like a complete, older log.
  *
- * If there is nothing to tell, the file is empty. A text is written over the one before, so after a crash the end of a
- * longer one may follow it.
+ * The file is empty if there is nothing to record. It is overwritten in place, so a crash may leave the end
+ * of a longer, earlier record after the current one.
  *
  * @module
  */
 import { crc32 } from "../../packraft/mod.ts";
 import { FileSystemError, isShortage, type LogTails } from "./file_system.ts";
 
-/** The file that `FileSystem.lock` keeps in a directory. */
 export const LOCK_FILE_NAME = "lock";
 
 /** How far a file's ctime may exceed the time that the node recorded for the change. A ctime may be rounded down. */
-export const CHANGED_AFTER_MS = 500;
+export const CTIME_TOLERANCE_MS = 500;
 
-const MAX_NOTE_ATTEMPTS = 3;
+const MAX_WRITE_ATTEMPTS = 3;
 const NO_TAIL = "--------";
 
-/** What the lock file tells. */
-export interface LockNote {
+export interface LockRecord {
   readonly pid: number;
-  readonly notedMs: number;
+  readonly recordedMs: number;
   readonly lastSegment?: number | undefined;
   readonly tails?: LogTails | undefined;
 }
 
-export const NO_NOTE: LockNote = { pid: 0, notedMs: 0 };
+export const EMPTY_LOCK_RECORD: LockRecord = { pid: 0, recordedMs: 0 };
 const encoder = new TextEncoder();
 
-export function encodeLockText({ pid, notedMs, lastSegment, tails }: LockNote): Uint8Array<ArrayBuffer> {
-  if (pid === 0 && notedMs === 0 && lastSegment === undefined) return new Uint8Array(0);
-  let text = `${pid} ${notedMs}${lastSegment === undefined ? "" : ` ${lastSegment}`}`;
+export function encodeLockText({ pid, recordedMs, lastSegment, tails }: LockRecord): Uint8Array<ArrayBuffer> {
+  if (pid === 0 && recordedMs === 0 && lastSegment === undefined) return new Uint8Array(0);
+  let text = `${pid} ${recordedMs}${lastSegment === undefined ? "" : ` ${lastSegment}`}`;
   if (tails !== undefined) {
     text += ` ${formatCrc(tails.synced)},${formatCrc(tails.written)},${formatCrc(tails.pending)}`;
   }
   return encoder.encode(`${text} ${checksumOf(text)}\n`);
 }
 
-/** What a lock file tells; undefined if it holds anything that was never written. */
-export function decodeLockText(bytes: Uint8Array): LockNote | undefined {
-  // A power loss before the sync may leave zeros.
-  if (bytes.every((byte) => byte === 0)) return NO_NOTE;
-  const [, text = "", pid, notedMs, lastSegment, tails, checksum] =
+/** Returns undefined if the content is invalid. */
+export function decodeLockText(bytes: Uint8Array): LockRecord | undefined {
+  // A power failure before the fsync may leave zeros.
+  if (bytes.every((byte) => byte === 0)) return EMPTY_LOCK_RECORD;
+  const [, text = "", pid, recordedMs, lastSegment, tails, checksum] =
     /^((\d+) (\d+)(?: (\d{1,16}))?(?: ([0-9a-f,-]{26}))?) ([0-9a-f]{8})\n(?:[0-9a-f ,-]*\n)?$/.exec(
       new TextDecoder().decode(bytes),
     ) ?? [];
@@ -63,7 +61,7 @@ export function decodeLockText(bytes: Uint8Array): LockNote | undefined {
     tails?.split(",").map((hex) => hex === NO_TAIL ? undefined : parseInt(hex, 16)) ?? [];
   return {
     pid: Number(pid),
-    notedMs: Number(notedMs),
+    recordedMs: Number(recordedMs),
     ...(lastSegment === undefined ? {} : { lastSegment: Number(lastSegment) }),
     ...(tails === undefined ? {} : { tails: { synced, written, pending } }),
   };
@@ -75,9 +73,9 @@ interface LockFile {
   sync(): void;
 }
 
-/** Keeps the text of a lock file while the lock is held. What earlier holders have noted stays. */
-export class LockNotes {
-  notedMs: number;
+/** Maintains the lock file's content while the lock is held, preserving what earlier holders recorded. */
+export class LockFileWriter {
+  recordedMs: number;
   lastSegment: number | undefined;
   tails: LogTails | undefined;
   #pid: number;
@@ -86,8 +84,8 @@ export class LockNotes {
   readonly #file: LockFile;
 
   constructor(found: Uint8Array, pid: number, nowMs: () => number, file: LockFile) {
-    const { notedMs, lastSegment, tails } = decodeLockText(found) ?? NO_NOTE;
-    this.notedMs = notedMs;
+    const { recordedMs, lastSegment, tails } = decodeLockText(found) ?? EMPTY_LOCK_RECORD;
+    this.recordedMs = recordedMs;
     this.lastSegment = lastSegment;
     this.tails = tails;
     this.#pid = pid;
@@ -97,20 +95,20 @@ export class LockNotes {
     this.#writePid();
   }
 
-  note(tails: LogTails, durable: boolean): void {
+  recordTails(tails: LogTails, durable: boolean): void {
     this.tails = tails;
     ignoreShortage(() => {
       // A stall between reading the clock and writing makes this file look restored, so write it again.
-      for (let attempt = 0; attempt < MAX_NOTE_ATTEMPTS; attempt++) {
-        this.notedMs = this.#nowMs();
+      for (let attempt = 0; attempt < MAX_WRITE_ATTEMPTS; attempt++) {
+        this.recordedMs = this.#nowMs();
         this.#write();
-        if (this.#nowMs() - this.notedMs <= CHANGED_AFTER_MS / 2) break;
+        if (this.#nowMs() - this.recordedMs <= CTIME_TOLERANCE_MS / 2) break;
       }
       if (durable) this.#file.sync();
     });
   }
 
-  noteSegment(sequence: number): void {
+  recordSegment(sequence: number): void {
     this.lastSegment = sequence;
     ignoreShortage(() => {
       this.#write();
@@ -118,33 +116,37 @@ export class LockNotes {
     });
   }
 
-  /** Says that nobody holds the lock. */
-  leave(): void {
+  /** Clears the pid. */
+  release(): void {
     this.#pid = 0;
     try {
       this.#writePid();
     } catch {
-      // Then it names a process that is gone, which misleads nobody: the lock is free.
+      // A stale pid is harmless once the lock is released.
     }
   }
 
-  /** While a change is pending, recovery needs this file's ctime as evidence. The next note writes the pid. */
+  /**
+   * While a change is pending, recovery needs this file's ctime as evidence. The next update writes the pid.
+   */
   #writePid(): void {
     if (this.tails?.pending === undefined) this.#write();
   }
 
   #write(): void {
-    const { notedMs, lastSegment, tails } = this;
-    const text = encodeLockText({ pid: this.#pid, notedMs, lastSegment, tails });
+    const { recordedMs, lastSegment, tails } = this;
+    const text = encodeLockText({ pid: this.#pid, recordedMs, lastSegment, tails });
     const resize = text.length !== this.#sizeBytes;
     this.#file.write(text, resize);
     this.#sizeBytes = text.length;
     // Overwriting one sector is atomic, but a power failure after a resize could leave an unreadable text.
-    if (resize && (notedMs > 0 || lastSegment !== undefined)) this.#file.sync();
+    if (resize && (recordedMs > 0 || lastSegment !== undefined)) this.#file.sync();
   }
 }
 
-/** A full disk must not fail the node: the log is valid without the note, and the next note replaces it. */
+/**
+ * A full disk must not fail the node: the log is valid without the record, and the next update replaces it.
+ */
 function ignoreShortage(write: () => void): void {
   try {
     write();

@@ -4,7 +4,12 @@
  * @module
  */
 export { adoptDirectory } from "./adoption.ts";
-export { committedUidOf, otherMachineIn, type Survey, surveyDirectory } from "./directory_scan.ts";
+export {
+  type DirectoryScan,
+  findCommittedUid,
+  findCustomMachineName,
+  scanDirectory,
+} from "./directory_scan.ts";
 export {
   BadSnapshotError,
   CorruptLogError,
@@ -17,7 +22,7 @@ export {
   type StorageIoError,
 } from "./errors.ts";
 export { inspectDirectory, type InspectedRecord, type InspectedSegment, type Inspection } from "./inspect.ts";
-export { DataDirectory, directoryErrorOf, refuseLinkAsLock } from "./data_directory.ts";
+export { checkLockFileType, DataDirectory, toDirectoryError } from "./data_directory.ts";
 export {
   type AppendFile,
   type DirectoryLock,
@@ -25,7 +30,7 @@ export {
   FileSystemError,
   type FileSystemErrorCode,
   type ReadFile,
-  type Removal,
+  type RemoveOptions,
 } from "./file_system.ts";
 export type { RecoveryReport } from "./directory_opening.ts";
 export type {
@@ -38,7 +43,7 @@ export type {
   SnapshotWriter,
 } from "./durable_storage.ts";
 export { ForwardingStorage } from "./forwarding_storage.ts";
-export { decodeLockText, LOCK_FILE_NAME, LockNotes } from "./lock_file.ts";
+export { decodeLockText, LOCK_FILE_NAME, LockFileWriter } from "./lock_file.ts";
 export { SECTOR_BYTES } from "./file_header.ts";
 export { NO_POSITION, recoverLog } from "./wal/recovery.ts";
 export { SnapshotDamage } from "./snapshot/snapshot_reader.ts";

@@ -3,14 +3,14 @@ import { assertEquals } from "@std/assert";
 import {
   type ClientRequest,
   LOCK_DATABASE,
-  PLAIN_MUTATION,
+  MUTATION_DEFAULTS,
   type StoreCommands,
-  type StoreQuestions,
+  type StoreQueries,
 } from "../../packraft/mod.ts";
 import { AccessPolicy, type Identity } from "../../src/auth/mod.ts";
 import fc from "../../tools/fast_check.ts";
 import { MUTATION_KINDS } from "../kv/sample_commands.ts";
-import { atomic, commandOf, questionOf, range } from "../kv/store_commands.ts";
+import { atomic, encodeStoreCommand, encodeStoreQuery, range } from "../kv/store_commands.ts";
 
 // Keys are hex strings, which sort like their bytes. 61 is "a", and 026100 is the tuple ["a"].
 const hex = (digits: string) => Uint8Array.fromHex(digits);
@@ -30,16 +30,16 @@ const KEYS = [
   "0262",
 ]
   .flatMap((key) => [key, `${key}00`, `${key}ff`]);
-const SPACES = ["", "db", "other", LOCK_DATABASE];
+const DATABASES = ["", "db", "other", LOCK_DATABASE];
 
-/** Each scope, and by space the keys that it covers, stated independently of the implementation. */
-const SCOPES: { space: string; prefix: string; covers: Record<string, RegExp> }[] = [
-  { space: "", prefix: "", covers: { "": /^/, [LOCK_DATABASE]: /^02/ } },
-  { space: "", prefix: "61", covers: { "": /^61/, [LOCK_DATABASE]: /^0261(?!ff)/ } },
-  { space: "", prefix: "6162", covers: { "": /^6162/, [LOCK_DATABASE]: /^026162(?!ff)/ } },
-  { space: "", prefix: "ff", covers: { "": /^ff/ } },
-  { space: "db", prefix: "", covers: { db: /^/ } },
-  { space: "db", prefix: "026100", covers: { db: /^026100(?!ff)/ } },
+/** Each scope and the keys it covers per database, stated independently of the implementation. */
+const SCOPES: { database: string; prefix: string; covers: Record<string, RegExp> }[] = [
+  { database: "", prefix: "", covers: { "": /^/, [LOCK_DATABASE]: /^02/ } },
+  { database: "", prefix: "61", covers: { "": /^61/, [LOCK_DATABASE]: /^0261(?!ff)/ } },
+  { database: "", prefix: "6162", covers: { "": /^6162/, [LOCK_DATABASE]: /^026162(?!ff)/ } },
+  { database: "", prefix: "ff", covers: { "": /^ff/ } },
+  { database: "db", prefix: "", covers: { db: /^/ } },
+  { database: "db", prefix: "026100", covers: { db: /^026100(?!ff)/ } },
 ];
 
 /** A key or range in a request, and the keys that it reaches. */
@@ -50,7 +50,7 @@ interface Field {
 }
 
 const PROBES = [...KEYS, "03"];
-const WHOLE_SPACE: Field = { from: "", before: "", reaches: PROBES };
+const WHOLE_DATABASE: Field = { from: "", before: "", reaches: PROBES };
 const KEY_FIELDS: Field[] = KEYS.map((key) => ({ from: key, before: "", reaches: [key] }));
 const RANGE_FIELDS: Field[] = ["", ...KEYS].flatMap((from) =>
   ["", ...KEYS].map((before) => (
@@ -58,15 +58,19 @@ const RANGE_FIELDS: Field[] = ["", ...KEYS].flatMap((from) =>
   ))
 ).filter(({ reaches }) => reaches.length > 0);
 
-const SESSION = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
+const SESSION = { clientId: new Uint8Array(16), sequence: 1, acknowledgedUpTo: 0 };
 const value = new Uint8Array();
 const submit = (command: Uint8Array): ClientRequest => ({ type: "SubmitRequest", ...SESSION, command });
-const query = (question: Uint8Array): ClientRequest => ({ type: "QueryRequest", question, mode: "any" });
+const query = (bytes: Uint8Array): ClientRequest => ({
+  type: "QueryRequest",
+  query: bytes,
+  mode: "any",
+});
 
 /** Draws the fields of one request, and records whether all are in scope. */
 class Fields {
   isInScope = true;
-  #space = "";
+  #database = "";
   readonly #draw: fc.GeneratorValue;
   readonly #scopes: typeof SCOPES;
 
@@ -83,8 +87,8 @@ class Fields {
     return Array.from({ length: this.pick([0, 1, 2, 3, 4]) }, create);
   }
 
-  space(): string {
-    return this.#space = this.pick([...SPACES, ...this.#scopes.map(({ space }) => space)]);
+  database(): string {
+    return this.#database = this.pick([...DATABASES, ...this.#scopes.map(({ database }) => database)]);
   }
 
   key(): Uint8Array {
@@ -96,14 +100,14 @@ class Fields {
     return { from: hex(from), before: hex(before) };
   }
 
-  wholeSpace(): void {
-    this.#field([WHOLE_SPACE]);
+  wholeDatabase(): void {
+    this.#field([WHOLE_DATABASE]);
   }
 
   /** At most one field is out of scope where possible, because a second one would hide a missing check. */
   #field(all: readonly Field[]): Field {
     const covers = (keys: readonly string[]) =>
-      this.#scopes.some(({ covers }) => keys.every((key) => covers[this.#space]?.test(key)));
+      this.#scopes.some(({ covers }) => keys.every((key) => covers[this.#database]?.test(key)));
     const mode = this.isInScope ? this.pick(["inside", "inside", "inside", "startsInside", "any"]) : "inside";
     const choices = all.filter(({ from, reaches }) =>
       mode === "any" || covers(mode === "inside" ? reaches : [from])
@@ -122,74 +126,75 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
   PutManyRequest: (fields) => ({
     type: "PutManyRequest",
     ...SESSION,
-    pairs: fields.list(() => ({ key: fields.key(), value })),
+    entries: fields.list(() => ({ key: fields.key(), value })),
   }),
   DeleteRequest: (fields) => ({ type: "DeleteRequest", ...SESSION, key: fields.key() }),
   put(fields) {
     const key = fields.key();
     return submit(Uint8Array.of(key.length, ...key, 0));
   },
-  delete: (fields) => submit(commandOf("delete", { key: fields.key() })),
+  delete: (fields) => submit(encodeStoreCommand("delete", { key: fields.key() })),
   atomic(fields) {
-    const space = fields.space();
+    const database = fields.database();
     const checks = fields.list(() => ({ key: fields.key(), version: fields.pick([0, 1]) }));
     const mutations = fields.list(() => {
       const kind = fields.pick(MUTATION_KINDS);
       if (kind !== "deleteRange") {
-        return { ...PLAIN_MUTATION, kind, key: fields.key(), lease: fields.pick([0, 1]) };
+        return { ...MUTATION_DEFAULTS, kind, key: fields.key(), lease: fields.pick([0, 1]) };
       }
       const { from, before } = fields.range();
-      return { ...PLAIN_MUTATION, kind, key: from, before };
+      return { ...MUTATION_DEFAULTS, kind, key: from, before };
     });
-    return submit(atomic(mutations, { space, checks }));
+    return submit(atomic(mutations, { database, checks }));
   },
-  deleteSome: (fields) => submit(commandOf("deleteSome", { space: fields.space(), ...fields.range() })),
-  dropSpace(fields) {
-    const space = fields.space();
-    fields.wholeSpace();
-    return submit(commandOf("dropSpace", { space }));
+  deleteSome: (fields) =>
+    submit(encodeStoreCommand("deleteSome", { database: fields.database(), ...fields.range() })),
+  dropDatabase(fields) {
+    const database = fields.database();
+    fields.wholeDatabase();
+    return submit(encodeStoreCommand("dropDatabase", { database }));
   },
-  advanceVersion: () => submit(commandOf("advanceVersion", { version: 1 })),
+  advanceVersion: () => submit(encodeStoreCommand("advanceVersion", { version: 1 })),
   // ownership_test.ts covers the lease fields.
-  grantLease: () => submit(commandOf("grantLease", { ttlMs: 1 })),
-  renewLease: () => submit(commandOf("renewLease", { lease: 1 })),
-  endLease: () => submit(commandOf("endLease", { lease: 1 })),
+  grantLease: () => submit(encodeStoreCommand("grantLease", { ttlMs: 1 })),
+  renewLease: () => submit(encodeStoreCommand("renewLease", { lease: 1 })),
+  revokeLease: () => submit(encodeStoreCommand("revokeLease", { lease: 1 })),
 };
 
-const READS: Builders<keyof StoreQuestions | "GetRequest" | "DataRequest"> = {
+const READS: Builders<keyof StoreQueries | "GetRequest" | "DataRequest"> = {
   GetRequest: (fields) => ({ type: "GetRequest", key: fields.key(), mode: "any" }),
   DataRequest(fields) {
-    fields.wholeSpace();
+    fields.wholeDatabase();
     return { type: "DataRequest", mode: "any" };
   },
   data(fields) {
-    fields.wholeSpace();
-    return query(questionOf("data", {}));
+    fields.wholeDatabase();
+    return query(encodeStoreQuery("data", {}));
   },
-  spaces(fields) {
+  databases(fields) {
     fields.isInScope = false;
-    return query(questionOf("spaces", {}));
+    return query(encodeStoreQuery("databases", {}));
   },
   read: (fields) =>
-    query(questionOf("read", {
-      space: fields.space(),
+    query(encodeStoreQuery("read", {
+      database: fields.database(),
       ranges: fields.list(() =>
         range({
           ...fields.range(),
           limit: fields.pick([0, 1]),
           reverse: fields.pick([false, true]),
-          select: fields.pick(["pairs", "keys", "count"] as const),
+          select: fields.pick(["entries", "keys", "count"] as const),
         })
       ),
     })),
   watch(fields) {
-    const space = fields.space();
+    const database = fields.database();
     const keys = fields.list(() => fields.key());
     const ranges = fields.list(() => fields.range());
-    if (keys.length + ranges.length === 0) fields.wholeSpace();
+    if (keys.length + ranges.length === 0) fields.wholeDatabase();
     return {
       type: "SubscribeRequest",
-      question: questionOf("watch", { space, keys, ranges, afterVersion: 0 }),
+      query: encodeStoreQuery("watch", { database, keys, ranges, afterVersion: 0 }),
     };
   },
 };
@@ -201,11 +206,11 @@ for (const [name, build] of Object.entries({ ...WRITES, ...READS })) {
       const request = build(fields);
       for (const role of ["read", "write"] as const) {
         const isAllowed = (scopes: Identity["scopes"]) =>
-          new AccessPolicy().refusalOf({ name: "app", role, scopes }, request, true) === undefined;
+          new AccessPolicy().authorize({ name: "app", role, scopes }, request, true) === undefined;
         const hasRole = name in READS || (role === "write" && name !== "advanceVersion");
         assertEquals(isAllowed("everywhere"), hasRole);
         assertEquals(
-          isAllowed(scopes.map(({ space, prefix }) => ({ space, prefix: hex(prefix) }))),
+          isAllowed(scopes.map(({ database, prefix }) => ({ database, prefix: hex(prefix) }))),
           hasRole && fields.isInScope,
         );
       }

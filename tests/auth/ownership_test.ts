@@ -13,7 +13,7 @@ import { type Principal, Sessions, type WriteResult, writeSession } from "../../
 import { readSessions, sessionPages } from "../../src/state_machine/snapshot_pages.ts";
 import fc from "../../tools/fast_check.ts";
 import { bytes, clientId } from "../kv/commands.ts";
-import { atomic, commandOf, mutation, resultIn } from "../kv/store_commands.ts";
+import { atomic, decodeResult, encodeStoreCommand, mutation } from "../kv/store_commands.ts";
 
 const SHOP = { name: "shop", isAdmin: false };
 const GUEST = { name: "güest", isAdmin: false };
@@ -24,7 +24,7 @@ const LEASE_STEP = fc.record({
   action: fc.constantFrom(
     "grantLease",
     "renewLease",
-    "endLease",
+    "revokeLease",
     "set",
     "sum",
     "min",
@@ -40,18 +40,18 @@ class LeaseModel {
   /** The lease of each key that a step tried to write; 0 if the write was rejected. */
   readonly keys = new Map<string, number>();
 
-  /** Returns the step's command and the expected `refusal` of its result. */
+  /** Returns the step's command and the expected `rejection` of its result. */
   step({ principal, action, target }: LeaseStep, index: number): [Uint8Array, string] {
     const lease = [...this.owners.keys()][target % this.owners.size];
     if (action === "grantLease" || lease === undefined) {
       this.owners.set(index, principal?.name);
-      return [commandOf("grantLease", { ttlMs: 1_000 }), "none"];
+      return [encodeStoreCommand("grantLease", { ttlMs: 1_000 }), "none"];
     }
     const isOwner = this.owners.get(lease) === principal?.name;
-    if (action === "renewLease" || action === "endLease") {
+    if (action === "renewLease" || action === "revokeLease") {
       const isAllowed = isOwner || principal?.isAdmin !== false;
-      if (isAllowed && action === "endLease") this.owners.delete(lease);
-      return [commandOf(action, { lease }), isAllowed ? "none" : "notLeaseOwner"];
+      if (isAllowed && action === "revokeLease") this.owners.delete(lease);
+      return [encodeStoreCommand(action, { lease }), isAllowed ? "none" : "notLeaseOwner"];
     }
     if (action !== "setVersionstamped") this.keys.set(`k${index}`, isOwner ? lease : 0);
     const leased = mutation(action, `k${index}`, new Uint8Array(8), { lease, encoding: "u64" });
@@ -73,7 +73,7 @@ Deno.test("only the owner attaches keys to a lease, and only the owner or an adm
         const writer = batch.begin();
         writeSession(
           writer,
-          { clientId: clientId(1), sequence: index + at, answeredUpTo: 0 },
+          { clientId: clientId(1), sequence: index + at, acknowledgedUpTo: 0 },
           step.principal,
         );
         writer.raw(command);
@@ -82,7 +82,7 @@ Deno.test("only the owner attaches keys to a lease, and only the owner or an adm
       });
       const actual: unknown[] = [];
       store.apply({ index, term: 1, kind: "command", ...batch.take(new ByteArena()) }, (_, result) => {
-        actual.push(result?.kind === "done" && resultIn(result.result).refusal);
+        actual.push(result?.kind === "done" && decodeResult(result.result).rejection);
       });
       assertEquals(actual, expected);
       if (restores) store.restore([...store.snapshotPages()]);
@@ -107,7 +107,7 @@ function apply(
   { principal, client, sequence, resultBytes }: Write,
   index: number,
 ): WriteResult {
-  const write = { principal, clientId: clientId(client), sequence, answeredUpTo: 0, digest: 1 };
+  const write = { principal, clientId: clientId(client), sequence, acknowledgedUpTo: 0, digest: 1 };
   return sessions.once(
     write,
     () => ({ kind: "done", index, digest: 1, result: new Uint8Array(resultBytes) }),
@@ -135,18 +135,18 @@ for (const limits of [{ maxClients: 6 }, { maxBytes: 6 * 428 }]) {
         const [sessions, restored] = [new Sessions(limits), new Sessions(limits)];
         for (const [index, write] of writes.entries()) {
           const snapshot = (source: Sessions, except?: string) =>
-            [...sessionPages([...source.capture()].filter(([, { owner }]) => owner !== except))].map((page) =>
-              page.toHex()
-            );
+            [...sessionPages([...source.snapshot()].filter(([, { owner }]) => owner !== except))].map((
+              page,
+            ) => page.toHex());
           const owner = write.principal?.name ?? "";
           const before = snapshot(sessions, owner);
           restored.clear();
-          for (const page of sessionPages(sessions.capture())) readSessions(page, restored);
+          for (const page of sessionPages(sessions.snapshot())) readSessions(page, restored);
           apply(sessions, write, index);
           apply(restored, write, index);
           assertEquals(snapshot(sessions, owner), before);
           assertEquals(snapshot(restored), snapshot(sessions));
-          const totalBytes = [...sessions.capture()].reduce((sum, [, { bytes }]) => sum + bytes, 0);
+          const totalBytes = [...sessions.snapshot()].reduce((sum, [, { bytes }]) => sum + bytes, 0);
           assert(sessions.clientCount <= 2 * (limits.maxClients ?? Infinity));
           assert(totalBytes <= 2 * (limits.maxBytes ?? Infinity));
         }
@@ -164,14 +164,14 @@ for (const limits of [{ maxClients: 6 }, { maxBytes: 6 * 428 }]) {
       }
     }
     const count = ({ name }: Principal) =>
-      [...sessions.capture()].filter(([, { owner }]) => owner === name).length;
+      [...sessions.snapshot()].filter(([, { owner }]) => owner === name).length;
     assertEquals([count(GUEST), count(SHOP)], [6, 3]);
   });
 }
 
 Deno.test("the longest command fits into an entry together with the longest identity", () => {
   const writer = new ByteWriter();
-  const session = { clientId: clientId(1), sequence: 2 ** 53 - 1, answeredUpTo: 2 ** 53 - 2 };
+  const session = { clientId: clientId(1), sequence: 2 ** 53 - 1, acknowledgedUpTo: 2 ** 53 - 2 };
   writeSession(writer, session, { name: "n".repeat(MAX_IDENTITY_NAME_BYTES), isAdmin: true });
   assert(writer.length + MAX_COMMAND_BYTES <= MAX_ENTRY_DATA_BYTES);
 });

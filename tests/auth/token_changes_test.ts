@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { createHash } from "node:crypto";
 import { AccessPolicy, type Identity, parseTokenFile, ROLES } from "../../src/auth/mod.ts";
-import { Callers } from "../../src/http/authenticator.ts";
+import { HttpAuthenticator } from "../../src/http/authenticator.ts";
 import fc from "../../tools/fast_check.ts";
 
 const sha256 = (text: string) => new Uint8Array(createHash("sha256").update(text).digest());
@@ -33,7 +33,7 @@ Deno.test("a token file change takes effect immediately and invalidates exactly 
   fc.assert(
     fc.property(initial, fc.array(EDIT, { minLength: 10, maxLength: 30 }), (first, edits) => {
       const policy = new AccessPolicy({ grants: [], sha256 });
-      const http = new Callers(policy);
+      const http = new HttpAuthenticator(policy);
       /** Identities held by open connections, with the file entry that authenticated them. */
       const connected = new Map<Identity, string>();
       const tokens = ["old0", "new0", "old1", "new1"];
@@ -65,7 +65,7 @@ Deno.test("a token file change takes effect immediately and invalidates exactly 
           const text = entries.find((entry) => entry.token === token)?.text;
           check(policy.identify({ token }), text);
           check(
-            http.identityOf({
+            http.authenticate({
               url: "http://node/",
               headers: new Headers({ authorization: `Bearer ${token}` }),
             }, "127.0.0.1"),

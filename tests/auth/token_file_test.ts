@@ -1,5 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { parseTokenFile, tokenText } from "../../src/auth/mod.ts";
+import { formatTokenTable, parseTokenFile } from "../../src/auth/mod.ts";
 import { ConfigError } from "../../src/config/mod.ts";
 import { encodeTupleKey } from "../../src/encodings/mod.ts";
 import { goldenFile } from "../../tools/golden.ts";
@@ -9,12 +9,12 @@ const golden = goldenFile(import.meta, expected);
 
 const HASH = "ab".repeat(32);
 
-Deno.test("a token file says the same after writing as before", () => {
+Deno.test("a token file round-trips", () => {
   const tokenHash = Uint8Array.fromHex(HASH);
   const text = [
-    tokenText({ name: "all", role: "admin", tokenHash, scope: undefined }),
-    tokenText({ name: 'sh"op', role: "write", tokenHash, scope: { prefix: "shop/" } }),
-    tokenText({
+    formatTokenTable({ name: "all", role: "admin", tokenHash, scope: undefined }),
+    formatTokenTable({ name: 'sh"op', role: "write", tokenHash, scope: { prefix: "shop/" } }),
+    formatTokenTable({
       name: "db",
       role: "read",
       tokenHash: undefined,
@@ -26,45 +26,45 @@ Deno.test("a token file says the same after writing as before", () => {
     {
       name: 'sh"op',
       role: "write",
-      scopes: [{ space: "", prefix: new TextEncoder().encode("shop/") }],
+      scopes: [{ database: "", prefix: new TextEncoder().encode("shop/") }],
       tokenHash,
     },
     {
       name: "db",
       role: "read",
-      scopes: [{ space: "db", prefix: encodeTupleKey(["users", 1, true]) }],
+      scopes: [{ database: "db", prefix: encodeTupleKey(["users", 1, true]) }],
       tokenHash: undefined,
     },
   ]);
   assertEquals(parseTokenFile("", "t"), []);
 });
 
-Deno.test("a wrong token file is refused with the place, and without what may be a token", () => {
+Deno.test("token file errors give the location and never echo a possible token", () => {
   const token = (rest: string) => `[[tokens]]\nname = "a"\n${rest}\n`;
-  const messageOf = (text: string) => assertThrows(() => parseTokenFile(text, "t"), ConfigError).message;
-  golden("unknown-role", messageOf(token('role = "root"')));
-  golden("invalid-hash", messageOf(token('role = "read"\nsha256 = "drafty_secret"')));
-  golden("duplicate-name", messageOf(token('role = "read"') + token('role = "write"')));
-  golden("list-prefix", messageOf(token('role = "read"\nscopes = [{ prefix = ["a"] }]')));
-  golden("string-prefix", messageOf(token('role = "read"\nscopes = [{ database = "db", prefix = "a" }]')));
-  golden("scoped-admin", messageOf(token('role = "admin"\nscopes = [{}]')));
+  const errorMessage = (text: string) => assertThrows(() => parseTokenFile(text, "t"), ConfigError).message;
+  golden("unknown-role", errorMessage(token('role = "root"')));
+  golden("invalid-hash", errorMessage(token('role = "read"\nsha256 = "drafty_secret"')));
+  golden("duplicate-name", errorMessage(token('role = "read"') + token('role = "write"')));
+  golden("list-prefix", errorMessage(token('role = "read"\nscopes = [{ prefix = ["a"] }]')));
+  golden("string-prefix", errorMessage(token('role = "read"\nscopes = [{ database = "db", prefix = "a" }]')));
+  golden("scoped-admin", errorMessage(token('role = "admin"\nscopes = [{}]')));
 });
 
-Deno.test("a file that says places for scopes limits its tokens as before", () => {
+Deno.test('"places" is accepted as an alias of "scopes"', () => {
   const head = '[[tokens]]\nname = "shop"\nrole = "write"\n';
   const [older, newer] = ['places = [{ prefix = "shop/" }]\n', 'scopes = [{ prefix = "shop/" }]\n'];
   assertEquals(parseTokenFile(head + older, "t"), parseTokenFile(head + newer, "t"));
   golden("scopes-and-alias", assertThrows(() => parseTokenFile(head + older + newer, "t"), Error).message);
 });
 
-Deno.test("a token without a role is refused with the roles that there are", () => {
+Deno.test("the error for a missing role lists the valid roles", () => {
   const reading = () => parseTokenFile('[[tokens]]\nname = "shop"\n', "t");
   golden("missing-role", assertThrows(reading, ConfigError).message);
 });
 
-Deno.test("a token file that is cut off anywhere allows no more than the whole one", () => {
+Deno.test("a truncated token file never grants more than the complete file", () => {
   const tokenHash = Uint8Array.fromHex(HASH);
-  const text = tokenText({ name: "shop", role: "write", tokenHash, scope: { prefix: "shop/" } });
+  const text = formatTokenTable({ name: "shop", role: "write", tokenHash, scope: { prefix: "shop/" } });
   const [whole] = parseTokenFile(text, "t");
   for (let length = 0; length < text.length; length++) {
     const part = text.slice(0, length);

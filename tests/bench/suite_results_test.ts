@@ -1,13 +1,18 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { type Figure, isMet, type Part } from "../../bench/suite/figures.ts";
-import { fileNameOf, markdownOf, partResultOf, type SuiteResults } from "../../bench/suite/results.ts";
+import { isMet, type Measurement, type Part } from "../../bench/suite/measurements.ts";
+import {
+  formatMarkdown,
+  resultFileName,
+  type SuiteResults,
+  summarizePart,
+} from "../../bench/suite/results.ts";
 
-const PART: Part = { name: "load", says: "puts", run: () => Promise.resolve([]) };
+const PART: Part = { name: "load", description: "puts", run: () => Promise.resolve([]) };
 
-function suiteOf(parts: SuiteResults["parts"]): SuiteResults {
+function createResults(parts: SuiteResults["parts"]): SuiteResults {
   return {
     date: "2026-01-02T03:04:05.000Z",
-    machine: { system: "linux", processor: "a processor", processors: 2, memoryMb: 8_000, deno: "2.9.6" },
+    host: { system: "linux", cpu: "a processor", cores: 2, memoryMb: 8_000, deno: "2.9.6" },
     seconds: 3,
     rounds: 3,
     entries: 1_000_000,
@@ -16,15 +21,15 @@ function suiteOf(parts: SuiteResults["parts"]): SuiteResults {
   };
 }
 
-Deno.test("partResultOf() gives the median of the rounds, and judges it by the goal", () => {
-  const rounds = [5, 1, 3].map((value): Figure[] => [
+Deno.test("summarizePart() compares the median of the rounds with the goal", () => {
+  const rounds = [5, 1, 3].map((value): Measurement[] => [
     { name: "p50", value, unit: "ms", goal: { atMost: 4 } },
     { name: "ratio", value, unit: "×", goal: { atLeast: 4 } },
     { name: "max", value, unit: "ms" },
   ]);
-  assertEquals(partResultOf(PART, rounds, undefined), {
+  assertEquals(summarizePart(PART, rounds, undefined), {
     name: "load",
-    says: "puts",
+    description: "puts",
     results: [
       { name: "p50", unit: "ms", median: 3, runs: [5, 1, 3], goal: { atMost: 4 }, isMet: true },
       { name: "ratio", unit: "×", median: 3, runs: [5, 1, 3], goal: { atLeast: 4 }, isMet: false },
@@ -33,18 +38,18 @@ Deno.test("partResultOf() gives the median of the rounds, and judges it by the g
   });
 });
 
-Deno.test("isMet() takes what could not be measured for a goal that is missed", () => {
+Deno.test("isMet() treats a missing measurement as a missed goal", () => {
   assertEquals([isMet(NaN, { atMost: 1 }), isMet(NaN, undefined)], [false, undefined]);
   assertEquals([isMet(1, { atMost: 1 }), isMet(1, { atLeast: 1 })], [true, true]);
 });
 
-Deno.test("markdownOf() puts things of the same kind into one table, and the goals first", () => {
-  const figures = ["put", "get"].flatMap((work): Figure[] => [
+Deno.test("formatMarkdown() lists goals first and groups workloads with the same metrics", () => {
+  const measurements = ["put", "get"].flatMap((work): Measurement[] => [
     { name: `${work}: throughput`, value: 12_345.6, unit: "/s" },
     { name: `${work}: p50`, value: 1.234, unit: "ms", goal: { atMost: 2 } },
   ]);
-  const alone: Figure = { name: "alone", value: 0.0123, unit: "ms" };
-  const text = markdownOf(suiteOf([partResultOf(PART, [[...figures, alone]], undefined)]));
+  const alone: Measurement = { name: "alone", value: 0.0123, unit: "ms" };
+  const text = formatMarkdown(createResults([summarizePart(PART, [[...measurements, alone]], undefined)]));
   assert(text.indexOf("## Goals") < text.indexOf("## load: puts"));
   assertStringIncludes(
     text,
@@ -54,11 +59,11 @@ Deno.test("markdownOf() puts things of the same kind into one table, and the goa
   assertStringIncludes(text, "| alone | 0.012 ms |  |\n");
 });
 
-Deno.test("markdownOf() says why a part has no figures", () => {
-  const text = markdownOf(suiteOf([partResultOf(PART, [], "skipped: go is not installed")]));
+Deno.test("formatMarkdown() reports why a part was skipped", () => {
+  const text = formatMarkdown(createResults([summarizePart(PART, [], "skipped: go is not installed")]));
   assertStringIncludes(text, "## load: puts\n\n_skipped: go is not installed_\n");
 });
 
-Deno.test("fileNameOf() is a name that sorts by time", () => {
-  assertEquals(fileNameOf(new Date("2026-01-02T03:04:05Z")), "2026-01-02-0304.json");
+Deno.test("resultFileName() sorts chronologically", () => {
+  assertEquals(resultFileName(new Date("2026-01-02T03:04:05Z")), "2026-01-02-0304.json");
 });

@@ -1,5 +1,5 @@
 /**
- * Chromium without a window, where there is one: by DRAFTY_CHROMIUM, or on the PATH.
+ * Runs tests in headless Chromium, found through DRAFTY_CHROMIUM or the PATH.
  *
  * @module
  */
@@ -8,12 +8,12 @@ import type { Browser, BrowserContextOptions, Page } from "playwright-core";
 import { environmentVariable } from "../../src/cli/environment.ts";
 
 const NAMES = ["chromium", "chromium-browser", "google-chrome"];
-/** With this, each scene is kept there as a picture. */
-const PICTURES = environmentVariable("DRAFTY_SCREENSHOTS");
+/** If set, a screenshot of each scene is saved there. */
+const SCREENSHOT_DIRECTORY = environmentVariable("DRAFTY_SCREENSHOTS");
 
-function foundBrowser(): string | undefined {
-  const named = environmentVariable("DRAFTY_CHROMIUM");
-  if (named !== undefined) return named;
+function findBrowser(): string | undefined {
+  const configured = environmentVariable("DRAFTY_CHROMIUM");
+  if (configured !== undefined) return configured;
   const folders = (environmentVariable("PATH") ?? "").split(":");
   return folders.flatMap((folder) => NAMES.map((name) => `${folder}/${name}`)).find((path) => {
     try {
@@ -24,21 +24,21 @@ function foundBrowser(): string | undefined {
   });
 }
 
-const executablePath = foundBrowser();
+const executablePath = findBrowser();
 
-/** Gives the test a browser. Without one it is skipped, and says so. */
+/** Registers a test that needs a browser. It is skipped if none is installed. */
 export function browserTest(name: string, run: (browser: Browser) => Promise<void>): void {
-  const isThere = executablePath !== undefined;
+  const isAvailable = executablePath !== undefined;
   Deno.test({
-    name: isThere
+    name: isAvailable
       ? name
       : `${name} (skipped: needs --allow-all, and chromium on the PATH, or DRAFTY_CHROMIUM)`,
-    ignore: !isThere,
-    // The browser's process keeps pipes that end a moment after it.
+    ignore: !isAvailable,
+    // The browser's pipes close shortly after it exits.
     sanitizeResources: false,
     sanitizeOps: false,
     async fn() {
-      const { chromium } = await import("playwright-core"); // it needs permissions even to load
+      const { chromium } = await import("playwright-core"); // importing it requires permissions
       const args = ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"];
       const browser = await chromium.launch({ args, ...(executablePath && { executablePath }) });
       try {
@@ -50,7 +50,7 @@ export function browserTest(name: string, run: (browser: Browser) => Promise<voi
   });
 }
 
-/** A page that must not complain. */
+/** Opens a page whose uncaught errors fail the test. */
 export async function openPage(browser: Browser, options: BrowserContextOptions = {}): Promise<Page> {
   const page = await (await browser.newContext(options)).newPage();
   page.setDefaultTimeout(30_000);
@@ -60,10 +60,10 @@ export async function openPage(browser: Browser, options: BrowserContextOptions 
   return page;
 }
 
-/** What axe finds that keeps people out. */
-export async function requireOpenToAll(page: Page, where: string): Promise<void> {
-  const { default: AXE } = await import("axe-core"); // it reads the environment when it loads
-  // It is evaluated from here, as the page itself takes no script from elsewhere.
+/** Asserts that axe finds no accessibility violations. */
+export async function assertAccessible(page: Page, where: string): Promise<void> {
+  const { default: AXE } = await import("axe-core"); // reads the environment on import
+  // The page's content security policy would block a script tag.
   await page.evaluate(AXE.source);
   const found = await page.evaluate(
     "axe.run().then(({ violations }) => violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`))",
@@ -71,8 +71,8 @@ export async function requireOpenToAll(page: Page, where: string): Promise<void>
   assertEquals(found, [], where);
 }
 
-export async function keepPicture(page: Page, name: string): Promise<void> {
-  if (PICTURES === undefined) return;
-  await page.waitForTimeout(1_500); // for messages on their way
-  await page.screenshot({ path: `${PICTURES}/${name}.png`, fullPage: true });
+export async function saveScreenshot(page: Page, name: string): Promise<void> {
+  if (SCREENSHOT_DIRECTORY === undefined) return;
+  await page.waitForTimeout(1_500); // let the message animation start
+  await page.screenshot({ path: `${SCREENSHOT_DIRECTORY}/${name}.png`, fullPage: true });
 }

@@ -1,129 +1,154 @@
 /**
- * What a cluster of three goes through, as pictures for the page: real nodes would take minutes, and a disk.
+ * Canned states of a three-node cluster for the dashboard. Reproducing them with real nodes would take
+ * minutes.
  *
  * @module
  */
-import type { PaceReport, TrafficReport } from "../../packraft/mod.ts";
+import type { RateReport, TrafficReport } from "../../packraft/mod.ts";
 import type { StatusResponse } from "../../src/client/mod.ts";
 import type { NodeReport } from "../../src/diagnostics/explain/cluster_reports.ts";
-import type { Picture } from "../../src/diagnostics/overview/overview.ts";
-import { ASKING, follower, leader, report, UNANSWERED } from "../diagnostics/explain/node_reports.ts";
-import { answer, picture } from "../diagnostics/overview/responses.ts";
+import type { Overview } from "../../src/diagnostics/overview/overview.ts";
+import { follower, leader, NO_VOTE, PRE_CANDIDATE, report } from "../diagnostics/explain/node_reports.ts";
+import { fakeOverview, withFields } from "../diagnostics/overview/fake_overview.ts";
 
 /** A cluster state to display: the nodes' responses at each second. */
 export interface Scene {
   readonly name: string;
-  readonly answers: (second: number) => readonly StatusResponse[];
+  readonly responses: (second: number) => readonly StatusResponse[];
 }
 
 const NOW_MS = Date.UTC(2026, 4, 20, 9, 30);
-const LAST = 48_213;
-const AT_END = { lastLogIndex: LAST, durableIndex: LAST, commitIndex: LAST, lastApplied: LAST };
+const LAST_INDEX = 48_213;
+const CAUGHT_UP = {
+  lastLogIndex: LAST_INDEX,
+  durableIndex: LAST_INDEX,
+  commitIndex: LAST_INDEX,
+  lastApplied: LAST_INDEX,
+};
 
 export const SCENES: readonly Scene[] = [
   {
     name: "healthy",
-    answers: (second) => [
-      seen(leader({ ...AT_END, followers: [upToDate(2), upToDate(3)] }), second, [2, 3]),
-      seen(report(2, AT_END), second, [1]),
-      seen(report(3, AT_END), second, [1]),
+    responses: (second) => [
+      createStatus(leader({ ...CAUGHT_UP, followers: [upToDate(2), upToDate(3)] }), second, [2, 3]),
+      createStatus(report(2, CAUGHT_UP), second, [1]),
+      createStatus(report(3, CAUGHT_UP), second, [1]),
     ],
   },
   {
     name: "election",
-    answers: (second) => [
-      seen(
-        report(2, { ...AT_END, ...ASKING, term: 4, votes: [1, 3].map((id) => ({ id, ...UNANSWERED })) }),
+    responses: (second) => [
+      createStatus(
+        report(2, {
+          ...CAUGHT_UP,
+          ...PRE_CANDIDATE,
+          term: 4,
+          votes: [1, 3].map((id) => ({ id, ...NO_VOTE })),
+        }),
         second,
         [3],
       ),
-      seen(report(3, { ...AT_END, leader: 0, roleReason: "node 2 is in term 4", term: 4 }), second, [2]),
+      createStatus(
+        report(3, { ...CAUGHT_UP, leader: 0, roleReason: "node 2 is in term 4", term: 4 }),
+        second,
+        [2],
+      ),
     ],
   },
   {
     name: "lagging",
-    answers: (second) => {
+    responses: (second) => {
       const behind = { lastLogIndex: 40_000, durableIndex: 39_900, commitIndex: 39_800, lastApplied: 39_600 };
       return [
-        seen(leader({ ...AT_END, followers: [upToDate(2), follower(3, { matchIndex: 39_900 })] }), second, [
-          2,
-          3,
-        ]),
-        seen(report(2, AT_END), second, [1]),
-        seen(report(3, behind), second, [1], { ageMs: 14_200 }),
+        createStatus(
+          leader({ ...CAUGHT_UP, followers: [upToDate(2), follower(3, { matchIndex: 39_900 })] }),
+          second,
+          [
+            2,
+            3,
+          ],
+        ),
+        createStatus(report(2, CAUGHT_UP), second, [1]),
+        createStatus(report(3, behind), second, [1], { ageMs: 14_200 }),
       ];
     },
   },
   {
     name: "partition",
-    answers: (second) => [
-      seen(
-        leader({ ...AT_END, followers: [upToDate(2), follower(3, { matchIndex: LAST, silentMs: 41_000 })] }),
+    responses: (second) => [
+      createStatus(
+        leader({
+          ...CAUGHT_UP,
+          followers: [upToDate(2), follower(3, { matchIndex: LAST_INDEX, sinceContactMs: 41_000 })],
+        }),
         second,
         [2],
       ),
-      seen(report(2, AT_END), second, [1]),
-      seen(
-        report(3, { ...AT_END, ...ASKING, votes: [1, 2].map((id) => ({ id, ...UNANSWERED })) }),
+      createStatus(report(2, CAUGHT_UP), second, [1]),
+      createStatus(
+        report(3, { ...CAUGHT_UP, ...PRE_CANDIDATE, votes: [1, 2].map((id) => ({ id, ...NO_VOTE })) }),
         second,
         [],
-        { ageMs: 41_000, traffic: [1, 2].map((id) => ({ ...trafficTo(id, 0), silentMs: 41_000 })) },
+        { ageMs: 41_000, traffic: [1, 2].map((id) => ({ ...trafficTo(id, 0), sinceContactMs: 41_000 })) },
       ),
     ],
   },
   {
     name: "full-disk",
-    answers: (second) => [
-      seen(leader({ ...AT_END, writeObstacle: "noSpace", followers: [upToDate(2), upToDate(3)] }), second, [
-        2,
-        3,
-      ]),
-      seen(report(2, AT_END), second, [1]),
-      seen(report(3, AT_END), second, [1]),
+    responses: (second) => [
+      createStatus(
+        leader({ ...CAUGHT_UP, writeBlock: "noSpace", followers: [upToDate(2), upToDate(3)] }),
+        second,
+        [
+          2,
+          3,
+        ],
+      ),
+      createStatus(report(2, CAUGHT_UP), second, [1]),
+      createStatus(report(3, CAUGHT_UP), second, [1]),
     ],
   },
 ];
 
 function upToDate(id: number) {
-  return follower(id, { matchIndex: LAST });
+  return follower(id, { matchIndex: LAST_INDEX });
 }
 
-/** The picture after so many seconds. */
-export function pictureOf({ answers }: Scene, second: number): Picture {
-  return picture(answers(second), { atMs: second * 1_000, wallMs: NOW_MS + second * 1_000 });
+export function createOverview({ responses }: Scene, second: number): Overview {
+  return fakeOverview(responses(second), { atMs: second * 1_000, wallMs: NOW_MS + second * 1_000 });
 }
 
-function seen(
+function createStatus(
   report: NodeReport,
   second: number,
-  talksTo: readonly number[],
-  sight: Partial<StatusResponse> = {},
+  peers: readonly number[],
+  overrides: Partial<StatusResponse> = {},
 ): StatusResponse {
   const isLeader = report.role === "leader";
-  return answer(report, {
+  return withFields(report, {
     snapshotIndex: 30_000,
     firstLogIndex: 29_000,
-    traffic: talksTo.map((id) => trafficTo(id, second, report.leader === 0)),
-    paces: report.node === 2 ? paces() : [],
+    traffic: peers.map((id) => trafficTo(id, second, report.leader === 0)),
+    rates: report.node === 2 ? createRates() : [],
     events: isLeader ? EVENTS : [],
-    ...sight,
+    ...overrides,
   });
 }
 
 function trafficTo(id: number, second: number, isElection = false): TrafficReport {
   const count = second * 9;
   const [entries, elections] = isElection ? [0, count] : [count, 0];
-  return { id, heartbeats: second * 2, entries, elections, snapshots: 0, others: 0, silentMs: 20 };
+  return { id, heartbeats: second * 2, entries, elections, snapshots: 0, others: 0, sinceContactMs: 20 };
 }
 
-/** Two waves of load, and a gap between them. */
-function paces(): PaceReport[] {
+/** An oscillating load with one short gap. */
+function createRates(): RateReport[] {
   return Array.from({ length: 120 }, (_, at) => {
     const load = at > 66 && at < 70 ? 0 : 700 + 380 * Math.sin(at / 9) + 60 * Math.sin(at * 2.3);
     const writes = Math.round(load * 5);
     return {
       wallMs: NOW_MS - (119 - at) * 5_000,
-      lastedMs: 5_000,
+      durationMs: 5_000,
       reads: writes * 4,
       writes,
       readP50Us: 420,
@@ -138,21 +163,26 @@ const EVENTS = [
   {
     wallMs: NOW_MS - 900_000,
     kind: "configuration",
-    text: "counts nodes 1, 2 and 3 as voters, since entry 2",
+    text: "voters are nodes 1, 2 and 3 as of entry 2",
     leaderlessMs: 0,
   },
   {
     wallMs: NOW_MS - 255_300,
-    kind: "stands",
-    text: "hears from no leader, and asks whether it should stand for election",
+    kind: "campaigning",
+    text: "election timeout; starting a pre-vote",
     leaderlessMs: 0,
   },
-  { wallMs: NOW_MS - 255_200, kind: "stands", text: "stands for election in term 3", leaderlessMs: 0 },
-  { wallMs: NOW_MS - 255_150, kind: "elected", text: "leads term 3: 2 of 3 votes", leaderlessMs: 231 },
+  { wallMs: NOW_MS - 255_200, kind: "campaigning", text: "became candidate in term 3", leaderlessMs: 0 },
+  {
+    wallMs: NOW_MS - 255_150,
+    kind: "elected",
+    text: "became leader in term 3: 2 of 3 votes",
+    leaderlessMs: 231,
+  },
   {
     wallMs: NOW_MS - 80_000,
     kind: "snapshotTaken",
-    text: "has taken a snapshot of the state after entry 30000, 2134998 B",
+    text: "saved a snapshot at entry 30000, 2134998 B",
     leaderlessMs: 0,
   },
 ];

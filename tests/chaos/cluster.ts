@@ -12,40 +12,39 @@ import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { eventually } from "./waiting.ts";
 
 const HOST = "127.0.0.1";
-const STATUS_LIMIT_MS = 1_000;
-/** How long a cluster may take to elect, or to catch up, on a machine that is busy with other things. */
-const SETTLE_LIMIT_MS = 30_000;
+const STATUS_TIMEOUT_MS = 1_000;
+/** Timeout for an election or a catch-up. Allows for a loaded host. */
+const SETTLE_TIMEOUT_MS = 30_000;
 
 export interface TestClusterOptions {
-  /** By default 3. */
+  /** Default: 3. */
   readonly nodeCount?: number;
-  /** Whether what nodes tell each other passes through {@linkcode Link}s. By default not. */
+  /** Routes peer traffic through {@linkcode Link} proxies. Default: false. */
   readonly hasLinks?: boolean;
   readonly clusterId?: string;
-  /** Whether the nodes are databases for clients of Deno KV. By default not. */
+  /** Enables the HTTP port. Default: false. */
   readonly hasHttp?: boolean;
-  /** Small files, and snapshots as often as that; by default as users have it. */
+  /** Overrides the production segment size and snapshot threshold. */
   readonly storage?: { readonly segmentBytes: number; readonly snapshotAfterBytes: number };
 }
 
 export type NodeStatus = ClientResponseOf<"StatusResponse">;
 
-/** What `withCluster` hands to a test, and `main.ts` keeps for many rounds. */
 export class TestCluster implements AsyncDisposable {
   readonly directory: string;
   readonly clusterId: string;
-  /** Where the nodes of the beginning really listen. */
+  /** The initial members, with their real (not proxied) addresses. */
   readonly config: ClusterConfig;
   readonly links: readonly Link[];
-  /** Processes that ended though nobody asked them to. Whoever uses a cluster must see that there are none. */
-  readonly surprises: string[] = [];
-  /** How often a node was asked at its console to take another role. */
-  wishes = 0;
+  /** One message per unexpected process exit. Callers must check that this is empty. */
+  readonly unexpectedExits: string[] = [];
+  /** Number of `new-state` console commands delivered. */
+  roleRequests = 0;
 
   readonly #storage: TestClusterOptions["storage"];
   #nodes: readonly NodeProcess[];
 
-  /** Prepares a cluster; no node runs yet. */
+  /** Configures the cluster without starting any node. */
   constructor(options: TestClusterOptions = {}) {
     const { nodeCount = 3, hasLinks = false, hasHttp = false, clusterId = "chaos", storage } = options;
     this.clusterId = clusterId;
@@ -59,13 +58,16 @@ export class TestCluster implements AsyncDisposable {
     this.config = parseClusterConfig(clusterToml(clusterId, addresses, storage), "cluster.toml");
     this.links = hasLinks ? linksBetween(addresses) : [];
     this.#nodes = addresses.map((address) => {
-      const configPath = this.writeConfig(`node-${address.id}.toml`, this.#seenBy(address.id, addresses));
-      return this.#processOf(address, configPath, []);
+      const configPath = this.writeConfig(
+        `node-${address.id}.toml`,
+        this.#addressesSeenBy(address.id, addresses),
+      );
+      return this.#createProcess(address, configPath, []);
     });
     addEventListener("unload", this.#killAllNow);
   }
 
-  /** A cluster whose nodes all run. */
+  /** Creates a cluster and starts all its nodes. */
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
     const cluster = new TestCluster(options);
     try {
@@ -77,7 +79,7 @@ export class TestCluster implements AsyncDisposable {
     }
   }
 
-  /** All that belong to it now: those of the beginning, and what was added and taken out since. */
+  /** The current nodes, reflecting later additions and removals. */
   get nodes(): readonly NodeProcess[] {
     return this.#nodes;
   }
@@ -93,11 +95,11 @@ export class TestCluster implements AsyncDisposable {
 
   node(id: number): NodeProcess {
     const node = this.nodes.find((node) => node.id === id);
-    if (node === undefined) throw new RangeError(`there is no node ${id}`);
+    if (node === undefined) throw new RangeError(`unknown node ${id}`);
     return node;
   }
 
-  /** Where nobody listens, and no node of this cluster either, should it be down. */
+  /** Allocates free ports, avoiding those of nodes that are currently down. */
   freshAddress(id: number): NodeAddress {
     const taken = new Set(this.nodes.flatMap(({ address }) => [address.peerPort, address.clientPort]));
     for (;;) {
@@ -108,41 +110,38 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * A node that is started with `args` (`--join`, `--listen`), beside the others or in the place of the one with its id,
-   * which must not run. Its configuration file is the one of the beginning. It does not run yet.
+   * Adds a node with extra `args` (`--join`, `--listen`), replacing any stopped node with the same id. It
+   * uses the initial configuration file and is not started.
    */
-  nodeAt(address: NodeAddress, args: readonly string[]): NodeProcess {
+  addNode(address: NodeAddress, args: readonly string[]): NodeProcess {
     const { id } = address;
     if (this.#nodes.some((node) => node.id === id && node.isRunning)) {
-      throw new Error(`node ${id} runs; end it before another is put in its place`);
+      throw new Error(`node ${id} is running; stop it before replacing it`);
     }
-    const configPath = this.writeConfig(`node-${id}.toml`, this.#seenBy(id, this.config.nodes));
-    const added = this.#processOf(address, configPath, args);
+    const configPath = this.writeConfig(`node-${id}.toml`, this.#addressesSeenBy(id, this.config.nodes));
+    const added = this.#createProcess(address, configPath, args);
     this.#nodes = [...this.#nodes.filter((node) => node.id !== id), added].sort((a, b) => a.id - b.id);
     return added;
   }
 
-  /**
-   * One more process of a node, on ports of its own, that keeps its data in `dataDirectory`. Whoever starts it sees to
-   * its end.
-   */
-  beside(id: number, dataDirectory: string): NodeProcess {
+  /** Creates a second process for node `id` on different ports. The caller must start and stop it. */
+  duplicateNode(id: number, dataDirectory: string): NodeProcess {
     const address = this.freshAddress(id);
     const others = this.config.nodes.filter((node) => node.id !== id);
-    const config = this.writeConfig(`beside-${id}.toml`, [...others, address].sort((a, b) => a.id - b.id));
+    const config = this.writeConfig(`duplicate-${id}.toml`, [...others, address].sort((a, b) => a.id - b.id));
     const args = ["--node", `${id}`, "--config", config, "--data", dataDirectory];
-    return new NodeProcess(address, args, (sentence) => this.surprises.push(sentence));
+    return new NodeProcess(address, args, (message) => this.unexpectedExits.push(message));
   }
 
-  /** It is no member any more, and has ended: nobody waits for it from now on. */
-  takeOut(id: number): void {
-    if (this.node(id).isRunning) throw new Error(`node ${id} runs; end it before it is taken out`);
+  /** Stops tracking a node that has been removed from the cluster and has exited. */
+  removeNode(id: number): void {
+    if (this.node(id).isRunning) throw new Error(`node ${id} is running; stop it before removing it`);
     this.#nodes = this.#nodes.filter((node) => node.id !== id);
   }
 
   link(from: number, to: number): Link {
     const link = this.links.find((link) => link.from === from && link.to === to);
-    if (link === undefined) throw new RangeError(`there is no link from node ${from} to node ${to}`);
+    if (link === undefined) throw new RangeError(`no link from node ${from} to node ${to}`);
     return link;
   }
 
@@ -153,32 +152,32 @@ export class TestCluster implements AsyncDisposable {
     return path;
   }
 
-  /** A client of the cluster; the caller closes it. */
+  /** Creates a client. The caller must close it. */
   client(options: Partial<ClientOptions> = {}): RpcClient {
     return new RpcClient({ servers: this.servers, timeoutMs: 15_000, ...options });
   }
 
-  /** Starts all nodes that do not run. */
+  /** Starts every node that is not running. */
   async startAll(): Promise<void> {
     await Promise.all(this.nodes.filter((node) => !node.isRunning).map((node) => node.start()));
   }
 
-  /** `kill -9` for all at once. */
+  /** Sends SIGKILL to all nodes simultaneously. */
   async killAll(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.kill()));
   }
 
-  /** Stops all nodes that run. Resolves to their exit codes. */
+  /** Sends SIGTERM to all running nodes and returns their exit codes. */
   async terminateAll(): Promise<number[]> {
     return await Promise.all(this.nodes.filter((node) => node.isRunning).map((node) => node.terminate()));
   }
 
-  /** What a node says of itself; undefined if it does not answer. */
+  /** Returns undefined if the node does not respond. */
   async status(id: number): Promise<NodeStatus | undefined> {
     const { host, clientPort } = this.node(id).address;
     using client = new RpcClient({
       servers: [{ host, port: clientPort }],
-      timeoutMs: STATUS_LIMIT_MS,
+      timeoutMs: STATUS_TIMEOUT_MS,
       oneShot: true,
     });
     try {
@@ -188,22 +187,22 @@ export class TestCluster implements AsyncDisposable {
     }
   }
 
-  /** What the nodes that can answer say of themselves. */
+  /** Returns the status of every node that responds. */
   async statuses(): Promise<NodeStatus[]> {
-    const able = this.nodes.filter((node) => node.isRunning && !node.isPaused);
-    const statuses = await Promise.all(able.map((node) => this.status(node.id)));
+    const responsive = this.nodes.filter((node) => node.isRunning && !node.isPaused);
+    const statuses = await Promise.all(responsive.map((node) => this.status(node.id)));
     return statuses.filter((status) => status !== undefined);
   }
 
-  /** The node that says that it leads; of several the one of the newest term. */
+  /** Returns the node that reports itself leader in the highest term. */
   async leader(): Promise<number | undefined> {
     const leaders = (await this.statuses()).filter(({ role }) => role === "leader");
     return leaders.sort((a, b) => b.term - a.term)[0]?.node;
   }
 
-  /** A leader that a majority of the nodes knows as theirs. */
-  async waitForLeader(limitMs = SETTLE_LIMIT_MS): Promise<number> {
-    return await eventually("a leader that a majority knows", limitMs, async () => {
+  /** Waits until a majority agrees on the leader. */
+  async waitForLeader(timeoutMs = SETTLE_TIMEOUT_MS): Promise<number> {
+    return await eventually("a majority to agree on a leader", timeoutMs, async () => {
       const statuses = await this.statuses();
       const leader = statuses.find(({ role, node, term }) =>
         role === "leader" &&
@@ -214,9 +213,9 @@ export class TestCluster implements AsyncDisposable {
     });
   }
 
-  /** Waits until all nodes have applied the same, and all that they have. Resolves to that index. */
-  async waitForEqualApplied(limitMs = SETTLE_LIMIT_MS): Promise<number> {
-    return await eventually("all nodes to have applied the same index", limitMs, async () => {
+  /** Waits until all nodes have applied their entire log, up to the same index, and returns that index. */
+  async waitForEqualApplied(timeoutMs = SETTLE_TIMEOUT_MS): Promise<number> {
+    return await eventually("all nodes to have applied the same index", timeoutMs, async () => {
       const statuses = await this.statuses();
       const [first] = statuses;
       const isEqual = first !== undefined && statuses.length === this.nodes.length &&
@@ -229,20 +228,19 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** Waits until a node knows the leader and has applied what was committed when this was called. */
-  async waitUntilFollows(id: number, limitMs = SETTLE_LIMIT_MS): Promise<void> {
+  async waitUntilFollows(id: number, timeoutMs = SETTLE_TIMEOUT_MS): Promise<void> {
     const goal = Math.max(0, ...(await this.statuses()).map(({ commitIndex }) => commitIndex));
-    await eventually(`node ${id} to follow, up to entry ${goal}`, limitMs, async () => {
+    await eventually(`node ${id} to catch up to index ${goal}`, timeoutMs, async () => {
       const status = await this.status(id);
       return status !== undefined && status.leader !== 0 && status.lastApplied >= goal;
     });
   }
 
-  /** The last lines of all nodes, for a person who looks for what went wrong. */
+  /** The tail of every node's log, for failure reports. */
   lastLines(): string {
     return this.nodes.map((node) => node.lastLines()).join("\n");
   }
 
-  /** Ends everything, and leaves nothing behind. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.killAll();
     for (const link of this.links) link.close();
@@ -250,13 +248,13 @@ export class TestCluster implements AsyncDisposable {
     await Deno.remove(this.directory, { recursive: true });
   }
 
-  /** For a test program that exits in the middle: its nodes must not go on without it, nor its files stay. */
+  /** Unload handler: leaves no orphaned nodes or files if the test process exits early. */
   readonly #killAllNow = (): void => {
     for (const node of this.nodes) void node.kill();
     Deno.removeSync(this.directory, { recursive: true });
   };
 
-  #processOf(address: NodeAddress, configPath: string, args: readonly string[]): NodeProcess {
+  #createProcess(address: NodeAddress, configPath: string, args: readonly string[]): NodeProcess {
     const allArgs = [
       "--node",
       `${address.id}`,
@@ -266,11 +264,11 @@ export class TestCluster implements AsyncDisposable {
       this.dataDirectory,
       ...args,
     ];
-    return new NodeProcess(address, allArgs, (sentence) => this.surprises.push(sentence));
+    return new NodeProcess(address, allArgs, (message) => this.unexpectedExits.push(message));
   }
 
-  /** The addresses in the configuration of node `id`: its own is real, those of its peers are its links'. */
-  #seenBy(id: number, addresses: readonly NodeAddress[]): NodeAddress[] {
+  /** The addresses for node `id`'s configuration file: its own real address, and a proxy for each peer. */
+  #addressesSeenBy(id: number, addresses: readonly NodeAddress[]): NodeAddress[] {
     return addresses.map((address) => {
       if (address.id === id || this.links.length === 0) return address;
       return { ...address, peerPort: this.link(id, address.id).port };
@@ -278,7 +276,7 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
-/** Runs `use` with a cluster that runs; what the nodes said last is printed if it fails, and nothing is left. */
+/** Runs `use` against a new cluster, then cleans up. Prints the nodes' logs on failure. */
 export async function withCluster(
   options: TestClusterOptions,
   use: (cluster: TestCluster) => Promise<void>,
@@ -286,7 +284,7 @@ export async function withCluster(
   await using cluster = await TestCluster.start(options);
   try {
     await use(cluster);
-    if (cluster.surprises.length > 0) throw new Error(cluster.surprises.join("\n"));
+    if (cluster.unexpectedExits.length > 0) throw new Error(cluster.unexpectedExits.join("\n"));
   } catch (error) {
     console.error(cluster.lastLines());
     throw error;
@@ -302,8 +300,8 @@ function linksBetween(addresses: readonly NodeAddress[]): Link[] {
 }
 
 /**
- * `tools/run_tests.ts` runs all once more with a connection for each message between nodes, so that nothing comes to
- * depend on one that stays open.
+ * `tools/run_tests.ts` repeats the tests in one-shot mode (a connection per peer message), to check that
+ * nothing depends on persistent connections.
  */
 function lingerLine(): string {
   const variable = "DRAFTY_TEST_LINGER_MS";
@@ -312,7 +310,7 @@ function lingerLine(): string {
   return lingerMs === undefined ? "" : `linger_ms = ${lingerMs}\n`;
 }
 
-/** Default timings: what users run is what is tested. */
+/** Keeps the default timeouts, so that tests cover the production settings. */
 function clusterToml(
   clusterId: string,
   nodes: readonly NodeAddress[],

@@ -1,20 +1,21 @@
 /**
- * Takes a lock again and again, and uses what it protects: `contender.ts RESOURCE_URL TTL_MS SERVERS`.
+ * Repeatedly acquires a lock and accesses the resource it protects: `contender.ts RESOURCE_URL TTL_MS
+ * SERVERS`.
  *
- * It uses the resource whether or not it still has the lock, as a request does that was on its way when the lock was lost.
+ * It accesses the resource even after losing the lock, like a request that was already in flight.
  */
 import { connect } from "../../src/client/mod.ts";
 
 const USES = 4;
-const PAUSE_UP_TO_MS = 10;
-/** Longer than the cluster is ever without a leader: then the client goes on by itself. */
+const MAX_THINK_TIME_MS = 10;
+/** Longer than any leaderless period, so that the client's retries always succeed. */
 const TIMEOUT_MS = 60_000;
 
 const [resource = "", ttlMs, servers = ""] = Deno.args;
 await using client = await connect(servers, { timeoutMs: TIMEOUT_MS });
 let known = "";
 for (;;) {
-  const lock = await client.lock("door", { ttlMs: Number(ttlMs) });
+  const lock = await client.lock("resource", { ttlMs: Number(ttlMs) });
   for (let use = 0; use < USES; use++) {
     const query = new URLSearchParams({
       client: `${Deno.pid}`,
@@ -23,7 +24,7 @@ for (;;) {
       isHeld: `${lock.isHeld}`,
     });
     known = await (await fetch(`${resource}?${query}`)).text();
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_UP_TO_MS * Math.random()));
+    await new Promise((resolve) => setTimeout(resolve, MAX_THINK_TIME_MS * Math.random()));
   }
   await lock.release();
 }

@@ -1,5 +1,5 @@
 /**
- * The processes that fight for a lock, and what can be done to them.
+ * Client processes that contend for a lock, and the faults that can be injected into them.
  *
  * @module
  */
@@ -9,20 +9,18 @@ import type { FencedResource } from "./fenced_resource.ts";
 
 const PROGRAM = fileURLToPath(new URL("contender.ts", import.meta.url));
 const TTL_MS = 2_000;
-/** Longer than a lease lasts: others have the lock when the client wakes up. */
+/** Longer than the TTL, so that a paused holder can lose the lock. */
 const MAX_PAUSE_MS = 3 * TTL_MS;
-/** The time in which somebody gets the lock in any case. */
-const GRANT_LIMIT_MS = 60_000;
+const GRANT_TIMEOUT_MS = 60_000;
 
 export class Contenders implements AsyncDisposable {
-  /** Processes that ended though nobody had killed them. */
-  readonly surprises: string[] = [];
+  readonly unexpectedExits: string[] = [];
   readonly #resource: FencedResource;
   readonly #server: Deno.HttpServer<Deno.NetAddr>;
   readonly #servers: string;
   readonly #children = new Map<number, Deno.ChildProcess>();
 
-  /** @param servers addresses of the cluster, with commas between them */
+  /** @param servers comma-separated server addresses */
   constructor(count: number, servers: string, resource: FencedResource) {
     this.#servers = servers;
     this.#resource = resource;
@@ -40,36 +38,36 @@ export class Contenders implements AsyncDisposable {
     for (let started = 0; started < count; started++) this.#start();
   }
 
-  /** What a nemesis can do to them, one at a time. */
+  /** Faults for the nemesis. They must not run concurrently. */
   get faults(): readonly Fault[] {
-    const anybody = () => Promise.resolve([...this.#children.keys()]);
-    // As soon as it has the lock, so that it still has it when it is struck.
+    const allClients = () => Promise.resolve([...this.#children.keys()]);
+    // Wait for the next grant, so that the target still holds the lock when the fault is injected.
     const holder = async (wait: Wait) => {
-      const stopped = wait(GRANT_LIMIT_MS).then(() => undefined);
+      const stopped = wait(GRANT_TIMEOUT_MS).then(() => undefined);
       const pid = await Promise.race([this.#resource.nextGrant(), stopped]);
       return pid === undefined ? [] : [pid];
     };
     return [
-      { name: "kill the holder", weight: 2, choose: holder, strike: this.#replace },
-      { name: "stop the holder", weight: 3, choose: holder, strike: this.#pause },
-      { name: "kill a client", weight: 1, choose: anybody, strike: this.#replace },
-      { name: "stop a client", weight: 1, choose: anybody, strike: this.#pause },
-    ].map(({ name, weight, choose, strike }) => ({
+      { name: "kill the holder", weight: 2, choose: holder, inject: this.#replace },
+      { name: "pause the holder", weight: 3, choose: holder, inject: this.#pause },
+      { name: "kill a client", weight: 1, choose: allClients, inject: this.#replace },
+      { name: "pause a client", weight: 1, choose: allClients, inject: this.#pause },
+    ].map(({ name, weight, choose, inject }) => ({
       name,
       weight,
-      strike: async (_cluster, random, wait) => {
+      inject: async (_cluster, random, wait) => {
         const pids = await choose(wait);
         const pauseMs = random.between(100, MAX_PAUSE_MS);
-        if (pids.length > 0) await strike(random.pick(pids), () => wait(pauseMs));
+        if (pids.length > 0) await inject(random.pick(pids), () => wait(pauseMs));
       },
     }));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     removeEventListener("unload", this.#killAll);
-    const ends = [...this.#children.values()].map(({ status }) => status);
+    const exits = [...this.#children.values()].map(({ status }) => status);
     this.#killAll();
-    await Promise.all(ends);
+    await Promise.all(exits);
     await this.#server.shutdown();
   }
 
@@ -85,7 +83,7 @@ export class Contenders implements AsyncDisposable {
     this.#signal(pid, "SIGCONT");
   };
 
-  /** For a program that exits in the middle, too: they would go on without it. */
+  /** Also runs on unload, so that an early exit leaves no orphans. */
   readonly #killAll = (): void => {
     for (const pid of [...this.#children.keys()]) this.#kill(pid);
   };
@@ -99,7 +97,7 @@ export class Contenders implements AsyncDisposable {
     try {
       this.#children.get(pid)?.kill(signal);
     } catch (error) {
-      // It ended a moment ago, as all do at once when somebody presses Ctrl-C. The others must get theirs.
+      // The process has just exited, for example on Ctrl-C. The remaining ones must still be signalled.
       if (!(error instanceof TypeError) && !(error instanceof Deno.errors.NotFound)) throw error;
     }
   }
@@ -116,7 +114,9 @@ export class Contenders implements AsyncDisposable {
     }).spawn();
     this.#children.set(child.pid, child);
     void child.status.then(({ code }) => {
-      if (this.#children.delete(child.pid)) this.surprises.push(`client ${child.pid} ended with ${code}`);
+      if (this.#children.delete(child.pid)) {
+        this.unexpectedExits.push(`client ${child.pid} exited with code ${code}`);
+      }
     });
   }
 }

@@ -1,6 +1,6 @@
 /**
- * What can be done to a cluster, each fault with its undoing. All of it happens to a real cluster in the real world
- * too; none of it may cost an acknowledged write or a client's trust in what it reads.
+ * Faults that can be injected into a cluster. None of them may lose an acknowledged write or break
+ * linearizability.
  *
  * @module
  */
@@ -10,127 +10,128 @@ import type { TestCluster } from "./cluster.ts";
 import type { LinkState } from "./link.ts";
 import { SystemCallTrace } from "./strace.ts";
 
-/** Sleeps until the fault is to be undone: for its time, or until the nemesis is stopped. */
+/** Sleeps for `ms`, or until the nemesis is stopped. */
 export type Wait = (ms: number) => Promise<void>;
 
 export interface Fault {
   readonly name: string;
-  /** How much more often than a fault of weight 1 it is chosen. */
+  /** Relative probability of being chosen. */
   readonly weight: number;
-  /** Does it, waits, and undoes it. */
-  readonly strike: (cluster: TestCluster, random: Random, wait: Wait) => Promise<void>;
+  /** Injects the fault, waits, then heals it. */
+  readonly inject: (cluster: TestCluster, random: Random, wait: Wait) => Promise<void>;
 }
 
 const MAX_PAUSE_MS = 3_000;
 
-/** Faults of processes; one at a time. */
+/** At most one of these is active at a time. */
 export const PROCESS_FAULTS: readonly Fault[] = [
   {
     name: "kill a node",
     weight: 3,
-    strike: (cluster, random, wait) => killAndRestart(cluster, [anyNode(cluster, random)], random, wait),
+    inject: (cluster, random, wait) => killAndRestart(cluster, [pickNode(cluster, random)], random, wait),
   },
   {
     name: "kill the leader",
     weight: 3,
-    strike: async (cluster, random, wait) =>
-      await killAndRestart(cluster, [await leaderOf(cluster, random)], random, wait),
+    inject: async (cluster, random, wait) =>
+      await killAndRestart(cluster, [await pickLeader(cluster, random)], random, wait),
   },
   {
     name: "kill all",
     weight: 1,
-    strike: (cluster, random, wait) =>
+    inject: (cluster, random, wait) =>
       killAndRestart(cluster, cluster.nodes.map(({ id }) => id), random, wait),
   },
   {
     name: "pause a node",
     weight: 2,
-    strike: (cluster, random, wait) => pause(cluster, anyNode(cluster, random), random, wait),
+    inject: (cluster, random, wait) => pause(cluster, pickNode(cluster, random), random, wait),
   },
   {
     name: "pause the leader",
     weight: 3,
-    strike: async (cluster, random, wait) =>
-      await pause(cluster, await leaderOf(cluster, random), random, wait),
+    inject: async (cluster, random, wait) =>
+      await pause(cluster, await pickLeader(cluster, random), random, wait),
   },
 ];
 
-/** Faults of links; one at a time, beside one of processes. */
+/** At most one of these is active at a time, possibly together with a process fault. */
 export const LINK_FAULTS: readonly Fault[] = [
   {
     name: "cut one way",
     weight: 2,
-    strike: (cluster, random, wait) => disturb([random.pick(cluster.links)], { kind: "cut" }, random, wait),
+    inject: (cluster, random, wait) =>
+      disruptLinks([random.pick(cluster.links)], { kind: "cut" }, random, wait),
   },
   {
     name: "cut both ways",
     weight: 2,
-    strike: (cluster, random, wait) => {
+    inject: (cluster, random, wait) => {
       const link = random.pick(cluster.links);
-      return disturb([link, cluster.link(link.to, link.from)], { kind: "cut" }, random, wait);
+      return disruptLinks([link, cluster.link(link.to, link.from)], { kind: "cut" }, random, wait);
     },
   },
   {
     name: "isolate the leader",
     weight: 3,
-    strike: async (cluster, random, wait) => {
-      const leader = await leaderOf(cluster, random);
+    inject: async (cluster, random, wait) => {
+      const leader = await pickLeader(cluster, random);
       const links = cluster.links.filter(({ from, to }) => from === leader || to === leader);
-      await disturb(links, { kind: "cut" }, random, wait);
+      await disruptLinks(links, { kind: "cut" }, random, wait);
     },
   },
   {
-    name: "deafen the leader",
+    name: "cut links to the leader",
     weight: 1,
-    strike: async (cluster, random, wait) => {
-      const leader = await leaderOf(cluster, random);
-      await disturb(cluster.links.filter(({ to }) => to === leader), { kind: "cut" }, random, wait);
+    inject: async (cluster, random, wait) => {
+      const leader = await pickLeader(cluster, random);
+      await disruptLinks(cluster.links.filter(({ to }) => to === leader), { kind: "cut" }, random, wait);
     },
   },
   {
-    name: "mute the leader",
+    name: "cut links from the leader",
     weight: 1,
-    strike: async (cluster, random, wait) => {
-      const leader = await leaderOf(cluster, random);
-      await disturb(cluster.links.filter(({ from }) => from === leader), { kind: "cut" }, random, wait);
+    inject: async (cluster, random, wait) => {
+      const leader = await pickLeader(cluster, random);
+      await disruptLinks(cluster.links.filter(({ from }) => from === leader), { kind: "cut" }, random, wait);
     },
   },
   {
     name: "half-open links",
     weight: 2,
-    strike: (cluster, random, wait) => {
-      const node = anyNode(cluster, random);
-      return disturb(cluster.links.filter(({ to }) => to === node), { kind: "halfOpen" }, random, wait);
+    inject: (cluster, random, wait) => {
+      const node = pickNode(cluster, random);
+      return disruptLinks(cluster.links.filter(({ to }) => to === node), { kind: "halfOpen" }, random, wait);
     },
   },
   {
     name: "slow links",
     weight: 2,
-    strike: (cluster, random, wait) => {
-      const node = anyNode(cluster, random);
+    inject: (cluster, random, wait) => {
+      const node = pickNode(cluster, random);
       const slow = { kind: "slow", delayMs: random.between(5, 150) } as const;
-      return disturb(cluster.links.filter(({ from }) => from === node), slow, random, wait);
+      return disruptLinks(cluster.links.filter(({ from }) => from === node), slow, random, wait);
     },
   },
 ];
 
-/** Faults of system calls, where strace works; they count as faults of processes. */
+/** These require strace, and are scheduled as process faults. */
 export const SYSTEM_CALL_FAULTS: readonly Fault[] = [
   {
-    name: "fail a sync",
+    name: "fail an fsync",
     weight: 1,
-    strike: (cluster, random, wait) => failDisk(cluster, { call: "fdatasync", error: "EIO" }, random, wait),
+    inject: (cluster, random, wait) => failDisk(cluster, { call: "fdatasync", error: "EIO" }, random, wait),
   },
   {
     name: "fill the disk",
     weight: 1,
-    strike: (cluster, random, wait) => failDisk(cluster, { call: "write", error: "ENOSPC" }, random, wait),
+    inject: (cluster, random, wait) => failDisk(cluster, { call: "write", error: "ENOSPC" }, random, wait),
   },
   {
-    name: "stall syncs",
+    name: "stall fsyncs",
     weight: 1,
-    strike: async (cluster, random, wait) => {
-      const node = await leaderOf(cluster, random);
+    inject: async (cluster, random, wait) => {
+      const node = await pickLeader(cluster, random);
       const delayMs = Math.round(random.between(100, 1_500));
       await using _trace = await SystemCallTrace.attach(cluster, node, { call: "fdatasync", delayMs });
       await wait(random.between(500, MAX_PAUSE_MS));
@@ -140,18 +141,18 @@ export const SYSTEM_CALL_FAULTS: readonly Fault[] = [
 
 const ROLES = ["follower", "candidate", "leader"];
 
-/** What people at the consoles do who want to see something happen. */
+/** Operators requesting random role changes through the console. */
 export const CONSOLE_FAULTS: readonly Fault[] = [
   {
-    name: "wish for other roles",
+    name: "request role changes",
     weight: 1,
-    strike: async (cluster, random, wait) => {
+    inject: async (cluster, random, wait) => {
       for (let left = 1 + random.below(10); left > 0; left--) {
         const { address } = random.pick(cluster.nodes);
         const servers = [{ host: address.host, port: address.clientPort }];
         using client = new RpcClient({ servers, timeoutMs: 100 });
-        // A node that is down has no console.
-        await client.console(`new-state ${random.pick(ROLES)}`).then(() => cluster.wishes++, () => {});
+        // Ignore errors: the node may be down.
+        await client.console(`new-state ${random.pick(ROLES)}`).then(() => cluster.roleRequests++, () => {});
         await wait(random.between(0, 100));
       }
     },
@@ -178,7 +179,7 @@ async function pause(cluster: TestCluster, id: number, random: Random, wait: Wai
   cluster.node(id).resume();
 }
 
-async function disturb(
+async function disruptLinks(
   links: readonly { set(state: LinkState): void; open(): void }[],
   state: LinkState,
   random: Random,
@@ -189,35 +190,37 @@ async function disturb(
   for (const link of links) link.open();
 }
 
-/** The node has to end by itself, with the right exit code; it is then started again. */
+/** Checks that the node exits with `EXIT_IO`, then restarts it. */
 async function failDisk(
   cluster: TestCluster,
   fault: { readonly call: "fdatasync" | "write"; readonly error: "EIO" | "ENOSPC" },
   random: Random,
   wait: Wait,
 ): Promise<void> {
-  const node = cluster.node(await leaderOf(cluster, random));
-  const ended = node.ended();
+  const node = cluster.node(await pickLeader(cluster, random));
+  const exited = node.waitForExit();
   const when = 1 + random.below(50);
   const trace = await SystemCallTrace.attach(cluster, node.id, { ...fault, when });
   let code: number | undefined;
-  void ended.then((endCode) => code = endCode);
-  await Promise.race([ended, wait(3_000)]);
+  void exited.then((exitCode) => code = exitCode);
+  await Promise.race([exited, wait(3_000)]);
   await trace[Symbol.asyncDispose]();
-  // It may have had too little to write to come across the fault.
+  // The node may not have written enough to trigger the fault.
   if (node.isRunning && code === undefined) return await killAndRestart(cluster, [node.id], random, wait);
-  code ??= await ended;
-  if (code !== EXIT_IO) cluster.surprises.push(`node ${node.id} ended with ${code} after ${fault.error}`);
+  code ??= await exited;
+  if (code !== EXIT_IO) {
+    cluster.unexpectedExits.push(`node ${node.id} exited with code ${code} after ${fault.error}`);
+  }
   await wait(random.between(0, 1_000));
   await node.start();
 }
 
-function anyNode(cluster: TestCluster, random: Random): number {
+function pickNode(cluster: TestCluster, random: Random): number {
   return random.pick(cluster.nodes).id;
 }
 
-/** The leader, or any node where none is known. */
-async function leaderOf(cluster: TestCluster, random: Random): Promise<number> {
-  const fallback = anyNode(cluster, random); // drawn in any case: the same draws follow
+/** Returns the leader, or a random node if there is none. */
+async function pickLeader(cluster: TestCluster, random: Random): Promise<number> {
+  const fallback = pickNode(cluster, random); // always drawn, to keep the random sequence stable
   return await cluster.leader() ?? fallback;
 }

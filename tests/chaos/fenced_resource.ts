@@ -1,29 +1,27 @@
 /**
- * What a lock protects: it accepts no smaller token after a greater one. It also judges those who come: nobody may take
- * himself for the holder who has been told that somebody came after him.
+ * A resource that rejects stale fencing tokens and checks mutual exclusion: a client that has seen a newer
+ * token must not consider its own lock held.
  *
- * It goes by what clients knew when they looked at their lock, and not by clocks, so that a process may stand still anywhere
- * without being blamed for it.
+ * The check relies on causality instead of clocks, so pausing a process at any point cannot cause a false
+ * positive.
  *
  * @module
  */
 
-/** A client wants to use the resource. */
-export interface Use {
-  /** The id of its process. */
+export interface ResourceAccess {
+  /** The client's PID. */
   readonly client: number;
   readonly token: string;
-  /** The greatest token that the resource had told it of, or "", when it looked whether it holds the lock. */
+  /** The highest token that the client had received from the resource before it read `lock.isHeld`, or "". */
   readonly known: string;
-  /** What it saw then. */
   readonly isHeld: boolean;
 }
 
 export class FencedResource {
-  /** How many tokens were accepted. */
+  /** Number of distinct tokens accepted. */
   grants = 0;
   readonly violations: string[] = [];
-  readonly #refused = new Set<string>();
+  readonly #rejected = new Set<string>();
   readonly #now: () => number;
   #greatest = "";
   #client = 0;
@@ -35,30 +33,32 @@ export class FencedResource {
     this.#now = now;
   }
 
-  /** Answers with the greatest token that was ever accepted: that of the client, or he is refused. */
-  use({ client, token, known, isHeld }: Use): string {
+  /**
+   * Returns the highest token accepted so far. If that is not the client's token, the access was rejected.
+   */
+  use({ client, token, known, isHeld }: ResourceAccess): string {
     if (isHeld && token < known) {
       this.violations.push(`process ${client} held the lock with ${token}, though ${known} had been granted`);
     }
     if (token === this.#greatest && client !== this.#client) {
       this.violations.push(`processes ${this.#client} and ${client} were both granted ${token}`);
     }
-    if (token < this.#greatest) this.#refused.add(token);
+    if (token < this.#greatest) this.#rejected.add(token);
     else if (token > this.#greatest) this.#accept(token, client);
     return this.#greatest;
   }
 
-  /** How many tokens came after a greater one. */
-  get refusedTokens(): number {
-    return this.#refused.size;
+  /** Number of distinct stale tokens. */
+  get rejectedTokens(): number {
+    return this.#rejected.size;
   }
 
-  /** The longest time from one grant to the next, or till now: so long nobody else could get the lock. */
+  /** The longest interval without a grant, including the current one. */
   get longestGapMs(): number {
     return Math.max(this.#longestGapMs, this.#gapMs());
   }
 
-  /** Resolves to the process that is granted the lock next, as soon as it uses it. */
+  /** Resolves to the PID of the next holder on its first access. */
   nextGrant(): Promise<number> {
     return this.#nextGrant.promise;
   }

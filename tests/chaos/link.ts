@@ -1,22 +1,19 @@
 /**
- * One direction between two nodes, as a TCP proxy: node i's configuration names the proxy's port as node j's, so
- * all that i tells j passes here, and nothing that j tells i does (that has a link of its own). A link can be cut,
- * left half-open or slowed down.
+ * A TCP proxy for one direction between two nodes, which can be cut, left half-open or delayed. Node i's
+ * configuration lists the proxy as node j's peer port; traffic from j to i uses a separate link.
  *
  * @module
  */
 
-/** What a link does with what comes. */
 export type LinkState =
   | { readonly kind: "open" }
-  /** Connections are closed at once: the sender notices. */
+  /** Connections are closed immediately. */
   | { readonly kind: "cut" }
-  /** Connections are accepted and never read: the sender notices when its time or its buffer is used up. */
+  /** Connections are accepted but never read, until the sender times out or fills its buffer. */
   | { readonly kind: "halfOpen" }
   /** Bytes arrive `delayMs` later, in order. */
   | { readonly kind: "slow"; readonly delayMs: number };
 
-/** Where a node really listens. */
 interface Target {
   readonly hostname: string;
   readonly port: number;
@@ -51,19 +48,19 @@ export class Link {
     return this.#state;
   }
 
-  /** Changes what the link does. What is on its way is lost. */
+  /** Changes the state, dropping any data in flight. */
   set(state: LinkState): void {
     this.#state = state;
     this.#closeConnections();
   }
 
-  /** Leads to one or another of these, as a name does that two machines have. */
-  lead(...targets: readonly Target[]): void {
+  /** Spreads connections over `targets`, like a DNS name that resolves to several hosts. */
+  routeTo(...targets: readonly Target[]): void {
     this.#targets = targets;
     this.#closeConnections();
   }
 
-  /** Back to normal. */
+  /** Heals the link. */
   open(): void {
     if (this.#state.kind !== "open") this.set(OPEN);
   }
@@ -94,7 +91,7 @@ export class Link {
     if (state.kind === "halfOpen") return; // until the link changes
     let outgoing: Deno.TcpConn | undefined;
     try {
-      const target = this.#targets[placeWithoutBeat(this.#connectionCount++, this.#targets.length)];
+      const target = this.#targets[aperiodicIndex(this.#connectionCount++, this.#targets.length)];
       if (target === undefined) return;
       outgoing = await Deno.connect(target);
       if (!this.#connections.has(incoming)) return; // the link changed meanwhile
@@ -102,7 +99,7 @@ export class Link {
       outgoing.setNoDelay(true);
       await this.#forward(incoming, outgoing, state.kind === "slow" ? state.delayMs : 0);
     } catch {
-      // One of the two ends has gone, or the link was cut: the other end learns it by the closing.
+      // One side disconnected or the link was cut. Closing propagates that to the other side.
     } finally {
       this.#drop(incoming);
       if (outgoing !== undefined) this.#drop(outgoing);
@@ -130,10 +127,10 @@ export class Link {
 }
 
 /**
- * Each place about as often as the others, and never in a beat. A sender that does two things in turns, each over a connection
- * of its own, would otherwise tell the one always this and the other always that.
+ * Spreads connections evenly but aperiodically. With round robin, a sender that alternates between two
+ * message types, one per connection, would always deliver each type to the same target.
  */
-function placeWithoutBeat(number: number, count: number): number {
+function aperiodicIndex(number: number, count: number): number {
   return Math.floor((number * GOLDEN_RATIO) % 1 * count);
 }
 

@@ -1,5 +1,5 @@
 /**
- * Processes fight for one lock while they and the nodes are killed and stopped.
+ * Client processes contend for one lock while both clients and nodes are killed and paused.
  *
  * @module
  */
@@ -12,51 +12,55 @@ import { eventually, sleep } from "./waiting.ts";
 
 const CLIENTS = 16;
 const PROGRESS_MS = 10_000;
-/** The time in which somebody must get the lock once all is well, on a busy machine. */
-const RECOVERY_LIMIT_MS = 60_000;
+/** A healthy cluster must grant the lock within this time, even on a loaded host. */
+const RECOVERY_TIMEOUT_MS = 60_000;
 
-export interface LockFightOptions {
+export interface LockContentionOptions {
   readonly cluster: TestCluster;
   readonly seed: number;
   readonly durationMs: number;
-  /** Told every few seconds how it goes. */
-  readonly onProgress?: (soFar: LockFightResult) => void;
+  /** Called every few seconds with the results so far. */
+  readonly onProgress?: (soFar: LockContentionResult) => void;
 }
 
-export interface LockFightResult {
+export interface LockContentionResult {
   readonly grants: number;
-  /** Tokens that came after a greater one. */
-  readonly refusedTokens: number;
+  /** Number of stale fencing tokens. */
+  readonly rejectedTokens: number;
   /** The longest time from one grant to the next. */
   readonly longestGapMs: number;
   readonly faults: ReadonlyMap<string, number>;
-  /** What must not be, a sentence each. */
   readonly violations: readonly string[];
 }
 
-/** Ends early when something is wrong. */
-export async function fightForLock(options: LockFightOptions): Promise<LockFightResult> {
+/** Stops early on a violation. */
+export async function runLockContention(options: LockContentionOptions): Promise<LockContentionResult> {
   const { cluster, seed, durationMs, onProgress } = options;
   const resource = new FencedResource();
   const servers = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
   await using contenders = new Contenders(CLIENTS, servers, resource);
   const problems: string[] = [];
-  const isAnybodyServed = () => {
+  const waitForGrant = () => {
     const { grants } = resource;
-    return eventually("somebody to get the lock", RECOVERY_LIMIT_MS, () => resource.grants > grants);
+    return eventually("a client to acquire the lock", RECOVERY_TIMEOUT_MS, () => resource.grants > grants);
   };
-  await isAnybodyServed();
+  await waitForGrant();
   const nemesis = new Nemesis({
     cluster,
     seed,
-    hands: { nodes: PROCESS_FAULTS, clients: contenders.faults },
+    faultGroups: { nodes: PROCESS_FAULTS, clients: contenders.faults },
   });
-  const result = (): LockFightResult => ({
+  const result = (): LockContentionResult => ({
     grants: resource.grants,
-    refusedTokens: resource.refusedTokens,
+    rejectedTokens: resource.rejectedTokens,
     longestGapMs: resource.longestGapMs,
     faults: nemesis.counts,
-    violations: [...resource.violations, ...cluster.surprises, ...contenders.surprises, ...problems],
+    violations: [
+      ...resource.violations,
+      ...cluster.unexpectedExits,
+      ...contenders.unexpectedExits,
+      ...problems,
+    ],
   });
   const endMs = performance.now() + durationMs;
   for (let leftMs = durationMs; leftMs > 0 && result().violations.length === 0;) {
@@ -66,9 +70,9 @@ export async function fightForLock(options: LockFightOptions): Promise<LockFight
   }
   try {
     await nemesis.stop();
-    await isAnybodyServed();
+    await waitForGrant();
   } catch (error) {
-    problems.push(`the healed cluster does not recover: ${error instanceof Error ? error.message : error}`);
+    problems.push(`cluster did not recover after healing: ${error instanceof Error ? error.message : error}`);
   }
   return result();
 }

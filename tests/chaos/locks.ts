@@ -1,43 +1,50 @@
 /**
- * Sixteen processes fight for one lock for as long as wanted, while nodes and whoever holds it are killed and stopped.
+ * Lock soak test: sixteen processes contend for one lock while nodes and lock holders are killed and paused.
  *
- *     deno task chaos:locks --minutes 10 [--seed S] [--nodes 1|3|5|7]
+ * ```sh
+ * deno task chaos:locks --minutes 10 [--seed S] [--nodes 1|3|5|7]
+ * ```
  *
- * Exit codes: 0 no violation, 1 a violation, 2 usage.
+ * Exit codes: 0 success, 1 violation, 2 usage error.
  *
  * @module
  */
 import Table from "cli-table3";
-import { type ChaosSettings, endWithSignals, settingsOf } from "./settings.ts";
+import { type ChaosSettings, exitOnSignals, parseSettings } from "./settings.ts";
 import { TestCluster } from "./cluster.ts";
-import { fightForLock, type LockFightResult } from "./lock_contention.ts";
+import { type LockContentionResult, runLockContention } from "./lock_contention.ts";
 
 async function main({ minutes, seed, nodeCount }: ChaosSettings): Promise<number> {
-  console.log(`a fight for a lock: ${nodeCount} nodes, ${minutes} min, seed ${seed}`);
+  console.log(`lock contention: ${nodeCount} nodes, ${minutes} min, seed ${seed}`);
   const startMs = performance.now();
   await using cluster = await TestCluster.start({ nodeCount });
-  const result = await fightForLock({
+  const result = await runLockContention({
     cluster,
     seed,
     durationMs: minutes * 60_000,
     onProgress: (soFar) => console.log(progressLine(soFar, performance.now() - startMs)),
   });
-  console.log(summaryOf(result));
+  console.log(formatSummary(result));
   if (result.violations.length === 0) return 0;
   console.error(`VIOLATION with seed ${seed}:\n${result.violations.join("\n")}\n${cluster.lastLines()}`);
   return 1;
 }
 
-function progressLine({ grants, refusedTokens, longestGapMs, faults }: LockFightResult, ms: number): string {
+function progressLine(
+  { grants, rejectedTokens, longestGapMs, faults }: LockContentionResult,
+  ms: number,
+): string {
   const faultCount = [...faults.values()].reduce((sum, count) => sum + count, 0);
   return `${(ms / 1_000).toFixed(0)} s: ${grants} grants, ${faultCount} faults, ` +
-    `${refusedTokens} tokens refused, longest gap ${seconds(longestGapMs)}`;
+    `${rejectedTokens} tokens rejected, longest gap ${seconds(longestGapMs)}`;
 }
 
-function summaryOf({ grants, refusedTokens, longestGapMs, faults, violations }: LockFightResult): string {
+function formatSummary(
+  { grants, rejectedTokens, longestGapMs, faults, violations }: LockContentionResult,
+): string {
   const table = new Table({ style: { head: [], border: [] }, colAligns: ["left", "right"] });
-  table.push(["grants", grants], ["tokens refused, for a greater one had come", refusedTokens]);
-  table.push(["longest time from one grant to the next", seconds(longestGapMs)]);
+  table.push(["grants", grants], ["stale fencing tokens rejected", rejectedTokens]);
+  table.push(["longest gap between grants", seconds(longestGapMs)]);
   for (const [name, count] of [...faults].sort(([a], [b]) => a < b ? -1 : 1)) {
     table.push([`fault: ${name}`, count]);
   }
@@ -50,8 +57,8 @@ function seconds(ms: number): string {
 }
 
 if (import.meta.main) {
-  endWithSignals();
-  const settings = settingsOf(Deno.args);
+  exitOnSignals();
+  const settings = parseSettings(Deno.args);
   if (settings === undefined) {
     console.error("usage: locks.ts --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7]");
   }

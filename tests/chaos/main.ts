@@ -1,38 +1,39 @@
 /**
- * Chaos for as long as wanted: rounds of clients and faults on a cluster of real processes, each judged. After some
- * rounds the cluster is stopped, its logs are compared on disk, and a new one takes its place.
+ * Chaos soak test: runs rounds of client load and faults against real processes and checks each round's
+ * history. Every few rounds it stops the cluster, compares the logs on disk and starts a new cluster.
  *
- *     deno run -A tests/chaos/main.ts --minutes 30 [--seed S] [--nodes 1|3|5|7]
+ * ```sh
+ * deno task chaos --minutes 30 [--seed S] [--nodes 1|3|5|7]
+ * ```
  *
- * Exit codes: 0 no violation, 1 a violation (with the seed and the history in a file), 2 usage.
+ * Exit codes: 0 success, 1 violation (the seed and history are saved to a file), 2 usage error.
  *
  * @module
  */
 import Table from "cli-table3";
 import { TestCluster } from "./cluster.ts";
-import { endCluster, type RoundResult, runRound } from "./round.ts";
-import { type ChaosSettings, endWithSignals, settingsOf } from "./settings.ts";
+import { type RoundResult, runRound, stopAndVerify } from "./round.ts";
+import { type ChaosSettings, exitOnSignals, parseSettings } from "./settings.ts";
 import type { Acknowledged } from "./stored_logs.ts";
 import { straceProblem } from "./strace.ts";
 
 const ROUND_MS = 25_000;
-/** Some minutes: logs grow, and are still compared in a moment. */
+/** A few minutes: long enough for the logs to grow, short enough to compare them quickly. */
 const ROUNDS_PER_CLUSTER = 8;
 const USAGE = "usage: main.ts --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7]";
 
-/** What happened in all rounds. */
 class Totals {
   rounds = 0;
   clusters = 0;
   acknowledged = 0;
   violations = 0;
-  ages = 0;
+  stalenessChecks = 0;
   readonly operations = { ok: 0, unknown: 0, failed: 0 };
   readonly faults = new Map<string, number>();
 
-  add({ operations, ages, faults }: RoundResult): void {
+  add({ operations, stalenessChecks, faults }: RoundResult): void {
     this.rounds++;
-    this.ages += ages;
+    this.stalenessChecks += stalenessChecks;
     this.operations.ok += operations.ok;
     this.operations.unknown += operations.unknown;
     this.operations.failed += operations.failed;
@@ -43,9 +44,9 @@ class Totals {
     const table = new Table({ style: { head: [], border: [] }, colAligns: ["left", "right"] });
     const { ok, unknown, failed } = this.operations;
     table.push(["rounds", this.rounds], ["clusters", this.clusters]);
-    table.push(["operations ok", ok], ["operations of unknown outcome", unknown]);
-    table.push(["operations that did nothing", failed]);
-    table.push(["ages that nodes told of their state", this.ages]);
+    table.push(["operations ok", ok], ["operations with unknown outcome", unknown]);
+    table.push(["operations failed without effect", failed]);
+    table.push(["staleness bounds checked", this.stalenessChecks]);
     table.push(["acknowledged writes found in every log", this.acknowledged]);
     for (const [name, count] of [...this.faults].sort(([a], [b]) => a < b ? -1 : 1)) {
       table.push([`fault: ${name}`, count]);
@@ -56,15 +57,15 @@ class Totals {
 }
 
 async function main(): Promise<number> {
-  const settings = settingsOf(Deno.args);
+  const settings = parseSettings(Deno.args);
   if (settings === undefined) {
     console.error(USAGE);
     return 2;
   }
   const problem = await straceProblem();
-  const withFaults = problem === undefined ? "" : ` (no faults of system calls: ${problem})`;
+  const straceNote = problem === undefined ? "" : ` (system call faults disabled: ${problem})`;
   console.log(
-    `chaos: ${settings.nodeCount} nodes, ${settings.minutes} min, seed ${settings.seed}${withFaults}`,
+    `chaos: ${settings.nodeCount} nodes, ${settings.minutes} min, seed ${settings.seed}${straceNote}`,
   );
   const totals = new Totals();
   const endMs = performance.now() + settings.minutes * 60_000;
@@ -75,7 +76,7 @@ async function main(): Promise<number> {
   return totals.violations === 0 ? 0 : 1;
 }
 
-/** The life of one cluster. Ends early when something is wrong: what follows would only hide it. */
+/** Runs rounds on a new cluster. Stops at the first violation, which later rounds would obscure. */
 async function runCluster(
   { seed, nodeCount }: ChaosSettings,
   totals: Totals,
@@ -99,19 +100,19 @@ async function runCluster(
     console.log(roundLine(totals.rounds, roundSeed, last, performance.now() - startMs));
   }
   if (problems.length === 0) {
-    problems = await endCluster(cluster, acknowledged);
+    problems = await stopAndVerify(cluster, acknowledged);
     totals.acknowledged += acknowledged.length;
   }
   if (problems.length === 0) return;
   totals.violations += problems.length;
-  const seedOfLast = seed + totals.rounds - 1;
-  console.error(`VIOLATION with seed ${seedOfLast}:\n${problems.join("\n")}\n${cluster.lastLines()}`);
-  const path = Deno.makeTempFileSync({ prefix: `drafty-chaos-seed-${seedOfLast}-`, suffix: ".json" });
+  const lastSeed = seed + totals.rounds - 1;
+  console.error(`VIOLATION with seed ${lastSeed}:\n${problems.join("\n")}\n${cluster.lastLines()}`);
+  const path = Deno.makeTempFileSync({ prefix: `drafty-chaos-seed-${lastSeed}-`, suffix: ".json" });
   Deno.writeTextFileSync(
     path,
-    JSON.stringify({ seed: seedOfLast, nodeCount, problems, history: last?.history }),
+    JSON.stringify({ seed: lastSeed, nodeCount, problems, history: last?.history }),
   );
-  console.error(`the history of the last round is in ${path}`);
+  console.error(`saved the last round's history to ${path}`);
 }
 
 function roundLine(round: number, seed: number, { operations, faults, violations }: RoundResult, ms: number) {
@@ -122,6 +123,6 @@ function roundLine(round: number, seed: number, { operations, faults, violations
 }
 
 if (import.meta.main) {
-  endWithSignals();
+  exitOnSignals();
   Deno.exit(await main());
 }

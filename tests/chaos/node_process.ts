@@ -1,5 +1,5 @@
 /**
- * One node as a process of its own: started, signalled, and listened to.
+ * Runs a node as a child process, signals it and collects its log.
  *
  * @module
  */
@@ -8,11 +8,11 @@ import { formatLogRecord, type LogRecord, parseLogLine } from "../../src/platfor
 import { PROGRAM_PATH } from "./program.ts";
 import { type LogFilter, matchesFilter } from "../node/recorded_log.ts";
 
-/** What a node needs, and no more: a node that wants more must fail here. */
+/** Deliberately minimal, so that tests fail if a node starts to need more. */
 const PERMISSIONS = ["--allow-net", "--allow-read", "--allow-write"];
 const KEPT_LOG_LINES = 2_000;
 const SHOWN_LOG_LINES = 25;
-const START_LIMIT_MS = 30_000;
+const START_TIMEOUT_MS = 30_000;
 
 /** The command that runs drafty with these arguments. A node logs text unless `--log` is given. */
 export function draftyCommand(
@@ -20,9 +20,9 @@ export function draftyCommand(
   program = PROGRAM_PATH,
   permissions = PERMISSIONS,
 ): Deno.Command {
-  const form = args[0] === "--node" && !args.includes("--log") ? ["--log", "text"] : [];
+  const logArgs = args[0] === "--node" && !args.includes("--log") ? ["--log", "text"] : [];
   return new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--no-prompt", ...permissions, program, ...args, ...form],
+    args: ["run", "--quiet", "--no-prompt", ...permissions, program, ...args, ...logArgs],
     stdin: "null",
     stdout: "piped",
     stderr: "piped",
@@ -30,17 +30,16 @@ export function draftyCommand(
   });
 }
 
-/** How a process ended. */
-export interface ProcessEnd {
+export interface ProcessResult {
   readonly code: number;
-  /** What of its output was kept, stdout and stderr together. */
+  /** stdout followed by stderr. */
   readonly output: string;
 }
 
-/** Runs drafty to its end. For a process that must not stay, `limitMs` kills it. */
-export async function runDrafty(args: readonly string[], limitMs = 30_000): Promise<ProcessEnd> {
+/** Runs drafty to completion, killing it after `timeoutMs`. */
+export async function runDrafty(args: readonly string[], timeoutMs = 30_000): Promise<ProcessResult> {
   const child = draftyCommand(args).spawn();
-  const timer = setTimeout(() => child.kill("SIGKILL"), limitMs);
+  const timer = setTimeout(() => child.kill("SIGKILL"), timeoutMs);
   const { code, stdout, stderr } = await child.output();
   clearTimeout(timer);
   const decoder = new TextDecoder();
@@ -55,21 +54,20 @@ interface Running {
 
 export class NodeProcess {
   readonly address: NodeAddress;
-  /** What it runs from its next start on. */
+  /** Takes effect on the next start. */
   program = PROGRAM_PATH;
   permissions = PERMISSIONS;
   readonly #args: readonly string[];
-  readonly #onSurprise: (sentence: string) => void;
+  readonly #onUnexpectedExit: (message: string) => void;
   #running: Running | undefined;
-  #isEndExpected = false;
+  #isExitExpected = false;
   #isPaused = false;
   #log: LogRecord[] = [];
 
-  /** @param onSurprise told when the process ends though nobody asked it to */
-  constructor(address: NodeAddress, args: readonly string[], onSurprise: (sentence: string) => void) {
+  constructor(address: NodeAddress, args: readonly string[], onUnexpectedExit: (message: string) => void) {
     this.address = address;
     this.#args = args;
-    this.#onSurprise = onSurprise;
+    this.#onUnexpectedExit = onUnexpectedExit;
   }
 
   get id(): number {
@@ -85,16 +83,16 @@ export class NodeProcess {
   }
 
   get pid(): number {
-    return this.#required().child.pid;
+    return this.#requireRunning().child.pid;
   }
 
-  /** In MiB, on Linux: VmRSS is what the process has now, VmHWM the most that it ever had. */
+  /** Current (VmRSS) or peak (VmHWM) resident memory in MiB. Linux only. */
   memoryMb(name: "VmRSS" | "VmHWM"): number {
     const status = Deno.readTextFileSync(`/proc/${this.pid}/status`);
     return Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(status)?.[1]) / 1024;
   }
 
-  /** What it said last, over all its lives. */
+  /** Recent log lines, across restarts. */
   get log(): readonly string[] {
     return this.#log.map(formatLogRecord);
   }
@@ -108,32 +106,32 @@ export class NodeProcess {
     return this.logged(filter).length;
   }
 
-  /** The end of the log, for a person who looks for what went wrong. */
+  /** The tail of the log, for failure reports. */
   lastLines(): string {
     const lines = this.log.slice(-SHOWN_LOG_LINES).map((line) => `  ${line}`);
-    return [`node ${this.id} (${this.isRunning ? "running" : "not running"}) said last:`, ...lines].join(
+    return [`log of node ${this.id} (${this.isRunning ? "running" : "not running"}):`, ...lines].join(
       "\n",
     );
   }
 
-  /** Starts the process. Resolves when it listens; rejects when it ends before. */
+  /** Resolves once the node is listening. Rejects if it exits first. */
   async start(): Promise<void> {
-    if (this.#running !== undefined) throw new Error(`node ${this.id} runs already`);
+    if (this.#running !== undefined) throw new Error(`node ${this.id} is already running`);
     const child = draftyCommand([...this.#args, "--log", "json"], this.program, this.permissions).spawn();
     const isReady = Promise.withResolvers<void>();
     const running: Running = {
       child,
       isReady,
       // A node prints its first line on stdout once it is listening.
-      outputs: [this.#keepLog(child.stdout, isReady.resolve), this.#keepLog(child.stderr)],
+      outputs: [this.#collectLog(child.stdout, isReady.resolve), this.#collectLog(child.stderr)],
     };
     this.#running = running;
-    this.#isEndExpected = false;
+    this.#isExitExpected = false;
     this.#isPaused = false;
-    void child.status.then(({ code }) => this.#ended(running, code));
+    void child.status.then(({ code }) => this.#onExit(running, code));
     const timer = setTimeout(() => {
-      isReady.reject(new Error(`node ${this.id} did not listen within ${START_LIMIT_MS} ms`));
-    }, START_LIMIT_MS);
+      isReady.reject(new Error(`node ${this.id} did not listen within ${START_TIMEOUT_MS} ms`));
+    }, START_TIMEOUT_MS);
     try {
       await isReady.promise;
     } finally {
@@ -141,9 +139,9 @@ export class NodeProcess {
     }
   }
 
-  /** Its end is wanted, whatever brings it about. Resolves to the exit code. */
-  async ended(): Promise<number> {
-    this.#isEndExpected = true;
+  /** Marks the next exit as expected, waits for it and returns the exit code. */
+  async waitForExit(): Promise<number> {
+    this.#isExitExpected = true;
     const running = this.#running;
     if (running === undefined) return 0;
     const { code } = await running.child.status;
@@ -151,39 +149,39 @@ export class NodeProcess {
     return code;
   }
 
-  /** `kill -9`. Does nothing where nothing runs. */
+  /** SIGKILL. No-op if not running. */
   async kill(): Promise<void> {
     if (this.#running === undefined) return;
-    this.#isEndExpected = true;
+    this.#isExitExpected = true;
     this.#signal("SIGKILL");
-    await this.ended();
+    await this.waitForExit();
   }
 
   /** SIGTERM. Resolves to the exit code. */
   async terminate(): Promise<number> {
-    this.#required();
-    this.#isEndExpected = true;
+    this.#requireRunning();
+    this.#isExitExpected = true;
     this.resume();
     this.#signal("SIGTERM");
-    return await this.ended();
+    return await this.waitForExit();
   }
 
   /** SIGSTOP. */
   pause(): void {
-    this.#required();
+    this.#requireRunning();
     this.#signal("SIGSTOP");
     this.#isPaused = true;
   }
 
-  /** SIGCONT. Does nothing where nothing is paused. */
+  /** SIGCONT. No-op if not paused. */
   resume(): void {
     if (!this.#isPaused) return;
     this.#isPaused = false;
     this.#signal("SIGCONT");
   }
 
-  #required(): Running {
-    if (this.#running === undefined) throw new Error(`node ${this.id} does not run`);
+  #requireRunning(): Running {
+    if (this.#running === undefined) throw new Error(`node ${this.id} is not running`);
     return this.#running;
   }
 
@@ -191,34 +189,34 @@ export class NodeProcess {
     try {
       this.#running?.child.kill(signal);
     } catch (error) {
-      // It ended by itself a moment ago; whoever waits for it gets to know.
+      // The process has just exited; the exit handler reports that.
       if (!(error instanceof TypeError) && !(error instanceof Deno.errors.NotFound)) throw error;
     }
   }
 
-  #ended(running: Running, code: number): void {
+  #onExit(running: Running, code: number): void {
     if (this.#running === running) this.#running = undefined;
-    running.isReady.reject(new Error(`node ${this.id} ended with ${code} instead of starting`));
-    // Nobody may be waiting any more: the node had started long ago.
+    running.isReady.reject(new Error(`node ${this.id} exited with code ${code} during startup`));
+    // Avoid an unhandled rejection if start() is no longer waiting.
     running.isReady.promise.catch(() => {});
-    if (this.#isEndExpected) return;
-    // A node ends with 0 only when it is told to: not by us, so look for another user of this machine.
-    const hint = code === 0 ? " (a signal from someone else?)" : "";
-    this.#onSurprise(`node ${this.id} ended by itself with exit code ${code}${hint}`);
+    if (this.#isExitExpected) return;
+    // A node exits with 0 only on request, and the test made none.
+    const hint = code === 0 ? " (signalled by another process?)" : "";
+    this.#onUnexpectedExit(`node ${this.id} exited unexpectedly with code ${code}${hint}`);
   }
 
-  async #keepLog(stream: ReadableStream<Uint8Array<ArrayBuffer>>, onOutput?: () => void): Promise<void> {
+  async #collectLog(stream: ReadableStream<Uint8Array<ArrayBuffer>>, onOutput?: () => void): Promise<void> {
     let rest = "";
     for await (const text of stream.pipeThrough(new TextDecoderStream())) {
       const lines = (rest + text).split("\n");
       rest = lines.pop() ?? "";
-      for (const line of lines) this.#take(line);
+      for (const line of lines) this.#appendLine(line);
       onOutput?.();
     }
-    if (rest !== "") this.#take(rest);
+    if (rest !== "") this.#appendLine(rest);
   }
 
-  #take(line: string): void {
+  #appendLine(line: string): void {
     this.#log.push(parseLogLine(line));
     if (this.#log.length > KEPT_LOG_LINES * 2) this.#log = this.#log.slice(-KEPT_LOG_LINES);
   }

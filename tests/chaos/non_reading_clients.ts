@@ -1,22 +1,22 @@
 /**
- * Clients of Deno KV that ask and never read. They speak just enough HTTP/2 for that: a real client would take the
- * answers into its own memory.
+ * KV Connect clients that never read their responses. They use raw HTTP/2 because a real client would buffer
+ * them.
  *
  * @module
  */
 import { concat } from "@std/bytes";
-import { counted, PREFACE, requestFrames } from "./http2_frames.ts";
+import { lengthPrefixed, PREFACE, requestFrames } from "./http2_frames.ts";
 
 const encoder = new TextEncoder();
 
 /** A request to the default database. */
-export interface DeafRequest {
+export interface RawKvRequest {
   readonly call: "snapshot_read" | "watch";
   readonly body: Uint8Array;
 }
 
-/** A read of the first `limit` entries; up to 127. */
-export function listOf(limit: number): DeafRequest {
+/** Reads the first `limit` entries (at most 127). */
+export function listRequest(limit: number): RawKvRequest {
   return {
     call: "snapshot_read",
     body: field(
@@ -26,15 +26,15 @@ export function listOf(limit: number): DeafRequest {
   };
 }
 
-/** A watch of keys that each have one part, a short text. */
-export function watchOf(names: readonly string[]): DeafRequest {
+/** Watches keys that each consist of one short string. */
+export function watchRequest(names: readonly string[]): RawKvRequest {
   return {
     call: "watch",
     body: concat(names.map((name) => field(1, field(1, encoder.encode(`\x02${name}\0`))))),
   };
 }
 
-export class DeafClients implements Disposable {
+export class NonReadingClients implements Disposable {
   readonly #port: number;
   readonly #databaseId: string;
   readonly #connections: Deno.Conn[] = [];
@@ -44,21 +44,24 @@ export class DeafClients implements Disposable {
     this.#databaseId = databaseId;
   }
 
-  /** For the HTTP port of a node on this machine that has no tokens. */
-  static async at(port: number): Promise<DeafClients> {
+  /** `port` is the HTTP port of a local node with authentication disabled. */
+  static async create(port: number): Promise<NonReadingClients> {
     const response = await fetch(`http://127.0.0.1:${port}`, {
       method: "POST",
       headers: { authorization: "Bearer x" },
       body: '{"supportedVersions":[3]}',
     });
-    return new DeafClients(port, (await response.json()).databaseId);
+    return new NonReadingClients(port, (await response.json()).databaseId);
   }
 
-  /** Sends requests on a new connection. A node takes 200 at once. */
-  async connect(requests: readonly DeafRequest[]): Promise<void> {
+  /** Sends requests on a new connection. A node allows 200 concurrent streams. */
+  async connect(requests: readonly RawKvRequest[]): Promise<void> {
     const connection = await Deno.connect({ hostname: "127.0.0.1", port: this.#port });
     this.#connections.push(connection);
-    const bytes = concat([PREFACE, ...requests.map((request, number) => this.framesOf(request, number))]);
+    const bytes = concat([
+      PREFACE,
+      ...requests.map((request, number) => this.encodeRequest(request, number)),
+    ]);
     for (let sent = 0; sent < bytes.length;) sent += await connection.write(bytes.subarray(sent));
   }
 
@@ -66,8 +69,8 @@ export class DeafClients implements Disposable {
     for (const connection of this.#connections.splice(0)) connection.close();
   }
 
-  /** The bytes of the request with this number on its connection. */
-  framesOf({ call, body }: DeafRequest, number: number): Uint8Array {
+  /** Encodes a connection's `number`th request. */
+  encodeRequest({ call, body }: RawKvRequest, number: number): Uint8Array {
     const headers = {
       "authorization": "Bearer x",
       "x-denokv-version": "3",
@@ -77,7 +80,7 @@ export class DeafClients implements Disposable {
   }
 }
 
-/** A field of protobuf that holds bytes. */
+/** Encodes a length-delimited protobuf field. */
 function field(number: number, bytes: Uint8Array): Uint8Array {
-  return concat([Uint8Array.of(number << 3 | 2), counted(bytes)]);
+  return concat([Uint8Array.of(number << 3 | 2), lengthPrefixed(bytes)]);
 }

@@ -1,29 +1,28 @@
 /**
- * The drafty that tests start as a process: its source, or the file that `DRAFTY_TEST_PROGRAM` names.
+ * The entry point that process tests run: `DRAFTY_TEST_PROGRAM` if set, otherwise the source.
  *
- * `deno task test:all` names a bundle for the tests of whole clusters. They start many processes, and a node needs
- * twice as long to start from hundreds of files.
+ * `deno task test:all` points cluster tests at a bundle, which halves a node's startup time.
  *
  * @module
  */
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { environmentVariable } from "../../src/cli/environment.ts";
-import { type CommandLine, commandOf } from "../../src/cli/self.ts";
+import { buildSelfCommand, type CommandLine } from "../../src/cli/self.ts";
 import { shellQuoted } from "../../src/cli/formats/shell_quoting.ts";
 
 export const PROGRAM_PATH = environmentVariable("DRAFTY_TEST_PROGRAM") ??
   fileURLToPath(new URL("../../drafty.ts", import.meta.url));
 
-/** Runs it with the permissions that it gives its own nodes. */
+/** Builds a command line with the permissions that drafty grants its own child processes. */
 export function programCommand(args: readonly string[]): CommandLine {
-  return commandOf(args, {
+  return buildSelfCommand(args, {
     isCompiled: false,
     execPath: Deno.execPath(),
     mainModule: pathToFileURL(PROGRAM_PATH).href,
   });
 }
 
-/** These words as a line for a shell. The path of a checkout may have blanks. */
+/** Quotes and joins shell arguments. The checkout path may contain spaces. */
 export function shellLine(words: readonly string[]): string {
   return words.map(shellQuoted).join(" ");
 }

@@ -1,17 +1,17 @@
 /**
- * Registers tests that start processes. Where a permission or a program is missing the test is ignored, and the
- * reason is printed.
+ * Registers tests that spawn processes. A test is skipped, with a printed reason, if a permission or program
+ * is missing.
  *
  * @module
  */
 import { straceProblem } from "./strace.ts";
 
-const NEEDED = ["run", "net", "read", "write"] as const;
+const REQUIRED_PERMISSIONS = ["run", "net", "read", "write"] as const;
 
-/** Why no processes can be started here, or undefined where they can. */
+/** Why process tests must be skipped, or undefined if they can run. */
 export const processProblem: string | undefined = await missingPermissions();
 
-/** `Deno.test` for a test that needs real processes; `problem` says what is missing, if anything is. */
+/** `Deno.test` for a test that spawns processes. It is skipped if `problem` is set. */
 export function testOnProcesses(
   name: string,
   run: () => Promise<void>,
@@ -21,30 +21,30 @@ export function testOnProcesses(
   Deno.test({ name, ignore: problem !== undefined, fn: run });
 }
 
-/** The same for a test that needs strace too. Resolves when it is known whether that works here. */
+/** Like `testOnProcesses`, but also requires strace. Resolves once the test is registered. */
 export async function testWithStrace(name: string, run: () => Promise<void>): Promise<void> {
-  testOnProcesses(name, run, processProblem ?? await (straceAnswer ??= straceProblem()));
+  testOnProcesses(name, run, processProblem ?? await (straceCheck ??= straceProblem()));
 }
 
-let straceAnswer: Promise<string | undefined> | undefined;
+let straceCheck: Promise<string | undefined> | undefined;
 
 /**
- * A number from the environment: how often or how long a test repeats what is done once in the usual run. Without
- * the permission to look, the usual run it is.
+ * Reads a repeat count or duration from the environment. Returns the default if the variable is unset or not
+ * readable.
  */
-export async function countFromEnvironment(name: string, usual: number): Promise<number> {
+export async function countFromEnvironment(name: string, defaultCount: number): Promise<number> {
   const { state } = await Deno.permissions.query({ name: "env", variable: name });
   const text = state === "granted" ? Deno.env.get(name) : undefined;
-  if (text === undefined) return usual;
+  if (text === undefined) return defaultCount;
   const count = Number(text);
   if (!Number.isSafeInteger(count) || count < 1) {
-    throw new RangeError(`${name}=${text} is not a count; give a whole number from 1`);
+    throw new RangeError(`${name} must be a positive integer, got "${text}"`);
   }
   return count;
 }
 
 async function missingPermissions(): Promise<string | undefined> {
-  const states = await Promise.all(NEEDED.map((name) => Deno.permissions.query({ name })));
-  const missing = NEEDED.filter((_, at) => states[at]?.state !== "granted");
+  const states = await Promise.all(REQUIRED_PERMISSIONS.map((name) => Deno.permissions.query({ name })));
+  const missing = REQUIRED_PERMISSIONS.filter((_, at) => states[at]?.state !== "granted");
   return missing.length === 0 ? undefined : `needs --allow-${missing.join(" --allow-")}`;
 }

@@ -1,6 +1,6 @@
 /**
- * People at the consoles of a loaded cluster want other roles all the time: nothing is lost, and what clients see is one
- * consistent store. `DRAFTY_WISHES` says how often.
+ * Random `new-state` console commands under load must not lose writes or break linearizability.
+ * `DRAFTY_ROLE_REQUESTS` sets their number.
  *
  * @module
  */
@@ -8,22 +8,27 @@ import { assertEquals, assertGreater, assertGreaterOrEqual } from "@std/assert";
 import { TestCluster } from "./cluster.ts";
 import { CONSOLE_FAULTS } from "./faults.ts";
 import { testOnProcesses } from "./registration.ts";
-import { endCluster, runRound } from "./round.ts";
+import { runRound, stopAndVerify } from "./round.ts";
 import type { Acknowledged } from "./stored_logs.ts";
 
-const VARIABLE = "DRAFTY_WISHES";
-const mayAsk = (await Deno.permissions.query({ name: "env", variable: VARIABLE })).state === "granted";
-const WISHES = Number(mayAsk && Deno.env.get(VARIABLE) || 100);
+const VARIABLE = "DRAFTY_ROLE_REQUESTS";
+const canReadEnv = (await Deno.permissions.query({ name: "env", variable: VARIABLE })).state === "granted";
+const ROLE_REQUESTS = Number(canReadEnv && Deno.env.get(VARIABLE) || 100);
 const ROUND_MS = 5_000;
 
-testOnProcesses(`after ${WISHES} wishes for other roles every acknowledged write is there`, async () => {
+testOnProcesses(`no acknowledged write is lost during ${ROLE_REQUESTS} role change requests`, async () => {
   await using cluster = await TestCluster.start();
   const acknowledged: Acknowledged[] = [];
-  // Several hands: each rests now and then.
-  const hands = { one: CONSOLE_FAULTS, two: CONSOLE_FAULTS, three: CONSOLE_FAULTS, four: CONSOLE_FAULTS };
+  // Use several groups, because each one pauses between faults.
+  const faultGroups = {
+    one: CONSOLE_FAULTS,
+    two: CONSOLE_FAULTS,
+    three: CONSOLE_FAULTS,
+    four: CONSOLE_FAULTS,
+  };
   const problems: string[] = [];
-  let answered = 0;
-  for (let round = 1; cluster.wishes < WISHES && problems.length === 0; round++) {
+  let completed = 0;
+  for (let round = 1; cluster.roleRequests < ROLE_REQUESTS && problems.length === 0; round++) {
     const options = {
       cluster,
       seed: round,
@@ -32,16 +37,16 @@ testOnProcesses(`after ${WISHES} wishes for other roles every acknowledged write
       hasStrace: false,
       acknowledged,
     };
-    const { violations, operations } = await runRound({ ...options, hands });
+    const { violations, operations } = await runRound({ ...options, faultGroups });
     problems.push(...violations);
-    answered += operations.ok;
+    completed += operations.ok;
   }
-  problems.push(...await endCluster(cluster, acknowledged));
+  problems.push(...await stopAndVerify(cluster, acknowledged));
   if (problems.length > 0) console.error(cluster.lastLines());
   assertEquals(problems.join("\n"), "");
-  assertGreaterOrEqual(cluster.wishes, WISHES);
-  assertGreater(answered, 50);
+  assertGreaterOrEqual(cluster.roleRequests, ROLE_REQUESTS);
+  assertGreater(completed, 50);
   console.log(
-    `${cluster.wishes} wishes, ${answered} operations answered, ${acknowledged.length} writes in every log`,
+    `${cluster.roleRequests} role requests, ${completed} operations completed, ${acknowledged.length} writes in every log`,
   );
 });

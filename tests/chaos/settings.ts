@@ -1,5 +1,5 @@
 /**
- * What the programs of chaos have in common: their arguments, and their end.
+ * Argument parsing and signal handling shared by the chaos programs.
  *
  * @module
  */
@@ -11,25 +11,26 @@ export interface ChaosSettings {
   readonly nodeCount: number;
 }
 
-/** Undefined where the arguments make no sense. */
-export function settingsOf(args: string[]): ChaosSettings | undefined {
-  let isWrong = false;
-  const given = parseArgs(args, {
+/** Returns undefined if the arguments are invalid. */
+export function parseSettings(args: string[]): ChaosSettings | undefined {
+  let hasUnknownArgument = false;
+  const flags = parseArgs(args, {
     string: ["minutes", "seed", "nodes"],
     default: { seed: "1", nodes: "3" },
     unknown: (argument) => {
-      isWrong ||= argument !== "--";
+      hasUnknownArgument ||= argument !== "--";
       return false;
     },
   });
-  const minutes = Number(given.minutes);
-  const seed = Number(given.seed);
-  const nodeCount = Number(given.nodes);
-  const isRight = !isWrong && minutes > 0 && Number.isSafeInteger(seed) && [1, 3, 5, 7].includes(nodeCount);
-  return isRight ? { minutes, seed, nodeCount } : undefined;
+  const minutes = Number(flags.minutes);
+  const seed = Number(flags.seed);
+  const nodeCount = Number(flags.nodes);
+  const isValid = !hasUnknownArgument && minutes > 0 && Number.isSafeInteger(seed) &&
+    [1, 3, 5, 7].includes(nodeCount);
+  return isValid ? { minutes, seed, nodeCount } : undefined;
 }
 
-/** An exit in the middle still ends the nodes: they are children that would go on without us. */
-export function endWithSignals(): void {
+/** Exits through `Deno.exit`, so that the unload handlers kill the child processes. */
+export function exitOnSignals(): void {
   for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(signal, () => Deno.exit(130));
 }

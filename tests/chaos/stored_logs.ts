@@ -1,52 +1,51 @@
 /**
- * What stopped nodes have on disk: their logs, read by the code with which they would start again, compared with
- * each other and with what clients were told.
+ * Reads stopped nodes' logs with the production recovery code, and compares them with each other and with the
+ * acknowledged writes.
  *
  * @module
  */
 import { equals } from "@std/bytes";
-import { allSinglesOf, type Entry } from "../../packraft/mod.ts";
+import { type Entry, splitBatches } from "../../packraft/mod.ts";
 import { DenoFileSystem } from "../../src/platform/deno/fs/deno_file_system.ts";
 import { type Command, decodeCommand, Store } from "../../src/kv/mod.ts";
 import { DataDirectory } from "../../src/storage/data_directory.ts";
 import type { TestCluster } from "./cluster.ts";
 
-/** A write that a client was told is done. */
+/** A write that was acknowledged to a client. */
 export interface Acknowledged {
   readonly kind: Command["kind"];
   readonly key: string;
   /** Empty for a delete. */
   readonly value: string;
-  /** The index of the entry that did it. */
+  /** The write's log index. */
   readonly index: number;
 }
 
 const decoder = new TextDecoder();
 
-/** What a stopped node has on its disk. */
 export interface StoredLog {
-  /** The entries after `after`, which a snapshot stands for. */
+  /** The index preceding `entries`. The snapshot covers everything up to it. */
   readonly after: number;
   readonly entries: readonly Entry[];
-  /** The store as the snapshot has it. */
+  /** The state restored from the snapshot. */
   readonly store: Store;
 }
 
-/** What each node of a cluster has on disk, by node. No node may be running. */
-export function storedLogs(cluster: TestCluster): Map<number, StoredLog> {
+/** Returns the logs by node id. All nodes must be stopped. */
+export function readStoredLogs(cluster: TestCluster): Map<number, StoredLog> {
   return new Map(cluster.nodes.map(({ id }) => {
     const store = new Store();
     const directory = DataDirectory.open(
       new DenoFileSystem(),
       `${cluster.dataDirectory}/${id}`,
       { clusterId: cluster.clusterId, node: id },
-      { drawId: () => new Uint8Array(16) },
+      { generateId: () => new Uint8Array(16) },
       store,
     );
     try {
-      const { recall, base, entries } = directory.recovered;
-      if (recall === "lost") throw new Error(`node ${id} does not remember everything`);
-      return [id, { after: base.index, entries: allSinglesOf(entries), store }];
+      const { diskState, base, entries } = directory.recovered;
+      if (diskState === "damaged") throw new Error(`the data directory of node ${id} is damaged`);
+      return [id, { after: base.index, entries: splitBatches(entries), store }];
     } finally {
       directory.close();
     }
@@ -54,35 +53,38 @@ export function storedLogs(cluster: TestCluster): Map<number, StoredLog> {
 }
 
 /**
- * What is wrong with the logs, a sentence each; none if all is well. Every log must hold the same entries up to
- * `committedUpTo`, byte for byte, and behind it two entries of one index and term must be the same. Every
- * acknowledged write must be in every log, where its client was told, or under its snapshot. The stores must be equal.
+ * Returns the violations of these properties:
+ *
+ * - All logs are identical up to `committedUpTo`. Beyond it, entries with the same index and term are
+ *   identical.
+ * - Every log has each acknowledged write at its reported index, unless a snapshot covers that index.
+ * - All logs produce the same state.
  */
-export function problemsOf(
+export function checkLogs(
   logs: ReadonlyMap<number, StoredLog>,
   committedUpTo: number,
   acknowledged: readonly Acknowledged[],
 ): string[] {
   const problems: string[] = [];
   const [first, ...others] = [...logs];
-  if (first === undefined) return ["there are no logs"];
+  if (first === undefined) return ["no logs to check"];
   for (const [id, log] of logs) {
     const lastIndex = log.after + log.entries.length;
     if (lastIndex < committedUpTo) {
       problems.push(`node ${id} has ${lastIndex} entries, ${committedUpTo} are committed`);
     }
-    problems.push(...missingOf(id, log, acknowledged));
+    problems.push(...findMissingWrites(id, log, acknowledged));
   }
-  for (const other of others) problems.push(...differencesOf(first, other, committedUpTo));
-  // A snapshot may stand for entries that nobody has been told of.
+  for (const other of others) problems.push(...compareLogs(first, other, committedUpTo));
+  // A snapshot may extend beyond `committedUpTo`.
   const upTo = Math.max(committedUpTo, ...[...logs.values()].map(({ store }) => store.lastApplied));
-  const digests = new Set([...logs.values()].map((log) => storeOf(log, upTo).digest));
-  if (digests.size > 1) problems.push("the logs lead to different stores");
+  const digests = new Set([...logs.values()].map((log) => replayLog(log, upTo).digest));
+  if (digests.size > 1) problems.push("the logs produce different states");
   return problems;
 }
 
-/** The store after all entries up to `upTo`. */
-export function storeOf({ entries, store }: StoredLog, upTo: number): Store {
+/** Applies the entries up to `upTo` to the log's store and returns it. */
+export function replayLog({ entries, store }: StoredLog, upTo: number): Store {
   for (const entry of entries) {
     if (entry.index > store.lastApplied && entry.index <= upTo) store.apply(entry);
   }
@@ -93,7 +95,7 @@ function entryAt({ after, entries }: StoredLog, index: number): Entry | undefine
   return entries[index - 1 - after];
 }
 
-function differencesOf(
+function compareLogs(
   [idA, logA]: [number, StoredLog],
   [idB, logB]: [number, StoredLog],
   committedUpTo: number,
@@ -105,22 +107,22 @@ function differencesOf(
     const isSameSlot = a.index === b.index && a.term === b.term;
     if (isSameSlot && a.kind === b.kind && equals(a.data, b.data)) continue;
     if (!isSameSlot && a.index > committedUpTo) break;
-    return [`entry ${a.index} of node ${idA} (term ${a.term}) is not that of node ${idB} (term ${b.term})`];
+    return [`entry ${a.index} differs between node ${idA} (term ${a.term}) and node ${idB} (term ${b.term})`];
   }
   return [];
 }
 
-function missingOf(id: number, log: StoredLog, acknowledged: readonly Acknowledged[]): string[] {
+function findMissingWrites(id: number, log: StoredLog, acknowledged: readonly Acknowledged[]): string[] {
   const missing = acknowledged.filter((write) =>
-    write.index > log.after && !holds(entryAt(log, write.index), write)
+    write.index > log.after && !matchesWrite(entryAt(log, write.index), write)
   );
   return missing.slice(0, 3).map(({ kind, key, value, index }) =>
-    `node ${id} does not have the acknowledged ${kind} of ${key} = "${value}" as entry ${index} ` +
-    `(${missing.length} missing in all)`
+    `node ${id} lacks the acknowledged ${kind} of ${key} = "${value}" at index ${index} ` +
+    `(${missing.length} missing in total)`
   );
 }
 
-function holds(entry: Entry | undefined, write: Acknowledged): boolean {
+function matchesWrite(entry: Entry | undefined, write: Acknowledged): boolean {
   if (entry === undefined || entry.kind !== "command") return false;
   const command = decodeCommand(entry.data);
   return command.kind === write.kind && decoder.decode(command.key) === write.key &&

@@ -1,6 +1,5 @@
 /**
- * Faults of system calls, put into a running node by strace. The node's log file alone is meant: sockets and the
- * output for people go on.
+ * Injects system call faults into a running node with strace.
  *
  * @module
  */
@@ -8,29 +7,28 @@ import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import type { TestCluster } from "./cluster.ts";
 import { eventually } from "./waiting.ts";
 
-const ATTACH_LIMIT_MS = 15_000;
+const ATTACH_TIMEOUT_MS = 15_000;
 
-/** What happens to which calls; the parts of strace's `inject` (its manual explains each). */
+/** A fault on the node's first log segment. The fields map to strace's `inject` option. */
 export type SystemCallFault =
-  /** The call fails from the `when`th on. */
+  /** The `when`th call and all later ones fail. */
   | { readonly call: "fdatasync" | "write"; readonly error: "EIO" | "ENOSPC"; readonly when: number }
-  /** The `when`th `write` is not made, but returns this number of bytes. */
+  /** The `when`th `write` is skipped but reports `returns` bytes written. */
   | { readonly call: "write"; readonly returns: number; readonly when: number }
-  /** Each call is entered this much later. */
+  /** Every call is delayed on entry. */
   | { readonly call: "fdatasync" | "write"; readonly delayMs: number };
 
-/** What happens at a call of the whole process, whatever file it is for. */
+/** A fault on any of the process's files. */
 export interface ProcessFault {
   readonly call: "fdatasync" | "fsync" | "rename" | "unlink" | "ftruncate";
   /** Counted from when strace is attached. */
   readonly when: number;
-  /** It fails with EIO, or the process is killed in it. */
+  /** Whether the call fails with EIO or the process is killed during it. */
   readonly effect: "EIO" | "KILL";
 }
 
-/** A call that strace saw. */
 export interface TracedCall {
-  /** Seconds since 1970. */
+  /** Unix time in seconds. */
   readonly time: number;
   readonly text: string;
 }
@@ -47,13 +45,15 @@ export class SystemCallTrace implements AsyncDisposable {
     this.#output = output;
   }
 
-  /** Attaches strace to a node. Resolves when it sees the node's calls. */
+  /**
+   * Injects a fault that affects only the log file, not sockets or stdio. Resolves once strace is attached.
+   */
   static attach(cluster: TestCluster, node: number, fault: SystemCallFault): Promise<SystemCallTrace> {
     const logFile = `${cluster.dataDirectory}/${node}/${segmentName(1)}`;
-    return SystemCallTrace.#attach(cluster, node, ["-P", logFile, "-e", `inject=${injectionOf(fault)}`]);
+    return SystemCallTrace.#attach(cluster, node, ["-P", logFile, "-e", `inject=${formatInjection(fault)}`]);
   }
 
-  /** The same for calls on all files. */
+  /** Like `attach`, but for all files. */
   static attachToProcess(cluster: TestCluster, node: number, fault: ProcessFault): Promise<SystemCallTrace> {
     const { call, when, effect } = fault;
     const injected = effect === "EIO" ? "error=EIO" : "signal=KILL";
@@ -68,31 +68,31 @@ export class SystemCallTrace implements AsyncDisposable {
   static async #attach(
     cluster: TestCluster,
     node: number,
-    what: readonly string[],
+    straceArgs: readonly string[],
   ): Promise<SystemCallTrace> {
     const { pid } = cluster.node(node);
     const path = Deno.makeTempFileSync({ dir: cluster.directory, prefix: "strace-" });
     const child = new Deno.Command("strace", {
-      args: ["-f", "-ttt", "-o", path, "-p", `${pid}`, ...what],
+      args: ["-f", "-ttt", "-o", path, "-p", `${pid}`, ...straceArgs],
       stdin: "null",
       stdout: "null",
       stderr: "piped",
     }).spawn();
-    let said = "";
+    let stderr = "";
     const output = (async () => {
-      for await (const text of child.stderr.pipeThrough(new TextDecoderStream())) said += text;
+      for await (const text of child.stderr.pipeThrough(new TextDecoderStream())) stderr += text;
     })();
     const trace = new SystemCallTrace(child, path, output);
     // "attached with 7 threads", or "attached"
-    await eventually(`strace to attach to node ${node}`, ATTACH_LIMIT_MS, () => said.includes("attached"))
+    await eventually(`strace to attach to node ${node}`, ATTACH_TIMEOUT_MS, () => stderr.includes("attached"))
       .catch(async (error) => {
         await trace[Symbol.asyncDispose]();
-        throw new Error(`${error.message}; it said: ${said}`);
+        throw new Error(`${error.message}; stderr: ${stderr}`);
       });
     return trace;
   }
 
-  /** What it saw so far. Complete when the node has ended or strace was detached. */
+  /** The calls traced so far. Complete once the node has exited or strace has detached. */
   calls(): TracedCall[] {
     const lines = Deno.readTextFileSync(this.#path).split("\n");
     return lines.flatMap((line) => {
@@ -101,25 +101,25 @@ export class SystemCallTrace implements AsyncDisposable {
     });
   }
 
-  /** Resolves when the node that is traced has ended. */
-  async ended(): Promise<void> {
+  /** Resolves when strace exits, as it does when the traced node exits. */
+  async waitForExit(): Promise<void> {
     await this.#child.status;
     await this.#output;
   }
 
-  /** Detaches: the node goes on without faults. */
+  /** Detaches, leaving the node running. */
   async [Symbol.asyncDispose](): Promise<void> {
     try {
       this.#child.kill("SIGINT");
     } catch (error) {
-      // It ended with its node.
+      // strace has already exited with the node.
       if (!(error instanceof TypeError) && !(error instanceof Deno.errors.NotFound)) throw error;
     }
-    await this.ended();
+    await this.waitForExit();
   }
 }
 
-/** Why faults of system calls cannot be made on this machine, or undefined where they can. */
+/** Returns why strace cannot inject faults on this host, or undefined if it can. */
 export async function straceProblem(): Promise<string | undefined> {
   try {
     const { success } = await new Deno.Command("strace", {
@@ -128,13 +128,13 @@ export async function straceProblem(): Promise<string | undefined> {
       stdout: "null",
       stderr: "null",
     }).output();
-    return success ? undefined : "strace may not trace here (ptrace is forbidden)";
+    return success ? undefined : "strace cannot trace: ptrace is not permitted";
   } catch (error) {
-    return `strace cannot be run: ${error instanceof Error ? error.message : error}`;
+    return `cannot run strace: ${error instanceof Error ? error.message : error}`;
   }
 }
 
-function injectionOf(fault: SystemCallFault): string {
+function formatInjection(fault: SystemCallFault): string {
   if ("error" in fault) return `${fault.call}:error=${fault.error}:when=${fault.when}+`;
   if ("returns" in fault) return `${fault.call}:retval=${fault.returns}:when=${fault.when}`;
   return `${fault.call}:delay_enter=${fault.delayMs}ms`;

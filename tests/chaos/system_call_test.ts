@@ -1,5 +1,5 @@
 /**
- * A disk that fails, fills up, stalls or lies under a real node: by strace, and by a tmpfs that is too small.
+ * Disk errors, stalls, lost writes and full disks on real nodes, injected with strace and a small tmpfs.
  *
  * @module
  */
@@ -8,57 +8,57 @@ import { NoSpaceError } from "../../src/client/mod.ts";
 import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import { TestCluster, withCluster } from "./cluster.ts";
 import { processProblem, testOnProcesses, testWithStrace } from "./registration.ts";
-import { type Acknowledged, problemsOf, storedLogs } from "./stored_logs.ts";
+import { type Acknowledged, checkLogs, readStoredLogs } from "./stored_logs.ts";
 import { SystemCallTrace } from "./strace.ts";
 import { eventually } from "./waiting.ts";
 
 const EXIT_IO = 6;
-/** The goal is 100 ms on a machine that has nothing else to do. */
-const END_LIMIT_MS = 1_000;
+/** The target is 100 ms on an idle host. */
+const MAX_EXIT_DELAY_MS = 1_000;
 const STALL_MS = 4_000;
-/** The goal is 2 s on a machine that has nothing else to do. */
+/** The target is 2 s on an idle host. */
 const WRITABLE_LIMIT_MS = 10_000;
 const TMPFS_BYTES = 64 * 1024;
 
 for (const call of ["fdatasync", "write"] as const) {
   const error = "EIO";
   await testWithStrace(
-    `a node whose ${call} fails with ${error} ends with 6 and acknowledges nothing after it`,
+    `a node whose ${call} fails with ${error} exits with code 6 and acknowledges no further writes`,
     async () => {
-      // One node: what it does not do, nobody does in its place.
+      // Use a single node, so that no other node can acknowledge the write.
       await withCluster({ nodeCount: 1 }, async (cluster) => {
         const node = cluster.node(1);
         await cluster.waitForLeader();
         using client = cluster.client({ timeoutMs: 2_000 });
         const acknowledged: Acknowledged[] = [];
-        const ended = node.ended();
+        const exited = node.waitForExit();
         const failing = 4;
         const trace = await SystemCallTrace.attach(cluster, 1, { call, error, when: failing });
         for (let count = 1; count < failing; count++) acknowledged.push(await put(client, `${count}`));
         const unknown = put(client, "unknown").then(() => "acknowledged", (error: Error) => error.name);
-        assertEquals(await ended, EXIT_IO);
-        await trace.ended();
+        assertEquals(await exited, EXIT_IO);
+        await trace.waitForExit();
         assertEquals(await unknown, "OutcomeUnknownError");
 
         const calls = trace.calls();
         const failed = calls.filter(({ text }) => text.includes("INJECTED"));
         const [failure] = failed;
         assert(failure !== undefined);
-        assertEquals(failed.length, 1, "it tried again after a failure");
-        const end = Math.max(
+        assertEquals(failed.length, 1, "the node retried the failed call");
+        const exitTime = Math.max(
           ...calls.filter(({ text }) => text.includes("+++ exited")).map(({ time }) => time),
         );
-        const endMs = (end - failure.time) * 1_000;
-        console.log(`the node was gone ${endMs.toFixed(1)} ms after the failed ${call}`);
-        assertLess(endMs, END_LIMIT_MS);
+        const exitDelayMs = (exitTime - failure.time) * 1_000;
+        console.log(`the node exited ${exitDelayMs.toFixed(1)} ms after the failed ${call}`);
+        assertLess(exitDelayMs, MAX_EXIT_DELAY_MS);
         assertEquals(node.countLogged({ event: "stopped" }), 1);
-        assertEquals(problemsOf(storedLogs(cluster), acknowledged.length, acknowledged), []);
+        assertEquals(checkLogs(readStoredLogs(cluster), acknowledged.length, acknowledged), []);
       });
     },
   );
 }
 
-await testWithStrace("another node leads while the disk of the leader stalls", async () => {
+await testWithStrace("the cluster fails over when the leader's disk stalls", async () => {
   await withCluster({}, async (cluster) => {
     const leader = await cluster.waitForLeader();
     using client = cluster.client();
@@ -70,7 +70,7 @@ await testWithStrace("another node leads while the disk of the leader stalls", a
     const startMs = performance.now();
     await client.put("key", "during");
     const writableMs = performance.now() - startMs;
-    console.log(`writable again ${writableMs.toFixed(0)} ms after a write ran into a sync of ${STALL_MS} ms`);
+    console.log(`writable again ${writableMs.toFixed(0)} ms into an fsync stall of ${STALL_MS} ms`);
     assertLess(writableMs, WRITABLE_LIMIT_MS);
     assert(await cluster.leader() !== leader);
     assertGreaterOrEqual(trace.calls().filter(({ text }) => text.startsWith("fdatasync")).length, 1);
@@ -80,7 +80,7 @@ await testWithStrace("another node leads while the disk of the leader stalls", a
   });
 });
 
-await testWithStrace("a write call that lies about what it wrote is found at the next start", async () => {
+await testWithStrace("a silently lost disk write is detected on restart", async () => {
   await withCluster({}, async (cluster) => {
     const leader = await cluster.waitForLeader();
     const [follower] = cluster.nodes.filter(({ id }) => id !== leader);
@@ -88,10 +88,10 @@ await testWithStrace("a write call that lies about what it wrote is found at the
     using client = cluster.client();
     await client.put("key", "before");
     // 40 bytes of one batch never reach the file; what follows does.
-    const lie = await SystemCallTrace.attach(cluster, follower.id, { call: "write", returns: 40, when: 1 });
+    const trace = await SystemCallTrace.attach(cluster, follower.id, { call: "write", returns: 40, when: 1 });
     await client.put("key", "damaged");
     await cluster.waitForEqualApplied();
-    await lie[Symbol.asyncDispose]();
+    await trace[Symbol.asyncDispose]();
     await client.put("key", "after");
     await cluster.waitForEqualApplied();
     await follower.kill();
@@ -99,7 +99,7 @@ await testWithStrace("a write call that lies about what it wrote is found at the
     const damaged = Deno.readFileSync(path);
     await follower.start();
     await cluster.waitForEqualApplied();
-    assertEquals(Deno.readFileSync(path), damaged, "a damaged log must be left as it is");
+    assertEquals(Deno.readFileSync(path), damaged, "a damaged log must not be modified");
     assertEquals(follower.countLogged({ event: "disk_damaged", text: /byte \d+/ }), 1);
     assertEquals(follower.countLogged({ event: "rejoined", term: /^[1-9]/ }), 1);
     assertEquals(new TextDecoder().decode(await client.get("key")), "after");
@@ -107,7 +107,7 @@ await testWithStrace("a write call that lies about what it wrote is found at the
 });
 
 testOnProcesses(
-  "a node alone on a full file system refuses writes, answers reads, and survives kill -9",
+  "a single node with a full disk rejects writes, serves reads and survives kill -9",
   async () => {
     await using cluster = new TestCluster({ nodeCount: 1 });
     await using full = await mountTmpfs(`${cluster.dataDirectory}/1`);
@@ -115,13 +115,13 @@ testOnProcesses(
     await cluster.waitForLeader();
     using client = cluster.client({ timeoutMs: 1_000 });
     const acknowledged: Acknowledged[] = [];
-    let refusal: Error | undefined;
-    for (let count = 0; refusal === undefined; count++) {
+    let rejection: Error | undefined;
+    for (let count = 0; rejection === undefined; count++) {
       const value = `${count} ${"x".repeat(1_500)}`;
-      await put(client, value).then((write) => acknowledged.push(write), (error: Error) => refusal = error);
+      await put(client, value).then((write) => acknowledged.push(write), (error: Error) => rejection = error);
       assertLess(count, 1_000);
     }
-    await assertRejects(() => client.put("key", "no room"), NoSpaceError);
+    await assertRejects(() => client.put("key", "no space"), NoSpaceError);
     assertEquals(new TextDecoder().decode(await client.get("key")), acknowledged.at(-1)?.value);
     await cluster.node(1).kill();
     await full.resize(TMPFS_BYTES * 64);
@@ -129,12 +129,12 @@ testOnProcesses(
     using later = cluster.client();
     acknowledged.push(await put(later, "there is space again"));
     assertEquals(await cluster.terminateAll(), [0]);
-    assertEquals(problemsOf(storedLogs(cluster), acknowledged.length, acknowledged), []);
+    assertEquals(checkLogs(readStoredLogs(cluster), acknowledged.length, acknowledged), []);
   },
   processProblem ?? await mountProblem(),
 );
 
-testOnProcesses("a node on a full file system goes on by itself once there is space", async () => {
+testOnProcesses("a node with a full disk resumes automatically once space is available", async () => {
   await using cluster = new TestCluster();
   await using full = await mountTmpfs(`${cluster.dataDirectory}/3`);
   await cluster.startAll();
@@ -146,23 +146,23 @@ testOnProcesses("a node on a full file system goes on by itself once there is sp
     await cluster.waitForLeader();
     await node.start();
   }
-  // Its disk takes a part of a batch, then nothing: a real short write. The other two go on.
-  for (let count = 0; node.countLogged({ event: "write_obstacle", obstacle: "noSpace" }) === 0; count++) {
+  // Node 3 gets a real short write, then ENOSPC. The other two keep committing.
+  for (let count = 0; node.countLogged({ event: "write_block", write_block: "noSpace" }) === 0; count++) {
     acknowledged.push(await put(client, `${count} ${"x".repeat(1_500)}`));
     assertLess(count, 10_000);
   }
-  acknowledged.push(await put(client, "without room on node 3"));
+  acknowledged.push(await put(client, "while node 3 is full"));
   await full.resize(TMPFS_BYTES * 64);
   await eventually(
-    "node 3 to have room",
+    "node 3 to accept writes again",
     5_000,
-    () => node.countLogged({ event: "write_obstacle", obstacle: "none" }) === 1,
+    () => node.countLogged({ event: "write_block", write_block: "none" }) === 1,
   );
   acknowledged.push(await put(client, "there is space again"));
   const applied = await cluster.waitForEqualApplied();
   assertEquals(await cluster.terminateAll(), [0, 0, 0]);
-  assertEquals(problemsOf(storedLogs(cluster), applied, acknowledged), []);
-  assertEquals(cluster.surprises, []);
+  assertEquals(checkLogs(readStoredLogs(cluster), applied, acknowledged), []);
+  assertEquals(cluster.unexpectedExits, []);
 }, processProblem ?? await mountProblem());
 
 async function put(
@@ -173,7 +173,7 @@ async function put(
   return { kind: "put", key: "key", value, index };
 }
 
-/** A file system in memory that holds little; unmounted in the end. */
+/** Mounts a small tmpfs, which is unmounted on disposal. */
 async function mountTmpfs(path: string) {
   Deno.mkdirSync(path, { recursive: true, mode: 0o700 });
   await mount("-t", "tmpfs", "-o", `size=${TMPFS_BYTES},mode=700`, "tmpfs", path);
@@ -194,14 +194,14 @@ async function run(program: string, ...args: string[]): Promise<void> {
   if (!success) throw new Error(`${program}: ${new TextDecoder().decode(stderr).trim()}`);
 }
 
-/** Why nothing can be mounted here, or undefined where it can. */
+/** Returns why a tmpfs cannot be mounted, or undefined if it can. */
 async function mountProblem(): Promise<string | undefined> {
   const path = Deno.makeTempDirSync({ prefix: "drafty-mount-" });
   try {
     await using _mounted = await mountTmpfs(path);
     return undefined;
   } catch (error) {
-    return `no file system can be mounted: ${error instanceof Error ? error.message : error}`;
+    return `cannot mount a tmpfs: ${error instanceof Error ? error.message : error}`;
   } finally {
     Deno.removeSync(path);
   }

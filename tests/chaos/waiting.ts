@@ -1,15 +1,15 @@
 /**
- * Waiting for real processes: for a time, or for something to become so.
+ * Sleeping and polling helpers for tests that run in real time.
  *
  * @module
  */
 import { ClientError, type RpcClient } from "../../src/client/mod.ts";
 
 const PROBE_INTERVAL_MS = 20;
-/** Far above what a slow machine needs for anything that tests wait for. */
-export const PATIENCE_MS = 60_000;
+/** A generous timeout that even a slow host should never reach. */
+export const WAIT_TIMEOUT_MS = 60_000;
 
-/** Sleeps, but not longer than until `signal` is aborted. Never rejects. */
+/** Sleeps for `ms` or until `signal` is aborted. Never rejects. */
 export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   if (signal?.aborted) return Promise.resolve();
   return new Promise((resolve) => {
@@ -24,35 +24,41 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
 }
 
 /**
- * Asks `probe` again and again until it gives something other than undefined or false. The limit is there to end
- * a test that will not succeed, not to measure: it is far above what a slow machine needs.
+ * Polls `probe` until it returns something other than undefined or false. The timeout only stops a hung test,
+ * so make it generous.
  *
- * @param what completes "waited in vain for ..."
+ * @param what completes "timed out waiting for ..."
  */
 export async function eventually<T>(
   what: string,
-  limitMs: number,
+  timeoutMs: number,
   probe: () => Promise<T | undefined | false> | T | undefined | false,
 ): Promise<T> {
   const startMs = performance.now();
   for (;;) {
     const result = await probe();
     if (result !== undefined && result !== false) return result;
-    if (performance.now() - startMs > limitMs) throw new Error(`waited ${limitMs} ms in vain for ${what}`);
+    if (performance.now() - startMs > timeoutMs) {
+      throw new Error(`timed out after ${timeoutMs} ms waiting for ${what}`);
+    }
     await sleep(PROBE_INTERVAL_MS);
   }
 }
 
 /**
- * Lets `to` lead, or for 0 any other node. A leader gives a transfer one election timeout, and on a busy machine that
- * may not be enough. So this asks until it is done.
+ * Transfers leadership to node `to` (0 for any other node). Retries, because the leader aborts a transfer
+ * after one election timeout, which may be too short on a loaded host.
  */
-export async function handOver(client: RpcClient, to = 0): Promise<{ leader: number }> {
-  return await eventually(`${to === 0 ? "another node" : `node ${to}`} to lead`, PATIENCE_MS, async () => {
-    try {
-      return await client.transfer(to);
-    } catch (error) {
-      if (!(error instanceof ClientError)) throw error;
-    }
-  });
+export async function transferLeadership(client: RpcClient, to = 0): Promise<{ leader: number }> {
+  return await eventually(
+    `${to === 0 ? "another node" : `node ${to}`} to lead`,
+    WAIT_TIMEOUT_MS,
+    async () => {
+      try {
+        return await client.transfer(to);
+      } catch (error) {
+        if (!(error instanceof ClientError)) throw error;
+      }
+    },
+  );
 }

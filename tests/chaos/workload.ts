@@ -1,10 +1,10 @@
 /**
- * Concurrent clients that read, write, delete and scan a few keys, and record what they called and were told.
+ * Concurrent clients that get, put, delete and scan a few keys and record the history.
  *
  * @module
  */
 import { ClientError, OutcomeUnknownError, RpcClient, type ServerAddress } from "../../src/client/mod.ts";
-import type { AnsweredWrites } from "../../src/sim/checkers/acknowledged_writes.ts";
+import type { AcknowledgedWrites } from "../../src/sim/checkers/acknowledged_writes.ts";
 import type { HistoryRecorder } from "../../src/sim/linearizability/history.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
 import type { Acknowledged } from "./stored_logs.ts";
@@ -13,28 +13,27 @@ import { readAll } from "../client/raw_reads.ts";
 
 export interface WorkloadOptions {
   readonly servers: readonly ServerAddress[];
-  /** The keys, used by nobody before. */
+  /** Must not have been used before. */
   readonly keys: readonly string[];
   readonly clientCount: number;
   readonly seed: number;
-  /** A client pauses for up to this long between two calls, evenly: a limit on the load. */
-  readonly pauseUpToMs: number;
+  /** Maximum think time between a client's calls, uniformly distributed. */
+  readonly maxThinkTimeMs: number;
   readonly recorder: HistoryRecorder;
-  /** Where writes that are acknowledged are noted, and when they were. */
+  /** The workload appends its acknowledged writes to this array. */
   readonly acknowledged: Acknowledged[];
-  readonly answered: AnsweredWrites;
+  readonly ackTimes: AcknowledgedWrites;
 }
 
-/** How many calls ended how. */
 export interface OperationCounts {
   ok: number;
   /** Writes that may have taken effect. */
   unknown: number;
-  /** Calls that surely did nothing. */
+  /** Calls that definitely had no effect. */
   failed: number;
 }
 
-/** Short, so that a client does not sit out a fault but comes back to see the middle of it. */
+/** Short, so that clients issue new calls during a fault instead of waiting it out. */
 const TIMEOUT_MS = 2_000;
 
 /** Runs clients until they are stopped. */
@@ -47,31 +46,31 @@ export class Workload {
   constructor(options: WorkloadOptions) {
     this.#options = options;
     this.#clients = Array.from({ length: options.clientCount }, (_, index) => this.#run(index + 1));
-    // Looked at in stop(); until then a failure must not end the program.
+    // Avoid an unhandled rejection; stop() rethrows.
     for (const client of this.#clients) client.catch(() => {});
   }
 
-  /** Lets each client finish its call. Rejects if one failed as no client may. */
+  /** Waits for in-flight calls. Rejects if a client hit an unexpected error. */
   async stop(): Promise<void> {
     this.#stop.abort();
     await Promise.all(this.#clients);
   }
 
   async #run(number: number): Promise<void> {
-    const { servers, seed, pauseUpToMs } = this.#options;
+    const { servers, seed, maxThinkTimeMs } = this.#options;
     const random = new Random(seed, `client ${number}`);
     using client = new RpcClient({ servers: random.shuffled(servers), timeoutMs: TIMEOUT_MS });
     const session = new ClientSession(client, number, this.#options, random);
     while (!this.#stop.signal.aborted) {
       this.counts[await session.callOnce()]++;
-      await sleep(random.between(0, pauseUpToMs), this.#stop.signal);
+      await sleep(random.between(0, maxThinkTimeMs), this.#stop.signal);
     }
   }
 }
 
 const decoder = new TextDecoder();
 
-/** One client and its place in the history. */
+/** Issues one client's calls and records them in the history. */
 class ClientSession {
   readonly #client: RpcClient;
   readonly #number: number;
@@ -86,7 +85,7 @@ class ClientSession {
     this.#random = random;
   }
 
-  /** Makes one call, drawn at random, and says how it ended. Throws what no client may see. */
+  /** Makes one random call and returns its outcome. Throws on an unexpected error. */
   async callOnce(): Promise<keyof OperationCounts> {
     const key = this.#random.pick(this.#options.keys);
     const dice = this.#random.next();
@@ -103,7 +102,7 @@ class ClientSession {
     return this.#settle([id], async () => {
       const { index } = await this.#client.put(key, value);
       recorder.complete(id, undefined);
-      this.#note({ kind: "put", key, value, index });
+      this.#recordWrite({ kind: "put", key, value, index });
     });
   }
 
@@ -113,12 +112,12 @@ class ClientSession {
     return this.#settle([id], async () => {
       const { found, index } = await this.#client.delete(key);
       recorder.complete(id, found);
-      this.#note({ kind: "delete", key, value: "", index });
+      this.#recordWrite({ kind: "delete", key, value: "", index });
     });
   }
 
-  #note(write: Acknowledged): void {
-    this.#options.answered.note(write.index, performance.now());
+  #recordWrite(write: Acknowledged): void {
+    this.#options.ackTimes.record(write.index, performance.now());
     this.#options.acknowledged.push(write);
   }
 
@@ -131,13 +130,13 @@ class ClientSession {
     });
   }
 
-  /** All keys at once; recorded as a read of each. */
+  /** A scan is recorded as one read per key. */
   #scan(): Promise<keyof OperationCounts> {
     const { recorder, keys } = this.#options;
     const ids = keys.map((key) => recorder.invoke({ client: this.#number, kind: "get", key }));
     return this.#settle(ids, async () => {
-      const pairs = await readAll(this.#client);
-      const values = new Map(pairs.map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]));
+      const entries = await readAll(this.#client);
+      const values = new Map(entries.map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]));
       for (const [at, key] of keys.entries()) {
         const id = ids[at];
         if (id !== undefined) recorder.complete(id, values.get(key));
@@ -145,7 +144,7 @@ class ClientSession {
     });
   }
 
-  /** A write of unknown outcome stays open in the history; a call that did nothing is taken out of it. */
+  /** A write with an unknown outcome stays pending in the history; a call that had no effect is dropped. */
   async #settle(ids: readonly number[], call: () => Promise<void>): Promise<keyof OperationCounts> {
     try {
       await call();

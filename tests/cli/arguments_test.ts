@@ -1,4 +1,4 @@
-/** Whatever can be a key or a value arrives as it was typed: `parseArgs` would guess at these. */
+/** Keys and values must be passed through verbatim; `parseArgs` would coerce these. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { parseArguments } from "../../src/cli/arguments.ts";
 import { UsageError } from "../../src/cli/errors.ts";
@@ -10,7 +10,7 @@ const golden = goldenFile(import.meta, expected);
 const OPTIONS = [{ name: "json", summary: "" }, { name: "prefix", value: "TEXT", summary: "" }];
 const WORDS = ["007", "0x10", "1e3", "-5", "-", "true", "false", ":", ":a", "a=b", "a\nb"];
 
-Deno.test("words stay as they are: after a flag, as a value, and after --", async () => {
+Deno.test("arguments are preserved verbatim after a flag, as an option value and after --", async () => {
   for (const word of WORDS) {
     for (const prefix of [["--prefix", word], [`--prefix=${word}`]]) {
       assertEquals(await parseArguments(["--json", word, ...prefix, "", "--", word, "--json"], OPTIONS), {
@@ -22,7 +22,7 @@ Deno.test("words stay as they are: after a flag, as a value, and after --", asyn
   }
 });
 
-Deno.test("no other spelling passes for a known option", async () => {
+Deno.test("variant spellings of a known option are rejected", async () => {
   for (
     const arg of [
       "--no-json",
@@ -44,7 +44,7 @@ Deno.test("no other spelling passes for a known option", async () => {
   }
 });
 
-Deno.test("-h asks for help, unless it is the value of an option", async () => {
+Deno.test("-h requests help unless it is an option value", async () => {
   const [help, value] = [
     await parseArguments(["-h"], OPTIONS),
     await parseArguments(["--prefix", "-h"], OPTIONS),

@@ -1,6 +1,4 @@
-/**
- * The command line run inside the test, with what it prints.
- */
+/** Runs the CLI in-process and captures its output. */
 import { assertEquals } from "@std/assert";
 import type { CliIo } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
@@ -11,17 +9,17 @@ export interface Captured {
   readonly err: string;
 }
 
-/** An io that keeps nothing, for tests that bring a part of their own. */
+/** Discards all output. Tests override the members they need. */
 export const SILENT_IO: CliIo = {
   out() {},
   print: () => Promise.resolve(),
   err() {},
   input: () => new Uint8Array(),
-  ask: () => undefined,
+  prompt: () => undefined,
   stream: () => ReadableStream.from([]),
   terminal: undefined,
   save() {},
-  isColourful: false,
+  useColour: false,
   columns: undefined,
 };
 
@@ -29,9 +27,9 @@ export function run(...args: string[]): Promise<Captured> {
   return runWith({}, ...args);
 }
 
-/** The same with another screen, or other files. */
+/** Like `run`, with overrides for the terminal or file I/O. */
 export async function runWith(
-  surroundings: Partial<Omit<CliIo, "out" | "print" | "err">>,
+  overrides: Partial<Omit<CliIo, "out" | "print" | "err">>,
   ...args: string[]
 ): Promise<Captured> {
   let [out, err] = ["", ""];
@@ -44,7 +42,7 @@ export async function runWith(
       return Promise.resolve();
     },
     err: (text) => err += text,
-    ...surroundings,
+    ...overrides,
   };
   const exitCode = await main(args, io);
   return { exitCode, out, err };
@@ -62,25 +60,27 @@ export function successText({ exitCode, out, err }: Captured): string {
   return out;
 }
 
-/** Whether the tests of this file may run; and the name of a test, with the reason where it may not. */
+/**
+ * Checks permissions. If any are missing, `named` appends them to a test name as the reason for ignoring it.
+ */
 export async function permitted(
   ...names: ("net" | "read" | "write" | "run" | "env")[]
-): Promise<{ isAllowed: boolean; named: (sentence: string) => string }> {
+): Promise<{ isAllowed: boolean; named: (name: string) => string }> {
   const missing: string[] = [];
   for (const name of names) {
     if ((await Deno.permissions.query({ name })).state !== "granted") missing.push(`--allow-${name}`);
   }
   const reason = missing.length === 0 ? "" : ` (ignored: needs ${missing.join(" ")})`;
-  return { isAllowed: missing.length === 0, named: (sentence) => sentence + reason };
+  return { isAllowed: missing.length === 0, named: (name) => name + reason };
 }
 
-/** Every JSON value of this program: names in snake_case, whatever they are the names of. */
-export function assertSpelling(value: unknown, path = ""): void {
+/** Asserts that every field name in a JSON value is snake_case, recursively. */
+export function assertSnakeCase(value: unknown, path = ""): void {
   if (typeof value !== "object" || value === null) return;
   for (const [name, member] of Object.entries(value)) {
     if (!Array.isArray(value) && !/^[a-z]+(_[a-z0-9]+)*$/.test(name)) {
       throw new Error(`${path}.${name} is not in snake_case`);
     }
-    assertSpelling(member, `${path}.${name}`);
+    assertSnakeCase(member, `${path}.${name}`);
   }
 }

@@ -2,7 +2,7 @@
  * Commands refuse to send a token without TLS to a non-loopback host.
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { askingOf } from "../../src/cli/commands/client/client_targets.ts";
+import { setUpClient } from "../../src/cli/commands/client/client_targets.ts";
 import { permitted, run } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("read", "write", "env");
@@ -27,7 +27,7 @@ Deno.test({
     );
     for (const [target, flags] of [[{ config }, []], [{ server }, ["insecure"]]] as const) {
       const values = new Map(Object.entries({ ...target, "token-file": token }));
-      const { client, credentials } = askingOf(
+      const { client, credentials } = setUpClient(
         { positionals: [], flags: new Set(flags), values },
         undefined,
         {},

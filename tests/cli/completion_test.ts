@@ -1,8 +1,8 @@
-/** The completion scripts, asked by the shells that they are for. */
+/** Runs the completion scripts in real shells. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { CLIENT_COMMANDS } from "../../src/cli/commands/client/client_commands.ts";
 import { COMMANDS } from "../../src/cli/commands.ts";
-import { contextsOf } from "../../src/cli/completion_command.ts";
+import { completionContexts } from "../../src/cli/completion_command.ts";
 import { shellQuoted } from "../../src/cli/formats/shell_quoting.ts";
 import { permitted, run } from "./capture.ts";
 import { goldenFile } from "../../tools/golden.ts";
@@ -12,8 +12,8 @@ const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("run", "write", "read", "env");
 
-/** What follows `drafty`, and what has to be offered. */
-const OFFERS: readonly (readonly [typed: readonly string[], offered: readonly string[]])[] = [
+/** The words typed after `drafty`, and the expected completions. */
+const COMPLETIONS: readonly (readonly [typed: readonly string[], completions: readonly string[]])[] = [
   [["mem"], ["member"]],
   [["member", "a"], ["add"]],
   [["leader", "transfer", "--ti"], ["--timeout"]],
@@ -26,23 +26,26 @@ const OFFERS: readonly (readonly [typed: readonly string[], offered: readonly st
   [["client", "get", "--prin"], ["--print-version"]],
 ];
 
-/** Asks the shell what it would offer, with the script in `$1` and the words behind it. */
-const ASK: Readonly<Record<string, string>> = {
+/**
+ * Prints a shell's completions. `$1` is the completion script, and the remaining arguments are the typed
+ * words.
+ */
+const DRIVERS: Readonly<Record<string, string>> = {
   bash:
     'source "$1"; shift; COMP_WORDS=(drafty "$@"); COMP_CWORD=$#; _drafty; printf "%s\\n" "${COMPREPLY[@]}"',
-  // Without a terminal nothing completes in zsh: what the script would describe is printed.
+  // zsh completion needs a terminal, so stub `_describe` to print the candidates.
   zsh: `compdef() { }; source "$1"; shift
     _describe() { [[ $1 == -o ]] && shift; print -l -- "\${(@)\${(P)2}%%:*}" | grep "^\${words[CURRENT]}" }
     words=(drafty "$@"); CURRENT=\${#words}; _drafty`,
   fish: 'source $argv[1]; complete -C "drafty $argv[2..]" | string replace -r "\\t.*" ""',
 };
 
-for (const [shell, script] of Object.entries(ASK)) {
-  const isThere = isAllowed && await hasShell(shell);
-  const test = (does: string, fn: () => Promise<void>) =>
+for (const [shell, script] of Object.entries(DRIVERS)) {
+  const isInstalled = isAllowed && await hasShell(shell);
+  const test = (description: string, fn: () => Promise<void>) =>
     Deno.test({
-      name: named(`${shell} ${does}${isThere ? "" : ` (skipped: there is no ${shell} here)`}`),
-      ignore: !isThere,
+      name: named(`${shell} ${description}${isInstalled ? "" : ` (ignored: needs ${shell})`}`),
+      ignore: !isInstalled,
       fn,
     });
 
@@ -50,40 +53,40 @@ for (const [shell, script] of Object.entries(ASK)) {
     const path = Deno.makeTempFileSync({ prefix: "drafty-completion-" });
     try {
       Deno.writeTextFileSync(path, (await run("completion", shell)).out);
-      for (const [typed, offered] of OFFERS) {
-        const lines = (await printedBy(shell, script, [path, ...typed])).trim().split("\n").sort();
-        assertEquals(lines, offered, typed.join(" "));
+      for (const [typed, completions] of COMPLETIONS) {
+        const lines = (await runShell(shell, script, [path, ...typed])).trim().split("\n").sort();
+        assertEquals(lines, completions, typed.join(" "));
       }
     } finally {
       Deno.removeSync(path);
     }
   });
 
-  test("reads a quoted text as it was written", async () => {
+  test("parses shellQuoted() text back to the original", async () => {
     const text = String.raw`o'neil "$HOME" \xNN, \\ and \' (*)`;
-    assertEquals(await printedBy(shell, `printf %s ${shellQuoted(text)}`), text);
+    assertEquals(await runShell(shell, `printf %s ${shellQuoted(text)}`), text);
   });
 }
 
-Deno.test("zsh gets each backslash of a description twice, because it takes one away", async () => {
+Deno.test("backslashes in zsh descriptions are doubled, because zsh unescapes them", async () => {
   assertStringIncludes((await run("completion", "zsh")).out, shellQuoted(String.raw` \\xNN `).slice(1, -1));
 });
 
-Deno.test("whatever help knows can be completed", () => {
-  const completed = contextsOf(COMMANDS).flatMap(({ after, words }) =>
+Deno.test("every command in the help has a completion", () => {
+  const completed = completionContexts(COMMANDS).flatMap(({ after, words }) =>
     words.map(({ name }) => `${after} ${name}`.trim())
   );
   const names = [...COMMANDS.map(({ name }) => name), ...CLIENT_COMMANDS.map(({ name }) => `client ${name}`)];
   assertEquals(names.filter((name) => !completed.includes(name)), []);
 });
 
-Deno.test("a shell that is not known is refused with those that are", async () => {
+Deno.test("an unknown shell is rejected with a list of supported ones", async () => {
   const { exitCode, err } = await run("completion", "tcsh");
   assertEquals(exitCode, 2);
   golden("unknown-shell", err);
 });
 
-async function printedBy(shell: string, script: string, words: readonly string[] = []): Promise<string> {
+async function runShell(shell: string, script: string, words: readonly string[] = []): Promise<string> {
   const before = shell === "fish" ? ["--no-config", "-c", script] : ["-c", script, shell];
   const { stdout } = await new Deno.Command(shell, { args: [...before, ...words] }).output();
   return new TextDecoder().decode(stdout);

@@ -1,6 +1,4 @@
-/**
- * The program as people run it: real processes, real sockets, real files.
- */
+/** End-to-end CLI tests with real processes, sockets and files. */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient } from "../../src/client/mod.ts";
@@ -13,26 +11,26 @@ import { readAll } from "../client/raw_reads.ts";
 const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
-interface Ended {
+interface RunResult {
   readonly exitCode: number;
   readonly out: string;
   readonly err: string;
 }
 
-/** Runs `drafty` to its end, in `directory`. */
-async function run(directory: string, ...args: string[]): Promise<Ended> {
+/** Runs `drafty` in `directory` and waits for it to exit. */
+async function run(directory: string, ...args: string[]): Promise<RunResult> {
   const { program, args: all } = programCommand(args);
   const output = await new Deno.Command(program, { args: [...all], cwd: directory, stdin: "null" }).output();
   const decoder = new TextDecoder();
   return { exitCode: output.code, out: decoder.decode(output.stdout), err: decoder.decode(output.stderr) };
 }
 
-/** A test with three nodes that are prepared but not started, in a folder that is removed again. */
-function clusterTest(sentence: string, body: (cluster: LocalCluster, folder: string) => Promise<void>): void {
+/** Runs a test with three nodes, configured in a temporary directory but not started. */
+function clusterTest(name: string, body: (cluster: LocalCluster, folder: string) => Promise<void>): void {
   Deno.test({
-    name: named(sentence),
+    name: named(name),
     ignore: !isAllowed,
     async fn() {
       const folder = Deno.makeTempDirSync({ prefix: "drafty-test-" });
@@ -51,9 +49,9 @@ function startAll(cluster: LocalCluster): void {
   for (const { address } of cluster.nodes) cluster.start(address.id);
 }
 
-/** The node that leads, as `client --json ping` has it. */
-async function leaderOf(folder: string): Promise<number> {
-  for (const deadlineMs = performance.now() + PATIENCE_MS; performance.now() < deadlineMs;) {
+/** Polls `client --json ping` until it reports a leader. */
+async function waitForLeader(folder: string): Promise<number> {
+  for (const deadlineMs = performance.now() + TIMEOUT_MS; performance.now() < deadlineMs;) {
     const { out } = await run(folder, "client", "--json", "ping");
     const { leader } = JSON.parse(out || "{}");
     if (typeof leader === "number") return leader;
@@ -62,17 +60,17 @@ async function leaderOf(folder: string): Promise<number> {
 }
 
 clusterTest(
-  "three nodes serve every command of the client, whichever node is asked",
+  "client commands work through any node of a three-node cluster",
   async (cluster, folder) => {
     startAll(cluster);
     const client = (...args: string[]) => run(folder, "client", "--timeout", "20s", ...args);
-    const leader = await leaderOf(folder);
+    const leader = await waitForLeader(folder);
     const follower = leader === 1 ? 2 : 1;
 
     assertEquals((await client("put", "colour", "green")).out, "OK\n");
     const elsewhere = await client(`${follower}`, "set", "motto", "slow", "is", "smooth");
     assertEquals(elsewhere.out, "OK\n");
-    // On a machine that has other things to do, the leader may have changed since.
+    // On a busy host the leader may have changed by now.
     assertMatch(elsewhere.err, /^(.* node [123]\n)*$/);
     assertEquals((await client("get", "motto")).out, "slow is smooth\n");
     assertEquals((await client("data")).out, "colour = green\nmotto = slow is smooth\n");
@@ -98,16 +96,16 @@ clusterTest(
 );
 
 clusterTest(
-  "a write with the same --guid is applied once, also when the leader dies in between",
+  "a write retried with the same --guid is applied once, even across a leader crash",
   async (cluster, folder) => {
     startAll(cluster);
-    const leader = await leaderOf(folder);
+    const leader = await waitForLeader(folder);
     const put = () =>
       run(folder, "client", "--json", "--guid", "00112233445566778899aabbccddeeff", "put", "once", "first");
     const first = await put();
     assertEquals(first.exitCode, 0);
     assertEquals((await run(folder, "client", "put", "once", "second")).exitCode, 0);
-    await cluster.end(leader, "SIGKILL");
+    await cluster.kill(leader, "SIGKILL");
     const again = await put();
     assertEquals([again.exitCode, again.out], [0, first.out]);
     assertEquals((await run(folder, "client", "get", "once")).out, "second\n");
@@ -115,23 +113,23 @@ clusterTest(
 );
 
 clusterTest(
-  "nothing acknowledged is lost when all nodes are killed during writes and started again",
+  "acknowledged writes survive killing and restarting all nodes under load",
   async (cluster) => {
     startAll(cluster);
     const acknowledged = new Map<string, string>();
-    using client = new RpcClient({ servers: cluster.servers, timeoutMs: PATIENCE_MS });
+    using client = new RpcClient({ servers: cluster.servers, timeoutMs: TIMEOUT_MS });
     await client.put("first", "1");
     acknowledged.set("first", "1");
-    let isOver = false;
+    let stopped = false;
     const writers = Array.from({ length: 16 }, async (_, writer) => {
-      for (let i = 0; !isOver; i++) {
+      for (let i = 0; !stopped; i++) {
         const key = `${writer}-${i}`;
-        await client.put(key, `${i}`).then(() => acknowledged.set(key, `${i}`), () => isOver = true);
+        await client.put(key, `${i}`).then(() => acknowledged.set(key, `${i}`), () => stopped = true);
       }
     });
     await new Promise((resolve) => setTimeout(resolve, 300));
-    await Promise.all(cluster.nodes.map(({ address }) => cluster.end(address.id, "SIGKILL")));
-    isOver = true;
+    await Promise.all(cluster.nodes.map(({ address }) => cluster.kill(address.id, "SIGKILL")));
+    stopped = true;
     startAll(cluster);
     await Promise.all(writers);
 
@@ -144,36 +142,36 @@ clusterTest(
   },
 );
 
-clusterTest("one node of three refuses with an error and acknowledges nothing", async (cluster, folder) => {
+clusterTest("a node without a quorum rejects writes", async (cluster, folder) => {
   cluster.start(1);
-  for (const deadlineMs = performance.now() + PATIENCE_MS;;) {
+  for (const deadlineMs = performance.now() + TIMEOUT_MS;;) {
     if ((await run(folder, "client", "--json", "1", "ping")).exitCode === 0) break;
     assert(performance.now() < deadlineMs);
   }
   for (let isUnknown = true; isUnknown;) {
     const result = await run(folder, "client", "--json", "--timeout", "700ms", "put", "k", "v");
     const { code, outcome } = JSON.parse(failureText(result, 8));
-    // If a try was on its way when the time was over, the client cannot know what became of it.
+    // The outcome is unknown if an attempt was in flight at the deadline.
     isUnknown = outcome === "unknown";
     if (!isUnknown) assertEquals(code, "noLeader");
   }
 });
 
 clusterTest(
-  "a node ends cleanly on SIGTERM and SIGINT, and has what it had when it comes back",
+  "nodes exit cleanly on SIGTERM and SIGINT and keep their data",
   async (cluster, folder) => {
     startAll(cluster);
-    await leaderOf(folder);
+    await waitForLeader(folder);
     assertEquals((await run(folder, "client", "put", "k", "v")).exitCode, 0);
-    assertEquals(await cluster.end(1, "SIGTERM"), 0);
-    assertEquals(await cluster.end(2, "SIGINT"), 0);
-    assertEquals(await cluster.end(3, "SIGTERM"), 0);
+    assertEquals(await cluster.kill(1, "SIGTERM"), 0);
+    assertEquals(await cluster.kill(2, "SIGINT"), 0);
+    assertEquals(await cluster.kill(3, "SIGTERM"), 0);
     startAll(cluster);
     assertEquals((await run(folder, "client", "--timeout", "20s", "get", "k")).out, "v\n");
   },
 );
 
-clusterTest("a node whose port is in use says so and touches no data", async (cluster, folder) => {
+clusterTest("a node reports a port in use before touching its data directory", async (cluster, folder) => {
   const [node] = cluster.nodes;
   assert(node !== undefined);
   using _busy = Deno.listen({ hostname: node.address.host, port: node.address.clientPort });
@@ -184,7 +182,7 @@ clusterTest("a node whose port is in use says so and touches no data", async (cl
 });
 
 Deno.test({
-  name: named("drafty demo tells its story, exits with 0 and leaves nothing behind"),
+  name: named("drafty demo runs to completion and cleans up"),
   ignore: !isAllowed,
   async fn() {
     const folder = Deno.makeTempDirSync({ prefix: "drafty-test-" });

@@ -1,13 +1,13 @@
-/**
- * A terminal on which a test types, and what it shows.
- */
+/** A fake terminal that accepts scripted input and records output. */
 import { stripVTControlCharacters } from "node:util";
 import type { Terminal } from "../../src/cli/terminal/terminal.ts";
 
-export class TypedTerminal implements Terminal {
-  readonly typed: ReadableStream<Uint8Array>;
+const TIMEOUT_MS = 30_000;
+
+export class FakeTerminal implements Terminal {
+  readonly input: ReadableStream<Uint8Array>;
   columns: number;
-  /** All that was written to it, control characters and all. */
+  /** Everything written so far, including control characters. */
   shown = "";
   isRaw = false;
   #keys!: ReadableStreamDefaultController<Uint8Array>;
@@ -17,7 +17,7 @@ export class TypedTerminal implements Terminal {
 
   constructor(columns = 80) {
     this.columns = columns;
-    this.typed = new ReadableStream({ start: (controller) => void (this.#keys = controller) });
+    this.input = new ReadableStream({ start: (controller) => void (this.#keys = controller) });
   }
 
   type(text: string): void {
@@ -47,15 +47,25 @@ export class TypedTerminal implements Terminal {
     this.isRaw = isRaw;
   }
 
-  /** Waits until this is shown, after all that was waited for before. */
+  /** Waits for `text` to appear after the previous match. Rejects on timeout. */
   async until(text: string): Promise<void> {
+    const deadlineMs = performance.now() + TIMEOUT_MS;
     for (;;) {
       const at = this.shown.indexOf(text, this.#seen);
       if (at >= 0) {
         this.#seen = at + text.length;
         return;
       }
-      await new Promise<void>((resolve) => this.#wakers.push(resolve));
+      const remainingMs = deadlineMs - performance.now();
+      if (remainingMs <= 0) {
+        const unmatched = JSON.stringify(this.shown.slice(this.#seen));
+        throw new Error(`timed out waiting for ${JSON.stringify(text)} in ${unmatched}`);
+      }
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const timer = setTimeout(resolve, remainingMs);
+      this.#wakers.push(resolve);
+      await promise;
+      clearTimeout(timer);
     }
   }
 

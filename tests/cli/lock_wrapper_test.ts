@@ -1,10 +1,10 @@
 /** `client lock` with real processes: the guard, signal forwarding and the inspector. */
 import { assertEquals } from "@std/assert";
-import { linesOf } from "../../src/cli/terminal/lines.ts";
+import { readLines } from "../../src/cli/terminal/lines.ts";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
-import { killAll, survivorsOf } from "../../src/cli/commands/lock/process_tree.ts";
+import { findLiveProcesses, killAll } from "../../src/cli/commands/lock/process_tree.ts";
 import { programCommand } from "../chaos/program.ts";
-import { eventually, PATIENCE_MS, sleep } from "../chaos/waiting.ts";
+import { eventually, sleep, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { permitted } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
@@ -27,15 +27,15 @@ function startWrapper(cwd: string, script: string, env: Record<string, string> =
   const lines: string[] = [];
   let closed = false;
   const reading = (async () => {
-    for await (const line of linesOf(child.stdout)) lines.push(line);
+    for await (const line of readLines(child.stdout)) lines.push(line);
     closed = true;
   })();
   return {
     child,
     lines,
-    printed: (line: string) => eventually(`the line "${line}"`, PATIENCE_MS, () => lines.includes(line)),
+    printed: (line: string) => eventually(`the line "${line}"`, WAIT_TIMEOUT_MS, () => lines.includes(line)),
     /** Every descendant inherits the pipe, so it closes only when all of them have exited. */
-    allExited: () => eventually("all descendants to exit", PATIENCE_MS, () => closed),
+    allExited: () => eventually("all descendants to exit", WAIT_TIMEOUT_MS, () => closed),
     async [Symbol.asyncDispose]() {
       killAll([-child.pid], "SIGKILL");
       await Promise.all([child.status, reading]);
@@ -72,7 +72,7 @@ Deno.test({
       }
       await eventually(
         "the inspector to close",
-        PATIENCE_MS,
+        WAIT_TIMEOUT_MS,
         async () => portWasTaken || !await isInspectorOpen(),
       );
       wrapper.child.kill("SIGKILL");
@@ -109,7 +109,7 @@ Deno.test({
       await wrapper.printed("ready");
       assertEquals((await wrapper.child.status).code, 3);
       const pid = Number(wrapper.lines[0]);
-      assertEquals(await survivorsOf([pid]), [pid]);
+      assertEquals(await findLiveProcesses([pid]), [pid]);
     });
   },
 });

@@ -1,6 +1,6 @@
 /**
- * Prints lines of many lengths, with and without their newline. As a program it first makes its output non-blocking, as
- * a parent in Node or Go would.
+ * Prints lines of various lengths, with and without a trailing newline. First makes stdout non-blocking, as a
+ * Node or Go parent process would.
  */
 import { Socket } from "node:net";
 import { processIo } from "../../src/cli/terminal/io.ts";

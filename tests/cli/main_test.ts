@@ -1,6 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { withoutTokens } from "../../src/config/secrets.ts";
+import { redactTokens } from "../../src/config/secrets.ts";
 import { CLIENT_COMMANDS } from "../../src/cli/commands/client/client_commands.ts";
 import type { CommandText } from "../../src/cli/command.ts";
 import { COMMANDS } from "../../src/cli/commands.ts";
@@ -87,7 +87,7 @@ const USAGE_ERRORS = [
   "client --server 127.0.0.1:1 get -- --x --y",
 ];
 
-// The client looks for a configuration.
+// Client commands read the configuration file.
 const mayRead = await permitted("read");
 for (const args of USAGE_ERRORS) {
   const name = mayRead.named(`drafty ${args} is a usage error`);
@@ -96,7 +96,7 @@ for (const args of USAGE_ERRORS) {
   });
 }
 
-Deno.test("an error is JSON where --json was given, also one of the arguments", async () => {
+Deno.test("--json formats errors as JSON, including argument parsing errors", async () => {
   for (const args of [["client", "--json", "--json", "ping"], ["log", "--json"], ["nothing", "--json"]]) {
     const { exitCode, out, err } = await run(...args);
     assertEquals([exitCode, out], [2, ""]);
@@ -110,7 +110,7 @@ Deno.test("an error is JSON where --json was given, also one of the arguments", 
 const { isAllowed, named } = await permitted("read");
 
 Deno.test({
-  name: named("drafty with a configuration that is wrong: exit 3 and a line that says where"),
+  name: named("a configuration error exits with 3 and reports its location"),
   ignore: !isAllowed,
   async fn() {
     const missing = await run("client", "--config", "/nowhere/cluster.toml", "ping");
@@ -128,18 +128,18 @@ Deno.test({
   },
 });
 
-Deno.test("drafty version, in whatever way it is asked, prints the version", async () => {
+Deno.test("every spelling of drafty version prints the version", async () => {
   for (const flag of ["--version", "-V", "version", "Version", "--VERSION"]) {
     assertEquals(await run(flag), { exitCode: 0, out: `drafty ${VERSION}\n`, err: "" });
   }
 });
 
 Deno.test({
-  name: named("every exit code of the program is in the one table of docs/operations.md, and no other"),
+  name: named("docs/reference/errors.md lists exactly the exit codes in use"),
   ignore: !isAllowed,
   fn() {
     const root = new URL("../../", import.meta.url);
-    const text = Deno.readTextFileSync(new URL("docs/operations.md", root));
+    const text = Deno.readTextFileSync(new URL("docs/reference/errors.md", root));
     const section = text.split(/^## /m).find((part) => part.startsWith("Exit codes")) ?? "";
     const documented = [...section.matchAll(/^\| (\d+) +\| ([^|]+?) +\|/gm)].map(([, code, kind]) => [
       Number(code),
@@ -148,13 +148,13 @@ Deno.test({
     const kinds: Readonly<Record<string, string>> = {
       dataDirectory: "data directory",
       io: "I/O",
-      noAnswer: "no answer",
+      lockLost: "lock lost",
     };
     assertEquals(documented, Object.entries(EXIT_CODES).map(([name, code]) => [code, kinds[name] ?? name]));
 
     // Other layers have errors with exit codes of their own.
     const known = new Set<number>(Object.values(EXIT_CODES));
-    for (const path of sourceFilesIn(new URL("src/", root))) {
+    for (const path of walkFiles(new URL("src/", root))) {
       for (
         const [written, code] of Deno.readTextFileSync(path).matchAll(
           /(?:exitCode|EXIT_\w+)\b[:=\s]+(\d+)\b/g,
@@ -166,16 +166,16 @@ Deno.test({
   },
 });
 
-function* sourceFilesIn(folder: URL): Generator<URL> {
+function* walkFiles(folder: URL): Generator<URL> {
   for (const { name, isDirectory } of Deno.readDirSync(folder)) {
     const path = new URL(isDirectory ? `${name}/` : name, folder);
-    if (isDirectory) yield* sourceFilesIn(path);
+    if (isDirectory) yield* walkFiles(path);
     else yield path;
   }
 }
 
 Deno.test({
-  name: named("the version in deno.json is the one that is printed"),
+  name: named("the printed version matches deno.json"),
   ignore: !isAllowed,
   fn() {
     const text = Deno.readTextFileSync(new URL("../../deno.json", import.meta.url));
@@ -183,7 +183,7 @@ Deno.test({
   },
 });
 
-Deno.test("drafty alone shows the commands and exits as a mistake", async () => {
+Deno.test("drafty without arguments lists the commands and exits with 2", async () => {
   const { exitCode, out, err } = await run();
   assertEquals([exitCode, out], [2, ""]);
   for (const command of COMMANDS) assertStringIncludes(err, `  ${command.name} `);
@@ -198,16 +198,16 @@ Deno.test("drafty help, --help and -h list every command", async () => {
   }
 });
 
-/** The text without its line breaks, and without the backslashes that join commands over them. */
-function unfolded(text: string): string {
+/** Removes line breaks and shell line continuations. */
+function unwrap(text: string): string {
   return text.replaceAll(/( \\)?\s+/g, " ");
 }
 
 function assertDescribes(text: string, { options, usage = [], examples }: CommandText): void {
   for (const option of options) assertStringIncludes(text, `  --${option.name}`);
-  for (const line of usage) assertStringIncludes(unfolded(text), unfolded(` drafty ${line}`));
+  for (const line of usage) assertStringIncludes(unwrap(text), unwrap(` drafty ${line}`));
   assert(examples.length > 0);
-  for (const example of examples) assertStringIncludes(unfolded(text), ` ${example} `);
+  for (const example of examples) assertStringIncludes(unwrap(text), ` ${example} `);
 }
 
 for (const command of COMMANDS) {
@@ -221,11 +221,11 @@ for (const command of COMMANDS) {
 }
 
 for (const command of CLIENT_COMMANDS) {
-  Deno.test(`drafty help client ${command.name} is a page of its own, however it is asked for`, async () => {
+  Deno.test(`every way of requesting help for client ${command.name} prints its page`, async () => {
     const { exitCode, out, err } = await run("help", "client", ...command.name.split(" "));
     assertEquals([exitCode, err], [0, ""]);
     assertDescribes(out, command);
-    assertStringIncludes(unfolded(out), `drafty ${command.name}`);
+    assertStringIncludes(unwrap(out), `drafty ${command.name}`);
     assertStringIncludes((await run("help", "client")).out, `  ${command.name} `);
     const words = command.name.split(" ");
     for (
@@ -242,29 +242,29 @@ for (const command of CLIENT_COMMANDS) {
   });
 }
 
-Deno.test("client help is the page of the client", async () => {
+Deno.test("client help is the same as help client", async () => {
   assertEquals((await run("client", "help")).out, (await run("help", "client")).out);
 });
 
-Deno.test("help is folded at blanks, on a screen of 80 and of 40 columns", async () => {
+Deno.test("help is word-wrapped at 80 and 40 columns", async () => {
   const topics = [
     [],
     ...COMMANDS.map(({ name }) => name.split(" ")),
     ["member"],
   ];
   for (const topic of topics) {
-    const wide = unfolded((await run("help", ...topic)).out);
+    const wide = unwrap((await run("help", ...topic)).out);
     for (const columns of [80, 40]) {
       const { out } = await runWith({ columns }, "help", ...topic);
-      // A word that is longer than the line stays whole.
+      // A word longer than the line is not split.
       const isTooLong = (line: string) => line.length > columns && line.trim().includes(" ");
       assertEquals(out.split("\n").filter(isTooLong), [], `${topic.join(" ")} at ${columns}`);
-      assertEquals(unfolded(out), wide);
+      assertEquals(unwrap(out), wide);
     }
   }
 });
 
-Deno.test("main() ends quietly when the reader of standard output has gone", async () => {
+Deno.test("main() exits silently on a broken stdout pipe", async () => {
   let err = "";
   const io = {
     ...SILENT_IO,
@@ -277,7 +277,7 @@ Deno.test("main() ends quietly when the reader of standard output has gone", asy
   assertEquals(err, "");
 });
 
-Deno.test("main() says a mistake of its own in one line, without a stack trace", async () => {
+Deno.test("main() reports an internal error on one line without a stack trace", async () => {
   let err = "";
   const io = {
     ...SILENT_IO,
@@ -290,11 +290,11 @@ Deno.test("main() says a mistake of its own in one line, without a stack trace",
   golden("internal-error", err);
 });
 
-Deno.test("no error repeats a token, wherever it was typed", async () => {
+Deno.test("errors redact a token in any argument position", async () => {
   const token = `drafty_${"aB3".repeat(14)}x`;
   for (const args of [[token], ["--node", "1", token], ["client", "--server", `${token}@a:1`, "ping"]]) {
     const { exitCode, err } = await run(...args);
-    assertEquals([exitCode, err.includes("aB3"), err.includes(withoutTokens(token))], [2, false, true], err);
+    assertEquals([exitCode, err.includes("aB3"), err.includes(redactTokens(token))], [2, false, true], err);
   }
 });
 

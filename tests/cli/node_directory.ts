@@ -1,6 +1,4 @@
-/**
- * A data directory of real files, as a node has left it: for the commands that look into one.
- */
+/** A real data directory, as a fixture for the commands that inspect one. */
 import { DenoFileSystem } from "../../src/platform/deno/fs/deno_file_system.ts";
 import { encodeCommand, Store } from "../../src/kv/mod.ts";
 import type { Entry } from "../../src/raft/mod.ts";
@@ -16,7 +14,7 @@ function put(index: number, key: string, value: string): Entry {
     kind: "put",
     clientId,
     sequence: index,
-    answeredUpTo: 0,
+    acknowledgedUpTo: 0,
     key: encoder.encode(key),
     value: encoder.encode(value),
   } as const;
@@ -24,11 +22,11 @@ function put(index: number, key: string, value: string): Entry {
 }
 
 function open(path: string, store = new Store()): DataDirectory {
-  const options = { drawId: () => new Uint8Array(16).fill(7), segmentBytes: 1_000 };
+  const options = { generateId: () => new Uint8Array(16).fill(7), segmentBytes: 1_000 };
   return DataDirectory.open(new DenoFileSystem(), path, { clusterId: "shop", node: 3 }, options, store);
 }
 
-/** A directory with a no-op and 30 puts in several segments. */
+/** Writes a no-op and 30 puts across several segments. */
 function fill(path: string): void {
   const directory = open(path);
   const noop = { index: 1, term: 1, kind: "noop", data: new Uint8Array() } as const;
@@ -44,7 +42,6 @@ function fill(path: string): void {
   directory.close();
 }
 
-/** As if the node had gone on by one entry. */
 export function append(path: string, entry: Entry): void {
   const directory = open(path);
   directory.append({ sequence: 1, hardState: undefined, entries: [entry] });
@@ -52,9 +49,9 @@ export function append(path: string, entry: Entry): void {
   directory.close();
 }
 
-export function directoryTest(sentence: string, body: (path: string) => Promise<void>): void {
+export function directoryTest(name: string, body: (path: string) => Promise<void>): void {
   Deno.test({
-    name: named(sentence),
+    name: named(name),
     ignore: !isAllowed,
     async fn() {
       const parent = Deno.makeTempDirSync({ prefix: "drafty-directory-" });
@@ -68,19 +65,19 @@ export function directoryTest(sentence: string, body: (path: string) => Promise<
   });
 }
 
-export function flip(path: string, offset: number): void {
+export function flipBit(path: string, offset: number): void {
   const bytes = Deno.readFileSync(path);
   bytes[offset] = (bytes[offset] ?? 0) ^ 1;
   Deno.writeFileSync(path, bytes);
 }
 
-export function contentOf(path: string): Map<string, string> {
+export function readFiles(path: string): Map<string, string> {
   return new Map(
     [...Deno.readDirSync(path)].map(({ name }) => [name, Deno.readFileSync(`${path}/${name}`).toHex()]),
   );
 }
 
-/** As after a restore: the same bytes in other files. */
+/** Simulates a restore from backup: the same contents in newly created files. */
 export function copyInPlace(path: string): void {
   const files = [...Deno.readDirSync(path)].map(({ name }) => ({
     name,

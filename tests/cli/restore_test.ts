@@ -1,13 +1,13 @@
 /** Export and import against a real node: versions, exact bytes and malformed files. */
 import { assert, assertEquals, assertGreater, assertLess, assertMatch } from "@std/assert";
 import {
+  formatVersionstamp,
   MAX_KEY_BYTES,
   MAX_VALUE_BYTES,
+  parseVersionstamp,
   RESTORE_VERSION_MARGIN,
-  versionOf,
-  versionstampOf,
 } from "../../packraft/mod.ts";
-import { callsOf, storeOf } from "../../src/cli/commands/client/store_access.ts";
+import { createStore, createStoreCalls } from "../../src/cli/commands/client/store_access.ts";
 import { encodeTupleKey, encodeV8, RpcClient } from "../../src/client/mod.ts";
 import { HttpCluster } from "../http/http_node.ts";
 import { mutation, range } from "../kv/store_commands.ts";
@@ -20,7 +20,7 @@ async function startCluster() {
   const settings = `[access]\ntokens = ${JSON.stringify(`${folder}/tokens.toml`)}`;
   const config = `${folder}/cluster.toml`;
   const node = '[[nodes]]\nid = 1\nhost = "127.0.0.1"\npeer_port = 1\nclient_port = 2';
-  Deno.writeTextFileSync(config, `[cluster]\nid = "sight"\n${settings}\n${node}`);
+  Deno.writeTextFileSync(config, `[cluster]\nid = "local"\n${settings}\n${node}`);
   for (const role of ["admin", "write"]) {
     const { exitCode, out, err } = await run("token", "add", role, "--role", role, "--config", config);
     assertEquals(exitCode, 0, err);
@@ -40,31 +40,33 @@ async function startCluster() {
     folder,
     cluster,
     cli,
-    calls: callsOf({ client }),
-    store: storeOf({ client }),
+    calls: createStoreCalls({ client }),
+    store: createStore({ client }),
   });
 }
 
 const LINE = '{"key":"k","value":"v"}';
-const createBackup = (version: string) => `{"export":{"db":null,"version":"${version}","pairs":1}}\n${LINE}`;
+const createBackup = (version: string) => `{"export":{"db":null,"version":"${version}","keys":1}}\n${LINE}`;
 
 testOnLoopback(
   "after an import, writes, reads, watches and locks agree on versions above the file's",
   async () => {
     await using node = await startCluster();
     const { store, calls, cluster } = node;
-    const { exitCode, err } = await node.cli(["import"], createBackup(versionstampOf(5_000)));
+    const { exitCode, err } = await node.cli(["import"], createBackup(formatVersionstamp(5_000)));
     assertEquals([exitCode, err.includes("warning")], [0, false], err);
-    const floor = versionstampOf(5_000 + RESTORE_VERSION_MARGIN);
+    const floor = formatVersionstamp(5_000 + RESTORE_VERSION_MARGIN);
     assertGreater((await store.get("k"))?.version ?? "", floor);
 
     const { version } = await store.put("k", "new");
-    assertEquals([(await store.get("k"))?.version, versionstampOf(await calls.version())], [
+    assertEquals([(await store.get("k"))?.version, formatVersionstamp(await calls.version())], [
       version,
       version,
     ]);
-    for await (const { toldUpTo } of calls.news({ space: "", keys: [], ranges: [], afterVersion: 0 })) {
-      assertEquals(versionstampOf(toldUpTo), version);
+    for await (
+      const { progressVersion } of calls.subscribe({ database: "", keys: [], ranges: [], afterVersion: 0 })
+    ) {
+      assertEquals(formatVersionstamp(progressVersion), version);
       break;
     }
     const stamped = await store.atomic().check("k", version).setVersionstamped("queue/", "job").commit();
@@ -73,7 +75,7 @@ testOnLoopback(
 
     await calls.client.snapshot();
     await cluster.stop(1);
-    await cluster.start(1, { isNewCluster: false });
+    await cluster.start(1, { newCluster: false });
     await using lock = await store.lock("lock");
     assertGreater(lock.fencingToken, stamped.version);
   },
@@ -81,15 +83,15 @@ testOnLoopback(
 
 testOnLoopback("an import that cannot advance versions restores the keys and warns", async () => {
   await using node = await startCluster();
-  const backup = createBackup(versionstampOf(5));
+  const backup = createBackup(formatVersionstamp(5));
   for (
     const [file, role] of [[backup, "write"], [createBackup("001ffffffffffff00000"), "admin"], [
       LINE,
       "admin",
     ]]
   ) {
-    const { pairs, warning } = JSON.parse((await node.cli(["import", "--json"], file, role)).out);
-    assertEquals([pairs, typeof warning], [1, "string"], file);
+    const { keys, warning } = JSON.parse((await node.cli(["import", "--json"], file, role)).out);
+    assertEquals([keys, typeof warning], [1, "string"], file);
     assertMatch((await node.cli(["import"], file, role)).err, /^warning: /m);
     assertLess(await node.calls.version(), 1_000);
   }
@@ -109,13 +111,13 @@ testOnLoopback("versions continue above a Deno KV file's, including those of del
   kv.close();
   assert(last.ok);
   assertEquals((await node.cli(["import", path])).exitCode, 0);
-  assertGreater(await node.calls.version(), versionOf(last.versionstamp) + RESTORE_VERSION_MARGIN);
+  assertGreater(await node.calls.version(), parseVersionstamp(last.versionstamp) + RESTORE_VERSION_MARGIN);
 });
 
 testOnLoopback("export and import preserve any key and value byte for byte", async () => {
   await using node = await startCluster();
   const { calls } = node;
-  const space = "\ufeff\x1b\u009b\n";
+  const database = "\ufeff\x1b\u009b\n";
   const v8Values = [
     ...["", "00", "ff0f5303e282ac", "ff104e000000000000f03f", "ff0f00005430"].map((hex) =>
       Uint8Array.fromHex(hex)
@@ -128,14 +130,14 @@ testOnLoopback("export and import preserve any key and value byte for byte", asy
     mutation("set", "\x15\0", "\ufeffnon-canonical tuple"),
     mutation("set", "\0".repeat(MAX_KEY_BYTES), new Uint8Array(MAX_VALUE_BYTES)),
   ];
-  await calls.write({ space, checks: [], mutations });
+  await calls.write({ database, checks: [], mutations });
   const read = async () =>
-    (await calls.read({ space, ranges: [range()] })).ranges[0]?.pairs
-      .map((pair) => ({ ...pair, value: pair.value.toBase64(), version: 0 }));
+    (await calls.read({ database, ranges: [range()] })).ranges[0]?.entries
+      .map((entry) => ({ ...entry, value: entry.value.toBase64(), version: 0 }));
   const before = await read();
   assertEquals(before?.length, mutations.length);
   const { out } = await node.cli(["export", "--everything"]);
-  await node.store.dropDatabase(space);
+  await node.store.dropDatabase(database);
   assertEquals((await node.cli(["import"], out)).exitCode, 0);
   assertEquals(await read(), before);
 });
@@ -143,12 +145,12 @@ testOnLoopback("export and import preserve any key and value byte for byte", asy
 testOnLoopback("a malformed field in an import file is a short usage error", async () => {
   await using node = await startCluster();
   const templates = [
-    ...["X", "[X]", '{"tuple":X}', '{"no_tuple":X}'].map((key) => `{"key":${key},"value":""}`),
+    ...["X", "[X]", '{"tuple":X}', '{"invalid_tuple":X}'].map((key) => `{"key":${key},"value":""}`),
     ...["value", "u64", "v8"].map((name) => `{"key":"k","${name}":X}`),
     ...["db", "ttl_ms", "expires_at"].map((name) => `{"key":["k"],"value":"","${name}":X}`),
     '{"export":X}',
-    '{"export":{"pairs":0,"version":X}}',
-    '{"export":{"pairs":0},"spaces_after":X}',
+    '{"export":{"keys":0,"version":X}}',
+    '{"export":{"keys":0},"databases_remaining":X}',
   ];
   for (const template of templates) {
     for (const field of ['{"toString":1}', "[".repeat(20_000) + "]".repeat(20_000)]) {

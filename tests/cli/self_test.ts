@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { commandOf } from "../../src/cli/self.ts";
+import { buildSelfCommand } from "../../src/cli/self.ts";
 
 const PERMISSIONS = [
   "--allow-env=DRAFTY_TLS_CA,DRAFTY_TLS_CERT,DRAFTY_TLS_KEY,DRAFTY_TOKEN,DRAFTY_TOKEN_FILE",
@@ -9,23 +9,30 @@ const PERMISSIONS = [
   "--allow-sys=statfs,systemMemoryInfo",
 ];
 
-Deno.test("commandOf() runs a compiled program as it is", () => {
-  const how = { isCompiled: true, execPath: "/opt/drafty", mainModule: "file:///tmp/deno-compile/mod.js" };
-  assertEquals(commandOf(["--node", "1"], how), { program: "/opt/drafty", args: ["--node", "1"] });
+Deno.test("buildSelfCommand() runs a compiled binary directly", () => {
+  const runtime = {
+    isCompiled: true,
+    execPath: "/opt/drafty",
+    mainModule: "file:///tmp/deno-compile/mod.js",
+  };
+  assertEquals(buildSelfCommand(["--node", "1"], runtime), { program: "/opt/drafty", args: ["--node", "1"] });
 });
 
-Deno.test("commandOf() runs source and bundle with Deno and the permissions that a node needs", () => {
+Deno.test("buildSelfCommand() runs source or a bundle with Deno and a node's permissions", () => {
   for (const mainModule of ["file:///src/mod.ts", "file:///opt/drafty.js", "https://example.org/mod.ts"]) {
-    assertEquals(commandOf(["--node", "1"], { isCompiled: false, execPath: "/bin/deno", mainModule }), {
-      program: "/bin/deno",
-      args: ["run", "--quiet", "--no-prompt", ...PERMISSIONS, mainModule, "--node", "1"],
-    });
+    assertEquals(
+      buildSelfCommand(["--node", "1"], { isCompiled: false, execPath: "/bin/deno", mainModule }),
+      {
+        program: "/bin/deno",
+        args: ["run", "--quiet", "--no-prompt", ...PERMISSIONS, mainModule, "--node", "1"],
+      },
+    );
   }
 });
 
-Deno.test("commandOf() runs an executable script by itself: its name says no language, and no deno.json near it matters", () => {
-  const how = { isCompiled: false, execPath: "/bin/deno", mainModule: "file:///opt/drafty" };
-  assertEquals(commandOf([], how).args, [
+Deno.test("buildSelfCommand() runs an extensionless script as JavaScript and ignores any nearby deno.json", () => {
+  const runtime = { isCompiled: false, execPath: "/bin/deno", mainModule: "file:///opt/drafty" };
+  assertEquals(buildSelfCommand([], runtime).args, [
     "run",
     "--quiet",
     "--no-prompt",
@@ -33,6 +40,6 @@ Deno.test("commandOf() runs an executable script by itself: its name says no lan
     "--no-config",
     "--no-lock",
     "--ext=js",
-    how.mainModule,
+    runtime.mainModule,
   ]);
 });

@@ -1,10 +1,13 @@
-/** A typo never runs or suggests a destructive command. The REPL parses its lines with `requestOf` too. */
+/**
+ * A typo never runs or suggests a destructive command. This covers the REPL, which also uses `parseRequest`.
+ */
 import { assert, assertEquals, assertNotMatch, assertRejects, assertStringIncludes } from "@std/assert";
-import { requestOf } from "../../src/cli/commands/client/client_request.ts";
+import { parseRequest } from "../../src/cli/commands/client/client_request.ts";
 import { suggestion, UsageError } from "../../src/cli/errors.ts";
 import { run } from "./capture.ts";
 
-const parse = (...positionals: string[]) => requestOf({ positionals, flags: new Set(), values: new Map() });
+const parse = (...positionals: string[]) =>
+  parseRequest({ positionals, flags: new Set(), values: new Map() });
 
 Deno.test("words that could mean a key or a member are rejected", async () => {
   for (const word of ["remove", "REMOVE", "rm"]) await assertRejects(() => parse(word, "3"), UsageError);

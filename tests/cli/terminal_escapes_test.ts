@@ -2,9 +2,9 @@
 import { assertEquals, assertNotMatch, assertStringIncludes } from "@std/assert";
 import { processIo } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
-import { storeOf } from "../../src/cli/commands/client/store_access.ts";
+import { createStore } from "../../src/cli/commands/client/store_access.ts";
 import { encodeV8, RpcClient } from "../../src/client/mod.ts";
-import { logLine } from "../../src/platform/deno/log_formats.ts";
+import { formatLogLine } from "../../src/platform/deno/log_formats.ts";
 import { HttpCluster } from "../http/http_node.ts";
 import { testOnLoopback } from "../node/loopback.ts";
 import { SILENT_IO } from "./capture.ts";
@@ -44,7 +44,7 @@ testOnLoopback(
     await using cluster = new HttpCluster(1, "console = true");
     await cluster.start(1, { dataDirectory: `${folder}/data` });
     using client = new RpcClient({ servers: cluster.servers, timeoutMs: 60_000 });
-    const store = storeOf({ client });
+    const store = createStore({ client });
     const { version } = await store.put("plain", HOSTILE);
     await store.put(HOSTILE, HOSTILE);
     await store.put("string", { value: encodeV8(HOSTILE), encoding: "v8" });
@@ -84,6 +84,6 @@ testOnLoopback(
 
 Deno.test("both log formats escape control characters", () => {
   for (const format of ["text", "json"] as const) {
-    assertNotMatch(logLine(format, HOSTILE, { level: "info", fields: {} }), CONTROL);
+    assertNotMatch(formatLogLine(format, HOSTILE, { level: "info", fields: {} }), CONTROL);
   }
 });

@@ -3,41 +3,41 @@ import { getEventListeners } from "node:events";
 import { onAbort } from "../../src/client/abort_listeners.ts";
 import { unlessAborted } from "../../src/client/routing/call_limits.ts";
 
-Deno.test("calls that share a signal give it one listener, and all end when it is aborted", async () => {
-  const stopping = new AbortController();
+Deno.test("calls that share a signal add one listener and all reject on abort", async () => {
+  const controller = new AbortController();
   const never = new Promise(() => {});
-  const calls = Array.from({ length: 100 }, () => unlessAborted(never, stopping.signal).catch(String));
-  assertEquals(getEventListeners(stopping.signal, "abort").length, 1);
-  stopping.abort("stop");
+  const calls = Array.from({ length: 100 }, () => unlessAborted(never, controller.signal).catch(String));
+  assertEquals(getEventListeners(controller.signal, "abort").length, 1);
+  controller.abort("stop");
   assertEquals(await Promise.all(calls), calls.map(() => "stop"));
 });
 
-Deno.test("onAbort() tells those that still listen, in their order", () => {
-  const stopping = new AbortController();
-  const told: string[] = [];
-  const listen = (name: string) => onAbort(stopping.signal, () => told.push(name));
+Deno.test("onAbort() calls the remaining listeners in registration order", () => {
+  const controller = new AbortController();
+  const called: string[] = [];
+  const listen = (name: string) => onAbort(controller.signal, () => called.push(name));
   listen("first");
   listen("gone")();
-  onAbort(stopping.signal, () => {
-    forgetNext();
+  onAbort(controller.signal, () => {
+    removeNext();
     listen("too late");
   });
-  const forgetNext = listen("gone meanwhile");
+  const removeNext = listen("removed during dispatch");
   listen("last");
-  stopping.abort();
-  assertEquals(told, ["first", "last"]);
+  controller.abort();
+  assertEquals(called, ["first", "last"]);
 });
 
-Deno.test("onAbort() leaves the signal with its last listener, and comes back with the next", () => {
-  const stopping = new AbortController();
-  let told = 0;
-  const forget = onAbort(stopping.signal, () => told += 100);
-  forget();
-  assertEquals(getEventListeners(stopping.signal, "abort").length, 0);
-  onAbort(stopping.signal, () => told++);
-  forget();
-  onAbort(stopping.signal, () => told++);
-  assertEquals(getEventListeners(stopping.signal, "abort").length, 1);
-  stopping.abort();
-  assertEquals(told, 2);
+Deno.test("onAbort() detaches from the signal after the last listener and reattaches for the next", () => {
+  const controller = new AbortController();
+  let called = 0;
+  const remove = onAbort(controller.signal, () => called += 100);
+  remove();
+  assertEquals(getEventListeners(controller.signal, "abort").length, 0);
+  onAbort(controller.signal, () => called++);
+  remove();
+  onAbort(controller.signal, () => called++);
+  assertEquals(getEventListeners(controller.signal, "abort").length, 1);
+  controller.abort();
+  assertEquals(called, 2);
 });

@@ -13,7 +13,7 @@ import {
   type ClientOptions,
   ClusterMismatchError,
   denoPlatform,
-  nameOf,
+  formatServerAddress,
   nodePlatform,
   NoLeaderError,
   OutcomeUnknownError,
@@ -38,10 +38,10 @@ const AGE = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 } as const;
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
 
-/** A test with servers that are stopped at its end. */
-function netTest(sentence: string, run: (serve: (handler: Handler) => FakeServer) => Promise<void>): void {
+/** Runs a test and then stops the fake servers it started. */
+function netTest(name: string, run: (serve: (handler: Handler) => FakeServer) => Promise<void>): void {
   Deno.test({
-    name: isAllowed ? sentence : `${sentence} (ignored: needs --allow-net)`,
+    name: isAllowed ? name : `${name} (ignored: needs --allow-net)`,
     ignore: !isAllowed,
     async fn() {
       const servers: FakeServer[] = [];
@@ -58,17 +58,17 @@ function netTest(sentence: string, run: (serve: (handler: Handler) => FakeServer
   });
 }
 
-function clientOf(servers: readonly FakeServer[], options: Partial<ClientOptions> = {}): RpcClient {
+function createClient(servers: readonly FakeServer[], options: Partial<ClientOptions> = {}): RpcClient {
   return new RpcClient({ servers: servers.map(({ address }) => address), timeoutMs: 2_000, ...options });
 }
 
-netTest("200,000 puts at once are all done, each with its own answer", async (serve) => {
+netTest("200,000 concurrent puts each get their own response", async (serve) => {
   const server = serve((request) => ({
     type: "PutResponse",
     index: request.type === "PutRequest" ? Number(new TextDecoder().decode(request.key)) : 0,
   }));
-  using client = clientOf([server], { timeoutMs: 300_000, attemptTimeoutMs: 60_000 });
-  const count = 200_000; // a queue that moves up at each turn takes minutes for them
+  using client = createClient([server], { timeoutMs: 300_000, attemptTimeoutMs: 60_000 });
+  const count = 200_000; // would take minutes with an O(n) dequeue
   const puts = Array.from({ length: count }, (_, at) => client.put(`${at}`, "v"));
   const indexes = (await Promise.all(puts)).map(({ index }) => index);
   assertEquals(indexes.filter((index, at) => index !== at), []);
@@ -80,23 +80,23 @@ const [KEY, VALUE] = ["key", "value"].map((text) => new TextEncoder().encode(tex
   Uint8Array,
 ];
 
-/** The session fields of the writes among requests. */
-function sessionsOf(
+/** Extracts the session fields of the write requests. */
+function extractSessions(
   requests: readonly ClientRequest[],
-): { clientId: string; sequence: number; answeredUpTo: number }[] {
+): { clientId: string; sequence: number; acknowledgedUpTo: number }[] {
   return requests.flatMap((request) =>
     request.type === "PutRequest" || request.type === "DeleteRequest"
       ? [{
         clientId: request.clientId.toHex(),
         sequence: request.sequence,
-        answeredUpTo: request.answeredUpTo,
+        acknowledgedUpTo: request.acknowledgedUpTo,
       }]
       : []
   );
 }
 
 netTest(
-  "put(), delete(), get(), ping() and status() send what they are asked and return what is answered",
+  "put(), delete(), get(), ping() and status() send their arguments and return the response",
   async (serve) => {
     const server = serve((request) => {
       switch (request.type) {
@@ -112,7 +112,7 @@ netTest(
           return report(2, { commitIndex: 8 });
       }
     });
-    using client = clientOf([server]);
+    using client = createClient([server]);
     assertEquals(await client.put("key", "value"), { index: 5 });
     assertEquals(await client.delete(KEY), { index: 6, found: true });
     assertEquals(await client.get("key"), VALUE);
@@ -127,41 +127,41 @@ netTest(
 );
 
 netTest(
-  "get() and data() give values that keep what they are while later answers are read",
+  "returned values are not overwritten by later responses",
   async (serve) => {
     const valueOf = (key: Uint8Array) => new Uint8Array(700).fill((key[1] ?? 0) * 7);
     const server = serve((request) => {
       if (request.type === "GetRequest") {
         return { type: "GetResponse", found: true, value: valueOf(request.key), ...AGE };
       }
-      const pairs = Array.from({ length: 10 }, (_, i) => new Uint8Array([0, i]))
+      const entries = Array.from({ length: 10 }, (_, i) => new Uint8Array([0, i]))
         .map((key) => ({ key, value: valueOf(key) }));
-      return { type: "DataResponse", ...AGE, more: false, pairs };
+      return { type: "DataResponse", ...AGE, more: false, entries };
     });
-    using client = clientOf([server]);
+    using client = createClient([server]);
     const keys = Array.from({ length: 200 }, (_, i) => new Uint8Array([0, i]));
-    const pairs = await readAll(client);
+    const entries = await readAll(client);
     const values = await Promise.all(keys.map((key) => client.get(key)));
     const later = await Promise.all(keys.toReversed().map((key) => client.get(key)));
     await Promise.all(keys.map((key) => getStale(client, key)));
     assertEquals(values, keys.map(valueOf));
     assertEquals(later.toReversed(), values);
-    for (const { key, value } of pairs) assertEquals(value, valueOf(key));
+    for (const { key, value } of entries) assertEquals(value, valueOf(key));
   },
 );
 
-netTest("get() goes on when the memory of an earlier value was handed to another thread", async (serve) => {
+netTest("get() still works after an earlier value's buffer is transferred", async (serve) => {
   const server = serve(() => ({ type: "GetResponse", found: true, value: VALUE, ...AGE }));
-  using client = clientOf([server]);
+  using client = createClient([server]);
   const value = await client.get("k");
   assert(value !== undefined && value.buffer instanceof ArrayBuffer);
   structuredClone(value, { transfer: [value.buffer] });
   assertEquals(await client.get("k"), VALUE);
 });
 
-netTest("put() sends keys and values of any text and length as their UTF-8", async (serve) => {
+netTest("put() encodes string keys and values as UTF-8", async (serve) => {
   const server = serve(() => PUT_DONE);
-  using client = clientOf([server]);
+  using client = createClient([server]);
   const texts = [
     "a",
     "ä",
@@ -178,98 +178,101 @@ netTest("put() sends keys and values of any text and length as their UTF-8", asy
   }
 });
 
-netTest("call() joins the pages of an answer in their order", async (serve) => {
+netTest("call() collects response pages in order", async (serve) => {
   const page = (more: boolean, ...keys: string[]): ClientResponse => ({
     type: "DataResponse",
     ...AGE,
     more,
-    pairs: keys.map((key) => ({ key: new TextEncoder().encode(key), value: VALUE })),
+    entries: keys.map((key) => ({ key: new TextEncoder().encode(key), value: VALUE })),
   });
   const server = serve(() => [page(true, "a", "b"), page(true), page(false, "c")]);
-  using client = clientOf([server]);
+  using client = createClient([server]);
   const keys = (await readAll(client)).map(({ key }) => new TextDecoder().decode(key));
   assertEquals(keys, ["a", "b", "c"]);
 });
 
-netTest("get() takes its answer, whatever pages a confused node sends before it", async (serve) => {
+netTest("get() ignores stray pages before its response", async (serve) => {
   const server = serve(
     () => [
-      { type: "DataResponse", more: true, ...AGE, pairs: [] },
+      { type: "DataResponse", more: true, ...AGE, entries: [] },
       { type: "GetResponse", found: true, value: VALUE, ...AGE },
     ],
   );
-  using client = clientOf([server]);
+  using client = createClient([server]);
   assertEquals(await client.get(KEY), VALUE);
 });
 
-netTest("call() starts again elsewhere when the node goes between two pages", async (serve) => {
-  const pair = { key: KEY, value: VALUE };
-  const whole = serve(() => ({ type: "DataResponse", more: false, ...AGE, pairs: [pair] }));
+netTest("call() restarts on another node after a failure between pages", async (serve) => {
+  const entry = { key: KEY, value: VALUE };
+  const healthy = serve(() => ({ type: "DataResponse", more: false, ...AGE, entries: [entry] }));
   const broken = serve(
-    () => [{ type: "DataResponse", more: true, ...AGE, pairs: [pair, pair] }, errorResponse("shuttingDown")],
+    () => [
+      { type: "DataResponse", more: true, ...AGE, entries: [entry, entry] },
+      errorResponse("shuttingDown"),
+    ],
   );
-  using client = clientOf([broken, whole]);
-  assertEquals(await readAll(client), [pair]);
+  using client = createClient([broken, healthy]);
+  assertEquals(await readAll(client), [entry]);
 });
 
-netTest("put() matches answers that come in another order by their ids", async (serve) => {
+netTest("put() matches out-of-order responses by transaction id", async (serve) => {
   const held: ((reply: ClientResponse) => void)[] = [];
   const server = serve((request) => {
     if (request.type !== "PutRequest") return "silence";
     if (request.sequence === 1) return { type: "PutResponse", index: 1 }; // finds the leader
-    const answer = new Promise<ClientResponse>((resolve) => held.push(resolve));
+    const response = new Promise<ClientResponse>((resolve) => held.push(resolve));
     if (held.length === 20) {
       held.toReversed().forEach((resolve, i) => resolve({ type: "PutResponse", index: 21 - i }));
     }
-    return answer;
+    return response;
   });
-  using client = clientOf([server]);
+  using client = createClient([server]);
   await client.put("k", "v");
-  // With limits of their own, they do not travel together.
+  // Per-call timeouts prevent batching.
   const results = await Promise.all(
     Array.from({ length: 20 }, () => client.put("k", "v", { timeoutMs: 2_000 })),
   );
-  assertEquals(server.groups, []);
+  assertEquals(server.batches, []);
   assertEquals(results.map(({ index }) => index), Array.from({ length: 20 }, (_, i) => i + 2));
   assertEquals(server.connectionCount, 1);
 });
 
 netTest(
-  "put() follows a redirect, tells of it, and goes to the leader directly from then on",
+  "put() follows and reports a redirect, then caches the leader",
   async (serve) => {
     const leader = serve(() => PUT_DONE);
     const follower = serve(() => leader.redirectTo(3));
     const redirects: string[] = [];
-    using client = clientOf([follower], {
-      onRedirect: (node, address) => redirects.push(`${node} ${nameOf(address)}`),
+    using client = createClient([follower], {
+      onRedirect: (node, address) => redirects.push(`${node} ${formatServerAddress(address)}`),
     });
     await client.put("a", "1");
     await client.put("b", "2");
-    assertEquals(redirects, [`3 ${nameOf(leader.address)}`]);
+    assertEquals(redirects, [`3 ${formatServerAddress(leader.address)}`]);
     assertEquals([follower.requests.length, leader.requests.length], [1, 2]);
   },
 );
 
 netTest(
-  "put() does not spin between two nodes that name each other, and takes the leader that comes",
+  "put() backs off in a redirect loop until a leader emerges",
   async (serve) => {
     const a = serve((_, self): ClientResponse => self.requests.length < 4 ? b.redirectTo(2) : PUT_DONE);
     const b = serve((): ClientResponse => a.redirectTo(1));
-    using client = clientOf([a, b]);
+    using client = createClient([a, b]);
     await client.put("k", "v");
     assertEquals([a.requests.length, b.requests.length <= 4], [4, true]);
   },
 );
 
 netTest(
-  "put() gives up on nodes that name each other with few requests sent and NoLeaderError",
+  "put() fails with NoLeaderError in a redirect loop after a bounded number of requests",
   async (serve) => {
     const a = serve((): ClientResponse => b.redirectTo(2));
     const b = serve((): ClientResponse => a.redirectTo(1));
-    using client = clientOf([a, b], { timeoutMs: 400 });
+    using client = createClient([a, b], { timeoutMs: 400 });
     const error = await assertRejects(() => client.put("k", "v"), NoLeaderError, "0.4 s");
-    assertMatch(error.message, new RegExp(`${nameOf(a.address)}\\D+node 2`));
-    // One round for each pause, and pauses are 5, 10, 10… ms long at least.
+    assertMatch(error.message, new RegExp(`${formatServerAddress(a.address)}\\D+node 2`));
+    // One round per backoff, and the backoffs last at least 5, 10, 10… ms.
     assert(
       a.requests.length + b.requests.length <= 2 * 41,
       `${a.requests.length + b.requests.length} requests`,
@@ -277,14 +280,14 @@ netTest(
   },
 );
 
-netTest("put() asks the next node when a connection is refused", async (serve) => {
+netTest("put() tries the next node when a connection is refused", async (serve) => {
   const server = serve(() => PUT_DONE);
   const client = new RpcClient({ servers: [refusingAddress(), refusingAddress(), server.address] });
   assertEquals(await client.put("k", "v"), { index: 5 });
   client.close();
 });
 
-netTest("put() keeps its id and sequence through every kind of failure", async (serve) => {
+netTest("put() retries with the same client id and sequence after every kind of failure", async (serve) => {
   const failures = [
     "close",
     "silence",
@@ -295,42 +298,42 @@ netTest("put() keeps its id and sequence through every kind of failure", async (
   const more = [errorResponse("leadershipLost", lost), errorResponse("shuttingDown", lost)];
   const replies = [...failures, { bytes: new Uint8Array([1, 2, 3, 4]) }, ...more, PUT_DONE];
   const server = serve(() => replies.shift() ?? "silence");
-  using client = clientOf([server], { attemptTimeoutMs: 100 });
+  using client = createClient([server], { attemptTimeoutMs: 100 });
   assertEquals(await client.put("k", "v"), { index: 5 });
-  const sessions = sessionsOf(server.requests);
+  const sessions = extractSessions(server.requests);
   assertEquals(sessions.length, 8);
   assertEquals(new Set(sessions.map((session) => JSON.stringify(session))).size, 1);
   assertEquals(sessions[0]?.sequence, 1);
 });
 
-netTest("put() goes on from a node that accepts connections and says nothing", async (serve) => {
+netTest("put() fails over from a node that accepts connections but never responds", async (serve) => {
   const stalled = serve(() => "silence");
   const leader = serve(() => PUT_DONE);
-  using client = clientOf([stalled, leader], { attemptTimeoutMs: 100, timeoutMs: 20_000 });
+  using client = createClient([stalled, leader], { attemptTimeoutMs: 100, timeoutMs: 20_000 });
   const startMs = performance.now();
   await client.put("k", "v");
   const tookMs = performance.now() - startMs;
   assert(tookMs >= 95, `took ${tookMs} ms`);
-  assertEquals(sessionsOf(stalled.requests), sessionsOf(leader.requests));
+  assertEquals(extractSessions(stalled.requests), extractSessions(leader.requests));
 });
 
-netTest("requests under way fail over together when the leader stalls", async (serve) => {
+netTest("in-flight requests fail over together when the leader stalls", async (serve) => {
   let isStalled = false;
   const stalling = serve(() => isStalled ? "silence" : PUT_DONE);
   const next = serve(() => PUT_DONE);
-  using client = clientOf([stalling, next], { attemptTimeoutMs: 500, timeoutMs: 60_000 });
+  using client = createClient([stalling, next], { attemptTimeoutMs: 500, timeoutMs: 60_000 });
   await client.put("k", "v");
   isStalled = true;
   const startMs = performance.now();
   await Promise.all(Array.from({ length: 100 }, () => client.put("k", "v")));
-  assert(performance.now() - startMs < 25_000, "not one stall after the other");
+  assert(performance.now() - startMs < 25_000, "the requests must not time out one by one");
   assertEquals(next.requests.length, 100);
 });
 
-netTest("while there is no leader one request looks for it and the others wait", async (serve) => {
+netTest("without a leader, one request probes while the others wait", async (serve) => {
   let hasLeader = true;
   const server = serve(() => hasLeader ? PUT_DONE : errorResponse("noLeader"));
-  using client = clientOf([server]);
+  using client = createClient([server]);
   await client.put("k", "v");
   hasLeader = false;
   const before = server.requests.length;
@@ -339,63 +342,66 @@ netTest("while there is no leader one request looks for it and the others wait",
   const during = server.requests.length - before;
   hasLeader = true;
   await Promise.all(puts);
-  // Each asks once and learns that nobody leads; from then on only one of them asks.
+  // Each request gets noLeader once; after that only one of them retries.
   assert(during >= 200 && during < 200 + 60, `${during} requests during 300 ms`);
 });
 
-netTest("put() times out with the outcome unknown when a node may have taken it", async (serve) => {
+netTest("put() times out with OutcomeUnknownError if a node may have received it", async (serve) => {
   const server = serve(() => "silence");
-  using client = clientOf([server], { timeoutMs: 300, attemptTimeoutMs: 100 });
+  using client = createClient([server], { timeoutMs: 300, attemptTimeoutMs: 100 });
   const error = await assertRejects(() => client.put("k", "v"), OutcomeUnknownError);
   golden("write-timeout", redact(error.message, { elapsed: /\d+ ms/g }));
   assertEquals([error.code, error.mayHaveTakenEffect], ["outcomeUnknown", true]);
 });
 
-netTest("get() times out as unanswered, for a read leaves nothing unknown", async (serve) => {
+netTest("get() times out with TimeoutError, since a read has no side effects", async (serve) => {
   const server = serve(() => "silence");
-  using client = clientOf([server], { timeoutMs: 200, attemptTimeoutMs: 100 });
+  using client = createClient([server], { timeoutMs: 200, attemptTimeoutMs: 100 });
   const error = await assertRejects(() => client.get("k"), TimeoutError);
   golden("read-timeout", redact(error.message, { attempts: /\(.*\)/g }));
 });
 
-netTest("put() says that no node can be reached, each by its address", async () => {
+netTest("put() fails with an UnreachableError that lists every address", async () => {
   const servers = [refusingAddress(), refusingAddress()];
   const client = new RpcClient({ servers, timeoutMs: 200 });
   const error = await assertRejects(() => client.put("k", "v"), UnreachableError);
   golden("unreachable", redact(error.message));
-  for (const server of servers) assertStringIncludes(error.message, nameOf(server));
+  for (const server of servers) assertStringIncludes(error.message, formatServerAddress(server));
   client.close();
 });
 
-netTest("put() says that there is no leader when nodes answer so", async (serve) => {
+netTest("put() fails with NoLeaderError when nodes report no leader", async (serve) => {
   const server = serve(() => errorResponse("noLeader"));
   const client = new RpcClient({ servers: [server.address, refusingAddress()], timeoutMs: 200 });
   const error = await assertRejects(() => client.put("k", "v"), NoLeaderError);
-  assertMatch(error.message, new RegExp(`${nameOf(server.address)}\\D+leader`));
+  assertMatch(error.message, new RegExp(`${formatServerAddress(server.address)}\\D+leader`));
   assertStringIncludes(error.message, "connection refused");
   client.close();
 });
 
-netTest("garbage, HTTP and an answer to another request are no answers", async (serve) => {
-  const replies = [
-    { bytes: new TextEncoder().encode("HTTP/1.1 400 Bad Request\r\n\r\n") },
-    {
-      bytes: encodePacket({
-        family: "request",
-        envelope: { transactionId: "1" },
-        message: { type: "PingRequest" },
-      }),
-    },
-    { type: "GetResponse", found: true, value: VALUE, ...AGE } as const,
-    PUT_DONE,
-  ];
-  const server = serve(() => replies.shift() ?? "silence");
-  using client = clientOf([server]);
-  assertEquals(await client.put("k", "v"), { index: 5 });
-});
+netTest(
+  "an HTTP response, a request packet or a response of the wrong type causes a retry",
+  async (serve) => {
+    const replies = [
+      { bytes: new TextEncoder().encode("HTTP/1.1 400 Bad Request\r\n\r\n") },
+      {
+        bytes: encodePacket({
+          family: "request",
+          envelope: { transactionId: "1" },
+          message: { type: "PingRequest" },
+        }),
+      },
+      { type: "GetResponse", found: true, value: VALUE, ...AGE } as const,
+      PUT_DONE,
+    ];
+    const server = serve(() => replies.shift() ?? "silence");
+    using client = createClient([server]);
+    assertEquals(await client.put("k", "v"), { index: 5 });
+  },
+);
 
 netTest(
-  "an error that names no request breaks the connection, not the promise of each request",
+  "an error without a transaction id fails the connection, and its requests are retried",
   async (serve) => {
     const error = encodePacket({
       family: "response",
@@ -408,67 +414,67 @@ netTest(
       isFirst = false;
       return { bytes: error };
     });
-    using client = clientOf([server]);
+    using client = createClient([server]);
     assertEquals(await client.put("k", "v"), { index: 5 });
   },
 );
 
-netTest("a bad request is not repeated", async (serve) => {
+netTest("a bad request is not retried", async (serve) => {
   const server = serve(() => errorResponse("badRequest"));
-  using client = clientOf([server]);
-  await assertRejects(() => client.get("k"), RequestError, "badRequest, says the test");
+  using client = createClient([server]);
+  await assertRejects(() => client.get("k"), RequestError, "injected badRequest");
   assertEquals(server.requests.length, 1);
 });
 
-const FORGOTTEN = errorResponse("staleSequence", { outcome: "unknown" });
+const EVICTED = errorResponse("staleSequence", { outcome: "unknown" });
 
 netTest(
-  "a client that was forgotten while it was idle writes on under a new id, and nobody notices",
+  "a client whose idle session was evicted transparently switches to a new id",
   async (serve) => {
-    let isForgotten = false;
+    let isEvicted = false;
     const server = serve((request) =>
-      isForgotten && request.type === "PutRequest" && request.answeredUpTo > 0 ? FORGOTTEN : PUT_DONE
+      isEvicted && request.type === "PutRequest" && request.acknowledgedUpTo > 0 ? EVICTED : PUT_DONE
     );
-    using client = clientOf([server]);
+    using client = createClient([server]);
     await client.put("k", "v");
-    isForgotten = true;
+    isEvicted = true;
     await Promise.all(Array.from({ length: 20 }, () => client.put("k", "v")));
-    const sessions = sessionsOf(server.requests);
-    const anew = sessions.slice(-20);
+    const sessions = extractSessions(server.requests);
+    const resubmitted = sessions.slice(-20);
     assertEquals(new Set(sessions.map(({ clientId }) => clientId)).size, 2);
-    assertEquals(new Set(anew.map(({ clientId }) => clientId)).size, 1);
-    assertEquals(anew.map(({ sequence }) => sequence), Array.from({ length: 20 }, (_, i) => i + 1));
+    assertEquals(new Set(resubmitted.map(({ clientId }) => clientId)).size, 1);
+    assertEquals(resubmitted.map(({ sequence }) => sequence), Array.from({ length: 20 }, (_, i) => i + 1));
   },
 );
 
 netTest(
-  "a write that a node may have had before its session was forgotten is not begun anew",
+  "a write that may have been applied before its session was evicted is not resubmitted",
   async (serve) => {
-    const replies = ["close", FORGOTTEN, PUT_DONE] as const;
+    const replies = ["close", EVICTED, PUT_DONE] as const;
     const server = serve((_, self) => replies[self.requests.length - 1] ?? "silence");
-    using client = clientOf([server]);
+    using client = createClient([server]);
     await assertRejects(() => client.put("k", "v"), SessionLostError);
     await client.put("k", "v");
-    const [first, again, next] = sessionsOf(server.requests);
+    const [first, again, next] = extractSessions(server.requests);
     assertEquals(again, first);
     assert(next?.clientId !== first?.clientId);
-    assertEquals([next?.sequence, next?.answeredUpTo], [1, 0]);
+    assertEquals([next?.sequence, next?.acknowledgedUpTo], [1, 0]);
   },
 );
 
-netTest("a client whose id was chosen keeps it, and says that its session was lost", async (serve) => {
-  const server = serve((_, self) => self.requests.length === 1 ? FORGOTTEN : PUT_DONE);
-  using client = clientOf([server], { clientId: new Uint8Array(16).fill(0xab) });
+netTest("a client with an explicit id keeps it and throws SessionLostError", async (serve) => {
+  const server = serve((_, self) => self.requests.length === 1 ? EVICTED : PUT_DONE);
+  using client = createClient([server], { clientId: new Uint8Array(16).fill(0xab) });
   await assertRejects(() => client.put("k", "v"), SessionLostError);
   await client.put("k", "v");
-  const ids = sessionsOf(server.requests).map(({ clientId }) => clientId);
+  const ids = extractSessions(server.requests).map(({ clientId }) => clientId);
   assertEquals(ids, ["ab".repeat(16), "ab".repeat(16)]);
 });
 
-netTest("a signal ends a call at once, with its reason, and no further attempt is made", async (serve) => {
+netTest("aborting rejects a call immediately with the signal's reason and stops retries", async (serve) => {
   const server = serve(() => "silence");
-  using client = clientOf([server], { attemptTimeoutMs: 200, timeoutMs: 60_000 });
-  const reason = new Error("the user went away");
+  using client = createClient([server], { attemptTimeoutMs: 200, timeoutMs: 60_000 });
+  const reason = new Error("cancelled by the user");
   const calls: ((options: CallOptions) => Promise<unknown>)[] = [
     (options) => client.put("k", "v", options),
     (options) => client.get("k", options),
@@ -483,14 +489,14 @@ netTest("a signal ends a call at once, with its reason, and no further attempt i
     assertEquals(await result, reason);
     assertEquals(await call({ signal: controller.signal }).catch((error: unknown) => error), reason);
   }
-  assert(performance.now() - startMs < 30_000, "it did not wait for the time limit");
+  assert(performance.now() - startMs < 30_000, "the calls must not wait for the timeout");
   await new Promise((resolve) => setTimeout(resolve, 500));
   assert(server.requests.length <= calls.length, `${server.requests.length} requests`);
 });
 
-netTest("a signal that says nothing changes nothing, and is not listened to any more", async (serve) => {
+netTest("a completed call removes its abort listener", async (serve) => {
   const server = serve(() => PUT_DONE);
-  using client = clientOf([server]);
+  using client = createClient([server]);
   const { signal } = new AbortController();
   const listened: string[] = [];
   for (const name of ["addEventListener", "removeEventListener"] as const) {
@@ -506,26 +512,26 @@ netTest("a signal that says nothing changes nothing, and is not listened to any 
   assertEquals(listened, ["addEventListener", "removeEventListener"]);
 });
 
-netTest("timeoutMs of a call holds for this one alone", async (serve) => {
+netTest("a per-call timeoutMs applies only to that call", async (serve) => {
   const server = serve((request) => request.type === "GetRequest" ? "silence" : PUT_DONE);
-  using client = clientOf([server]);
+  using client = createClient([server]);
   await assertRejects(() => client.get("k", { timeoutMs: 100 }), TimeoutError, "0.1 s");
   await client.put("k", "v");
 });
 
-netTest("snapshot() waits for the node that takes it, and lets no other take one too", async (serve) => {
+netTest("snapshot() waits for a slow node instead of retrying on another", async (serve) => {
   const slow = serve(async ({ type }) => {
     if (type === "PingRequest") return { type: "PingResponse", node: 1, role: "leader", leader: 1 };
     await new Promise((resolve) => setTimeout(resolve, 1_500));
     return { type: "SnapshotResponse", node: 1, index: 7, totalBytes: 100 };
   });
   const other = serve(() => ({ type: "SnapshotResponse", node: 2, index: 7, totalBytes: 100 }));
-  using client = clientOf([slow, other], { attemptTimeoutMs: 1_000, timeoutMs: 30_000 });
+  using client = createClient([slow, other], { attemptTimeoutMs: 1_000, timeoutMs: 30_000 });
   assertEquals((await client.snapshot()).node, 1);
   assertEquals(other.requests.length, 0);
 });
 
-netTest("on the sockets of Node it does the same, and says the same", async (serve) => {
+netTest("the Node platform has the same behaviour and errors", async (serve) => {
   const long = new Uint8Array(1024 * 1024).map((_, i) => i * 7);
   let isStarted = false;
   const server = serve((request) => {
@@ -537,7 +543,7 @@ netTest("on the sockets of Node it does the same, and says the same", async (ser
     return { type: "GetResponse", found: true, value: long, ...AGE };
   });
   const platform = nodePlatform();
-  using client = clientOf([server], { platform });
+  using client = createClient([server], { platform });
   assertEquals(await client.put("k", long), { index: 5 });
   const values = await Promise.all(Array.from({ length: 5 }, () => client.get("k")));
   assert(values.every((value) => value !== undefined && indexOfDifference(value, long) === -1));
@@ -550,24 +556,24 @@ function indexOfDifference(a: Uint8Array, b: Uint8Array): number {
   return a.length === b.length ? a.findIndex((byte, i) => byte !== b[i]) : 0;
 }
 
-Deno.test("a missing permission ends a call at once, and says which it is", async () => {
+Deno.test("a missing permission fails a call immediately with PermissionError", async () => {
   const platform = {
     ...denoPlatform(),
-    connect: () => Promise.reject(new PermissionError("this program may not connect to a:1")),
+    connect: () => Promise.reject(new PermissionError("no permission to connect to a:1")),
   };
   using client = new RpcClient({ servers: [{ host: "a", port: 1 }, { host: "b", port: 1 }], platform });
   golden("permission-denied", (await assertRejects(() => client.put("k", "v"), PermissionError)).message);
   golden("permission-denied", (await assertRejects(() => client.get("k"), PermissionError)).message);
 });
 
-netTest("ping() takes the answer of any node and does not take it for the leader", async (serve) => {
+netTest("ping() accepts any node's response without caching that node as the leader", async (serve) => {
   const follower = serve((request): ClientResponse =>
     request.type === "PingRequest"
       ? { type: "PingResponse", node: 1, role: "follower", leader: 2 }
       : leader.redirectTo(2)
   );
   const leader = serve(() => PUT_DONE);
-  using client = clientOf([follower, leader]);
+  using client = createClient([follower, leader]);
   await client.ping();
   await client.put("k", "v");
   await client.ping();
@@ -576,15 +582,15 @@ netTest("ping() takes the answer of any node and does not take it for the leader
 
 netTest("oneShot opens a connection for each request and closes it", async (serve) => {
   const server = serve(() => PUT_DONE);
-  using client = clientOf([server], { oneShot: true });
+  using client = createClient([server], { oneShot: true });
   await client.put("a", "1");
   await client.put("b", "2");
   assertEquals(server.connectionCount, 2);
 });
 
-netTest("close() fails what is under way, and what comes later", async (serve) => {
+netTest("close() fails in-flight and subsequent calls", async (serve) => {
   const server = serve(() => "silence");
-  const client = clientOf([server]);
+  const client = createClient([server]);
   const [put, get] = [client.put("k", "v"), client.get("k")].map((promise) =>
     promise.catch((error: unknown) => error)
   );
@@ -595,7 +601,7 @@ netTest("close() fails what is under way, and what comes later", async (serve) =
   await assertRejects(() => client.get("k"), ClientClosedError);
 });
 
-Deno.test("put() refuses keys and values that the protocol does not carry, naming the limit", async () => {
+Deno.test("arguments outside the protocol's limits are rejected with the limit", async () => {
   const client = new RpcClient({ servers: [{ host: "127.0.0.1", port: 1 }] });
   golden("empty-key", (await assertRejects(() => client.put("", "v"), RequestError)).message);
   golden("long-key", (await assertRejects(() => client.get("k".repeat(2071)), RequestError)).message);
@@ -610,7 +616,7 @@ Deno.test("put() refuses keys and values that the protocol does not carry, namin
   client.close();
 });
 
-Deno.test("every wrong argument is a RequestError that names it, and nothing is sent", async () => {
+Deno.test("an invalid argument causes a RequestError that identifies it, and nothing is sent", async () => {
   const connected: string[] = [];
   const platform = {
     ...denoPlatform(),
@@ -622,7 +628,7 @@ Deno.test("every wrong argument is a RequestError that names it, and nothing is 
   const server = { host: "a", port: 1 };
   using client = new RpcClient({ servers: [server], platform });
   const address = { host: "b", peerPort: 1, clientPort: 2 };
-  // As a program in JavaScript may call it.
+  // Simulates an untyped JavaScript caller.
   const wrong = <T>(value: unknown) => value as T;
   const clientWith = (options: Record<string, unknown>) => () =>
     Promise.resolve().then(() => new RpcClient(wrong({ servers: [server], ...options })));
@@ -658,62 +664,61 @@ Deno.test("every wrong argument is a RequestError that names it, and nothing is 
   assertEquals(connected, []);
 });
 
-netTest("a port that closes without a word may be the one that nodes have for each other", async (serve) => {
-  using client = clientOf([serve(() => "close")], { timeoutMs: 200 });
+netTest("a connection closed without a response suggests that the address is a peer port", async (serve) => {
+  using client = createClient([serve(() => "close")], { timeoutMs: 200 });
   golden("wrong-port", redact((await assertRejects(() => client.get("k"), TimeoutError)).message));
 });
 
-/** Serves any get. */
 const EMPTY: ClientResponse = { type: "GetResponse", found: false, value: new Uint8Array(), ...AGE };
 
-netTest("a client says which cluster it means, and holds on to the first that answers", async (serve) => {
+netTest("the handshake sends the expected cluster id and pins the first uid received", async (serve) => {
   const uid = "0123456789abcdef".repeat(2);
   const server = serve(() => EMPTY);
-  server.greet = () => ({ type: "HelloResponse", node: 1, clusterId: "shop", clusterUid: uid });
-  using client = clientOf([server], { cluster: { id: "shop" }, oneShot: true });
+  server.handleHello = () => ({ type: "HelloResponse", node: 1, clusterId: "shop", clusterUid: uid });
+  using client = createClient([server], { cluster: { id: "shop" }, oneShot: true });
   await client.get("a");
   await client.get("a");
-  assertEquals(server.greetings.map(({ clusterId, clusterUid }) => [clusterId, clusterUid]), [
+  assertEquals(server.hellos.map(({ clusterId, clusterUid }) => [clusterId, clusterUid]), [
     ["shop", ""],
     ["shop", uid],
   ]);
 });
 
-netTest("a cluster that has no uid yet is asked again when it has served a request", async (serve) => {
+netTest("the handshake is repeated after a successful request if the cluster had no uid", async (serve) => {
   const server = serve(() => EMPTY);
   let uid = "";
-  server.greet = () => ({ type: "HelloResponse", node: 1, clusterId: "shop", clusterUid: uid });
-  using client = clientOf([server]);
+  server.handleHello = () => ({ type: "HelloResponse", node: 1, clusterId: "shop", clusterUid: uid });
+  using client = createClient([server]);
   await client.get("a");
   uid = "0123456789abcdef".repeat(2);
   for (let i = 0; i < 3; i++) await client.get("a");
-  assertEquals(server.greetings.length, 2);
+  assertEquals(server.hellos.length, 2);
 });
 
 netTest(
-  "a node that had no uid hears the one that another has told, before it is asked again",
+  "a uid learned from one node is sent to a node that had none before its next request",
   async (serve) => {
     const uid = "0123456789abcdef".repeat(2);
     const hello = { type: "HelloResponse", node: 1, clusterId: "shop" } as const;
-    const named: (string | undefined)[] = [];
+    const sentUids: (string | undefined)[] = [];
     const first = serve(() => {
-      named.push(first.greetings.at(-1)?.clusterUid);
-      return named.length === 1 ? second.redirectTo() : EMPTY;
+      sentUids.push(first.hellos.at(-1)?.clusterUid);
+      return sentUids.length === 1 ? second.redirectTo() : EMPTY;
     });
     const second: FakeServer = serve(() => first.redirectTo());
-    first.greet = () => ({ ...hello, clusterUid: "" });
-    second.greet = () => ({ ...hello, clusterUid: uid });
-    using client = clientOf([first, second]);
+    first.handleHello = () => ({ ...hello, clusterUid: "" });
+    second.handleHello = () => ({ ...hello, clusterUid: uid });
+    using client = createClient([first, second]);
     await client.get("a");
-    assertEquals(named, ["", uid]);
+    assertEquals(sentUids, ["", uid]);
   },
 );
 
-netTest("where another cluster answers, nothing is done, and the error says so", async (serve) => {
-  const refused = errorResponse("clusterMismatch");
-  const server = serve(() => refused);
-  server.greet = () => refused;
-  using client = clientOf([server], { cluster: { id: "shop" } });
+netTest("a cluster mismatch fails with ClusterMismatchError and is not retried", async (serve) => {
+  const mismatch = errorResponse("clusterMismatch");
+  const server = serve(() => mismatch);
+  server.handleHello = () => mismatch;
+  using client = createClient([server], { cluster: { id: "shop" } });
   const error = await assertRejects(() => client.put("a", "b"), ClusterMismatchError);
   assertEquals([error.code, server.requests.length], ["clusterMismatch", 1]);
 });

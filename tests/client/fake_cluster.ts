@@ -1,40 +1,44 @@
 /**
- * Nodes that do as a test says, and a client of them, on virtual time.
+ * Scriptable fake nodes and a `Caller` on virtual time.
  *
  * @module
  */
 import { type ClientRequest, type ClientResponse, encodePacket, type ReadMode } from "../../packraft/mod.ts";
 import { Caller } from "../../src/client/routing/caller.ts";
 import type { ClientError } from "../../src/client/errors.ts";
-import type { Connecting, EventPlatform, StreamEvents } from "../../src/client/transport/event_platform.ts";
+import type {
+  ConnectCallbacks,
+  EventPlatform,
+  StreamEvents,
+} from "../../src/client/transport/event_platform.ts";
 import type { CallOptions } from "../../src/client/options.ts";
 import { PageQueue } from "../../src/client/transport/page_queue.ts";
 import { EventQueue } from "../../src/platform/virtual/event_queue.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
-import { packetsIn } from "../../src/sim/workload/raw_client.ts";
+import { decodePackets } from "../../src/sim/workload/raw_client.ts";
 import { errorResponse } from "./fake_server.ts";
 
 const KEY = new Uint8Array([1]);
 export const GET = { type: "GetRequest", key: KEY, mode: "leader" } as const;
 export const GET_ANY = { ...GET, mode: "any" } as const;
 export const GET_STALE = { ...GET, mode: "stale" } as const;
-export const HASTY = { timeoutMs: 500 };
-const SEEN = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
+export const SHORT_TIMEOUT = { timeoutMs: 500 };
+const AGE = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
 
-/** Three nodes at the ports 1 to 3, and a client of them. A long answer never gets beyond its first page. */
+/** Three nodes on ports 1 to 3. Paged responses stall after the first page. */
 export class FakeCluster implements EventPlatform {
   readonly #queue = new EventQueue();
   readonly random = new Random(1, "outages").next;
   readonly timers = new Set<object>();
   readonly caller: Caller;
-  readonly asked: { node: number; type: ClientRequest["type"] }[] = [];
+  readonly requests: { node: number; type: ClientRequest["type"] }[] = [];
   frozen: readonly number[] = [];
-  /** The nodes whose new connections carry nothing. */
+  /** Nodes that drop all traffic on new connections. */
   full: readonly number[] = [];
   /** 0 for none. */
   leader = 3;
-  answerMs = 1;
-  /** What a node does instead of its usual answer, if anything. */
+  responseDelayMs = 1;
+  /** Overrides a node's default response unless it returns undefined. */
   override?: (node: number, request: ClientRequest) => ClientResponse | "silence" | "close" | undefined;
   #lossCount = 0;
 
@@ -61,34 +65,34 @@ export class FakeCluster implements EventPlatform {
     return () => this.timers.delete(timer);
   }
 
-  connect(_host: string, node: number, { opened }: Connecting): () => void {
+  connect(_host: string, node: number, { onConnect }: ConnectCallbacks): () => void {
     let events: StreamEvents | undefined;
     let buffer: Uint8Array;
     const lossCount = this.full.includes(node) ? -1 : this.#lossCount;
     const write = (bytes: Uint8Array) => {
-      this.soon(() => events?.taken(0));
-      for (const packet of packetsIn(bytes)) {
+      this.soon(() => events?.onWritten(0));
+      for (const packet of decodePackets(bytes)) {
         if (packet.family !== "request" || packet.message.type === "HelloRequest") continue;
-        this.asked.push({ node, type: packet.message.type });
+        this.requests.push({ node, type: packet.message.type });
         if (this.frozen.includes(node) || lossCount < this.#lossCount) continue;
-        const message = this.override?.(node, packet.message) ?? this.#responseOf(node, packet.message);
+        const message = this.override?.(node, packet.message) ?? this.#defaultResponse(node, packet.message);
         if (message === "silence") continue;
-        if (message === "close") return this.#queue.after(this.answerMs, () => events?.came(null));
+        if (message === "close") return this.#queue.after(this.responseDelayMs, () => events?.onRead(null));
         const frame = encodePacket({ family: "response", envelope: packet.envelope, message });
-        this.#queue.after(this.answerMs, () => {
+        this.#queue.after(this.responseDelayMs, () => {
           buffer.set(frame);
-          events?.came(frame.length);
+          events?.onRead(frame.length);
         });
       }
     };
     const close = () => events = undefined;
     return this.after(
       0,
-      () => opened({ begin: (to) => events = to, read: (into) => buffer = into, write, close }),
+      () => onConnect({ start: (to) => events = to, read: (into) => buffer = into, write, close }),
     );
   }
 
-  #responseOf(node: number, request: ClientRequest): ClientResponse {
+  #defaultResponse(node: number, request: ClientRequest): ClientResponse {
     const { leader } = this;
     const redirect = { type: "RedirectResponse", leader, host: "a", clientPort: leader } as const;
     if (request.type === "PingRequest") {
@@ -99,11 +103,11 @@ export class FakeCluster implements EventPlatform {
     if (request.mode !== "stale" && leader === 0) return errorResponse("noLeader");
     if (request.mode === "leader" && node !== leader) return redirect;
     return request.type === "GetRequest"
-      ? { type: "GetResponse", found: true, value: KEY, ...SEEN }
-      : { type: "DataResponse", pairs: [], more: true, ...SEEN };
+      ? { type: "GetResponse", found: true, value: KEY, ...AGE }
+      : { type: "DataResponse", entries: [], more: true, ...AGE };
   }
 
-  /** The connections that are open carry nothing from now on. */
+  /** Silently drops all further traffic on the currently open connections. */
   loseConnections(): void {
     this.#lossCount++;
   }
@@ -113,24 +117,27 @@ export class FakeCluster implements EventPlatform {
     while (this.#queue.runNext(untilMs));
   }
 
-  /** Begins `count` calls. The list fills with how they end: "done", or the code of the error. */
-  begin(count: number, request: ClientRequest, options?: CallOptions): string[] {
-    const ends: string[] = [];
+  /**
+   * Starts `count` concurrent calls. Each appends "done" or its error code to the returned array when it
+   * completes.
+   */
+  start(count: number, request: ClientRequest, options?: CallOptions): string[] {
+    const results: string[] = [];
     for (let i = 0; i < count; i++) {
       this.caller.call(request, this.caller.limits(options), {
-        answered: () => ends.push("done"),
-        failed: (error) => ends.push((error as ClientError).code),
+        onResponse: () => results.push("done"),
+        onError: (error) => results.push((error as ClientError).code),
       });
     }
-    return ends;
+    return results;
   }
 
-  /** Makes `count` calls, one after the other. */
+  /** Makes `count` sequential calls. */
   call(count: number, request: ClientRequest, options?: CallOptions): string[] {
     return Array.from({ length: count }).flatMap(() => {
-      const ends = this.begin(1, request, options);
-      for (let ms = 0; ends.length === 0 && ms < 10_000; ms++) this.pass(1);
-      return ends;
+      const results = this.start(1, request, options);
+      for (let ms = 0; results.length === 0 && ms < 10_000; ms++) this.pass(1);
+      return results;
     });
   }
 
@@ -140,8 +147,8 @@ export class FakeCluster implements EventPlatform {
     return pages;
   }
 
-  /** The nodes that got requests of this type since the last look. */
-  takeAsked(type: ClientRequest["type"] = "GetRequest"): number[] {
-    return this.asked.splice(0).filter((one) => one.type === type).map(({ node }) => node);
+  /** Returns the nodes that received requests of this type, and clears the request log. */
+  takeRecipients(type: ClientRequest["type"] = "GetRequest"): number[] {
+    return this.requests.splice(0).filter((request) => request.type === type).map(({ node }) => node);
   }
 }

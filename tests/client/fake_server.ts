@@ -1,6 +1,4 @@
-/**
- * A node's client port that answers as a test tells it to.
- */
+/** A scriptable fake of a node's client port. */
 import {
   type ClientRequest,
   type ClientRequestOf,
@@ -10,7 +8,9 @@ import {
 } from "../../packraft/mod.ts";
 import type { ServerAddress } from "../../src/client/mod.ts";
 
-/** What to do with a request: answer, now or bit by bit; say nothing; break the connection; write bytes that are no answer. */
+/**
+ * How to handle a request: send one or more responses, ignore it, close the connection, or write raw bytes.
+ */
 export type Reply =
   | ClientResponse
   | AsyncIterable<ClientResponse>
@@ -23,12 +23,12 @@ export type Handler = (request: ClientRequest, server: FakeServer) => Reply | Pr
 
 export class FakeServer {
   readonly requests: ClientRequest[] = [];
-  /** What connections began with, and how that is answered; by default not at all. */
-  readonly greetings: ClientRequestOf<"HelloRequest">[] = [];
-  greet: Handler | undefined;
+  /** Handshakes received. They get no response unless `handleHello` is set. */
+  readonly hellos: ClientRequestOf<"HelloRequest">[] = [];
+  handleHello: Handler | undefined;
   handler: Handler;
-  readonly groups: ClientRequestOf<"PutManyRequest">[] = [];
-  handleGroup: ((request: ClientRequestOf<"PutManyRequest">) => Reply) | undefined;
+  readonly batches: ClientRequestOf<"PutManyRequest">[] = [];
+  handleBatch: ((request: ClientRequestOf<"PutManyRequest">) => Reply) | undefined;
   connectionCount = 0;
   readonly #listener: Deno.TcpListener;
   readonly #connections = new Set<Deno.TcpConn>();
@@ -44,13 +44,13 @@ export class FakeServer {
     return { host: "127.0.0.1", port: this.#listener.addr.port };
   }
 
-  /** The answer that sends a client here. */
+  /** Returns a redirect to this server. */
   redirectTo(node = 9): ClientResponse {
     const { host, port } = this.address;
     return { type: "RedirectResponse", leader: node, host, clientPort: port };
   }
 
-  /** Those who want to can come back. */
+  /** Closes the open connections but keeps listening. */
   breakConnections(): void {
     for (const connection of this.#connections) closeQuietly(connection);
   }
@@ -79,38 +79,37 @@ export class FakeServer {
         reader.push(buffer.subarray(0, count));
         for (let packet = reader.next(); packet !== undefined; packet = reader.next()) {
           if (packet.family !== "request") continue;
-          // What every connection begins with; the test is asked about it only if it wants to be.
           if (packet.message.type === "HelloRequest") {
-            this.greetings.push(packet.message);
+            this.hellos.push(packet.message);
             const { transactionId } = packet.envelope;
-            if (this.greet !== undefined) {
-              void this.#answer(connection, transactionId, packet.message, this.greet);
+            if (this.handleHello !== undefined) {
+              void this.#respond(connection, transactionId, packet.message, this.handleHello);
             }
             continue;
           }
-          void this.#answer(connection, packet.envelope.transactionId, packet.message, this.#handle);
+          void this.#respond(connection, packet.envelope.transactionId, packet.message, this.#handle);
         }
       }
     } catch {
-      // The client went away, or the test closed the connection.
+      // The client disconnected, or the test closed the connection.
     } finally {
       this.#connections.delete(connection);
       closeQuietly(connection);
     }
   }
 
-  /** Puts that travel together are shown to the test one by one, unless it has a handler for them. */
+  /** Splits a batch into single puts unless `handleBatch` is set. */
   readonly #handle: Handler = (request) => {
     if (request.type !== "PutManyRequest") {
       this.requests.push(request);
       return this.handler(request, this);
     }
-    this.groups.push(request);
-    if (this.handleGroup !== undefined) return this.handleGroup(request);
-    return Promise.all(putsOf(request).map((put) => this.#handle(put, this))).then(replyToAll);
+    this.batches.push(request);
+    if (this.handleBatch !== undefined) return this.handleBatch(request);
+    return Promise.all(splitBatch(request).map((put) => this.#handle(put, this))).then(combineReplies);
   };
 
-  async #answer(
+  async #respond(
     connection: Deno.TcpConn,
     transactionId: string,
     request: ClientRequest,
@@ -128,24 +127,24 @@ export class FakeServer {
         await write(encodePacket({ family: "response", envelope: { transactionId }, message }));
       }
     } catch {
-      // The client went away.
+      // The client disconnected.
     }
   }
 }
 
-export function putsOf(
-  { pairs, sequence, ...session }: ClientRequestOf<"PutManyRequest">,
+export function splitBatch(
+  { entries, sequence, ...session }: ClientRequestOf<"PutManyRequest">,
 ): ClientRequestOf<"PutRequest">[] {
-  return pairs.map((pair, place) => ({
+  return entries.map((entry, offset) => ({
     ...session,
-    ...pair,
+    ...entry,
     type: "PutRequest",
-    sequence: sequence + place,
+    sequence: sequence + offset,
   }));
 }
 
-/** What a node makes of the replies to puts that came together. */
-export function replyToAll<One extends Reply>(replies: readonly One[]): One | ClientResponse {
+/** Combines the replies to a batch's puts. The first failure applies to the whole batch. */
+export function combineReplies<One extends Reply>(replies: readonly One[]): One | ClientResponse {
   const indexes: number[] = [];
   for (const reply of replies) {
     const response = reply as ClientResponse;
@@ -155,7 +154,6 @@ export function replyToAll<One extends Reply>(replies: readonly One[]): One | Cl
   return { type: "PutManyResponse", indexes };
 }
 
-/** An error answer of a node. */
 export function errorResponse(
   code: Extract<ClientResponse, { type: "ErrorResponse" }>["code"],
   options: {
@@ -170,12 +168,12 @@ export function errorResponse(
     code,
     outcome,
     retryAfterMs,
-    message: `${code}, says the test`,
+    message: `injected ${code}`,
     reason,
   };
 }
 
-/** An address where nobody listens: a connection to it is refused. */
+/** Returns an unused address, which refuses connections. */
 export function refusingAddress(): ServerAddress {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const { port } = listener.addr;
@@ -187,6 +185,6 @@ function closeQuietly(resource: { close(): void }): void {
   try {
     resource.close();
   } catch {
-    // It is closed.
+    // Already closed.
   }
 }

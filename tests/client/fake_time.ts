@@ -1,6 +1,4 @@
-/**
- * A client's platform whose clock goes when it is told to.
- */
+/** Client platforms with a fake clock. */
 import {
   type ByteStream,
   type ClientPlatform,
@@ -8,7 +6,7 @@ import {
   type ServerAddress,
 } from "../../src/client/mod.ts";
 
-/** A clock that goes when it is told to. */
+/** A manually advanced clock. */
 export class FakeTime implements ClientPlatform {
   #nowMs = 0;
   readonly #timers = new Set<{ atMs: number; run: () => void }>();
@@ -16,7 +14,7 @@ export class FakeTime implements ClientPlatform {
   now = () => this.#nowMs;
   random = () => 0;
 
-  /** No network, unless a test brings one. */
+  /** Fails unless a subclass provides a network. */
   connect(_address: ServerAddress, _signal: AbortSignal): Promise<ByteStream> {
     return Promise.reject(new Error("no network"));
   }
@@ -27,8 +25,8 @@ export class FakeTime implements ClientPlatform {
     return () => this.#timers.delete(timer);
   }
 
-  /** Time passes, and no timer has rung yet. */
-  standStill(ms: number): void {
+  /** Advances the clock without running timers, as in an event loop stall. */
+  stall(ms: number): void {
     this.#nowMs += ms;
   }
 
@@ -42,16 +40,16 @@ export class FakeTime implements ClientPlatform {
   }
 }
 
-/** The same with real sockets: however busy the machine is, nothing takes too long unless the test says so. */
+/** A fake clock with real sockets, so a busy host cannot cause spurious timeouts. */
 export class SocketTime extends FakeTime {
   override connect = denoPlatform().connect;
 }
 
 /**
- * Real sockets, and a clock that stands still while a connection is open or being made. So an answer is never late, and
- * the wait for an address that refuses takes no time.
+ * Real sockets with a clock that advances only while no connection is open or connecting. Responses never
+ * time out, and retries against a refused address finish quickly.
  */
-export class PatientTime extends FakeTime {
+export class IdleAdvancingTime extends FakeTime {
   #connectionCount = 0;
 
   override async connect(address: ServerAddress, signal: AbortSignal): Promise<ByteStream> {
@@ -74,7 +72,7 @@ export class PatientTime extends FakeTime {
     }
   }
 
-  /** Lets the clock go until the work is done. */
+  /** Runs the clock until `work` settles. */
   async during<Result>(work: Promise<Result>): Promise<Result> {
     const ticking = setInterval(() => this.#connectionCount === 0 && this.pass(50), 1);
     return await work.finally(() => clearInterval(ticking));

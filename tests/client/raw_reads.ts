@@ -12,7 +12,7 @@ import {
 export async function readAll(client: RpcClient, options?: ReadOptions) {
   const mode = options?.stale ? "stale" : client.readFrom;
   const pages = await client.call({ type: "DataRequest", mode }, "DataResponse", options);
-  return pages.flatMap(({ pairs }) => pairs);
+  return pages.flatMap(({ entries }) => entries);
 }
 
 export function streamAll(client: RpcClient, options?: CallOptions) {

@@ -1,6 +1,6 @@
 /**
- * A program that connects to `localhost` at the port in its argument. Whatever the machine says, that name has two
- * addresses here, and nobody listens at the first.
+ * Connects to `localhost` on the port given as an argument. DNS is stubbed to return two addresses, of which
+ * the first refuses connections.
  *
  * @module
  */
@@ -9,7 +9,8 @@ import { connectSocket } from "../../src/client/transport/node_socket.ts";
 
 const ADDRESSES = [{ address: "::1", family: 6 }, { address: "127.0.0.1", family: 4 }];
 
-// Before `node:net` is loaded. Proxies, because Deno hands the permission only to a callback that bears its mark.
+// Must run before `node:net` loads. Uses proxies because Deno passes the permission only to a callback that
+// it has tagged.
 dns.lookup = new Proxy(dns.lookup, {
   apply: (lookup, _this, [host, options, found]) =>
     lookup(

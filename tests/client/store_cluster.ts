@@ -1,6 +1,6 @@
 /**
- * The key-value store behind client ports that tests command: the real state machine, without a log or an election. Nodes
- * share one state, so any of them can be ended, and another goes on.
+ * The real key-value state machine behind fake servers, without Raft. The nodes share one state, so a client
+ * can fail over to any of them.
  */
 import {
   ByteWriter,
@@ -8,7 +8,7 @@ import {
   type ClientRequestOf,
   type ClientResponse,
 } from "../../packraft/mod.ts";
-import { digestOf } from "../../src/state_machine/mod.ts";
+import { hashBytes } from "../../src/state_machine/mod.ts";
 import { KeyValueRequests } from "../../src/kv/key_value_requests.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { FakeServer, type Reply } from "./fake_server.ts";
@@ -16,16 +16,16 @@ import { FakeServer, type Reply } from "./fake_server.ts";
 export class StoreCluster implements AsyncDisposable {
   readonly machine = new KeyValueMachine();
   readonly nodes: FakeServer[] = [];
-  /** What time leaders have logged; it passes when a test says so. */
+  /** Cluster time, advanced manually. */
   timeMs = 1_000_000;
   elapsedMs = 1_000;
-  /** A leader's first entry does nothing, so no cluster that answers is at 0. */
+  /** Starts at 1 because a leader commits a no-op before serving requests. */
   index = 1;
   subscriptionCount = 0;
-  /** Asked before anything else: what it gives is the answer. */
+  /** Overrides the response unless it returns undefined. */
   intercept: ((request: ClientRequest) => Reply | undefined) | undefined;
   readonly #requests = new KeyValueRequests(this.machine);
-  readonly #answers = new Map<string, ClientResponse>();
+  readonly #responses = new Map<string, ClientResponse>();
 
   constructor(nodeCount = 1) {
     for (let i = 0; i < nodeCount; i++) this.startNode();
@@ -41,73 +41,73 @@ export class StoreCluster implements AsyncDisposable {
     return node;
   }
 
-  /** Lets time pass, in which leaders logged nothing else. */
+  /** Advances cluster time, which takes one log entry. */
   pass(ms: number): void {
     this.timeMs += ms;
     this.elapsedMs += ms;
-    this.machine.passTime(this.#nextPlace());
+    this.machine.advanceTime(this.#nextPosition());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.stop()));
   }
 
-  #nextPlace() {
+  #nextPosition() {
     return { index: ++this.index, timeMs: this.timeMs, elapsedMs: this.elapsedMs };
   }
 
   respond(request: ClientRequest): Reply {
-    const seen = { appliedIndex: this.index, isAgeKnown: true, ageMs: 0 };
+    const age = { appliedIndex: this.index, isAgeKnown: true, ageMs: 0 };
     switch (request.type) {
       case "PingRequest":
         return { type: "PingResponse", node: 1, role: "leader", leader: 1 };
       case "PutRequest":
       case "DeleteRequest":
       case "SubmitRequest":
-        return this.#once(request);
+        return this.#deduplicate(request);
       case "QueryRequest":
         return {
           type: "QueryResponse",
           more: false,
-          ...seen,
-          answers: [...this.machine.query(request.question)],
+          ...age,
+          results: [...this.machine.query(request.query)],
         };
       case "SubscribeRequest":
-        return this.#newsFor(request.question);
+        return this.#openWatchStream(request.query);
       case "UnsubscribeRequest":
         return { type: "UnsubscribeResponse" };
       default:
-        throw new Error(`${request.type} is not served here`);
+        throw new Error(`unsupported request type ${request.type}`);
     }
   }
 
-  async *#newsFor(question: Uint8Array): AsyncGenerator<ClientResponse> {
+  async *#openWatchStream(query: Uint8Array): AsyncGenerator<ClientResponse> {
     let changed = () => {};
-    const subscription = this.machine.subscribe(question, () => changed());
+    const subscription = this.machine.subscribe(query, () => changed());
     this.subscriptionCount++;
     try {
-      for (let isOver = false; !isOver;) {
-        const news: Uint8Array[] = [];
+      for (let done = false; !done;) {
+        const events: Uint8Array[] = [];
         const wait = new Promise<void>((resolve) => changed = resolve);
-        for (let piece = subscription.next(); piece !== undefined; piece = subscription.next()) {
-          news.push(piece);
+        for (let event = subscription.next(); event !== undefined; event = subscription.next()) {
+          events.push(event);
         }
-        isOver = subscription.isOver === true;
-        yield { type: "SubscribeResponse", isOver, toldUpTo: this.index, news };
+        done = subscription.done === true;
+        yield { type: "SubscribeResponse", done, progressVersion: this.index, events };
         await wait;
       }
     } finally {
-      subscription.end();
+      subscription.close();
     }
   }
 
-  #once(request: ClientRequestOf<"PutRequest" | "DeleteRequest" | "SubmitRequest">): ClientResponse {
+  #deduplicate(request: ClientRequestOf<"PutRequest" | "DeleteRequest" | "SubmitRequest">): ClientResponse {
     const name = `${request.clientId.toHex()} ${request.sequence}`;
-    const known = this.#answers.get(name);
+    const known = this.#responses.get(name);
     if (known !== undefined) return known;
-    const answer = this.#write(request);
-    this.#answers.set(name, answer);
-    return answer;
+    const response = this.#write(request);
+    this.#responses.set(name, response);
+    return response;
   }
 
   #write(request: ClientRequestOf<"PutRequest" | "DeleteRequest" | "SubmitRequest">): ClientResponse {
@@ -115,10 +115,10 @@ export class StoreCluster implements AsyncDisposable {
     if (request.type === "SubmitRequest") writer.raw(request.command);
     else this.#requests.writeCommand(writer, request, 0);
     const command = writer.finish();
-    const place = { ...this.#nextPlace(), digest: digestOf(command) };
-    const result = this.machine.apply(command, place);
+    const position = { ...this.#nextPosition(), digest: hashBytes(command) };
+    const result = this.machine.apply(command, position);
     return request.type === "SubmitRequest"
-      ? { type: "SubmitResponse", index: place.index, result }
-      : this.#requests.responseTo(request.type, place.index, result);
+      ? { type: "SubmitResponse", index: position.index, result }
+      : this.#requests.createWriteResponse(request.type, position.index, result);
   }
 }

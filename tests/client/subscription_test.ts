@@ -1,6 +1,4 @@
-/**
- * News of a state machine on their way to a client.
- */
+/** Tests the client side of state machine subscriptions. */
 import { assertEquals, assertRejects } from "@std/assert";
 import type { ClientResponse } from "../../packraft/mod.ts";
 import { ClientClosedError, RpcClient, SlowConsumerError, TimeoutError } from "../../src/client/mod.ts";
@@ -14,18 +12,18 @@ const golden = goldenFile(import.meta, expected);
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
 
-/** A test with one node, which tells `news` to who subscribes, and then nothing more. */
-function newsTest(
-  sentence: string,
-  news: readonly ClientResponse[],
+/** Runs a test with one node that sends `responses` to each subscriber and then stays idle. */
+function subscriptionTest(
+  name: string,
+  responses: readonly ClientResponse[],
   run: (client: RpcClient, server: FakeServer, time: SocketTime) => Promise<void>,
 ): void {
   Deno.test({
-    name: isAllowed ? sentence : `${sentence} (ignored: needs --allow-net)`,
+    name: isAllowed ? name : `${name} (ignored: needs --allow-net)`,
     ignore: !isAllowed,
     async fn() {
       const server = new FakeServer(({ type }): Reply => {
-        if (type === "SubscribeRequest") return news;
+        if (type === "SubscribeRequest") return responses;
         return type === "PingRequest"
           ? { type: "PingResponse", node: 1, role: "leader", leader: 1 }
           : { type: "UnsubscribeResponse" };
@@ -42,83 +40,96 @@ function newsTest(
   });
 }
 
-const told = (toldUpTo: number, isOver = false): ClientResponse => {
-  return { type: "SubscribeResponse", isOver, toldUpTo, news: [Uint8Array.of(toldUpTo)] };
+const event = (progressVersion: number, done = false): ClientResponse => {
+  return {
+    type: "SubscribeResponse",
+    done,
+    progressVersion,
+    events: [Uint8Array.of(progressVersion)],
+  };
 };
 
-newsTest("news are walked to their end", [told(1), told(2), told(3, true)], async (client) => {
-  const seen: number[] = [];
-  for await (const { progressIndex: toldUpTo, events: news } of client.subscribe("all")) {
-    seen.push(toldUpTo, ...news[0] ?? []);
-  }
-  assertEquals(seen, [1, 1, 2, 2, 3, 3]);
-});
+subscriptionTest(
+  "a subscription yields all events until it is done",
+  [event(1), event(2), event(3, true)],
+  async (client) => {
+    const seen: number[] = [];
+    for await (const { progressIndex, events } of client.subscribe("all")) {
+      seen.push(progressIndex, ...events[0] ?? []);
+    }
+    assertEquals(seen, [1, 1, 2, 2, 3, 3]);
+  },
+);
 
-const NOTHING: ClientResponse = { type: "SubscribeResponse", isOver: false, toldUpTo: 0, news: [] };
+const EMPTY: ClientResponse = { type: "SubscribeResponse", done: false, progressVersion: 0, events: [] };
 
-newsTest(
-  "responses that only tell how far the node has got do not make a loop too slow",
-  [told(1), ...Array.from({ length: 3_000 }, (_, i) => ({ ...NOTHING, toldUpTo: i + 2 })), {
-    ...NOTHING,
-    isOver: true,
+subscriptionTest(
+  "progress-only responses do not count toward the slow consumer limit",
+  [event(1), ...Array.from({ length: 3_000 }, (_, i) => ({ ...EMPTY, progressVersion: i + 2 })), {
+    ...EMPTY,
+    done: true,
   }],
   async (client) => {
     let upTo = 0;
-    for await (const { progressIndex: toldUpTo } of client.subscribe("all")) {
-      await client.ping(); // its answer comes after all of them
-      upTo = Math.max(upTo, toldUpTo);
+    for await (const { progressIndex } of client.subscribe("all")) {
+      await client.ping(); // completes after the whole backlog has arrived
+      upTo = Math.max(upTo, progressIndex);
     }
     assertEquals(upTo, 3_001);
   },
 );
 
-newsTest(
-  "a backlog in many short responses does not make a loop too slow, and keeps its order",
+subscriptionTest(
+  "a backlog split into many small responses stays in order and within the slow consumer limit",
   [
-    ...Array.from({ length: 3_000 }, (_, i) => ({ ...NOTHING, news: [Uint8Array.of(i % 251)] })),
-    told(3_000 % 251, true),
+    ...Array.from({ length: 3_000 }, (_, i) => ({ ...EMPTY, events: [Uint8Array.of(i % 251)] })),
+    event(3_000 % 251, true),
   ],
   async (client) => {
     const seen: number[] = [];
-    for await (const { events: news } of client.subscribe("all")) {
-      await client.ping(); // its answer comes after all of them
-      seen.push(...news.flatMap((piece) => [...piece]));
+    for await (const { events } of client.subscribe("all")) {
+      await client.ping(); // completes after the whole backlog has arrived
+      seen.push(...events.flatMap((bytes) => [...bytes]));
     }
     assertEquals(seen, Array.from({ length: 3_001 }, (_, i) => i % 251));
   },
 );
 
-newsTest(
-  "responses that say nothing do not make a loop too slow",
-  [told(1), ...Array(3_000).fill(NOTHING), told(2, true)],
+subscriptionTest(
+  "empty responses do not count toward the slow consumer limit",
+  [event(1), ...Array(3_000).fill(EMPTY), event(2, true)],
   async (client) => {
     const seen: number[] = [];
-    for await (const { events: news } of client.subscribe("all")) {
-      await client.ping(); // its answer comes after all of them
-      seen.push(...news[0] ?? []);
+    for await (const { events } of client.subscribe("all")) {
+      await client.ping(); // completes after the whole backlog has arrived
+      seen.push(...events[0] ?? []);
     }
     assertEquals(seen, [1, 2]);
   },
 );
 
-newsTest("who stops walking tells the node, and the connection stays", [told(1)], async (client, server) => {
-  for await (const _ of client.subscribe("all")) break;
-  await client.ping();
-  assertEquals(server.requests.map(({ type }) => type), [
-    "SubscribeRequest",
-    "UnsubscribeRequest",
-    "PingRequest",
-  ]);
-  assertEquals(server.connectionCount, 1);
-});
+subscriptionTest(
+  "breaking out of the loop unsubscribes and keeps the connection",
+  [event(1)],
+  async (client, server) => {
+    for await (const _ of client.subscribe("all")) break;
+    await client.ping();
+    assertEquals(server.requests.map(({ type }) => type), [
+      "SubscribeRequest",
+      "UnsubscribeRequest",
+      "PingRequest",
+    ]);
+    assertEquals(server.connectionCount, 1);
+  },
+);
 
-newsTest(
-  "a node that tells nothing is asked whether it is there, and left if not",
-  [told(1)],
+subscriptionTest(
+  "an idle node is pinged, and the subscription fails if it stops responding",
+  [event(1)],
   async (client, server, time) => {
-    const walk = client.subscribe("all");
-    await walk.next();
-    const next = walk.next();
+    const subscription = client.subscribe("all");
+    await subscription.next();
+    const next = subscription.next();
     next.catch(() => {});
     const pings = () => server.requests.filter(({ type }) => type === "PingRequest").length;
     for (let count = 1; count <= 3; count++) while (pings() < count) await time.pass(500);
@@ -129,26 +140,30 @@ newsTest(
   },
 );
 
-newsTest("a subscription whose client is closed says so, and blames no node", [told(1)], async (client) => {
-  const walk = client.subscribe("all");
-  await walk.next();
-  const next = walk.next();
-  client.close();
-  await assertRejects(() => next, ClientClosedError);
-});
+subscriptionTest(
+  "closing the client fails a subscription with ClientClosedError",
+  [event(1)],
+  async (client) => {
+    const subscription = client.subscribe("all");
+    await subscription.next();
+    const next = subscription.next();
+    client.close();
+    await assertRejects(() => next, ClientClosedError);
+  },
+);
 
-newsTest(
-  "who walks too slowly loses the subscription, and has all up to there",
-  Array.from({ length: 3_000 }, (_, i) => told(i + 1)),
+subscriptionTest(
+  "a slow consumer gets the buffered events and then SlowConsumerError",
+  Array.from({ length: 3_000 }, (_, i) => event(i + 1)),
   async (client, server) => {
-    const walk = client.subscribe("all");
-    let last = (await walk.next()).value?.progressIndex ?? 0;
+    const subscription = client.subscribe("all");
+    let last = (await subscription.next()).value?.progressIndex ?? 0;
     while (!server.requests.some(({ type }) => type === "UnsubscribeRequest")) {
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
     await assertRejects(
       async () => {
-        for await (const { progressIndex: toldUpTo } of walk) assertEquals(toldUpTo, ++last);
+        for await (const { progressIndex } of subscription) assertEquals(progressIndex, ++last);
       },
       SlowConsumerError,
       "256",

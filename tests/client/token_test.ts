@@ -1,6 +1,4 @@
-/**
- * Where a client sends its token, and what it makes of the answers of nodes that do not take it.
- */
+/** Tests where the client sends its token and how it handles authentication errors. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import type { ClientResponse } from "../../packraft/mod.ts";
 import {
@@ -33,66 +31,65 @@ class Servers implements AsyncDisposable {
   }
 }
 
-function clientOf(token: string, ...servers: FakeServer[]): RpcClient {
+function createClient(token: string, ...servers: FakeServer[]): RpcClient {
   return new RpcClient({ servers: servers.map(({ address }) => address), timeoutMs: 5_000, token });
 }
 
 const AGE = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 } as const;
-const FOUND_NOTHING: ClientResponse = { type: "GetResponse", found: false, value: new Uint8Array(), ...AGE };
+const NOT_FOUND: ClientResponse = { type: "GetResponse", found: false, value: new Uint8Array(), ...AGE };
 
-/** What a node says that knows these members. */
-function explanationWith(...addresses: ServerAddress[]): ClientResponse {
+function statusWithMembers(...addresses: ServerAddress[]): ClientResponse {
   const members = addresses.map(({ host, port }, at) => member(at + 1, { host, clientPort: port }));
   return report(1, { configuration: { ...voters(0), members } });
 }
 
 Deno.test({
-  name: "a token goes to the servers that the client knows, and to the members that they name",
+  name: "the token is sent to configured servers and the members they report",
   ignore: !isAllowed,
   async fn() {
     await using all = new Servers();
-    const leader = all.serve(() => FOUND_NOTHING);
+    const leader = all.serve(() => NOT_FOUND);
     const follower = all.serve(({ type }) =>
-      type === "StatusRequest" ? explanationWith(leader.address) : leader.redirectTo()
+      type === "StatusRequest" ? statusWithMembers(leader.address) : leader.redirectTo()
     );
-    using client = clientOf("secret", follower);
+    using client = createClient("secret", follower);
     await client.get("a");
-    const tokens = [follower, leader].map(({ greetings }) => greetings.map(({ token }) => token));
+    const tokens = [follower, leader].map(({ hellos }) => hellos.map(({ token }) => token));
     assertEquals(tokens, [["secret"], ["secret"]]);
   },
 });
 
 Deno.test({
-  name: "a token does not go where only a redirect points",
+  name: "the token is not sent to a redirect target that is not a member",
   ignore: !isAllowed,
   async fn() {
     await using all = new Servers();
-    const stranger = all.serve(() => FOUND_NOTHING);
+    const nonMember = all.serve(() => NOT_FOUND);
     const follower = all.serve(({ type }) =>
-      type === "StatusRequest" ? explanationWith() : stranger.redirectTo()
+      type === "StatusRequest" ? statusWithMembers() : nonMember.redirectTo()
     );
-    const leader = all.serve(() => FOUND_NOTHING);
-    using client = clientOf("secret", follower, leader);
+    const leader = all.serve(() => NOT_FOUND);
+    using client = createClient("secret", follower, leader);
     await client.get("a");
-    assertEquals(stranger.connectionCount, 0);
+    assertEquals(nonMember.connectionCount, 0);
   },
 });
 
 Deno.test({
-  name: "a client whose token does not do is told so at once, and does not ask another node",
+  name: "authentication and authorization errors are not retried",
   ignore: !isAllowed,
   async fn() {
     await using all = new Servers();
     for (const code of ["unauthenticated", "forbidden"] as const) {
-      const [first, second] = [all.serve(() => errorResponse(code)), all.serve(() => FOUND_NOTHING)];
-      using client = clientOf("secret", first, second);
+      const [first, second] = [all.serve(() => errorResponse(code)), all.serve(() => NOT_FOUND)];
+      using client = createClient("secret", first, second);
       const error = await assertRejects(() => client.put("a", "b"), ClientError);
       assertEquals([error.code, error.mayHaveTakenEffect, second.requests.length], [code, false, 0]);
     }
   },
 });
 
-Deno.test("what is no token is refused, and not shown", () => {
+Deno.test("a malformed token is rejected without being echoed", () => {
   for (const token of ["", "with spaces", "ü", "x".repeat(513)]) {
     const { message } = assertThrows(
       () => new RpcClient({ servers: [{ host: "h", port: 1 }], token }),
@@ -107,17 +104,17 @@ Deno.test({
   ignore: !isAllowed,
   async fn() {
     await using all = new Servers();
-    const leader = all.serve(() => FOUND_NOTHING);
+    const leader = all.serve(() => NOT_FOUND);
     const failures: Reply[] = [
       "close",
       errorResponse("shuttingDown"),
       errorResponse("busy"),
-      explanationWith(),
+      statusWithMembers(),
     ];
     const follower = all.serve(({ type }) =>
-      type === "StatusRequest" ? failures.shift() ?? explanationWith(leader.address) : leader.redirectTo()
+      type === "StatusRequest" ? failures.shift() ?? statusWithMembers(leader.address) : leader.redirectTo()
     );
-    using client = clientOf("secret", follower);
+    using client = createClient("secret", follower);
     await client.get("a", { timeoutMs: 60_000 });
     assertEquals(failures, []);
   },
@@ -150,10 +147,10 @@ Deno.test({
     const host = "192.0.2.1";
     const follower = all.serve(({ type }) =>
       type === "StatusRequest"
-        ? explanationWith({ host, port: 1 })
+        ? statusWithMembers({ host, port: 1 })
         : { type: "RedirectResponse", leader: 1, host, clientPort: 1 }
     );
-    using client = clientOf("secret", follower);
+    using client = createClient("secret", follower);
     assertEquals((await assertRejects(() => client.get("a"), RequestError)).reason, "cleartextToken");
   },
 });

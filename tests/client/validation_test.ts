@@ -31,8 +31,6 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     deregister: [1],
     move: [1, address],
     transfer: [1],
-    explain: [],
-    sight: [],
     ping: [],
     status: [],
     snapshot: [],

@@ -5,7 +5,7 @@ import { setImmediate } from "node:timers/promises";
 import { type ClientRequest, type ClientResponse, encodePacket } from "../../packraft/mod.ts";
 import { type ByteStream, Client, type ClientPlatform, RpcClient, StoreCalls } from "../../src/client/mod.ts";
 import { EventQueue } from "../../src/platform/virtual/event_queue.ts";
-import { packetsIn } from "../../src/sim/workload/raw_client.ts";
+import { decodePackets } from "../../src/sim/workload/raw_client.ts";
 import { StoreCluster } from "./store_cluster.ts";
 
 export class VirtualStore {
@@ -92,7 +92,7 @@ export class VirtualHost implements ClientPlatform {
     };
     const deliverRequests = () => {
       if ((broken ||= this.partitioned)) return;
-      for (const packet of packetsIn(requests.shift() as Uint8Array)) {
+      for (const packet of decodePackets(requests.shift() as Uint8Array)) {
         if (packet.family !== "request" || packet.message.type === "HelloRequest") continue;
         void this.#store.serve(packet.message, (message) => {
           responses.push(encodePacket({ family: "response", envelope: packet.envelope, message }));

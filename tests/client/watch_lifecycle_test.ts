@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type Client, connect, openKv, ProtocolError, TimeoutError } from "../../src/client/mod.ts";
 import { Reconnector } from "../../src/client/store/watch.ts";
 import { WriteBarriers } from "../../src/client/session/writes.ts";
-import { questionOf } from "../kv/store_commands.ts";
+import { encodeStoreQuery } from "../kv/store_commands.ts";
 import { testOnLoopback, until } from "../node/loopback.ts";
 import { errorResponse } from "./fake_server.ts";
 import { FakeTime, SocketTime } from "./fake_time.ts";
@@ -84,8 +84,8 @@ Deno.test("deferred writes keep their order and do not wait for later barriers",
 
 watchTest("cancelling unsubscribes while a read is pending", async (client, cluster, time) => {
   using kv = await openKv(cluster.addresses, { platform: time });
-  const question = questionOf("watch", { space: "", keys: [], ranges: [], afterVersion: 0 });
-  const sources = [client.watch(), kv.watch([["k"]]), client.stateMachine.subscribe(question)];
+  const query = encodeStoreQuery("watch", { database: "", keys: [], ranges: [], afterVersion: 0 });
+  const sources = [client.watch(), kv.watch([["k"]]), client.stateMachine.subscribe(query)];
   const streams = sources.map((source) => Readable.from(source).resume());
   const reader = ReadableStream.from(client.watch()).getReader();
   const pending = reader.read();
@@ -111,7 +111,7 @@ watchTest("watches report an outage, share one probe, and all resume", async (cl
   await Promise.all(watches.map(({ ready }) => ready));
   const probes: string[] = [];
   cluster.intercept = (request) => {
-    if (request.type === "SubscribeRequest") probes.push(request.question.toHex());
+    if (request.type === "SubscribeRequest") probes.push(request.query.toHex());
     return errorResponse("noLeader");
   };
   cluster.nodes[0]?.breakConnections();
@@ -152,10 +152,10 @@ watchTest("an openKv watch reports its connection state", async (_client, cluste
   assertEquals(statuses, [true, false, true]);
 });
 
-watchTest("an error that retrying cannot cure ends the watch", async (client, cluster) => {
+watchTest("a non-retryable error fails the watch", async (client, cluster) => {
   cluster.intercept = ({ type }) =>
     type === "SubscribeRequest"
-      ? { type: "SubscribeResponse", isOver: false, toldUpTo: 0, news: [Uint8Array.of(255)] }
+      ? { type: "SubscribeResponse", done: false, progressVersion: 0, events: [Uint8Array.of(255)] }
       : undefined;
   const watch = client.watch({}, { onStatus: () => watch.close() });
   await assertRejects(() => watch.ready, ProtocolError);

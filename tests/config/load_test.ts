@@ -13,8 +13,7 @@ const golden = goldenFile(import.meta, expected);
 
 const isAllowed = (await Deno.permissions.query({ name: "read" })).state === "granted" &&
   (await Deno.permissions.query({ name: "write" })).state === "granted";
-const name = (sentence: string) =>
-  isAllowed ? sentence : `${sentence} (ignored: needs --allow-read --allow-write)`;
+const name = (title: string) => isAllowed ? title : `${title} (ignored: needs --allow-read --allow-write)`;
 
 function withFile(bytes: Uint8Array | string, run: (path: string) => void): void {
   const path = Deno.makeTempFileSync({ suffix: ".toml" });
@@ -27,7 +26,7 @@ function withFile(bytes: Uint8Array | string, run: (path: string) => void): void
   }
 }
 
-function errorOf(bytes: Uint8Array | string): string {
+function loadError(bytes: Uint8Array | string): string {
   let message = "";
   withFile(bytes, (path) => {
     message = assertThrows(() => loadClusterConfig(path), ConfigError).message.replace(path, "f");
@@ -36,7 +35,7 @@ function errorOf(bytes: Uint8Array | string): string {
 }
 
 Deno.test({
-  name: name("cluster.toml and the built-in configuration are the same text"),
+  name: name("cluster.toml is identical to the built-in configuration"),
   ignore: !isAllowed,
   fn() {
     assertEquals(Deno.readTextFileSync(new URL("../../cluster.toml", import.meta.url)), DEFAULT_CLUSTER_TOML);
@@ -61,7 +60,7 @@ Deno.test("defaultClusterConfig() is three nodes on loopback", () => {
   );
 });
 
-Deno.test("nodeAddress() names the ids that there are", () => {
+Deno.test("nodeAddress() lists the valid ids for an unknown node", () => {
   const config = defaultClusterConfig();
   assertEquals(nodeAddress(config, 2).clientPort, 9002);
   const error = assertThrows(() => nodeAddress(config, 9), ConfigError);
@@ -75,19 +74,19 @@ Deno.test({
 });
 
 Deno.test({
-  name: name("loadClusterConfig() refuses what is no text file, and says what it is"),
+  name: name("loadClusterConfig() rejects binary, wrongly encoded and oversized files"),
   ignore: !isAllowed,
   fn() {
     const bytes = new TextEncoder().encode(DEFAULT_CLUSTER_TOML);
-    golden("byte-order-mark", errorOf(new Uint8Array([0xef, 0xbb, 0xbf, ...bytes])));
-    golden("nul-byte", errorOf("# a\n#\0"));
-    golden("invalid-utf8", errorOf(new Uint8Array([0x23, 0xff])));
-    golden("too-large", errorOf(new Uint8Array(10 * 1024 * 1024).fill(0x23)));
+    golden("byte-order-mark", loadError(new Uint8Array([0xef, 0xbb, 0xbf, ...bytes])));
+    golden("nul-byte", loadError("# a\n#\0"));
+    golden("invalid-utf8", loadError(new Uint8Array([0x23, 0xff])));
+    golden("too-large", loadError(new Uint8Array(10 * 1024 * 1024).fill(0x23)));
   },
 });
 
 Deno.test({
-  name: name("loadClusterConfig() refuses a path without a file and a directory"),
+  name: name("loadClusterConfig() rejects a missing file and a directory"),
   ignore: !isAllowed,
   fn() {
     const directory = Deno.makeTempDirSync();
@@ -106,7 +105,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: name("a link to a configuration that is not there does not pass for no configuration"),
+  name: name("a dangling symlink is not treated as a missing configuration"),
   ignore: !isAllowed,
   fn() {
     withFile("", (path) => {

@@ -21,7 +21,7 @@ client_port = 9002
 `;
 const TWO_NODES = NODE_1 + NODE_2;
 
-Deno.test("the limits of texts are those of the wire that carries them", () => {
+Deno.test("string length limits match those of the wire protocol", () => {
   assertEquals(MAX_CLUSTER_ID_BYTES, packraft.MAX_CLUSTER_ID_BYTES);
   assertEquals(MAX_HOST_BYTES, packraft.MAX_HOST_BYTES);
 });
@@ -63,16 +63,16 @@ http_port = 80
   assertEquals(config, {
     source: "shop.toml",
     clusterId: "shop",
-    idPin: undefined,
+    expectedUid: undefined,
     heartbeatMs: 50,
     electionTimeoutMs: { min: 300, max: 500 },
     lingerMs: 0,
-    hasConsole: false,
-    logsMessages: false,
-    isPolite: false,
+    consoleEnabled: false,
+    logMessages: false,
+    polite: false,
     readFrom: "leader",
     tls: { ca: "ca.pem", cert: "{node}.pem", key: "{node}.key", optional: true },
-    isInsecure: true,
+    insecure: true,
     tokensFile: "/etc/tokens.toml",
     limits: {
       ...DEFAULT_LIMITS,
@@ -88,7 +88,7 @@ http_port = 80
   });
 });
 
-Deno.test("parseClusterConfig() takes defaults for all but the nodes", () => {
+Deno.test("parseClusterConfig() has defaults for everything except the nodes", () => {
   const config = parseClusterConfig(NODE_1, "f");
   assertEquals(config.clusterId, "drafty");
   assertEquals(config.heartbeatMs, 90);
@@ -98,24 +98,31 @@ Deno.test("parseClusterConfig() takes defaults for all but the nodes", () => {
   assertEquals([config.segmentBytes, config.snapshotAfterBytes], [64 * 2 ** 20, 64 * 2 ** 20]);
 });
 
-Deno.test("parseClusterConfig() lets the election timeout follow the heartbeat where only that is given", () => {
+Deno.test("parseClusterConfig() derives the default election timeout from the heartbeat interval", () => {
   const config = parseClusterConfig(`[cluster]\nheartbeat_ms = 200\n${NODE_1}`, "f");
   assertEquals(config.electionTimeoutMs, { min: 500, max: 600 });
 });
 
-Deno.test("parseClusterConfig() takes the settings of a preset, but for those that are given", () => {
+Deno.test("parseClusterConfig() lets explicit settings override a preset", () => {
   const classroom = (more: string) =>
     parseClusterConfig(`[cluster]\npreset = "classroom"\n${more}\n${NODE_1}`, "f");
-  const { heartbeatMs, electionTimeoutMs, lingerMs, hasConsole, logsMessages, isPolite } = classroom("");
+  const {
+    heartbeatMs,
+    electionTimeoutMs,
+    lingerMs,
+    consoleEnabled,
+    logMessages,
+    polite,
+  } = classroom("");
   assertEquals([heartbeatMs, electionTimeoutMs, lingerMs], [1_000, { min: 5_000, max: 10_000 }, 0]);
-  assertEquals([hasConsole, logsMessages, isPolite], [true, true, true]);
-  const given = classroom("heartbeat_ms = 500\npolite = false\nconsole = false\nlog_messages = false");
-  assertEquals([given.heartbeatMs, given.electionTimeoutMs], [500, { min: 5_000, max: 10_000 }]);
-  assertEquals([given.hasConsole, given.logsMessages, given.isPolite], [false, false, false]);
+  assertEquals([consoleEnabled, logMessages, polite], [true, true, true]);
+  const overridden = classroom("heartbeat_ms = 500\npolite = false\nconsole = false\nlog_messages = false");
+  assertEquals([overridden.heartbeatMs, overridden.electionTimeoutMs], [500, { min: 5_000, max: 10_000 }]);
+  assertEquals([overridden.consoleEnabled, overridden.logMessages, overridden.polite], [false, false, false]);
   assertEquals(classroom("heartbeat_ms = 4000").electionTimeoutMs, { min: 10_000, max: 12_000 });
 });
 
-Deno.test("parseClusterConfig() takes IPv6 addresses, inline tables and line breaks of Windows", () => {
+Deno.test("parseClusterConfig() accepts IPv6 addresses, inline tables and CRLF line endings", () => {
   const config = parseClusterConfig(
     'nodes = [{ id = 1, host = "::1", peer_port = 1, client_port = 2 }]\r\n[cluster]\r\nid = "a"\r\n',
     "f",
@@ -182,8 +189,8 @@ for (const [name, text] of BAD) {
   });
 }
 
-Deno.test("parseClusterConfig() gives ConfigErrors of one line and nothing else, whatever is done to the file", () => {
-  // Every cut, and every byte replaced by each of a few that matter to TOML.
+Deno.test("parseClusterConfig() throws only single-line ConfigErrors for a corrupted file", () => {
+  // Truncate at every offset, and replace every character with several that are significant in TOML.
   const text = `[cluster]\nid = "a" # x\nelection_timeout_ms = [180, 360]\n${TWO_NODES}`;
   const mutants = [...text].flatMap((_, at) => [
     text.slice(0, at),
@@ -202,7 +209,7 @@ Deno.test("parseClusterConfig() gives ConfigErrors of one line and nothing else,
   }
 });
 
-Deno.test("a secret in the place of its path is refused, and not repeated", () => {
+Deno.test("a secret given instead of its path is rejected without being echoed", () => {
   const token = `drafty_${"aB3".repeat(14)}x`;
   const key = `MIGHAgEAMBMGByqGSM49${"aB3".repeat(50)}`;
   for (
@@ -220,18 +227,18 @@ Deno.test("a secret in the place of its path is refused, and not repeated", () =
   parseClusterConfig(`[cluster]\nid = "${name}"\n[storage]\ndirectory = "/volumes/${name}"\n${NODE_1}`, "f");
 });
 
-Deno.test("what only looks like an address, or like a home directory, is refused", () => {
-  const refuse = (text: string, name: string) =>
+Deno.test("invalid IPv4 addresses, ~ paths and deeply nested keys are rejected", () => {
+  const assertRejected = (text: string, name: string) =>
     golden(name, assertThrows(() => parseClusterConfig(text, "f"), ConfigError).message);
   for (const host of ["192.168.1.300", "1.2.3.4.5"]) {
-    refuse(NODE_1.replace("127.0.0.1", host), `host-${host}`);
+    assertRejected(NODE_1.replace("127.0.0.1", host), `host-${host}`);
   }
   parseClusterConfig(NODE_1.replace("127.0.0.1", "10.255.249.199"), "f");
-  refuse(`[storage]\ndirectory = "~/data"\n${NODE_1}`, "tilde-directory");
-  refuse(`[cluster]\nid${".a".repeat(50_000)} = 1\n${NODE_1}`, "deeply-nested-key");
+  assertRejected(`[storage]\ndirectory = "~/data"\n${NODE_1}`, "tilde-directory");
+  assertRejected(`[cluster]\nid${".a".repeat(50_000)} = 1\n${NODE_1}`, "deeply-nested-key");
 });
 
-Deno.test("a host is not an address with a part left out, nor one with the ports of a member", () => {
+Deno.test("a host may not be an incomplete IP address or include ports", () => {
   const parse = (host: string) => parseClusterConfig(NODE_1.replace("127.0.0.1", host), "f");
   for (const host of ["192.168.1", "10..0.1", "8001", "1:2:3:4", "1::2::3"]) {
     golden(`host-${host}`, assertThrows(() => parse(host), ConfigError).message);
@@ -242,7 +249,7 @@ Deno.test("a host is not an address with a part left out, nor one with the ports
   for (const host of ["1::2", "1:2:3:4:5:6:7:8", "::ffff:10.0.0.1", "1a", "10.example"]) parse(host);
 });
 
-Deno.test("who writes secure = true is not advised to write the opposite", () => {
+Deno.test('the unknown key "secure" does not get the suggestion "insecure"', () => {
   const parse = () => parseClusterConfig(`[cluster]\nsecure = true\n${NODE_1}`, "f");
   golden("no-suggestion-for-secure", assertThrows(parse, ConfigError).message);
 });

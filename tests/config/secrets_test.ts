@@ -1,11 +1,11 @@
-/** What counts as a secret where a path should be. */
+/** Detection of secrets given where a path is expected. */
 import { assertEquals } from "@std/assert";
 import { isSecret } from "../../src/config/secrets.ts";
-import { HOME } from "../platform/deno/certificates.ts";
+import { TRUSTED_CA } from "../platform/deno/certificates.ts";
 
-Deno.test("a private key is a secret in each of its forms, and a long path that begins like one is none", () => {
-  const body = HOME.key.replaceAll(/-----.*-----/g, "").trim();
-  assertEquals([HOME.key, body, btoa(HOME.key)].map(isSecret), [true, true, true]);
+Deno.test("isSecret() recognizes a private key in every encoding, but not a similar-looking path", () => {
+  const body = TRUSTED_CA.key.replaceAll(/-----.*-----/g, "").trim();
+  assertEquals([TRUSTED_CA.key, body, btoa(TRUSTED_CA.key)].map(isSecret), [true, true, true]);
   const paths = [
     "MEDIA/projects/customer_database/production/drafty/node_data_files/1",
     "MEDIA/projects/customers/database/production/drafty/nodes/data/files",

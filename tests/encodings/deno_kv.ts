@@ -1,8 +1,6 @@
-/**
- * Tests that compare with the Deno KV that Deno itself has.
- */
+/** Helper for tests that compare against Deno's built-in KV. */
 
-/** Skipped, and says so, where Deno was started without it, or where there is another `problem`. */
+/** The test is skipped, with the reason in its name, if Deno KV is unavailable or `problem` is set. */
 export function denoKvTest(
   name: string,
   run: (openKv: typeof Deno.openKv) => Promise<void>,

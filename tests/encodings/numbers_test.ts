@@ -1,6 +1,4 @@
-/**
- * Numbers that a store adds up.
- */
+/** Number encodings used by the sum, min and max mutations. */
 import { assertEquals } from "@std/assert";
 import {
   decodeU64,
@@ -12,7 +10,7 @@ import {
   MAX_U64,
 } from "../../src/encodings/mod.ts";
 
-Deno.test("a number alone is what the whole format has for it", () => {
+Deno.test("the number codec matches the general V8 codec", () => {
   for (const value of [0, -0, 1, -1, 1.5, NaN, 2 ** 31 - 1, 2 ** 31, -(2 ** 31), 0n, 10n, -10n, 2n ** 64n]) {
     assertEquals(encodeV8Number(value), encodeV8(value));
     assertEquals(decodeV8(encodeV8Number(value)), value);
@@ -23,7 +21,7 @@ Deno.test("a number alone is what the whole format has for it", () => {
   assertEquals(decodeV8Number(Uint8Array.fromHex("ff1055ffffffff0f")), 2 ** 32 - 1);
 });
 
-Deno.test("what is no number is none", () => {
+Deno.test("decodeV8Number() returns undefined for other types and malformed bytes", () => {
   for (const value of ["1", true, [1], Object(1), undefined]) {
     assertEquals(decodeV8Number(encodeV8(value)), undefined);
   }
@@ -32,7 +30,7 @@ Deno.test("what is no number is none", () => {
   }
 });
 
-Deno.test("a U64 is 8 bytes, the lowest first, and begins again at 0", () => {
+Deno.test("a U64 is 8 little-endian bytes and wraps around", () => {
   assertEquals(encodeU64(5n).toHex(), "0500000000000000");
   assertEquals(decodeU64(encodeU64(MAX_U64)), MAX_U64);
   assertEquals(decodeU64(encodeU64(MAX_U64 + 2n)), 1n);

@@ -1,10 +1,8 @@
-/**
- * Tuple keys, beside those of Deno KV itself.
- */
+/** Tuple key encoding, compared with Deno KV's. */
 import { assertEquals, assertThrows } from "@std/assert";
 import { Buffer } from "node:buffer";
 import fc from "../../tools/fast_check.ts";
-import { decodeTupleKey, encodeTupleKey, type KeyPart, prefixRangeOf } from "../../src/encodings/mod.ts";
+import { decodeTupleKey, encodeTupleKey, type KeyPart, tuplePrefixRange } from "../../src/encodings/mod.ts";
 import { denoKvTest } from "./deno_kv.ts";
 
 const VECTORS: readonly (readonly [readonly KeyPart[], string])[] = [
@@ -36,18 +34,18 @@ const part = fc.oneof(
 );
 const key = fc.array(part, { minLength: 1, maxLength: 3 });
 
-Deno.test("keys have the bytes that Deno gives them", () => {
+Deno.test("keys match the vectors recorded from Deno", () => {
   for (const [parts, hex] of VECTORS) {
     assertEquals(encodeTupleKey(parts).toHex(), hex);
     assertEquals(decodeTupleKey(Uint8Array.fromHex(hex)), [...parts]);
   }
 });
 
-Deno.test("any key comes back as it was", () => {
+Deno.test("any key round-trips", () => {
   fc.assert(fc.property(key, (parts) => assertEquals(decodeTupleKey(encodeTupleKey(parts)), parts)));
 });
 
-Deno.test("what cannot be a part of a key is refused in Deno's words", () => {
+Deno.test("invalid key parts are rejected with Deno's messages", () => {
   const wrong = [null, undefined, {}, new ArrayBuffer(1), Symbol()] as unknown as KeyPart[];
   for (const value of wrong) {
     assertThrows(
@@ -60,18 +58,18 @@ Deno.test("what cannot be a part of a key is refused in Deno's words", () => {
   assertEquals(decodeTupleKey(encodeTupleKey([2n ** 2_040n - 1n])), [2n ** 2_040n - 1n]);
 });
 
-Deno.test("bytes that are no tuple are refused", () => {
+Deno.test("decodeTupleKey() rejects malformed bytes", () => {
   for (const hex of ["00", "0261", "02ff00", "21", "1601", "1d0901", "ff", "03", "0261000a"]) {
     assertThrows(() => decodeTupleKey(Uint8Array.fromHex(hex)), TypeError);
   }
 });
 
-Deno.test("a prefix stands for all keys that go on after it, and not for itself", () => {
-  const { from, before } = prefixRangeOf(encodeTupleKey(["a"]));
+Deno.test("a prefix range covers all longer keys and excludes the prefix itself", () => {
+  const { from, before } = tuplePrefixRange(encodeTupleKey(["a"]));
   assertEquals([from.toHex(), before.toHex()], ["02610000", "026100ff"]);
 });
 
-denoKvTest("any keys have the bytes and the order that Deno KV gives them", async (openKv) => {
+denoKvTest("random keys have the same encoding and order as in Deno KV", async (openKv) => {
   const keys = fc.sample(key, { numRuns: 900, seed: 7 });
   using kv = await openKv(":memory:");
   for (let i = 0; i < keys.length; i += 100) {
@@ -88,7 +86,7 @@ denoKvTest("any keys have the bytes and the order that Deno KV gives them", asyn
   assertEquals(theirs, [...new Set(keys.map((parts) => encodeTupleKey(parts).toHex()))].sort());
 });
 
-Deno.test("a key in a Buffer is read as from other bytes, and stays as it is", () => {
+Deno.test("decodeTupleKey() accepts a Buffer and does not modify it", () => {
   const key = ["a", 42, -5n, Uint8Array.of(1, 2)];
   const buffer = Buffer.from(encodeTupleKey(key));
   assertEquals([decodeTupleKey(buffer), decodeTupleKey(buffer)], [key, key]);

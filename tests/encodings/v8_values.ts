@@ -1,11 +1,9 @@
-/**
- * A value of each kind that Deno KV stores, and how V8 has written it. Runs in Deno, Node and Bun.
- */
+/** A sample of every value type that Deno KV can store. Runs in Deno, Node and Bun. */
 
-/** By name. Made anew each time, for some of them are compared by what they are. */
+/** Returns fresh values on each call, because some are compared by identity. */
 export function storedValues(): Record<string, unknown> {
-  const circle: Record<string, unknown> = { one: 1 };
-  circle["itself"] = circle;
+  const cyclic: Record<string, unknown> = { one: 1 };
+  cyclic["itself"] = cyclic;
   const inMap = new Map<unknown, unknown>([["a", 1]]);
   inMap.set(inMap, new Set([inMap]));
   const sparse: unknown[] = ["first"];
@@ -68,13 +66,13 @@ export function storedValues(): Record<string, unknown> {
     boxed: [Object(true), Object(false), Object(1.5), Object("x"), Object(7n)],
     error: withStack(new RangeError("too much", { cause: { a: 1 } })),
     plainError: withStack(new Error()),
-    circle,
-    circleInMap: inMap,
-    twice: [circle, circle],
+    cyclic,
+    cyclicMap: inMap,
+    twice: [cyclic, cyclic],
   };
 }
 
-/** Where an error arose is said differently each time. */
+/** Pins the stack trace, which would otherwise differ between calls. */
 function withStack(error: Error): Error {
   Object.defineProperty(error, "stack", { value: "here", configurable: true, writable: true });
   return error;

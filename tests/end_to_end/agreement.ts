@@ -1,16 +1,16 @@
 /**
- * What every end-to-end test ends with: the nodes agree, stop cleanly, and have on disk what clients were told.
+ * The final check of end-to-end tests: the nodes converge, stop cleanly and have every acknowledged write on
+ * disk.
  *
  * @module
  */
 import { assertEquals } from "@std/assert";
 import type { RpcClient } from "../../src/client/mod.ts";
 import type { TestCluster } from "../chaos/cluster.ts";
-import { endCluster } from "../chaos/round.ts";
+import { stopAndVerify } from "../chaos/round.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 
-/** Puts, and notes what was acknowledged. */
-export async function putNoted(
+export async function putAndRecord(
   client: RpcClient,
   acknowledged: Acknowledged[],
   key: string,
@@ -25,5 +25,5 @@ export async function assertAllAgree(
   cluster: TestCluster,
   acknowledged: readonly Acknowledged[],
 ): Promise<void> {
-  assertEquals((await endCluster(cluster, acknowledged)).join("\n"), "");
+  assertEquals((await stopAndVerify(cluster, acknowledged)).join("\n"), "");
 }

@@ -1,7 +1,10 @@
 /**
- * Writes a value of each kind with `openKv`, and reads those that other runtimes have written. In Deno, Node and Bun:
+ * Writes a value of each type with `openKv` and reads those written by other runtimes. Runs on Deno, Node and
+ * Bun:
  *
- *     node any_runtime.js ADDRESS OWN_NAME OTHER_NAME...
+ * ```sh
+ * node any_runtime.js ADDRESS OWN_NAME OTHER_NAME...
+ * ```
  */
 import { deepStrictEqual } from "node:assert/strict";
 import process from "node:process";
@@ -10,11 +13,11 @@ import { encodeV8, openKv } from "../../src/client/mod.ts";
 import { storedValues } from "../encodings/v8_values.ts";
 
 const [address = "", own = "", ...others] = process.argv.slice(2);
-// Values are compared by their bytes: what an engine holds for equal differs (two invalid dates, say).
+// Compare serialized bytes, because runtimes disagree on deep equality (of invalid dates, for example).
 const kv = await openKv(address);
 for (const [name, value] of Object.entries(storedValues())) {
-  await kv.set(["values", own, name], [value]); // bytes alone would not be V8's affair
-  // Bun's module of that name has a format of its own.
+  await kv.set(["values", own, name], [value]); // a bare Uint8Array would bypass V8 serialization
+  // Bun's `node:v8` uses a different format.
   if (process.versions.bun !== undefined) continue;
   const deserializer = new v8.Deserializer(encodeV8(value));
   deserializer.readHeader();

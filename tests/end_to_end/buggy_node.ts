@@ -1,5 +1,5 @@
 /**
- * drafty with bugs, each of which a signal sets off.
+ * Runs drafty with injected bugs, each triggered by a signal.
  *
  * @module
  */
@@ -14,11 +14,11 @@ export const BUGS = {
       throw new Error("thrown in a timer");
     }),
   SIGURG: () => void Promise.reject(new Error("rejected")),
-  // That thread expects an array.
+  // The worker expects an array.
   SIGALRM: () => thread?.postMessage(null),
 } satisfies Partial<Record<Deno.Signal, () => unknown>>;
 
-/** It fills standard error before it throws. */
+/** Fills the stderr pipe, then triggers an unhandled rejection. */
 export const FLOODING_SIGNAL = "SIGXCPU";
 
 if (import.meta.main) {

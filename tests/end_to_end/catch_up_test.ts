@@ -1,5 +1,5 @@
 /**
- * A follower that missed thousands of writes, and what two and one of three can do.
+ * Follower catch-up, and availability with and without a quorum.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { eventually } from "../chaos/waiting.ts";
-import { assertAllAgree, putNoted } from "./agreement.ts";
+import { assertAllAgree, putAndRecord } from "./agreement.ts";
 import { readAll } from "../client/raw_reads.ts";
 
 const WRITE_COUNT = 10_000;
@@ -24,18 +24,18 @@ testOnProcesses(`a follower that was down for ${WRITE_COUNT} writes catches up`,
     await follower.kill();
     using client = cluster.client();
     const acknowledged: Acknowledged[] = [];
-    // Two of three serve, all the way.
+    // The remaining two nodes form a quorum.
     await Promise.all(
       Array.from(
         { length: WRITE_COUNT },
-        (_, count) => putNoted(client, acknowledged, `key-${count % KEY_COUNT}`, `${count}`),
+        (_, count) => putAndRecord(client, acknowledged, `key-${count % KEY_COUNT}`, `${count}`),
       ),
     );
     assertEquals(acknowledged.length, WRITE_COUNT);
     assertEquals((await readAll(client)).length, KEY_COUNT);
     await follower.start();
     await cluster.waitForEqualApplied();
-    // What it has caught up with it can serve from, once the node that never was down is dead.
+    // Kill the other follower, so that the quorum depends on the one that caught up.
     await other.kill();
     assertEquals((await readAll(client)).length, KEY_COUNT);
     await other.start();
@@ -43,29 +43,29 @@ testOnProcesses(`a follower that was down for ${WRITE_COUNT} writes catches up`,
   });
 });
 
-testOnProcesses("one node of three refuses every request and says why", async () => {
+testOnProcesses("without a quorum, every request fails with noLeader", async () => {
   await withCluster({}, async (cluster) => {
     using client = cluster.client();
     const acknowledged: Acknowledged[] = [];
-    await putNoted(client, acknowledged, "key", "value");
+    await putAndRecord(client, acknowledged, "key", "value");
     const leader = await cluster.waitForLeader();
-    // The leader stays: it is the one that could be tempted.
+    // Keep the leader: it is the node most likely to serve requests incorrectly.
     const followers = cluster.nodes.filter(({ id }) => id !== leader);
     await Promise.all(followers.map((node) => node.kill()));
-    // What is asked before it steps down has an unknown outcome; after that there is no leader.
+    // Requests sent before it steps down would have an unknown outcome instead.
     await eventually(
       "the leader to step down",
       10_000,
       async () => (await cluster.status(leader))?.role !== "leader",
     );
-    using lonely = cluster.client({ timeoutMs: 1_000 });
-    const refusals = await Promise.all([
-      refusalOf(() => lonely.put("key", "lost")),
-      refusalOf(() => lonely.get("key")),
-      refusalOf(() => lonely.delete("key")),
-      refusalOf(() => readAll(lonely)),
+    using minorityClient = cluster.client({ timeoutMs: 1_000 });
+    const rejections = await Promise.all([
+      expectNoLeader(() => minorityClient.put("key", "lost")),
+      expectNoLeader(() => minorityClient.get("key")),
+      expectNoLeader(() => minorityClient.delete("key")),
+      expectNoLeader(() => readAll(minorityClient)),
     ]);
-    for (const { code, message } of refusals) {
+    for (const { code, message } of rejections) {
       assertEquals(code, "noLeader");
       assert(!message.includes("\n"), message);
     }
@@ -76,10 +76,10 @@ testOnProcesses("one node of three refuses every request and says why", async ()
   });
 });
 
-/** If a try is on its way when the time is over, the client cannot know what becomes of it: then it is asked again. */
-async function refusalOf(ask: () => Promise<unknown>): Promise<NoLeaderError> {
-  const refusal = await assertRejects(ask, ClientError);
-  if (refusal instanceof NoLeaderError) return refusal;
-  assert(refusal instanceof OutcomeUnknownError || refusal instanceof TimeoutError, refusal.message);
-  return await refusalOf(ask);
+/** Retries if the timeout expires while an attempt is in flight, which yields a different error. */
+async function expectNoLeader(request: () => Promise<unknown>): Promise<NoLeaderError> {
+  const rejection = await assertRejects(request, ClientError);
+  if (rejection instanceof NoLeaderError) return rejection;
+  assert(rejection instanceof OutcomeUnknownError || rejection instanceof TimeoutError, rejection.message);
+  return await expectNoLeader(request);
 }

@@ -1,4 +1,4 @@
-/** `drafty demo --classroom`: the story is told to its end, each message once. */
+/** Runs `drafty demo --classroom` to completion. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { programCommand } from "../chaos/program.ts";
 import { permitted } from "../cli/capture.ts";
@@ -6,7 +6,7 @@ import { permitted } from "../cli/capture.ts";
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 
 Deno.test({
-  name: named("drafty demo --classroom tells each message once, and nothing is lost"),
+  name: named("drafty demo --classroom narrates a failover and loses no writes"),
   ignore: !isAllowed,
   async fn() {
     const { program, args } = programCommand(["demo", "--classroom"]);

@@ -1,56 +1,53 @@
-/**
- * docs/classroom.md, done as a class would do it: what is to be typed in the three terminals, in its order. What stands
- * behind a `#` has to be in the answer.
- */
+/** Runs the lesson in docs/learn/classroom.md. A command's trailing comment must appear in its output. */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import DOCUMENT from "../../docs/classroom.md" with { type: "text" };
+import DOCUMENT from "../../docs/learn/classroom.md" with { type: "text" };
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 
-/** What is typed where: "terminal 1" to 3, "console 1" and 2. */
-interface Typed {
-  readonly where: string;
+/** A command and its target: "terminal 1" to "terminal 3", "console 1" or "console 2". */
+interface Step {
+  readonly target: string;
   readonly line: string;
-  readonly answer: string;
+  readonly expected: string;
 }
 
-function typedIn(document: string): Typed[] {
+function parseSteps(document: string): Step[] {
   return [...document.matchAll(/```(sh|text)\n([\s\S]*?)```/g)].flatMap(([, kind, block = ""]) => {
     const lines = block.trim().split("\n");
     const terminal = /^# (terminal \d)$/.exec(lines[0] ?? "")?.[1];
-    if (kind === "sh" && terminal === undefined) return []; // the preparations
-    return lines.slice(kind === "sh" ? 1 : 0).map((written) => {
-      const [, where = terminal ?? "", text = written] = /^(console \d): (.*)$/.exec(written) ?? [];
-      const [line = "", answer = ""] = text.split(/\s+# /);
-      return { where, line, answer };
+    if (kind === "sh" && terminal === undefined) return []; // the setup block
+    return lines.slice(kind === "sh" ? 1 : 0).map((raw) => {
+      const [, target = terminal ?? "", text = raw] = /^(console \d): (.*)$/.exec(raw) ?? [];
+      const [line = "", expected = ""] = text.split(/\s+# /);
+      return { target, line, expected };
     });
   });
 }
 
-testOnProcesses("the lesson of docs/classroom.md works from its start to its end", async () => {
+testOnProcesses("the lesson in docs/learn/classroom.md runs from start to finish", async () => {
   await using folder = new DraftyFolder();
   const ports = freePorts("127.0.0.1", 6);
-  let at = 0;
+  let nextPort = 0;
   const config = Deno.readTextFileSync(new URL("examples/classroom/cluster.toml", ROOT))
-    .replaceAll(/_port = \d+/g, () => `_port = ${ports[at++]}`);
+    .replaceAll(/_port = \d+/g, () => `_port = ${ports[nextPort++]}`);
   Deno.writeTextFileSync(`${folder.path}/cluster.toml`, config);
   const nodes = new Map<string, Deno.ChildProcess>();
   const shell = folder.shell();
-  const said: string[] = [];
+  const transcript: string[] = [];
   try {
-    for (const { where, line, answer } of typedIn(DOCUMENT)) {
-      const node = where.at(-1) ?? "";
-      if (where === "terminal 3") {
+    for (const { target, line, expected } of parseSteps(DOCUMENT)) {
+      const node = target.at(-1) ?? "";
+      if (target === "terminal 3") {
         const output = await shell.type(line);
-        said.push(`${line}\n${output}`);
-        assertStringIncludes(output, answer, said.join("\n"));
-      } else if (where.startsWith("terminal")) {
+        transcript.push(`${line}\n${output}`);
+        assertStringIncludes(output, expected, transcript.join("\n"));
+      } else if (target.startsWith("terminal")) {
         nodes.set(node, folder.spawn(line));
       } else if (line === "quit") {
-        // On its own terminal, which a test does not have, this ends the node.
+        // `quit` only stops a node on an attached terminal, so use a signal instead.
         const child = nodes.get(node);
         child?.kill("SIGTERM");
         assertEquals((await child?.status)?.code, 0);
@@ -58,7 +55,7 @@ testOnProcesses("the lesson of docs/classroom.md works from its start to its end
       } else {
         const output = await folder.run(`drafty console --node ${node} ${line}`);
         assertEquals(output.code, 0, `${line}: ${output.text}`);
-        said.push(`${line}\n${output.text}`);
+        transcript.push(`${line}\n${output.text}`);
       }
     }
   } finally {
@@ -71,8 +68,8 @@ testOnProcesses("the lesson of docs/classroom.md works from its start to its end
   ]);
 });
 
-testOnProcesses("the answers are where docs/classroom.md says that they are", () => {
-  const hints = [...DOCUMENT.matchAll(/\((?:`#?(\w+)`|the head) (?:in|of)\s+`(src\/[^`]+)`\)/g)];
+testOnProcesses("the source references in docs/learn/classroom.md exist", () => {
+  const hints = [...DOCUMENT.matchAll(/\((?:`#?(\w+)`|top)\s+(?:in|of)\s+`(src\/[^`]+)`\)/g)];
   assert(hints.length >= 10, `${hints.length} hints`);
   for (const [, name = "/**", path = ""] of hints) {
     assertStringIncludes(Deno.readTextFileSync(new URL(path, ROOT)), name, path);

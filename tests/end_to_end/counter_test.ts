@@ -1,9 +1,4 @@
-/**
- * A state machine of one's own on three real nodes: the example of docs/machines.md, done as it says there, while nodes are
- * killed and started again.
- *
- * @module
- */
+/** Runs the counter from docs/guides/state-machines.md on three nodes, with crashes and restarts. */
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { connect, RequestError, RpcClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
@@ -16,21 +11,21 @@ import expected from "./testdata/counter.golden" with { type: "text" };
 const golden = goldenFile(import.meta, expected);
 
 const ROOT = new URL("../../", import.meta.url);
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const IDS = [1, 2, 3];
 const decoder = new TextDecoder();
 
-/** The lines of a shell in the document, each with what it prints. */
-function shellLines() {
+/** Returns the guide's shell commands with their expected output. */
+function readCommands() {
   return [
-    ...Deno.readTextFileSync(new URL("docs/machines.md", ROOT)).matchAll(/```sh\n([^]*?)```/g),
+    ...Deno.readTextFileSync(new URL("docs/guides/state-machines.md", ROOT)).matchAll(/```sh\n([^]*?)```/g),
   ]
     .flatMap(([, block = ""]) => block.trim().split("\n"))
     .map((line) => line.split("#").map((part) => part.trim()))
-    .map(([command = "", prints]) => ({ args: command.split(/\s+/).slice(1), prints }));
+    .map(([command = "", output]) => ({ args: command.split(/\s+/).slice(1), output }));
 }
 
-/** The example in a folder of its own, on free ports. */
+/** A copy of the example in a temporary directory, on free ports. */
 class Example {
   readonly folder = Deno.makeTempDirSync({ prefix: "drafty-counter-" });
   readonly clientPorts: readonly number[];
@@ -57,11 +52,11 @@ class Example {
 
   start(id: number): void {
     const { args = [] } =
-      shellLines().find(({ args }) => args.at(-2) === "node.ts" && args.at(-1) === `${id}`) ?? {};
+      readCommands().find(({ args }) => args.at(-2) === "node.ts" && args.at(-1) === `${id}`) ?? {};
     this.#nodes.set(id, this.#command(args).spawn());
   }
 
-  async end(id: number, signal: Deno.Signal): Promise<number> {
+  async kill(id: number, signal: Deno.Signal): Promise<number> {
     const node = this.#nodes.get(id);
     this.#nodes.delete(id);
     node?.kill(signal);
@@ -75,11 +70,11 @@ class Example {
 
   client(...ids: number[]): RpcClient {
     const servers = ids.map((id) => ({ host: "127.0.0.1", port: this.clientPorts[id - 1] ?? 0 }));
-    return new RpcClient({ servers, timeoutMs: PATIENCE_MS });
+    return new RpcClient({ servers, timeoutMs: TIMEOUT_MS });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all([...this.#nodes.keys()].map((id) => this.end(id, "SIGKILL")));
+    await Promise.all([...this.#nodes.keys()].map((id) => this.kill(id, "SIGKILL")));
     Deno.removeSync(this.folder, { recursive: true });
   }
 
@@ -103,8 +98,8 @@ async function drafty(...args: string[]): Promise<{ code: number; out: string; e
   return { code, out: decoder.decode(stdout), err: decoder.decode(stderr) };
 }
 
-/** The program itself runs another machine: it shows what there is, and touches nothing. */
-async function assertSeenByDrafty(directory: string): Promise<void> {
+/** The CLI can inspect and adopt a custom state machine's directory, but cannot recover it. */
+async function assertOfflineCommands(directory: string): Promise<void> {
   const recovered = await drafty("recover", directory, "--yes");
   assertEquals(recovered.code, 7);
   assertStringIncludes(recovered.err, '"counter"');
@@ -119,25 +114,25 @@ async function assertSeenByDrafty(directory: string): Promise<void> {
   assertMatch(log.out, /command 1\b.*[0-9a-f]{32}/);
 }
 
-/** What one node has, without asking the others. */
-async function sumAt(example: Example, id: number): Promise<string> {
+/** Reads one node's local sum. */
+async function readLocalSum(example: Example, id: number): Promise<string> {
   using client = example.client(id);
   for await (const { results: [sum] } of client.queryStream("", { stale: true })) return decoder.decode(sum);
   return "nothing";
 }
 
 testOnProcesses(
-  "the counter of docs/machines.md counts on three nodes, killed and restarted, each step once",
+  "the counter example applies each increment exactly once across crashes and restarts",
   async () => {
     await using example = new Example();
     for (const id of IDS) example.start(id);
     using client = example.client(...IDS);
-    const submit = async (step: string) => decoder.decode((await client.submit(step)).result);
-    assertEquals(await submit("0"), "0"); // from here on there is a leader: the lines of the document need not wait
+    const submit = async (amount: string) => decoder.decode((await client.submit(amount)).result);
+    assertEquals(await submit("0"), "0"); // wait for a leader before running the guide's commands
 
-    const counts = shellLines().filter(({ args }) => args.includes("count.ts"));
+    const counts = readCommands().filter(({ args }) => args.includes("count.ts"));
     assertEquals(counts.length, 3);
-    for (const { args, prints } of counts) assertEquals(await example.run(args), prints, args.join(" "));
+    for (const { args, output } of counts) assertEquals(await example.run(args), output, args.join(" "));
 
     golden("put", (await assertRejects(() => client.put("k", "v"), RequestError)).message);
     golden("get", (await assertRejects(() => client.get("k"), RequestError)).message);
@@ -155,49 +150,49 @@ testOnProcesses(
 
     const { leader } = await client.ping();
     const commands = [
-      { args: ["submit", "4"], prints: "7\n" },
-      { args: ["query", "", "--json"], prints: '[\n"7"\n]\n' },
-      { args: ["submit", "-4"], prints: "3\n" },
-      { args: ["query", "", "--stale"], prints: "3\n" },
+      { args: ["submit", "4"], output: "7\n" },
+      { args: ["query", "", "--json"], output: '[\n"7"\n]\n' },
+      { args: ["submit", "-4"], output: "3\n" },
+      { args: ["query", "", "--stale"], output: "3\n" },
     ];
     const server = `127.0.0.1:${example.clientPorts[leader - 1]}`;
-    for (const { args, prints } of commands) {
-      assertEquals((await drafty("client", "--server", server, ...args)).out, prints, args.join(" "));
+    for (const { args, output } of commands) {
+      assertEquals((await drafty("client", "--server", server, ...args)).out, output, args.join(" "));
     }
 
-    // While steps come in, the leader is killed, and every node after it; one has a snapshot then.
+    // Kill each node under load, leader first, and take a snapshot once it has caught up.
     let sum = 3;
     for (const id of [leader, ...IDS.filter((id) => id !== leader)]) {
-      const steps = Array.from({ length: 200 }, () => submit("1"));
-      await Promise.race(steps);
-      await example.end(id, "SIGKILL");
-      await Promise.all(steps);
-      sum += steps.length;
+      const increments = Array.from({ length: 200 }, () => submit("1"));
+      await Promise.race(increments);
+      await example.kill(id, "SIGKILL");
+      await Promise.all(increments);
+      sum += increments.length;
       assertEquals(decoder.decode((await client.query("")).results[0]), `${sum}`);
       example.start(id);
       await eventually(
-        `node ${id} to count as far as the others`,
-        PATIENCE_MS,
-        async () => await sumAt(example, id) === `${sum}`,
+        `node ${id} to catch up`,
+        TIMEOUT_MS,
+        async () => await readLocalSum(example, id) === `${sum}`,
       );
-      using own = example.client(id);
-      await own.snapshot();
+      using nodeClient = example.client(id);
+      await nodeClient.snapshot();
     }
 
     assertEquals(
-      await Promise.all(IDS.map((id) => example.end(id, "SIGTERM"))),
+      await Promise.all(IDS.map((id) => example.kill(id, "SIGTERM"))),
       [0, 0, 0],
     );
-    await assertSeenByDrafty(`${example.folder}/data/1`);
+    await assertOfflineCommands(`${example.folder}/data/1`);
     for (const id of IDS) example.start(id);
     assertEquals(await submit("-3"), `${sum - 3}`);
   },
 );
 
 testOnProcesses(
-  "docs/machines.md shows the example as it is, and the example passes its own test",
+  "docs/guides/state-machines.md matches the counter example, whose test passes",
   async () => {
-    const document = Deno.readTextFileSync(new URL("docs/machines.md", ROOT));
+    const document = Deno.readTextFileSync(new URL("docs/guides/state-machines.md", ROOT));
     for (const file of ["counter.ts", "counter_test.ts"]) {
       assertStringIncludes(document, Deno.readTextFileSync(new URL(`examples/counter/${file}`, ROOT)));
     }

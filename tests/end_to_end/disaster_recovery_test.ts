@@ -1,4 +1,4 @@
-/** Directories that were moved, and clusters of which too little is left: `drafty adopt` and `drafty recover`. */
+/** Recovery from copied data directories and from quorum loss: `drafty adopt` and `drafty recover`. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { RpcClient } from "../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
@@ -7,14 +7,14 @@ import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { readAll } from "../client/raw_reads.ts";
 
-const LIMIT_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
 async function fill(cluster: TestCluster, count: number): Promise<void> {
   using client = cluster.client();
   for (let i = 0; i < count; i++) await client.put(`k${i}`, `v${i}`);
 }
 
-/** As after a restore on another machine: each file is new. */
+/** Replaces every file with a copy, as a restore on another host would. */
 function copyInPlace(directory: string): void {
   const { success } = new Deno.Command("cp", { args: ["-a", directory, `${directory}-copy`] }).outputSync();
   assert(success);
@@ -23,7 +23,7 @@ function copyInPlace(directory: string): void {
 }
 
 testOnProcesses(
-  "a cluster that was copied to other disks starts again by itself, with everything",
+  "a cluster copied to new disks restarts unaided with all its data",
   async () => {
     for (const nodeCount of [1, 3]) {
       await withCluster({ nodeCount }, async (cluster) => {
@@ -40,7 +40,7 @@ testOnProcesses(
 );
 
 testOnProcesses(
-  "backups made one after the other, while the cluster serves, make a cluster again",
+  "a cluster can be restored from live backups of its nodes taken at different times",
   async () => {
     await withCluster({}, async (cluster) => {
       using client = cluster.client();
@@ -49,7 +49,7 @@ testOnProcesses(
       for (const { id } of cluster.nodes) {
         await client.put(`before the backup of node ${id}`, "yes");
         await cluster.waitForEqualApplied();
-        await new Promise((resolve) => setTimeout(resolve, 1_200)); // what is committed is on all disks by then
+        await new Promise((resolve) => setTimeout(resolve, 1_200)); // let the commit index reach every disk
         const args = ["-a", `${cluster.dataDirectory}/${id}`, saved];
         assert(new Deno.Command("cp", { args }).outputSync().success);
       }
@@ -63,7 +63,7 @@ testOnProcesses(
   },
 );
 
-testOnProcesses("a cluster that was copied without one of its nodes goes on after drafty adopt", async () => {
+testOnProcesses("a cluster copied without one of its nodes resumes after drafty adopt", async () => {
   await withCluster({}, async (cluster) => {
     await fill(cluster, 20);
     await cluster.terminateAll();
@@ -71,7 +71,7 @@ testOnProcesses("a cluster that was copied without one of its nodes goes on afte
     const running = [1, 2].map((id) => cluster.node(id));
     await Promise.all(running.map((node) => node.start()));
     await new Promise((resolve) => setTimeout(resolve, 1_000));
-    assertEquals(await cluster.leader(), undefined, "the third may know more");
+    assertEquals(await cluster.leader(), undefined, "no leader may be elected: node 3 could have newer data");
     await Promise.all(running.map((node) => node.kill()));
     for (const id of [1, 2]) {
       const { code, output } = await runDrafty(["adopt", `${cluster.dataDirectory}/${id}`, "--yes"]);
@@ -79,7 +79,7 @@ testOnProcesses("a cluster that was copied without one of its nodes goes on afte
       assertMatch(output, new RegExp(`adopted.*node ${id}`));
     }
     await Promise.all(running.map((node) => node.start()));
-    await eventually("a leader", LIMIT_MS, () => cluster.leader());
+    await eventually("a leader", TIMEOUT_MS, () => cluster.leader());
     using client = cluster.client();
     assertEquals((await readAll(client)).length, 20);
     await cluster.node(3).start();
@@ -87,11 +87,11 @@ testOnProcesses("a cluster that was copied without one of its nodes goes on afte
   });
 });
 
-testOnProcesses("what one node has becomes a new cluster, and the others join it", async () => {
+testOnProcesses("drafty recover forces a new cluster from one node, which other nodes can join", async () => {
   await withCluster({}, async (cluster) => {
     await fill(cluster, 20);
     await cluster.waitForEqualApplied();
-    // A disk learns what is committed only with the next write, and a slow follower takes several writes at once.
+    // The commit index is persisted only with the next write, and a slow follower batches several writes.
     await fill(cluster, 1);
     await cluster.waitForEqualApplied();
     const before = await cluster.status(1);
@@ -99,13 +99,13 @@ testOnProcesses("what one node has becomes a new cluster, and the others join it
     const [first, second] = [cluster.node(1), cluster.node(2)];
     const directory = `${cluster.dataDirectory}/1`;
 
-    // Alone it serves what it has to those who do not ask for more.
+    // Without a quorum the node still serves stale reads.
     await first.start();
     const { host, clientPort } = first.address;
     using survivor = new RpcClient({ servers: [{ host, port: clientPort }] });
     await eventually(
-      "all pairs",
-      LIMIT_MS,
+      "all keys to be readable",
+      TIMEOUT_MS,
       async () => (await readAll(survivor, { stale: true })).length === 20,
     );
     await first.kill();
@@ -117,30 +117,30 @@ testOnProcesses("what one node has becomes a new cluster, and the others join it
     assertMatch(output, /\b20 (pairs|keys)/);
     assertMatch(output, /before-recovery-/);
     await first.start();
-    await eventually("node 1 to lead", LIMIT_MS, async () => (await cluster.status(1))?.role === "leader");
+    await eventually("node 1 to lead", TIMEOUT_MS, async () => (await cluster.status(1))?.role === "leader");
     using client = new RpcClient({ servers: [{ host, port: clientPort }] });
     assertEquals((await readAll(client)).length, 20);
     const { index } = await client.put("more", "yes");
     assert(index > 2 ** 32, `${index}`);
 
-    // A node of the old cluster has no part in this.
+    // Nodes of the old cluster are rejected.
     const after = await cluster.status(1);
     assert(before !== undefined && after !== undefined && before.clusterUid !== after.clusterUid);
     await second.start();
     await eventually(
-      "node 1 to refuse it",
-      LIMIT_MS,
-      () => first.countLogged({ trouble: "peer identity", text: /"chaos".*uid.*"chaos"/ }) > 0,
+      "node 1 to reject node 2",
+      TIMEOUT_MS,
+      () => first.countLogged({ warning: "peer identity", text: /"chaos".*uid.*"chaos"/ }) > 0,
     );
     await second.kill();
 
-    // It joins with an empty directory.
+    // With an empty data directory, node 2 can join.
     Deno.renameSync(`${cluster.dataDirectory}/2`, `${cluster.directory}/old-2`);
     const { host: secondHost, peerPort, clientPort: secondClientPort } = second.address;
     await client.register(2, { host: secondHost, peerPort, clientPort: secondClientPort });
-    const joining = cluster.nodeAt(second.address, ["--join", `${host}:${clientPort}`]);
+    const joining = cluster.addNode(second.address, ["--join", `${host}:${clientPort}`]);
     await joining.start();
-    cluster.takeOut(3);
+    cluster.removeNode(3);
     await cluster.waitForEqualApplied();
   });
 });

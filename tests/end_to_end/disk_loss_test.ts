@@ -1,4 +1,4 @@
-/** Disks that lose something, under real nodes: damaged, wiped and copied directories, and every byte flipped. */
+/** Real nodes with corrupted or wiped data directories. */
 import { assert, assertEquals, assertMatch, assertNotEquals } from "@std/assert";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { DenoFileSystem } from "../../src/platform/deno/fs/deno_file_system.ts";
@@ -7,14 +7,14 @@ import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
 
 const STORAGE = { segmentBytes: 4_096, snapshotAfterBytes: 1_000_000 };
-const LIMIT_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
 async function fill(cluster: TestCluster, count: number): Promise<void> {
   using client = cluster.client();
   for (let i = 0; i < count; i++) await client.put(`k${i % 10}`, `${i}`.padEnd(100, "."));
 }
 
-async function valueOf(cluster: TestCluster, key: string): Promise<string> {
+async function readValue(cluster: TestCluster, key: string): Promise<string> {
   using client = cluster.client();
   return new TextDecoder().decode(await client.get(key));
 }
@@ -25,19 +25,18 @@ function flip(path: string, offset: number): void {
   Deno.writeFileSync(path, bytes);
 }
 
-function filesOf(directory: string, kind: string): string[] {
+function listFiles(directory: string, kind: string): string[] {
   return [...Deno.readDirSync(directory)].map(({ name }) => name).filter((name) => name.startsWith(kind))
     .sort()
     .map((name) => `${directory}/${name}`);
 }
 
-/** A node that is not the leader. */
 async function someFollower(cluster: TestCluster): Promise<number> {
   return (await cluster.waitForLeader()) % 3 + 1;
 }
 
 testOnProcesses(
-  "a damaged log or snapshot is fetched again from the others, and the node counts again",
+  "a node with a corrupt log or snapshot resyncs from its peers and rejoins the quorum",
   async () => {
     await withCluster({ storage: STORAGE }, async (cluster) => {
       for (const kind of ["log-", "snapshot-"]) {
@@ -51,26 +50,26 @@ testOnProcesses(
           assertEquals((await client.snapshot()).node, id);
         }
         await cluster.node(id).kill();
-        const [path] = filesOf(directory, kind);
+        const [path] = listFiles(directory, kind);
         assert(path !== undefined);
         flip(path, 700);
         const foundBefore = cluster.node(id).countLogged({ event: "disk_damaged" });
         await cluster.node(id).start();
         await cluster.waitForEqualApplied();
         assertEquals(cluster.node(id).countLogged({ event: "disk_damaged" }), foundBefore + 1);
-        // Now it is needed.
+        // Make the quorum depend on the repaired node.
         const other = [1, 2, 3].find((node) => node !== id) ?? 0;
         await cluster.node(other).kill();
         await fill(cluster, 1);
         await cluster.node(other).start();
         await cluster.waitForEqualApplied();
       }
-      assertMatch(await valueOf(cluster, "k9"), /^119\./);
+      assertMatch(await readValue(cluster, "k9"), /^119\./);
     });
   },
 );
 
-testOnProcesses("a wiped disk: the node waits for all others, and votes for nobody before", async () => {
+testOnProcesses("a node with a wiped disk does not vote until both peers are reachable", async () => {
   await withCluster({}, async (cluster) => {
     await fill(cluster, 30);
     const id = await someFollower(cluster);
@@ -84,12 +83,12 @@ testOnProcesses("a wiped disk: the node waits for all others, and votes for nobo
     assertEquals(await cluster.leader(), undefined);
     await cluster.node(other).start();
     await cluster.waitForEqualApplied();
-    assertMatch(await valueOf(cluster, "k9"), /^29\./);
+    assertMatch(await readValue(cluster, "k9"), /^29\./);
   });
 });
 
 testOnProcesses(
-  "two wiped disks of three: no empty cluster begins, and a node ends with 4 and says what can be done",
+  "with two of three disks wiped, a node exits with code 4 and suggests recovery instead of bootstrapping",
   async () => {
     await withCluster({}, async (cluster) => {
       await fill(cluster, 10);
@@ -97,9 +96,9 @@ testOnProcesses(
       for (const id of [1, 2]) Deno.removeSync(`${cluster.dataDirectory}/${id}`, { recursive: true });
       const wiped = [1, 2].map((id) => cluster.node(id));
       await cluster.startAll();
-      const codes = wiped.map((node) => node.ended());
-      // The other one cannot hear it any more, and waits for it.
-      await eventually("one of them to end", LIMIT_MS, () => wiped.some((node) => !node.isRunning));
+      const codes = wiped.map((node) => node.waitForExit());
+      // Only one may exit: the other then keeps waiting for it.
+      await eventually("a wiped node to exit", TIMEOUT_MS, () => wiped.some((node) => !node.isRunning));
       const at = wiped.findIndex((node) => !node.isRunning);
       assertEquals(await codes[at], 4);
       assertEquals(
@@ -112,25 +111,28 @@ testOnProcesses(
   },
 );
 
-testOnProcesses("a damaged log that nobody else has ends the node with 5, and is left as it is", async () => {
-  await withCluster({ nodeCount: 1, storage: STORAGE }, async (cluster) => {
-    await fill(cluster, 60);
-    await cluster.node(1).kill();
-    const [path] = filesOf(`${cluster.dataDirectory}/1`, "log-");
-    assert(path !== undefined);
-    flip(path, 700);
-    const damaged = Deno.readFileSync(path);
-    const node = cluster.node(1);
-    const started = node.start().catch(() => {});
-    const code = node.ended();
-    await started;
-    await eventually("the node to end", LIMIT_MS, () => !node.isRunning);
-    assertEquals([await code, Deno.readFileSync(path)], [node.isRunning ? -1 : 5, damaged]);
-    assertEquals(node.countLogged({ event: "stopped", exit_code: 5, text: /byte \d+.*drafty check/ }), 1);
-  });
-});
+testOnProcesses(
+  "a single node with a corrupt log exits with code 5 and leaves the log untouched",
+  async () => {
+    await withCluster({ nodeCount: 1, storage: STORAGE }, async (cluster) => {
+      await fill(cluster, 60);
+      await cluster.node(1).kill();
+      const [path] = listFiles(`${cluster.dataDirectory}/1`, "log-");
+      assert(path !== undefined);
+      flip(path, 700);
+      const damaged = Deno.readFileSync(path);
+      const node = cluster.node(1);
+      const started = node.start().catch(() => {});
+      const code = node.waitForExit();
+      await started;
+      await eventually("the node to exit", TIMEOUT_MS, () => !node.isRunning);
+      assertEquals([await code, Deno.readFileSync(path)], [node.isRunning ? -1 : 5, damaged]);
+      assertEquals(node.countLogged({ event: "stopped", exit_code: 5, text: /byte \d+.*drafty check/ }), 1);
+    });
+  },
+);
 
-testOnProcesses("every flipped byte of a real directory is found", async () => {
+testOnProcesses("a bit flip in any byte of a real data directory is detected", async () => {
   await using cluster = await TestCluster.start({ nodeCount: 1, storage: STORAGE });
   await fill(cluster, 8);
   using client = cluster.client();
@@ -139,37 +141,37 @@ testOnProcesses("every flipped byte of a real directory is found", async () => {
   await cluster.node(1).kill();
   const directory = `${cluster.dataDirectory}/1`;
   const fileSystem = new DenoFileSystem();
-  const shown = () => {
+  const inspect = () => {
     try {
-      const { damage, lockProblem, superfluous, recall, tear, lastIndex } = inspectDirectory(
+      const { damage, lockProblem, obsolete, diskState, tornTail, lastIndex } = inspectDirectory(
         fileSystem,
         directory,
       );
-      return JSON.stringify({ damage, lockProblem, superfluous, recall, tear, lastIndex });
+      return JSON.stringify({ damage, lockProblem, obsolete, diskState, tornTail, lastIndex });
     } catch (error) {
-      return String(error); // refused as a whole
+      return String(error); // the whole directory was rejected
     }
   };
-  const sound = shown();
-  assertEquals(JSON.parse(sound).damage, []);
+  const intact = inspect();
+  assertEquals(JSON.parse(intact).damage, []);
   let bytes = 0;
-  for (const path of filesOf(directory, "")) {
+  for (const path of listFiles(directory, "")) {
     const { length } = Deno.readFileSync(path);
     for (let offset = 0; offset < length; offset++) {
       flip(path, offset);
-      assertNotEquals(shown(), sound, `byte ${offset} of ${path}`);
+      assertNotEquals(inspect(), intact, `byte ${offset} of ${path}`);
       flip(path, offset);
       bytes++;
     }
   }
-  console.log(`${bytes} bytes flipped in ${filesOf(directory, "").length} files, each found`);
-  // And the last record cut at every byte: what was before it is there.
-  const last = filesOf(directory, "log-").at(-1) ?? "";
-  const whole = Deno.readFileSync(last);
-  const { lastIndex } = JSON.parse(sound);
+  console.log(`${bytes} bytes corrupted in ${listFiles(directory, "").length} files, all detected`);
+  // Truncating the last record at any byte must preserve the earlier records.
+  const last = listFiles(directory, "log-").at(-1) ?? "";
+  const original = Deno.readFileSync(last);
+  const { lastIndex } = JSON.parse(intact);
   for (let cut = 1; cut < 200; cut++) {
-    Deno.writeFileSync(last, whole.subarray(0, whole.length - cut));
-    const after = JSON.parse(shown());
-    assertEquals([after.damage, after.lastIndex >= lastIndex - 2], [[], true], `cut by ${cut} B`);
+    Deno.writeFileSync(last, original.subarray(0, original.length - cut));
+    const after = JSON.parse(inspect());
+    assertEquals([after.damage, after.lastIndex >= lastIndex - 2], [[], true], `truncated by ${cut} B`);
   }
 });

@@ -1,12 +1,12 @@
 /**
- * A folder in which `drafty` can be typed as documents have it, without a build of its own.
+ * A temporary directory with a `drafty` wrapper on the PATH, for running documented commands without a build.
  *
  * @module
  */
 import { PERMISSIONS } from "../../tools/permissions.ts";
 import { PROGRAM_PATH, shellLine } from "../chaos/program.ts";
 
-const END = "that was it";
+const END_MARKER = "end of command output";
 
 export class DraftyFolder implements AsyncDisposable {
   readonly path = Deno.makeTempDirSync({ prefix: "drafty-typed-" });
@@ -25,7 +25,7 @@ export class DraftyFolder implements AsyncDisposable {
     Deno.writeTextFileSync(`${this.path}/bin/drafty`, program, { mode: 0o755 });
   }
 
-  /** Begins what is typed, and leaves it to itself. */
+  /** Starts a shell command in the background. */
   spawn(line: string): Deno.ChildProcess {
     return this.#command(["-c", `exec ${line}`], "null").spawn();
   }
@@ -35,20 +35,20 @@ export class DraftyFolder implements AsyncDisposable {
     return { code, text: new TextDecoder().decode(stdout) };
   }
 
-  /** A shell that stays, with its variables and what it has in the background. */
+  /** Starts a persistent shell, which keeps variables and background jobs between commands. */
   shell(): { type(line: string): Promise<string>; end(): Promise<void> } {
     const child = this.#command([], "piped", "piped").spawn();
     const writer = child.stdin.getWriter();
     const reader = child.stdout.pipeThrough(new TextDecoderStream()).getReader();
     const type = async (line: string) => {
-      await writer.write(new TextEncoder().encode(`${line}\necho "${END}"\n`));
-      let said = "";
-      while (!said.endsWith(`${END}\n`)) {
+      await writer.write(new TextEncoder().encode(`${line}\necho "${END_MARKER}"\n`));
+      let output = "";
+      while (!output.endsWith(`${END_MARKER}\n`)) {
         const { done, value } = await reader.read();
-        if (done) throw new Error(`the shell ended after ${line}: ${said}`);
-        said += value;
+        if (done) throw new Error(`the shell exited after ${line}: ${output}`);
+        output += value;
       }
-      return said.slice(0, -END.length - 1);
+      return output.slice(0, -END_MARKER.length - 1);
     };
     const end = async () => {
       await writer.write(new TextEncoder().encode("kill -9 $! 2> /dev/null\n")).catch(() => {});

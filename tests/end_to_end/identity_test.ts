@@ -1,6 +1,5 @@
 /**
- * Nodes that start where they must not, and messages that come from where they must not: refused, and nothing
- * changes.
+ * Nodes, data directories and messages with the wrong identity are rejected without side effects.
  *
  * @module
  */
@@ -11,115 +10,125 @@ import { DenoFileSystem } from "../../src/platform/deno/mod.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
-import { NodeProcess, type ProcessEnd, runDrafty } from "../chaos/node_process.ts";
+import { NodeProcess, type ProcessResult, runDrafty } from "../chaos/node_process.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { eventually } from "../chaos/waiting.ts";
-import { assertAllAgree, putNoted } from "./agreement.ts";
+import { assertAllAgree, putAndRecord } from "./agreement.ts";
 import type { LogFilter } from "../node/recorded_log.ts";
 
-const LOGGED_LIMIT_MS = 20_000;
+const LOG_TIMEOUT_MS = 20_000;
 
-testOnProcesses("SIGTERM ends a node with 0, and it starts again with all that it had", async () => {
+testOnProcesses("a node exits with code 0 on SIGTERM and restarts with all its data", async () => {
   await withCluster({}, async (cluster) => {
     using client = cluster.client();
     const acknowledged: Acknowledged[] = [];
-    await putNoted(client, acknowledged, "key", "value");
+    await putAndRecord(client, acknowledged, "key", "value");
     assertEquals(await cluster.terminateAll(), [0, 0, 0]);
     await cluster.startAll();
-    await putNoted(client, acknowledged, "key", "another");
+    await putAndRecord(client, acknowledged, "key", "another");
     await assertAllAgree(cluster, acknowledged);
   });
 });
 
-testOnProcesses("a second process of a node is refused: its ports with 3, its directory with 4", async () => {
-  await withCluster({ nodeCount: 1 }, async (cluster) => {
-    const { address, pid } = cluster.node(1);
-    const config = `${cluster.directory}/node-1.toml`;
-    const samePorts = await runNode(config, `${cluster.directory}/other`);
-    assertRefusal(samePorts, 3, `peer_port ${address.peerPort}`);
+testOnProcesses(
+  "a second process exits with code 3 if the ports are in use, 4 if the directory is",
+  async () => {
+    await withCluster({ nodeCount: 1 }, async (cluster) => {
+      const { address, pid } = cluster.node(1);
+      const config = `${cluster.directory}/node-1.toml`;
+      const samePorts = await runNode(config, `${cluster.directory}/other`);
+      assertStartupError(samePorts, 3, `peer_port ${address.peerPort}`);
 
-    const sameDirectory = await runNode(elsewhere(cluster), cluster.dataDirectory);
-    assertRefusal(sameDirectory, 4, `\\b${pid}\\b`);
-    await assertAllAgree(cluster, []);
-  });
-});
+      const sameDirectory = await runNode(configOnOtherPorts(cluster), cluster.dataDirectory);
+      assertStartupError(sameDirectory, 4, `\\b${pid}\\b`);
+      await assertAllAgree(cluster, []);
+    });
+  },
+);
 
-testOnProcesses("a directory of another cluster or another node is refused with 7", async () => {
+testOnProcesses("a node exits with code 7 on another cluster's or node's data directory", async () => {
   await withCluster({ nodeCount: 1 }, async (cluster) => {
     await cluster.terminateAll();
     const log = `${cluster.dataDirectory}/1/${segmentName(1)}`;
     const before = Deno.readFileSync(log);
-    const stranger = elsewhere(cluster, "another cluster");
-    assertRefusal(await runNode(stranger, cluster.dataDirectory), 7, "another cluster");
+    const foreign = configOnOtherPorts(cluster, "another cluster");
+    assertStartupError(await runNode(foreign, cluster.dataDirectory), 7, "another cluster");
 
     const copied = `${cluster.directory}/copied`;
     Deno.mkdirSync(`${copied}/2`, { recursive: true, mode: 0o700 });
     Deno.copyFileSync(log, `${copied}/2/${segmentName(1)}`);
     const [peerPort = 0, clientPort = 0] = freePorts("127.0.0.1", 2);
     const second = cluster.writeConfig("second.toml", [{ id: 2, host: "127.0.0.1", peerPort, clientPort }]);
-    assertRefusal(await runDrafty(["--node", "2", "--config", second, "--data", copied]), 7, "node");
+    assertStartupError(await runDrafty(["--node", "2", "--config", second, "--data", copied]), 7, "node");
     assertEquals(Deno.readFileSync(log), before);
   });
 });
 
 testOnProcesses(
-  "a node of another cluster that knows the addresses is refused, ends with 7, and changes nothing",
+  "a node from another cluster is rejected, exits with code 7 and changes nothing",
   async () => {
     await withCluster({}, async (cluster) => {
       using client = cluster.client();
       const acknowledged: Acknowledged[] = [];
-      await putNoted(client, acknowledged, "key", "ours");
-      // It takes itself for node 1, and reaches our nodes 2 and 3.
+      await putAndRecord(client, acknowledged, "key", "ours");
+      // The foreign node is configured as node 1, with our nodes 2 and 3 as its peers.
       const [peerPort = 0, clientPort = 0] = freePorts("127.0.0.1", 2);
       const [first, ...others] = cluster.config.nodes;
       assert(first !== undefined);
       const address = { ...first, peerPort, clientPort };
-      const config = cluster.writeConfig("stranger.toml", [address, ...others], "theirs");
-      await withNode(cluster, address, config, "strangers", async (stranger) => {
-        const end = stranger.ended();
+      const config = cluster.writeConfig("foreign.toml", [address, ...others], "theirs");
+      await withNode(cluster, address, config, "foreign", async (foreign) => {
+        const exited = foreign.waitForExit();
         for (const id of [2, 3]) {
           await untilLogged(
             cluster,
             id,
-            { trouble: "peer identity", text: /"theirs".*"chaos"/ },
+            { warning: "peer identity", text: /"theirs".*"chaos"/ },
           );
         }
-        assertEquals(await end, 7);
-        await putNoted(client, acknowledged, "key", "still ours");
+        assertEquals(await exited, 7);
+        await putAndRecord(client, acknowledged, "key", "still ours");
       });
       await assertAllAgree(cluster, acknowledged);
     });
   },
 );
 
-testOnProcesses("a node whose peers' addresses are swapped is told so, and changes nothing", async () => {
-  await withCluster({}, async (cluster) => {
-    using client = cluster.client();
-    const acknowledged: Acknowledged[] = [];
-    await putNoted(client, acknowledged, "key", "before");
-    await cluster.node(3).terminate();
-    const [first, second, third] = cluster.config.nodes;
-    assert(first !== undefined && second !== undefined && third !== undefined);
-    const swapped = [{ ...first, peerPort: second.peerPort }, { ...second, peerPort: first.peerPort }, third];
-    const config = cluster.writeConfig("swapped.toml", swapped);
-    await withNode(cluster, third, config, "data", async () => {
-      // Whatever it tells the leader reaches the other one. A new election may change who that is.
-      const refusal = { trouble: "peer identity", text: /node [12]\b.*node [12]\b/ };
-      await eventually(
-        "node 1 or 2 to refuse its messages",
-        LOGGED_LIMIT_MS,
-        () => cluster.nodes.some((node) => node.countLogged(refusal) > 0),
-      );
-      await putNoted(client, acknowledged, "key", "after");
+testOnProcesses(
+  "messages from a node with swapped peer addresses are rejected and change nothing",
+  async () => {
+    await withCluster({}, async (cluster) => {
+      using client = cluster.client();
+      const acknowledged: Acknowledged[] = [];
+      await putAndRecord(client, acknowledged, "key", "before");
+      await cluster.node(3).terminate();
+      const [first, second, third] = cluster.config.nodes;
+      assert(first !== undefined && second !== undefined && third !== undefined);
+      const swapped = [
+        { ...first, peerPort: second.peerPort },
+        { ...second, peerPort: first.peerPort },
+        third,
+      ];
+      const config = cluster.writeConfig("swapped.toml", swapped);
+      await withNode(cluster, third, config, "data", async () => {
+        // Its messages to the leader reach the other peer, and an election may swap those roles.
+        const rejection = { warning: "peer identity", text: /node [12]\b.*node [12]\b/ };
+        await eventually(
+          "node 1 or 2 to reject node 3's messages",
+          LOG_TIMEOUT_MS,
+          () => cluster.nodes.some((node) => node.countLogged(rejection) > 0),
+        );
+        await putAndRecord(client, acknowledged, "key", "after");
+      });
+      await cluster.node(3).start();
+      await assertAllAgree(cluster, acknowledged);
     });
-    await cluster.node(3).start();
-    await assertAllAgree(cluster, acknowledged);
-  });
-});
+  },
+);
 
-/** Runs one more node beside the cluster, with a configuration of its own, and stops it in the end. */
+/** Runs an extra node with its own configuration for the duration of `use`. */
 async function withNode(
   cluster: TestCluster,
   address: NodeAddress,
@@ -128,7 +137,7 @@ async function withNode(
   use: (node: NodeProcess) => Promise<void>,
 ): Promise<void> {
   const args = ["--node", `${address.id}`, "--config", config, "--data", `${cluster.directory}/${data}`];
-  const node = new NodeProcess(address, args, (sentence) => cluster.surprises.push(sentence));
+  const node = new NodeProcess(address, args, (message) => cluster.unexpectedExits.push(message));
   await node.start();
   try {
     await use(node);
@@ -144,13 +153,13 @@ async function untilLogged(cluster: TestCluster, id: number, filter: LogFilter):
   const node = cluster.node(id);
   await eventually(
     `node ${id} to log ${Deno.inspect(filter)}`,
-    LOGGED_LIMIT_MS,
+    LOG_TIMEOUT_MS,
     () => node.countLogged(filter) > 0,
   );
 }
 
-/** A configuration of a node 1 on other ports. */
-function elsewhere(cluster: TestCluster, clusterId = cluster.clusterId): string {
+/** Writes a configuration for node 1 on different ports. */
+function configOnOtherPorts(cluster: TestCluster, clusterId = cluster.clusterId): string {
   const [peerPort = 0, clientPort = 0] = freePorts("127.0.0.1", 2);
   return cluster.writeConfig(
     "elsewhere.toml",
@@ -159,43 +168,42 @@ function elsewhere(cluster: TestCluster, clusterId = cluster.clusterId): string 
   );
 }
 
-/** Runs a node 1 that is expected not to start. */
-async function runNode(config: string, data: string): Promise<ProcessEnd> {
+/** Runs node 1, which is expected to fail at startup. */
+async function runNode(config: string, data: string): Promise<ProcessResult> {
   return await runDrafty(["--node", "1", "--config", config, "--data", data]);
 }
 
-/** One line that says what is wrong, and the right exit code. */
-function assertRefusal({ code, output }: ProcessEnd, exitCode: number, reason: string): void {
-  // The line with which every start begins, and the reason.
+function assertStartupError({ code, output }: ProcessResult, exitCode: number, reason: string): void {
+  // The startup banner, then a one-line error.
   assertMatch(output, new RegExp(`^.+\ndrafty: .*${reason}.*\n$`));
   assertEquals(code, exitCode);
 }
 
-testOnProcesses("a client never writes to a cluster that it does not mean", async () => {
+testOnProcesses("a client never writes to the wrong cluster", async () => {
   await withCluster({ nodeCount: 1, clusterId: "shop" }, async (shop) => {
     await withCluster({ nodeCount: 1, clusterId: "shop" }, async (other) => {
       using client = shop.client({ timeoutMs: 3_000 });
-      await client.put("key", "of the shop");
+      await client.put("key", "right cluster");
       const { clusterUid = "" } = await shop.status(1) ?? {};
       assertMatch(clusterUid, /^[0-9a-f]{32}$/);
 
-      // The address belongs to another cluster of the same name from now on.
+      // Another cluster with the same name takes over the address.
       const { address } = shop.node(1);
       await shop.killAll();
       await other.killAll();
-      const moved = other.nodeAt(address, [
+      const moved = other.addNode(address, [
         "--listen",
         `${address.host}:${address.peerPort}:${address.clientPort}`,
       ]);
       await moved.start();
       await other.waitForLeader();
-      const error = await assertRejects(() => client.put("key", "in the wrong place"), ClusterMismatchError);
+      const error = await assertRejects(() => client.put("key", "wrong cluster"), ClusterMismatchError);
       assertStringIncludes(error.message, clusterUid);
-      const stranger = other.client();
-      assertEquals(await stranger.get("key"), undefined);
-      stranger.close();
+      const foreign = other.client();
+      assertEquals(await foreign.get("key"), undefined);
+      foreign.close();
 
-      // A configuration says which one it means, by its name or by its uid.
+      // A configuration file identifies its cluster by name or by uid.
       const named = other.writeConfig("named.toml", [address], "warehouse");
       const pinned = other.writeConfig("pinned.toml", [address]);
       Deno.writeTextFileSync(
@@ -223,32 +231,32 @@ testOnProcesses("a client never writes to a cluster that it does not mean", asyn
   });
 });
 
-testOnProcesses("a node with expected_uid and an empty disk takes nothing of another cluster", async () => {
+testOnProcesses("a node with expected_uid and an empty disk does not join another cluster", async () => {
   await withCluster({}, async (cluster) => {
     using client = cluster.client();
     const acknowledged: Acknowledged[] = [];
-    await putNoted(client, acknowledged, "key", "ours");
+    await putAndRecord(client, acknowledged, "key", "ours");
     await cluster.node(3).terminate();
-    const idPin = "ab".repeat(16);
+    const expectedUid = "ab".repeat(16);
     const config = cluster.writeConfig("pinned.toml", cluster.config.nodes);
     Deno.writeTextFileSync(
       config,
-      Deno.readTextFileSync(config).replace(/^id = .*$/m, `$&\nexpected_uid = "${idPin}"`),
+      Deno.readTextFileSync(config).replace(/^id = .*$/m, `$&\nexpected_uid = "${expectedUid}"`),
     );
     const before = await client.members();
     const data = `${cluster.directory}/pinned`;
     const { code, output } = await runDrafty(["--node", "3", "--config", config, "--data", data]);
     assertEquals(code, 7, output);
-    assertEquals((await client.members()).members, before.members, "it has ended the life of our node 3");
+    assertEquals((await client.members()).members, before.members, "the real node 3 was fenced off");
     assertEquals(inspectDirectory(new DenoFileSystem(), `${data}/3`).lastIndex, 0);
-    assertMatch(output, new RegExp(`expected_uid.*${idPin}`));
+    assertMatch(output, new RegExp(`expected_uid.*${expectedUid}`));
     await cluster.node(3).start();
     await assertAllAgree(cluster, acknowledged);
   });
 });
 
 testOnProcesses(
-  "a damaged directory is not given to another cluster if its headers name its own",
+  "a damaged directory does not join another cluster while its file headers identify the original",
   async () => {
     await withCluster({ storage: { segmentBytes: 65_536, snapshotAfterBytes: 2 ** 24 } }, async (cluster) => {
       using writer = cluster.client();
@@ -258,16 +266,16 @@ testOnProcesses(
       await cluster.terminateAll();
       const old = `${cluster.directory}/old`;
       Deno.renameSync(cluster.dataDirectory, old);
-      // The entry with the uid is lost with this.
+      // This destroys the entry that holds the cluster uid.
       Deno.writeFileSync(`${old}/3/${segmentName(1)}`, new Uint8Array(1_000));
       const segments = () => inspectDirectory(new DenoFileSystem(), `${old}/3`).segments;
       const before = segments();
 
-      // Another cluster begins at these addresses.
+      // Bootstrap another cluster at the same addresses.
       await cluster.startAll();
       using client = cluster.client();
       const acknowledged: Acknowledged[] = [];
-      await putNoted(client, acknowledged, "key", "theirs");
+      await putAndRecord(client, acknowledged, "key", "theirs");
       await cluster.waitForEqualApplied();
       const theirs = await client.status();
       await cluster.node(3).terminate();
@@ -278,7 +286,7 @@ testOnProcesses(
       assertEquals(code, 7, output);
       assertMatch(output, new RegExp(`"chaos".*${clusterUid}.*${theirs.clusterUid}`));
 
-      // A pin does not make it theirs.
+      // expected_uid does not override the file headers.
       Deno.writeTextFileSync(
         config,
         Deno.readTextFileSync(config).replace(/^id = .*$/m, `$&\nexpected_uid = "${theirs.clusterUid}"`),

@@ -1,5 +1,5 @@
 /**
- * `--join` waits for whatever will come right by itself or by an operator: services are started in any order.
+ * `--join` retries on transient errors and waits for registration, so nodes can start in any order.
  *
  * @module
  */
@@ -10,10 +10,10 @@ import { eventually } from "../chaos/waiting.ts";
 import { assertAllAgree } from "./agreement.ts";
 import type { LogFilter } from "../node/recorded_log.ts";
 
-const LIMIT_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
-/** A cluster of which no node runs yet; what the nodes said last is printed if the test fails. */
-async function withNodesToStart(use: (cluster: TestCluster) => Promise<void>): Promise<void> {
+/** Like `withCluster`, but does not start the nodes. */
+async function withUnstartedCluster(use: (cluster: TestCluster) => Promise<void>): Promise<void> {
   await using cluster = new TestCluster();
   try {
     await use(cluster);
@@ -23,21 +23,21 @@ async function withNodesToStart(use: (cluster: TestCluster) => Promise<void>): P
   }
 }
 
-function seedOf(cluster: TestCluster, host = "127.0.0.1"): string {
+function seedAddress(cluster: TestCluster, host = "127.0.0.1"): string {
   return `${host}:${cluster.node(1).address.clientPort}`;
 }
 
 testOnProcesses(
-  "a node that is to join waits while its seed is down, then until it is registered",
+  "a joining node waits for its seed to start, then for its registration",
   async () => {
-    await withNodesToStart(async (cluster) => {
-      const fourth = cluster.nodeAt(cluster.freshAddress(4), ["--join", seedOf(cluster)]);
-      const hasSaid = (filter: LogFilter) =>
-        eventually(`node 4 to log ${filter.event}`, LIMIT_MS, () => fourth.countLogged(filter) === 1);
+    await withUnstartedCluster(async (cluster) => {
+      const fourth = cluster.addNode(cluster.freshAddress(4), ["--join", seedAddress(cluster)]);
+      const waitForLog = (filter: LogFilter) =>
+        eventually(`node 4 to log ${filter.event}`, TIMEOUT_MS, () => fourth.countLogged(filter) === 1);
       const started = fourth.start();
-      await hasSaid({ event: "join_retry", text: /refused/ });
+      await waitForLog({ event: "join_retry", text: /refused/ });
       await Promise.all([1, 2, 3].map((id) => cluster.node(id).start()));
-      await hasSaid({ event: "awaiting_registration", text: /1, 2, 3/ });
+      await waitForLog({ event: "awaiting_registration", text: /1, 2, 3/ });
       using operator = cluster.client();
       await operator.register(4, fourth.address);
       await started;
@@ -47,13 +47,16 @@ testOnProcesses(
   },
 );
 
-testOnProcesses("a node that is to join waits for the name of its seed", async () => {
-  await withNodesToStart(async (cluster) => {
-    const fourth = cluster.nodeAt(cluster.freshAddress(4), ["--join", seedOf(cluster, "later.invalid")]);
-    const started = fourth.start().catch(() => "it was ended");
+testOnProcesses("a joining node retries while its seed's host name does not resolve", async () => {
+  await withUnstartedCluster(async (cluster) => {
+    const fourth = cluster.addNode(cluster.freshAddress(4), [
+      "--join",
+      seedAddress(cluster, "later.invalid"),
+    ]);
+    const started = fourth.start().catch(() => "terminated");
     await eventually(
-      "node 4 to say that it waits",
-      LIMIT_MS,
+      "node 4 to log a retry",
+      TIMEOUT_MS,
       () => fourth.countLogged({ event: "join_retry" }) === 1,
     );
     assertEquals(fourth.isRunning, true);
@@ -63,13 +66,13 @@ testOnProcesses("a node that is to join waits for the name of its seed", async (
 });
 
 testOnProcesses(
-  "a new cluster whose later nodes are told to join the first begins all the same",
+  "a cluster bootstraps even if nodes 2 and 3 are started with --join",
   async () => {
-    await withNodesToStart(async (cluster) => {
-      for (const id of [2, 3]) cluster.nodeAt(cluster.node(id).address, ["--join", seedOf(cluster)]);
+    await withUnstartedCluster(async (cluster) => {
+      for (const id of [2, 3]) cluster.addNode(cluster.node(id).address, ["--join", seedAddress(cluster)]);
       await cluster.startAll();
       await cluster.waitForLeader();
-      // All of them stop, and are started in the same way: nobody leads until they have begun.
+      // Restart with the same flags. --join must not wait for a leader, whose election needs these nodes.
       await cluster.terminateAll();
       await cluster.startAll();
       await cluster.waitForLeader();

@@ -1,6 +1,5 @@
 /**
- * What clients of Deno KV see on nodes that stand still, hand over and die is one history: any node answers them, and
- * whatever they are answered could have come from one copy.
+ * Checks Deno KV histories for linearizability under pauses, leadership transfers and crashes.
  *
  * @module
  */
@@ -14,13 +13,13 @@ import { sleep } from "../chaos/waiting.ts";
 
 const KEYS = ["a", "b", "c"];
 const CLIENTS_PER_NODE = 3;
-/** Clients talk to these two; only the third dies, for what was not answered by then Deno sends again. */
-const ASKED = [1, 2];
-const MORTAL = 3;
+/** Clients use only nodes that are never killed, because Deno's retries could apply a write twice. */
+const GATEWAYS = [1, 2];
+const VICTIM = 3;
 const ROUNDS = 4;
 
 testOnProcesses(
-  "what Deno.openKv is answered by any node is linearizable, whatever happens to the others",
+  "Deno.openKv is linearizable across nodes under pauses and crashes",
   async () => {
     const seed = crypto.getRandomValues(new Uint32Array(1))[0] ?? 0;
     Deno.env.set("DENO_KV_ACCESS_TOKEN", "any-token-will-do");
@@ -29,7 +28,7 @@ testOnProcesses(
       const recorder = new HistoryRecorder();
       const stop = new AbortController();
       const databases = await Promise.all(
-        ASKED.map((node) => Deno.openKv(`http://127.0.0.1:${cluster.node(node).address.httpPort}`)),
+        GATEWAYS.map((node) => Deno.openKv(`http://127.0.0.1:${cluster.node(node).address.httpPort}`)),
       );
       const clients = databases.flatMap((kv, at) =>
         Array.from({ length: CLIENTS_PER_NODE }, (_, number) => {
@@ -37,16 +36,16 @@ testOnProcesses(
           return runClient(kv, client, new Random(seed, `client ${client}`), recorder, stop.signal);
         })
       );
-      for (let round = 0; round < ROUNDS; round++) await disturb(cluster, ASKED[round % 2] ?? 1);
+      for (let round = 0; round < ROUNDS; round++) await injectFaults(cluster, GATEWAYS[round % 2] ?? 1);
       stop.abort();
       await Promise.all(clients);
       for (const kv of databases) kv.close();
       const history = recorder.operations();
-      const verdict = checkLinearizability(history);
+      const result = checkLinearizability(history);
       assertEquals(
-        verdict.outcome,
+        result.outcome,
         "linearizable",
-        verdict.outcome === "linearizable" ? "" : `seed ${seed}: ${describeViolation(verdict)}`,
+        result.outcome === "linearizable" ? "" : `seed ${seed}: ${describeViolation(result)}`,
       );
       assertGreater(history.length, 100);
     });
@@ -76,17 +75,17 @@ async function runClient(
   }
 }
 
-/** One node stands still for a while; then the mortal one comes to lead, and is killed. */
-async function disturb(cluster: TestCluster, paused: number): Promise<void> {
+/** Pauses one node briefly, then makes the victim leader and kills it. */
+async function injectFaults(cluster: TestCluster, paused: number): Promise<void> {
   cluster.node(paused).pause();
   await sleep(600);
   cluster.node(paused).resume();
-  if (await cluster.waitForLeader() !== MORTAL) {
+  if (await cluster.waitForLeader() !== VICTIM) {
     using client = cluster.client();
-    // It may be behind, or another may be elected in this moment: then another one loses its leader.
-    await client.transfer(MORTAL).catch(() => {});
+    // Best effort: the transfer fails if the victim is lagging or an election is in progress.
+    await client.transfer(VICTIM).catch(() => {});
   }
-  await cluster.node(MORTAL).kill();
+  await cluster.node(VICTIM).kill();
   await sleep(400);
-  await cluster.node(MORTAL).start();
+  await cluster.node(VICTIM).start();
 }

@@ -1,7 +1,7 @@
 /**
- * Locks on real nodes that die and stand still, and a holder that does.
+ * Locks on real nodes, with killed or paused leaders and a paused holder.
  *
- * `DRAFTY_LOCK_SECONDS` sets for how long several fight for one lock.
+ * `DRAFTY_LOCK_SECONDS` sets the duration of the contention test.
  *
  * @module
  */
@@ -17,18 +17,18 @@ const CLIENTS = 16;
 const TTL_MS = 2_000;
 
 testOnProcesses(
-  `${CLIENTS} clients fight for a lock for ${SECONDS} s, and never two hold it at once`,
+  `a lock stays mutually exclusive while ${CLIENTS} clients contend for ${SECONDS} s`,
   async () => {
     await withCluster({}, async (cluster) => {
       const deadlineMs = performance.now() + SECONDS * 1_000;
       let last: Lock | undefined;
-      let turns = 0;
+      let grants = 0;
       let freeMs = performance.now();
       let longestFreeMs = 0;
-      const fight = async () => {
+      const contend = async () => {
         await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
         while (performance.now() < deadlineMs) {
-          const lock = await client.lock("door", { ttlMs: TTL_MS });
+          const lock = await client.lock("resource", { ttlMs: TTL_MS });
           assert(last?.isHeld !== true, `${lock.fencingToken} is held, and so is ${last?.fencingToken}`);
           assert(
             (last?.fencingToken ?? "") < lock.fencingToken,
@@ -38,18 +38,18 @@ testOnProcesses(
           last = lock;
           await sleep(5 + 20 * Math.random());
           freeMs = performance.now();
-          // Some forget to let go, as programs do that die.
-          if (++turns % 50 === 0) return;
+          // Occasionally skip the release, as a crashed client would.
+          if (++grants % 50 === 0) return;
           await lock.release();
         }
       };
-      const fights = Array.from({ length: CLIENTS }, async () => {
-        while (performance.now() < deadlineMs) await fight();
+      const contenders = Array.from({ length: CLIENTS }, async () => {
+        while (performance.now() < deadlineMs) await contend();
       });
       while (performance.now() < deadlineMs) {
         await sleep(2_000);
         const leader = cluster.node(await cluster.waitForLeader());
-        if (turns % 2 === 0) {
+        if (grants % 2 === 0) {
           await leader.kill();
           await sleep(500);
           await leader.start();
@@ -59,15 +59,15 @@ testOnProcesses(
           leader.resume();
         }
       }
-      await Promise.all(fights);
-      assert(turns > CLIENTS, `only ${turns} turns`);
-      console.log(`${turns} turns; the longest time that nobody had it: ${Math.round(longestFreeMs)} ms`);
+      await Promise.all(contenders);
+      assert(grants > CLIENTS, `only ${grants} grants`);
+      console.log(`${grants} grants; longest time without a holder: ${Math.round(longestFreeMs)} ms`);
     });
   },
 );
 
 testOnProcesses(
-  "a holder that stood still finds out that it lost the lock, and has the smaller token",
+  "a paused holder detects that it lost the lock, and has the lower fencing token",
   async () => {
     await withCluster({ nodeCount: 1 }, async (cluster) => {
       const [server] = cluster.servers;
@@ -80,7 +80,7 @@ testOnProcesses(
           "--allow-net",
           program,
           `${server?.host}:${server?.port}`,
-          "3000", // it must not lose the lock before it is stopped
+          "3000", // the lease must not expire before the pause
         ],
         stdout: "piped",
       }).spawn();
@@ -88,7 +88,7 @@ testOnProcesses(
       const token = (await lines.read()).value?.trim() ?? "";
       child.kill("SIGSTOP");
       await using client = await connect({ servers: cluster.servers });
-      const lock = await client.lock("door");
+      const lock = await client.lock("resource");
       assert(lock.fencingToken > token, `${lock.fencingToken} after ${token}`);
       child.kill("SIGCONT");
       assertEquals((await lines.read()).value?.trim(), "not held; LeaseLostError");

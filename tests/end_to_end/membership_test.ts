@@ -1,5 +1,5 @@
 /**
- * Real nodes that come, go, move and are replaced, while clients write.
+ * Adds, removes, moves and replaces real nodes under write load.
  *
  * @module
  */
@@ -8,55 +8,63 @@ import { SteadyWriters } from "../../bench/transfer.ts";
 import type { RpcClient } from "../../src/client/mod.ts";
 import type { NodeAddress } from "../../src/config/mod.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
-import { type ProcessEnd, runDrafty } from "../chaos/node_process.ts";
+import { type ProcessResult, runDrafty } from "../chaos/node_process.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
-import { eventually, handOver, sleep } from "../chaos/waiting.ts";
+import { eventually, sleep, transferLeadership } from "../chaos/waiting.ts";
 import { assertAllAgree } from "./agreement.ts";
 import { readAll } from "../client/raw_reads.ts";
 
 const WRITERS = 4;
-/** The time that clients may be without a leader, on a machine that is busy with other things. */
+/** Maximum write latency during a failover. Allows for a loaded host. */
 const FAILOVER_GAP_MS = 2_000;
-/** To end a test that will not succeed. */
-const LIMIT_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 const PARTITION_MS = 2_000;
 const EXIT_IDENTITY = 7;
 const REMOVED = { event: "stopped", code: "removed" };
 const decoder = new TextDecoder();
 
-testOnProcesses("3 members become 5 and 3 again under load: no write fails or waits for long", async () => {
-  await withCluster({}, async (cluster) => {
-    using operator = cluster.client();
-    await using writers = await writersOf(cluster);
-    for (const id of [4, 5]) await join(cluster, operator, id);
-    assertEquals(await membersOf(cluster), { 1: "voter", 2: "voter", 3: "voter", 4: "voter", 5: "voter" });
-    // The leader goes, and another of those of the beginning.
-    const leader = await cluster.waitForLeader();
-    const other = [1, 2, 3].find((id) => id !== leader) ?? 0;
-    assertEquals(await remove(cluster, operator, leader), EXIT_IDENTITY);
-    assertEquals(await remove(cluster, operator, other), EXIT_IDENTITY);
-    const stayed = cluster.nodes.map(({ id }) => id);
-    assertEquals(await membersOf(cluster), Object.fromEntries(stayed.map((id) => [id, "voter"])));
-    await assertNoWriteSuffered(cluster, writers);
-    // They bear the loss of one, as three do.
-    using later = cluster.client();
-    await cluster.node(await cluster.waitForLeader()).kill();
-    await later.put("after", "all");
-    await cluster.startAll();
-    await assertAllAgree(cluster, writers.acknowledged);
-  });
-});
+testOnProcesses(
+  "growing from 3 to 5 members and back under load neither fails nor stalls writes",
+  async () => {
+    await withCluster({}, async (cluster) => {
+      using operator = cluster.client();
+      await using writers = await startWriters(cluster);
+      for (const id of [4, 5]) await join(cluster, operator, id);
+      assertEquals(await memberRoles(cluster), {
+        1: "voter",
+        2: "voter",
+        3: "voter",
+        4: "voter",
+        5: "voter",
+      });
+      // Remove the leader and one of the initial members.
+      const leader = await cluster.waitForLeader();
+      const other = [1, 2, 3].find((id) => id !== leader) ?? 0;
+      assertEquals(await remove(cluster, operator, leader), EXIT_IDENTITY);
+      assertEquals(await remove(cluster, operator, other), EXIT_IDENTITY);
+      const remaining = cluster.nodes.map(({ id }) => id);
+      assertEquals(await memberRoles(cluster), Object.fromEntries(remaining.map((id) => [id, "voter"])));
+      await assertWritesUnaffected(cluster, writers);
+      // The remaining three tolerate one failure.
+      using later = cluster.client();
+      await cluster.node(await cluster.waitForLeader()).kill();
+      await later.put("after", "all");
+      await cluster.startAll();
+      await assertAllAgree(cluster, writers.acknowledged);
+    });
+  },
+);
 
-testOnProcesses("a node whose disk was replaced takes part again, and has everything", async () => {
+testOnProcesses("a node with a replaced disk rejoins and recovers all data", async () => {
   await withCluster({}, async (cluster) => {
-    await using writers = await writersOf(cluster);
+    await using writers = await startWriters(cluster);
     const id = await someFollower(cluster);
     await cluster.node(id).kill();
     wipe(cluster, id);
     await cluster.node(id).start();
     await cluster.waitUntilFollows(id);
-    await assertNoWriteSuffered(cluster, writers);
-    // It is needed now, for the majority and for what it has.
+    await assertWritesUnaffected(cluster, writers);
+    // Make the quorum depend on the rejoined node.
     const lost = [1, 2, 3].find((other) => other !== id) ?? 0;
     await cluster.node(lost).kill();
     using client = cluster.client();
@@ -66,10 +74,10 @@ testOnProcesses("a node whose disk was replaced takes part again, and has everyt
   });
 });
 
-testOnProcesses("a node whose disk was replaced comes back while another is down", async () => {
+testOnProcesses("a node with a replaced disk rejoins while another node is down", async () => {
   await withCluster({ nodeCount: 5 }, async (cluster) => {
     using operator = cluster.client();
-    await using writers = await writersOf(cluster);
+    await using writers = await startWriters(cluster);
     const leader = await cluster.waitForLeader();
     const [id = 0, down = 0] = [1, 2, 3, 4, 5].filter((node) => node !== leader);
     await cluster.node(down).kill();
@@ -77,8 +85,8 @@ testOnProcesses("a node whose disk was replaced comes back while another is down
     wipe(cluster, id);
     await cluster.node(id).start();
     await cluster.waitUntilFollows(id);
-    await assertNoWriteSuffered(cluster, writers);
-    // Three of five run without it: with one less it is needed.
+    await assertWritesUnaffected(cluster, writers);
+    // With a second node down, the quorum depends on the rejoined node.
     const lost = cluster.nodes.find((other) => ![id, down, leader].includes(other.id));
     await lost?.kill();
     await operator.put("after", "all");
@@ -88,39 +96,40 @@ testOnProcesses("a node whose disk was replaced comes back while another is down
 });
 
 testOnProcesses(
-  "a follower, and a leader, that are started elsewhere and moved are found there",
+  "a follower and a leader can be moved to new addresses",
   async () => {
     await withCluster({}, async (cluster) => {
-      await using writers = await writersOf(cluster);
+      await using writers = await startWriters(cluster);
       const leader = await cluster.waitForLeader();
       const follower = await someFollower(cluster);
       for (const id of [follower, leader]) {
         await cluster.node(id).terminate();
         const address = cluster.freshAddress(id);
-        const [here, before] = [addressText(address), addressText(cluster.node(id).address)];
-        await cluster.nodeAt(address, ["--listen", here]).start();
+        const [here, before] = [formatAddress(address), formatAddress(cluster.node(id).address)];
+        await cluster.addNode(address, ["--listen", here]).start();
         await eventually(
-          `node ${id} to say where the cluster looks for it`,
-          LIMIT_MS,
+          `node ${id} to log an address mismatch`,
+          TIMEOUT_MS,
           () =>
             cluster.node(id).countLogged({
               event: "address_mismatch",
               text: new RegExp(`${here}.*${before}`),
             }) > 0,
         );
-        // Not of itself: where it is now, it hears from nobody.
-        const asked = await cluster.waitForLeader();
-        const { code, output } = await drafty(cluster, asked, "move", `${id}`, here);
+        // Send the request to the leader: peers cannot reach the moved node yet.
+        const currentLeader = await cluster.waitForLeader();
+        const { code, output } = await drafty(cluster, currentLeader, "move", `${id}`, here);
         assertEquals(code, 0, output);
         assertMatch(output, new RegExp(`${address.peerPort}.*${address.clientPort}`));
         await cluster.waitUntilFollows(id);
       }
-      // It leads at its new address, and is followed there.
+      // The former leader can lead from its new address.
       using operator = cluster.client();
-      assertEquals(await handOver(operator, leader), { leader });
+      assertEquals(await transferLeadership(operator, leader), { leader });
       await cluster.waitUntilFollows(follower);
-      await assertNoWriteSuffered(cluster, writers);
-      // From now on the log says where they are; a start without --listen would go by the file.
+      await assertWritesUnaffected(cluster, writers);
+      // The new addresses are now in the log. Without --listen, a node would bind to the one in its
+      // configuration file.
       await cluster.killAll();
       await cluster.startAll();
       await assertAllAgree(cluster, writers.acknowledged);
@@ -129,11 +138,11 @@ testOnProcesses(
 );
 
 testOnProcesses(
-  "a node that missed its own move is found by one that has it in its log, when the third stays down",
+  "a node that missed its own address change forms a quorum with a peer that has it",
   async () => {
     await withCluster({}, async (cluster) => {
       using operator = cluster.client();
-      // Some configuration with an index, and a snapshot of node 3 that has it.
+      // Give node 3 a snapshot whose configuration has a non-zero index.
       await operator.put("key", "before");
       await operator.register(4, cluster.freshAddress(4));
       await operator.deregister(4);
@@ -147,23 +156,26 @@ testOnProcesses(
       await Promise.all([1, 2].map((id) => cluster.waitUntilFollows(id)));
       await cluster.terminateAll();
       await cluster.node(1).start();
-      await cluster.nodeAt(address, ["--listen", addressText(address)]).start();
+      await cluster.addNode(address, ["--listen", formatAddress(address)]).start();
       assertEquals(decoder.decode(await operator.get("key")), "after");
     });
   },
 );
 
-testOnProcesses(`a follower that was paused for ${PARTITION_MS} ms causes no election`, () =>
-  withoutElection(
-    false,
-    (cluster, id) => cluster.node(id).pause(),
-    (cluster, id) => cluster.node(id).resume(),
-  ));
+testOnProcesses(
+  `a follower that was paused for ${PARTITION_MS} ms causes no election`,
+  () =>
+    assertNoElection(
+      false,
+      (cluster, id) => cluster.node(id).pause(),
+      (cluster, id) => cluster.node(id).resume(),
+    ),
+);
 
 testOnProcesses(
-  `a follower that was cut off for ${PARTITION_MS} ms causes no election`,
+  `a follower that was partitioned for ${PARTITION_MS} ms causes no election`,
   () =>
-    withoutElection(
+    assertNoElection(
       true,
       (cluster, id) => linksOf(cluster, id).forEach((link) => link.set({ kind: "cut" })),
       (cluster, id) => linksOf(cluster, id).forEach((link) => link.open()),
@@ -171,134 +183,131 @@ testOnProcesses(
 );
 
 testOnProcesses(
-  "--join works before and after registering, and a removed node says so at its start",
+  "--join works before and after registration, and a removed node reports its removal at startup",
   async () => {
     await withCluster({}, async (cluster) => {
       using operator = cluster.client();
       await operator.put("key", "value");
       const leader = await cluster.waitForLeader();
-      const early = cluster.nodeAt(cluster.freshAddress(4), ["--join", clientAddressOf(cluster, leader)]);
+      const early = cluster.addNode(cluster.freshAddress(4), ["--join", clientAddressOf(cluster, leader)]);
       const started = early.start();
-      const waits = { event: "awaiting_registration", text: /1, 2, 3.* 4 HOST:PEER:CLIENT/ };
-      await eventually("node 4 to say that it waits", LIMIT_MS, () => early.countLogged(waits) > 0);
-      const registered = await drafty(cluster, leader, "register", "4", addressText(early.address));
+      const awaiting = { event: "awaiting_registration", text: /1, 2, 3.* 4 HOST:PEER:CLIENT/ };
+      await eventually("node 4 to await registration", TIMEOUT_MS, () => early.countLogged(awaiting) > 0);
+      const registered = await drafty(cluster, leader, "register", "4", formatAddress(early.address));
       assertEquals(registered.code, 0, registered.output);
       assertMatch(registered.output, /node 4\b.*learner/);
       await started;
       await untilVoter(cluster, operator, 4);
-      // The second one later, and through a follower.
+      // Node 5 starts after its registration and joins through a follower.
       await operator.register(
         5,
-        cluster.nodeAt(cluster.freshAddress(5), [
+        cluster.addNode(cluster.freshAddress(5), [
           "--join",
           clientAddressOf(cluster, await someFollower(cluster)),
         ]).address,
       );
       await cluster.node(5).start();
       await untilVoter(cluster, operator, 5);
-      // A learner does not stand, and so is not told: it has to know itself that it is none any more.
-      const knows = { event: "configuration", voters: "1,2,3,4,5" };
+      // Node 5 must see its promotion first: a learner never campaigns, so it would not discover its removal.
+      const promoted = { event: "configuration", voters: "1,2,3,4,5" };
       await eventually(
-        "node 5 to know that it votes",
-        LIMIT_MS,
-        () => cluster.node(5).countLogged(knows) > 0,
+        "node 5 to see its promotion",
+        TIMEOUT_MS,
+        () => cluster.node(5).countLogged(promoted) > 0,
       );
-      // One is removed while it runs, the other while it does not.
+      // Remove one node while it is down and the other while it is running.
       await cluster.node(5).kill();
       assertEquals((await drafty(cluster, leader, "deregister", "5")).code, 0);
       assertEquals(await deregister(cluster, operator, 4), EXIT_IDENTITY);
       for (const id of [4, 5]) {
-        const { code, output } = await restarted(cluster, id);
+        const { code, output } = await runUntilExit(cluster, id);
         assertMatch(output, new RegExp(`removed.*drafty member add ${id} `));
         assertEquals(code, EXIT_IDENTITY);
-        cluster.takeOut(id);
+        cluster.removeNode(id);
       }
       await assertAllAgree(cluster, []);
     });
   },
 );
 
-// ------------------------------------------------------------------------------------------ the steps
-
-/** A follower is away for a while; all terms are afterwards what they were before. */
-async function withoutElection(
+/** Isolates a follower temporarily and asserts that no node's term or leader changes. */
+async function assertNoElection(
   hasLinks: boolean,
   partition: (cluster: TestCluster, id: number) => void,
   heal: (cluster: TestCluster, id: number) => void,
 ): Promise<void> {
   await withCluster({ hasLinks }, async (cluster) => {
-    await using writers = await writersOf(cluster);
+    await using writers = await startWriters(cluster);
     const id = await someFollower(cluster);
     await cluster.waitUntilFollows(id);
-    const before = await leadersOf(cluster);
+    const before = await leaderViews(cluster);
     partition(cluster, id);
     await sleep(PARTITION_MS);
     heal(cluster, id);
     await cluster.waitUntilFollows(id);
     await sleep(500);
-    assertEquals(await leadersOf(cluster), before);
-    await assertNoWriteSuffered(cluster, writers);
+    assertEquals(await leaderViews(cluster), before);
+    await assertWritesUnaffected(cluster, writers);
     await assertAllAgree(cluster, writers.acknowledged);
   });
 }
 
-/** Each node's term, and who leads it. */
-async function leadersOf(cluster: TestCluster): Promise<{ node: number; term: number; leader: number }[]> {
+async function leaderViews(cluster: TestCluster): Promise<{ node: number; term: number; leader: number }[]> {
   return (await cluster.statuses()).map(({ node, term, leader }) => ({ node, term, leader }));
 }
 
-/** Clients that write. Not before there is a leader: the first election is not what they are here to notice. */
-async function writersOf(cluster: TestCluster): Promise<SteadyWriters> {
+/** Waits for a leader first, so that the initial election does not count as write latency. */
+async function startWriters(cluster: TestCluster): Promise<SteadyWriters> {
   await cluster.waitForLeader();
   return new SteadyWriters(cluster, WRITERS);
 }
 
-/** Registers a node, starts it, and waits until it votes. */
+/** Registers and starts a node, then waits for its promotion to voter. */
 async function join(cluster: TestCluster, operator: RpcClient, id: number): Promise<void> {
-  const through = cluster.nodes[0]?.id ?? 0;
-  const node = cluster.nodeAt(cluster.freshAddress(id), ["--join", clientAddressOf(cluster, through)]);
+  const seed = cluster.nodes[0]?.id ?? 0;
+  const node = cluster.addNode(cluster.freshAddress(id), ["--join", clientAddressOf(cluster, seed)]);
   await operator.register(id, node.address);
   await node.start();
   await untilVoter(cluster, operator, id);
 }
 
-/** Removes a member that runs, for good. Resolves to its exit code. */
+/** Permanently removes a running member and returns its exit code. */
 async function remove(cluster: TestCluster, operator: RpcClient, id: number): Promise<number> {
   const code = await deregister(cluster, operator, id);
-  cluster.takeOut(id);
+  cluster.removeNode(id);
   return code;
 }
 
 async function deregister(cluster: TestCluster, operator: RpcClient, id: number): Promise<number> {
   const node = cluster.node(id);
-  const code = node.ended();
+  const code = node.waitForExit();
   await operator.deregister(id);
-  await eventually(`node ${id} to end`, LIMIT_MS, () => !node.isRunning);
-  const endCode = await code;
+  await eventually(`node ${id} to exit`, TIMEOUT_MS, () => !node.isRunning);
+  const exitCode = await code;
   assertEquals(node.countLogged(REMOVED), 1);
-  return endCode;
+  return exitCode;
 }
 
 async function untilVoter(cluster: TestCluster, operator: RpcClient, id: number): Promise<void> {
-  await eventually(`node ${id} to become a voter`, LIMIT_MS, async () => {
-    if (!cluster.node(id).isRunning) throw new Error(`node ${id} does not run`);
+  await eventually(`node ${id} to become a voter`, TIMEOUT_MS, async () => {
+    if (!cluster.node(id).isRunning) throw new Error(`node ${id} is not running`);
     return (await operator.members()).members.find((member) => member.id === id)?.role === "voter";
   });
 }
 
-/** Starts a node that is to end by itself. */
-async function restarted(cluster: TestCluster, id: number): Promise<ProcessEnd> {
+/** Restarts a node that is expected to exit. */
+async function runUntilExit(cluster: TestCluster, id: number): Promise<ProcessResult> {
   const args = ["--node", `${id}`, "--config", `${cluster.directory}/node-${id}.toml`];
-  return await runDrafty([...args, "--data", cluster.dataDirectory], LIMIT_MS);
+  return await runDrafty([...args, "--data", cluster.dataDirectory], TIMEOUT_MS);
 }
 
-/** `drafty client WORDS`, asking node `id` first. */
-async function drafty(cluster: TestCluster, id: number, ...words: string[]): Promise<ProcessEnd> {
+/** Runs `drafty client WORDS` against node `id`. */
+async function drafty(cluster: TestCluster, id: number, ...words: string[]): Promise<ProcessResult> {
   return await runDrafty(["client", ...words, "--server", clientAddressOf(cluster, id)]);
 }
 
-/** The roles of the members, as the command tells programs. */
-async function membersOf(cluster: TestCluster): Promise<Record<string, string>> {
+/** Returns each member's role from the CLI's JSON output. */
+async function memberRoles(cluster: TestCluster): Promise<Record<string, string>> {
   const { code, output } = await drafty(cluster, cluster.nodes[0]?.id ?? 0, "members", "--json");
   assertEquals(code, 0, output);
   const line = output.split("\n").find((line) => line.startsWith("[")) ?? "";
@@ -306,23 +315,22 @@ async function membersOf(cluster: TestCluster): Promise<Record<string, string>> 
   return Object.fromEntries(members.map(({ node, role }) => [node, role]));
 }
 
-/** A node that is not the leader. */
 async function someFollower(cluster: TestCluster): Promise<number> {
   const leader = await cluster.waitForLeader();
   return cluster.nodes.find(({ id }) => id !== leader)?.id ?? 0;
 }
 
-/** The longest wait is printed. Ends with what was acknowledged last under each key. */
-async function assertNoWriteSuffered(cluster: TestCluster, writers: SteadyWriters): Promise<void> {
-  await sleep(300); // what is still to be disturbed by the last step
+/** Asserts that no write failed or stalled, and that each key has its last acknowledged value. */
+async function assertWritesUnaffected(cluster: TestCluster, writers: SteadyWriters): Promise<void> {
+  await sleep(300); // catch delayed effects of the last step
   await writers.stop();
   const slowestMs = writers.slowestMs();
   console.log(`${writers.acknowledged.length} writes, the slowest ${Math.round(slowestMs)} ms`);
   assertEquals(writers.failures, []);
   assertLess(slowestMs, FAILOVER_GAP_MS);
   using client = cluster.client();
-  const pairs = await readAll(client);
-  const stored = new Map(pairs.map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]));
+  const entries = await readAll(client);
+  const stored = new Map(entries.map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]));
   for (const [key, value] of writers.lastValues()) assertEquals(stored.get(key), value, key);
 }
 
@@ -339,6 +347,6 @@ function clientAddressOf(cluster: TestCluster, id: number): string {
   return `${host}:${clientPort}`;
 }
 
-function addressText({ host, peerPort, clientPort }: NodeAddress): string {
+function formatAddress({ host, peerPort, clientPort }: NodeAddress): string {
   return `${host}:${peerPort}:${clientPort}`;
 }

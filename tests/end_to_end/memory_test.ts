@@ -1,7 +1,7 @@
 /**
- * What clients can make a node take in memory, and what stays with it when they have gone.
+ * Bounds a node's memory use under abusive clients, at the peak and after they disconnect.
  *
- * The bounds are about twice what was measured, and half of what it was before there were any.
+ * Each bound is about twice the measured value, and half the value measured without memory limits.
  */
 import { assertLess } from "@std/assert";
 import { withCluster } from "../chaos/cluster.ts";
@@ -11,20 +11,20 @@ import { eventually, sleep } from "../chaos/waiting.ts";
 import { RawConnection, requestFrame } from "./raw_connection.ts";
 
 const CLIENTS = 400;
-const LIMIT_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 const KEY = Uint8Array.of(1);
 const PUT = {
   type: "PutRequest",
   clientId: new Uint8Array(16),
   sequence: 1,
-  answeredUpTo: 0,
+  acknowledgedUpTo: 0,
   key: KEY,
   value: new Uint8Array(1024 * 1024),
 } as const;
 
 testOnProcesses(
-  "hundreds of half-sent writes take a bounded amount of memory, and give it back",
+  "hundreds of partial writes use bounded memory, which is released afterwards",
   async () => {
     await withCluster({ nodeCount: 1 }, async (cluster) => {
       const node = cluster.node(await cluster.waitForLeader());
@@ -35,12 +35,12 @@ testOnProcesses(
         (client, at) =>
           sendAll(client, frame.subarray(0, Math.ceil(frame.length * (at + 1) / (CLIENTS + 1)))),
       );
-      await eventually("an answer", LIMIT_MS, () => cluster.status(node.id));
-      assertLess(node.memoryMb("VmHWM") - beforeMb, 130, "MB more at the peak");
-      // What is free goes back to the system when the runtime comes to it, within a second if there is nothing else to do.
+      await eventually("a status response", TIMEOUT_MS, () => cluster.status(node.id));
+      assertLess(node.memoryMb("VmHWM") - beforeMb, 130, "peak RSS growth in MiB");
+      // The runtime returns freed memory to the OS lazily, within a second when idle.
       await eventually(
-        "less than 80 MB more than before",
-        LIMIT_MS,
+        "RSS growth to fall below 80 MiB",
+        TIMEOUT_MS,
         async () => (await cluster.status(node.id)) !== undefined && node.memoryMb("VmRSS") - beforeMb < 80,
       );
     });
@@ -48,7 +48,7 @@ testOnProcesses(
 );
 
 testOnProcesses(
-  "hundreds who ask for a long value and do not read it take a bounded amount of memory",
+  "hundreds of clients that request a large value and never read it use bounded memory",
   async () => {
     await withCluster({ nodeCount: 1 }, async (cluster) => {
       const node = cluster.node(await cluster.waitForLeader());
@@ -61,14 +61,14 @@ testOnProcesses(
         for (let i = 0; i < 10; i++) await sendAll(client, get);
         await sleep(3_000);
       });
-      await eventually("an answer", LIMIT_MS, () => cluster.status(node.id));
-      assertLess(node.memoryMb("VmHWM") - beforeMb, 260, "MB more at the peak");
+      await eventually("a status response", TIMEOUT_MS, () => cluster.status(node.id));
+      assertLess(node.memoryMb("VmHWM") - beforeMb, 260, "peak RSS growth in MiB");
     });
   },
 );
 
 testOnProcesses(
-  "hundreds who ask thousands of times at once and read nothing take a bounded amount of memory",
+  "hundreds of clients that pipeline thousands of requests and never read use bounded memory",
   async () => {
     await withCluster({ nodeCount: 1 }, async (cluster) => {
       const node = cluster.node(await cluster.waitForLeader());
@@ -80,36 +80,36 @@ testOnProcesses(
       const burst = new Uint8Array(get.length * 4_000);
       for (let at = 0; at < burst.length; at += get.length) burst.set(get, at);
       await withClients(node, async (client) => {
-        void sendAll(client, burst); // it is not read to its end
+        void sendAll(client, burst); // blocks on backpressure
         await sleep(3_000);
       });
-      await eventually("an answer", LIMIT_MS, () => cluster.status(node.id));
-      assertLess(node.memoryMb("VmHWM") - beforeMb, 330, "MB more at the peak");
+      await eventually("a status response", TIMEOUT_MS, () => cluster.status(node.id));
+      assertLess(node.memoryMb("VmHWM") - beforeMb, 330, "peak RSS growth in MiB");
     });
   },
 );
 
-testOnProcesses("readers that stop at twenty moments do not keep twenty copies of the data", async () => {
+testOnProcesses("twenty stalled scans do not pin twenty versions of the data", async () => {
   await withCluster({ nodeCount: 1 }, async (cluster) => {
     const node = cluster.node(await cluster.waitForLeader());
-    using writer = cluster.client({ timeoutMs: LIMIT_MS });
+    using writer = cluster.client({ timeoutMs: TIMEOUT_MS });
     const overwriteAll = async () => {
       for (let key = 0; key < 24; key++) await writer.put(`k${key}`, PUT.value);
     };
     await overwriteAll();
     const beforeMb = node.memoryMb("VmRSS");
     using readers = new DisposableStack();
-    for (let moment = 0; moment < 20; moment++) {
+    for (let scan = 0; scan < 20; scan++) {
       const reader = readers.use(await RawConnection.open(node.address.clientPort));
       await reader.request({ type: "DataRequest", mode: "leader" });
       await reader.response();
       await overwriteAll();
     }
-    assertLess(node.memoryMb("VmHWM") - beforeMb, 330, "MB more at the peak");
+    assertLess(node.memoryMb("VmHWM") - beforeMb, 330, "peak RSS growth in MiB");
     await eventually(
-      "the reason",
-      LIMIT_MS,
-      () => node.countLogged({ trouble: "client slow" }) > 0,
+      "a slow client warning",
+      TIMEOUT_MS,
+      () => node.countLogged({ warning: "client slow" }) > 0,
     );
   });
 });
@@ -130,11 +130,10 @@ async function withClients(
   }
 }
 
-/** Until the node closes the connection, as it may. */
 async function sendAll(connection: Deno.TcpConn, bytes: Uint8Array): Promise<void> {
   try {
     for (let sent = 0; sent < bytes.length;) sent += await connection.write(bytes.subarray(sent));
   } catch {
-    // There were too many.
+    // The node may close connections to shed load.
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The manual of Deno KV on real nodes, and a leader that dies while numbers are added up.
+ * `openKv` on real nodes: the examples from the Deno KV manual, and sums across a failover.
  *
  * @module
  */
@@ -7,25 +7,25 @@ import { assertEquals } from "@std/assert";
 import { openKv } from "../../src/client/mod.ts";
 import { withCluster } from "../chaos/cluster.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
-import { withPlainVersions } from "../client/deno_kv/comparison.ts";
+import { normalizeVersions } from "../client/deno_kv/comparison.ts";
 import { MANUAL } from "../client/deno_kv/manual.ts";
 import { denoKvTest } from "../encodings/deno_kv.ts";
 
-denoKvTest("what the manual of Deno KV shows is the same on three nodes", async (openTheirs) => {
+denoKvTest("the Deno KV manual's examples give the same results on three nodes", async (openTheirs) => {
   await withCluster({}, async (cluster) => {
-    for (const [sentence, program] of Object.entries(MANUAL)) {
-      using ours = await openKv({ servers: cluster.servers }, { database: sentence.slice(0, 60) });
+    for (const [name, program] of Object.entries(MANUAL)) {
+      using ours = await openKv({ servers: cluster.servers }, { database: name.slice(0, 60) });
       using theirs = await openTheirs(":memory:");
       assertEquals(
-        withPlainVersions(await program(ours)),
-        withPlainVersions(await program(theirs)),
-        sentence,
+        normalizeVersions(await program(ours)),
+        normalizeVersions(await program(theirs)),
+        name,
       );
     }
   });
 }, processProblem);
 
-testOnProcesses("sums are done once each while the leader dies", async () => {
+testOnProcesses("each sum is applied exactly once across a failover", async () => {
   await withCluster({}, async (cluster) => {
     using kv = await openKv({ servers: cluster.servers, timeoutMs: 30_000 });
     const count = 2_000;

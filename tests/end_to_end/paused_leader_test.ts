@@ -1,5 +1,5 @@
 /**
- * A leader that is stopped by SIGSTOP and wakes up in a world that has moved on without it.
+ * A leader that is paused with SIGSTOP and resumes after being deposed.
  *
  * @module
  */
@@ -19,7 +19,7 @@ const decoder = new TextDecoder();
 const GET: ClientRequest = { type: "GetRequest", key: encoder.encode("key"), mode: "leader" };
 
 testOnProcesses(
-  `a leader paused for ${PAUSE_MS} ms serves no stale read when it wakes, ${ROUNDS} times`,
+  `a leader paused for ${PAUSE_MS} ms serves no stale read on resuming (${ROUNDS} rounds)`,
   async () => {
     await withCluster({}, async (cluster) => {
       let repeatsLeft = 5;
@@ -30,14 +30,14 @@ testOnProcesses(
         using raw = await RawConnection.open(leader.address.clientPort);
         await raw.request(GET);
         const before = await raw.response();
-        // On a busy machine another node may have been elected meanwhile. Then the round begins again.
+        // On a loaded host the leader may have changed already. If so, repeat the round.
         if ((before?.type === "RedirectResponse" || before?.type === "ErrorResponse") && repeatsLeft-- > 0) {
           round--;
           continue;
         }
         assertEquals(valueOf(before), `old ${round}`);
         leader.pause();
-        // These lie in its socket, to be the first thing that it sees.
+        // These queue up in the socket, so the node processes them first when it resumes.
         for (let count = 0; count < READ_COUNT; count++) await raw.request(GET);
         await client.put("key", `new ${round}`);
         assertNotEquals(await cluster.leader(), leader.id);
@@ -45,7 +45,7 @@ testOnProcesses(
         leader.resume();
         for (let count = 0; count < READ_COUNT; count++) {
           const response = await raw.response();
-          assert(response !== undefined, "the connection was closed without an answer");
+          assert(response !== undefined, "connection closed without a response");
           if (response.type === "GetResponse") assertEquals(valueOf(response), `new ${round}`);
           else assert(["RedirectResponse", "ErrorResponse"].includes(response.type), response.type);
         }

@@ -1,5 +1,5 @@
 /**
- * All nodes die at the same moment, in the middle of writes.
+ * Kills all nodes simultaneously under write load.
  *
  * @module
  */
@@ -8,8 +8,8 @@ import { ClientError } from "../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
-import { eventually, PATIENCE_MS, sleep } from "../chaos/waiting.ts";
-import { assertAllAgree, putNoted } from "./agreement.ts";
+import { eventually, sleep, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { assertAllAgree, putAndRecord } from "./agreement.ts";
 import { readAll } from "../client/raw_reads.ts";
 
 const ROUNDS = await countFromEnvironment("DRAFTY_ROUNDS", 2);
@@ -18,7 +18,7 @@ const WRITING_MS = 400;
 const decoder = new TextDecoder();
 
 testOnProcesses(
-  `nothing acknowledged is lost when all nodes are killed at once, ${ROUNDS} times`,
+  `no acknowledged write is lost when all nodes are killed simultaneously (${ROUNDS} rounds)`,
   async () => {
     await withCluster({}, async (cluster) => {
       const acknowledged: Acknowledged[] = [];
@@ -29,9 +29,11 @@ testOnProcesses(
         acknowledged.push(...inRound);
         await cluster.startAll();
         using client = cluster.client();
-        const pairs = new Map((await readAll(client)).map(({ key, value }) => [decoder.decode(key), value]));
+        const entries = new Map(
+          (await readAll(client)).map(({ key, value }) => [decoder.decode(key), value]),
+        );
         const missing = acknowledged.filter(({ key, value }) => {
-          const stored = pairs.get(key);
+          const stored = entries.get(key);
           return stored === undefined || decoder.decode(stored) !== value;
         });
         assertEquals(missing, []);
@@ -41,20 +43,20 @@ testOnProcesses(
   },
 );
 
-/** Resolves to what was acknowledged before the lights went out. */
+/** Returns the writes acknowledged before the kill. */
 async function killAllAmidWrites(cluster: TestCluster, round: number): Promise<Acknowledged[]> {
   const acknowledged: Acknowledged[] = [];
-  using client = cluster.client({ timeoutMs: PATIENCE_MS });
+  using client = cluster.client({ timeoutMs: WAIT_TIMEOUT_MS });
   const writers = Array.from({ length: WRITER_COUNT }, async (_, writer) => {
     try {
       for (let count = 1;; count++) {
-        await putNoted(client, acknowledged, `${round}-${writer}-${count}`, `${count}`);
+        await putAndRecord(client, acknowledged, `${round}-${writer}-${count}`, `${count}`);
       }
     } catch (error) {
       if (!(error instanceof ClientError)) throw error; // the nodes are dead
     }
   });
-  await eventually("a write to be acknowledged", PATIENCE_MS, () => acknowledged.length > 0);
+  await eventually("a write to be acknowledged", WAIT_TIMEOUT_MS, () => acknowledged.length > 0);
   await sleep(WRITING_MS);
   await cluster.killAll();
   client.close();

@@ -1,4 +1,4 @@
-"""What python_client_test.ts has examples/python/drafty.py do. Answers with lines of JSON."""
+"""Drives examples/python/drafty.py for python_client_test.ts and prints the results as JSON lines."""
 
 import io
 import json
@@ -10,12 +10,12 @@ sys.dont_write_bytecode = True
 import drafty
 
 
-def tell(**fields):
+def emit(**fields):
     print(json.dumps(fields), flush=True)
 
 
 def vectors(path):
-    """Takes all vectors through the codec, and tells how many frames it knew, and what was wrong."""
+    """Runs the vectors through the codec. Reports the number of supported frames and any mismatches."""
     with open(path, encoding="utf-8") as file:
         data = json.load(file)
     known, problems = 0, []
@@ -36,20 +36,20 @@ def vectors(path):
             for member in fields["configuration"]["members"]:
                 member.setdefault("endpoints", [])
         if drafty.encode(name, envelope, fields) != frame:
-            problems.append(f"{name}, {vector['name']}: encoded otherwise")
+            problems.append(f"{name}, {vector['name']}: encoding mismatch")
         if drafty.decode(io.BytesIO(frame)) != (name, envelope, fields):
-            problems.append(f"{name}, {vector['name']}: decoded otherwise")
+            problems.append(f"{name}, {vector['name']}: decoding mismatch")
     for vector in data["invalid"]:
         frame = bytes.fromhex(vector["hex"])
-        # It reads whole headers, and knows only the messages that it needs.
+        # The client reads complete headers and supports only some message types.
         expected = {vector["error"], "truncated" if len(frame) < 16 else "unknownType"}
         try:
             drafty.decode(io.BytesIO(frame))
-            problems.append(f"{vector['name']}: taken")
+            problems.append(f"{vector['name']}: accepted")
         except drafty.ProtocolError as error:
             if str(error) not in expected:
-                problems.append(f"{vector['name']}: {error}, not {vector['error']}")
-    tell(known=known, problems=problems)
+                problems.append(f"{vector['name']}: got {error}, expected {vector['error']}")
+    emit(known=known, problems=problems)
 
 
 def with_bytes(value):
@@ -57,53 +57,53 @@ def with_bytes(value):
 
 
 def failures(*servers):
-    """Tells, for each server alone, how a write fails."""
+    """Reports how a write to each server fails."""
     for server in servers:
         try:
             with drafty.Client(server, timeout=0.5, attempt_timeout=0.2) as client:
                 client.put(b"key", b"value")
-            tell(failure="none")
+            emit(failure="none")
         except (drafty.NotDone, drafty.Unknown) as error:
-            tell(failure=type(error).__name__, message=str(error))
+            emit(failure=type(error).__name__, message=str(error))
 
 
 def writes(*servers):
-    """For each line that comes, 30 rounds of put, get and delete, each told as it is done. Every third answer to a write gets lost."""
-    decode, lost, count = drafty.decode, [], 0
+    """Runs and reports 30 rounds of put, get and delete per input line. Drops every third write response."""
+    decode, dropped, count = drafty.decode, [], 0
 
-    def decode_or_lose(stream):
+    def decode_or_drop(stream):
         nonlocal count
-        name, envelope, answer = decode(stream)
+        name, envelope, response = decode(stream)
         count += name in ("PutResponse", "DeleteResponse")
-        if "index" in answer and count % 3 == 0:
-            lost.append(answer)
-            raise ConnectionError("the test lost the answer")
-        return name, envelope, answer
+        if "index" in response and count % 3 == 0:
+            dropped.append(response)
+            raise ConnectionError("response dropped by the test")
+        return name, envelope, response
 
-    drafty.decode = decode_or_lose
+    drafty.decode = decode_or_drop
     number = 0
     with drafty.Client(*servers, timeout=30) as client:
         for _ in sys.stdin:
             for _ in range(30):
                 number += 1
                 value = str(number).encode()
-                lost.clear()
+                dropped.clear()
                 index = client.put(b"number", value)
-                first = lost[0]["index"] if lost else index
+                first = dropped[0]["index"] if dropped else index
                 found = client.get(b"number")
-                tell(index=index, first=first, value=found.decode() if found else None, deleted=client.delete(b"number"))
-            tell(done=True)
+                emit(index=index, first=first, value=found.decode() if found else None, deleted=client.delete(b"number"))
+            emit(done=True)
         drafty.decode = decode
-        # As if the cluster had forgotten this client: it knows no such id, and hears that there were answers.
-        client.begin_session()
-        client.sequence, client.was_answered = 7, True
+        # Simulate an evicted session: an unknown client id with a nonzero acknowledgedUpTo.
+        client.start_session()
+        client.sequence, client.has_session = 7, True
         client.put(b"number", b"the last")
-        tell(role=client.ping()["role"], leader=client.status()["leader"], sequence=client.sequence, cluster=client.cluster)
-    with drafty.Client(*servers, timeout=0.5, cluster="0" * 32) as stranger:
+        emit(role=client.ping()["role"], leader=client.status()["leader"], sequence=client.sequence, cluster=client.cluster)
+    with drafty.Client(*servers, timeout=0.5, cluster="0" * 32) as foreign_client:
         try:
-            stranger.put(b"number", b"of another cluster")
+            foreign_client.put(b"number", b"of another cluster")
         except drafty.NotDone as error:
-            tell(stranger=str(error))
+            emit(mismatch=str(error))
 
 
 if __name__ == "__main__":

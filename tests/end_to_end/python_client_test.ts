@@ -1,12 +1,12 @@
 /**
- * The client that was written from docs/protocol.md alone: if the wire changes and the document does not, or the client
- * does not follow, this tells.
+ * Tests the Python client, an independent implementation of docs/reference/protocol.md, to catch drift between
+ * the specification and the server.
  *
  * @module
  */
 import { fileURLToPath } from "node:url";
 import { assertEquals, assertGreater, assertMatch, assertStringIncludes } from "@std/assert";
-import { nameOf } from "../../src/client/mod.ts";
+import { formatServerAddress } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { withCluster } from "../chaos/cluster.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
@@ -22,23 +22,23 @@ const problem = processProblem ?? await pythonProblem();
 async function pythonProblem(): Promise<string | undefined> {
   try {
     const { success } = await new Deno.Command("python3", { args: ["--version"], stdout: "null" }).output();
-    return success ? undefined : "python3 does not run here";
+    return success ? undefined : "python3 failed to run";
   } catch {
-    return "there is no python3 here";
+    return "python3 is not installed";
   }
 }
 
-/** What the script tells; it has to end well. */
-async function told(...args: string[]): Promise<Record<string, unknown>[]> {
+/** Runs the driver script, asserts that it succeeds and returns its JSON lines. */
+async function runDriver(...args: string[]): Promise<Record<string, unknown>[]> {
   const { success, stdout, stderr } = await new Deno.Command("python3", { args: [SCRIPT, ...args] }).output();
   assertEquals(success, true, new TextDecoder().decode(stderr));
   return new TextDecoder().decode(stdout).trim().split("\n").map((line) => JSON.parse(line));
 }
 
 testOnProcesses(
-  "the Python client tells in a line what is wrong on its command line, or in the cluster",
+  "the Python client reports usage and connection errors in one line",
   async () => {
-    const [refusing = 0] = freePorts("127.0.0.1", 1);
+    const [closedPort = 0] = freePorts("127.0.0.1", 1);
     const usage = "usage: drafty.py [--insecure] HOST:PORT put KEY VALUE | get KEY | delete KEY\n";
     const path = fileURLToPath(new URL("examples/python/drafty.py", ROOT));
     for (
@@ -51,7 +51,7 @@ testOnProcesses(
       const { code, stderr } = await new Deno.Command("python3", { args }).output();
       assertEquals([code, new TextDecoder().decode(stderr)], [1, expected]);
     }
-    const args = ["-B", path, `127.0.0.1:${refusing}`, "get", "k"];
+    const args = ["-B", path, `127.0.0.1:${closedPort}`, "get", "k"];
     const { code, stderr } = await new Deno.Command("python3", { args }).output();
     assertEquals(code, 1);
     assertMatch(new TextDecoder().decode(stderr), /^not done: .*refused\n$/);
@@ -64,21 +64,21 @@ testOnProcesses(
   problem,
 );
 
-testOnProcesses("the Python client writes and reads the vectors as they are", async () => {
-  const [result] = await told("vectors", VECTORS);
+testOnProcesses("the Python client encodes and decodes the test vectors", async () => {
+  const [result] = await runDriver("vectors", VECTORS);
   assertEquals(result?.problems, []);
   assertGreater(Number(result?.known), 30);
 }, problem);
 
-testOnProcesses("the Python client shows its token, and gives up if that is unknown", async () => {
-  const refusal = errorResponse("unauthenticated");
-  const server = new FakeServer(() => refusal);
-  server.greet = () => refusal;
+testOnProcesses("the Python client sends its token and does not retry if it is rejected", async () => {
+  const rejection = errorResponse("unauthenticated");
+  const server = new FakeServer(() => rejection);
+  server.handleHello = () => rejection;
   const { stderr } = await new Deno.Command("python3", {
     args: [
       "-B",
       fileURLToPath(new URL("examples/python/drafty.py", ROOT)),
-      nameOf(server.address),
+      formatServerAddress(server.address),
       "get",
       "k",
     ],
@@ -86,68 +86,74 @@ testOnProcesses("the Python client shows its token, and gives up if that is unkn
   }).output();
   assertEquals(
     new TextDecoder().decode(stderr),
-    "not done: unauthenticated: unauthenticated, says the test\n",
+    "not done: unauthenticated: injected unauthenticated\n",
   );
-  assertEquals(server.greetings.map(({ token }) => token), ["drafty_secret"]);
+  assertEquals(server.hellos.map(({ token }) => token), ["drafty_secret"]);
   await server.stop();
 }, problem);
 
 testOnProcesses(
-  "the Python client tells a write that was not done from one of which nobody knows",
+  "the Python client distinguishes a failed write from an unknown outcome",
   async () => {
-    const silent = new FakeServer(() => "silence");
-    silent.greet = () => ({ type: "HelloResponse", node: 1, clusterId: "t", clusterUid: "" });
-    const [refusing = 0] = freePorts("127.0.0.1", 1);
-    const results = await told("failures", `127.0.0.1:${refusing}`, nameOf(silent.address));
+    const unresponsive = new FakeServer(() => "silence");
+    unresponsive.handleHello = () => ({ type: "HelloResponse", node: 1, clusterId: "t", clusterUid: "" });
+    const [closedPort = 0] = freePorts("127.0.0.1", 1);
+    const results = await runDriver(
+      "failures",
+      `127.0.0.1:${closedPort}`,
+      formatServerAddress(unresponsive.address),
+    );
     assertEquals(results.map(({ failure }) => failure), ["NotDone", "Unknown"]);
-    assertStringIncludes(`${results[0]?.message}`, `127.0.0.1:${refusing}`);
-    await silent.stop();
+    assertStringIncludes(`${results[0]?.message}`, `127.0.0.1:${closedPort}`);
+    await unresponsive.stop();
   },
   problem,
 );
 
 testOnProcesses(
-  "what the Python client writes is done once, though answers get lost and the leader dies",
+  "the Python client's writes apply exactly once despite lost responses and a leader crash",
   async () => {
     await withCluster({}, async (cluster) => {
       const leader = cluster.node(await cluster.waitForLeader());
       const servers = cluster.servers.map(({ host, port }) => `${host}:${port}`);
-      await using python = new Conversation(["writes", ...servers]);
+      await using python = new DriverProcess(["writes", ...servers]);
       const acknowledged: Acknowledged[] = [];
       let number = 0;
-      /** The writes of one line of input; `during` is called when the first is done. */
+      /** Runs one batch of writes and calls `during` after the first completes. */
       const round = async (during: () => Promise<void>) => {
-        await python.say("go on");
-        const underWay = python.hear().then(async (first) => {
-          const disturbance = during();
-          for (let said = first; said.done !== true; said = await python.hear()) {
+        await python.send("continue");
+        const pending = python.receive().then(async (first) => {
+          const fault = during();
+          for (let result = first; result.done !== true; result = await python.receive()) {
             const value = `${++number}`;
-            const { index, first } = said;
-            assertEquals(said, { index, first: index, value, deleted: true }, `first ${first}`);
+            const { index, first } = result;
+            assertEquals(result, { index, first: index, value, deleted: true }, `first ${first}`);
             acknowledged.push({ kind: "put", key: "number", value, index: Number(index) });
           }
-          await disturbance;
+          await fault;
         });
-        await underWay;
+        await pending;
       };
       await round(() => leader.kill());
       await round(() => leader.start());
-      await python.endInput();
-      const last = await python.hear();
-      assertEquals([last.role, last.sequence], ["leader", 1], "it has begun anew, as another client");
+      await python.closeInput();
+      const last = await python.receive();
+      assertEquals([last.role, last.sequence], ["leader", 1], "expected a new session");
       assertMatch(`${last.cluster}`, /^[0-9a-f]{32}$/);
-      assertMatch(`${(await python.hear()).stranger}`, /^clusterMismatch: /);
+      assertMatch(`${(await python.receive()).mismatch}`, /^clusterMismatch: /);
       assertEquals(number, 60);
-      await assertReadmeLineWorks(servers[0] ?? "");
+      await assertDocumentedCommandWorks(servers[0] ?? "");
       await assertAllAgree(cluster, acknowledged);
     });
   },
   problem,
 );
 
-/** The line that the README gives, with another address; then what it wrote is read. */
-async function assertReadmeLineWorks(server: string): Promise<void> {
-  const line = /^python3 (\S+) \S+ put (\S+) (\S+)$/m.exec(Deno.readTextFileSync(new URL("README.md", ROOT)));
+/** Runs the command from the README against `server` and reads the value back. */
+async function assertDocumentedCommandWorks(server: string): Promise<void> {
+  const line = /^python3 (\S+) \S+ put (\S+) (\S+)$/m.exec(
+    Deno.readTextFileSync(new URL("README.md", ROOT)),
+  );
   const [, path = "", key = "", value = ""] = line ?? [];
   const run = async (...args: string[]) => {
     const command = new Deno.Command("python3", { args: ["-B", path, server, ...args], cwd: ROOT });
@@ -157,8 +163,8 @@ async function assertReadmeLineWorks(server: string): Promise<void> {
   assertEquals(await run("get", key), `${value}\n`);
 }
 
-/** The script as it runs, asked by lines and answering in lines. */
-class Conversation implements AsyncDisposable {
+/** The running driver script, with line-based input and output. */
+class DriverProcess implements AsyncDisposable {
   readonly #process: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
   readonly #lines: AsyncIterator<string>;
@@ -167,34 +173,34 @@ class Conversation implements AsyncDisposable {
     this.#process = new Deno.Command("python3", { args: [SCRIPT, ...args], stdin: "piped", stdout: "piped" })
       .spawn();
     this.#input = this.#process.stdin.getWriter();
-    this.#lines = linesOf(this.#process.stdout);
+    this.#lines = readLines(this.#process.stdout);
   }
 
-  async say(line: string): Promise<void> {
+  async send(line: string): Promise<void> {
     await this.#input.write(new TextEncoder().encode(`${line}\n`));
   }
 
-  async hear(): Promise<Record<string, unknown>> {
+  async receive(): Promise<Record<string, unknown>> {
     const { done, value } = await this.#lines.next();
-    if (done === true) throw new Error("the script has ended; what it says of that stands above");
+    if (done === true) throw new Error("the driver script exited early; see its stderr above");
     return JSON.parse(value);
   }
 
-  async endInput(): Promise<void> {
+  async closeInput(): Promise<void> {
     await this.#input.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#input.close().catch(() => {}); // it may be closed
+    await this.#input.close().catch(() => {}); // may already be closed
     await this.#lines.return?.();
     await this.#process.status;
   }
 }
 
-async function* linesOf(stream: ReadableStream<Uint8Array>): AsyncGenerator<string> {
+async function* readLines(stream: ReadableStream<Uint8Array>): AsyncGenerator<string> {
   let text = "";
-  for await (const piece of stream.pipeThrough(new TextDecoderStream())) {
-    const lines = (text + piece).split("\n");
+  for await (const chunk of stream.pipeThrough(new TextDecoderStream())) {
+    const lines = (text + chunk).split("\n");
     text = lines.pop() ?? "";
     yield* lines;
   }

@@ -1,6 +1,6 @@
 /**
- * A connection to a port of a node without a client library behind it: bytes in, packets out, no retries, no
- * redirects. What a test says here, exactly that is sent.
+ * A connection that bypasses the client library: it sends exactly the given bytes, with no retries or
+ * redirects.
  *
  * @module
  */
@@ -43,7 +43,7 @@ export class RawConnection implements Disposable {
     }
   }
 
-  /** Says that nothing more will come. */
+  /** Half-closes the connection. */
   async finish(): Promise<void> {
     await this.#connection.closeWrite();
   }
@@ -58,7 +58,7 @@ export class RawConnection implements Disposable {
     try {
       this.#connection.close();
     } catch {
-      // It was reset; then it is closed already.
+      // Already closed by a reset.
     }
   }
 
@@ -72,7 +72,6 @@ export class RawConnection implements Disposable {
   }
 }
 
-/** The bytes of a request. */
 export function requestFrame(message: ClientRequest, transactionId = "raw"): Uint8Array {
   return encodePacket({ family: "request", envelope: { transactionId }, message });
 }

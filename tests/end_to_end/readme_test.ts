@@ -1,9 +1,4 @@
-/**
- * What the README tells a newcomer to do, done: the executable is built and asked its version, and the tour of four
- * terminals is walked with the very lines that stand there.
- *
- * @module
- */
+/** Builds the executable and runs the README's commands verbatim. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { VERSION } from "../../src/version.ts";
 import { build } from "../../tools/build.ts";
@@ -11,18 +6,18 @@ import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 
 const ROOT = new URL("../../", import.meta.url);
-const PATIENCE_MS = 30_000;
+const SHUTDOWN_TIMEOUT_MS = 30_000;
 
-/** The shell lines under a heading of the README, without their comments. */
-function linesUnder(heading: string): string[] {
+/** Returns the commands in the first shell block under a README heading, without comments. */
+function readCommands(heading: string): string[] {
   const text = Deno.readTextFileSync(new URL("README.md", ROOT));
   const section = text.split(/^## /m).find((part) => part.startsWith(heading)) ?? "";
   const block = /```sh\n([\s\S]*?)```/.exec(section)?.[1] ?? "";
   return block.split("\n").map((line) => line.replace(/#.*$/, "").trim()).filter((line) => line !== "");
 }
 
-/** A folder with the executable in it and a cluster on free ports, as if one had cloned and built there. */
-async function inBuiltFolder(body: (folder: string) => Promise<void>): Promise<void> {
+/** Runs `body` in a temporary directory with a fresh build and a configuration on free ports. */
+async function withBuild(body: (folder: string) => Promise<void>): Promise<void> {
   const folder = await Deno.makeTempDir({ prefix: "drafty-readme-" });
   try {
     await build(`${folder}/drafty`);
@@ -44,8 +39,8 @@ async function run(line: string, folder: string): Promise<{ code: number; out: s
   return { code, out: new TextDecoder().decode(stdout) };
 }
 
-/** Runs what the README says of Deno KV, with the port that node 1 has here. Resolves to what it prints. */
-async function openKvAsTold(folder: string): Promise<string> {
+/** Runs the README's Deno KV example against node 1 and returns its output. */
+async function runOpenKvExample(folder: string): Promise<string> {
   const text = Deno.readTextFileSync(new URL("README.md", ROOT));
   const line = text.split("```").find((part) => part.includes("Deno.openKv("))?.replace(/^sh/, "") ?? "";
   const [, port = ""] = /http_port = (\d+)/.exec(Deno.readTextFileSync(`${folder}/cluster.toml`)) ?? [];
@@ -59,40 +54,42 @@ async function openKvAsTold(folder: string): Promise<string> {
   return decoder.decode(stdout) + decoder.decode(stderr);
 }
 
-/** Deno would end with 1, which is an answer of drafty's: no such key. */
-async function assertFailsBeforeItRuns(folder: string): Promise<void> {
-  const inDeleted = `mkdir gone && cd gone && rmdir ../gone && ../drafty client get k`;
+/** Launcher failures must not use Deno's exit code 1, which drafty uses for "key not found". */
+async function assertLauncherFailures(folder: string): Promise<void> {
+  const inDeletedDirectory = `mkdir gone && cd gone && rmdir ../gone && ../drafty client get k`;
   const withoutDeno = `sed "2s|D='[^']*'|D=/nowhere/deno|" drafty > moved; PATH=/usr/bin:/bin sh moved help`;
-  for (const script of [inDeleted, withoutDeno]) {
+  for (const script of [inDeletedDirectory, withoutDeno]) {
     const { code, stderr } = await new Deno.Command("sh", { args: ["-c", script], cwd: folder }).output();
-    const said = new TextDecoder().decode(stderr);
-    assertEquals(code, 70, said);
-    assertMatch(said, /^drafty: .*(has been deleted|needs Deno 2)/m);
+    const message = new TextDecoder().decode(stderr);
+    assertEquals(code, 70, message);
+    assertMatch(message, /^drafty: .*(has been deleted|needs Deno 2)/m);
   }
 }
 
 testOnProcesses(
-  "the executable tells its version, and runs the README's tour of four terminals",
+  "the built executable prints its version and runs the README's quick start",
   async () => {
-    await inBuiltFolder(async (folder) => {
+    await withBuild(async (folder) => {
       assertEquals(await run("./drafty --version", folder), { code: 0, out: `drafty ${VERSION}\n` });
 
-      await assertFailsBeforeItRuns(folder);
-      // Each of Node's modules takes longer to load than most commands take.
+      await assertLauncherFailures(folder);
+      // Loading a node: module takes longer than most commands, so none may be imported statically.
       const program = await Deno.readTextFile(`${folder}/drafty`);
       assertEquals(program.match(/^import .*"node:.*$/gm), null);
 
-      const lines = linesUnder("A tour of four terminals");
+      const lines = readCommands("Quick start");
       const [buildLine, ...rest] = lines;
       assertEquals(buildLine, "npx --yes deno@2.9.6 task build");
       const nodeLines = rest.filter((line) => line.includes("--node"));
-      const clientLines = rest.filter((line) => line.includes("client"));
+      const clientLines = rest.filter((line) => !line.includes("--node"));
       assertEquals([nodeLines.length, clientLines.length], [3, 2]);
 
       const demo = await run("./drafty demo", folder);
       assertEquals(demo.code, 0, demo.out);
-      const advised = demo.out.split("\n").map((line) => line.trim()).filter((line) => line.startsWith("./"));
-      assertEquals(advised, [
+      const suggested = demo.out.split("\n").map((line) => line.trim()).filter((line) =>
+        line.startsWith("./")
+      );
+      assertEquals(suggested, [
         ...nodeLines.map((line) => line.replace("--node", "serve --node")),
         "./drafty status",
         "./drafty help",
@@ -104,7 +101,6 @@ testOnProcesses(
         return new Deno.Command(program, { args, cwd: folder, stdout: "null", stderr: "null" }).spawn();
       });
       try {
-        // A person takes longer to open a terminal than three nodes to begin; a test does not.
         await run("./drafty client status --wait healthy --timeout 1m", folder);
         const first = await run(clientLines[0] ?? "", folder);
         assertEquals(first.code, 0);
@@ -114,10 +110,10 @@ testOnProcesses(
         const status = await run(clientLines[1] ?? "", folder);
         assertEquals(status.code, 0);
         assertMatch(status.out, /leader/);
-        assertEquals(await openKvAsTold(folder), '{ name: "green" }\n');
+        assertEquals(await runOpenKvExample(folder), '{ name: "green" }\n');
       } finally {
         for (const node of nodes) node.kill("SIGTERM");
-        const timer = setTimeout(() => nodes.forEach((node) => node.kill("SIGKILL")), PATIENCE_MS);
+        const timer = setTimeout(() => nodes.forEach((node) => node.kill("SIGKILL")), SHUTDOWN_TIMEOUT_MS);
         const codes = await Promise.all(nodes.map(async (node) => (await node.status).code));
         clearTimeout(timer);
         assertEquals(codes, [0, 0, 0]);
@@ -127,15 +123,17 @@ testOnProcesses(
 );
 
 Deno.test({
-  name: "the README's two commands are tasks of deno.json",
+  name: "the README's two commands are tasks in deno.json",
   ignore: processProblem !== undefined,
   fn() {
     const { tasks } = JSON.parse(Deno.readTextFileSync(new URL("deno.json", ROOT))) as {
       tasks: Record<string, unknown>;
     };
-    for (const line of linesUnder("Two commands")) {
+    const commands = readCommands("Run the demo and the tests");
+    assertEquals(commands.length, 2);
+    for (const line of commands) {
       const task = /^npx --yes deno@2\.9\.6 task (\w+)$/.exec(line)?.[1];
-      assert(task !== undefined && task in tasks, `"${line}" is no task`);
+      assert(task !== undefined && task in tasks, `"${line}" is not a task`);
     }
   },
 });

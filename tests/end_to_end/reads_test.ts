@@ -1,5 +1,5 @@
 /**
- * Who serves reads, and how current they are.
+ * Follower reads and stale reads on real nodes.
  *
  * @module
  */
@@ -7,13 +7,13 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { RpcClient } from "../../src/client/mod.ts";
 import { withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
-import { PATIENCE_MS } from "../chaos/waiting.ts";
+import { WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { getStale } from "../client/raw_reads.ts";
 
 const decoder = new TextDecoder();
 
 testOnProcesses(
-  "each node serves reads with readFrom any, and they see every write before them",
+  'with readFrom: "any", every node serves reads that see all earlier writes',
   async () => {
     await withCluster({}, async (cluster) => {
       await cluster.waitForLeader();
@@ -31,7 +31,7 @@ testOnProcesses(
   },
 );
 
-testOnProcesses("a follower that is cut off serves stale reads only, and says how old they are", async () => {
+testOnProcesses("an isolated follower serves only stale reads and reports their staleness", async () => {
   await withCluster({}, async (cluster) => {
     const leader = await cluster.waitForLeader();
     using writer = cluster.client();
@@ -43,7 +43,7 @@ testOnProcesses("a follower that is cut off serves stale reads only, and says ho
     using reader = new RpcClient({
       servers: [{ host, port: clientPort }],
       readFrom: "any",
-      timeoutMs: PATIENCE_MS,
+      timeoutMs: WAIT_TIMEOUT_MS,
     });
     const fresh = await getStale(reader, "key");
     assertEquals(decoder.decode(fresh.value), "old");

@@ -1,89 +1,87 @@
 /**
- * An older state of a node's directory put in the place of the present one, in each of the ways in which people do that
- * (the table in docs/data-directory.md). The node must find out that it may have forgotten something, and lose nothing.
+ * Rolls a data directory back with each restore method listed in docs/internals/data-directory.md. The node
+ * must detect the rollback, and the cluster must lose no writes.
  */
 import { assert, assertEquals, assertGreater } from "@std/assert";
 import { withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { eventually, sleep } from "../chaos/waiting.ts";
-import { assertAllAgree, putNoted } from "./agreement.ts";
+import { assertAllAgree, putAndRecord } from "./agreement.ts";
 import type { LogFilter } from "../node/recorded_log.ts";
 
-/** One row of the table. */
-interface Way {
+interface RestoreMethod {
   readonly name: string;
-  /** Puts what was saved into the place of the present state. */
-  readonly putBack: (saved: string, directory: string) => void;
-  /** How the node says that it was noticed. */
-  readonly noticed: LogFilter;
+  readonly restore: (saved: string, directory: string) => void;
+  /** The log record that reports the rollback. */
+  readonly expectedLog: LogFilter;
 }
 
-const ANOTHER_LOCK_FILE = { event: "files_restored", text: /lock file/ };
-const CHANGED_LATER = { event: "files_restored", text: /\/log-/ };
+const LOCK_FILE_REPLACED = { event: "files_restored", text: /lock file/ };
+const SEGMENT_MODIFIED = { event: "files_restored", text: /\/log-/ };
 
-const WAYS: readonly Way[] = [
+const RESTORE_METHODS: readonly RestoreMethod[] = [
   {
-    name: "the directory is removed, and a copy takes its name",
-    putBack(saved, directory) {
+    name: "replace the directory with a copy",
+    restore(saved, directory) {
       Deno.removeSync(directory, { recursive: true });
       command("cp", "-a", saved, directory);
     },
-    noticed: ANOTHER_LOCK_FILE,
+    expectedLog: LOCK_FILE_REPLACED,
   },
   {
-    name: "cp -a over it",
-    putBack: (saved, directory) => command("cp", "-a", `${saved}/.`, directory),
-    noticed: CHANGED_LATER,
+    name: "cp -a over the directory",
+    restore: (saved, directory) => command("cp", "-a", `${saved}/.`, directory),
+    expectedLog: SEGMENT_MODIFIED,
   },
   {
     name: "tar --overwrite",
-    putBack(saved, directory) {
+    restore(saved, directory) {
       command("tar", "-C", saved, "-cf", `${saved}.tar`, ".");
       command("tar", "-C", directory, "--overwrite", "-xf", `${saved}.tar`);
     },
-    noticed: CHANGED_LATER,
+    expectedLog: SEGMENT_MODIFIED,
   },
   {
     name: "tar, which replaces each file",
-    putBack(saved, directory) {
+    restore(saved, directory) {
       command("tar", "-C", saved, "-cf", `${saved}.tar`, ".");
       command("tar", "-C", directory, "-xf", `${saved}.tar`);
     },
-    noticed: ANOTHER_LOCK_FILE,
+    expectedLog: LOCK_FILE_REPLACED,
   },
   {
-    name: "dd into the file of the log",
-    putBack(saved, directory) {
-      const [log = ""] = logsOf(saved);
+    name: "dd into the log segment",
+    restore(saved, directory) {
+      const [log = ""] = listSegments(saved);
       command("dd", `if=${saved}/${log}`, `of=${directory}/${log}`, "status=none");
     },
-    noticed: CHANGED_LATER,
+    expectedLog: SEGMENT_MODIFIED,
   },
   {
-    name: "the file of the log alone is replaced",
-    putBack(saved, directory) {
-      const [log = ""] = logsOf(saved);
+    name: "replace only the log segment",
+    restore(saved, directory) {
+      const [log = ""] = listSegments(saved);
       Deno.removeSync(`${directory}/${log}`);
       command("cp", "-a", `${saved}/${log}`, `${directory}/${log}`);
     },
-    noticed: CHANGED_LATER,
+    expectedLog: SEGMENT_MODIFIED,
   },
 ];
 
-/** Not on every machine. */
-const RSYNC: Way = {
+/** Skipped if rsync is not installed. */
+const RSYNC: RestoreMethod = {
   name: "rsync --inplace",
-  putBack: (saved, directory) => command("rsync", "-a", "--inplace", `${saved}/`, `${directory}/`),
-  noticed: CHANGED_LATER,
+  restore: (saved, directory) => command("rsync", "-a", "--inplace", `${saved}/`, `${directory}/`),
+  expectedLog: SEGMENT_MODIFIED,
 };
 
-testOnProcesses("an older state that is put back is noticed, in each way, and nothing is lost", async () => {
+testOnProcesses("a rollback is detected with every restore method and loses no writes", async () => {
   await withCluster({}, async (cluster) => {
     using client = cluster.client();
     const acknowledged: Acknowledged[] = [];
-    const ways = isThere("rsync") ? [...WAYS, RSYNC] : WAYS;
-    for (const { name, putBack, noticed } of ways) {
+    const methods = isInstalled("rsync") ? [...RESTORE_METHODS, RSYNC] : RESTORE_METHODS;
+    for (const { name, restore, expectedLog } of methods) {
       const id = (await cluster.waitForLeader()) % 3 + 1;
       const [node, directory] = [cluster.node(id), `${cluster.dataDirectory}/${id}`];
       const saved = `${cluster.directory}/saved-${acknowledged.length}`;
@@ -91,34 +89,34 @@ testOnProcesses("an older state that is put back is noticed, in each way, and no
       command("cp", "-a", directory, saved);
       await node.start();
       await cluster.waitUntilFollows(id);
-      await putNoted(client, acknowledged, "key", name);
+      await putAndRecord(client, acknowledged, "key", name);
       await cluster.waitForEqualApplied();
       await node.kill();
-      // The time of a file is known to the second, and half a second more is allowed for: what is put back sooner is
-      // told by the others only.
+      // File timestamps have a resolution of 1 s, and the check tolerates another 0.5 s. Only peers can
+      // detect an earlier restore.
       await sleep(1_600);
-      putBack(saved, directory);
-      const before = node.countLogged(noticed);
+      restore(saved, directory);
+      const before = node.countLogged(expectedLog);
       await node.start();
       await cluster.waitForEqualApplied();
-      assertGreater(node.countLogged(noticed), before, `${name}: not noticed\n${node.lastLines()}`);
+      assertGreater(node.countLogged(expectedLog), before, `${name}: not detected\n${node.lastLines()}`);
     }
     await assertAllAgree(cluster, acknowledged);
   });
 });
 
-testOnProcesses("a volume that was not mounted for one start comes back, and the others know", async () => {
+testOnProcesses("peers detect a superseded volume that was unmounted for one start", async () => {
   await withCluster({}, async (cluster) => {
     using client = cluster.client();
     const acknowledged: Acknowledged[] = [];
-    await putNoted(client, acknowledged, "key", "before");
+    await putAndRecord(client, acknowledged, "key", "before");
     const id = (await cluster.waitForLeader()) % 3 + 1;
     const [node, directory] = [cluster.node(id), `${cluster.dataDirectory}/${id}`];
     await node.terminate();
     Deno.renameSync(directory, `${directory}-mounted-elsewhere`);
     await node.start();
     await cluster.waitForEqualApplied();
-    await putNoted(client, acknowledged, "key", "meanwhile");
+    await putAndRecord(client, acknowledged, "key", "meanwhile");
     await node.kill();
     Deno.removeSync(directory, { recursive: true });
     Deno.renameSync(`${directory}-mounted-elsewhere`, directory);
@@ -129,14 +127,14 @@ testOnProcesses("a volume that was not mounted for one start comes back, and the
   });
 });
 
-for (const how of ["by chance", "in turns"]) {
+for (const routing of ["random", "alternating"]) {
   testOnProcesses(
-    `two directories of one node run at once, and are reached ${how}: one of them ends with 7, and nothing is lost`,
+    `with a duplicate node id and ${routing} routing, one process exits with code 7 and no write is lost`,
     () =>
       withCluster({ hasLinks: true }, async (cluster) => {
         using client = cluster.client();
         const acknowledged: Acknowledged[] = [];
-        await putNoted(client, acknowledged, "key", "one");
+        await putAndRecord(client, acknowledged, "key", "one");
         const id = (await cluster.waitForLeader()) % 3 + 1;
         const first = cluster.node(id);
         await first.terminate();
@@ -145,44 +143,45 @@ for (const how of ["by chance", "in turns"]) {
         command("cp", "-a", `${cluster.dataDirectory}/${id}`, `${copied}/${id}`);
         await first.start();
         await cluster.waitUntilFollows(id);
-        // What the others say reaches the one or the other.
-        const second = cluster.beside(id, copied);
+        // Each peer connection reaches one of the two processes.
+        const second = cluster.duplicateNode(id, copied);
         const addresses = [first, second].map(({ address }) => ({
           hostname: address.host,
           port: address.peerPort,
         }));
         const links = cluster.links.filter(({ to }) => to === id);
-        for (const link of links) link.lead(...addresses);
+        for (const link of links) link.routeTo(...addresses);
         await second.start();
-        // Then each in turn seems dead, and the other takes its place (`src/raft/rejoin/duplicate_ids.ts`).
-        let turn = 0;
-        const turns = how === "by chance" ? undefined : setInterval(() => {
-          turn = 1 - turn;
-          for (const link of links) link.lead(...addresses.slice(turn, turn + 1));
+        // When routing alternates, each process appears dead while the other replaces it
+        // (`src/raft/rejoin/duplicate_ids.ts`).
+        let active = 0;
+        const timer = routing === "random" ? undefined : setInterval(() => {
+          active = 1 - active;
+          for (const link of links) link.routeTo(...addresses.slice(active, active + 1));
         }, 700);
         try {
-          await eventually("one of the two to end", 60_000, () => !second.isRunning || !first.isRunning);
-          const ended = second.isRunning ? first : second;
-          assertGreater(ended.countLogged({ event: "runs_elsewhere" }), 0, ended.lastLines());
-          assertEquals(cluster.surprises.splice(0), [`node ${id} ended by itself with exit code 7`]);
+          await eventually("one process to exit", 60_000, () => !second.isRunning || !first.isRunning);
+          const exited = second.isRunning ? first : second;
+          assertGreater(exited.countLogged({ event: "duplicate_node_id" }), 0, exited.lastLines());
+          assertEquals(cluster.unexpectedExits.splice(0), [`node ${id} exited unexpectedly with code 7`]);
         } finally {
-          clearInterval(turns);
+          clearInterval(timer);
           await Promise.all([first.kill(), second.kill()]);
         }
-        for (const link of links) link.lead(...addresses.slice(0, 1));
+        for (const link of links) link.routeTo(...addresses.slice(0, 1));
         await first.start();
-        await putNoted(client, acknowledged, "key", "two");
+        await putAndRecord(client, acknowledged, "key", "two");
         await assertAllAgree(cluster, acknowledged);
       }),
   );
 }
 
-function logsOf(directory: string): string[] {
+function listSegments(directory: string): string[] {
   return [...Deno.readDirSync(directory)].map(({ name }) => name).filter((name) => name.startsWith("log-"))
     .sort().reverse();
 }
 
-function isThere(program: string): boolean {
+function isInstalled(program: string): boolean {
   try {
     return new Deno.Command(program, { args: ["--version"], stdout: "null" }).outputSync().success;
   } catch {

@@ -1,26 +1,25 @@
 /**
- * What Prometheus would have seen of nodes, as the series of a test for its rules.
+ * Converts recorded scrapes into input series for `promtool test rules`.
  *
  * @module
  */
 
-/** Between two scrapes; longer than the tests wait. */
+/** The simulated scrape interval. The tests scrape faster. */
 const STEP_SECONDS = 15;
 const STEPS_BEFORE = 20;
-/** After the last scrape all stays as it was, for long enough that an alert would fire. */
+/** The last scrape is repeated long enough for pending alerts to fire. */
 const STEPS_AFTER = 30;
 
-/** What nodes answered at `/metrics` at one moment; undefined for one that did not. */
+/** Each node's `/metrics` response, or undefined if the node was down. */
 export type Scrape = ReadonlyMap<number, string | undefined>;
 
-/** The series, as promtool reads them. */
-export function seriesOf(scrapes: readonly Scrape[]): { series: string; values: string }[] {
-  const moments = scrapes.map(samplesOf);
-  const names = [...new Set(moments.flatMap((samples) => [...samples.keys()]))];
+export function toInputSeries(scrapes: readonly Scrape[]): { series: string; values: string }[] {
+  const parsed = scrapes.map(parseSamples);
+  const names = [...new Set(parsed.flatMap((samples) => [...samples.keys()]))];
   return names.map((series) => {
-    const [first = "_", ...rest] = moments.map((samples) => samples.get(series) ?? "_");
+    const [first = "_", ...rest] = parsed.map((samples) => samples.get(series) ?? "_");
     const last = rest.at(-1) ?? first;
-    // Whoever is silent stays so: a test does not wait for a minute.
+    // Extrapolate an unreachable node's time since last contact, instead of waiting a real minute.
     const growth = series.includes("_last_contact_seconds") && Number(last) > 0.5 ? STEP_SECONDS : 0;
     const before = first === "_" ? `_x${STEPS_BEFORE}` : `${first}x${STEPS_BEFORE}`;
     const after = last === "_" ? `_x${STEPS_AFTER}` : `${last}+${growth}x${STEPS_AFTER}`;
@@ -28,7 +27,7 @@ export function seriesOf(scrapes: readonly Scrape[]): { series: string; values: 
   });
 }
 
-function samplesOf(scrape: Scrape): Map<string, string> {
+function parseSamples(scrape: Scrape): Map<string, string> {
   const samples = new Map<string, string>();
   for (const [node, text] of scrape) {
     const target = `job="drafty",instance="${node}"`;
@@ -42,6 +41,6 @@ function samplesOf(scrape: Scrape): Map<string, string> {
   return samples;
 }
 
-/** When the last alert has had time to fire. */
-export const END = `${(STEPS_BEFORE + STEPS_AFTER / 3) * STEP_SECONDS}s`;
+/** Late enough for every alert to have fired. */
+export const EVAL_TIME = `${(STEPS_BEFORE + STEPS_AFTER / 3) * STEP_SECONDS}s`;
 export const INTERVAL = `${STEP_SECONDS}s`;

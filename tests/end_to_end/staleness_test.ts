@@ -1,55 +1,53 @@
 /**
- * Whether a node says truly how old its state is when it was stopped, also as the leader, when it hears late, and when it
- * hears nothing.
- * `DRAFTY_READS=10000` makes it long.
+ * A node must never understate its staleness when it is paused, delayed or partitioned. Set
+ * `DRAFTY_READS=10000` for a long run.
  *
  * @module
  */
 import { assert, assertEquals, assertGreater } from "@std/assert";
-import { AnsweredWrites } from "../../src/sim/checkers/acknowledged_writes.ts";
+import { AcknowledgedWrites } from "../../src/sim/checkers/acknowledged_writes.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import type { LinkState } from "../chaos/link.ts";
 import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts";
-import { type StaleAnswer, StaleReader } from "../chaos/stale_reader.ts";
+import { type StaleRead, StaleReader } from "../chaos/stale_reader.ts";
 import { eventually, sleep } from "../chaos/waiting.ts";
 
 const READS = await countFromEnvironment("DRAFTY_READS", 1_000);
 const KEY = "count";
-const HOLD_MS = 1_000;
-const REST_MS = 300;
-const LIMIT_MS = 120_000;
+const FAULT_MS = 1_000;
+const RECOVERY_MS = 300;
+const TIMEOUT_MS = 120_000;
 
-/** What is done to the node, again and again, until there are enough reads and writes. */
-const TROUBLES: Record<string, (cluster: TestCluster, node: number) => Promise<void>> = {
-  "follower that is stopped": stopped,
-  "follower that hears and is heard late": (cluster, node) =>
-    disturbed(cluster, node, { kind: "slow", delayMs: 100 }),
-  "follower that is cut off": (cluster, node) => disturbed(cluster, node, { kind: "cut" }),
-  "leader that is stopped": async (cluster, node) => {
-    await stopped(cluster, node);
+/** Each fault is repeated until there are enough reads and writes. */
+const FAULTS: Record<string, (cluster: TestCluster, node: number) => Promise<void>> = {
+  "follower that is paused": pauseNode,
+  "follower with slow links": (cluster, node) => disruptLinks(cluster, node, { kind: "slow", delayMs: 100 }),
+  "follower that is partitioned": (cluster, node) => disruptLinks(cluster, node, { kind: "cut" }),
+  "leader that is paused": async (cluster, node) => {
+    await pauseNode(cluster, node);
     using client = cluster.client();
-    // It may not be ready yet to lead again.
-    await eventually(`node ${node} to lead`, LIMIT_MS, () => client.transfer(node).catch(() => undefined));
+    // Retry: the node may not have caught up yet.
+    await eventually(`node ${node} to lead`, TIMEOUT_MS, () => client.transfer(node).catch(() => undefined));
   },
 };
 
-async function stopped(cluster: TestCluster, node: number): Promise<void> {
+async function pauseNode(cluster: TestCluster, node: number): Promise<void> {
   cluster.node(node).pause();
-  await sleep(HOLD_MS);
+  await sleep(FAULT_MS);
   cluster.node(node).resume();
-  await sleep(REST_MS);
+  await sleep(RECOVERY_MS);
 }
 
-async function disturbed(cluster: TestCluster, node: number, state: LinkState): Promise<void> {
+async function disruptLinks(cluster: TestCluster, node: number, state: LinkState): Promise<void> {
   const links = cluster.links.filter(({ from, to }) => from === node || to === node);
   for (const link of links) link.set(state);
-  await sleep(HOLD_MS);
+  await sleep(FAULT_MS);
   for (const link of links) link.open();
-  await sleep(REST_MS);
+  await sleep(RECOVERY_MS);
 }
 
-for (const [name, trouble] of Object.entries(TROUBLES)) {
-  testOnProcesses(`a ${name} says truly how old its state is, in ${READS} reads`, async () => {
+for (const [name, injectFault] of Object.entries(FAULTS)) {
+  testOnProcesses(`a ${name} never understates its staleness in ${READS} reads`, async () => {
     await withCluster({ hasLinks: true }, async (cluster) => {
       const leader = await cluster.waitForLeader();
       const node = cluster.nodes.find(({ id }) => (id === leader) === name.startsWith("leader"));
@@ -59,57 +57,57 @@ for (const [name, trouble] of Object.entries(TROUBLES)) {
         node: node.id,
         port: node.address.clientPort,
         key: KEY,
-        answered: writer.answered,
+        ackTimes: writer.ackTimes,
         burst: 5,
         pauseMs: 5,
       });
       await eventually(
-        "the first age",
-        LIMIT_MS,
-        () => reader.answers.some(({ ageMs }) => ageMs !== undefined),
+        "the first staleness bound",
+        TIMEOUT_MS,
+        () => reader.reads.some(({ ageMs }) => ageMs !== undefined),
       );
-      const endMs = performance.now() + LIMIT_MS;
-      const isEnough = () => reader.answers.length >= READS && writer.count > 10;
-      while (!isEnough() && performance.now() < endMs) await trouble(cluster, node.id);
-      await eventually("an age of less than the trouble", LIMIT_MS, () => isYoung(reader.answers.at(-1)));
+      const endMs = performance.now() + TIMEOUT_MS;
+      const isEnough = () => reader.reads.length >= READS && writer.count > 10;
+      while (!isEnough() && performance.now() < endMs) await injectFault(cluster, node.id);
+      await eventually("staleness to recover", TIMEOUT_MS, () => isFresh(reader.reads.at(-1)));
       await reader.stop();
       await writer.stop();
       assertEquals(reader.violation, undefined);
-      assertGreater(reader.answers.length, READS - 1);
+      assertGreater(reader.reads.length, READS - 1);
       assertGreater(writer.count, 10);
       assertEquals(
-        reader.answers.filter((answer) => answer.value !== writer.valueAfter(answer.appliedIndex)),
+        reader.reads.filter((read) => read.value !== writer.valueAfter(read.appliedIndex)),
         [],
       );
     });
   });
 }
 
-function isYoung(answer: StaleAnswer | undefined): boolean {
-  return answer?.ageMs !== undefined && answer.ageMs < HOLD_MS;
+function isFresh(read: StaleRead | undefined): boolean {
+  return read?.ageMs !== undefined && read.ageMs < FAULT_MS;
 }
 
-/** Counts up in one key, one write after the other, and notes when each was answered. */
+/** Writes an increasing counter to one key and records when each write is acknowledged. */
 class CountingWriter implements AsyncDisposable {
-  readonly answered = new AnsweredWrites();
-  /** The entry of each write. */
+  readonly ackTimes = new AcknowledgedWrites();
+  /** The log index of each write. */
   readonly #indexes: number[] = [];
   readonly #stop = new AbortController();
   readonly #done: Promise<void>;
 
   constructor(cluster: TestCluster) {
     this.#done = this.#run(cluster);
-    this.#done.catch(() => {}); // looked at in stop()
+    this.#done.catch(() => {}); // rethrown by stop()
   }
 
   get count(): number {
     return this.#indexes.length;
   }
 
-  /** What the key holds after the entry at `index`. */
+  /** The key's value after applying the entry at `index`. */
   valueAfter(index: number): string | undefined {
-    const place = this.#indexes.findLastIndex((each) => each <= index);
-    return place < 0 ? undefined : `${place}`;
+    const position = this.#indexes.findLastIndex((each) => each <= index);
+    return position < 0 ? undefined : `${position}`;
   }
 
   async stop(): Promise<void> {
@@ -125,7 +123,7 @@ class CountingWriter implements AsyncDisposable {
     using client = cluster.client();
     while (!this.#stop.signal.aborted) {
       const { index } = await client.put(KEY, `${this.#indexes.length}`);
-      this.answered.note(index, performance.now());
+      this.ackTimes.record(index, performance.now());
       this.#indexes.push(index);
       await sleep(2);
     }

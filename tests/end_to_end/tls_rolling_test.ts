@@ -1,6 +1,6 @@
-/** A cluster begins to use TLS, and then changes its authority, while clients write: no write may fail. */
+/** Enables TLS and then rotates the CA under write load. */
 import { assertEquals } from "@std/assert";
-import { selfCommandOf } from "../../bench/self_command.ts";
+import { draftyCommand } from "../../bench/self_command.ts";
 import { TlsFiles } from "../../bench/tls_files.ts";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient, type StatusResponse, type TlsOptions } from "../../src/client/mod.ts";
@@ -9,9 +9,9 @@ import { testOnLoopback } from "../node/loopback.ts";
 
 const NODE_COUNT = 3;
 const WRITERS = 4;
-const LIMIT_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
-class Rolling implements AsyncDisposable {
+class RollingCluster implements AsyncDisposable {
   readonly #folder: string;
   #reloadCount = 0;
   readonly #cluster: LocalCluster;
@@ -20,20 +20,20 @@ class Rolling implements AsyncDisposable {
   readonly #tls: TlsOptions;
   readonly #client: RpcClient;
   readonly #writers: Promise<void>[] = [];
-  #isOver = false;
+  #isStopped = false;
   readonly written: number[] = Array.from({ length: WRITERS }, () => 0);
   readonly failures: string[] = [];
 
   constructor(folder: string, files: TlsFiles) {
     this.#folder = folder;
-    this.#cluster = new LocalCluster(folder, NODE_COUNT, selfCommandOf, {
+    this.#cluster = new LocalCluster(folder, NODE_COUNT, draftyCommand, {
       onLine: (_, { event }) => {
         if (event === "certificate_reloaded") this.#reloadCount++;
       },
     });
     this.#plain = Deno.readTextFileSync(`${folder}/cluster.toml`);
     for (const { address } of this.#cluster.nodes) this.#cluster.start(address.id);
-    // Read at each connection, as an operator would replace the file.
+    // A getter, so that each new connection uses the current CA bundle.
     this.#tls = {
       optional: true,
       get ca() {
@@ -42,14 +42,14 @@ class Rolling implements AsyncDisposable {
     };
     this.#client = new RpcClient({
       servers: this.#cluster.servers,
-      timeoutMs: LIMIT_MS,
+      timeoutMs: TIMEOUT_MS,
       tls: this.#tls,
     });
   }
 
   write(): void {
     this.#writers.push(...this.written.map(async (_, writer) => {
-      while (!this.#isOver) {
+      while (!this.#isStopped) {
         const next = (this.written[writer] ?? 0) + 1;
         try {
           await this.#client.put(`writer-${writer}`, `${next}`);
@@ -61,29 +61,29 @@ class Rolling implements AsyncDisposable {
     }));
   }
 
-  /** Restarts all nodes, one after the other, with further tables in the configuration. */
+  /** Appends TOML `tables` to the base configuration and performs a rolling restart. */
   async restartWith(tables: string): Promise<void> {
-    // A node that is still to read its configuration would read the next one.
-    await eventually("all nodes", LIMIT_MS, async () => (await this.#reports()).length === NODE_COUNT);
-    await this.#moreWrites();
+    // Wait for startup, or a slow node would read the new configuration too early.
+    await eventually("all nodes", TIMEOUT_MS, async () => (await this.#reports()).length === NODE_COUNT);
+    await this.#waitForWrites();
     Deno.writeTextFileSync(`${this.#folder}/cluster.toml`, `${this.#plain}\n${tables}`);
     for (const { address: { id } } of this.#cluster.nodes) {
-      assertEquals(await this.#cluster.end(id, "SIGTERM"), 0);
+      assertEquals(await this.#cluster.kill(id, "SIGTERM"), 0);
       this.#cluster.start(id);
-      await this.#untilAllFollow(id);
+      await this.#waitForCatchUp(id);
     }
   }
 
-  /** Changes the files under running nodes. */
+  /** Changes the TLS files and waits for all nodes to reload them. */
   async change(what: string, change: () => Promise<void> | void): Promise<void> {
     const before = this.#reloadCount;
     await change();
-    await eventually(`all nodes to notice ${what}`, LIMIT_MS, () => this.#reloadCount >= before + NODE_COUNT);
-    await this.#moreWrites();
+    await eventually(`all nodes to load ${what}`, TIMEOUT_MS, () => this.#reloadCount >= before + NODE_COUNT);
+    await this.#waitForWrites();
   }
 
-  async end(): Promise<string[]> {
-    this.#isOver = true;
+  async stopAndRead(): Promise<string[]> {
+    this.#isStopped = true;
     await Promise.all(this.#writers);
     const values = this.written.map(async (_, writer) => {
       return new TextDecoder().decode(await this.#client.get(`writer-${writer}`));
@@ -91,10 +91,10 @@ class Rolling implements AsyncDisposable {
     return await Promise.all(values);
   }
 
-  /** A node that was restarted has what was written since. */
-  async #untilAllFollow(restarted: number): Promise<void> {
+  /** Waits until the restarted node leads or replicates new writes. */
+  async #waitForCatchUp(restarted: number): Promise<void> {
     let sinceIndex: number | undefined;
-    await eventually(`node ${restarted} to follow`, LIMIT_MS, async () => {
+    await eventually(`node ${restarted} to follow`, TIMEOUT_MS, async () => {
       const leader = (await this.#reports()).find(({ role }) => role === "leader");
       if (leader === undefined) return false;
       sinceIndex ??= leader.commitIndex;
@@ -102,7 +102,7 @@ class Rolling implements AsyncDisposable {
       const matched = leader.followers.find(({ id }) => id === restarted)?.matchIndex ?? 0;
       return matched > sinceIndex;
     });
-    await this.#moreWrites();
+    await this.#waitForWrites();
   }
 
   async #reports(): Promise<StatusResponse[]> {
@@ -113,32 +113,32 @@ class Rolling implements AsyncDisposable {
     return (await Promise.all(reports)).flat();
   }
 
-  async #moreWrites(): Promise<void> {
+  async #waitForWrites(): Promise<void> {
     const sum = () => this.written.reduce((total, count) => total + count, 0);
     const before = sum();
-    await eventually("more writes", LIMIT_MS, () => sum() >= before + WRITERS);
+    await eventually("more writes", TIMEOUT_MS, () => sum() >= before + WRITERS);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#isOver = true;
+    this.#isStopped = true;
     this.#client.close();
     await this.#cluster.killAll();
     Deno.removeSync(this.#folder, { recursive: true });
   }
 }
 
-testOnLoopback("a cluster goes over to TLS, and to another authority, without a failed write", async () => {
+testOnLoopback("a cluster enables TLS and rotates its CA without a failed write", async () => {
   const folder = Deno.makeTempDirSync({ prefix: "drafty-rolling-" });
   const files = new TlsFiles(folder);
-  await files.addAuthority();
-  await files.certify(NODE_COUNT);
-  await using rolling = new Rolling(folder, files);
+  await files.addCa();
+  await files.issueNodeCertificates(NODE_COUNT);
+  await using rolling = new RollingCluster(folder, files);
   rolling.write();
   await rolling.restartWith(`${files.table}optional = true\n`);
   await rolling.restartWith(files.table);
-  await rolling.change("both authorities", () => files.addAuthority());
-  await rolling.change("certificates of the new one", () => files.certify(NODE_COUNT));
-  await rolling.change("that only the new one is trusted", () => files.retire());
-  assertEquals(await rolling.end(), rolling.written.map(String));
+  await rolling.change("both CAs", () => files.addCa());
+  await rolling.change("certificates from the new CA", () => files.issueNodeCertificates(NODE_COUNT));
+  await rolling.change("the bundle without the old CA", () => files.retire());
+  assertEquals(await rolling.stopAndRead(), rolling.written.map(String));
   assertEquals(rolling.failures, []);
 });

@@ -1,6 +1,5 @@
 /**
- * Deno's own OpenTelemetry, switched on by its own environment variables, shows the way of one write: what the leader did,
- * and what the others did for it.
+ * Traces a write across the leader and its followers with Deno's built-in OpenTelemetry.
  *
  * @module
  */
@@ -21,7 +20,7 @@ interface Export {
   readonly resourceSpans: readonly { readonly scopeSpans: readonly { readonly spans: readonly Span[] }[] }[];
 }
 
-/** Takes what nodes export, as a collector of traces does. */
+/** A minimal OTLP trace collector. */
 class Collector implements AsyncDisposable {
   readonly spans: Span[] = [];
   readonly #server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, async (request) => {
@@ -51,20 +50,20 @@ class Collector implements AsyncDisposable {
 
 function nodeOf({ attributes }: Span): number {
   const value = attributes.find(({ key }) => key === "drafty.node")?.value ?? {};
-  return Number(Object.values(value)[0]); // its name is its type
+  return Number(Object.values(value)[0]); // OTLP keys a value by its type
 }
 
-testOnProcesses("a write is one trace on all nodes", async () => {
+testOnProcesses("a write produces one trace that spans all nodes", async () => {
   await using collector = new Collector();
   const { environment } = collector;
-  // The processes of the nodes have it from this one.
+  // The node processes inherit these variables.
   for (const [name, value] of Object.entries(environment)) Deno.env.set(name, value);
   try {
     await withCluster({}, async (cluster) => {
       await cluster.waitForLeader();
       using client = cluster.client();
       await client.put("colour", "green");
-      // A follower that is slow to answer is sent the write again, and has two spans then.
+      // A slow follower may receive a retransmission and produce two spans.
       const { write, follows } = await eventually(
         "a trace with both followers",
         30_000,

@@ -1,7 +1,7 @@
 /**
- * Watches on real nodes, while leaders die and a node lags.
+ * Watches on real nodes, with failovers and a lagging node.
  *
- * `DRAFTY_CHANGES` sets how many changes there are, `DRAFTY_ROUNDS` how many leaders die meanwhile.
+ * `DRAFTY_CHANGES` sets the number of writes, and `DRAFTY_ROUNDS` the number of failovers.
  *
  * @module
  */
@@ -18,19 +18,19 @@ const TIMEOUT_MS = 30_000;
 const LAG_MS = 1_500;
 
 testOnProcesses(
-  `watches tell ${CHANGES} changes, each once and in order, while ${ROUNDS} leaders die and a node lags`,
+  `watches deliver ${CHANGES} events exactly once and in order across ${ROUNDS} failovers and a lagging node`,
   async () => {
     await withCluster({}, async (cluster) => {
       const options = { servers: cluster.servers, timeoutMs: TIMEOUT_MS };
       await using client = await connect(options);
-      // One begins at each node.
+      // Start one watcher on each node.
       const watchers = await Promise.all(cluster.servers.map((_, i) => {
         return connect({
           ...options,
           servers: [...cluster.servers.slice(i), ...cluster.servers.slice(0, i)],
         });
       }));
-      const { version: after } = await client.put("begun", "");
+      const { version: after } = await client.put("start", "");
       const watching = watchers.map(async (watcher) => {
         const seen: string[] = [];
         for await (const { key, version } of watcher.watch({ prefix: "k/" }, { after })) {
@@ -57,7 +57,7 @@ testOnProcesses(
         });
       }
       let next = 0;
-      // One after the other: writes may come to the next fault before a node runs again after the last one.
+      // Serialize the faults: the writers may trigger the next one before the previous one has healed.
       let faults = Promise.resolve();
       await Promise.all(Array.from({ length: IN_FLIGHT }, async () => {
         while (next < CHANGES) {
@@ -76,12 +76,12 @@ testOnProcesses(
 );
 
 testOnProcesses(
-  "a watch leaves a node that is cut off from the others, though that node still answers",
+  "a watch fails over from a partitioned node that is still reachable by the client",
   async () => {
     await withCluster({ hasLinks: true }, async (cluster) => {
       const leader = await cluster.waitForLeader();
       await using watcher = await connect({ servers: cluster.servers, timeoutMs: TIMEOUT_MS });
-      const { version: after } = await watcher.put("begun", "");
+      const { version: after } = await watcher.put("start", "");
       const changes = watcher.watch({ prefix: "k/" }, { after, signal: AbortSignal.timeout(2 * TIMEOUT_MS) })
         [Symbol.asyncIterator]();
       await watcher.put("k/1", "before");

@@ -11,16 +11,16 @@ import {
   type ClientResponse,
   type Codec,
   encodePacket,
-  NEWS,
   PacketReader,
-  READ_ANSWER,
-  STORE_QUESTIONS,
+  READ_RESULT,
+  STORE_QUERIES,
+  WATCH_EVENTS,
 } from "../../packraft/mod.ts";
 import type { ByteStream } from "../../src/client/mod.ts";
 
 /** Keys are single bytes. */
 export interface Write {
-  readonly space: string;
+  readonly database: string;
   readonly key: number;
   readonly kind: "set" | "deleted" | "expired";
 }
@@ -48,9 +48,9 @@ export class ModelFollower {
   }
 
   /** The version of a key at a log index; 0 if it does not exist. */
-  versionAt(index: number, space: string, key: number | undefined): number {
+  versionAt(index: number, database: string, key: number | undefined): number {
     const last = this.#log.slice(0, index).findLastIndex((write) =>
-      write.space === space && write.key === key
+      write.database === database && write.key === key
     );
     return this.#log[last]?.kind === "set" ? last + 1 : 0;
   }
@@ -102,39 +102,46 @@ export class ModelFollower {
     switch (request.type) {
       case "QueryRequest": {
         if (request.mode !== "stale") this.#applyUpTo(this.commitIndex);
-        const response = this.#read(request.question);
+        const response = this.#read(request.query);
         return void this.pendingReads.push(() => send(response));
       }
       case "SubscribeRequest":
-        return void this.pending.push(() => this.#subscribe(request.question, send));
+        return void this.pending.push(() => this.#subscribe(request.query, send));
       case "UnsubscribeRequest":
         return send({ type: "UnsubscribeResponse" });
     }
   }
 
   #read(query: Uint8Array): ClientResponse {
-    const { space, ranges } = decodeQuery(STORE_QUESTIONS.read.schema, query);
+    const { database, ranges } = decodeQuery(STORE_QUERIES.read.schema, query);
     const appliedIndex = this.#appliedIndex;
-    const answers = ranges.map(({ from: key }, range) => {
-      const version = this.versionAt(appliedIndex, space, key[0]);
-      const pairs = version === 0 ? [] : [{ key, ...VALUE, version, expiresAtMs: 0, ttlMs: 0, lease: 0 }];
-      return encode(READ_ANSWER, { range, pairs, count: pairs.length, isEnd: true, hasMore: false });
+    const results = ranges.map(({ from: key }, range) => {
+      const version = this.versionAt(appliedIndex, database, key[0]);
+      const entries = version === 0 ? [] : [{ key, ...VALUE, version, expiresAtMs: 0, ttlMs: 0, lease: 0 }];
+      return encode(READ_RESULT, { range, entries, count: entries.length, isEnd: true, hasMore: false });
     });
-    return { type: "QueryResponse", more: false, appliedIndex, isAgeKnown: true, ageMs: 0, answers };
+    return { type: "QueryResponse", more: false, appliedIndex, isAgeKnown: true, ageMs: 0, results };
   }
 
   #subscribe(query: Uint8Array, send: (response: ClientResponse) => void): void {
-    const watch = decodeQuery(STORE_QUESTIONS.watch.schema, query);
+    const watch = decodeQuery(STORE_QUERIES.watch.schema, query);
     const outbox: ClientResponse[] = [];
     const emit = (events: Uint8Array[]) => {
-      outbox.push({ type: "SubscribeResponse", isOver: false, toldUpTo: this.#appliedIndex, news: events });
+      outbox.push({
+        type: "SubscribeResponse",
+        done: false,
+        progressVersion: this.#appliedIndex,
+        events,
+      });
       this.pending.push(() => outbox.splice(0, 1).forEach(send));
     };
     emit([]);
-    this.#subscribers.push(({ space, key, kind }) => {
-      if (space !== watch.space || !watch.keys.some(([watched]) => watched === key)) return;
+    this.#subscribers.push(({ database, key, kind }) => {
+      if (database !== watch.database || !watch.keys.some(([watched]) => watched === key)) return;
       const changes = [{ kind, key: Uint8Array.of(key), ...VALUE }];
-      emit([encode(NEWS, { version: this.#appliedIndex, changes, more: false, goneUpTo: 0 })]);
+      emit([
+        encode(WATCH_EVENTS, { version: this.#appliedIndex, changes, more: false, compactedVersion: 0 }),
+      ]);
     });
   }
 }

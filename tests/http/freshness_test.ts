@@ -20,13 +20,13 @@ import {
 } from "../../src/http/kv_connect/datapath_pb.ts";
 import { FRAME_LENGTH_BYTES } from "../../src/http/kv_connect/messages.ts";
 import fc from "../../tools/fast_check.ts";
-import { Door } from "./test_server.ts";
+import { TestGateway } from "./test_gateway.ts";
 import { ModelFollower } from "./freshness_model.ts";
 
 /** What one client received. */
 interface History {
   readonly type: "read" | "watch";
-  readonly space: string;
+  readonly database: string;
   readonly keys: readonly number[];
   readonly startIndex: number;
   /** The versions of the keys in each response or frame. */
@@ -39,17 +39,17 @@ interface History {
 /** Long enough for the gateway's batching delay; a whole run stays below the client's timeouts. */
 const TICK_MS = 20;
 
-function generateSteps(spaces: string[], keySets: number[][], type: History["type"]) {
-  const space = fc.constantFrom(...spaces);
+function generateSteps(databases: string[], keySets: number[][], type: History["type"]) {
+  const database = fc.constantFrom(...databases);
   const key = fc.constantFrom(...keySets.flat());
   const kind = fc.constantFrom("set", "set", "set", "deleted", "expired");
   const step = fc.oneof(
-    { weight: 8, arbitrary: fc.record({ type: fc.constant("write"), space, key, kind }) },
+    { weight: 8, arbitrary: fc.record({ type: fc.constant("write"), database, key, kind }) },
     {
       weight: 8,
       arbitrary: fc.record({
         type: fc.constant(type),
-        space,
+        database,
         keys: fc.constantFrom(...keySets),
         limit: fc.constantFrom(1, 1, 100),
       }),
@@ -71,13 +71,17 @@ type Step = ReturnType<typeof generateSteps> extends fc.Arbitrary<(infer Item)[]
 class Scenario {
   readonly node = new ModelFollower();
   readonly histories: History[] = [];
-  readonly #http: Door = new Door(undefined, {}, () =>
-    new ClusterStore({ host: "localhost", port: 1 }, {
-      now: () => this.#http.clock.nowMs(),
-      after: (delayMs, run) => this.#http.clock.after(delayMs, run),
-      random: () => 0,
-      connect: () => Promise.resolve(this.node.connect()),
-    }));
+  readonly #http: TestGateway = new TestGateway(
+    undefined,
+    {},
+    () =>
+      new ClusterStore({ host: "localhost", port: 1 }, {
+        now: () => this.#http.clock.nowMs(),
+        after: (delayMs, run) => this.#http.clock.after(delayMs, run),
+        random: () => 0,
+        connect: () => Promise.resolve(this.node.connect()),
+      }),
+  );
 
   async run(steps: readonly Step[]): Promise<void> {
     for (const step of steps) {
@@ -95,7 +99,7 @@ class Scenario {
 
   /** Runs all delayed steps except read responses. */
   async #drain(): Promise<void> {
-    this.#http.clock.pass(TICK_MS);
+    this.#http.clock.advance(TICK_MS);
     do {
       this.node.pending.shift()?.();
       await setImmediate();
@@ -114,7 +118,7 @@ class Scenario {
       case "drain":
         return this.#drain();
       case "tick":
-        return this.#http.clock.pass(TICK_MS);
+        return this.#http.clock.advance(TICK_MS);
       case "cancel":
         return histories[step.choice % histories.length]?.cancel?.();
       case "disconnect":
@@ -129,10 +133,10 @@ class Scenario {
     }
   }
 
-  async #read({ space, keys, states }: History, limit: number): Promise<void> {
+  async #read({ database, keys, states }: History, limit: number): Promise<void> {
     const ranges = keys.map((key) => ({ start: Uint8Array.of(key), end: Uint8Array.of(key, 0), limit }));
     const body = toBinary(SnapshotReadSchema, create(SnapshotReadSchema, { ranges }));
-    const response = await this.#http.respond(`/db/${space}/kv/snapshot_read`, body);
+    const response = await this.#http.respond(`/db/${database}/kv/snapshot_read`, body);
     if (!response.ok) return;
     const output = fromBinary(SnapshotReadOutputSchema, await response.bytes());
     states.push(output.ranges.map(({ values }) => parseVersion(values[0])));
@@ -141,7 +145,7 @@ class Scenario {
   async #watch(history: History): Promise<void> {
     const keys = history.keys.map((key) => ({ key: Uint8Array.of(key) }));
     const body = toBinary(WatchSchema, create(WatchSchema, { keys }));
-    const response = await this.#http.respond(`/db/${history.space}/kv/watch`, body);
+    const response = await this.#http.respond(`/db/${history.database}/kv/watch`, body);
     if (!response.ok || response.body === null) return;
     const reader = response.body.getReader();
     history.cancel = () => {
@@ -166,7 +170,8 @@ async function checkFreshness(steps: readonly Step[]): Promise<void> {
   await scenario.run(steps);
   const { node, histories } = scenario;
   for (const history of histories) {
-    const stateAt = (index: number) => history.keys.map((key) => node.versionAt(index, history.space, key));
+    const stateAt = (index: number) =>
+      history.keys.map((key) => node.versionAt(index, history.database, key));
     const context = JSON.stringify(history);
     let index = history.startIndex;
     for (const state of history.states) {
@@ -188,7 +193,7 @@ const PROPERTIES = {
     [[1, 2]],
     "watch",
   ),
-  "gateway watches of different keys and databases each follow their own": generateSteps(
+  "gateway watches of different keys and databases are independent": generateSteps(
     ["a", "b"],
     KEY_SETS,
     "watch",

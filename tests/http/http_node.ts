@@ -1,30 +1,29 @@
 /**
- * Nodes in the process of the test, with HTTP ports.
+ * In-process nodes with HTTP ports.
  *
  * @module
  */
 import { type ClusterConfig, parseClusterConfig } from "../../src/config/mod.ts";
-import { type ServingOptions, startNode } from "../../src/server/mod.ts";
+import { startNode, type StartNodeOptions } from "../../src/server/mod.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { RecordedLog } from "../node/recorded_log.ts";
 
 const HOST = "127.0.0.1";
 
-/** What a node answers. */
-export interface Answer {
+export interface TextResponse {
   readonly status: number;
   readonly text: string;
 }
 
 export class HttpCluster implements AsyncDisposable {
   readonly config: ClusterConfig;
-  /** The log of all nodes. */
+  /** Shared by all nodes. */
   readonly log = new RecordedLog();
   readonly #directory = Deno.makeTempDirSync({ prefix: "drafty-http-" });
   readonly #running = new Map<number, RunningNode>();
 
-  /** @param settings further lines for the table `[cluster]` */
+  /** @param settings extra TOML, inserted at the end of the `[cluster]` table */
   constructor(nodeCount: number, settings = "") {
     const ports = freePorts(HOST, 3 * nodeCount);
     const nodes = Array.from({ length: nodeCount }, (_, at) => {
@@ -32,19 +31,19 @@ export class HttpCluster implements AsyncDisposable {
       return `[[nodes]]\nid = ${at + 1}\nhost = "${HOST}"\n` +
         `peer_port = ${peer}\nclient_port = ${client}\nhttp_port = ${http}\n`;
     });
-    this.config = parseClusterConfig(`[cluster]\nid = "sight"\n${settings}\n${nodes.join("")}`, "the test");
+    this.config = parseClusterConfig(`[cluster]\nid = "local"\n${settings}\n${nodes.join("")}`, "the test");
   }
 
   get servers(): { readonly host: string; readonly port: number }[] {
     return this.config.nodes.map(({ host, clientPort }) => ({ host, port: clientPort }));
   }
 
-  async start(node: number, options: Partial<ServingOptions> = {}): Promise<void> {
+  async start(node: number, options: Partial<StartNodeOptions> = {}): Promise<void> {
     const running = await startNode({
       config: this.config,
       node,
       dataDirectory: `${this.#directory}/${node}`,
-      isNewCluster: true,
+      newCluster: true,
       log: this.log.write,
       ...options,
     });
@@ -56,8 +55,8 @@ export class HttpCluster implements AsyncDisposable {
     this.#running.delete(node);
   }
 
-  async get(node: number, path: string): Promise<Answer> {
-    const response = await this.fetch(node, path, { headers: { "x-drafty-page": "yes" } });
+  async get(node: number, path: string): Promise<TextResponse> {
+    const response = await this.fetch(node, path, { headers: { "x-drafty-dashboard": "yes" } });
     return { status: response.status, text: await response.text() };
   }
 
@@ -80,7 +79,7 @@ export class HttpNode implements AsyncDisposable {
     this.#cluster = cluster;
   }
 
-  static async start(nodeCount = 1, options: Partial<ServingOptions> = {}): Promise<HttpNode> {
+  static async start(nodeCount = 1, options: Partial<StartNodeOptions> = {}): Promise<HttpNode> {
     const cluster = new HttpCluster(nodeCount);
     await cluster.start(1, options);
     return new HttpNode(cluster);
@@ -94,7 +93,7 @@ export class HttpNode implements AsyncDisposable {
     return this.#cluster.config.nodes[0]?.clientPort ?? 0;
   }
 
-  get(path: string): Promise<Answer> {
+  get(path: string): Promise<TextResponse> {
     return this.#cluster.get(1, path);
   }
 

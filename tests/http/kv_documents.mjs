@@ -1,5 +1,5 @@
-/** Uses a database through RxDB and its storage for Deno KV, as an application does: `kv_documents.mjs URL OTHER_URL`. */
-// It is installed beside the copy of this program that runs, not here.
+/** Exercises RxDB's Deno KV storage: `kv_documents.mjs URL OTHER_URL`. */
+// Imported dynamically: the test installs the package next to a copy of this script.
 const library = "rxdb";
 const { createRxDatabase } = await import(library);
 const { getRxStorageDenoKV } = await import(`${library}/plugins/storage-denokv`);
@@ -32,11 +32,12 @@ await (await first.books.findOne("b1").exec()).patch({ price: 999 });
 await first.books.findOne("b249").remove();
 await first.close();
 
-// Opened anew, it cannot answer from what it remembers.
+// Reopen so that results cannot come from a cache.
 const second = await open(Deno.args[1]);
 const count = await second.books.count().exec();
-const dear = await second.books.find({ selector: { price: { $gt: 246 } }, sort: [{ price: "asc" }] }).exec();
-console.log(JSON.stringify({ inserted, twice, count, dear: dear.map(({ id }) => id) }));
+const expensive = await second.books.find({ selector: { price: { $gt: 246 } }, sort: [{ price: "asc" }] })
+  .exec();
+console.log(JSON.stringify({ inserted, twice, count, expensive: expensive.map(({ id }) => id) }));
 await second.close();
-// Timers of RxDB outlive its databases.
+// RxDB's timers outlive its databases.
 Deno.exit();

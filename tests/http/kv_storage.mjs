@@ -1,6 +1,6 @@
-/** Uses a database through unstorage and its driver for Deno KV, as a web application does: `kv_storage.mjs URL`. */
+/** Exercises unstorage's Deno KV driver: `kv_storage.mjs URL`. */
 const isDeno = typeof Deno !== "undefined";
-// It is installed beside the copy of this program that runs, not here.
+// Imported dynamically: the test installs the package next to a copy of this script.
 const library = "unstorage";
 const { createStorage } = await import(library);
 const { default: driver } = await import(`${library}/drivers/${isDeno ? "deno-kv" : "deno-kv-node"}`);

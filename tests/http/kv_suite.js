@@ -1,15 +1,16 @@
 /**
- * What a program sees of Deno KV, step by step: run by Deno's own client and by npm's under Node, against drafty and against
- * Deno's own database. It prints one line of JSON for each step, and each client must print the same everywhere.
+ * Deno KV conformance suite. Prints one JSON line per step; each client must print the same lines against
+ * drafty as against Deno's own database.
  *
- * Deno: `kv_suite.js PATH`. Node: `KV_MODULE=file:///… kv_suite.js URL`. It is JavaScript because Node 20 runs it as it stands.
+ * Deno: `kv_suite.js PATH`. Node: `KV_MODULE=file:///… kv_suite.js URL`. Plain JavaScript so that Node 20 can
+ * run it.
  */
 const isDeno = typeof Deno !== "undefined";
 const { openKv, KvU64 } = isDeno ? Deno : await import(process.env.KV_MODULE);
 const path = isDeno ? Deno.args[0] : process.argv[2];
 
-/** `KvU64` differs between the clients, and versionstamps between any two runs: what can be compared of a value. */
-function plain(value) {
+/** Normalizes a value for comparison: `KvU64` differs between clients, and versionstamps between runs. */
+function normalize(value) {
   if (value instanceof KvU64) return { u64: `${value.value}` };
   if (typeof value === "bigint") return { bigint: `${value}` };
   if (typeof value === "number") return Object.is(value, -0) ? { number: "-0" } : { number: `${value}` };
@@ -18,34 +19,36 @@ function plain(value) {
   if (value instanceof Error) return { error: value.message };
   if (ArrayBuffer.isView(value)) return { [value.constructor.name]: [...value].map(String) };
   if (value instanceof ArrayBuffer) return { arrayBuffer: [...new Uint8Array(value)] };
-  if (value instanceof Map) return { map: [...value].map(([key, item]) => [plain(key), plain(item)]) };
-  if (value instanceof Set) return { set: [...value].map(plain) };
+  if (value instanceof Map) {
+    return { map: [...value].map(([key, item]) => [normalize(key), normalize(item)]) };
+  }
+  if (value instanceof Set) return { set: [...value].map(normalize) };
   if (value === undefined) return "undefined";
-  if (Array.isArray(value)) return value.map(plain);
+  if (Array.isArray(value)) return value.map(normalize);
   if (typeof value !== "object" || value === null) return value;
   return Object.fromEntries(
     Object.entries(value).map((
       [name, item],
-    ) => [name, name === "versionstamp" ? item !== null : plain(item)]),
+    ) => [name, name === "versionstamp" ? item !== null : normalize(item)]),
   );
 }
 
-/** The sentence alone: what a client puts around it is its own. */
-function sentenceOf(error) {
+/** Strips the client-specific wrapping from an error message. */
+function formatError(error) {
   return `${error?.message ?? error}`
     .replace(/^KV Connect failed to call '.*?' \(status=\d+ [^)]*\): /s, "")
     .replace(/^Unexpected response status: \d+ /, "")
     .replace(/^Key cannot/, "key cannot")
-    // Deno goes on with the two kinds.
+    // Deno appends the two operand types.
     .replace(/^Cannot sum .*/, "Cannot sum");
 }
 
 async function step(name, run) {
   let result;
   try {
-    result = plain(await run());
+    result = normalize(await run());
   } catch (error) {
-    result = { throws: sentenceOf(error) };
+    result = { throws: formatError(error) };
   }
   console.log(JSON.stringify([name, result]));
 }
@@ -82,7 +85,7 @@ const VALUES = {
   noBytes: new Uint8Array(0),
   words: new Uint16Array([1, 65_535]),
   buffer: new Uint8Array([9, 8]).buffer,
-  // Where it was thrown is a part of it, and another each time.
+  // The stack is serialized too, so it must be fixed.
   error: Object.assign(new TypeError("as a value"), { stack: "TypeError: as a value" }),
   u64: new KvU64(2n ** 64n - 1n),
   long: "x".repeat(60_000),
@@ -93,7 +96,7 @@ for (const [name, value] of Object.entries(VALUES)) {
     return [ok, await kv.get(["values", name])];
   });
 }
-await step("a value that cannot be stored", () => kv.set(["values", "function"], () => {}));
+await step("unserializable value", () => kv.set(["values", "function"], () => {}));
 
 const KEY_PARTS = [
   new Uint8Array([]),
@@ -127,11 +130,11 @@ const KEY_PARTS = [
   false,
   true,
 ];
-await step("keys of every kind, in their order", async () => {
+await step("ordering of all key part types", async () => {
   for (const part of KEY_PARTS.toReversed()) await kv.set(["keys", part], 0);
   return (await all(kv.list({ prefix: ["keys"] }))).map(([key]) => key);
 });
-await step("a key in a key", async () => {
+await step("multi-part key", async () => {
   await kv.set(["deep", "a", 1, true], "there");
   return [await kv.get(["deep", "a", 1, true]), await kv.get(["deep", "a", 1]), await kv.get(["deep", "a"])];
 });
@@ -145,23 +148,23 @@ const list = { prefix: ["list"] };
 await step("list: all", () => numbers(list));
 await step("list: a limit", () => numbers(list, { limit: 7 }));
 await step("list: in small batches", () => numbers(list, { batchSize: 3, limit: 20 }));
-await step("list: in great batches", () => numbers(list, { batchSize: 500 }));
-await step("list: the last first", () => numbers(list, { reverse: true, batchSize: 40 }));
-await step("list: from and to", () => numbers({ start: ["list", 10], end: ["list", 20] }));
-await step("list: from and to, the last first", () => {
+await step("list: in large batches", () => numbers(list, { batchSize: 500 }));
+await step("list: reverse", () => numbers(list, { reverse: true, batchSize: 40 }));
+await step("list: start and end", () => numbers({ start: ["list", 10], end: ["list", 20] }));
+await step("list: start and end, reverse", () => {
   return numbers({ start: ["list", 10], end: ["list", 20] }, { reverse: true, limit: 3 });
 });
-await step("list: from, with a prefix", () => numbers({ prefix: ["list"], start: ["list", 245] }));
-await step("list: to, with a prefix", () => numbers({ prefix: ["list"], end: ["list", 5] }));
-await step("list: nothing there", () => numbers({ prefix: ["lis"] }));
+await step("list: prefix and start", () => numbers({ prefix: ["list"], start: ["list", 245] }));
+await step("list: prefix and end", () => numbers({ prefix: ["list"], end: ["list", 5] }));
+await step("list: no matches", () => numbers({ prefix: ["lis"] }));
 await step("list: eventual", () => numbers(list, { consistency: "eventual", limit: 2 }));
-await step("list: on from a cursor", async () => {
+await step("list: resume from a cursor", async () => {
   const first = kv.list(list, { limit: 4 });
   const values = [];
   for await (const { value } of first) values.push(value);
   return [values, await numbers(list, { cursor: first.cursor, limit: 4 })];
 });
-await step("list: on from a cursor, the last first", async () => {
+await step("list: resume from a cursor, reverse", async () => {
   const first = kv.list(list, { limit: 4, reverse: true });
   const values = [];
   for await (const { value } of first) values.push(value);
@@ -170,11 +173,11 @@ await step("list: on from a cursor, the last first", async () => {
 
 // ----------------------------------------------------------------------------------- single changes
 
-await step("get: nothing there", () => kv.get(["nothing"]));
+await step("get: missing key", () => kv.get(["nothing"]));
 await step("get: eventual", () => kv.get(["list", 1], { consistency: "eventual" }));
 await step("getMany", () => kv.getMany([["list", 3], ["nothing"], ["list", 1], ["list", 3]]));
 await step("getMany: none", () => kv.getMany([]));
-await step("set: over another", async () => {
+await step("set: overwrite", async () => {
   const first = await kv.set(["over"], 1);
   const second = await kv.set(["over"], 2);
   return [await kv.get(["over"]), second.versionstamp > first.versionstamp];
@@ -190,21 +193,21 @@ await step("expireIn: later", async () => {
 
 // ------------------------------------------------------------------------------------------ atomics
 
-await step("atomic: nothing in it", async () => {
+await step("atomic: empty", async () => {
   const first = await kv.atomic().commit();
   const second = await kv.atomic().commit();
   return [first, second.versionstamp > first.versionstamp];
 });
-await step("atomic: if there is none", async () => {
+await step("atomic: insert if absent", async () => {
   const insert = () => kv.atomic().check({ key: ["new"], versionstamp: null }).set(["new"], 1).commit();
   return [await insert(), await insert()];
 });
-await step("atomic: if it is as it was", async () => {
+await step("atomic: compare-and-swap", async () => {
   const entry = await kv.get(["new"]);
   const change = () => kv.atomic().check(entry).set(["new"], 2).commit();
   return [await change(), await change(), await kv.get(["new"])];
 });
-await step("atomic: a versionstamp of nobody", () => {
+await step("atomic: unknown versionstamp", () => {
   return kv.atomic().check({ key: ["new"], versionstamp: "00000000000000000000" }).set(["new"], 3).commit();
 });
 await step("atomic: one check of several fails", async () => {
@@ -212,7 +215,7 @@ await step("atomic: one check of several fails", async () => {
     .delete(["new"]).commit();
   return [ok, (await kv.get(["new"])).value];
 });
-await step("atomic: all have one versionstamp", async () => {
+await step("atomic: mutations share a versionstamp", async () => {
   const { versionstamp } = await kv.atomic().set(["one", 1], 1).set(["one", 2], 2).commit();
   const entries = await kv.getMany([["one", 1], ["one", 2]]);
   return entries.map((entry) => entry.versionstamp === versionstamp);
@@ -227,16 +230,16 @@ await step("sum, min, max", async () => {
   await kv.atomic().max(["n"], 12n).min(["m"], 3n).min(["m"], 9n).commit();
   return await kv.getMany([["n"], ["m"]]);
 });
-await step("sum: round the end", async () => {
+await step("sum: wraps around", async () => {
   await kv.atomic().set(["n"], new KvU64(2n ** 64n - 1n)).sum(["n"], 3n).commit();
   return await kv.get(["n"]);
 });
-await step("sum: on a text", async () => {
+await step("sum: on a string", async () => {
   await kv.set(["t"], "text");
   return await kv.atomic().sum(["t"], 1n).commit();
 });
-await step("max: on a text", () => kv.atomic().max(["t"], 1n).commit());
-await step("min: on a text", () => kv.atomic().min(["t"], 1n).commit());
+await step("max: on a string", () => kv.atomic().max(["t"], 1n).commit());
+await step("min: on a string", () => kv.atomic().min(["t"], 1n).commit());
 await step("mutate", async () => {
   await kv.atomic().mutate(
     { type: "set", key: ["mutated", 1], value: "a" },
@@ -264,7 +267,7 @@ if (isDeno) {
     await add(["n"], 1n);
     return await kv.get(["n"]);
   });
-  await step("sum: a BigInt on a text", () => add(["t"], 1n));
+  await step("sum: a BigInt on a string", () => add(["t"], 1n));
   await step("min: a BigInt", () => kv.atomic().mutate({ type: "min", key: ["big"], value: 1n }).commit());
   await step("a versionstamp in the key", async () => {
     const { versionstamp } = await kv.set(["log", kv.commitVersionstamp()], "line");
@@ -290,25 +293,25 @@ await step("a key too long in a check", () => {
   return kv.atomic().check({ key: ["x".repeat(2_047)], versionstamp: null }).commit();
 });
 await step("a key too long to read", () => kv.get(["x".repeat(2_100)]));
-await step("no key", () => kv.set([], 1));
+await step("empty key", () => kv.set([], 1));
 await step("the longest value", async () => {
   await kv.set(["value"], new Uint8Array(65_536));
   return (await kv.get(["value"])).value.length;
 });
 await step("a value too long", () => kv.set(["value"], new Uint8Array(65_537)));
-await step("keys at once: 10", async () => (await kv.getMany(Array(10).fill(["a"]))).length);
-await step("keys at once: 11", () => kv.getMany(Array(11).fill(["a"])));
+await step("getMany: 10 keys", async () => (await kv.getMany(Array(10).fill(["a"]))).length);
+await step("getMany: 11 keys", () => kv.getMany(Array(11).fill(["a"])));
 await step("checks: 100", () => many(100, (a, i) => a.check({ key: ["c", i], versionstamp: null })).commit());
 await step("checks: 101", () => many(101, (a, i) => a.check({ key: ["c", i], versionstamp: null })).commit());
 await step("mutations: 1,000", () => many(1_000, (a, i) => a.set(["m", i], i)).commit());
 await step("deletes of long keys", () => many(1_000, (a, i) => a.delete(["x".repeat(100), i])).commit());
 await step("mutations: 1,001", () => many(1_001, (a, i) => a.set(["m", i], i)).commit());
 await step(
-  "all mutations too long",
+  "total mutation size too large",
   () => many(20, (a, i) => a.set(["long", i], new Uint8Array(60_000))).commit(),
 );
-await step("all keys too long", () => many(50, (a, i) => a.set([i, "x".repeat(2_000)], 1)).commit());
-await step("nothing of what was refused is there", () => all(kv.list({ prefix: ["long"] })));
+await step("total key size too large", () => many(50, (a, i) => a.set([i, "x".repeat(2_000)], 1)).commit());
+await step("rejected writes have no effect", () => all(kv.list({ prefix: ["long"] })));
 
 // ------------------------------------------------------------------------------------------ watches
 
@@ -323,7 +326,7 @@ await step("watch", async () => {
   await reader.cancel();
   return seen;
 });
-// npm's client never tells its reader that a watch was refused.
+// The npm client never surfaces a rejected watch.
 if (isDeno) {
   await step(
     "watch: 11 keys",
@@ -332,5 +335,5 @@ if (isDeno) {
 }
 
 await step("close", () => kv.close());
-// A watch that was refused is tried again for ever: no reason to stay.
+// A rejected watch is retried forever and would keep the process alive.
 (isDeno ? Deno : process).exit(0);

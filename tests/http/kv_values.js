@@ -1,4 +1,4 @@
-/** Prints what `kv_suite.js` left under "values", as npm's client reads it: `kv_values.js URL`. */
+/** Prints the values stored by `kv_suite.js`, using the npm client: `kv_values.js URL`. */
 import { inspect } from "node:util";
 const { openKv } = await import(process.env.KV_MODULE);
 const kv = await openKv(process.argv[2]);

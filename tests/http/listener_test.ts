@@ -1,18 +1,17 @@
 /**
- * The port as it is on the network: who sends half of what he promised, or never reads, is nobody else's trouble, and does
- * not keep a node from its end.
+ * The HTTP listener over real sockets. Misbehaving clients must not affect others or block shutdown.
  *
  * @module
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { AccessPolicy } from "../../src/auth/mod.ts";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
-import { memorySharesOf } from "../../src/node/mod.ts";
-import { Callers } from "../../src/http/authenticator.ts";
-import { HttpListener, Refusal } from "../../src/http/mod.ts";
+import { computeMemoryPools } from "../../src/node/mod.ts";
+import { HttpAuthenticator } from "../../src/http/authenticator.ts";
+import { HttpError, HttpListener } from "../../src/http/mod.ts";
 import { KvConnectGateway, systemClock } from "../../src/http/kv_connect/mod.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
-import { bytesOf, DATABASE_ID, SET_A, WATCH_A } from "./test_server.ts";
+import { DATABASE_ID, fromHex, SET_A, WATCH_A } from "./test_gateway.ts";
 import { MachineStore } from "./machine_store.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/listener.golden" with { type: "text" };
@@ -21,7 +20,7 @@ const golden = goldenFile(import.meta, expected);
 
 const HOST = "127.0.0.1";
 const COUNT = 30;
-const HELLO = { answer: () => new Response("hello"), close: () => {} };
+const HELLO = { handle: () => new Response("hello"), close: () => {} };
 const HEADERS = {
   authorization: "Bearer x",
   "x-denokv-version": "3",
@@ -29,23 +28,23 @@ const HEADERS = {
 };
 
 testOnProcesses(
-  "half-sent bodies, watches that nobody reads, and nonsense do not trouble the others",
+  "partial bodies, unread watches and malformed requests do not affect other clients",
   async () => {
     const store = new MachineStore();
     const gateway = new KvConnectGateway({
-      storeFor: () => store,
+      createStore: () => store,
       databaseId: DATABASE_ID,
-      shares: memorySharesOf(undefined, 0),
+      pools: computeMemoryPools(undefined, 0),
       limits: DEFAULT_LIMITS,
-      callers: new Callers(new AccessPolicy()),
+      authenticator: new HttpAuthenticator(new AccessPolicy()),
       clock: systemClock,
     });
     const listener = new HttpListener(gateway, { hostname: HOST, port: 0 });
     const { port } = listener;
     const connections: Deno.Conn[] = [];
 
-    /** Sends the head of a request, and what there is of its body. */
-    async function begin(call: string, length: number, body: Uint8Array<ArrayBuffer>): Promise<void> {
+    /** Sends the headers and a body that may be shorter than `length`. */
+    async function sendPartial(call: string, length: number, body: Uint8Array<ArrayBuffer>): Promise<void> {
       const connection = await Deno.connect({ hostname: HOST, port });
       connections.push(connection);
       const lines = Object.entries({ ...HEADERS, host: "localhost", "content-length": length });
@@ -56,19 +55,19 @@ testOnProcesses(
 
     async function set(): Promise<number> {
       const url = `http://${HOST}:${port}/kv/atomic_write`;
-      const response = await fetch(url, { method: "POST", headers: HEADERS, body: bytesOf(SET_A) });
+      const response = await fetch(url, { method: "POST", headers: HEADERS, body: fromHex(SET_A) });
       await response.body?.cancel();
       return response.status;
     }
 
     try {
       for (let i = 0; i < COUNT; i++) {
-        await begin("atomic_write", 1_000, bytesOf(SET_A));
-        await begin("watch", bytesOf(WATCH_A).length, bytesOf(WATCH_A));
-        await begin("\0nonsense", 0, bytesOf(SET_A));
+        await sendPartial("atomic_write", 1_000, fromHex(SET_A));
+        await sendPartial("watch", fromHex(WATCH_A).length, fromHex(WATCH_A));
+        await sendPartial("\0nonsense", 0, fromHex(SET_A));
         assertEquals(await set(), 200);
       }
-      // Of what was sent by halves nothing was done, and those who watch the same share what is asked of the store.
+      // No partial write was applied, and identical watches share one store watch.
       assertEquals([store.written.length, store.watchCount], [COUNT, 1]);
     } finally {
       await listener.close(() => {});
@@ -79,15 +78,15 @@ testOnProcesses(
 );
 
 testOnProcesses(
-  "a refusal is answered with its status; any other error with 500, and the log tells it",
+  "an HttpError keeps its status; any other error is logged and returns 500",
   async () => {
-    const said: string[] = [];
-    const errors = [new Refusal("overloaded", "later"), new TypeError("a bug")];
-    const service = { ...HELLO, answer: () => Promise.reject(errors.shift()) };
+    const warnings: string[] = [];
+    const errors = [new HttpError("overloaded", "later"), new TypeError("a bug")];
+    const service = { ...HELLO, handle: () => Promise.reject(errors.shift()) };
     const listener = new HttpListener(service, {
       hostname: HOST,
       port: 0,
-      onTrouble: (_, what) => said.push(what),
+      onWarning: (_, message) => warnings.push(message),
     });
     try {
       for (const status of [503, 500]) {
@@ -95,17 +94,17 @@ testOnProcesses(
         assertEquals(response.status, status);
         golden(`body-${status}`, await response.text());
       }
-      golden("internal-error-log", said);
+      golden("internal-error-log", warnings);
     } finally {
       await listener.close(() => {});
     }
   },
 );
 
-const ONE = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
+const REQUEST = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
 
-/** Connects, sends this much of a request, and resolves when the port has closed the connection. */
-async function closedAfter(port: number, text: string): Promise<void> {
+/** Sends `text` on a new connection and waits until the server closes it. */
+async function sendAndAwaitClose(port: number, text: string): Promise<void> {
   using connection = await Deno.connect({ hostname: HOST, port });
   await connection.write(new TextEncoder().encode(text));
   const buffer = new Uint8Array(1_000);
@@ -116,36 +115,41 @@ async function closedAfter(port: number, text: string): Promise<void> {
   }
 }
 
-testOnProcesses("who never sends a whole request is closed, and who has sent one may be silent", async () => {
-  const said: string[] = [];
-  const listener = new HttpListener(HELLO, {
-    hostname: HOST,
-    port: 0,
-    limits: { ...DEFAULT_LIMITS, frameTimeoutMs: 1_000 },
-    onTrouble: (kind, what) => said.push(`${kind} ${what}`),
-  });
-  try {
-    using client = await Deno.connect({ hostname: HOST, port: listener.port });
-    await client.write(new TextEncoder().encode(ONE));
-    await client.read(new Uint8Array(1_000));
-    await Promise.all(["", "GET / HT", ONE.slice(0, -2)].map((text) => closedAfter(listener.port, text)));
-    assertEquals(said.length, 3);
-    assertMatch(said[0] ?? "", /^idle http-connection-\d/);
-    assertEquals(listener.counts.open, 1);
-    await client.write(new TextEncoder().encode(ONE));
-    assert(await client.read(new Uint8Array(1_000)));
-  } finally {
-    await listener.close(() => {});
-  }
-});
+testOnProcesses(
+  "a connection times out without a complete first request, but may idle after one",
+  async () => {
+    const warnings: string[] = [];
+    const listener = new HttpListener(HELLO, {
+      hostname: HOST,
+      port: 0,
+      limits: { ...DEFAULT_LIMITS, frameTimeoutMs: 1_000 },
+      onWarning: (kind, message) => warnings.push(`${kind} ${message}`),
+    });
+    try {
+      using client = await Deno.connect({ hostname: HOST, port: listener.port });
+      await client.write(new TextEncoder().encode(REQUEST));
+      await client.read(new Uint8Array(1_000));
+      await Promise.all(
+        ["", "GET / HT", REQUEST.slice(0, -2)].map((text) => sendAndAwaitClose(listener.port, text)),
+      );
+      assertEquals(warnings.length, 3);
+      assertMatch(warnings[0] ?? "", /^idle http-connection-\d/);
+      assertEquals(listener.counts.open, 1);
+      await client.write(new TextEncoder().encode(REQUEST));
+      assert(await client.read(new Uint8Array(1_000)));
+    } finally {
+      await listener.close(() => {});
+    }
+  },
+);
 
 testOnProcesses(
-  "a flood of connections does not take the descriptors of the http port's process",
+  "a connection flood does not exhaust the process's file descriptors",
   async () => {
-    // With Deno's own acceptor this ended the process.
+    // With Deno's own accept loop, this crashed the process.
     const program = `
     import { HttpListener } from "${new URL("../../src/http/mod.ts", import.meta.url)}";
-    const hello = { answer: () => new Response("hello"), close: () => {} };
+    const hello = { handle: () => new Response("hello"), close: () => {} };
     console.log(new HttpListener(hello, { hostname: "${HOST}", port: 0 }).port);`;
     const child = new Deno.Command("sh", {
       args: ["-c", 'ulimit -n 160 && exec "$0" run --quiet --allow-all --ext=ts -', Deno.execPath()],

@@ -1,6 +1,5 @@
 /**
- * The key-value store of drafty in this process, for tests of the door alone: what it does is what a cluster does, without
- * a log or an election.
+ * A ConnectStore backed directly by the key-value state machine, for testing the gateway without Raft.
  *
  * @module
  */
@@ -11,10 +10,10 @@ import {
   ByteWriter,
   type Codec,
   type Read,
-  READ_ANSWER,
+  READ_RESULT,
   STORE_COMMANDS,
-  STORE_QUESTIONS,
-  type StoredPair,
+  STORE_QUERIES,
+  type StoredEntry,
 } from "../../packraft/mod.ts";
 import type { ConnectStore } from "../../src/http/kv_connect/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
@@ -22,13 +21,12 @@ import { KeyValueMachine } from "../../src/kv/mod.ts";
 export class MachineStore implements ConnectStore {
   readonly #machine = new KeyValueMachine();
   readonly #listeners = new Set<() => void>();
-  /** What was written and read, as it came. */
   readonly written: Atomic[] = [];
   readonly reads: Read[] = [];
-  /** Thrown by whatever is asked next. */
+  /** Fails the next read or write. */
   failure: Error | undefined;
-  /** Whether a watch waits in vain for its beginning. */
-  isOutOfTouch = false;
+  /** If true, new watches never start. */
+  isOutOfSync = false;
   #index = 0;
 
   close() {}
@@ -39,11 +37,11 @@ export class MachineStore implements ConnectStore {
 
   read(read: Read) {
     this.reads.push(read);
-    return this.#answer(() => {
-      const ranges = read.ranges.map(() => ({ pairs: [] as StoredPair[] }));
-      for (const answer of this.#machine.query(bytesOf(STORE_QUESTIONS.read, read))) {
-        const { range, pairs } = READ_ANSWER.read(new ByteReader(answer));
-        ranges[range]?.pairs.push(...pairs);
+    return this.#respond(() => {
+      const ranges = read.ranges.map(() => ({ entries: [] as StoredEntry[] }));
+      for (const result of this.#machine.query(encode(STORE_QUERIES.read, read))) {
+        const { range, entries } = READ_RESULT.read(new ByteReader(result));
+        ranges[range]?.entries.push(...entries);
       }
       return ranges;
     });
@@ -51,17 +49,17 @@ export class MachineStore implements ConnectStore {
 
   write(atomic: Atomic) {
     this.written.push(atomic);
-    return this.#answer(() => {
+    return this.#respond(() => {
       const index = ++this.#index;
-      const place = { index, timeMs: 1, elapsedMs: index, digest: index };
-      const result = this.#machine.apply(bytesOf(STORE_COMMANDS.atomic, atomic), place);
+      const position = { index, timeMs: 1, elapsedMs: index, digest: index };
+      const result = this.#machine.apply(encode(STORE_COMMANDS.atomic, atomic), position);
       for (const changed of this.#listeners) changed();
       return { version: index, result: ATOMIC_RESULT.read(new ByteReader(result)) };
     });
   }
 
-  async *watch(_space: string, _keys: readonly Uint8Array[], signal: AbortSignal) {
-    if (this.isOutOfTouch) {
+  async *watch(_database: string, _keys: readonly Uint8Array[], signal: AbortSignal) {
+    if (this.isOutOfSync) {
       await new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
     }
     let wake = () => {};
@@ -79,14 +77,14 @@ export class MachineStore implements ConnectStore {
     }
   }
 
-  #answer<Answer>(make: () => Answer): Promise<Answer> {
+  #respond<Result>(compute: () => Result): Promise<Result> {
     const { failure } = this;
     this.failure = undefined;
-    return failure === undefined ? Promise.resolve(make()) : Promise.reject(failure);
+    return failure === undefined ? Promise.resolve(compute()) : Promise.reject(failure);
   }
 }
 
-function bytesOf<Value>(
+function encode<Value>(
   { number, schema }: { readonly number: number; readonly schema: Codec<Value> },
   value: Value,
 ): Uint8Array {

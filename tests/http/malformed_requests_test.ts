@@ -2,7 +2,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { MAX_TOKEN_BYTES } from "../../packraft/mod.ts";
 import { testOnLoopback } from "../node/loopback.ts";
-import { Door } from "./test_server.ts";
+import { TestGateway } from "./test_gateway.ts";
 import { HttpCluster } from "./http_node.ts";
 
 testOnLoopback("no route fails on a malformed token or Host header", async () => {
@@ -12,9 +12,9 @@ testOnLoopback("no route fails on a malformed token or Host header", async () =>
   const routes = [
     "GET /status",
     "GET /metrics",
-    "GET /page/picture",
-    "GET /page/keys",
-    "POST /page/transfer",
+    "GET /dashboard/overview",
+    "GET /dashboard/keys",
+    "POST /dashboard/transfer",
     "POST /",
   ];
   const malformed = [["localhost", "é"], ["localhost", "a".repeat(MAX_TOKEN_BYTES + 1)], [
@@ -26,7 +26,7 @@ testOnLoopback("no route fails on a malformed token or Host header", async () =>
       // fetch() does not send such headers.
       using connection = await Deno.connect({ hostname: "127.0.0.1", port });
       const head =
-        `${route} HTTP/1.1\r\nhost: ${host}\r\nauthorization: Bearer ${token}\r\nx-drafty-page: yes\r\n\r\n`;
+        `${route} HTTP/1.1\r\nhost: ${host}\r\nauthorization: Bearer ${token}\r\nx-drafty-dashboard: yes\r\n\r\n`;
       await connection.write(new TextEncoder().encode(head));
       const response = new Uint8Array("HTTP/1.1 200".length);
       await connection.read(response);
@@ -37,7 +37,7 @@ testOnLoopback("no route fails on a malformed token or Host header", async () =>
 
 Deno.test("KV Connect rejects protocol versions that are not integers", async () => {
   for (const version of [{ toString: 1 }, null, "3", [3]]) {
-    const response = await new Door().respond("/", JSON.stringify({ supportedVersions: [version] }));
+    const response = await new TestGateway().respond("/", JSON.stringify({ supportedVersions: [version] }));
     assertEquals(response.headers.get("drafty-error-code"), "badRequest");
   }
 });

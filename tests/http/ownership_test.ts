@@ -1,21 +1,21 @@
 /** A real node logs the authenticated identity of each write, whichever port it arrives at. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { RpcClient, UnauthenticatedError } from "../../src/client/mod.ts";
-import { databaseIdOf } from "../../src/http/kv_connect/mod.ts";
+import { deriveDatabaseId } from "../../src/http/kv_connect/mod.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
-import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { run } from "../cli/capture.ts";
-import { bytesOf, SET_A } from "./test_server.ts";
+import { fromHex, SET_A } from "./test_gateway.ts";
 import { HttpCluster } from "./http_node.ts";
 import { type Token, writeTokens } from "./token_files.ts";
 import { clientId } from "../kv/commands.ts";
-import { commandOf, resultIn } from "../kv/store_commands.ts";
+import { decodeResult, encodeStoreCommand } from "../kv/store_commands.ts";
 
 const ADMIN: Token = { name: "operator", role: "admin", token: "drafty_operator" };
 const SHOP: Token = { name: "shop", role: "write", token: "drafty_shop" };
 const ROTATED: Token = { ...SHOP, token: "drafty_rotated" };
 /** Has the display name of the built-in admin identity, which must not matter. */
-const GUEST: Token = { name: "anybody", role: "write", token: "drafty_guest" };
+const GUEST: Token = { name: "anonymous", role: "write", token: "drafty_guest" };
 
 testOnProcesses(
   "leases and request ids belong to the token's name across a restart and a rotation",
@@ -26,42 +26,42 @@ testOnProcesses(
     await writeTokens(tokensFile, [ADMIN, SHOP, GUEST]);
     await using cluster = new HttpCluster(1, `[access]\ntokens = "${tokensFile}"`);
     await cluster.start(1, { dataDirectory });
-    const options = { servers: cluster.servers, timeoutMs: PATIENCE_MS };
+    const options = { servers: cluster.servers, timeoutMs: WAIT_TIMEOUT_MS };
     const grant = async ({ token }: Token) => {
       using client = new RpcClient({ ...options, token, clientId: clientId(1) });
-      return (await client.submit(commandOf("grantLease", { ttlMs: 3_600_000 }))).index;
+      return (await client.submit(encodeStoreCommand("grantLease", { ttlMs: 3_600_000 }))).index;
     };
     const lease = await grant(SHOP);
-    const send = async ({ token }: Token, name: "renewLease" | "endLease") => {
+    const send = async ({ token }: Token, name: "renewLease" | "revokeLease") => {
       using client = new RpcClient({ ...options, token });
-      return resultIn((await client.submit(commandOf(name, { lease }))).result).refusal;
+      return decodeResult((await client.submit(encodeStoreCommand(name, { lease }))).result).rejection;
     };
     assertEquals(await grant(GUEST) === lease, false);
 
     await cluster.stop(1);
-    await cluster.start(1, { dataDirectory, isNewCluster: false });
-    assertEquals(await send(GUEST, "endLease"), "notLeaseOwner");
+    await cluster.start(1, { dataDirectory, newCluster: false });
+    assertEquals(await send(GUEST, "revokeLease"), "notLeaseOwner");
 
     using connected = new RpcClient({ ...options, token: SHOP.token });
     await connected.ping();
     await writeTokens(tokensFile, [ADMIN, ROTATED, GUEST]);
     await eventually(
       "the new token to be accepted",
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
       () => grant(ROTATED).then(() => true, () => false),
     );
     await assertRejects(() => connected.get("key"), UnauthenticatedError);
     assertEquals(await grant(ROTATED), lease);
     assertEquals(await send(ROTATED, "renewLease"), "none");
-    assertEquals(await send(ADMIN, "endLease"), "none");
+    assertEquals(await send(ADMIN, "revokeLease"), "none");
 
     for (const { token } of [GUEST, ROTATED]) {
       const headers = {
         authorization: `Bearer ${token}`,
         "x-denokv-version": "3",
-        "x-denokv-database-id": await databaseIdOf(cluster.config.clusterId),
+        "x-denokv-database-id": await deriveDatabaseId(cluster.config.clusterId),
       };
-      await (await cluster.fetch(1, "/kv/atomic_write", { method: "POST", headers, body: bytesOf(SET_A) }))
+      await (await cluster.fetch(1, "/kv/atomic_write", { method: "POST", headers, body: fromHex(SET_A) }))
         .bytes();
     }
     await cluster.stop(1);

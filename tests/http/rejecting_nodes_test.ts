@@ -9,11 +9,11 @@ import {
 } from "@std/assert";
 import { statusTable } from "../../src/cli/commands/cluster/status_command.ts";
 import { connect, RpcClient, UnreachableError } from "../../src/client/mod.ts";
-import { ClusterPoller, clusterReports } from "../../src/diagnostics/explain/cluster_reports.ts";
+import { ClusterPoller, fetchClusterReports } from "../../src/diagnostics/explain/cluster_reports.ts";
 import { explainCluster } from "../../src/diagnostics/explain/explanation.ts";
-import { clusterStatuses, statusesOf } from "../../src/diagnostics/explain/node_status.ts";
-import { pictureOf } from "../../src/diagnostics/overview/overview_builder.ts";
-import { PatientTime, SocketTime } from "../client/fake_time.ts";
+import { fetchClusterStatuses, toNodeStatuses } from "../../src/diagnostics/explain/node_status.ts";
+import { buildOverview } from "../../src/diagnostics/overview/overview_builder.ts";
+import { IdleAdvancingTime, SocketTime } from "../client/fake_time.ts";
 import { testOnLoopback } from "../node/loopback.ts";
 import { REJECTION_LABELS } from "../../src/diagnostics/explain/unreachable_reason.ts";
 import { HttpCluster } from "./http_node.ts";
@@ -33,7 +33,7 @@ for (const limit of ["clientConnections", "connectionsPerAddress"]) {
     const watch = store.watch({ keys: ["watched"] }, { after: version })[Symbol.asyncIterator]();
     await watch.next();
 
-    const platform = new PatientTime();
+    const platform = new IdleAdvancingTime();
     const options = { platform, timeoutMs: 300 };
     using client = new RpcClient({ servers, ...options });
     for (const value of ["small", "x".repeat(500_000)]) {
@@ -41,7 +41,7 @@ for (const limit of ["clientConnections", "connectionsPerAddress"]) {
       assertEquals([error.reason, error.mayHaveTakenEffect], ["tooManyConnections", false]);
     }
     const [status] = await platform.during(
-      clusterStatuses(servers.map((address) => ({ node: 1, address })), options),
+      fetchClusterStatuses(servers.map((address) => ({ node: 1, address })), options),
     );
     assertEquals([status?.reachable, status?.rejection], [true, "tooManyConnections"]);
     assert(!await store.get("key"));
@@ -68,27 +68,27 @@ testOnLoopback("a leader or follower that rejects the token is not shown as down
   for (const accepting of [1, 2]) {
     const options = { token: `only-${accepting}`, timeoutMs: TIMEOUT_MS, platform: new SocketTime() };
     const expected = targets.map(({ node }) => node === accepting ? null : "unauthenticated");
-    const reports = await clusterReports(targets, options);
-    const reportedDown = /not answer at|is gone|have to reach/;
+    const reports = await fetchClusterReports(targets, options);
+    const reportedDown = /unreachable at|is down|quorum requires [^.]* reachable/;
     assertNotMatch(explainCluster(reports).join(" "), reportedDown);
     // Fails if rewording makes the assertion above vacuous.
-    const unreachable = reports.unreachable.map((node) => ({ ...node, silence: "refused" as const }));
+    const unreachable = reports.unreachable.map((node) => ({ ...node, cause: "refused" as const }));
     assertMatch(explainCluster({ ...reports, unreachable }).join(" "), reportedDown);
 
-    const statuses = statusesOf(reports);
+    const statuses = toNodeStatuses(reports);
     assertEquals(statuses.map(({ rejection }) => rejection), expected);
     assert(statuses.every(({ reachable }) => reachable));
     assertStringIncludes(
-      statusTable(statuses, { columns: 200, isColourful: false }),
+      statusTable(statuses, { columns: 200, useColour: false }),
       REJECTION_LABELS.unauthenticated,
     );
 
     using poller = new ClusterPoller(targets, { ...options, live: true });
     const polled = await poller.poll();
-    const dashboard = pictureOf(polled, { atMs: 0, wallMs: 0 });
+    const dashboard = buildOverview(polled, { atMs: 0, wallMs: 0 });
     assertEquals(dashboard.nodes.map(({ rejection }) => rejection), expected);
     // A busy machine can cause an election at any time.
     const leader = polled.reports[0]?.leader;
-    assertEquals([dashboard.leader, dashboard.verdict.mood], [leader, leader === 0 ? "down" : "uneasy"]);
+    assertEquals([dashboard.leader, dashboard.health.status], [leader, leader === 0 ? "down" : "degraded"]);
   }
 });

@@ -1,19 +1,19 @@
 /**
- * Files of tokens for nodes in tests.
+ * Token files for test nodes.
  *
  * @module
  */
-import { tokenText } from "../../src/auth/mod.ts";
+import { formatTokenTable } from "../../src/auth/mod.ts";
 
 export interface Token {
   readonly name: string;
   readonly role: "read" | "write" | "admin";
   readonly token: string;
-  /** What its keys begin with. Without it the token is for everything. */
+  /** Key prefix. If omitted, the token is unscoped. */
   readonly prefix?: string | readonly string[];
 }
 
-/** Writes a file with these tokens, in the place of what was there. */
+/** Atomically replaces the token file. */
 export async function writeTokens(path: string, tokens: readonly Token[]): Promise<void> {
   const encoder = new TextEncoder();
   const texts = await Promise.all(tokens.map(async ({ token, prefix, ...grant }) => {
@@ -23,7 +23,7 @@ export async function writeTokens(path: string, tokens: readonly Token[]): Promi
       : prefix === undefined
       ? undefined
       : { prefix };
-    return tokenText({ ...grant, tokenHash, scope });
+    return formatTokenTable({ ...grant, tokenHash, scope });
   }));
   await Deno.writeTextFile(`${path}.new`, texts.join("\n"), { mode: 0o600 });
   await Deno.rename(`${path}.new`, path);

@@ -1,6 +1,5 @@
 /**
- * A cluster of real nodes that wants to know who asks: the same tokens do at the port for clients and at that for HTTP, on
- * every node, and no longer than they are in the file.
+ * Token authentication and revocation on the client and HTTP ports of a real cluster.
  *
  * @module
  */
@@ -16,23 +15,23 @@ import {
 } from "../../src/client/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import { startNode } from "../../src/server/mod.ts";
-import { databaseIdOf } from "../../src/http/kv_connect/mod.ts";
+import { deriveDatabaseId } from "../../src/http/kv_connect/mod.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
-import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
-import { resultIn } from "../kv/store_commands.ts";
-import { bytesOf, SET_A, WATCH_A } from "./test_server.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { decodeResult } from "../kv/store_commands.ts";
+import { fromHex, SET_A, WATCH_A } from "./test_gateway.ts";
 import { type Token, writeTokens } from "./token_files.ts";
 import { RecordedLog } from "../node/recorded_log.ts";
 
 const HOST = "127.0.0.1";
-const LIMIT_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 const ADMIN: Token = { name: "operator", role: "admin", token: "drafty_token-of-the-operator" };
 const WRITER: Token = { name: "shop", role: "write", token: "drafty_token-of-the-shop" };
 const READER: Token = { name: "report", role: "read", token: "drafty_token-of-the-report" };
-const PART: Token = { name: "part", role: "write", token: "drafty_token-of-a-part", prefix: "part/" };
+const SCOPED: Token = { name: "part", role: "write", token: "drafty_token-of-a-part", prefix: "part/" };
 
 class TokenCluster implements AsyncDisposable {
   readonly log = new RecordedLog();
@@ -45,7 +44,7 @@ class TokenCluster implements AsyncDisposable {
   }
 
   async start(...tokens: Token[]): Promise<void> {
-    await this.allow(...tokens);
+    await this.setTokens(...tokens);
     const nodes = [0, 1, 2].map((at) => {
       const [peer, client, http] = this.#ports.slice(3 * at);
       return `[[nodes]]\nid = ${at + 1}\nhost = "${HOST}"\n` +
@@ -58,26 +57,25 @@ class TokenCluster implements AsyncDisposable {
     const log = this.log.write;
     for (const node of [1, 2, 3]) {
       const dataDirectory = `${this.#folder}/${node}`;
-      this.#nodes.push(await startNode({ config, node, dataDirectory, isNewCluster: true, log }));
+      this.#nodes.push(await startNode({ config, node, dataDirectory, newCluster: true, log }));
     }
   }
 
-  /** Writes the file with these tokens. */
-  async allow(...tokens: Token[]): Promise<void> {
+  async setTokens(...tokens: Token[]): Promise<void> {
     await writeTokens(`${this.#folder}/tokens.toml`, tokens);
   }
 
   client(token?: string): RpcClient {
-    return new RpcClient({ servers: this.servers, timeoutMs: LIMIT_MS, ...(token ? { token } : {}) });
+    return new RpcClient({ servers: this.servers, timeoutMs: TIMEOUT_MS, ...(token ? { token } : {}) });
   }
 
-  /** Sends a call of KV Connect to a node. */
+  /** Sends a KV Connect request to a node. */
   async call(node: number, call: string, body: Uint8Array<ArrayBuffer>, token: string): Promise<Response> {
     const url = `http://${HOST}:${this.#ports[3 * node - 1]}/kv/${call}`;
     const headers = {
       authorization: `Bearer ${token}`,
       "x-denokv-version": "3",
-      "x-denokv-database-id": await databaseIdOf("tokens"),
+      "x-denokv-database-id": await deriveDatabaseId("tokens"),
     };
     return await fetch(url, { method: "POST", headers, body });
   }
@@ -89,55 +87,60 @@ class TokenCluster implements AsyncDisposable {
 }
 
 testOnProcesses(
-  "a token opens what it is for, at each port of each node, and without one nothing opens",
+  "every port of every node requires a token and enforces its role and scope",
   async () => {
     await using cluster = new TokenCluster();
-    await cluster.start(ADMIN, WRITER, READER, PART);
+    await cluster.start(ADMIN, WRITER, READER, SCOPED);
     using admin = cluster.client(ADMIN.token);
     using writer = cluster.client(WRITER.token);
     using reader = cluster.client(READER.token);
-    using part = cluster.client(PART.token);
-    for (const stranger of [cluster.client(), cluster.client("drafty_unknown")]) {
-      using client = stranger;
+    using scoped = cluster.client(SCOPED.token);
+    for (const anonymous of [cluster.client(), cluster.client("drafty_unknown")]) {
+      using client = anonymous;
       await assertRejects(() => client.ping(), UnauthenticatedError);
       await assertRejects(() => client.put("a", "b"), UnauthenticatedError);
     }
     await writer.put("part/a", "1");
     assertEquals(new TextDecoder().decode(await reader.get("part/a")), "1");
-    await part.put("part/a", "2");
-    for (const refused of [() => reader.put("a", "b"), () => part.put("a", "b"), () => writer.snapshot()]) {
-      await assertRejects(refused, ForbiddenError);
+    await scoped.put("part/a", "2");
+    for (
+      const rejected of [() => reader.put("a", "b"), () => scoped.put("a", "b"), () => writer.snapshot()]
+    ) {
+      await assertRejects(rejected, ForbiddenError);
     }
     await admin.snapshot();
 
-    // The number of a lease can be guessed, and what goes with it would be gone.
-    const options = { servers: cluster.servers, timeoutMs: LIMIT_MS };
+    // Lease ids are guessable, and revoking a lease deletes its keys.
+    const options = { servers: cluster.servers, timeoutMs: TIMEOUT_MS };
     await using shop = await connect({ ...options, token: WRITER.token });
-    await using partly = await connect({ ...options, token: PART.token });
-    await using lease = await shop.lease({ ttlMs: LIMIT_MS });
+    await using scopedStore = await connect({ ...options, token: SCOPED.token });
+    await using lease = await shop.lease({ ttlMs: TIMEOUT_MS });
     await shop.put("guarded", "v", { lease });
-    await using own = await partly.lease({ ttlMs: LIMIT_MS });
-    await partly.put("part/own", "v", { lease: own });
+    await using own = await scopedStore.lease({ ttlMs: TIMEOUT_MS });
+    await scopedStore.put("part/own", "v", { lease: own });
     await own.revoke();
     assertEquals(await shop.get("part/own"), undefined);
-    await assertRejects(() => partly.put("part/b", "v", { lease }), RejectedError);
-    const ending = new ByteWriter();
-    ending.raw(Uint8Array.of(0, STORE_COMMANDS.endLease.number));
-    STORE_COMMANDS.endLease.schema.write(ending, { lease: lease.id });
-    assertEquals(resultIn((await part.submit(ending.finish())).result).refusal, "notLeaseOwner");
+    await assertRejects(() => scopedStore.put("part/b", "v", { lease }), RejectedError);
+    const revokeCommand = new ByteWriter();
+    revokeCommand.raw(Uint8Array.of(0, STORE_COMMANDS.revokeLease.number));
+    STORE_COMMANDS.revokeLease.schema.write(revokeCommand, { lease: lease.id });
+    assertEquals(
+      decodeResult((await scoped.submit(revokeCommand.finish())).result).rejection,
+      "notLeaseOwner",
+    );
     assertEquals((await shop.get("guarded"))?.text, "v");
-    await (await partly.lock("part/lock")).release();
-    await assertRejects(() => partly.lock("lock"), ForbiddenError);
+    await (await scopedStore.lock("part/lock")).release();
+    await assertRejects(() => scopedStore.lock("lock"), ForbiddenError);
 
-    // A node that does not lead hands a write on, and shows the same token there.
+    // A follower forwards writes to the leader with the client's token.
     for (const node of [1, 2, 3]) {
-      const status = async ({ token }: Token, call = "atomic_write", body = bytesOf(SET_A)) => {
+      const status = async ({ token }: Token, call = "atomic_write", body = fromHex(SET_A)) => {
         const response = await cluster.call(node, call, body, token);
         await response.body?.cancel();
         return response.status;
       };
-      assertEquals([await status(WRITER), await status(READER), await status(PART)], [200, 403, 403]);
-      assertEquals(await status(PART, "watch", bytesOf(WATCH_A)), 403);
+      assertEquals([await status(WRITER), await status(READER), await status(SCOPED)], [200, 403, 403]);
+      assertEquals(await status(SCOPED, "watch", fromHex(WATCH_A)), 403);
       assertEquals(await status({ ...WRITER, token: "drafty_unknown" }), 401);
       assertEquals([await status(READER, "snapshot_read", new Uint8Array()), await status(ADMIN)], [
         200,
@@ -155,48 +158,52 @@ testOnProcesses(
   },
 );
 
-testOnProcesses("a token that is taken back ends what was begun with it", async () => {
+testOnProcesses("revoking a token closes its watches", async () => {
   await using cluster = new TokenCluster();
   await cluster.start(WRITER, READER);
   using writer = cluster.client(WRITER.token);
   await writer.put("a", "b");
-  await using store = await connect({ servers: cluster.servers, token: READER.token, timeoutMs: LIMIT_MS });
+  await using store = await connect({ servers: cluster.servers, token: READER.token, timeoutMs: TIMEOUT_MS });
   const next = store.watch({ keys: ["a"] })[Symbol.asyncIterator]().next();
-  next.catch(() => {}); // it fails while the test waits for something else
-  const frames = await cluster.call(1, "watch", bytesOf(WATCH_A), READER.token);
-  await cluster.allow(WRITER);
+  next.catch(() => {}); // may reject before it is awaited
+  const frames = await cluster.call(1, "watch", fromHex(WATCH_A), READER.token);
+  await cluster.setTokens(WRITER);
   await assertRejects(() => next, UnauthenticatedError);
-  for await (const _frame of frames.body ?? []); // to its end
+  for await (const _frame of frames.body ?? []); // the stream must end
   const after = await cluster.call(1, "snapshot_read", new Uint8Array(), READER.token);
   await after.body?.cancel();
   assertEquals(after.status, 401);
   await writer.put("a", "c");
 
-  // What others could read, or nobody can understand, takes nothing away.
+  // An invalid token file leaves the current tokens in effect.
   const count = cluster.log.count({ event: "tokens_reload_failed" });
-  await cluster.allow({ ...WRITER, name: "" });
+  await cluster.setTokens({ ...WRITER, name: "" });
   await eventually(
-    "the node to keep its tokens",
-    PATIENCE_MS,
+    "the token reload to fail",
+    WAIT_TIMEOUT_MS,
     () => cluster.log.count({ event: "tokens_reload_failed" }) > count,
   );
   await writer.put("a", "d");
   for (const { token } of [WRITER, READER]) {
     assertEquals(cluster.log.lines().join("\n").includes(token), false);
   }
-  assertStringIncludes(cluster.log.lines({ trouble: "client access" }).join("\n"), "report");
+  assertStringIncludes(cluster.log.lines({ warning: "client access" }).join("\n"), "report");
 });
 
 testOnProcesses(
-  "a token with a prefix can get a key in the way of npm's client, and learns of no other",
+  "a prefix-scoped token can use the npm client's open-ended get without seeing other keys",
   async () => {
     await using cluster = new TokenCluster();
     const users: Token = { name: "users", role: "read", token: "drafty_token-of-users", prefix: ["a"] };
     await cluster.start(ADMIN, users);
-    await using store = await connect({ servers: cluster.servers, timeoutMs: LIMIT_MS, token: ADMIN.token });
+    await using store = await connect({
+      servers: cluster.servers,
+      timeoutMs: TIMEOUT_MS,
+      token: ADMIN.token,
+    });
     await store.database("default").put(["a", "b"], "mine");
     await store.database("default").put(["z"], "secret");
-    /** The first pair from a key on, to the end of the database. */
+    /** Reads the first entry between a key and the end of the database. */
     const first = async (keyHex: string) => {
       const length = (more: number) => (keyHex.length / 2 + more).toString(16).padStart(2, "0");
       const body = Uint8Array.fromHex(`0a${length(7)}0a${length(0)}${keyHex}1201ff1801`);
@@ -205,7 +212,7 @@ testOnProcesses(
     };
     assertEquals(await first("026100026200"), [200, "mine"]);
     assertEquals(await first("026100026300"), [200, undefined]);
-    assertEquals(await first("02610002620000"), [403, undefined], "a list that goes on");
+    assertEquals(await first("02610002620000"), [403, undefined], "a list cursor");
     assertEquals(await first("026200"), [403, undefined]);
   },
 );

@@ -1,9 +1,17 @@
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
-import { ByteReader, MAX_ADVANCED_VERSION, NEWS } from "../../packraft/mod.ts";
+import { ByteReader, MAX_ADVANCED_VERSION, WATCH_EVENTS } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
-import { answersIn, atomic, commandOf, mutation, questionOf, range, resultIn } from "./store_commands.ts";
+import {
+  atomic,
+  decodeReadResults,
+  decodeResult,
+  encodeStoreCommand,
+  encodeStoreQuery,
+  mutation,
+  range,
+} from "./store_commands.ts";
 
-const advance = (version: number) => commandOf("advanceVersion", { version });
+const advance = (version: number) => encodeStoreCommand("advanceVersion", { version });
 const set = (key: string) => atomic([mutation("set", key)]);
 const PUT_Z = Uint8Array.of(1, 0x7a, 0);
 
@@ -18,15 +26,15 @@ function createMachine(...commands: Uint8Array[]): KeyValueMachine {
 }
 
 function readVersions(machine: KeyValueMachine): number[] {
-  return answersIn(machine.query(questionOf("read", { space: "", ranges: [range()] })))
-    .flatMap(({ pairs }) => pairs.map(({ version }) => version));
+  return decodeReadResults(machine.query(encodeStoreQuery("read", { database: "", ranges: [range()] })))
+    .flatMap(({ entries }) => entries.map(({ version }) => version));
 }
 
 function firstEvent(machine: KeyValueMachine, afterVersion: number) {
-  const watch = questionOf("watch", { space: "", keys: [], ranges: [], afterVersion });
+  const watch = encodeStoreQuery("watch", { database: "", keys: [], ranges: [], afterVersion });
   const event = machine.subscribe(watch, () => {}).next();
   assert(event !== undefined);
-  return NEWS.read(new ByteReader(event));
+  return WATCH_EVENTS.read(new ByteReader(event));
 }
 
 Deno.test("advanceVersion is idempotent and never lowers the version", () => {
@@ -37,7 +45,10 @@ Deno.test("advanceVersion is idempotent and never lowers the version", () => {
 Deno.test("advanceVersion is bounded, and versions stay exact beyond the bound", () => {
   const machine = createMachine(advance(MAX_ADVANCED_VERSION));
   const tooFar = advance(MAX_ADVANCED_VERSION + 10);
-  assertEquals([machine.levelOf(tooFar), resultIn(apply(machine, 2, tooFar)).status], [Infinity, "refused"]);
+  assertEquals([machine.requiredLevel(tooFar), decodeResult(apply(machine, 2, tooFar)).status], [
+    Infinity,
+    "rejected",
+  ]);
   apply(machine, 3, set("a"));
   assertEquals(readVersions(machine), [MAX_ADVANCED_VERSION + 2]);
   assertEquals(firstEvent(machine, MAX_ADVANCED_VERSION).version, MAX_ADVANCED_VERSION + 2);
@@ -46,15 +57,21 @@ Deno.test("advanceVersion is bounded, and versions stay exact beyond the bound",
 Deno.test("snapshots and the digest include the version offset", () => {
   const [machine, restored] = [createMachine(advance(2 ** 32 + 1)), createMachine()];
   assertNotEquals(restored.digest, machine.digest);
-  restored.restore([...machine.capture()], 1);
+  restored.restore([...machine.snapshot()], 1);
   assertEquals(restored.digest, machine.digest);
   apply(restored, 2, set("a"));
   assertEquals(readVersions(restored), [2 ** 32 + 2]);
-  assertEquals(firstEvent(restored, 50).goneUpTo, 2 ** 32 + 1);
+  assertEquals(firstEvent(restored, 50).compactedVersion, 2 ** 32 + 1);
 });
 
 Deno.test("a watch resumes across skipped versions, but not from one of them", () => {
   const machine = createMachine(set("a"), advance(100), set("b"));
-  assertEquals([1, 2, 3, 99, 100].map((after) => firstEvent(machine, after).goneUpTo), [0, 0, 100, 100, 0]);
+  assertEquals([1, 2, 3, 99, 100].map((after) => firstEvent(machine, after).compactedVersion), [
+    0,
+    0,
+    100,
+    100,
+    0,
+  ]);
   assertEquals(firstEvent(machine, 1).version, 101);
 });

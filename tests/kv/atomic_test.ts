@@ -1,41 +1,49 @@
-/** Atomics, ranges, spaces, expiry and leases: the store beside a sorted array. */
+/** Transactions, ranges, databases, expiry and leases, checked against a sorted-array model. */
 import { assert, assertEquals } from "@std/assert";
 import fc from "../../tools/fast_check.ts";
 import {
   type Atomic,
-  MAX_DELETED_PAIRS,
+  formatVersionstamp,
+  MAX_DELETED_KEYS,
   MAX_KEY_BYTES,
   MAX_RANGES,
   type Range,
-  versionstampOf,
 } from "../../packraft/mod.ts";
 import { PAUSE } from "../../src/state_machine/mod.ts";
 import { encodeU64, encodeV8Number } from "../../src/encodings/mod.ts";
-import { KeyValueMachine, textOfCommand } from "../../src/kv/mod.ts";
-import { digestOf, type EntryPlace } from "../../src/state_machine/mod.ts";
+import { formatStoreCommand, KeyValueMachine } from "../../src/kv/mod.ts";
+import { type EntryContext, hashBytes } from "../../src/state_machine/mod.ts";
 import { bytes } from "./commands.ts";
-import { answersIn, atomic, commandOf, mutation, questionOf, range, resultIn } from "./store_commands.ts";
-import { outcomeOf } from "../../src/sim/checkers/store_checker.ts";
-import { type Outcome, rangeOf, StoreModel, toldOf } from "../../src/sim/checkers/store_model.ts";
+import {
+  atomic,
+  decodeReadResults,
+  decodeResult,
+  encodeStoreCommand,
+  encodeStoreQuery,
+  mutation,
+  range,
+} from "./store_commands.ts";
+import { decodeOutcome } from "../../src/sim/checkers/store_checker.ts";
+import { type Outcome, readRange, serializeEntry, StoreModel } from "../../src/sim/checkers/store_model.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import goldenText from "./testdata/atomic.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, goldenText);
 
-const SPACES = ["", "a", "b"];
+const DATABASES = ["", "a", "b"];
 
-/** Applies a command as the log would: what is due comes first. */
-function apply(machine: KeyValueMachine, command: Uint8Array, place: EntryPlace): Uint8Array {
-  const { due } = machine;
-  if (due !== undefined && (due.timeMs <= place.timeMs || due.elapsedMs <= place.elapsedMs)) {
-    machine.passTime(place);
+/** Applies a command as the replicated state does: due expirations run first. */
+function apply(machine: KeyValueMachine, command: Uint8Array, context: EntryContext): Uint8Array {
+  const { nextDeadline: due } = machine;
+  if (due !== undefined && (due.timeMs <= context.timeMs || due.elapsedMs <= context.elapsedMs)) {
+    machine.advanceTime(context);
   }
-  return machine.apply(command, { ...place, digest: digestOf(command) });
+  return machine.apply(command, { ...context, digest: hashBytes(command) });
 }
 
 const KEY = fc.constantFrom("a", "ab", "b", "b\u0000", "c", "long".repeat(50));
 const BOUND = fc.oneof(KEY, fc.constant(""));
-const END = fc.oneof(
+const EXPIRY = fc.oneof(
   { weight: 4, arbitrary: fc.constant({}) },
   { weight: 1, arbitrary: fc.record({ expiresAtMs: fc.integer({ min: 1, max: 300 }) }) },
   { weight: 1, arbitrary: fc.record({ ttlMs: fc.integer({ min: 1, max: 60 }) }) },
@@ -46,33 +54,33 @@ const MUTATION = fc.oneof(
     fc.constantFrom("set" as const, "setVersionstamped" as const),
     KEY,
     fc.string({ maxLength: 3 }),
-    END,
+    EXPIRY,
   )
-    .map(([kind, key, value, end]) => mutation(kind, key, value, end)),
+    .map(([kind, key, value, expiry]) => mutation(kind, key, value, expiry)),
   fc.tuple(
     fc.constantFrom("set" as const, "sum" as const, "min" as const, "max" as const),
     KEY,
     fc.nat(9),
-    END,
+    EXPIRY,
   )
-    .map(([kind, key, value, end]) =>
-      mutation(kind, key, encodeU64(BigInt(value)), { encoding: "u64", ...end })
+    .map(([kind, key, value, expiry]) =>
+      mutation(kind, key, encodeU64(BigInt(value)), { encoding: "u64", ...expiry })
     ),
   KEY.map((key) => mutation("delete", key)),
   fc.tuple(BOUND, BOUND).map(([key, before]) => mutation("deleteRange", key, "", { before: bytes(before) })),
 );
-/** Most reads are of one key, and have a way of their own. */
+/** Includes single-key ranges, which have their own fast path. */
 const BOUNDS = fc.oneof(fc.tuple(BOUND, BOUND), KEY.map((key) => [key, `${key}\u0000`] as const));
 const RANGE = fc.tuple(
   BOUNDS,
   fc.record({
     limit: fc.nat(4),
     reverse: fc.boolean(),
-    select: fc.constantFrom("pairs" as const, "keys" as const, "count" as const),
+    select: fc.constantFrom("entries" as const, "keys" as const, "count" as const),
   }),
 ).map(([[from, before], rest]): Range => ({ from: bytes(from), before: bytes(before), ...rest }));
 const ATOMIC: fc.Arbitrary<Atomic> = fc.record({
-  space: fc.constantFrom(...SPACES),
+  database: fc.constantFrom(...DATABASES),
   checks: fc.array(fc.record({ key: KEY.map(bytes), version: fc.nat(20) }), { maxLength: 1 }),
   mutations: fc.array(MUTATION, { maxLength: 5 }),
 });
@@ -87,7 +95,7 @@ const STEP = fc.oneof(
   {
     weight: 1,
     arbitrary: fc.record({
-      kind: fc.constantFrom("renewLease" as const, "endLease" as const),
+      kind: fc.constantFrom("renewLease" as const, "revokeLease" as const),
       lease: fc.integer({ min: 1, max: 20 }),
     }),
   },
@@ -97,24 +105,24 @@ const STEP = fc.oneof(
   },
   {
     weight: 1,
-    arbitrary: fc.record({ kind: fc.constant("dropSpace" as const), space: fc.constantFrom("a", "b") }),
+    arbitrary: fc.record({ kind: fc.constant("dropDatabase" as const), database: fc.constantFrom("a", "b") }),
   },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("restart" as const) }) },
 );
 type Step = typeof STEP extends fc.Arbitrary<infer T> ? T : never;
 
-/** Does a step on both. Returns what each says of it. */
-function both(
+/** Applies a step to the store and the model, and returns both results. */
+function applyToBoth(
   machine: KeyValueMachine,
   model: StoreModel,
   step: Step,
-  place: EntryPlace,
+  context: EntryContext,
 ): [unknown, unknown] {
-  const submit = (command: Uint8Array) => apply(machine, command, place);
+  const submit = (command: Uint8Array) => apply(machine, command, context);
   switch (step.kind) {
     case "atomic":
       return [
-        outcomeOf(submit(atomic([], step.atomic))),
+        decodeOutcome(submit(atomic([], step.atomic))),
         model.atomic(step.atomic),
       ];
     case "put": {
@@ -125,38 +133,44 @@ function both(
     }
     case "delete": {
       const key = bytes(step.key).toHex();
-      const count = model.delete((pair) => pair.space === "" && pair.key === key);
-      return [submit(commandOf("delete", { key: bytes(step.key) }))[0], count];
+      const count = model.delete((entry) => entry.database === "" && entry.key === key);
+      return [submit(encodeStoreCommand("delete", { key: bytes(step.key) }))[0], count];
     }
     case "grantLease":
       model.grant(step.ttlMs);
-      return [outcomeOf(submit(commandOf("grantLease", step))), { done: 0 }];
+      return [decodeOutcome(submit(encodeStoreCommand("grantLease", step))), { done: 0 }];
     case "renewLease":
-    case "endLease": {
-      const isDone = step.kind === "endLease" ? model.end(step.lease) : model.renew(step.lease);
-      return [resultIn(submit(commandOf(step.kind, step))).refusal, isDone ? "none" : "noSuchLease"];
+    case "revokeLease": {
+      const isDone = step.kind === "revokeLease" ? model.revoke(step.lease) : model.renew(step.lease);
+      return [
+        decodeResult(submit(encodeStoreCommand(step.kind, step))).rejection,
+        isDone ? "none" : "noSuchLease",
+      ];
     }
     case "deleteSome": {
       const [from, before] = [bytes(step.from), bytes(step.before)];
       const deletion = mutation("deleteRange", step.from, "", { before });
-      const expected = model.atomic({ space: "", checks: [], mutations: [deletion] });
-      return [outcomeOf(submit(commandOf("deleteSome", { space: "", from, before }))), expected];
+      const expected = model.atomic({ database: "", checks: [], mutations: [deletion] });
+      return [
+        decodeOutcome(submit(encodeStoreCommand("deleteSome", { database: "", from, before }))),
+        expected,
+      ];
     }
-    case "dropSpace": {
-      const count = model.delete(({ space }) => space === step.space);
-      return [outcomeOf(submit(commandOf("dropSpace", step))), { done: count }];
+    case "dropDatabase": {
+      const count = model.delete(({ database }) => database === step.database);
+      return [decodeOutcome(submit(encodeStoreCommand("dropDatabase", step))), { done: count }];
     }
     case "restart": {
-      const pages = [...machine.capture()];
+      const pages = [...machine.snapshot()];
       const { digest } = machine;
       machine.restore(pages);
-      assertEquals([...machine.capture()], pages);
+      assertEquals([...machine.snapshot()], pages);
       return [machine.digest, digest];
     }
   }
 }
 
-Deno.test("the store is a sorted array to all who write, read and wait", () => {
+Deno.test("the store matches the model under random writes, reads and expiry", () => {
   const steps = fc.array(
     fc.record({ step: STEP, passedMs: fc.nat(15), ranges: fc.array(RANGE, { maxLength: 3 }) }),
     {
@@ -170,67 +184,76 @@ Deno.test("the store is a sorted array to all who write, read and wait", () => {
       let elapsedMs = 0;
       for (const [at, { step, passedMs, ranges }] of steps.entries()) {
         if (step.kind !== "restart") elapsedMs += passedMs;
-        const place = { index: at + 1, timeMs: 2 * elapsedMs, elapsedMs };
-        model.pass(place);
-        const [said, expected] = both(machine, model, step, place);
-        assertEquals(said, expected);
-        model.pass(place);
-        for (const space of SPACES) {
-          const answers = answersIn(machine.query(questionOf("read", { space, ranges })));
+        const context = { index: at + 1, timeMs: 2 * elapsedMs, elapsedMs };
+        model.advanceTime(context);
+        const [actual, expected] = applyToBoth(machine, model, step, context);
+        assertEquals(actual, expected);
+        model.advanceTime(context);
+        for (const database of DATABASES) {
+          const results = decodeReadResults(machine.query(encodeStoreQuery("read", { database, ranges })));
           for (const [number, range] of ranges.entries()) {
-            const own = answers.filter((answer) => answer.range === number);
-            const { told, hasMore } = rangeOf(model.pairs, space, range, elapsedMs);
-            assertEquals(own.flatMap(({ pairs }) => pairs.map(toldOf)), range.select === "count" ? [] : told);
-            assertEquals(own.at(-1), { ...own.at(-1), count: told.length, isEnd: true, hasMore });
+            const own = results.filter((result) => result.range === number);
+            const { serialized, hasMore } = readRange(model.entries, database, range, elapsedMs);
+            assertEquals(
+              own.flatMap(({ entries }) => entries.map(serializeEntry)),
+              range.select === "count" ? [] : serialized,
+            );
+            assertEquals(own.at(-1), { ...own.at(-1), count: serialized.length, isEnd: true, hasMore });
           }
         }
       }
-      // What is past is gone for readers, and then also in fact.
-      machine.passTime({ index: steps.length + 1, timeMs: 2 * elapsedMs, elapsedMs });
-      assertEquals(machine.itemCount, model.pairs.length);
+      // Expired keys are already invisible; this removes them.
+      machine.advanceTime({ index: steps.length + 1, timeMs: 2 * elapsedMs, elapsedMs });
+      assertEquals(machine.itemCount, model.entries.length);
     }),
     { numRuns: 250 },
   );
 });
 
-const place = { index: 7, timeMs: 0, elapsedMs: 0 };
+const context = { index: 7, timeMs: 0, elapsedMs: 0 };
 const U64 = { encoding: "u64" } as const;
 const V8 = { encoding: "v8" } as const;
 
-/** What becomes of an atomic with these mutations, and which values are there afterwards. */
-function afterAtomic(...mutations: ReturnType<typeof mutation>[]): { outcome: Outcome; pairs: string[] } {
+/** Runs a transaction on an empty store and returns its outcome and the resulting entries. */
+function afterAtomic(...mutations: ReturnType<typeof mutation>[]): { outcome: Outcome; entries: string[] } {
   const machine = new KeyValueMachine();
-  const outcome = outcomeOf(apply(machine, atomic(mutations), place));
-  const answers = answersIn(machine.query(questionOf("read", { space: "", ranges: [range()] })));
-  return { outcome, pairs: answers.flatMap(({ pairs }) => pairs.map(toldOf)) };
+  const outcome = decodeOutcome(apply(machine, atomic(mutations), context));
+  const results = decodeReadResults(
+    machine.query(encodeStoreQuery("read", { database: "", ranges: [range()] })),
+  );
+  return { outcome, entries: results.flatMap(({ entries }) => entries.map(serializeEntry)) };
 }
 
-Deno.test("what cannot be done is refused with its reason, and nothing of the atomic is done", () => {
+Deno.test("an invalid mutation rejects the whole transaction, with a reason", () => {
   const u64 = (value: bigint) => encodeU64(value);
   const v8 = (value: bigint | number) => encodeV8Number(value);
   const set = mutation("set", "n", "text");
-  const refusals: [string, ReturnType<typeof mutation>][] = [
+  const rejections: [string, ReturnType<typeof mutation>][] = [
     ["notU64", mutation("sum", "n", u64(1n), U64)],
     ["operandNotU64", mutation("max", "n", "text")],
     ["operandNotU64", mutation("set", "other", "short", U64)],
     ["unsupportedValue", mutation("sum", "n", v8(1n), V8)],
     ["unsupportedValue", mutation("sum", "other", "text", V8)],
-    // A thousand long ones would keep everybody waiting.
+    // Summing a thousand huge BigInts would block the event loop.
     ["unsupportedValue", mutation("sum", "other", v8(2n ** 512n), V8)],
     ["noSuchLease", mutation("set", "n", "", { lease: 5 })],
-    ["notUnderstood", mutation("set", "n", "", { ttlMs: 5, expiresAtMs: 5 })],
-    ["notUnderstood", mutation("delete", "")],
+    ["invalidCommand", mutation("set", "n", "", { ttlMs: 5, expiresAtMs: 5 })],
+    ["invalidCommand", mutation("delete", "")],
     ["keyTooLong", mutation("setVersionstamped", "k".repeat(MAX_KEY_BYTES - 21))],
     ["keyTooLong", mutation("set", "k".repeat(MAX_KEY_BYTES + 1))],
   ];
-  for (const [refused, wrong] of refusals) {
-    assertEquals(afterAtomic(set, wrong), { outcome: { refused, mutation: 1 }, pairs: [] }, refused);
+  for (const [reason, wrong] of rejections) {
+    assertEquals(
+      afterAtomic(set, wrong),
+      { outcome: { rejected: reason, mutation: 1 }, entries: [] },
+      reason,
+    );
   }
   const ranges = Array.from({ length: MAX_RANGES + 1 }, () => mutation("deleteRange", "a"));
-  assertEquals(afterAtomic(...ranges).outcome, { refused: "tooManyRanges", mutation: MAX_RANGES });
+  assertEquals(afterAtomic(...ranges).outcome, { rejected: "tooManyRanges", mutation: MAX_RANGES });
 });
 
-Deno.test("sums of V8 numbers stay what they are, within their bounds", () => {
+Deno.test("sums of V8 numbers keep their type and respect their bounds", () => {
   const v8 = (value: bigint | number) => encodeV8Number(value);
   const sums: [bigint | number, bigint | number, object, bigint | number | string][] = [
     [10n, -3n, {}, 7n],
@@ -242,22 +265,22 @@ Deno.test("sums of V8 numbers stay what they are, within their bounds", () => {
     [1, -5, { sumMin: v8(0n) }, "mixedNumbers"],
   ];
   for (const [stored, operand, bounds, expected] of sums) {
-    const { outcome, pairs } = afterAtomic(
+    const { outcome, entries } = afterAtomic(
       mutation("set", "n", v8(stored), V8),
       mutation("sum", "n", v8(operand), { ...V8, ...bounds }),
     );
-    if (typeof expected === "string") assertEquals(outcome, { refused: expected, mutation: 1 });
-    else assertEquals(pairs, [["6e", v8(expected).toHex(), "v8", 7, 0, 0, 0].join()]);
+    if (typeof expected === "string") assertEquals(outcome, { rejected: expected, mutation: 1 });
+    else assertEquals(entries, [["6e", v8(expected).toHex(), "v8", 7, 0, 0, 0].join()]);
   }
   const mixed = afterAtomic(
     mutation("set", "n", encodeU64(2n ** 64n - 1n), U64),
     mutation("sum", "n", v8(3n), V8),
   );
-  assertEquals(mixed.pairs, [["6e", encodeU64(2n).toHex(), "u64", 7, 0, 0, 0].join()]);
+  assertEquals(mixed.entries, [["6e", encodeU64(2n).toHex(), "u64", 7, 0, 0, 0].join()]);
 });
 
-/** A store with so many keys, each of six digits. */
-function filled(count: number, rest = {}): KeyValueMachine {
+/** Creates a store with `count` six-digit keys. */
+function createFilledStore(count: number, rest = {}): KeyValueMachine {
   const machine = new KeyValueMachine();
   for (let first = 0; first < count; first += 1_000) {
     const keys = Array.from(
@@ -265,45 +288,46 @@ function filled(count: number, rest = {}): KeyValueMachine {
       (_, i) => `${first + i}`.padStart(6, "0"),
     );
     const command = atomic(keys.map((key) => mutation("set", key, "v".repeat(100), rest)));
-    assertEquals(outcomeOf(apply(machine, command, { ...place, index: 10 + first })), { done: 0 });
+    assertEquals(decodeOutcome(apply(machine, command, { ...context, index: 10 + first })), { done: 0 });
   }
   return machine;
 }
 
-Deno.test("a long read is of one moment, whatever is written while its answers are taken, in both directions", () => {
+Deno.test("a long read is consistent despite concurrent writes, in both directions", () => {
   for (const reverse of [false, true]) {
-    const machine = filled(5_000);
+    const machine = createFilledStore(5_000);
     const ranges = [
       range({ from: bytes("001"), reverse }),
       range({ before: bytes("0001") }),
       range({ select: "count" }),
     ];
-    const answers = machine.query(questionOf("read", { space: "", ranges }))[Symbol.iterator]();
-    const taken = [answers.next().value ?? new Uint8Array()];
+    const results = machine.query(encodeStoreQuery("read", { database: "", ranges }))[Symbol.iterator]();
+    const taken = [results.next().value ?? new Uint8Array()];
     apply(machine, atomic([mutation("deleteRange", "0041"), mutation("set", "000001", "new")]), {
-      ...place,
+      ...context,
       index: 20_000,
     });
-    for (let next = answers.next(); next.done !== true; next = answers.next()) taken.push(next.value);
-    const read = answersIn(taken);
+    for (let next = results.next(); next.done !== true; next = results.next()) taken.push(next.value);
+    const read = decodeReadResults(taken);
     const keysOf = (range: number) =>
-      read.filter((answer) => answer.range === range).flatMap(({ pairs }) =>
-        pairs.map(({ key }) => Number(new TextDecoder().decode(key)))
+      read.filter((result) => result.range === range).flatMap(({ entries }) =>
+        entries.map(({ key }) => Number(new TextDecoder().decode(key)))
       );
     const expected = Array.from({ length: 4_000 }, (_, i) => 1_000 + i);
     assertEquals(keysOf(0), reverse ? expected.reverse() : expected);
     assertEquals(keysOf(1), Array.from({ length: 100 }, (_, i) => i));
-    assert(read.every(({ pairs }) => pairs.every(({ version }) => version < 20_000)));
+    assert(read.every(({ entries }) => entries.every(({ version }) => version < 20_000)));
     assertEquals(read.at(-1)?.count, 5_000);
   }
 });
 
-Deno.test("a long read that begins late sees what is there then: not a dropped database, nor what a snapshot replaced", () => {
-  const everything = questionOf("read", { space: "db", ranges: [range()] });
+Deno.test("a deferred read does not see a dropped database or state replaced by a snapshot", () => {
+  const everything = encodeStoreQuery("read", { database: "db", ranges: [range()] });
   const sets = Array.from({ length: 600 }, (_, i) => mutation("set", `${i}`));
   const replacements: ((machine: KeyValueMachine) => void)[] = [
-    (machine) => void apply(machine, commandOf("dropSpace", { space: "db" }), { ...place, index: 9 }),
-    (machine) => machine.restore(new KeyValueMachine().capture(), 9),
+    (machine) =>
+      void apply(machine, encodeStoreCommand("dropDatabase", { database: "db" }), { ...context, index: 9 }),
+    (machine) => machine.restore(new KeyValueMachine().snapshot(), 9),
   ];
   for (const replace of replacements) {
     const machine = new KeyValueMachine();
@@ -314,36 +338,36 @@ Deno.test("a long read that begins late sees what is there then: not a dropped d
         key: bytes(`${index}${set.key}`),
         value: bytes(value),
       }));
-      apply(machine, atomic(mutations, { space: "db" }), { ...place, index });
+      apply(machine, atomic(mutations, { database: "db" }), { ...context, index });
     }
-    const answers = machine.query(everything);
+    const results = machine.query(everything);
     replace(machine);
-    assertEquals(answersIn(answers).map(({ pairs, count }) => [pairs.length, count]), [[0, 0]]);
+    assertEquals(decodeReadResults(results).map(({ entries, count }) => [entries.length, count]), [[0, 0]]);
   }
 });
 
-Deno.test("more pairs than may go at once are deleted bit by bit, and what is past goes so too", () => {
-  const machine = filled(5_000);
+Deno.test("large deletions and mass expiry proceed in batches", () => {
+  const machine = createFilledStore(5_000);
   const all = atomic([mutation("deleteRange", "")]);
-  assertEquals(outcomeOf(apply(machine, all, { ...place, index: 9_000 })), {
-    refused: "tooManyPairs",
+  assertEquals(decodeOutcome(apply(machine, all, { ...context, index: 9_000 })), {
+    rejected: "tooManyKeys",
     mutation: 0,
   });
-  const some = commandOf("deleteSome", { space: "", from: bytes(""), before: bytes("") });
-  const results = [1, 2, 3].map((i) => resultIn(apply(machine, some, { ...place, index: 9_000 + i })));
+  const some = encodeStoreCommand("deleteSome", { database: "", from: bytes(""), before: bytes("") });
+  const results = [1, 2, 3].map((i) => decodeResult(apply(machine, some, { ...context, index: 9_000 + i })));
   assertEquals(results.map(({ deletedCount, hasMore }) => [deletedCount, hasMore]), [
-    [MAX_DELETED_PAIRS, true],
-    [MAX_DELETED_PAIRS, true],
+    [MAX_DELETED_KEYS, true],
+    [MAX_DELETED_KEYS, true],
     [1_000, false],
   ]);
 
-  const ending = filled(5_000, { ttlMs: 10 });
-  ending.passTime({ index: 9_000, timeMs: 0, elapsedMs: 10 });
-  assert((ending.itemCount ?? 0) > 3_000);
-  const question = questionOf("read", { space: "", ranges: [range({ select: "count" }), range()] });
-  assertEquals(answersIn(ending.query(question)).map(({ count }) => count), [0, 0]);
-  apply(ending, atomic([mutation("set", "000123"), mutation("set", "0045")]), {
-    ...place,
+  const expiring = createFilledStore(5_000, { ttlMs: 10 });
+  expiring.advanceTime({ index: 9_000, timeMs: 0, elapsedMs: 10 });
+  assert((expiring.itemCount ?? 0) > 3_000);
+  const query = encodeStoreQuery("read", { database: "", ranges: [range({ select: "count" }), range()] });
+  assertEquals(decodeReadResults(expiring.query(query)).map(({ count }) => count), [0, 0]);
+  apply(expiring, atomic([mutation("set", "000123"), mutation("set", "0045")]), {
+    ...context,
     elapsedMs: 10,
     index: 9_001,
   });
@@ -354,38 +378,42 @@ Deno.test("more pairs than may go at once are deleted bit by bit, and what is pa
     range({ limit: 1 }),
   ]
     .map((range) => ({ ...range, select: "count" as const }));
-  const counted = answersIn(ending.query(questionOf("read", { space: "", ranges: counts })));
+  const counted = decodeReadResults(
+    expiring.query(encodeStoreQuery("read", { database: "", ranges: counts })),
+  );
   assertEquals(counted.map(({ count, hasMore }) => [count, hasMore]), [[2, false], [1, false], [1, false], [
     1,
     true,
   ]]);
-  for (let index = 9_002; ending.due !== undefined; index++) {
-    ending.passTime({ index, timeMs: 0, elapsedMs: 10 });
+  for (let index = 9_002; expiring.nextDeadline !== undefined; index++) {
+    expiring.advanceTime({ index, timeMs: 0, elapsedMs: 10 });
   }
-  assertEquals(ending.itemCount, 2);
+  assertEquals(expiring.itemCount, 2);
 });
 
-Deno.test("a read makes a pause after some thousand pairs that have ended, and then finds the others", () => {
-  const ending = filled(20_000, { ttlMs: 10 });
-  apply(ending, atomic([mutation("set", "zz", "last")]), { ...place, elapsedMs: 10, index: 30_000 });
-  for (const select of ["count", "pairs"] as const) {
-    const answers = [...ending.query(questionOf("read", { space: "", ranges: [range({ select })] }))];
-    assert(answers.filter((answer) => answer === PAUSE).length >= 4, select);
-    assertEquals(answersIn(answers).map(({ count, isEnd }) => [count, isEnd]), [[1, true]]);
+Deno.test("a read yields periodically while skipping expired keys, and still finds the live ones", () => {
+  const expiring = createFilledStore(20_000, { ttlMs: 10 });
+  apply(expiring, atomic([mutation("set", "zz", "last")]), { ...context, elapsedMs: 10, index: 30_000 });
+  for (const select of ["count", "entries"] as const) {
+    const results = [
+      ...expiring.query(encodeStoreQuery("read", { database: "", ranges: [range({ select })] })),
+    ];
+    assert(results.filter((result) => result === PAUSE).length >= 4, select);
+    assertEquals(decodeReadResults(results).map(({ count, isEnd }) => [count, isEnd]), [[1, true]]);
   }
 });
 
-Deno.test("the key of a versionstamped set ends as a tuple does, with the version that the pair has", () => {
-  const { pairs } = afterAtomic(mutation("setVersionstamped", "log", "x"));
-  const key = `${bytes("log").toHex()}02${bytes(versionstampOf(7)).toHex()}00`;
-  assertEquals(pairs, [[key, "78", "bytes", 7, 0, 0, 0].join()]);
+Deno.test("setVersionstamped appends the entry's versionstamp to the key as a tuple part", () => {
+  const { entries } = afterAtomic(mutation("setVersionstamped", "log", "x"));
+  const key = `${bytes("log").toHex()}02${bytes(formatVersionstamp(7)).toHex()}00`;
+  assertEquals(entries, [[key, "78", "bytes", 7, 0, 0, 0].join()]);
 });
 
-Deno.test("textOfCommand() says what a command does, and nothing of what is none", () => {
-  const text = (command: Uint8Array) => textOfCommand(command, (key) => new TextDecoder().decode(key));
+Deno.test("formatStoreCommand() describes valid commands and returns undefined for invalid ones", () => {
+  const text = (command: Uint8Array) => formatStoreCommand(command, (key) => new TextDecoder().decode(key));
   const checks = [{ key: bytes("a"), version: 0 }, { key: bytes("b"), version: 7 }];
   const mutations = [mutation("set", "a", "1"), mutation("deleteRange", "c", "", { before: bytes("d") })];
-  golden("transaction", String(text(atomic(mutations, { space: "shop", checks }))));
-  golden("revoke-lease", String(text(commandOf("endLease", { lease: 5 }))));
+  golden("transaction", String(text(atomic(mutations, { database: "shop", checks }))));
+  golden("revoke-lease", String(text(encodeStoreCommand("revokeLease", { lease: 5 }))));
   assertEquals([text(Uint8Array.of(0, 99)), text(Uint8Array.of(0, 2, 1))], [undefined, undefined]);
 });

@@ -1,9 +1,9 @@
-/** Commands as bytes: what goes in comes out, and what is none does nothing. */
+/** Command encoding: valid commands round-trip and invalid ones have no effect. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import fc from "../../tools/fast_check.ts";
 import { ByteWriter, PackraftError } from "../../packraft/mod.ts";
 import { type Command, decodeCommand, encodeCommand, KeyValueMachine, Store } from "../../src/kv/mod.ts";
-import { entryOf, put } from "./commands.ts";
+import { createEntry, put } from "./commands.ts";
 
 const NO_VALUE = new Uint8Array();
 
@@ -11,13 +11,13 @@ const COMMANDS: fc.Arbitrary<Command> = fc.record({
   kind: fc.constantFrom("put" as const, "delete" as const),
   clientId: fc.uint8Array({ minLength: 16, maxLength: 16 }),
   sequence: fc.maxSafeNat(),
-  answeredUpTo: fc.maxSafeNat(),
+  acknowledgedUpTo: fc.maxSafeNat(),
   key: fc.uint8Array({ minLength: 1, maxLength: 300 }),
   value: fc.uint8Array({ maxLength: 300 }),
 }).map((command) => command.kind === "put" ? command : { ...command, value: NO_VALUE });
 
-const NOT_UNDERSTOOD = [2, 0, 1, 0, 0, 0];
-const place = { index: 1, digest: 1, timeMs: 0, elapsedMs: 0 };
+const INVALID_COMMAND = [2, 0, 1, 0, 0, 0];
+const context = { index: 1, digest: 1, timeMs: 0, elapsedMs: 0 };
 
 function isCommand(data: Uint8Array): boolean {
   try {
@@ -35,7 +35,7 @@ Deno.test("decodeCommand() reads what encodeCommand() wrote", () => {
   }));
 });
 
-Deno.test("the store does what decodeCommand() reads, and nothing else", () => {
+Deno.test("the store applies exactly the commands that decodeCommand() accepts", () => {
   const change = fc.record({ at: fc.nat(700), byte: fc.nat(255), cut: fc.option(fc.nat(700)) });
   fc.assert(fc.property(COMMANDS, change, (command, { at, byte, cut }) => {
     const data = encodeCommand(command);
@@ -43,14 +43,14 @@ Deno.test("the store does what decodeCommand() reads, and nothing else", () => {
     changed[16 + at % 40] = byte;
     const session = new Uint8Array(19);
     const machine = new KeyValueMachine();
-    const result = [...machine.apply(changed, place)];
+    const result = [...machine.apply(changed, context)];
     const isUnderstood = isCommand(Uint8Array.of(...session, ...changed));
-    assertEquals(result.join() !== NOT_UNDERSTOOD.join(), isUnderstood);
+    assertEquals(result.join() !== INVALID_COMMAND.join(), isUnderstood);
     if (!isUnderstood) assertEquals(machine.itemCount, 0);
   }));
 });
 
-Deno.test("keys and values over their limits are no commands", () => {
+Deno.test("a command with an oversized key or value is invalid", () => {
   const lengths: [number, number, boolean][] = [
     [0, 1, false],
     [2_070, 0, true],
@@ -58,29 +58,31 @@ Deno.test("keys and values over their limits are no commands", () => {
     [1, 1_048_576, true],
     [1, 1_048_577, false],
   ];
-  for (const [key, value, isRight] of lengths) {
+  for (const [key, value, isValid] of lengths) {
     const writer = new ByteWriter();
     writer.bytes(new Uint8Array(key).fill(7));
     writer.bytes(new Uint8Array(value));
     const command = writer.finish();
-    const result = new KeyValueMachine().apply(command, place);
-    assertEquals([...result], isRight ? [] : NOT_UNDERSTOOD, `${key} ${value}`);
+    const result = new KeyValueMachine().apply(command, context);
+    assertEquals([...result], isValid ? [] : INVALID_COMMAND, `${key} ${value}`);
     assertEquals(
       isCommand(Uint8Array.of(...new Uint8Array(19), ...command.subarray(0, 2_100))),
-      isRight && value === 0,
+      isValid && value === 0,
     );
   }
 });
 
-Deno.test("encodeCommand() refuses a write to no key", () => {
+Deno.test("encodeCommand() rejects an empty key", () => {
   assertThrows(() => encodeCommand({ ...put(1, 1, "k", "v"), key: new Uint8Array() }), PackraftError);
 });
 
-Deno.test("digest differs when any field of a write differs, or its result", () => {
+Deno.test("the digest depends on every field of a write and on its result", () => {
   const digestAfter = (command: Command, sessions?: Command) => {
     const store = new Store();
-    store.apply(sessions === undefined ? { ...entryOf(1, command), kind: "noop" } : entryOf(1, sessions));
-    store.apply(entryOf(2, command));
+    store.apply(
+      sessions === undefined ? { ...createEntry(1, command), kind: "noop" } : createEntry(1, sessions),
+    );
+    store.apply(createEntry(2, command));
     return store.digest;
   };
   const command = put(1, 5, "key", "value");
@@ -99,21 +101,21 @@ Deno.test("digest differs when any field of a write differs, or its result", () 
   ];
   const digests = variants.map((variant) => digestAfter(variant));
   assertEquals(new Set(digests).size, variants.length);
-  // The write is stale here, and was done there.
+  // The same write is applied in the first store and stale in the second.
   assert(digestAfter(command) !== digestAfter(command, put(1, 6, "key", "value", 5)));
 });
 
-Deno.test("get() gives bytes that stay as they are when the key is written to in the same turn", () => {
+Deno.test("the result of get() is unaffected by a later write to the key", () => {
   const store = new Store();
-  store.apply(entryOf(1, put(1, 1, "k", "first")));
+  store.apply(createEntry(1, put(1, 1, "k", "first")));
   const value = store.get(new TextEncoder().encode("k"));
-  store.apply(entryOf(2, put(1, 2, "k", "other")));
+  store.apply(createEntry(2, put(1, 2, "k", "other")));
   assertEquals(new TextDecoder().decode(value), "first");
 });
 
-Deno.test("what a store keeps does not share memory with the entry that brought it", () => {
+Deno.test("stored values do not alias the log entry", () => {
   const store = new Store();
-  const entry = entryOf(1, put(1, 1, "k", "first"));
+  const entry = createEntry(1, put(1, 1, "k", "first"));
   store.apply(entry);
   entry.data.fill(0);
   assertEquals(new TextDecoder().decode(store.get(new TextEncoder().encode("k"))), "first");

@@ -1,5 +1,5 @@
 /**
- * Commands and entries for the tests of the store.
+ * Command and log entry builders for the store's tests.
  *
  * @module
  */
@@ -13,35 +13,40 @@ export function bytes(text: string): Uint8Array {
   return encoder.encode(text);
 }
 
-/** The id of a client by its number. */
 export function clientId(number: number): Uint8Array {
   const id = new Uint8Array(16);
   new DataView(id.buffer).setUint32(12, number);
   return id;
 }
 
-export function put(client: number, sequence: number, key: string, value: string, answeredUpTo = 0): Command {
+export function put(
+  client: number,
+  sequence: number,
+  key: string,
+  value: string,
+  acknowledgedUpTo = 0,
+): Command {
   return {
     kind: "put",
     clientId: clientId(client),
     sequence,
-    answeredUpTo,
+    acknowledgedUpTo,
     key: bytes(key),
     value: bytes(value),
   };
 }
 
-export function remove(client: number, sequence: number, key: string, answeredUpTo = 0): Command {
+export function remove(client: number, sequence: number, key: string, acknowledgedUpTo = 0): Command {
   const value = new Uint8Array();
-  return { kind: "delete", clientId: clientId(client), sequence, answeredUpTo, key: bytes(key), value };
+  return { kind: "delete", clientId: clientId(client), sequence, acknowledgedUpTo, key: bytes(key), value };
 }
 
-export function entryOf(index: number, command: Command): Entry {
+export function createEntry(index: number, command: Command): Entry {
   return { index, term: 1, kind: "command", data: encodeCommand(command) };
 }
 
-/** What a client is told of a result. */
-export function toldOf(result: WriteResult | undefined): unknown {
+/** The part of a write result that a client sees. */
+export function summarizeResult(result: WriteResult | undefined): unknown {
   if (result?.kind !== "done") return result;
   const { index, result: [found] } = result;
   return found === undefined ? { kind: "put", index } : { kind: "delete", index, found: found === 1 };

@@ -2,8 +2,8 @@
 import { assertEquals } from "@std/assert";
 import { ATOMIC, ByteReader, STORE_COMMANDS } from "../../packraft/mod.ts";
 import type { Identity } from "../../src/auth/mod.ts";
-import { lackFor } from "../../src/auth/authorization.ts";
-import { textOfCommand } from "../../src/kv/command_text.ts";
+import { findMissingPermission } from "../../src/auth/authorization.ts";
+import { formatStoreCommand } from "../../src/kv/command_text.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { writeEachKind } from "../fixtures/contents.ts";
 import { bytes } from "./commands.ts";
@@ -12,33 +12,33 @@ import { atomic } from "./store_commands.ts";
 
 const canRead = (await Deno.permissions.query({ name: "read" })).state === "granted";
 
-function namesWhere(isSo: (command: Uint8Array) => boolean): string[] {
-  return [...SAMPLE_COMMANDS].filter(([, command]) => isSo(command)).map(([name]) => name);
+function namesWhere(predicate: (command: Uint8Array) => boolean): string[] {
+  return [...SAMPLE_COMMANDS].filter(([, command]) => predicate(command)).map(([name]) => name);
 }
 
 Deno.test("a token may send each command for its own keys, and for no others (src/auth/authorization.ts)", () => {
-  const isRefusedFor = (scopes: Identity["scopes"]) => (command: Uint8Array) => {
-    const session = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
-    return lackFor(
+  const isDeniedFor = (scopes: Identity["scopes"]) => (command: Uint8Array) => {
+    const session = { clientId: new Uint8Array(16), sequence: 1, acknowledgedUpTo: 0 };
+    return findMissingPermission(
       { name: "w", role: "write", scopes },
       { type: "SubmitRequest", ...session, command },
       true,
     ) !==
       undefined;
   };
-  const own = isRefusedFor([{ space: "", prefix: bytes("k") }, { space: "db", prefix: bytes("") }]);
-  const other = isRefusedFor([{ space: "", prefix: bytes("z") }]);
+  const own = isDeniedFor([{ database: "", prefix: bytes("k") }, { database: "db", prefix: bytes("") }]);
+  const other = isDeniedFor([{ database: "", prefix: bytes("z") }]);
   assertEquals(namesWhere(own), ["advanceVersion"]);
   // Lease commands name no key. The store checks their owner (tests/auth/ownership_test.ts).
-  assertEquals(namesWhere((command) => !other(command)), ["grantLease", "renewLease", "endLease"]);
+  assertEquals(namesWhere((command) => !other(command)), ["grantLease", "renewLease", "revokeLease"]);
 });
 
-Deno.test("drafty log has words for each command (src/kv/command_text.ts)", () => {
-  // It shows puts and deletes as pairs.
-  assertEquals(namesWhere((command) => textOfCommand(command, String) === undefined), ["put", "delete"]);
+Deno.test("drafty log can format each command (src/kv/command_text.ts)", () => {
+  // `drafty log` formats puts and deletes separately.
+  assertEquals(namesWhere((command) => formatStoreCommand(command, String) === undefined), ["put", "delete"]);
 });
 
-Deno.test("a fixture gets each command and each kind of mutation (tests/fixtures/contents.ts)", async () => {
+Deno.test("the fixtures cover each command and mutation kind (tests/fixtures/contents.ts)", async () => {
   const commands = new Set(Object.values(STORE_COMMANDS).map(({ number }) => number));
   const kinds = new Set(MUTATION_KINDS);
   const result = new KeyValueMachine().apply(atomic([]), { index: 1, digest: 1, timeMs: 0, elapsedMs: 0 });
@@ -56,8 +56,8 @@ Deno.test("a fixture gets each command and each kind of mutation (tests/fixtures
   assertEquals([...commands, ...kinds], []);
 });
 
-Deno.test("docs/protocol.md has each command with its number", { ignore: !canRead }, () => {
-  const text = Deno.readTextFileSync(new URL("../../docs/protocol.md", import.meta.url));
+Deno.test("docs/reference/protocol.md has each command with its number", { ignore: !canRead }, () => {
+  const text = Deno.readTextFileSync(new URL("../../docs/reference/protocol.md", import.meta.url));
   const missing = Object.entries(STORE_COMMANDS).filter(([name, { number }]) =>
     !new RegExp(`^\\| ${name} +\\| \`00 ${Uint8Array.of(number).toHex()}\``, "m").test(text)
   );

@@ -7,12 +7,20 @@ import fc from "../../tools/fast_check.ts";
 import type { Atomic } from "../../packraft/mod.ts";
 import { encodeU64 } from "../../src/encodings/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
-import { REMOVED_AT_ONCE } from "../../src/kv/state.ts";
-import { digestOf, type EntryPlace } from "../../src/state_machine/mod.ts";
-import { outcomeOf } from "../../src/sim/checkers/store_checker.ts";
-import { rangeOf, StoreModel, toldOf } from "../../src/sim/checkers/store_model.ts";
+import { EXPIRY_BATCH_SIZE } from "../../src/kv/state.ts";
+import { type EntryContext, hashBytes } from "../../src/state_machine/mod.ts";
+import { decodeOutcome } from "../../src/sim/checkers/store_checker.ts";
+import { readRange, serializeEntry, StoreModel } from "../../src/sim/checkers/store_model.ts";
 import { bytes } from "./commands.ts";
-import { answersIn, atomic, commandOf, mutation, questionOf, range, resultIn } from "./store_commands.ts";
+import {
+  atomic,
+  decodeReadResults,
+  decodeResult,
+  encodeStoreCommand,
+  encodeStoreQuery,
+  mutation,
+  range,
+} from "./store_commands.ts";
 
 const KEYS = ["a", "b", "c", "d", "e", "f"];
 const LEASE_TTLS_MS = [15, 40, 80];
@@ -52,14 +60,14 @@ const STEP = fc.record({
 });
 type Step = typeof STEP extends fc.Arbitrary<infer T> ? T : never;
 
-function apply(machine: KeyValueMachine, command: Uint8Array, now: EntryPlace): Uint8Array {
-  return machine.apply(command, { ...now, digest: digestOf(command) });
+function apply(machine: KeyValueMachine, command: Uint8Array, now: EntryContext): Uint8Array {
+  return machine.apply(command, { ...now, digest: hashBytes(command) });
 }
 
-function sweepIfDue(machine: KeyValueMachine, now: EntryPlace): void {
-  const { due } = machine;
+function sweepIfDue(machine: KeyValueMachine, now: EntryContext): void {
+  const { nextDeadline: due } = machine;
   if (due !== undefined && (due.timeMs <= now.timeMs || due.elapsedMs <= now.elapsedMs)) {
-    machine.passTime(now);
+    machine.advanceTime(now);
   }
 }
 
@@ -70,34 +78,34 @@ class Harness {
   /** Applies the same commands, but is sometimes restored from a snapshot. */
   readonly #follower = new KeyValueMachine();
   readonly #lastVersions = new Map<string, number>();
-  readonly #space: string;
-  #now: EntryPlace = { index: 0, timeMs: 1, elapsedMs: 0 };
+  readonly #database: string;
+  #now: EntryContext = { index: 0, timeMs: 1, elapsedMs: 0 };
 
-  constructor(space: string) {
-    this.#space = space;
+  constructor(database: string) {
+    this.#database = database;
     for (const ttlMs of LEASE_TTLS_MS) {
       this.#advance(1, 0);
       this.#model.grant(ttlMs);
-      this.#apply(commandOf("grantLease", { ttlMs }));
+      this.#apply(encodeStoreCommand("grantLease", { ttlMs }));
     }
   }
 
   run({ timeMs, passedMs, action, conditions, mutations, lease }: Step): void {
-    if (action === "restore") this.#follower.restore([...this.#machine.capture()], this.#now.index);
+    if (action === "restore") this.#follower.restore([...this.#machine.snapshot()], this.#now.index);
     this.#advance(timeMs, passedMs);
     if (action === "sweep") {
       for (const machine of [this.#machine, this.#follower]) sweepIfDue(machine, this.#now);
-      assertEquals(this.#machine.itemCount, this.#model.pairs.length);
+      assertEquals(this.#machine.itemCount, this.#model.entries.length);
     }
     if (action === "renew") {
-      const { status } = resultIn(this.#apply(commandOf("renewLease", { lease })));
+      const { status } = decodeResult(this.#apply(encodeStoreCommand("renewLease", { lease })));
       assertEquals(status === "done", this.#model.renew(lease));
     } else {
       const checks = conditions.map(({ key, expects }) => ({
         key: bytes(key),
         version: expects === "absent" ? 0 : this.#lastVersions.get(bytes(key).toHex()) ?? 0,
       }));
-      this.#commit({ space: this.#space, checks, mutations: action === "check" ? [] : mutations });
+      this.#commit({ database: this.#database, checks, mutations: action === "check" ? [] : mutations });
     }
     assertEquals(this.#follower.digest, this.#machine.digest);
     for (const machine of [this.#machine, this.#follower]) this.#compareReads(machine);
@@ -105,7 +113,7 @@ class Harness {
 
   #advance(timeMs: number, passedMs: number): void {
     this.#now = { index: this.#now.index + 1, timeMs, elapsedMs: this.#now.elapsedMs + passedMs };
-    this.#model.pass(this.#now);
+    this.#model.advanceTime(this.#now);
   }
 
   #apply(command: Uint8Array): Uint8Array {
@@ -116,22 +124,24 @@ class Harness {
 
   #commit(operation: Atomic): void {
     const versions = operation.checks.map(({ key }) =>
-      this.#model.get(this.#space, key.toHex())?.version ?? 0
+      this.#model.get(this.#database, key.toHex())?.version ?? 0
     );
     const result = this.#apply(atomic([], operation));
-    assertEquals(outcomeOf(result), this.#model.atomic(operation));
-    for (const { check, version } of resultIn(result).failed) assertEquals(version, versions[check]);
-    for (const { key, version } of this.#model.pairs) this.#lastVersions.set(key, version);
+    assertEquals(decodeOutcome(result), this.#model.atomic(operation));
+    for (const { check, version } of decodeResult(result).failed) assertEquals(version, versions[check]);
+    for (const { key, version } of this.#model.entries) this.#lastVersions.set(key, version);
   }
 
   #compareReads(machine: KeyValueMachine): void {
-    const space = this.#space;
+    const database = this.#database;
     // One query per range: short reads and scans take different paths.
     for (const one of RANGES) {
-      const answers = answersIn(machine.query(questionOf("read", { space, ranges: [one] })));
-      const { told: expected } = rangeOf(this.#model.pairs, space, one, this.#now.elapsedMs);
-      assertEquals(answers.at(-1)?.count, expected.length);
-      if (one.select === "pairs") assertEquals(answers.flatMap(({ pairs }) => pairs.map(toldOf)), expected);
+      const results = decodeReadResults(machine.query(encodeStoreQuery("read", { database, ranges: [one] })));
+      const { serialized: expected } = readRange(this.#model.entries, database, one, this.#now.elapsedMs);
+      assertEquals(results.at(-1)?.count, expected.length);
+      if (one.select === "entries") {
+        assertEquals(results.flatMap(({ entries }) => entries.map(serializeEntry)), expected);
+      }
     }
   }
 }
@@ -139,8 +149,8 @@ class Harness {
 Deno.test("conditions, mutations and reads treat an expired key as absent before it is removed", () => {
   const steps = fc.array(fc.noBias(STEP), { maxLength: 40 });
   fc.assert(
-    fc.property(fc.constantFrom("", "db"), steps, (space, steps) => {
-      const harness = new Harness(space);
+    fc.property(fc.constantFrom("", "db"), steps, (database, steps) => {
+      const harness = new Harness(database);
       for (const step of steps) harness.run(step);
     }),
     { numRuns: 200 },
@@ -153,7 +163,7 @@ Deno.test("a backlog from a clock jump stays invisible and drains, while new key
   const at = (timeMs: number) => ({ index: ++index, timeMs, elapsedMs: index });
   for (let batch = 0; batch < 4; batch++) {
     const sets = Array.from(
-      { length: REMOVED_AT_ONCE },
+      { length: EXPIRY_BATCH_SIZE },
       (_, i) => mutation("set", `${batch}/${i}`, "", { expiresAtMs: 500 }),
     );
     apply(machine, atomic(sets), at(100));
@@ -161,8 +171,8 @@ Deno.test("a backlog from a clock jump stays invisible and drains, while new key
   sweepIfDue(machine, at(9_000));
   sweepIfDue(machine, at(101));
   apply(machine, atomic([mutation("set", "!new", "", { expiresAtMs: 200 })]), at(102));
-  assert(machine.itemCount > REMOVED_AT_ONCE);
-  const scan = machine.pairs();
+  assert(machine.itemCount > EXPIRY_BATCH_SIZE);
+  const scan = machine.entries();
   assertEquals(scan.next().value?.key, bytes("!new"));
   for (const timeMs of [103, 104, 199]) sweepIfDue(machine, at(timeMs));
   apply(machine, atomic([]), at(199));
@@ -171,6 +181,6 @@ Deno.test("a backlog from a clock jump stays invisible and drains, while new key
   const end = at(200);
   sweepIfDue(machine, end);
   const empty = new KeyValueMachine();
-  empty.passTime(end);
-  assertEquals([...machine.capture()], [...empty.capture()], "no key and no cutoff is left");
+  empty.advanceTime(end);
+  assertEquals([...machine.snapshot()], [...empty.snapshot()], "no key and no cutoff is left");
 });

@@ -13,7 +13,7 @@ function collidingKeys(): [Uint8Array, Uint8Array] {
   }
 }
 
-Deno.test("KeyMap keeps two keys with one hash apart: else nodes with different seeds would diverge", () => {
+Deno.test("KeyMap distinguishes colliding keys, so nodes with different hash seeds do not diverge", () => {
   const [a, b] = collidingKeys();
   const map = new KeyMap<number>(0);
   const both = () => [map.get(a), map.get(b)];

@@ -1,33 +1,33 @@
-/** No answer and no piece of news is longer than the wire allows, whatever comes before the longest value. */
+/** Read results and watch events stay within the wire limit when other data precedes a maximum-size value. */
 import { assertEquals, assertLessOrEqual } from "@std/assert";
-import { ByteReader, MAX_ANSWER_BYTES, MAX_VALUE_BYTES, NEWS } from "../../packraft/mod.ts";
+import { ByteReader, MAX_QUERY_RESULT_BYTES, MAX_VALUE_BYTES, WATCH_EVENTS } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
-import { answersIn, atomic, mutation, questionOf, range } from "./store_commands.ts";
+import { atomic, decodeReadResults, encodeStoreQuery, mutation, range } from "./store_commands.ts";
 
 const WRITE = atomic([
   mutation("set", "a", new Uint8Array(10_000)),
   mutation("set", "b", new Uint8Array(MAX_VALUE_BYTES)),
 ]);
-const PLACE = { index: 1, digest: 1, timeMs: 0, elapsedMs: 0 };
+const CONTEXT = { index: 1, digest: 1, timeMs: 0, elapsedMs: 0 };
 
-Deno.test("a watch tells of the longest value, also behind another change of the same atomic", () => {
+Deno.test("a watch delivers a maximum-size value after another change in the same transaction", () => {
   const machine = new KeyValueMachine();
-  const watch = questionOf("watch", { space: "", keys: [], ranges: [], afterVersion: 0 });
+  const watch = encodeStoreQuery("watch", { database: "", keys: [], ranges: [], afterVersion: 0 });
   const subscription = machine.subscribe(watch, () => {});
-  machine.apply(WRITE, PLACE);
+  machine.apply(WRITE, CONTEXT);
   const lengths: number[] = [];
-  for (let piece = subscription.next(); piece !== undefined; piece = subscription.next()) {
-    assertLessOrEqual(piece.length, MAX_ANSWER_BYTES);
-    lengths.push(...NEWS.read(new ByteReader(piece)).changes.map(({ value }) => value.length));
+  for (let chunk = subscription.next(); chunk !== undefined; chunk = subscription.next()) {
+    assertLessOrEqual(chunk.length, MAX_QUERY_RESULT_BYTES);
+    lengths.push(...WATCH_EVENTS.read(new ByteReader(chunk)).changes.map(({ value }) => value.length));
   }
   assertEquals(lengths, [10_000, MAX_VALUE_BYTES]);
 });
 
-Deno.test("a read gives the longest value, also behind another pair", () => {
+Deno.test("a read returns a maximum-size value after another entry", () => {
   const machine = new KeyValueMachine();
-  machine.apply(WRITE, PLACE);
-  const answers = [...machine.query(questionOf("read", { space: "", ranges: [range()] }))];
-  for (const { length } of answers) assertLessOrEqual(length, MAX_ANSWER_BYTES);
-  const pairs = answersIn(answers).flatMap(({ pairs }) => pairs);
-  assertEquals(pairs.map(({ value }) => value.length), [10_000, MAX_VALUE_BYTES]);
+  machine.apply(WRITE, CONTEXT);
+  const results = [...machine.query(encodeStoreQuery("read", { database: "", ranges: [range()] }))];
+  for (const { length } of results) assertLessOrEqual(length, MAX_QUERY_RESULT_BYTES);
+  const entries = decodeReadResults(results).flatMap(({ entries }) => entries);
+  assertEquals(entries.map(({ value }) => value.length), [10_000, MAX_VALUE_BYTES]);
 });

@@ -1,32 +1,32 @@
 /**
- * A command of each kind that the store has, and an atomic for each kind of mutation. All keys begin with "k".
+ * A sample of every store command, and a transaction for every mutation kind. All keys start with "k".
  *
  * @module
  */
 import { MUTATION, type Mutation, type StoreCommands } from "../../packraft/mod.ts";
 import { bytes } from "./commands.ts";
-import { atomic, commandOf, mutation } from "./store_commands.ts";
+import { atomic, encodeStoreCommand, mutation } from "./store_commands.ts";
 
-/** A new command does not compile without a line here. */
+/** The type forces a sample for every new command. */
 const FIELDS: StoreCommands = {
   delete: { key: bytes("k") },
-  atomic: { space: "db", checks: [], mutations: [mutation("set", "k", "v", { ttlMs: 5 })] },
+  atomic: { database: "db", checks: [], mutations: [mutation("set", "k", "v", { ttlMs: 5 })] },
   grantLease: { ttlMs: 1 },
   renewLease: { lease: 1 },
-  endLease: { lease: 1 },
-  dropSpace: { space: "db" },
-  deleteSome: { space: "", from: bytes("k1"), before: bytes("k2") },
+  revokeLease: { lease: 1 },
+  dropDatabase: { database: "db" },
+  deleteSome: { database: "", from: bytes("k1"), before: bytes("k2") },
   advanceVersion: { version: 1_000 },
 };
 
 const KINDS = MUTATION.shape.kind === "record" ? MUTATION.shape.fields.kind : undefined;
 export const MUTATION_KINDS = (KINDS?.kind === "oneOf" ? KINDS.names : []) as readonly Mutation["kind"][];
 
-/** By the name of the command, or "atomic KIND". */
+/** Keyed by command name or "atomic KIND". */
 export const SAMPLE_COMMANDS: ReadonlyMap<string, Uint8Array> = new Map([
   ["put", Uint8Array.of(1, ...bytes("k"), 1, ...bytes("v"))],
   ...Object.entries(FIELDS).map(([name, fields]) =>
-    [name, commandOf(name as keyof StoreCommands, fields)] as const
+    [name, encodeStoreCommand(name as keyof StoreCommands, fields)] as const
   ),
   ...MUTATION_KINDS.map((kind) => {
     const range = kind === "deleteRange" ? { before: bytes("k2") } : {};

@@ -1,18 +1,26 @@
-/** Snapshots of the store: what goes in comes out, whatever happens meanwhile. */
+/** Store snapshots round-trip, even with concurrent writes. */
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import fc from "../../tools/fast_check.ts";
 import { type Configuration, encodeMembership, type Entry, PackraftError } from "../../packraft/mod.ts";
 import { type Command, Store } from "../../src/kv/mod.ts";
 import { Sessions, type WriteResult } from "../../src/state_machine/mod.ts";
 import { MAX_PAGE_BYTES, type RestorableState } from "../../src/storage/durable_storage.ts";
-import { bytes, entryOf, put, remove, toldOf } from "./commands.ts";
+import { bytes, createEntry, put, remove, summarizeResult } from "./commands.ts";
 
 const MEMBERS: Configuration = {
   index: 0,
   term: 0,
   clusterUid: "00112233445566778899aabbccddeeff",
   hasAddresses: true,
-  members: [{ id: 1, host: "host1", peerPort: 8001, clientPort: 9001, role: "voter", life: 0, admission: 7 }],
+  members: [{
+    id: 1,
+    host: "host1",
+    peerPort: 8001,
+    clientPort: 9001,
+    role: "voter",
+    incarnation: 0,
+    admission: 7,
+  }],
 };
 
 function pagesOf(store: Store): Uint8Array[] {
@@ -25,17 +33,17 @@ function restored(pages: Iterable<Uint8Array>): Store {
   return store;
 }
 
-/** Applies commands as entries after what the store has. */
+/** Applies the commands as the next log entries. */
 function apply(store: Store, ...commands: Command[]): (WriteResult | undefined)[] {
-  return commands.map((command) => store.apply(entryOf(store.lastApplied + 1, command)));
+  return commands.map((command) => store.apply(createEntry(store.lastApplied + 1, command)));
 }
 
 function stateOf(store: Store): unknown {
   return {
-    pairs: [...store.pairs()],
+    entries: [...store.entries()],
     lastApplied: store.lastApplied,
     digest: store.digest,
-    count: store.pairCount,
+    count: store.keyCount,
     approximateBytes: store.approximateBytes,
   };
 }
@@ -43,16 +51,16 @@ function stateOf(store: Store): unknown {
 const COMMAND = fc.record({
   client: fc.integer({ min: 1, max: 6 }),
   sequence: fc.integer({ min: 0, max: 8 }),
-  answeredUpTo: fc.integer({ min: 0, max: 6 }),
+  acknowledgedUpTo: fc.integer({ min: 0, max: 6 }),
   key: fc.constantFrom("a", "b", "c", "é", "\u0000"),
   value: fc.option(fc.string({ maxLength: 5 })),
-}).map(({ client, sequence, answeredUpTo, key, value }) =>
+}).map(({ client, sequence, acknowledgedUpTo, key, value }) =>
   value === null
-    ? remove(client, sequence, key, answeredUpTo)
-    : put(client, sequence, key, value, answeredUpTo)
+    ? remove(client, sequence, key, acknowledgedUpTo)
+    : put(client, sequence, key, value, acknowledgedUpTo)
 );
 
-Deno.test("a store restored from a snapshot is the store at that moment, and goes on as the original does", () => {
+Deno.test("a restored store equals the original at snapshot time and then evolves identically", () => {
   fc.assert(fc.property(
     fc.array(COMMAND, { maxLength: 40 }),
     fc.array(COMMAND, { maxLength: 40 }),
@@ -63,7 +71,7 @@ Deno.test("a store restored from a snapshot is the store at that moment, and goe
       apply(original, ...before);
       const then = stateOf(original);
       const snapshot = original.snapshotPages();
-      // Nothing has been taken yet: the pages must be of the moment of the call all the same.
+      // No page has been read yet, but the pages must still reflect the state at the time of the call.
       apply(original, ...during);
       const copy = small();
       copy.restore(snapshot);
@@ -79,7 +87,7 @@ Deno.test("a store restored from a snapshot is the store at that moment, and goe
   ));
 });
 
-Deno.test("a retry is answered from a snapshot as it was the first time", () => {
+Deno.test("a retry gets its original result after a restore", () => {
   const store = new Store();
   const write = put(1, 1, "k", "v");
   const [first] = apply(store, write);
@@ -89,7 +97,7 @@ Deno.test("a retry is answered from a snapshot as it was the first time", () => 
   assertEquals(copy.get(bytes("k")), bytes("w"));
 });
 
-Deno.test("the client that has not written for longest is forgotten first, after a snapshot too", () => {
+Deno.test("the session eviction order survives a snapshot", () => {
   const limited = () => new Store(new Sessions({ maxClients: 2, maxResultsPerClient: 9 }));
   const store = limited();
   apply(store, put(1, 1, "a", "1"), put(2, 1, "b", "2"), put(1, 2, "a", "3"));
@@ -97,17 +105,17 @@ Deno.test("the client that has not written for longest is forgotten first, after
   copy.restore(store.snapshotPages());
   apply(copy, put(3, 1, "c", "4"));
   assertEquals(
-    apply(copy, put(1, 1, "a", "1")).map(toldOf),
+    apply(copy, put(1, 1, "a", "1")).map(summarizeResult),
     [{ kind: "put", index: 1 }],
-    "client 1 is known",
+    "client 1 is retained",
   );
-  assertEquals(apply(copy, put(2, 1, "b", "again", 1)), [{ kind: "stale" }], "client 2 is not");
+  assertEquals(apply(copy, put(2, 1, "b", "again", 1)), [{ kind: "stale" }], "client 2 is evicted");
 });
 
-Deno.test("an empty store has a snapshot, and no pages are an empty store", () => {
+Deno.test("an empty store round-trips, and restoring no pages empties a store", () => {
   const store = new Store();
   assertEquals(stateOf(restored(pagesOf(store))), stateOf(store));
-  store.begin(MEMBERS);
+  store.bootstrap(MEMBERS);
   assertEquals(restored(pagesOf(store)).configuration, MEMBERS);
   const full = new Store();
   apply(full, put(1, 1, "k", "v"));
@@ -115,13 +123,13 @@ Deno.test("an empty store has a snapshot, and no pages are an empty store", () =
   assertEquals(stateOf(full), stateOf(store));
 });
 
-Deno.test("a snapshot has the members as of its last entry, whatever comes while it is taken", () => {
+Deno.test("a snapshot has the configuration as of its last entry, despite later membership changes", () => {
   const membersEntry = (index: number, id: number): Entry => {
     const members = MEMBERS.members.map((member) => ({ ...member, id }));
     return { index, term: 2, kind: "configuration", data: encodeMembership({ ...MEMBERS, members }) };
   };
   const store = new Store();
-  store.begin(MEMBERS);
+  store.bootstrap(MEMBERS);
   store.apply(membersEntry(1, 5));
   const snapshot = store.snapshotPages();
   store.apply(membersEntry(2, 6));
@@ -135,7 +143,7 @@ Deno.test("a snapshot has the members as of its last entry, whatever comes while
   assertEquals([copy.configuration, copy.digest], [store.configuration, store.digest]);
 });
 
-Deno.test("pages are short enough, whatever the sizes of keys and values", () => {
+Deno.test("pages stay within MAX_PAGE_BYTES for large keys and values", () => {
   const store: Store & RestorableState = new Store();
   const key = (i: number) => `${i}`.padStart(1_024, "k");
   for (let i = 0; i < 40; i++) {
@@ -149,7 +157,7 @@ Deno.test("pages are short enough, whatever the sizes of keys and values", () =>
   assertEquals(stateOf(restored(pages)), stateOf(store));
 });
 
-Deno.test("a snapshot of many sessions and results comes back whole", () => {
+Deno.test("a snapshot with many sessions and results round-trips", () => {
   const store = new Store();
   for (let client = 1; client <= 3_000; client++) {
     apply(store, put(client, 1, `k${client}`, "v"), remove(client, 2, "x"));
@@ -159,7 +167,7 @@ Deno.test("a snapshot of many sessions and results comes back whole", () => {
   assertEquals(apply(copy, remove(77, 2, "x")), apply(store, remove(77, 2, "x")));
 });
 
-Deno.test("what fails on the way leaves the store empty, and the error goes on", () => {
+Deno.test("a failed restore leaves the store empty and rethrows the error", () => {
   const store = new Store();
   apply(store, put(1, 1, "k", "v"));
   const pages = pagesOf(store);
@@ -173,13 +181,13 @@ Deno.test("what fails on the way leaves the store empty, and the error goes on",
   assertEquals(stateOf(target), stateOf(new Store()));
 });
 
-Deno.test("pages that are no snapshot of a store are refused", () => {
+Deno.test("restore() rejects malformed snapshots", () => {
   const store = new Store();
   apply(store, put(1, 1, "a", "1"), put(1, 2, "b", "2"));
-  const [head, sessions, machineHead, spaceHead, pairs] = pagesOf(store);
-  assert(head !== undefined && sessions !== undefined && pairs !== undefined);
-  assert(machineHead !== undefined && spaceHead !== undefined);
-  const heads = [machineHead, spaceHead];
+  const [header, sessions, machineHeader, databaseHeader, entries] = pagesOf(store);
+  assert(header !== undefined && sessions !== undefined && entries !== undefined);
+  assert(machineHeader !== undefined && databaseHeader !== undefined);
+  const headers = [machineHeader, databaseHeader];
   const changed = (page: Uint8Array, at: number, from: number, to: number) => {
     assertEquals(page.at(at), from);
     const copy = page.slice();
@@ -192,42 +200,42 @@ Deno.test("pages that are no snapshot of a store are refused", () => {
     return Uint8Array.of(0, 0, 0, 2, ...body, ...body);
   };
   const longer = (page: Uint8Array) => Uint8Array.of(...page, 0);
-  // The head ends with one byte each for the sessions, two of the time and the length of the name, the name, and an empty
+  // The header ends with the session count (1 byte), the time (2), the name length (1), the name and an empty
   // configuration.
   const sessionsAt = -(6 + store.machine.name.length + 4);
-  const twoSessions = changed(head, sessionsAt, 1, 2);
-  const otherMachine = changed(head, sessionsAt + 4, "k".charCodeAt(0), "K".charCodeAt(0));
+  const twoSessions = changed(header, sessionsAt, 1, 2);
+  const otherMachine = changed(header, sessionsAt + 4, "k".charCodeAt(0), "K".charCodeAt(0));
   // The second result: a byte each for its sequence and its index, the digest, and the length of an empty result.
   const sameSequence = changed(sessions, -7, 2, 1);
-  const [firstPair, secondPair] = [pairs.subarray(4, 10), pairs.subarray(10)];
-  const swapped = Uint8Array.of(...pairs.subarray(0, 4), ...secondPair, ...firstPair);
+  const [firstEntry, secondEntry] = [entries.subarray(4, 10), entries.subarray(10)];
+  const swapped = Uint8Array.of(...entries.subarray(0, 4), ...secondEntry, ...firstEntry);
   const wrong: Record<string, Uint8Array[]> = {
-    "no head": [sessions, ...heads, pairs],
-    "two heads": [head, head, sessions, ...heads, pairs],
-    "sessions missing": [head, ...heads, pairs],
-    "the machine's head missing": [head, sessions, pairs],
-    "pairs missing": [head, sessions, ...heads],
-    "all of the machine missing, but its head": [head, sessions, machineHead],
-    "pairs twice": [head, sessions, ...heads, pairs, pairs],
-    "pairs before sessions": [head, ...heads, pairs, sessions],
-    "another version": [changed(head, 0, 7, 9), sessions, ...heads, pairs],
-    "another version of the pairs": [head, sessions, changed(machineHead, 0, 2, 9), spaceHead, pairs],
-    "another machine": [otherMachine, sessions, ...heads, pairs],
-    "more than its content": [head, sessions, ...heads, longer(pairs)],
-    "more than its sessions": [head, longer(sessions), ...heads, pairs],
-    "less than its content": [head, sessions, ...heads, pairs.slice(0, -1)],
-    "a page of no sessions": [head, none, sessions, ...heads, pairs],
-    "a page of no pairs": [head, sessions, ...heads, pairs, none],
-    "two sessions of a client": [twoSessions, twice(sessions), ...heads, pairs],
-    "more sessions than there are": [head, twice(sessions), ...heads, pairs],
-    "two results of a sequence": [head, sameSequence, ...heads, pairs],
-    "keys out of order": [head, sessions, ...heads, swapped],
-    "an empty page": [head, new Uint8Array()],
+    "no header": [sessions, ...headers, entries],
+    "two headers": [header, header, sessions, ...headers, entries],
+    "sessions missing": [header, ...headers, entries],
+    "state machine header missing": [header, sessions, entries],
+    "entries missing": [header, sessions, ...headers],
+    "only the state machine header": [header, sessions, machineHeader],
+    "entries twice": [header, sessions, ...headers, entries, entries],
+    "entries before sessions": [header, ...headers, entries, sessions],
+    "unknown version": [changed(header, 0, 7, 9), sessions, ...headers, entries],
+    "unknown store version": [header, sessions, changed(machineHeader, 0, 2, 9), databaseHeader, entries],
+    "different state machine": [otherMachine, sessions, ...headers, entries],
+    "trailing byte after the entries": [header, sessions, ...headers, longer(entries)],
+    "trailing byte after the sessions": [header, longer(sessions), ...headers, entries],
+    "truncated entries": [header, sessions, ...headers, entries.slice(0, -1)],
+    "page with no sessions": [header, none, sessions, ...headers, entries],
+    "page with no entries": [header, sessions, ...headers, entries, none],
+    "duplicate client": [twoSessions, twice(sessions), ...headers, entries],
+    "more sessions than declared": [header, twice(sessions), ...headers, entries],
+    "duplicate sequence number": [header, sameSequence, ...headers, entries],
+    "keys out of order": [header, sessions, ...headers, swapped],
+    "an empty page": [header, new Uint8Array()],
   };
   for (const [what, pages] of Object.entries(wrong)) {
     const target = new Store();
     assertThrows(() => target.restore(pages), PackraftError, undefined, what);
     assertEquals(stateOf(target), stateOf(new Store()), what);
   }
-  assertNotEquals(stateOf(restored([head, sessions, ...heads, pairs])), stateOf(new Store()));
+  assertNotEquals(stateOf(restored([header, sessions, ...headers, entries])), stateOf(new Store()));
 });

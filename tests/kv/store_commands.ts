@@ -1,5 +1,5 @@
 /**
- * Commands and questions of the store in bytes, with what is usual filled in.
+ * Encoders for store commands and queries, with defaults for most fields.
  *
  * @module
  */
@@ -10,21 +10,21 @@ import {
   ByteReader,
   ByteWriter,
   type Mutation,
-  PLAIN_MUTATION,
+  MUTATION_DEFAULTS,
   type Range,
-  READ_ANSWER,
-  type ReadAnswer,
+  READ_RESULT,
+  type ReadResult,
   STORE_COMMANDS,
-  STORE_QUESTIONS,
+  STORE_QUERIES,
   type TypeOf,
 } from "../../packraft/mod.ts";
 import { PAUSE } from "../../src/state_machine/mod.ts";
 import { bytes } from "./commands.ts";
 
 type Commands = typeof STORE_COMMANDS;
-type Questions = typeof STORE_QUESTIONS;
+type Queries = typeof STORE_QUERIES;
 
-export function commandOf<Name extends keyof Commands>(
+export function encodeStoreCommand<Name extends keyof Commands>(
   name: Name,
   fields: TypeOf<Commands[Name]["schema"]>,
 ): Uint8Array {
@@ -36,11 +36,11 @@ export function commandOf<Name extends keyof Commands>(
   return writer.finish();
 }
 
-export function questionOf<Name extends keyof Questions>(
+export function encodeStoreQuery<Name extends keyof Queries>(
   name: Name,
-  fields: TypeOf<Questions[Name]["schema"]>,
+  fields: TypeOf<Queries[Name]["schema"]>,
 ): Uint8Array {
-  const { number, schema } = STORE_QUESTIONS[name];
+  const { number, schema } = STORE_QUERIES[name];
   const writer = new ByteWriter();
   writer.u8(0);
   writer.u8(number);
@@ -56,23 +56,23 @@ export function mutation(
   rest: Partial<Mutation> = {},
 ): Mutation {
   const valueBytes = typeof value === "string" ? bytes(value) : value;
-  return { ...PLAIN_MUTATION, kind, key: bytes(key), value: valueBytes, ...rest };
+  return { ...MUTATION_DEFAULTS, kind, key: bytes(key), value: valueBytes, ...rest };
 }
 
 export function atomic(mutations: Mutation[], rest: Partial<Atomic> = {}): Uint8Array {
-  return commandOf("atomic", { space: "", checks: [], mutations, ...rest });
+  return encodeStoreCommand("atomic", { database: "", checks: [], mutations, ...rest });
 }
 
-export function resultIn(result: Uint8Array): AtomicResult {
+export function decodeResult(result: Uint8Array): AtomicResult {
   return ATOMIC_RESULT.read(new ByteReader(result));
 }
 
 export function range(rest: Partial<Range> = {}): Range {
-  return { from: NO_BYTES, before: NO_BYTES, limit: 0, reverse: false, select: "pairs", ...rest };
+  return { from: NO_BYTES, before: NO_BYTES, limit: 0, reverse: false, select: "entries", ...rest };
 }
 
-/** The answers to a read, without the pauses between them. */
-export function answersIn(answers: Iterable<Uint8Array>): ReadAnswer[] {
-  return [...answers].filter((answer) => answer !== PAUSE)
-    .map((answer) => READ_ANSWER.read(new ByteReader(answer)));
+/** Decodes the results of a read, skipping pauses. */
+export function decodeReadResults(results: Iterable<Uint8Array>): ReadResult[] {
+  return [...results].filter((result) => result !== PAUSE)
+    .map((result) => READ_RESULT.read(new ByteReader(result)));
 }

@@ -3,107 +3,129 @@ import fc from "../../tools/fast_check.ts";
 import { decodeMembership, encodeMembership, type Entry, type Member } from "../../packraft/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
 import type { Command } from "../../src/kv/mod.ts";
-import { bytes, entryOf, put, remove, toldOf } from "./commands.ts";
+import { bytes, createEntry, put, remove, summarizeResult } from "./commands.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import goldenText from "./testdata/store.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, goldenText);
 
-function storeOf(...commands: Command[]): Store {
+function createStore(...commands: Command[]): Store {
   const store = new Store();
-  commands.forEach((command, i) => store.apply(entryOf(i + 1, command)));
+  commands.forEach((command, i) => store.apply(createEntry(i + 1, command)));
   return store;
 }
 
-function shown(store: Store): string[] {
+function formatEntries(store: Store): string[] {
   const decoder = new TextDecoder();
-  return [...store.pairs()].map(({ key, value }) => `${decoder.decode(key)}=${decoder.decode(value)}`);
+  return [...store.entries()].map(({ key, value }) => `${decoder.decode(key)}=${decoder.decode(value)}`);
 }
 
-Deno.test("apply() of a put sets the key and tells the index of its entry", () => {
+Deno.test("a put sets the key and returns its log index", () => {
   const store = new Store();
-  assertEquals(toldOf(store.apply(entryOf(1, put(1, 1, "a", "x")))), { kind: "put", index: 1 });
+  assertEquals(summarizeResult(store.apply(createEntry(1, put(1, 1, "a", "x")))), { kind: "put", index: 1 });
   assertEquals(store.get(bytes("a")), bytes("x"));
   assertEquals(store.get(bytes("b")), undefined);
 });
 
-Deno.test("apply() refuses another write under the id of one that was done, also after a snapshot", () => {
-  const before = storeOf(put(1, 1, "a", "x"));
+Deno.test("a different write that reuses a request id is a conflict, also after a restore", () => {
+  const before = createStore(put(1, 1, "a", "x"));
   const after = new Store();
   after.restore(before.snapshotPages());
   for (const store of [before, after]) {
     for (const [at, other] of [put(1, 1, "a", "y"), put(1, 1, "b", "x"), remove(1, 1, "a")].entries()) {
-      assertEquals(store.apply(entryOf(2 + at, other)), { kind: "taken", index: 1 });
+      assertEquals(store.apply(createEntry(2 + at, other)), { kind: "conflict", index: 1 });
     }
-    assertEquals(toldOf(store.apply(entryOf(5, put(1, 1, "a", "x")))), { kind: "put", index: 1 });
-    assertEquals(shown(store), ["a=x"]);
+    assertEquals(summarizeResult(store.apply(createEntry(5, put(1, 1, "a", "x")))), {
+      kind: "put",
+      index: 1,
+    });
+    assertEquals(formatEntries(store), ["a=x"]);
   }
   assertEquals(before.digest, after.digest);
 });
 
-Deno.test("apply() of a delete tells whether the key was there", () => {
-  const store = storeOf(put(1, 1, "a", "x"));
-  assertEquals(toldOf(store.apply(entryOf(2, remove(1, 2, "a")))), { kind: "delete", index: 2, found: true });
-  assertEquals(toldOf(store.apply(entryOf(3, remove(1, 3, "a")))), {
+Deno.test("a delete reports whether the key existed", () => {
+  const store = createStore(put(1, 1, "a", "x"));
+  assertEquals(summarizeResult(store.apply(createEntry(2, remove(1, 2, "a")))), {
+    kind: "delete",
+    index: 2,
+    found: true,
+  });
+  assertEquals(summarizeResult(store.apply(createEntry(3, remove(1, 3, "a")))), {
     kind: "delete",
     index: 3,
     found: false,
   });
-  assertEquals(store.pairCount, 0);
+  assertEquals(store.keyCount, 0);
 });
 
-Deno.test("apply() of a no-op changes nothing but lastApplied", () => {
-  const store = storeOf(put(1, 1, "a", "x"));
+Deno.test("a no-op changes only lastApplied", () => {
+  const store = createStore(put(1, 1, "a", "x"));
   const { digest } = store;
   assertEquals(store.apply({ index: 2, term: 2, kind: "noop", data: new Uint8Array() }), undefined);
   assertEquals([store.lastApplied, store.digest], [2, digest]);
 });
 
-Deno.test("apply() of bytes that are no command does nothing and does not throw (drafty #11)", () => {
-  const store = storeOf(put(1, 1, "a", "x"));
+Deno.test("a malformed command has no effect and does not throw (drafty #11)", () => {
+  const store = createStore(put(1, 1, "a", "x"));
   const data = new Uint8Array([9, 9, 9]);
   assertEquals(store.apply({ index: 2, term: 1, kind: "command", data }), { kind: "invalid" });
-  assertEquals(shown(store), ["a=x"]);
+  assertEquals(formatEntries(store), ["a=x"]);
 });
 
-Deno.test("apply() refuses an entry out of order: the caller has lost its place", () => {
-  const store = storeOf(put(1, 1, "a", "x"));
-  golden("index-gap", assertThrows(() => store.apply(entryOf(3, put(1, 2, "a", "y"))), RangeError).message);
-  assertThrows(() => store.apply(entryOf(1, put(1, 2, "a", "y"))), RangeError);
+Deno.test("apply() rejects an out-of-order entry", () => {
+  const store = createStore(put(1, 1, "a", "x"));
+  golden(
+    "index-gap",
+    assertThrows(() => store.apply(createEntry(3, put(1, 2, "a", "y"))), RangeError).message,
+  );
+  assertThrows(() => store.apply(createEntry(1, put(1, 2, "a", "y"))), RangeError);
 });
 
 Deno.test("a retried put does not overwrite a newer one (drafty #9)", () => {
-  const store = storeOf(put(1, 1, "k", "old"), put(2, 1, "k", "new"));
-  assertEquals(toldOf(store.apply(entryOf(3, put(1, 1, "k", "old")))), { kind: "put", index: 1 });
-  assertEquals(shown(store), ["k=new"]);
+  const store = createStore(put(1, 1, "k", "old"), put(2, 1, "k", "new"));
+  assertEquals(summarizeResult(store.apply(createEntry(3, put(1, 1, "k", "old")))), {
+    kind: "put",
+    index: 1,
+  });
+  assertEquals(formatEntries(store), ["k=new"]);
 });
 
-Deno.test("a retried delete tells again what the first one found", () => {
-  const store = storeOf(put(1, 1, "k", "v"), remove(1, 2, "k"));
-  assertEquals(toldOf(store.apply(entryOf(3, remove(1, 2, "k")))), { kind: "delete", index: 2, found: true });
+Deno.test("a retried delete returns its original result", () => {
+  const store = createStore(put(1, 1, "k", "v"), remove(1, 2, "k"));
+  assertEquals(summarizeResult(store.apply(createEntry(3, remove(1, 2, "k")))), {
+    kind: "delete",
+    index: 2,
+    found: true,
+  });
 });
 
-Deno.test("to prepare reads changes nothing: not of keys that are there, have gone, never were or can never be", () => {
-  const store = storeOf(put(1, 1, "a", "x"), put(1, 2, "b", "y".repeat(2_000)), remove(1, 3, "a"));
+Deno.test("prefetching existing, deleted, missing or invalid keys changes nothing", () => {
+  const store = createStore(put(1, 1, "a", "x"), put(1, 2, "b", "y".repeat(2_000)), remove(1, 3, "a"));
   const { digest } = store;
   const keys = ["a", "b", "c", "", "k".repeat(3_000)].map(bytes);
   const reads = keys.map((key) => ({ type: "GetRequest", mode: "leader", key }) as const);
-  store.ownRequests?.prepare?.([{ type: "DataRequest", mode: "leader" }, ...reads]);
-  assertEquals([store.digest, shown(store)], [digest, [`b=${"y".repeat(2_000)}`]]);
+  store.nativeRequests?.prefetch?.([{ type: "DataRequest", mode: "leader" }, ...reads]);
+  assertEquals([store.digest, formatEntries(store)], [digest, [`b=${"y".repeat(2_000)}`]]);
 });
 
-Deno.test("pairs() come in the order of their keys' bytes", () => {
-  const store = storeOf(put(1, 1, "é", "3"), put(1, 2, "b", "2"), put(1, 3, "a", "1"), put(1, 4, "aa", "1b"));
-  assertEquals(shown(store), ["a=1", "aa=1b", "b=2", "é=3"]);
+Deno.test("entries() yields keys in byte order", () => {
+  const store = createStore(
+    put(1, 1, "é", "3"),
+    put(1, 2, "b", "2"),
+    put(1, 3, "a", "1"),
+    put(1, 4, "aa", "1b"),
+  );
+  assertEquals(formatEntries(store), ["a=1", "aa=1b", "b=2", "é=3"]);
 });
 
-Deno.test("pairs() are those of the moment at which the walk began", () => {
-  const store = storeOf(put(1, 1, "a", "1"), put(1, 2, "b", "2"), put(1, 3, "c", "3"));
-  const walk = store.pairs();
-  const first = walk.next();
-  store.apply(entryOf(4, put(1, 4, "b", "changed")));
-  store.apply(entryOf(5, remove(1, 5, "c")));
-  const rest = [...walk].map(({ value }) => new TextDecoder().decode(value));
+Deno.test("entries() is a point-in-time view", () => {
+  const store = createStore(put(1, 1, "a", "1"), put(1, 2, "b", "2"), put(1, 3, "c", "3"));
+  const scan = store.entries();
+  const first = scan.next();
+  store.apply(createEntry(4, put(1, 4, "b", "changed")));
+  store.apply(createEntry(5, remove(1, 5, "c")));
+  const rest = [...scan].map(({ value }) => new TextDecoder().decode(value));
   assertEquals([first.done, rest], [false, ["2", "3"]]);
 });
 
@@ -111,15 +133,15 @@ Deno.test("keys and values may be any bytes", () => {
   const key = Uint8Array.from({ length: 256 }, (_, i) => i);
   const store = new Store();
   const command: Command = { ...put(1, 1, "x", ""), key, value: key };
-  store.apply(entryOf(1, command));
-  assertEquals([...store.pairs()], [{ key, value: key }]);
+  store.apply(createEntry(1, command));
+  assertEquals([...store.entries()], [{ key, value: key }]);
 });
 
 Deno.test("digest is equal for equal histories and differs when a value, or the order of writes, differs", () => {
-  const a = storeOf(put(1, 1, "a", "x"), put(1, 2, "b", "y"));
-  assertEquals(storeOf(put(1, 1, "a", "x"), put(1, 2, "b", "y")).digest, a.digest);
-  assertNotEquals(storeOf(put(1, 1, "a", "x"), put(1, 2, "b", "z")).digest, a.digest);
-  assertNotEquals(storeOf(put(1, 2, "b", "y"), put(1, 1, "a", "x")).digest, a.digest);
+  const a = createStore(put(1, 1, "a", "x"), put(1, 2, "b", "y"));
+  assertEquals(createStore(put(1, 1, "a", "x"), put(1, 2, "b", "y")).digest, a.digest);
+  assertNotEquals(createStore(put(1, 1, "a", "x"), put(1, 2, "b", "z")).digest, a.digest);
+  assertNotEquals(createStore(put(1, 2, "b", "y"), put(1, 1, "a", "x")).digest, a.digest);
 });
 
 Deno.test("the store equals a plain map under random writes", () => {
@@ -128,22 +150,22 @@ Deno.test("the store equals a plain map under random writes", () => {
     const model = new Map<string, string>();
     const store = new Store();
     writes.forEach(({ key, value }, i) => {
-      store.apply(entryOf(i + 1, value === null ? remove(1, i + 1, key) : put(1, i + 1, key, value)));
+      store.apply(createEntry(i + 1, value === null ? remove(1, i + 1, key) : put(1, i + 1, key, value)));
       if (value === null) model.delete(key);
       else model.set(key, value);
     });
     const expected = [...model].sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, value]) => `${key}=${value}`);
-    assertEquals(shown(store), expected.map((text) => new TextDecoder().decode(bytes(text))));
+    assertEquals(formatEntries(store), expected.map((text) => new TextDecoder().decode(bytes(text))));
   }));
 });
 
-Deno.test("approximateBytes is the sum of the keys and values that are there", () => {
-  const store = storeOf(put(1, 1, "a", "123"), put(1, 2, "bb", "1"));
+Deno.test("approximateBytes is the total size of the live keys and values", () => {
+  const store = createStore(put(1, 1, "a", "123"), put(1, 2, "bb", "1"));
   assertEquals(store.approximateBytes, 7);
-  store.apply(entryOf(3, put(1, 3, "a", "12345")));
+  store.apply(createEntry(3, put(1, 3, "a", "12345")));
   assertEquals(store.approximateBytes, 9);
-  store.apply(entryOf(4, remove(1, 4, "bb")));
-  store.apply(entryOf(5, remove(1, 5, "none")));
+  store.apply(createEntry(4, remove(1, 4, "bb")));
+  store.apply(createEntry(5, remove(1, 5, "none")));
   assertEquals(store.approximateBytes, 6);
 });
 
@@ -157,7 +179,7 @@ function membersEntry(index: number, ...ids: number[]): Entry {
       peerPort: 8_000 + id,
       clientPort: 9_000 + id,
       role: "voter",
-      life: 0,
+      incarnation: 0,
       admission: 0,
     }
   ));
@@ -169,20 +191,20 @@ function membersEntry(index: number, ...ids: number[]): Entry {
   };
 }
 
-Deno.test("the members are a part of the state: as they were at the beginning, then as the last entry has them", () => {
+Deno.test("the state holds the bootstrap configuration, then the last one applied", () => {
   const store = new Store();
   assertEquals(store.configuration, undefined);
-  const beginning = { index: 0, term: 0, ...decodeMembership(membersEntry(1, 1, 2).data) };
-  store.begin(beginning);
-  store.apply(entryOf(1, put(1, 1, "a", "x")));
-  assertEquals(store.configuration, beginning);
+  const initial = { index: 0, term: 0, ...decodeMembership(membersEntry(1, 1, 2).data) };
+  store.bootstrap(initial);
+  store.apply(createEntry(1, put(1, 1, "a", "x")));
+  assertEquals(store.configuration, initial);
   assertEquals(store.apply(membersEntry(2, 1, 2, 3)), undefined);
   assertEquals([store.configuration?.index, store.configuration?.term], [2, 3]);
   assertEquals(store.configuration?.members.map(({ id }) => id), [1, 2, 3]);
-  assertEquals([shown(store), store.lastApplied], [["a=x"], 2]);
+  assertEquals([formatEntries(store), store.lastApplied], [["a=x"], 2]);
 });
 
-Deno.test("digest differs when the members differ, or when they changed at another entry", () => {
+Deno.test("the digest depends on the membership and on the index at which it changed", () => {
   const after = (...entries: Entry[]) => {
     const store = new Store();
     for (const entry of entries) store.apply(entry);

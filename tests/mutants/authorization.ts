@@ -26,8 +26,8 @@ export default [
   {
     name: "only the first put of a batch is authorized",
     file: "src/auth/authorization.ts",
-    find: "pairs.every(",
-    replace: "pairs.slice(0, 1).every(",
+    find: "entries.every(",
+    replace: "entries.slice(0, 1).every(",
     test: "tests/auth/authorization_property_test.ts",
   },
   {
@@ -40,7 +40,7 @@ export default [
   {
     name: "the ranges of a watch are not authorized",
     file: "src/auth/authorization.ts",
-    find: " && holdsRead(identity, { space, ranges })",
+    find: " &&\n    coversRead(identity, { database, ranges })",
     replace: "",
     test: "tests/auth/authorization_property_test.ts",
   },
@@ -54,7 +54,7 @@ export default [
   {
     name: "deleteSome is authorized against the wrong database",
     file: "src/auth/authorization.ts",
-    find: "part.space",
+    find: "range.database",
     replace: '""',
     test: "tests/auth/authorization_property_test.ts",
   },
@@ -82,14 +82,14 @@ export default [
   {
     name: "a changed prefix is ignored",
     file: "src/auth/identity.ts",
-    find: "[space, prefix.toHex()]",
-    replace: "[space]",
+    find: "[database, prefix.toHex()]",
+    replace: "[database]",
     test: "tests/auth/token_changes_test.ts",
   },
   {
     name: "a changed database is ignored",
     file: "src/auth/identity.ts",
-    find: "[space, prefix.toHex()]",
+    find: "[database, prefix.toHex()]",
     replace: "[prefix.toHex()]",
     test: "tests/auth/token_changes_test.ts",
   },
@@ -110,8 +110,8 @@ export default [
   {
     name: "an empty token file disables authentication",
     file: "src/auth/access_policy.ts",
-    find: "(this.#grants === undefined) return ANYBODY",
-    replace: "(!this.#grants?.length) return ANYBODY",
+    find: "(this.#grants === undefined) return ANONYMOUS",
+    replace: "(!this.#grants?.length) return ANONYMOUS",
     test: "tests/auth/token_changes_test.ts",
   },
   {

@@ -11,7 +11,7 @@ export default [
   {
     name: "destructive commands are suggested",
     file: "src/cli/errors.ts",
-    find: "one.destructive &&",
+    find: "item.destructive &&",
     replace: "false &&",
     test: "tests/cli/suggestions_test.ts",
   },

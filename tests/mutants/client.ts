@@ -9,8 +9,8 @@ export default [
   {
     name: "a waiter takes the lock when its predecessor leaves",
     ...LOCK,
-    find: "await this.#waitForChange(beforeIt.key, version, signal);",
-    replace: "await this.#waitForChange(beforeIt.key, version, signal); if (!signal.aborted) return true;",
+    find: "await this.#waitForChange(predecessor.key, version, signal);",
+    replace: "await this.#waitForChange(predecessor.key, version, signal); if (!signal.aborted) return true;",
   },
   {
     name: "a waiter that gives up stays in the queue",
@@ -27,19 +27,19 @@ export default [
   {
     name: "a waiter misses a release between its read and its watch",
     ...LOCK,
-    find: "(beforeIt.key, version, signal)",
-    replace: "(beforeIt.key, 0, signal)",
+    find: "(predecessor.key, version, signal)",
+    replace: "(predecessor.key, 0, signal)",
   },
   {
     name: "a waiter whose lease expired fails instead of queueing again",
     ...LOCK,
-    find: "if (lease.signal.aborted || isOver(error)) return undefined;",
+    find: "if (lease.signal.aborted || isLeaseMissing(error)) return undefined;",
     replace: "",
   },
   {
     name: "a new holder does not confirm its lease",
     ...LOCK,
-    find: "lease.relyOn(signal)",
+    find: "lease.enforceDeadline(signal)",
     replace: "Promise.resolve()",
   },
   {
@@ -57,7 +57,7 @@ export default [
   {
     name: "a lock's signal is not aborted at the deadline",
     ...LOCK_LEASE,
-    find: "this.#isReliedOn = true;",
+    find: "this.#isStrict = true;",
     replace: "",
   },
   {
@@ -75,20 +75,20 @@ export default [
   {
     name: "the deadline has no margin for clock drift",
     ...LEASE,
-    find: "TRUSTED_PART = 0.85",
-    replace: "TRUSTED_PART = 1",
+    find: "SAFE_TTL_FRACTION = 0.85",
+    replace: "SAFE_TTL_FRACTION = 1",
   },
   {
     name: "isAlive relies on the timer",
     ...LEASE,
-    find: " && this.#calls.platform.now() < this.#trustedUntilMs",
+    find: " && this.#calls.platform.now() < this.#validUntilMs",
     replace: "",
   },
   {
     name: "the renewal interval counts from the response",
     ...LEASE,
-    find: "askedMs + this.ttlMs / RENEWALS - platform.now()",
-    replace: "this.ttlMs / RENEWALS",
+    find: "requestedAtMs + this.ttlMs / RENEWALS_PER_TTL - platform.now()",
+    replace: "this.ttlMs / RENEWALS_PER_TTL",
   },
   {
     name: "a rejected renewal is ignored",

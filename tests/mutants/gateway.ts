@@ -21,23 +21,23 @@ export default [
   {
     name: "a read reuses an identical read in flight",
     file: "src/http/kv_connect/cluster_store.ts",
-    find: "return this.#reads.run(() => this.#joinedReads.read(read));",
+    find: "return this.#reads.run(() => this.#coalescer.read(read));",
     replace:
-      "const id = JSON.stringify(read); return this[id] ??= this.#reads.run(() => this.#joinedReads.read(read)).finally(() => delete this[id]);",
+      "const id = JSON.stringify(read); return this[id] ??= this.#reads.run(() => this.#coalescer.read(read)).finally(() => delete this[id]);",
     test,
   },
   {
     name: "reads of different databases are merged",
     file: "src/http/kv_connect/cluster_store.ts",
-    find: "isFull || space !== one.read.space",
+    find: "isFull || database !== pending.read.database",
     replace: "isFull",
     test,
   },
   {
     name: "merged reads all get the first result",
     file: "src/http/kv_connect/cluster_store.ts",
-    find: "at += read",
-    replace: "at + read",
+    find: "offset += read",
+    replace: "offset + read",
     test,
   },
   {
@@ -50,8 +50,8 @@ export default [
   {
     name: "a change does not invalidate the read in flight",
     file: "src/http/kv_connect/shared_watch.ts",
-    find: "this.#reading = undefined;\n        this.#tellAll",
-    replace: "this.#tellAll",
+    find: "this.#reading = undefined;\n        this.#notifyAll",
+    replace: "this.#notifyAll",
     test,
   },
   {
@@ -64,15 +64,15 @@ export default [
   {
     name: "a watch stays open after losing its subscription",
     file: "src/http/kv_connect/shared_watch.ts",
-    find: "this.#over.abort();\n    this.#tellAll();",
+    find: "this.#controller.abort();\n    this.#notifyAll();",
     replace: "",
     test,
   },
   {
     name: "frames are compared by their highest version",
     file: "src/http/kv_connect/shared_watch.ts",
-    find: 'pairs.map((pair) => pair?.version ?? 0).join(" ")',
-    replace: "`${Math.max(...pairs.map((pair) => pair?.version ?? 0))}`",
+    find: 'entries.map((entry) => entry?.version ?? 0).join(" ")',
+    replace: "`${Math.max(...entries.map((entry) => entry?.version ?? 0))}`",
     test,
   },
   {
@@ -92,7 +92,7 @@ export default [
   {
     name: "watches are shared across databases",
     file: "src/http/kv_connect/watches.ts",
-    find: "[space, ...keys",
+    find: "[database, ...keys",
     replace: "[...keys",
     test,
   },

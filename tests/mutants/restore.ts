@@ -4,7 +4,7 @@ import type { SourceMutant } from "../../tools/source_mutants.ts";
 export default [{
   name: "rotation-not-announced",
   file: "src/storage/wal/write_ahead_log.ts",
-  find: "this.#noteTails(hardStateCrc, true);",
+  find: "this.#recordTails(hardStateCrc, true);",
   replace: "",
   test: "tests/storage/restore_detection_test.ts",
 }, {
@@ -14,10 +14,10 @@ export default [{
   replace: "",
   test: "tests/storage/restore_detection_test.ts",
 }, {
-  name: "note-covers-any-log",
+  name: "record-covers-any-log",
   file: "src/storage/directory_opening.ts",
-  find: "isNoted ? notedMs : 0",
-  replace: "notedMs",
+  find: "isRecorded ? recordedMs : 0",
+  replace: "recordedMs",
   test: "tests/storage/restore_detection_test.ts",
 }, {
   name: "start-overwrites-lock-ctime",

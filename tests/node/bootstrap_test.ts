@@ -4,7 +4,7 @@ import { ClientError, RpcClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { HOST, testOnLoopback } from "./loopback.ts";
 
-testOnLoopback("clients of a new cluster learn that it is waiting for its last member", async () => {
+testOnLoopback("a new cluster that is missing a member reports that it is bootstrapping", async () => {
   const folder = Deno.makeTempDirSync({ prefix: "drafty-bootstrap-" });
   const ports = freePorts(HOST, 6);
   const members = [1, 2, 3].map((id) =>

@@ -1,6 +1,6 @@
 /**
- * Tests over real connections of this machine to itself. Where there is no permission for that they are ignored,
- * and the reason is printed.
+ * Helpers for tests on real loopback sockets. Without the required permissions, the tests are skipped with a
+ * warning.
  *
  * @module
  */
@@ -10,13 +10,12 @@ import type { RecordedLog } from "./recorded_log.ts";
 
 export const HOST = "127.0.0.1";
 
-/** The clocks and sockets of this machine. */
 export const PLATFORM = new DenoPlatform();
 
-const NEEDED = ["net", "read", "write"] as const;
+const REQUIRED_PERMISSIONS = ["net", "read", "write"] as const;
 const problem = await missingPermissions();
 
-/** `Deno.test` for a test that needs the loopback interface, or a directory of its own. */
+/** `Deno.test` for a test that needs the loopback interface or a temporary directory. */
 export function testOnLoopback(name: string, run: () => Promise<void>): void {
   if (problem !== undefined) console.warn(`ignored: ${name}: ${problem}`);
   Deno.test({ name, ignore: problem !== undefined, fn: run });
@@ -50,22 +49,22 @@ export function closeIfOpen(resource: { close(): void }): void {
   try {
     resource.close();
   } catch {
-    // What is tested may have closed it.
+    // The code under test may have closed it.
   }
 }
 
-/** All that comes until the other side closes, or breaks, the connection. */
+/** Reads until EOF or a connection reset. */
 export async function readToEnd(connection: Deno.Conn): Promise<Uint8Array> {
-  const pieces: Uint8Array[] = [];
+  const chunks: Uint8Array[] = [];
   const buffer = new Uint8Array(64 * 1024);
   for (;;) {
     const count = await readSome(connection, buffer);
-    if (count === 0) return concat(pieces);
-    pieces.push(buffer.slice(0, count));
+    if (count === 0) return concat(chunks);
+    chunks.push(buffer.slice(0, count));
   }
 }
 
-/** Reads until the connection ends and counts; for more bytes than one would keep. */
+/** Like `readToEnd`, but only counts the bytes. */
 export async function countToEnd(connection: Deno.Conn): Promise<number> {
   const buffer = new Uint8Array(256 * 1024);
   let total = 0;
@@ -85,17 +84,19 @@ async function readSome(connection: Deno.Conn, buffer: Uint8Array): Promise<numb
   }
 }
 
-/** Waits until `isSo`, or fails. Returns as soon as it is, so the limit can be generous. */
-export async function until(isSo: () => boolean, what: string, limitMs = 30_000): Promise<void> {
+/** Polls until `condition` holds, or throws after `limitMs`. */
+export async function until(condition: () => boolean, what: string, limitMs = 30_000): Promise<void> {
   const startMs = performance.now();
-  while (!isSo()) {
-    if (performance.now() - startMs > limitMs) throw new Error(`not within ${limitMs} ms: ${what}`);
+  while (!condition()) {
+    if (performance.now() - startMs > limitMs) {
+      throw new Error(`timed out after ${limitMs} ms waiting for: ${what}`);
+    }
     await pause(5);
   }
 }
 
-/** Waits until a node logs that it is the leader. Even a single-node cluster listens for others first. */
-export function untilLeads(log: RecordedLog): Promise<void> {
+/** Waits until a node logs that it is the leader. Even a single node does not elect itself immediately. */
+export function untilLeader(log: RecordedLog): Promise<void> {
   return until(() => log.count({ event: "role", to: "leader" }) > 0, "a leader");
 }
 
@@ -103,9 +104,9 @@ export async function writeAll(connection: Deno.Conn, bytes: Uint8Array): Promis
   for (let offset = 0; offset < bytes.length;) offset += await connection.write(bytes.subarray(offset));
 }
 
-/** Resolves when `begin` has called what it was given. */
-export function told(begin: (done: () => void) => void): Promise<void> {
-  return new Promise(begin);
+/** Resolves when `start` invokes its callback. */
+export function untilCalled(start: (done: () => void) => void): Promise<void> {
+  return new Promise(start);
 }
 
 export function pause(ms: number): Promise<void> {
@@ -113,7 +114,7 @@ export function pause(ms: number): Promise<void> {
 }
 
 async function missingPermissions(): Promise<string | undefined> {
-  const states = await Promise.all(NEEDED.map((name) => Deno.permissions.query({ name })));
-  const missing = NEEDED.filter((_, at) => states[at]?.state !== "granted");
+  const states = await Promise.all(REQUIRED_PERMISSIONS.map((name) => Deno.permissions.query({ name })));
+  const missing = REQUIRED_PERMISSIONS.filter((_, at) => states[at]?.state !== "granted");
   return missing.length === 0 ? undefined : `needs --allow-${missing.join(" --allow-")}`;
 }

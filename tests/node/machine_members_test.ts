@@ -1,4 +1,4 @@
-/** New members of a cluster with a state machine of its own: one with the same machine joins, one with another does not. */
+/** Joining a cluster that runs a custom state machine. */
 import { assertEquals, assertMatch, assertRejects, fail } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";
 import { encodeMembership } from "../../packraft/mod.ts";
@@ -11,15 +11,15 @@ import {
   UnauthenticatedError,
 } from "../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
-import { type ServingOptions, startNode } from "../../src/server/mod.ts";
+import { startNode, type StartNodeOptions } from "../../src/server/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
-import { withAnotherMachine } from "../../src/node/lifecycle/fatal_errors.ts";
+import { stateMachineMismatchError } from "../../src/node/lifecycle/fatal_errors.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { committedUidOf } from "../../src/storage/directory_scan.ts";
+import { findCommittedUid } from "../../src/storage/directory_scan.ts";
 import { IdentityError } from "../../src/storage/errors.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { run } from "../cli/capture.ts";
-import { run as runPatiently } from "../cli/patient_capture.ts";
+import { run as runPatiently } from "../cli/fake_clock_capture.ts";
 import { HttpCluster } from "../http/http_node.ts";
 import { HOST, pause, testOnLoopback, until } from "./loopback.ts";
 import { redact } from "./redact.ts";
@@ -31,7 +31,7 @@ const golden = goldenFile(import.meta, expected);
 
 const decoder = new TextDecoder();
 
-/** The counter on node 1, a client of it, and room for a node 2. */
+/** A counter on node 1, a client for it, and ports for node 2. */
 class Fixture implements AsyncDisposable {
   readonly #ports = freePorts(HOST, 4);
   readonly #directory = Deno.makeTempDirSync({ prefix: "drafty-machine-" });
@@ -40,7 +40,7 @@ class Fixture implements AsyncDisposable {
   readonly newAddress = { host: HOST, peerPort: this.#ports[2] ?? 0, clientPort: this.#ports[3] ?? 0 };
   readonly client = new RpcClient({ servers: [this.server], timeoutMs: 20_000 });
 
-  async start(name: string, options: Partial<ServingOptions>): Promise<RunningNode> {
+  async start(name: string, options: Partial<StartNodeOptions>): Promise<RunningNode> {
     const [peerPort, port] = this.#ports;
     const toml = `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${port}\n`;
     const config = parseClusterConfig(toml, "the test");
@@ -50,16 +50,16 @@ class Fixture implements AsyncDisposable {
     return node;
   }
 
-  startFirst(options: Partial<ServingOptions> = {}): Promise<RunningNode> {
+  startFirst(options: Partial<StartNodeOptions> = {}): Promise<RunningNode> {
     return this.start("first", { node: 1, machine: new Counter(), ...options });
   }
 
-  async roleOfNew(): Promise<string | undefined> {
+  async newMemberRole(): Promise<string | undefined> {
     return (await this.client.members()).members.find(({ id }) => id === 2)?.role;
   }
 
-  async untilNewVotes(): Promise<void> {
-    await eventually("node 2 to get its vote", 30_000, async () => await this.roleOfNew() === "voter");
+  async untilPromoted(): Promise<void> {
+    await eventually("node 2 to become a voter", 30_000, async () => await this.newMemberRole() === "voter");
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -70,7 +70,7 @@ class Fixture implements AsyncDisposable {
 }
 
 testOnLoopback(
-  "a new member with another state machine, or a faulty one, ends, harms nobody, and joins with the right one",
+  "a new member with a different or divergent state machine exits, then joins with the right one",
   async () => {
     await using fixture = new Fixture();
     const { client } = fixture;
@@ -79,27 +79,27 @@ testOnLoopback(
     await client.register(2, fixture.newAddress);
     const members = await client.members();
 
-    const { error, reason } = await (await fixture.start("wrong", { members })).ended;
-    assertEquals([error?.code, await fixture.roleOfNew()], ["foreignCluster", "learner"]);
+    const { error, reason } = await (await fixture.start("wrong", { members })).exited;
+    assertEquals([error?.code, await fixture.newMemberRole()], ["foreignCluster", "learner"]);
     golden("wrong-state-machine", redact(reason, { directory: /\/.*drafty-[\w-]+/g }));
 
     const faulty = Object.assign(new Counter(), { apply: () => new Uint8Array() });
-    const end = await (await fixture.start("right", { members, machine: faulty })).ended;
-    assertEquals([end.error?.code, await fixture.roleOfNew()], ["diverged", "learner"]);
+    const exit = await (await fixture.start("right", { members, machine: faulty })).exited;
+    assertEquals([exit.error?.code, await fixture.newMemberRole()], ["diverged", "learner"]);
     const warnings = async () => (await client.status()).warnings ?? [];
     golden("diverged", redact(`${await warnings()}`, { index: /(?<=(entry|index) )\d+/g }));
 
     const machine = new Counter();
     await fixture.start("right", { members, machine });
-    await fixture.untilNewVotes();
+    await fixture.untilPromoted();
     assertEquals(decoder.decode((await client.submit("2")).result), "7");
-    await until(() => decoder.decode(machine.query()[0]) === "7", "node 2 to count");
-    await eventually("the warning to end", 30_000, async () => (await warnings()).length === 0);
+    await until(() => decoder.decode(machine.query()[0]) === "7", "node 2 to apply the command");
+    await eventually("the warning to clear", 30_000, async () => (await warnings()).length === 0);
   },
 );
 
 testOnLoopback(
-  "a node that joins waits until it is registered, but not for a leader that needs its vote",
+  "a joining node waits for registration, but not for a leader that needs its vote",
   async () => {
     await using fixture = new Fixture();
     const { client: join } = fixture;
@@ -115,7 +115,7 @@ testOnLoopback(
     golden("awaiting-registration", log.lines({ event: "awaiting_registration" })[0]!);
     await join.register(2, fixture.newAddress);
     const second = await starting;
-    await fixture.untilNewVotes();
+    await fixture.untilPromoted();
 
     await Promise.all([first.stop(), second.stop()]);
     await fixture.startFirst();
@@ -125,7 +125,7 @@ testOnLoopback(
 );
 
 testOnLoopback(
-  "a node does not join a cluster of another name, though its client would talk to any",
+  "a node does not join a cluster with a different name, even if its client accepts any",
   async () => {
     await using fixture = new Fixture();
     await fixture.startFirst();
@@ -141,15 +141,15 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("nor one of the same name, if its configuration pins another uid", async () => {
+testOnLoopback("a node does not join a cluster whose uid differs from expected_uid", async () => {
   await using fixture = new Fixture();
   await fixture.startFirst();
   const join = fixture.client;
   await join.submit("1");
   const { clusterId, clusterUid } = await join.status();
-  const idPin = "ab".repeat(16);
+  const expectedUid = "ab".repeat(16);
   const config = parseClusterConfig(
-    `[cluster]\nid = "${clusterId}"\nexpected_uid = "${idPin}"\n` +
+    `[cluster]\nid = "${clusterId}"\nexpected_uid = "${expectedUid}"\n` +
       `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = 1\nclient_port = 2\n`,
     "shop.toml",
   );
@@ -159,14 +159,14 @@ testOnLoopback("nor one of the same name, if its configuration pins another uid"
       (await assertRejects(() => fixture.start("new", { config, join }), ClusterMismatchError)).message,
       {
         clusterUid,
-        idPin,
+        expectedUid,
       },
     ),
   );
 });
 
 for (const isRegistered of [true, false]) {
-  const where = isRegistered ? "has a member with its id" : "would have to register it";
+  const where = isRegistered ? "has a member with its id" : "has not registered it";
   testOnLoopback(
     `a node with data does not join another cluster of the same name that ${where}`,
     async () => {
@@ -176,13 +176,13 @@ for (const isRegistered of [true, false]) {
       await own.client.submit("5");
       await own.client.register(2, own.newAddress);
       const second = await own.start("new", { join: own.client, machine: new Counter() });
-      await own.untilNewVotes();
+      await own.untilPromoted();
       await second.stop();
       await other.client.submit("1");
       if (isRegistered) await other.client.register(2, other.newAddress);
       const [ours, theirs] = await Promise.all([own.client.status(), other.client.status()]);
 
-      // The advice to register it is wrong already. The test must not wait with it.
+      // Waiting for registration is already a failure, so abort instead of hanging.
       const log: NodeOptions["log"] = (_, details) =>
         void (details?.fields?.event === "awaiting_registration" && other.client.close());
       const error = await assertRejects(
@@ -198,11 +198,11 @@ for (const isRegistered of [true, false]) {
   );
 }
 
-Deno.test("a uid that was never committed does not keep a node from its cluster", () => {
+Deno.test("findCommittedUid() ignores an uncommitted uid", () => {
   const member = {
     id: 1,
     role: "voter",
-    life: 0,
+    incarnation: 0,
     admission: 0,
     host: HOST,
     peerPort: 1,
@@ -211,18 +211,18 @@ Deno.test("a uid that was never committed does not keep a node from its cluster"
   const data = encodeMembership({ clusterUid: "ab".repeat(16), hasAddresses: false, members: [member] });
   const entries = [{ index: 2, term: 1, kind: "configuration", data }] as const;
   const noFiles = { segments: [], snapshots: [] };
-  assertEquals(committedUidOf(noFiles, entries, 1), "");
-  assertEquals(committedUidOf(noFiles, entries, 2), "ab".repeat(16));
+  assertEquals(findCommittedUid(noFiles, entries, 1), "");
+  assertEquals(findCommittedUid(noFiles, entries, 2), "ab".repeat(16));
 });
 
-testOnLoopback("a node with a pin and without a cluster says that no new cluster can begin", async () => {
-  const idPin = "ab".repeat(16);
-  await using cluster = new HttpCluster(3, `expected_uid = "${idPin}"`);
+testOnLoopback("an empty node with expected_uid logs that it will not bootstrap", async () => {
+  const expectedUid = "ab".repeat(16);
+  await using cluster = new HttpCluster(3, `expected_uid = "${expectedUid}"`);
   await cluster.start(3);
   golden("pinned", cluster.log.lines({ event: "cluster_pinned" }));
 });
 
-testOnLoopback("with a pin, a node waits for one that does not know its cluster yet", async () => {
+testOnLoopback("with expected_uid, joining waits until the contacted node has a uid", async () => {
   await using fixture = new Fixture();
   const toml = `[cluster]\nexpected_uid = "${"ab".repeat(16)}"\n` +
     `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = 1\nclient_port = 2\n`;
@@ -237,19 +237,19 @@ testOnLoopback("with a pin, a node waits for one that does not know its cluster 
           return fail("read the members of an unverified cluster");
         },
       }),
-    members: () => fail("it asks a stranger for the members"),
+    members: () => fail("requested the members of an unverified cluster"),
   };
   await assertRejects(() => fixture.start("new", { config, join }), ClusterMismatchError, "cdcd");
 });
 
 testOnLoopback(
-  "a token that is not known keeps a new node from joining, and no member from starting",
+  "an invalid join token fails a new node but not an existing member",
   async () => {
     await using fixture = new Fixture();
     const first = await fixture.startFirst();
     await fixture.client.submit("1");
-    const refuse = () => Promise.reject(new UnauthenticatedError("this token is not known"));
-    const join = { status: refuse, members: refuse, explain: refuse };
+    const reject = () => Promise.reject(new UnauthenticatedError("invalid token"));
+    const join = { status: reject, members: reject, explain: reject };
     await assertRejects(() => fixture.start("new", { join }), UnauthenticatedError);
     await first.stop();
     await fixture.startFirst({ join });
@@ -272,7 +272,7 @@ testOnLoopback("the public client administers a cluster that runs a custom state
   const { members } = await cluster.updateMember(2, fixture.newAddress);
   assertEquals(members[1], { id: 2, role: "learner", endpoints: [], ...fixture.newAddress });
   await fixture.start("new", { join: { servers }, machine: new Counter() });
-  await fixture.untilNewVotes();
+  await fixture.untilPromoted();
   await eventually(
     "the transfer",
     30_000,
@@ -294,7 +294,7 @@ testOnLoopback("aborting join.signal cancels the startup", async () => {
   );
 });
 
-testOnLoopback("a node gives up joining when its client is closed", async () => {
+testOnLoopback("closing the join client cancels the startup", async () => {
   await using fixture = new Fixture();
   const join = new RpcClient({ servers: [fixture.server] });
   const starting = fixture.start("new", { join });
@@ -303,7 +303,7 @@ testOnLoopback("a node gives up joining when its client is closed", async () => 
 });
 
 testOnLoopback(
-  "nobody is told to start drafty itself as a member of a cluster with another machine",
+  "the CLI's advice for starting a new member mentions the custom state machine",
   async () => {
     await using fixture = new Fixture();
     await fixture.startFirst();
@@ -315,43 +315,47 @@ testOnLoopback(
   },
 );
 
-Deno.test("a node of another machine is told to keep its directory if that holds any entry", () => {
+Deno.test("the state machine mismatch error advises keeping a directory that has entries", () => {
   const options = { node: 2, dataDirectory: "data/2" } as NodeOptions;
-  const { message } = withAnotherMachine(options, { own: "key-value", theirs: "counter", hasEntries: true });
+  const { message } = stateMachineMismatchError(options, {
+    own: "key-value",
+    theirs: "counter",
+    hasEntries: true,
+  });
   golden("keep-directory", message);
 });
 
-testOnLoopback("a leader does not log its own name for a level while a member has another", async () => {
+testOnLoopback("a feature level is not activated while members disagree on its name", async () => {
   await using fixture = new Fixture();
   const { client } = fixture;
   const first = await fixture.startFirst();
   await client.register(2, fixture.newAddress);
   const members = await client.members();
   const second = await fixture.start("new", { members, machine: new Counter(), levels: ["2.0"] });
-  await fixture.untilNewVotes();
+  await fixture.untilPromoted();
   await first.stop();
   const canary = await fixture.startFirst({ levels: ["2.0-rc1"] });
-  await client.submit("1"); // the leader, whichever it is, has heard the other
-  await pause(1_000); // it would raise the level within an election timeout
+  await client.submit("1"); // the leader now knows its peer's levels
+  await pause(1_000); // activation would happen within an election timeout
   assertEquals((await client.status()).configuration.levels, undefined);
 
   await canary.stop();
   await fixture.startFirst({ levels: ["2.0"] });
   await eventually(
-    "the level to rise",
+    "the level to be activated",
     30_000,
     async () => `${(await client.status()).configuration.levels}` === "2.0",
   );
   await second.stop();
-  assertEquals((await second.ended).error, undefined);
+  assertEquals((await second.exited).error, undefined);
 });
 
 testOnLoopback(
-  "a node that joins does not wait for a cluster that demands TLS of a client without",
+  "joining a TLS cluster without TLS fails immediately",
   async () => {
     await using fixture = new Fixture();
-    const refuse = () => Promise.reject(new RequestError("this node refuses the connection", "noTls"));
-    const join = { status: refuse, members: refuse, explain: refuse };
+    const reject = () => Promise.reject(new RequestError("TLS required", "noTls"));
+    const join = { status: reject, members: reject, explain: reject };
     assertEquals((await assertRejects(() => fixture.start("new", { join }), ConfigError)).field, "tls");
   },
 );

@@ -1,4 +1,6 @@
-/** What docs/machines.md advises when a cluster with a machine of its own cannot go on: `recoverDirectory`. */
+/**
+ * Disaster recovery of a custom state machine with `recoverDirectory`, as in docs/guides/state-machines.md.
+ */
 import { assert, assertEquals, assertThrows, fail } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";
 import {
@@ -15,14 +17,14 @@ import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { DenoFileSystem } from "../../src/platform/deno/mod.ts";
 import { ReplicatedState } from "../../src/state_machine/mod.ts";
 import { SimDisk } from "../../src/platform/virtual/disk.ts";
-import { readSurvivor, writeNewBeginning } from "../../src/replica/force_new_cluster.ts";
+import { readSurvivor, writeNewCluster } from "../../src/replica/force_new_cluster.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { HOST, pause, testOnLoopback } from "./loopback.ts";
 
 const decoder = new TextDecoder();
 
-/** Two nodes, so that the loss of one is the loss of the majority. */
-class Pair implements AsyncDisposable {
+/** Losing either node loses the quorum. */
+class TwoNodeCluster implements AsyncDisposable {
   readonly directory = Deno.makeTempDirSync({ prefix: "drafty-recovery-" });
   readonly #ports = freePorts(HOST, 4);
   readonly #running: RunningNode[] = [];
@@ -38,8 +40,8 @@ class Pair implements AsyncDisposable {
       return `[[nodes]]\nid = ${id}\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${clientPort}\n`;
     });
     const config = parseClusterConfig(toml.join(""), "the test");
-    const usual = { config, node, dataDirectory: `${this.directory}/${node}`, machine: new Counter() };
-    const running = await startNode({ ...usual, log() {}, ...options });
+    const defaults = { config, node, dataDirectory: `${this.directory}/${node}`, machine: new Counter() };
+    const running = await startNode({ ...defaults, log() {}, ...options });
     this.#running.push(running);
     return running;
   }
@@ -58,69 +60,69 @@ class Pair implements AsyncDisposable {
 }
 
 testOnLoopback(
-  "recoverDirectory() makes a cluster of what one node has, once, and others join it",
+  "recoverDirectory() forces a new cluster from one node only once, and other nodes can join it",
   async () => {
-    await using pair = new Pair();
-    const [first, second] = [await pair.start(1), await pair.start(2)];
-    using lost = pair.connect();
+    await using cluster = new TwoNodeCluster();
+    const [first, second] = [await cluster.start(1), await cluster.start(2)];
+    using lost = cluster.connect();
     await lost.submit("5");
     await lost.snapshot();
     await lost.submit("2");
     const lostClusterUid = (await lost.members()).clusterUid;
     const recover = (options: Partial<RecoveryOptions> = {}) =>
       recoverDirectory({
-        dataDirectory: `${pair.directory}/1/./`,
+        dataDirectory: `${cluster.directory}/1/./`,
         machine: new Counter(),
         lostClusterUid,
         ...options,
       });
-    const codeOf = (options?: Partial<RecoveryOptions>) =>
+    const errorCode = (options?: Partial<RecoveryOptions>) =>
       assertThrows(() => recover(options), DraftyError).code;
 
-    assertEquals(codeOf(), "directoryInUse");
+    assertEquals(errorCode(), "directoryInUse");
     await Promise.all([first.stop(), second.stop()]);
-    assertEquals(codeOf({ machine: undefined }), "foreignDirectory");
-    assertEquals(codeOf({ lostClusterUid: "0".repeat(32) }), "foreignDirectory");
-    assertEquals(codeOf({ dataDirectory: `${pair.directory}/none` }), "badDirectory");
-    assertEquals(codeOf({ dataDirectory: pair.directory }), "badDirectory");
-    assertEquals([...Deno.readDirSync(pair.directory)].map(({ name }) => name).toSorted(), ["1", "2"]);
-    const damaged = `${pair.directory}/2/log-0000000000000001.pack`;
+    assertEquals(errorCode({ machine: undefined }), "foreignDirectory");
+    assertEquals(errorCode({ lostClusterUid: "0".repeat(32) }), "foreignDirectory");
+    assertEquals(errorCode({ dataDirectory: `${cluster.directory}/none` }), "badDirectory");
+    assertEquals(errorCode({ dataDirectory: cluster.directory }), "badDirectory");
+    assertEquals([...Deno.readDirSync(cluster.directory)].map(({ name }) => name).toSorted(), ["1", "2"]);
+    const damaged = `${cluster.directory}/2/log-0000000000000001.pack`;
     const bytes = Deno.readFileSync(damaged);
-    // In the last write. The node has sealed its log after that, so this is no torn tail.
+    // Corrupt the last write. The log was sealed afterwards, so this is not a torn tail.
     Deno.writeFileSync(damaged, bytes.map((byte, at) => at === bytes.length - 60 ? ~byte : byte));
-    assertEquals(codeOf({ dataDirectory: `${pair.directory}/2` }), "corruptLog");
-    assert(recover({ dataDirectory: `${pair.directory}/2`, acceptsDamage: true }) !== undefined);
-    const uidOfFirst = () => inspectDirectory(new DenoFileSystem(), `${pair.directory}/1`).clusterUid;
-    assertEquals(uidOfFirst(), lostClusterUid);
+    assertEquals(errorCode({ dataDirectory: `${cluster.directory}/2` }), "corruptLog");
+    assert(recover({ dataDirectory: `${cluster.directory}/2`, allowCorruption: true }) !== undefined);
+    const readFirstUid = () => inspectDirectory(new DenoFileSystem(), `${cluster.directory}/1`).clusterUid;
+    assertEquals(readFirstUid(), lostClusterUid);
     const recovery = recover();
-    assertEquals(uidOfFirst(), recovery?.clusterUid);
-    assert(recovery !== undefined && Deno.statSync(recovery.keptAs).isDirectory);
-    assertEquals(codeOf(), "foreignDirectory", "a second call would split the new cluster");
+    assertEquals(readFirstUid(), recovery?.clusterUid);
+    assert(recovery !== undefined && Deno.statSync(recovery.backupPath).isDirectory);
+    assertEquals(errorCode(), "foreignDirectory", "a second call would split the new cluster");
 
-    await pair.start(1);
-    using client = pair.connect();
+    await cluster.start(1);
+    using client = cluster.connect();
     const { result, index } = await client.submit("1");
     assertEquals([decoder.decode(result), index > recovery.index], ["8", true]);
 
-    await client.register(2, pair.addressOf(2));
+    await client.register(2, cluster.addressOf(2));
     const [machine, members] = [new Counter(), await client.members()];
     assertEquals(members.clusterUid, recovery.clusterUid);
-    await pair.start(2, { machine, members, dataDirectory: `${pair.directory}/2 anew` });
+    await cluster.start(2, { machine, members, dataDirectory: `${cluster.directory}/2-rejoined` });
     while ((await client.members()).members.some(({ role }) => role !== "voter")) await pause(20);
     assertEquals(decoder.decode(machine.query()[0]), "8");
   },
 );
 
-testOnLoopback("a recovery whose machine fails to capture leaves no file open", async () => {
-  await using pair = new Pair();
-  const nodes = [await pair.start(1), await pair.start(2)];
-  using client = pair.connect();
+testOnLoopback("recovery leaks no file handle if snapshot() throws", async () => {
+  await using cluster = new TwoNodeCluster();
+  const nodes = [await cluster.start(1), await cluster.start(2)];
+  using client = cluster.connect();
   await client.submit("5");
   await Promise.all(nodes.map((node) => node.stop()));
-  const machine = Object.assign(new Counter(), { capture: () => fail("no pages") });
-  const survivor = readSurvivor(new DenoFileSystem(), `${pair.directory}/1`, new ReplicatedState(machine));
+  const machine = Object.assign(new Counter(), { snapshot: () => fail("no pages") });
+  const survivor = readSurvivor(new DenoFileSystem(), `${cluster.directory}/1`, new ReplicatedState(machine));
   const disk = new SimDisk({ random: () => 0 });
-  const beginning = { clusterUid: "0".repeat(32), drawId: () => new Uint8Array(16) };
-  assertThrows(() => writeNewBeginning(disk, "new", survivor, beginning), DraftyError, "no pages");
+  const bootstrap = { clusterUid: "0".repeat(32), generateId: () => new Uint8Array(16) };
+  assertThrows(() => writeNewCluster(disk, "new", survivor, bootstrap), DraftyError, "no pages");
   assertEquals([...disk.handles], []);
 });

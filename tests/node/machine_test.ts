@@ -1,12 +1,12 @@
-/** A node with a state machine of somebody else's, who may ask for much, leave early, and make mistakes. */
+/** A node running a custom state machine that streams without end or misbehaves. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { OutcomeUnknownError, RequestError, RpcClient } from "../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { startNode } from "../../src/server/start.ts";
 import { type RunningNode, UnknownNodeError } from "../../src/node/mod.ts";
-import { MachineError, type StateMachine } from "../../src/state_machine/mod.ts";
-import { run } from "../cli/patient_capture.ts";
+import { type StateMachine, StateMachineError } from "../../src/state_machine/mod.ts";
+import { run } from "../cli/fake_clock_capture.ts";
 import { HOST, testOnLoopback, until } from "./loopback.ts";
 import { NUMBERS, redact } from "./redact.ts";
 import { goldenFile } from "../../tools/golden.ts";
@@ -14,38 +14,37 @@ import expected from "./testdata/machine.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-const ANSWER = new Uint8Array(64 * 1024);
+const RESULT = new Uint8Array(64 * 1024);
 
-/** Counts commands; answers without end; and fails at an empty command until it is mended. */
-class Endless implements StateMachine {
+/** Counts commands and streams query results forever. Throws on an empty command unless `isFixed`. */
+class EndlessMachine implements StateMachine {
   readonly name = "endless";
   readonly sizeBytes = 1;
-  readonly isMended: boolean;
+  readonly isFixed: boolean;
   digest = 0;
-  /** How many answers were taken, and how many questions were asked and have ended. */
-  taken = 0;
-  asked = 0;
-  ended = 0;
+  pulledCount = 0;
+  startedQueries = 0;
+  finishedQueries = 0;
 
-  constructor(isMended = false) {
-    this.isMended = isMended;
+  constructor(isFixed = false) {
+    this.isFixed = isFixed;
   }
 
   apply(command: Uint8Array): Uint8Array {
-    if (command.length === 0 && !this.isMended) throw new Error("there is nothing to do");
+    if (command.length === 0 && !this.isFixed) throw new Error("empty command");
     return Uint8Array.of(++this.digest);
   }
 
   *query(): Generator<Uint8Array> {
-    this.asked++;
+    this.startedQueries++;
     try {
-      for (;; this.taken++) yield ANSWER;
+      for (;; this.pulledCount++) yield RESULT;
     } finally {
-      this.ended++;
+      this.finishedQueries++;
     }
   }
 
-  capture(): Uint8Array[] {
+  snapshot(): Uint8Array[] {
     return [Uint8Array.of(this.digest)];
   }
 
@@ -54,7 +53,7 @@ class Endless implements StateMachine {
   }
 }
 
-/** A node alone, and a client of it. */
+/** A single node and its client. */
 class Fixture implements AsyncDisposable {
   readonly #directory = Deno.makeTempDirSync({ prefix: "drafty-machine-" });
   readonly #ports = freePorts(HOST, 2);
@@ -95,33 +94,33 @@ class Fixture implements AsyncDisposable {
 }
 
 testOnLoopback(
-  "a query is pulled as fast as its client reads, and ends on the node when he has had enough",
+  "query results are pulled on demand, and the iterator is closed when the client stops",
   async () => {
     await using fixture = new Fixture();
-    const machine = new Endless();
+    const machine = new EndlessMachine();
     await fixture.start(machine);
     let pages = 0;
-    for await (const { results: answers } of fixture.client.queryStream("")) {
-      assert(answers.every(({ length }) => length === ANSWER.length));
+    for await (const { results } of fixture.client.queryStream("")) {
+      assert(results.every(({ length }) => length === RESULT.length));
       if (++pages === 3) break;
     }
-    await until(() => machine.ended === 1, "the query to end", 20_000);
-    assertEquals(machine.asked, 1);
-    const { taken } = machine;
+    await until(() => machine.finishedQueries === 1, "the query to end", 20_000);
+    assertEquals(machine.startedQueries, 1);
+    const { pulledCount } = machine;
     await fixture.client.submit("1");
-    assertEquals(machine.taken, taken);
+    assertEquals(machine.pulledCount, pulledCount);
   },
 );
 
-testOnLoopback("names that would not fit into files or the log are refused at the start", async () => {
+testOnLoopback("invalid state machine and level names are rejected at startup", async () => {
   await using fixture = new Fixture();
-  const named = (name: string) => Object.assign(new Endless(), { name });
+  const named = (name: string) => Object.assign(new EndlessMachine(), { name });
   for (
     const [name, machine, levels] of [
       ["empty-name", named(""), []],
       ["long-name", named("é".repeat(33)), []],
-      ["long-level", new Endless(), ["2.0", "v".repeat(65)]],
-      ["too-many-levels", new Endless(), Array.from({ length: 257 }, String)],
+      ["long-level", new EndlessMachine(), ["2.0", "v".repeat(65)]],
+      ["too-many-levels", new EndlessMachine(), Array.from({ length: 257 }, String)],
     ] as const
   ) {
     golden(name, (await assertRejects(() => fixture.start(machine, levels), ConfigError)).message);
@@ -132,14 +131,14 @@ testOnLoopback("names that would not fit into files or the log are refused at th
 
 for (const source of ["log", "snapshot"]) {
   testOnLoopback(
-    `the levels of a machine show in its status, and bind by name (from its ${source})`,
+    `feature levels appear in the status and are verified by name against the ${source}`,
     async () => {
       await using fixture = new Fixture();
-      const levelled = () => Object.assign(new Endless(), { levelOf: () => 1 });
-      const first = await fixture.start(levelled(), ["1.0"]);
+      const createMachine = () => Object.assign(new EndlessMachine(), { requiredLevel: () => 1 });
+      const first = await fixture.start(createMachine(), ["1.0"]);
       await fixture.client.submit("1");
       const { out } = await run("client", "--server", fixture.server, "status");
-      assertMatch(out, / machine\n.* endless 1\.0\n.*\nits log needs endless 1\.0 or later\n$/s);
+      assertMatch(out, / machine\n.* endless 1\.0\n.*\nthe log requires endless 1\.0 or later\n$/s);
       assertEquals(
         JSON.parse((await run("client", "--server", fixture.server, "--json", "status")).out)[0].keys,
         null,
@@ -149,50 +148,50 @@ for (const source of ["log", "snapshot"]) {
       const adopted = await run("adopt", fixture.dataDirectory);
       assertEquals([adopted.exitCode, adopted.err], [0, ""]);
 
-      const error = await fixture.start(levelled(), ["2.0"]).then(
-        async ({ ended }) => (await ended).error,
+      const error = await fixture.start(createMachine(), ["2.0"]).then(
+        async ({ exited }) => (await exited).error,
         (thrown) => thrown,
       );
-      assertEquals(error.code, "otherLevels");
+      assertEquals(error.code, "levelMismatch");
       golden("level-mismatch", error.message);
-      await fixture.start(levelled(), ["1.0", "2.0"]);
+      await fixture.start(createMachine(), ["1.0", "2.0"]);
       assertEquals([...(await fixture.client.submit("1")).result], [2]);
     },
   );
 }
 
 testOnLoopback(
-  "a machine that throws ends its node with a sentence, and goes on when it was mended",
+  "a throwing apply() stops the node, and a fixed state machine replays the command",
   async () => {
     await using fixture = new Fixture();
-    const node = await fixture.start(new Endless());
+    const node = await fixture.start(new EndlessMachine());
     assertEquals([...(await fixture.client.submit("1")).result], [1]);
     const lost = assertRejects(() => fixture.client.submit("", { timeoutMs: 2_000 }), OutcomeUnknownError);
-    const { error, reason } = await node.ended;
+    const { error, reason } = await node.exited;
     assertEquals(error?.code, "brokenMachine");
     golden("apply-throws", redact(reason, NUMBERS));
     await lost;
-    await fixture.start(new Endless(true));
+    await fixture.start(new EndlessMachine(true));
     assertEquals([...(await fixture.client.submit("1")).result], [3]);
   },
 );
 
 testOnLoopback(
-  "a node that fails leaves nothing open in its machine, which may serve the next one",
+  "a failed node closes the state machine's snapshots and subscriptions",
   async () => {
     await using fixture = new Fixture();
     const open = new Set<string>();
-    const machine = Object.assign(new Endless(), {
-      *capture() {
+    const machine = Object.assign(new EndlessMachine(), {
+      *snapshot() {
         try {
-          for (open.add("capture");;) yield Uint8Array.of(0);
+          for (open.add("snapshot");;) yield Uint8Array.of(0);
         } finally {
-          open.delete("capture");
+          open.delete("snapshot");
         }
       },
       subscribe() {
         open.add("subscription");
-        return { next: () => undefined, end: () => void open.delete("subscription") };
+        return { next: () => undefined, close: () => void open.delete("subscription") };
       },
     });
     const node = await fixture.start(machine as StateMachine);
@@ -200,9 +199,9 @@ testOnLoopback(
     await client.submit("1");
     await client.subscribe("")[Symbol.asyncIterator]().next();
     const snapshot = client.snapshot();
-    await until(() => open.size === 2, "the capture to begin", 20_000);
+    await until(() => open.size === 2, "the snapshot to start", 20_000);
     const settled = Promise.allSettled([snapshot, client.submit("")]);
-    assertEquals((await node.ended).error?.code, "brokenMachine");
+    assertEquals((await node.exited).error?.code, "brokenMachine");
     assertEquals([...open], []);
     assertEquals(
       [...Deno.readDirSync(fixture.dataDirectory)].filter(({ name }) => name.endsWith(".tmp")),
@@ -213,21 +212,21 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("a node that fails while it stops releases its directory", async () => {
+testOnLoopback("a node that fails during shutdown releases its directory", async () => {
   await using fixture = new Fixture();
   let isOpen = false;
-  const machine = Object.assign(new Endless(), {
-    capture: () => ({
+  const machine = Object.assign(new EndlessMachine(), {
+    snapshot: () => ({
       [Symbol.iterator]: () => ({ next: () => (isOpen = true, { value: Uint8Array.of(0) }), return: fail }),
     }),
   });
   const node = await fixture.start(machine);
   await fixture.client.submit("1");
   const snapshot = fixture.client.snapshot().catch(() => {});
-  await until(() => isOpen, "the capture to begin");
+  await until(() => isOpen, "the snapshot to start");
   await node.stop();
-  assertEquals((await node.ended).error?.code, "brokenMachine");
-  await fixture.start(new Endless());
+  assertEquals((await node.exited).error?.code, "brokenMachine");
+  await fixture.start(new EndlessMachine());
   assertEquals([...(await fixture.client.submit("1")).result], [2]);
   await snapshot;
 });
@@ -236,10 +235,10 @@ function fail(): never {
   throw new Error("oh");
 }
 
-testOnLoopback("a machine that cannot restore its first state is named as broken", async () => {
+testOnLoopback("a throwing restore() fails the startup with a StateMachineError", async () => {
   await using fixture = new Fixture();
-  const machine = Object.assign(new Endless(), { restore: fail });
-  golden("restore-throws", (await assertRejects(() => fixture.start(machine), MachineError)).message);
+  const machine = Object.assign(new EndlessMachine(), { restore: fail });
+  golden("restore-throws", (await assertRejects(() => fixture.start(machine), StateMachineError)).message);
 });
 
 for (
@@ -255,63 +254,69 @@ for (
 ) {
   for (const goodCount of [0, 3]) {
     testOnLoopback(
-      `news that cannot be given ends its subscription only (${problem}, after ${goodCount})`,
+      `a faulty subscription fails only itself (${problem}, after ${goodCount} events)`,
       async () => {
         await using fixture = new Fixture();
-        let [left, gotCount] = [goodCount, 0];
+        let [left, receivedCount] = [goodCount, 0];
         const subscribe = () => ({
           next: () => left-- > 0 ? Uint8Array.of(1) : next(),
-          get isOver(): boolean {
-            throw new Error("not over");
+          get done(): boolean {
+            throw new Error("getter failed");
           },
-          end() {},
+          close() {},
         });
-        await fixture.start(Object.assign(new Endless(), { subscribe }));
+        await fixture.start(Object.assign(new EndlessMachine(), { subscribe }));
         await fixture.client.submit("1");
         golden(
           `subscription-${problem}`,
           (await assertRejects(async () => {
-            for await (const { events: news } of fixture.client.subscribe("")) gotCount += news.length;
+            for await (const { events } of fixture.client.subscribe("")) receivedCount += events.length;
           }, RequestError)).message,
         );
-        assertEquals(gotCount, goodCount);
+        assertEquals(receivedCount, goodCount);
         assertEquals([...(await fixture.client.submit("1")).result], [2]);
       },
     );
   }
 }
 
-testOnLoopback("a machine whose digest throws is named as broken", async () => {
+testOnLoopback("a throwing digest getter stops the node", async () => {
   await using fixture = new Fixture();
-  const node = await fixture.start(Object.defineProperty(new Endless(), "digest", { get: fail, set() {} }));
-  const { error, reason } = await node.ended;
+  const node = await fixture.start(
+    Object.defineProperty(new EndlessMachine(), "digest", { get: fail, set() {} }),
+  );
+  const { error, reason } = await node.exited;
   assertEquals(error?.code, "brokenMachine");
   golden("digest-throws", reason);
 });
 
-testOnLoopback("whatever a machine says of its size, the node tells its status and goes on", async () => {
+testOnLoopback("invalid sizes from the state machine are sanitized in the status", async () => {
   await using fixture = new Fixture();
-  let figure = (): unknown => 1;
-  const told = { get: () => figure() };
+  let getSize = (): unknown => 1;
+  const descriptor = { get: () => getSize() };
   await fixture.start(
-    Object.defineProperties(new Endless(), { sizeBytes: told, itemCount: told, surplusBytes: told }),
+    Object.defineProperties(new EndlessMachine(), {
+      sizeBytes: descriptor,
+      itemCount: descriptor,
+      retainedBytes: descriptor,
+    }),
   );
-  const figures = [[() => 10.5, 11], [() => -1, 0], [() => 3n, 3], [() => NaN, 0], [() => {}, 0], [
+  const sizes = [[() => 10.5, 11], [() => -1, 0], [() => 3n, 3], [() => NaN, 0], [() => {}, 0], [
     fail,
     0,
   ]] as const;
-  for (const [given, expected] of [...figures, [() => Infinity, Number.MAX_SAFE_INTEGER] as const]) {
-    figure = given;
+  for (const [implementation, expected] of [...sizes, [() => Infinity, Number.MAX_SAFE_INTEGER] as const]) {
+    getSize = implementation;
     const { dataBytes, keyCount } = await fixture.client.status();
     assertEquals([dataBytes, keyCount], [expected, expected]);
   }
 });
 
-testOnLoopback("an answer that is no bytes is refused in a sentence, and the node goes on", async () => {
+testOnLoopback("a query result of the wrong type fails only that request", async () => {
   await using fixture = new Fixture();
-  let answers = (): unknown => [];
-  await fixture.start(Object.assign(new Endless(), { query: () => answers() as Uint8Array[] }));
-  const mistakes = [
+  let results = (): unknown => [];
+  await fixture.start(Object.assign(new EndlessMachine(), { query: () => results() as Uint8Array[] }));
+  const invalidResults = [
     [() => ["12345"], "strings"],
     [() => new Set([Uint32Array.of(1_000)]), "wrong-array-type"],
     [() => [undefined], "undefined-page"],
@@ -319,8 +324,8 @@ testOnLoopback("an answer that is no bytes is refused in a sentence, and the nod
     [() => Promise.reject(new Error("oh")), "promise"],
     [() => {}, "undefined"],
   ] as const;
-  for (const [given, problem] of mistakes) {
-    answers = given;
+  for (const [implementation, problem] of invalidResults) {
+    results = implementation;
     golden(
       `query-returns-${problem}`,
       (await assertRejects(() => fixture.client.query(""), RequestError)).message,
@@ -328,16 +333,18 @@ testOnLoopback("an answer that is no bytes is refused in a sentence, and the nod
   }
 });
 
-testOnLoopback("a command at which levelOf throws is refused, and the node goes on", async () => {
+testOnLoopback("a throwing requiredLevel() rejects only that command", async () => {
   await using fixture = new Fixture();
   await fixture.start(
-    Object.assign(new Endless(), { levelOf: ({ length }: Uint8Array) => length > 1 ? fail() : 0 }),
+    Object.assign(new EndlessMachine(), {
+      requiredLevel: ({ length }: Uint8Array) => length > 1 ? fail() : 0,
+    }),
   );
   golden("level-throws", (await assertRejects(() => fixture.client.submit("12"), RequestError)).message);
   assertEquals([...(await fixture.client.submit("1")).result], [1]);
 });
 
-testOnLoopback("an id that no node can have is refused, also where the directory exists", async () => {
+testOnLoopback("an invalid node id is rejected even if the directory exists", async () => {
   const config = parseClusterConfig(
     `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = 1\nclient_port = 2\n`,
     "the test",
@@ -348,32 +355,32 @@ testOnLoopback("an id that no node can have is refused, also where the directory
     UnknownNodeError,
     "NaN",
   );
-  Deno.removeSync(dataDirectory); // which throws unless it is still empty
+  Deno.removeSync(dataDirectory); // throws unless still empty
 });
 
 testOnLoopback(
-  "a machine's long error is cut for the client, also in the middle of a character",
+  "a long state machine error is truncated safely inside a multi-byte character",
   async () => {
     await using fixture = new Fixture();
     const query = () => {
       throw new Error(`!${"😀".repeat(400)}`);
     };
-    await fixture.start(Object.assign(new Endless(), { query }));
+    await fixture.start(Object.assign(new EndlessMachine(), { query }));
     await assertRejects(() => fixture.client.query(""), RequestError, "!😀");
   },
 );
 
-testOnLoopback("a subscription that throws at its end does not keep a node from going on", async () => {
+testOnLoopback("a subscription whose close() throws does not stop the node", async () => {
   await using fixture = new Fixture();
   await fixture.start(
-    Object.assign(new Endless(), { subscribe: () => ({ next: () => undefined, end: fail }) }),
+    Object.assign(new EndlessMachine(), { subscribe: () => ({ next: () => undefined, close: fail }) }),
   );
   for await (const _ of fixture.client.subscribe("")) break;
   assertEquals([...(await fixture.client.submit("1")).result], [1]);
 });
 
 testOnLoopback("an oversized result fails only its request, and the node can replay the entry", async () => {
-  class Echo extends Endless {
+  class Echo extends EndlessMachine {
     override apply(command: Uint8Array): Uint8Array {
       super.apply(command);
       return command;

@@ -4,7 +4,7 @@ import { type ClusterConfig, parseClusterConfig } from "../../src/config/mod.ts"
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { startNode } from "../../src/server/start.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
-import { HOST, pause, readToEnd, testOnLoopback, until, untilLeads } from "./loopback.ts";
+import { HOST, pause, readToEnd, testOnLoopback, until, untilLeader } from "./loopback.ts";
 import { redact } from "./redact.ts";
 import { RecordedLog } from "./recorded_log.ts";
 import { goldenFile } from "../../tools/golden.ts";
@@ -16,7 +16,7 @@ const AGE = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 } as const;
 
 const encoder = new TextEncoder();
 
-/** A cluster of one or more, of which the test starts node 1. */
+/** A cluster of which only node 1 is started. */
 class Fixture implements AsyncDisposable {
   readonly log = new RecordedLog();
   readonly directory: string;
@@ -48,16 +48,16 @@ class Fixture implements AsyncDisposable {
       config: this.config,
       node: 1,
       dataDirectory: this.dataDirectory,
-      isNewCluster: true,
+      newCluster: true,
       log: this.log.write,
     });
     this.#started.push(running);
-    if (this.config.nodes.length === 1) await untilLeads(this.log);
+    if (this.config.nodes.length === 1) await untilLeader(this.log);
     return running;
   }
 
-  /** Sends requests on one connection, says that there are no more, and reads what is answered. */
-  async ask(...requests: ClientRequest[]): Promise<ClientResponse[]> {
+  /** Sends requests on one connection, half-closes it and reads all responses. */
+  async send(...requests: ClientRequest[]): Promise<ClientResponse[]> {
     using connection = await Deno.connect({ hostname: HOST, port: this.clientPort });
     for (const message of requests) {
       await connection.write(encodePacket({ family: "request", envelope: { transactionId: "t" }, message }));
@@ -74,26 +74,26 @@ class Fixture implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const running of this.#started) await running.stop();
-    await pause(10); // its reads and writes end
+    await pause(10); // let pending I/O finish
     Deno.removeSync(this.directory, { recursive: true });
   }
 }
 
 function put(sequence: number, value: string): ClientRequest {
-  const session = { clientId: new Uint8Array(16), sequence, answeredUpTo: 0 };
+  const session = { clientId: new Uint8Array(16), sequence, acknowledgedUpTo: 0 };
   return { type: "PutRequest", ...session, key: encoder.encode("k"), value: encoder.encode(value) };
 }
 
 const GET: ClientRequest = { type: "GetRequest", key: encoder.encode("k"), mode: "leader" };
 
-testOnLoopback("startNode() runs a node that keeps what it has acknowledged across a stop", async () => {
+testOnLoopback("acknowledged writes survive a restart", async () => {
   await using fixture = new Fixture();
   const first = await fixture.start();
-  assertEquals((await fixture.ask(put(1, "a"))).map(({ type }) => type), ["PutResponse"]);
+  assertEquals((await fixture.send(put(1, "a"))).map(({ type }) => type), ["PutResponse"]);
   await first.stop();
-  assertEquals(await first.ended, { reason: "stopped" });
+  assertEquals(await first.exited, { reason: "stopped" });
   await fixture.start();
-  const [response] = await fixture.ask(GET);
+  const [response] = await fixture.send(GET);
   assertEquals(response, {
     type: "GetResponse",
     found: true,
@@ -104,32 +104,32 @@ testOnLoopback("startNode() runs a node that keeps what it has acknowledged acro
 });
 
 testOnLoopback(
-  "stop() can be called twice, and each call resolves only when everything is let go of",
+  "stop() is idempotent, and each call resolves only after all resources are released",
   async () => {
     await using fixture = new Fixture();
     const running = await fixture.start();
-    // Somebody who reads nothing makes stopping take its time.
-    using unread = await Deno.connect({ hostname: HOST, port: fixture.clientPort });
+    // A stalled reader slows the shutdown.
+    using stalled = await Deno.connect({ hostname: HOST, port: fixture.clientPort });
     const big = put(1, "x".repeat(1024 * 1024));
-    await fixture.ask(big);
+    await fixture.send(big);
     const frame = encodePacket({ family: "request", envelope: { transactionId: "t" }, message: GET });
-    for (let i = 0; i < 40; i++) await unread.write(frame);
+    for (let i = 0; i < 40; i++) await stalled.write(frame);
     await pause(50);
     const startMs = performance.now();
     void running.stop();
     await running.stop();
     assertEquals(performance.now() - startMs < 20_000, true);
-    // The directory is unlocked and the ports are free: all can be taken again at once.
+    // The directory lock and the ports are immediately available.
     await fixture.start();
   },
 );
 
-testOnLoopback("startNode() that fails lets go of ports and directory, and says what to do", async () => {
+testOnLoopback("a failed startNode() releases its ports and directory, and suggests a fix", async () => {
   await using fixture = new Fixture();
   Deno.mkdirSync(fixture.dataDirectory);
   Deno.chmodSync(fixture.dataDirectory, 0o755);
-  const refused = await assertRejects(() => fixture.start(), Error, "chmod 700");
-  assertEquals("code" in refused && refused.code, "badDirectory");
+  const rejected = await assertRejects(() => fixture.start(), Error, "chmod 700");
+  assertEquals("code" in rejected && rejected.code, "badDirectory");
   Deno.chmodSync(fixture.dataDirectory, 0o700);
   {
     using _taken = Deno.listen({ hostname: HOST, port: fixture.clientPort });
@@ -139,10 +139,10 @@ testOnLoopback("startNode() that fails lets go of ports and directory, and says 
   await fixture.start();
 });
 
-testOnLoopback("a second start of a node is refused, and the first one goes on", async () => {
+testOnLoopback("starting a node twice fails without affecting the first instance", async () => {
   await using fixture = new Fixture();
   await fixture.start();
-  // To give the node another port is no advice here.
+  // The error must not suggest changing the port.
   golden(
     "already-running",
     redact((await assertRejects(() => fixture.start(), Error)).message, {
@@ -150,47 +150,47 @@ testOnLoopback("a second start of a node is refused, and the first one goes on",
       pid: Deno.pid,
     }),
   );
-  assertEquals((await fixture.ask({ type: "PingRequest" })).map(({ type }) => type), ["PingResponse"]);
+  assertEquals((await fixture.send({ type: "PingRequest" })).map(({ type }) => type), ["PingResponse"]);
 });
 
 testOnLoopback(
-  "a node whose disk fails acknowledges nothing more, closes everything and ends with the reason",
+  "after an fsync failure, a node acknowledges nothing, releases its resources and reports the cause",
   async () => {
     await using fixture = new Fixture();
     const running = await fixture.start();
-    assertEquals((await fixture.ask(put(1, "kept"))).length, 1);
+    assertEquals((await fixture.send(put(1, "kept"))).length, 1);
     const sync = Deno.FsFile.prototype.syncDataSync;
     try {
       Deno.FsFile.prototype.syncDataSync = () => {
         throw Object.assign(new Error("Input/output error (os error 5)"), { code: "EIO" });
       };
-      // The read is answered before the write goes to the disk, from what is committed.
-      const responses = await fixture.ask(put(2, "lost"), GET);
+      // The read is served from committed state before the write reaches the disk.
+      const responses = await fixture.send(put(2, "lost"), GET);
       assertEquals(responses.map((response) => response.type === "GetResponse" && response.value), [
         new TextEncoder().encode("kept"),
       ]);
     } finally {
       Deno.FsFile.prototype.syncDataSync = sync;
     }
-    const { error, reason } = await running.ended;
+    const { error, reason } = await running.exited;
     assertEquals(error?.code, "diskFailed");
     assertMatch(reason, /Input\/output error/);
-    await assertRejects(() => fixture.ask({ type: "PingRequest" }), Deno.errors.ConnectionRefused);
-    await running.stop(); // it has ended already: nothing to do, nothing to wait for
+    await assertRejects(() => fixture.send({ type: "PingRequest" }), Deno.errors.ConnectionRefused);
+    await running.stop(); // a no-op after exit
     await fixture.start(); // the directory is unlocked
-    const [response] = await fixture.ask(GET);
+    const [response] = await fixture.send(GET);
     assertEquals(response?.type === "GetResponse" && response.found, true);
   },
 );
 
-testOnLoopback("a node without a quorum answers at once that nobody leads, and stops at once", async () => {
+testOnLoopback("a node without a quorum responds with noLeader and stops promptly", async () => {
   await using fixture = new Fixture(3);
   const running = await fixture.start();
-  const responses = await fixture.ask(put(1, "a"), GET);
+  const responses = await fixture.send(put(1, "a"), GET);
   const codes = responses.map((response) => response.type === "ErrorResponse" && response.code);
   assertEquals(codes, ["noLeader", "noLeader"]);
-  // It stands for election again and again, and its links fail each time: the log does not fill up with it.
-  const losses = () => fixture.log.count({ trouble: "link", peer: 2 });
+  // Every election attempt fails to reach the peers, but the warning is throttled.
+  const losses = () => fixture.log.count({ warning: "link", peer: 2 });
   await until(() => losses() > 0, "the loss is logged");
   await pause(400);
   assertEquals(losses(), 1);

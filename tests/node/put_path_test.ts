@@ -1,9 +1,10 @@
 /**
- * The way of one `put` through a node, as the README tells it: the engine says which files ran.
+ * Checks ARCHITECTURE.md against the code. V8 coverage shows which files a put executes.
  */
 import { Session } from "node:inspector";
 import { assert, assertEquals } from "@std/assert";
-import { RpcClient } from "../../src/client/mod.ts";
+import DOCUMENT from "../../docs/internals/ARCHITECTURE.md" with { type: "text" };
+import { connect } from "../../src/client/public.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import { startNode } from "../../src/server/start.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
@@ -21,11 +22,16 @@ interface Coverage {
   }[];
 }
 
-testOnProcesses("a put passes the files that the README names, all of them", async () => {
-  const readme = await Deno.readTextFile(new URL("README.md", ROOT));
-  const walk = /follow\s+one\s+`put`[^]*?\n\n/.exec(readme)?.[0] ?? "";
-  const named = [...walk.matchAll(/`(src\/[\w/]+\.ts)`/g)].map(([, path]) => path);
-  assert(named.length > 3, walk);
+testOnProcesses("every path in ARCHITECTURE.md exists", async () => {
+  for (const [, path = ""] of DOCUMENT.matchAll(/`((?:src|tests)\/[\w/.]+)`/g)) {
+    await Deno.stat(new URL(path, ROOT));
+  }
+});
+
+testOnProcesses("a put executes every file that ARCHITECTURE.md lists for it", async () => {
+  const section = /^## Path of a put\n[^]*?^## /m.exec(DOCUMENT)?.[0] ?? "";
+  const listed = [...section.matchAll(/`(src\/[\w/]+\.ts)`/g)].map(([, path]) => path);
+  assert(listed.length > 3, section);
 
   const [peerPort = 0, clientPort = 0] = freePorts("127.0.0.1", 2);
   const config = parseClusterConfig(
@@ -35,24 +41,21 @@ testOnProcesses("a put passes the files that the README names, all of them", asy
   const dataDirectory = await Deno.makeTempDir({ prefix: "drafty-put-path-" });
   const node = await startNode({ config, node: 1, dataDirectory, log: () => {} });
   try {
-    using client = new RpcClient({
-      servers: [{ host: "127.0.0.1", port: clientPort }],
-      timeoutMs: 20_000,
-    });
-    await client.put("colour", "red"); // now it leads
-    const passed = await filesThatRun(() => client.put("colour", "green"));
-    const own = passed.filter((path) => /^(src|packraft)\//.test(path));
+    await using client = await connect(`127.0.0.1:${clientPort}`, { timeoutMs: 20_000 });
+    await client.put("colour", "red"); // waits for the election
+    const executed = await collectExecutedFiles(() => client.put("colour", "green"));
+    const own = executed.filter((path) => /^(src|packraft)\//.test(path));
     console.log(
-      `a put ran code of ${own.length} files, the client's included; the README names ${named.length}`,
+      `a put executed ${own.length} files, including the client's; the document lists ${listed.length}`,
     );
-    assertEquals(named.filter((path) => !passed.includes(`${path}`)), []);
+    assertEquals(listed.filter((path) => !executed.includes(`${path}`)), []);
   } finally {
     await node.stop();
     await Deno.remove(dataDirectory, { recursive: true });
   }
 });
 
-async function filesThatRun(run: () => Promise<unknown>): Promise<string[]> {
+async function collectExecutedFiles(run: () => Promise<unknown>): Promise<string[]> {
   const session = new Session();
   session.connect();
   const post = (method: string, options = {}) =>
@@ -62,7 +65,7 @@ async function filesThatRun(run: () => Promise<unknown>): Promise<string[]> {
   try {
     await post("Profiler.enable");
     await post("Profiler.startPreciseCoverage", { callCount: true, detailed: false });
-    await post("Profiler.takePreciseCoverage"); // counts begin anew
+    await post("Profiler.takePreciseCoverage"); // resets the counters
     await run();
     const { result } = await post("Profiler.takePreciseCoverage") as Coverage;
     return result.filter(({ functions }) =>

@@ -1,7 +1,8 @@
 /**
- * The one executable, as `deno compile` makes it: all that the program needs, and nothing else.
+ * Checks that the `deno compile` binary embeds exactly the files it needs.
  *
- * The runtime that runs a compiled program comes from Deno's server. To see what goes in, any program can stand for it.
+ * The real runtime (denort) would have to be downloaded. Any executable can replace it, since the binary is
+ * only inspected.
  */
 import { fileURLToPath } from "node:url";
 import { VARIABLES } from "../../tools/permissions.ts";
@@ -14,10 +15,13 @@ const ROOT = new URL("../../", import.meta.url);
 /** Any ELF file. */
 const STAND_IN = "/bin/true";
 const NPM_FOLDER = /^\.deno_compile_node_modules\/localhost\/((?:@[^/]+\/)?[^/]+)\//;
-/** What only tests need. The import graph cannot tell: it calls everything needed that `src` imports by mistake. */
+/**
+ * Test-only code. Listed explicitly, because the import graph would count an accidental import from `src` as
+ * needed.
+ */
 const TEST_PACKAGES = ["axe-core", "fast-check", "parse-prometheus-text-format", "playwright-core"];
 const TEST_MODULES = /^(tests|tools|bench|src\/testing)\//;
-/** The program needs other parts of this package, so its files are there anyway. */
+/** Checked by import specifier, because the rest of this package is needed and all its files are embedded. */
 const TEST_IMPORTS = /deno-std[^/]*\/(assert|expect|testing)\//;
 
 interface Module {
@@ -28,7 +32,7 @@ interface Module {
   readonly dependencies?: readonly { readonly code?: { readonly specifier: string } }[];
 }
 
-/** What `deno info --json` tells. */
+/** The output of `deno info --json`. */
 interface ModuleGraph {
   readonly roots: readonly string[];
   readonly modules: readonly Module[];
@@ -39,7 +43,7 @@ interface ModuleGraph {
 }
 
 testOnProcesses(
-  "the compiled program holds the modules and packages that it needs, no others, and has the permissions it needs",
+  "the compiled binary has exactly the required modules, packages and permissions",
   async () => {
     const folder = await Deno.makeTempDir({ prefix: "drafty-compile-" });
     try {
@@ -47,7 +51,7 @@ testOnProcesses(
       const { metadata, files } = readCompiledProgram(await Deno.readFile(`${folder}/drafty`));
       const graph: ModuleGraph = JSON.parse(await deno(["info", "--json", "drafty.ts"]));
 
-      const needed = modulesThatRun(graph);
+      const needed = findRuntimeModules(graph);
       const ours = files.filter((path) => !NPM_FOLDER.test(path));
       const local = needed.flatMap(({ local }) =>
         local === undefined ? [] : [local.slice(fileURLToPath(ROOT).length)]
@@ -55,7 +59,7 @@ testOnProcesses(
       assertEquals(ours.toSorted(), local.toSorted());
 
       const packages = new Set(files.flatMap((path) => NPM_FOLDER.exec(path)?.[1] ?? []));
-      assertEquals([...packages].toSorted(), packagesOf(needed, graph));
+      assertEquals([...packages].toSorted(), findPackages(needed, graph));
 
       const imported = needed.flatMap(({ dependencies = [] }) =>
         dependencies.flatMap(({ code }) => code?.specifier ?? [])
@@ -77,17 +81,17 @@ testOnProcesses(
         allow_run: [],
         allow_sys: ["statfs", "systemMemoryInfo"],
         allow_write: [],
-        deny_import: [], // no code comes from elsewhere
+        deny_import: [], // no remote imports
         prompt: false,
       });
     } finally {
       await Deno.remove(folder, { recursive: true });
     }
   },
-  processProblem ?? (await isThere(STAND_IN) ? undefined : `needs ${STAND_IN}`),
+  processProblem ?? (await exists(STAND_IN) ? undefined : `needs ${STAND_IN}`),
 );
 
-function modulesThatRun({ roots, modules, redirects }: ModuleGraph): Module[] {
+function findRuntimeModules({ roots, modules, redirects }: ModuleGraph): Module[] {
   const bySpecifier = new Map(modules.map((module) => [module.specifier, module]));
   const found = new Set<Module>();
   const add = (specifier: string): void => {
@@ -100,8 +104,8 @@ function modulesThatRun({ roots, modules, redirects }: ModuleGraph): Module[] {
   return [...found];
 }
 
-/** The packages that these modules import, and those that the packages need. */
-function packagesOf(modules: readonly Module[], { npmPackages }: ModuleGraph): string[] {
+/** Returns the npm packages that the modules depend on, transitively. */
+function findPackages(modules: readonly Module[], { npmPackages }: ModuleGraph): string[] {
   const names = new Set<string>();
   const add = (id: string): void => {
     const { name, dependencies } = npmPackages[id] ?? { name: id, dependencies: [] };
@@ -113,7 +117,7 @@ function packagesOf(modules: readonly Module[], { npmPackages }: ModuleGraph): s
   return [...names].toSorted();
 }
 
-async function isThere(path: string): Promise<boolean> {
+async function exists(path: string): Promise<boolean> {
   return await Deno.stat(path).then(() => true, () => false);
 }
 

@@ -1,22 +1,25 @@
 /**
- * What `deno compile` has put into a program: read out of the file, for the runtime that would run it may not be had.
+ * Parses the payload of a `deno compile` binary without running it, since the real runtime may be
+ * unavailable.
+ *
+ * The payload follows the runtime: "d3n0l4nd" twice, then sections that each have a length prefix (u64,
+ * little-endian). The sections are the metadata (JSON), npm packages, other modules and finally the file tree
+ * (JSON).
+ *
+ * @module
  *
  * ```
  * at the end of the runtime:  "d3n0l4nd" twice, then for each part its length (u64, little-endian) and its bytes:
  * how it runs (JSON), npm packages, other modules; at last the files (JSON, a tree)
  * ```
- *
- * @module
  */
 const MAGIC = "d3n0l4ndd3n0l4nd";
 
-/** How the program runs. */
 export interface Metadata {
   readonly permissions: Readonly<Record<string, unknown>>;
   readonly entrypoint_key: string;
 }
 
-/** A node of the tree of files. */
 type FileNode =
   | { readonly Dir: { readonly n: string; readonly e: readonly FileNode[] } }
   | { readonly File: { readonly n: string } }
@@ -24,30 +27,30 @@ type FileNode =
 
 export interface CompiledProgram {
   readonly metadata: Metadata;
-  /** The paths of all files in it, from the top of the project. */
+  /** Paths of the embedded files, relative to the project root. */
   readonly files: readonly string[];
 }
 
 export function readCompiledProgram(bytes: Uint8Array): CompiledProgram {
-  // Each byte as one character: what is looked for is ASCII.
+  // Latin-1 keeps string offsets equal to byte offsets, and the markers are ASCII.
   const text = new TextDecoder("latin1").decode(bytes);
   const metadataAt = text.indexOf(MAGIC) + MAGIC.length;
-  const metadata = partAt(bytes, metadataAt);
+  const metadata = readSection(bytes, metadataAt);
   const treeAt = text.indexOf('[{"Dir"', metadataAt + metadata.length) - 8;
   return {
     metadata: JSON.parse(metadata),
-    files: filesIn(JSON.parse(partAt(bytes, treeAt)), ""),
+    files: listFiles(JSON.parse(readSection(bytes, treeAt)), ""),
   };
 }
 
-function partAt(bytes: Uint8Array, at: number): string {
+function readSection(bytes: Uint8Array, at: number): string {
   const length = Number(new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(at, true));
   return new TextDecoder().decode(bytes.subarray(at + 8, at + 8 + length));
 }
 
-function filesIn(nodes: readonly FileNode[], parent: string): string[] {
+function listFiles(nodes: readonly FileNode[], parent: string): string[] {
   return nodes.flatMap((node) => {
-    if ("Dir" in node) return filesIn(node.Dir.e, `${parent}${node.Dir.n}/`);
+    if ("Dir" in node) return listFiles(node.Dir.e, `${parent}${node.Dir.n}/`);
     return "File" in node ? [`${parent}${node.File.n}`] : [];
   });
 }

@@ -1,13 +1,12 @@
 /**
- * The artefact of `deno task build` on a machine without a network, for a user who has never run Deno: whatever it needs it
- * brings along.
+ * Checks that the output of `deno task build` is self-contained: it runs without a network or a Deno cache.
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { VERSION } from "../../src/version.ts";
 import { build } from "../../tools/build.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 
-/** Within: a network of its own, with nothing but the loopback. */
+/** Runs a command in a network namespace that has only loopback. */
 const WITHOUT_NETWORK = ["unshare", "--net", "sh", "-c", 'ip link set lo up; exec "$@"', "sh"];
 
 const CONFIG = `[[nodes]]
@@ -16,7 +15,7 @@ host = "127.0.0.1"
 peer_port = 8001
 client_port = 9001
 `;
-/** Starts a node, asks it, and ends it. */
+/** Starts a node, runs client commands against it, and stops it. */
 const SERVE = `"$0" --node 1 >node.log 2>&1 & node=$!
 "$0" client put colour green --timeout 60s && "$0" client get colour
 cat /proc/$node/status >node.status
@@ -66,9 +65,9 @@ function blocksSigusr1(path: string): boolean {
 
 async function namespaceProblem(): Promise<string | undefined> {
   const [program = "", ...args] = [...WITHOUT_NETWORK, "true"];
-  const made = await new Deno.Command(program, { args, stderr: "null" }).output().then(
+  const supported = await new Deno.Command(program, { args, stderr: "null" }).output().then(
     ({ success }) => success,
     () => false,
   );
-  return made ? undefined : "needs a network namespace of its own: root, unshare and ip";
+  return supported ? undefined : "needs a network namespace: root, unshare and ip";
 }

@@ -1,13 +1,12 @@
 /**
- * The package that `deno publish` would make: what is in it, types that need no inference, and a word on each thing that a
- * program can import.
+ * Checks the package that `deno publish` would create: its contents, explicit types and documented exports.
  */
 import { assertEquals } from "@std/assert";
 import { testOnProcesses } from "../chaos/registration.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 
-testOnProcesses("the package can be published, and holds no tests and no tools", async () => {
+testOnProcesses("the package can be published and excludes tests and tools", async () => {
   const { success, output } = await deno("publish", "--dry-run", "--allow-dirty", "--no-check");
   assertEquals([success, output.match(/^(error|warning).*/gm)], [true, null], output);
   const paths = [...output.matchAll(/file:\/\/(\S+)/g)].map(([, path = ""]) =>
@@ -28,9 +27,9 @@ testOnProcesses("the package can be published, and holds no tests and no tools",
   ]);
 });
 
-testOnProcesses("whatever a program can import says what it is for", async () => {
+testOnProcesses("every export is documented", async () => {
   const { exports } = JSON.parse(await Deno.readTextFile(new URL("deno.json", ROOT)));
-  // Each by itself: together, one would lend the types that another lacks.
+  // Lint entry points separately, or one could supply a type that another fails to export.
   for (const path of Object.values<string>(exports)) {
     const { success, output } = await deno("doc", "--lint", path);
     assertEquals([path, success, output.match(/^error.*\n.*/gm)], [path, true, null], output);

@@ -1,5 +1,6 @@
 /**
- * The service in `deploy/` as it is: its command runs a node that has only the permissions of `drafty permissions`.
+ * Runs the command of the systemd unit in `deploy/`, which grants only the permissions from `drafty
+ * permissions`.
  */
 import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { RpcClient } from "../../src/client/mod.ts";
@@ -14,25 +15,25 @@ const HOST = "127.0.0.1";
 /** The warning that the HTTP worker could not start. */
 const NO_WORKER = /"level":"warn".*\bHTTP\b/;
 
-testOnProcesses("the service runs a node with nothing more than it needs", async () => {
-  assertNotMatch(await logOfService(""), NO_WORKER);
+testOnProcesses("the service runs a node with minimal permissions", async () => {
+  assertNotMatch(await runService(""), NO_WORKER);
 });
 
 testOnProcesses(
-  "a node that may not read its program serves HTTP without a thread, and says what it lacks",
+  "a node that cannot read its own script serves HTTP without a worker and logs the missing permission",
   async () => {
-    const log = await logOfService("--deny-read=drafty.js");
+    const log = await runService("--deny-read=drafty.js");
     assertMatch(log, NO_WORKER);
     assertMatch(log, /drafty\.js.*--allow-read/);
   },
 );
 
-testOnProcesses("the service runs a node whose data lies behind a link", async () => {
-  assertNotMatch(await logOfService("", { isLinked: true }), NO_WORKER);
+testOnProcesses("the service works with a symlinked data directory", async () => {
+  assertNotMatch(await runService("", { isLinked: true }), NO_WORKER);
 });
 
-/** Runs the service with these further flags for Deno, uses it, and stops it. */
-async function logOfService(flags: string, { isLinked = false } = {}): Promise<string> {
+/** Starts the service with extra Deno flags, exercises it, stops it and returns its log. */
+async function runService(flags: string, { isLinked = false } = {}): Promise<string> {
   const unit = await Deno.readTextFile(new URL("deploy/drafty.service", ROOT));
   const [, command = ""] = /^ExecStart=\/bin\/sh -c '(.*)'$/m.exec(unit) ?? [];
   const temp = await Deno.makeTempDir({ prefix: "drafty-service-" });
@@ -79,10 +80,10 @@ async function logOfService(flags: string, { isLinked = false } = {}): Promise<s
   }
 }
 
-testOnProcesses("a node gives up what it does not need", async () => {
+testOnProcesses("a node revokes the permissions it does not need", async () => {
   const program = `
-    import { giveUpPermissions } from "${new URL("src/cli/commands/serve/node_permissions.ts", ROOT)}";
-    giveUpPermissions({ hasConsole: false });
+    import { revokePermissions } from "${new URL("src/cli/commands/serve/node_permissions.ts", ROOT)}";
+    revokePermissions({ hasConsole: false });
     const names = ["run", "ffi", "env", "import", "net", "read", "write"];
     console.log(names.filter((name) => Deno.permissions.querySync({ name }).state === "granted").join());`;
   const { stdout } = await new Deno.Command(Deno.execPath(), {
@@ -92,12 +93,12 @@ testOnProcesses("a node gives up what it does not need", async () => {
   assertEquals(new TextDecoder().decode(stdout).trim(), "net,read,write");
 });
 
-tidyTest("the artefact may read each variable that the program names: it would ignore any other", () => {
+tidyTest("the build allows every DRAFTY_ environment variable that the source uses", () => {
   const named = sourceFiles(["src"]).flatMap(({ text }) => text.match(/(?<=")DRAFTY_[A-Z_]+(?=")/g) ?? []);
   assertEquals(new Set(named), new Set(VARIABLES.filter((name) => name.startsWith("DRAFTY_"))));
 });
 
-tidyTest("the tasks run drafty with the permissions of its artefact", () => {
+tidyTest("the tasks run drafty with the same permissions as the build", () => {
   const { tasks } = JSON.parse(Deno.readTextFileSync(new URL("deno.json", ROOT)));
   for (const name of ["demo", "start", "mutants"]) {
     assertMatch(tasks[name].command, new RegExp(`^deno run ${PERMISSIONS.join(" ")} drafty.ts`), name);

@@ -24,7 +24,7 @@ function entry(index: number, data = new Uint8Array(3)): Entry {
   return { index, term: 1, kind: "command", data };
 }
 
-Deno.test("appendPacket() puts frames one behind the other, each as encodePacket() makes it", () => {
+Deno.test("appendPacket() appends the same frames as encodePacket()", () => {
   fc.assert(fc.property(fc.array(ANY_PACKET, { maxLength: 6 }), fc.nat(40), (packets, lead) => {
     const writer = new ByteWriter(16);
     writer.zeros(lead);
@@ -34,11 +34,11 @@ Deno.test("appendPacket() puts frames one behind the other, each as encodePacket
   }));
 });
 
-Deno.test("appendPacket() that is refused leaves the writer as it was", () => {
+Deno.test("a failed appendPacket() leaves the writer unchanged", () => {
   const writer = new ByteWriter(16);
   const good = append([entry(1)]);
   appendPacket(writer, good);
-  const refused: readonly Packet[] = [
+  const invalid: readonly Packet[] = [
     append([entry(1), entry(2), entry(-1)]),
     append([entry(1, new Uint8Array(MAX_VALUE_BYTES * 3))]),
     append(new Array(5).fill(entry(1, new Uint8Array(MAX_VALUE_BYTES)))),
@@ -49,7 +49,7 @@ Deno.test("appendPacket() that is refused leaves the writer as it was", () => {
       message: { type: "Nonsense" },
     } as unknown as Packet,
   ];
-  for (const packet of refused) {
+  for (const packet of invalid) {
     const error = assertThrows(() => appendPacket(writer, packet), PackraftError);
     const alone = assertThrows(() => encodePacket(packet), PackraftError);
     assertEquals([error.code, error.message.replace(/^.*\d B or/, "")], [
@@ -62,7 +62,7 @@ Deno.test("appendPacket() that is refused leaves the writer as it was", () => {
   assertEquals(writer.length, 2 * encodePacket(good).length);
 });
 
-Deno.test("appendPacket() holds each frame to the limit, not the buffer, however large that is", () => {
+Deno.test("appendPacket() applies the size limit per frame, not per buffer", () => {
   const big = new Uint8Array(MAX_VALUE_BYTES);
   const withLast = (bytes: number) =>
     append([...[1, 2, 3].map((i) => entry(i, big)), entry(4, new Uint8Array(bytes))]);
@@ -83,7 +83,7 @@ Deno.test("appendPacket() holds each frame to the limit, not the buffer, however
   }
 });
 
-Deno.test("appendPacket() respects the limit of its writer where that is lower", () => {
+Deno.test("appendPacket() respects a lower limit on the writer", () => {
   const frame = encodePacket(append([entry(1)]));
   const writer = new ByteWriter(1, frame.length * 2 - 1);
   appendPacket(writer, append([entry(1)]));
@@ -91,7 +91,7 @@ Deno.test("appendPacket() respects the limit of its writer where that is lower",
   assertEquals(writer.finish(), frame);
 });
 
-Deno.test("entries in an array that can change are encoded as they are each time", () => {
+Deno.test("a mutable entry array is re-encoded on every call", () => {
   const entries = [entry(1)];
   const before = encodePacket(append(entries));
   entries.push(entry(2));
@@ -101,7 +101,7 @@ Deno.test("entries in an array that can change are encoded as they are each time
   assertEquals(encodePacket(append([entry(1)])), before);
 });
 
-Deno.test("ByteWriter.take() hands over memory that is not written to until it is given back", () => {
+Deno.test("ByteWriter does not reuse a taken buffer until it is recycled", () => {
   const writer = new ByteWriter(8);
   writer.u32(1);
   const first = writer.take();
@@ -112,29 +112,29 @@ Deno.test("ByteWriter.take() hands over memory that is not written to until it i
   const second = writer.take();
   assertEquals([first.toHex(), second.toHex()], ["00000001", "000000020000000300000004"]);
   assert(first.buffer !== second.buffer);
-  writer.giveBack(second);
-  writer.giveBack(first); // smaller than what it has
+  writer.recycle(second);
+  writer.recycle(first); // smaller than the current buffer
   writer.u32(5);
   const third = writer.take();
   assertStrictEquals(third.buffer, second.buffer);
   assertEquals([first.toHex(), third.toHex()], ["00000001", "00000005"]);
 });
 
-Deno.test("ByteWriter.giveBack() refuses memory in use, and keeps none that a burst made large", () => {
+Deno.test("ByteWriter.recycle() rejects a buffer in use and discards an oversized one", () => {
   const writer = new ByteWriter(8);
   writer.u8(1);
   const taken = writer.take();
-  writer.giveBack(taken);
+  writer.recycle(taken);
   writer.u8(2);
-  golden("released-twice", assertThrows(() => writer.giveBack(taken), Error).message);
+  golden("recycled-twice", assertThrows(() => writer.recycle(taken), Error).message);
   writer.zeros(3_000_000);
   const large = writer.take();
-  writer.giveBack(large);
+  writer.recycle(large);
   writer.u8(3);
   assert(writer.take().buffer !== large.buffer);
 });
 
-Deno.test("ByteWriter grows, with or without memory that was given back, and loses nothing", () => {
+Deno.test("ByteWriter preserves its contents as it grows, with or without recycled buffers", () => {
   const part = fc.uint8Array({ maxLength: 120 });
   fc.assert(fc.property(fc.array(fc.array(part), { maxLength: 8 }), fc.nat(64), (rounds, initialBytes) => {
     const writer = new ByteWriter(initialBytes);
@@ -142,12 +142,12 @@ Deno.test("ByteWriter grows, with or without memory that was given back, and los
       for (const bytes of parts) writer.raw(bytes);
       const taken = writer.take();
       assertEquals(taken.slice(), concat(parts));
-      if (taken.length % 3 > 0) writer.giveBack(taken);
+      if (taken.length % 3 > 0) writer.recycle(taken);
     }
   }));
 });
 
-Deno.test("ByteWriter.truncate() forgets the end; zeros() overwrites what was there; crc32() is that of the bytes", () => {
+Deno.test("ByteWriter.zeros() overwrites truncated bytes, and crc32() matches the contents", () => {
   const writer = new ByteWriter(200);
   writer.raw(new Uint8Array(150).fill(9));
   writer.truncate(200);

@@ -1,6 +1,6 @@
 /**
- * Random values of whatever a schema allows, made from the schema itself: a new message is covered as soon as
- * it is defined. Edges of ranges and lengths come often, for that is where codecs break.
+ * fast-check arbitraries derived from the schemas, so new messages are covered automatically. They favour
+ * boundary values and lengths, where codecs tend to break.
  *
  * @module
  */
@@ -18,10 +18,10 @@ import {
   type Shape,
 } from "../../packraft/mod.ts";
 
-/** Lists and long strings stay below this, so that a run stays short; the limits have tests of their own. */
+/** Caps generated lengths to keep runs short. The real limits are tested separately. */
 const MAX_LENGTH = 300;
 
-/** Whole numbers about the places where a varint takes another byte, or a number another representation. */
+/** Boundaries at which a varint grows by a byte or a number changes its representation. */
 const INTEGER_EDGES = [
   0,
   1,
@@ -39,7 +39,7 @@ const INTEGER_EDGES = [
 const INTEGER = fc.oneof(fc.constantFrom(...INTEGER_EDGES), fc.nat(), fc.maxSafeNat());
 
 /** Values that the shape allows. */
-export function valuesOf(shape: Shape): fc.Arbitrary<unknown> {
+export function arbitraryValues(shape: Shape): fc.Arbitrary<unknown> {
   switch (shape.kind) {
     case "varint":
       return INTEGER.map((value) => Math.min(value, shape.max));
@@ -50,7 +50,7 @@ export function valuesOf(shape: Shape): fc.Arbitrary<unknown> {
     case "fixedBytes":
       return fc.uint8Array({ minLength: shape.count, maxLength: shape.count });
     case "text":
-      // A unit of these strings takes at most four bytes.
+      // A code point takes at most four bytes.
       return fc.string({
         unit: "binary",
         maxLength: Math.floor(Math.min(shape.max, MAX_LENGTH) / 4),
@@ -59,16 +59,18 @@ export function valuesOf(shape: Shape): fc.Arbitrary<unknown> {
     case "oneOf":
       return fc.constantFrom(...shape.names);
     case "list":
-      return fc.array(valuesOf(shape.item), { maxLength: Math.min(shape.max, 8) });
+      return fc.array(arbitraryValues(shape.item), { maxLength: Math.min(shape.max, 8) });
     case "record":
       return fc.record(
-        Object.fromEntries(Object.entries(shape.fields).map(([name, field]) => [name, valuesOf(field)])),
+        Object.fromEntries(
+          Object.entries(shape.fields).map(([name, field]) => [name, arbitraryValues(field)]),
+        ),
         { noNullPrototype: true },
       ).map((value) => withoutEmpty(value, shape.optional));
   }
 }
 
-/** A field that may be absent is, where it is empty. */
+/** Omits optional fields that are empty. */
 function withoutEmpty(value: Record<string, unknown>, optional: readonly string[] = []): unknown {
   return Object.fromEntries(
     Object.entries(value).filter(([name, content]) => !optional.includes(name) || !isEmpty(content)),
@@ -80,20 +82,19 @@ interface KindOfPacket {
   readonly packets: fc.Arbitrary<Packet>;
 }
 
-/** For each message, its packets. */
+/** One arbitrary per message type. */
 export const KINDS_OF_PACKET: readonly KindOfPacket[] = [
   ...kindsOf("peer", PEER_ENVELOPE, PEER_MESSAGES),
   ...kindsOf("request", CLIENT_ENVELOPE, CLIENT_REQUESTS),
   ...kindsOf("response", CLIENT_ENVELOPE, CLIENT_RESPONSES),
 ];
 
-/** Packets of every message. */
 export const ANY_PACKET: fc.Arbitrary<Packet> = fc.oneof(...KINDS_OF_PACKET.map(({ packets }) => packets));
 
 /** Envelopes, some with headers. */
-function envelopesOf(shape: Shape): fc.Arbitrary<unknown> {
+function arbitraryEnvelopes(shape: Shape): fc.Arbitrary<unknown> {
   const headers = fc.option(fc.uint8Array({ minLength: 1, maxLength: MAX_HEADERS_BYTES }), { freq: 2 });
-  return fc.tuple(valuesOf(shape), headers).map(([envelope, headers]) =>
+  return fc.tuple(arbitraryValues(shape), headers).map(([envelope, headers]) =>
     headers === null ? envelope : { ...envelope as object, headers }
   );
 }
@@ -101,7 +102,10 @@ function envelopesOf(shape: Shape): fc.Arbitrary<unknown> {
 function kindsOf(family: string, envelope: Family[string]["schema"], messages: Family): KindOfPacket[] {
   return Object.entries(messages).map(([type, { schema }]) => ({
     type,
-    packets: fc.record({ envelope: envelopesOf(envelope.shape), fields: valuesOf(schema.shape) }, {
+    packets: fc.record({
+      envelope: arbitraryEnvelopes(envelope.shape),
+      fields: arbitraryValues(schema.shape),
+    }, {
       noNullPrototype: true,
     })
       .map(({ envelope, fields }) =>

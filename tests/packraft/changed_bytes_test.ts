@@ -1,12 +1,12 @@
-/** Each byte of each valid frame is changed in turn. */
+/** Corrupts every byte of every valid frame. */
 import { assert } from "@std/assert";
-import { readInPieces } from "./broken_frames.ts";
+import { readInChunks } from "./corrupt_frames.ts";
 import { VALID_VECTORS } from "./vectors.ts";
-import { slowTest } from "../../tools/slow_test.ts";
+import { slowTest } from "../../tools/slow.ts";
 
-slowTest("no changed byte of a valid frame goes unnoticed, whichever and to whatever", () => {
+slowTest("any single-byte corruption of a valid frame is detected", () => {
   VALID_VECTORS.forEach(({ name, frame }, number) => {
-    // Every flip of one bit and of all eight; for some frames every other value too, which takes longer.
+    // Flip each bit and all eight. Trying every value is slow, so do that only for every tenth frame.
     const masks = number % 10 === 0
       ? Array.from({ length: 255 }, (_, i) => i + 1)
       : [1, 2, 4, 8, 16, 32, 64, 128, 255];
@@ -14,8 +14,8 @@ slowTest("no changed byte of a valid frame goes unnoticed, whichever and to what
     for (const [at, original] of frame.entries()) {
       for (const mask of masks) {
         changed[at] = original ^ mask;
-        const { error } = readInPieces({ bytes: changed, pieceBytes: changed.length });
-        assert(error !== "", `${name}: byte ${at} xor ${mask} was taken`);
+        const { error } = readInChunks({ bytes: changed, chunkBytes: changed.length });
+        assert(error !== "", `${name}: byte ${at} xor ${mask} was accepted`);
       }
       changed[at] = original;
     }

@@ -1,11 +1,11 @@
 /**
- * Frames that a sender of ours would not make.
+ * Builds frames that the encoder would never produce.
  *
  * @module
  */
 import { ByteWriter, crc32 } from "../../packraft/mod.ts";
 
-/** A frame with a right header and checksum about whatever body, of whatever type. */
+/** Wraps an arbitrary body in a valid header and checksum. */
 export function framed(type: number, body: Uint8Array): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter();
   writer.raw(new TextEncoder().encode("pkrf"));

@@ -1,43 +1,45 @@
 /**
- * Breaks frames for as long as one likes, and watches time and memory:
+ * Long-running frame fuzzer that also checks time and memory:
  *
- *     deno run --v8-flags=--expose-gc tests/packraft/fuzz.ts 10000000 [SEED]
+ * ```
+ * deno run --v8-flags=--expose-gc tests/packraft/fuzz.ts 10000000 [SEED]
+ * ```
  *
- * (The process also grows when V8 enlarges its space for young objects; `--max-semi-space-size=1` prevents that.)
+ * RSS also grows when V8 enlarges its young generation; `--max-semi-space-size=1` prevents that.
  *
- * Half of them are broken streams, half are broken bodies with a right checksum. It ends with what came out, the
- * slowest frame, and the most memory that reading one frame took; with exit code 1 at the first frame that crashes
- * the reader, is read in two ways, takes too long or too much memory. Should it hang, the last line that it printed
- * says from which seed on.
+ * It alternates corrupt streams and corrupt bodies with valid checksums, then prints the outcomes, the
+ * slowest read and the largest allocation. It exits with code 1 at the first input that crashes the reader,
+ * decodes inconsistently or exceeds a limit. If it hangs, the last progress line gives the seed to resume
+ * from.
  *
  * @module
  */
 import {
-  assertSameWhole,
-  assertWritesTheSame,
-  type Broken,
-  brokenBody,
-  brokenStream,
-  type Reading,
-  readInPieces,
-} from "./broken_frames.ts";
+  assertChunkingIndependent,
+  assertRoundTrips,
+  corruptBody,
+  type CorruptInput,
+  corruptStream,
+  readInChunks,
+  type ReadOutcome,
+} from "./corrupt_frames.ts";
 
-/** Far more than the reading of a hundred bytes takes, also while the machine is busy with other things. */
+/** Generous for a hundred bytes, even on a busy host. */
 const MAX_READING_MS = 2000;
-/** What is read is under a kilobyte. A header may announce 4 MiB: who believes it is noticed. */
+/** Inputs are under 1 KiB, so this catches a reader that allocates the 4 MiB a header may declare. */
 const MAX_READING_BYTES = 64 * 1024;
 const MIB = 1024 * 1024;
 const KINDS = [
-  { breakFrame: brokenStream, check: assertSameWhole },
-  { breakFrame: brokenBody, check: assertWritesTheSame },
+  { corrupt: corruptStream, check: assertChunkingIndependent },
+  { corrupt: corruptBody, check: assertRoundTrips },
 ] as const;
 
-const count = wholeNumber("COUNT", Deno.args[0] ?? "1000000");
-const firstSeed = wholeNumber("SEED", Deno.args[1] ?? "1");
+const count = parseInteger("COUNT", Deno.args[0] ?? "1000000");
+const firstSeed = parseInteger("SEED", Deno.args[1] ?? "1");
 const outcomes = new Map<string, number>();
 let packetCount = 0;
 let slowest = { ms: 0, seed: 0 };
-/** Memory of byte arrays that reading took, beside the bytes that were read. Counted exactly, as V8 does. */
+/** The largest ArrayBuffer allocation by one read, excluding its input, as counted by V8. */
 let largest = { bytes: 0, seed: 0 };
 
 const startMs = performance.now();
@@ -46,12 +48,12 @@ let maxRssBytes = 0;
 const reportEach = Math.max(1, Math.ceil(count / 20));
 for (let i = 0; i < count; i++) {
   const seed = firstSeed + i;
-  const { breakFrame, check } = KINDS[i % 2 === 0 ? 0 : 1];
-  const broken = breakFrame(seed);
+  const { corrupt, check } = KINDS[i % 2 === 0 ? 0 : 1];
+  const broken = corrupt(seed);
   try {
     check(broken, measured(seed, broken));
   } catch (error) {
-    console.error(`seed ${seed}, ${breakFrame.name}: ${broken.bytes.toHex()}`);
+    console.error(`seed ${seed}, ${corrupt.name}: ${broken.bytes.toHex()}`);
     throw error;
   }
   if ((i + 1) % reportEach === 0 || i + 1 === count) report(i + 1);
@@ -59,18 +61,17 @@ for (let i = 0; i < count; i++) {
 console.log(`outcomes: ${JSON.stringify(Object.fromEntries([...outcomes].sort((a, b) => b[1] - a[1])))}`);
 console.log(`${packetCount} packets were read`);
 console.log(`slowest: ${slowest.ms.toFixed(1)} ms (seed ${slowest.seed})`);
-console.log(`most memory for one reading: ${largest.bytes} B (seed ${largest.seed})`);
+console.log(`largest allocation: ${largest.bytes} B (seed ${largest.seed})`);
 console.log(
-  `process: ${(warmRssBytes / MIB).toFixed(1)} MiB after the first twentieth, at most ` +
-    `${(maxRssBytes / MIB).toFixed(1)} MiB afterwards`,
+  `RSS: ${(warmRssBytes / MIB).toFixed(1)} MiB after warm-up, peak ${(maxRssBytes / MIB).toFixed(1)} MiB`,
 );
 
-/** Reads, and throws if that took too long or too much. */
-function measured(seed: number, broken: Broken): Reading {
+/** Reads the input, and throws if that exceeds the time or memory limit. */
+function measured(seed: number, broken: CorruptInput): ReadOutcome {
   const externalBytes = Deno.memoryUsage().external;
-  const beganMs = performance.now();
-  const reading = readInPieces(broken);
-  const ms = performance.now() - beganMs;
+  const readStartMs = performance.now();
+  const reading = readInChunks(broken);
+  const ms = performance.now() - readStartMs;
   const bytes = Deno.memoryUsage().external - externalBytes;
   if (ms > slowest.ms) slowest = { ms, seed };
   if (bytes > largest.bytes) largest = { bytes, seed };
@@ -84,7 +85,7 @@ function measured(seed: number, broken: Broken): Reading {
 }
 
 function report(doneCount: number): void {
-  // Without it, what is not collected yet would be taken for what is kept.
+  // Collect first, so that garbage is not counted as retained memory.
   const collectGarbage: unknown = Reflect.get(globalThis, "gc");
   if (typeof collectGarbage === "function") collectGarbage();
   const { rss, heapUsed, external } = Deno.memoryUsage();
@@ -98,9 +99,9 @@ function report(doneCount: number): void {
   );
 }
 
-function wholeNumber(name: string, text: string): number {
+function parseInteger(name: string, text: string): number {
   const value = Number(text);
   if (Number.isSafeInteger(value) && value >= 0) return value;
-  console.error(`${name} is "${text}", and has to be a whole number`);
+  console.error(`${name} must be a non-negative integer, got "${text}"`);
   Deno.exit(2);
 }

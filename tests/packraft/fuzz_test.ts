@@ -1,19 +1,19 @@
 /**
- * Valid frames, broken at random: whatever comes out, it comes out as a packet or as a PackraftError, and soon.
+ * Randomly corrupted frames yield only packets or a PackraftError.
  *
- * `DRAFTY_FUZZ_COUNT` sets how many mutations (20,000 by default), `DRAFTY_FUZZ_SEED` where they start.
- * `fuzz.ts` does the same for millions of them, and watches time and memory.
+ * `DRAFTY_FUZZ_COUNT` sets the number of inputs (default 20,000) and `DRAFTY_FUZZ_SEED` the first seed.
+ * `fuzz.ts` runs millions and also checks time and memory.
  */
 import { assert } from "@std/assert";
 import {
-  assertSameWhole,
-  assertWritesTheSame,
-  type Broken,
-  brokenBody,
-  brokenStream,
-  type Reading,
-  readInPieces,
-} from "./broken_frames.ts";
+  assertChunkingIndependent,
+  assertRoundTrips,
+  corruptBody,
+  type CorruptInput,
+  corruptStream,
+  readInChunks,
+  type ReadOutcome,
+} from "./corrupt_frames.ts";
 
 const COUNT = numberFrom("DRAFTY_FUZZ_COUNT", 20_000);
 const SEED = numberFrom("DRAFTY_FUZZ_SEED", 1);
@@ -21,21 +21,21 @@ const SEED = numberFrom("DRAFTY_FUZZ_SEED", 1);
 function numberFrom(name: string, fallback: number): number {
   const granted = Deno.permissions.querySync({ name: "env", variable: name }).state === "granted";
   const value = Number((granted && Deno.env.get(name)) || fallback);
-  if (!Number.isSafeInteger(value) || value < 0) throw new Error(`${name} is no whole number`);
+  if (!Number.isSafeInteger(value) || value < 0) throw new Error(`${name} must be a non-negative integer`);
   return value;
 }
 
-/** Breaks frames with all seeds, checks each, and expects each of these outcomes at least once. */
+/** Checks one corrupt input per seed, and expects each of `outcomes` at least once. */
 function fuzz(
-  breakFrame: (seed: number) => Broken,
-  check: (broken: Broken, reading: Reading) => void,
+  corrupt: (seed: number) => CorruptInput,
+  check: (broken: CorruptInput, reading: ReadOutcome) => void,
   outcomes: readonly string[],
 ): void {
   const seen = new Set<string>();
   for (let seed = SEED; seed < SEED + COUNT; seed++) {
-    const broken = breakFrame(seed);
+    const broken = corrupt(seed);
     try {
-      const reading = readInPieces(broken);
+      const reading = readInChunks(broken);
       check(broken, reading);
       seen.add(reading.error);
     } catch (error) {
@@ -47,8 +47,8 @@ function fuzz(
   for (const outcome of outcomes) assert(seen.has(outcome), `none was ${outcome || "valid"}: ${[...seen]}`);
 }
 
-Deno.test(`of ${COUNT} broken streams, each gives packets and at most a PackraftError, the same in any pieces`, () => {
-  fuzz(brokenStream, assertSameWhole, [
+Deno.test(`${COUNT} corrupt streams yield packets or a PackraftError, regardless of chunking`, () => {
+  fuzz(corruptStream, assertChunkingIndependent, [
     "badMagic",
     "badChecksum",
     "truncated",
@@ -58,8 +58,8 @@ Deno.test(`of ${COUNT} broken streams, each gives packets and at most a Packraft
   ]);
 });
 
-Deno.test(`of ${COUNT} broken bodies with a right checksum, each is a packet that writes the same, or refused`, () => {
-  fuzz(brokenBody, assertWritesTheSame, [
+Deno.test(`${COUNT} corrupt bodies with valid checksums either round-trip or are rejected`, () => {
+  fuzz(corruptBody, assertRoundTrips, [
     "",
     "truncated",
     "trailingBytes",

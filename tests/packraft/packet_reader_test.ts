@@ -32,7 +32,7 @@ const PING: Packet = {
 };
 const PING_FRAME = encodePacket(PING);
 
-function assertRefused(
+function assertRejected(
   bytes: Uint8Array,
   code: PackraftErrorCode,
   name: string,
@@ -45,7 +45,7 @@ function assertRefused(
   golden(name, error.message);
 }
 
-/** The ping's frame with some of its header changed, and its checksum not. */
+/** The ping frame with some bytes replaced and the checksum not updated. */
 function pingWith(changes: Readonly<Record<number, number>>): Uint8Array {
   const frame = PING_FRAME.slice();
   for (const [at, byte] of Object.entries(changes)) frame[Number(at)] = byte;
@@ -69,7 +69,7 @@ function chunk(data: Uint8Array, checksum = 2 ** 32 - 1): Packet {
   return { family: "peer", envelope: PEER_ENVELOPE, message };
 }
 
-Deno.test("every message has a number of its own, in the range of its family", () => {
+Deno.test("every message has a unique number in its family's range", () => {
   const ranges = [
     { messages: PEER_MESSAGES, from: 0x01, upTo: 0x3f },
     { messages: CLIENT_REQUESTS, from: 0x40, upTo: 0x7f },
@@ -84,32 +84,32 @@ Deno.test("every message has a number of its own, in the range of its family", (
   assertEquals(new Set(numbers).size, numbers.length);
 });
 
-Deno.test("another protocol is recognised, and named where its first bytes are known", () => {
+Deno.test("other protocols are rejected, and named if recognized", () => {
   const bytesOf = (text: string) => new TextEncoder().encode(text);
-  assertRefused(bytesOf("GET / HTTP/1.1\r\n"), "badMagic", "http-request");
-  assertRefused(bytesOf("HTTP/1.1 400 Bad Request"), "badMagic", "http-response");
-  assertRefused(Uint8Array.of(0x16, 3, 1, 0, 0xa5), "badMagic", "tls");
-  assertRefused(bytesOf("SSH-2.0"), "badMagic", "ssh");
-  assertRefused(bytesOf("x"), "badMagic", "one-byte");
-  assertRefused(bytesOf("pkrg"), "badMagic", "wrong-magic");
+  assertRejected(bytesOf("GET / HTTP/1.1\r\n"), "badMagic", "http-request");
+  assertRejected(bytesOf("HTTP/1.1 400 Bad Request"), "badMagic", "http-response");
+  assertRejected(Uint8Array.of(0x16, 3, 1, 0, 0xa5), "badMagic", "tls");
+  assertRejected(bytesOf("SSH-2.0"), "badMagic", "ssh");
+  assertRejected(bytesOf("x"), "badMagic", "one-byte");
+  assertRejected(bytesOf("pkrg"), "badMagic", "wrong-magic");
 });
 
-Deno.test("each fault of a header is refused as soon as the header is there, with the value and the limit", () => {
+Deno.test("an invalid header is rejected before the body arrives, with the value and the limit", () => {
   const header = (changes: Readonly<Record<number, number>>) => pingWith(changes).subarray(0, 16);
-  assertRefused(header({ 4: 9 }).subarray(0, 5), "unsupportedVersion", "version-9");
-  assertRefused(header({ 4: 0 }), "unsupportedVersion", "version-0");
-  assertRefused(header({ 5: 0x3f }), "unknownType", "unknown-type");
-  assertRefused(header({ 6: 0x80 }), "unknownFlags", "unknown-flags");
-  assertRefused(header({ 11: 0 }), "badFrameLength", "empty-body");
-  assertRefused(
+  assertRejected(header({ 4: 9 }).subarray(0, 5), "unsupportedVersion", "version-9");
+  assertRejected(header({ 4: 0 }), "unsupportedVersion", "version-0");
+  assertRejected(header({ 5: 0x3f }), "unknownType", "unknown-type");
+  assertRejected(header({ 6: 0x80 }), "unknownFlags", "unknown-flags");
+  assertRejected(header({ 11: 0 }), "badFrameLength", "empty-body");
+  assertRejected(
     header({ 8: 0xff, 9: 0xff, 10: 0xff, 11: 0xff }),
     "badFrameLength",
     "huge-frame",
   );
-  assertRefused(PING_FRAME, "badFrameLength", "custom-frame-limit", { maxFrameBytes: 18 });
+  assertRejected(PING_FRAME, "badFrameLength", "custom-frame-limit", { maxFrameBytes: 18 });
 });
 
-Deno.test("a fault of a header is found however the header is cut", () => {
+Deno.test("an invalid header is detected at any chunk boundary", () => {
   const frame = pingWith({ 5: 0xff });
   for (let cut = 1; cut < 16; cut++) {
     const reader = new PacketReader();
@@ -120,67 +120,67 @@ Deno.test("a fault of a header is found however the header is cut", () => {
   }
 });
 
-Deno.test("a message of a family that is not accepted here is refused by its header alone", () => {
-  assertRefused(PING_FRAME.subarray(0, 16), "unknownType", "wrong-family", { families: ["peer"] });
+Deno.test("a message of an unexpected family is rejected from its header alone", () => {
+  assertRejected(PING_FRAME.subarray(0, 16), "unknownType", "wrong-family", { families: ["peer"] });
   const reader = new PacketReader({ families: ["request"] });
   reader.push(PING_FRAME);
   assertEquals(reader.next(), PING);
 });
 
-Deno.test("a fault of a body says which field, what and how much", () => {
-  assertRefused(pingWith({ 18: 0 }), "badChecksum", "checksum");
-  assertRefused(framed(0x40, Uint8Array.of(0, 1, 2)), "trailingBytes", "trailing-bytes");
-  assertRefused(framed(0x40, Uint8Array.of(5, 65)), "truncated", "truncated-field");
-  assertRefused(framed(0x42, Uint8Array.of(0, 0)), "limitExceeded", "empty-key");
-  assertRefused(
+Deno.test("a body error names the field, the value and the limit", () => {
+  assertRejected(pingWith({ 18: 0 }), "badChecksum", "checksum");
+  assertRejected(framed(0x40, Uint8Array.of(0, 1, 2)), "trailingBytes", "trailing-bytes");
+  assertRejected(framed(0x40, Uint8Array.of(5, 65)), "truncated", "truncated-field");
+  assertRejected(framed(0x42, Uint8Array.of(0, 0)), "limitExceeded", "empty-key");
+  assertRejected(
     framed(0x42, Uint8Array.of(0, 0x97, 16)),
     "limitExceeded",
     "long-key",
   );
-  assertRefused(
+  assertRejected(
     framed(0x40, Uint8Array.of(65)),
     "limitExceeded",
     "long-text",
   );
-  assertRefused(
+  assertRejected(
     framed(0x83, Uint8Array.of(0, 0, 1, 1, 0, 9, 1, 1)),
     "limitExceeded",
     "long-list",
   );
-  assertRefused(
+  assertRejected(
     framed(0x83, Uint8Array.of(0, 0, 1, 1, 0, 1, 0, 0, 0)),
     "limitExceeded",
     "nested-field",
   );
-  assertRefused(
+  assertRejected(
     framed(0x84, Uint8Array.of(0, 0x80, 0)),
     "nonCanonicalVarint",
     "non-canonical-varint",
   );
-  assertRefused(
+  assertRejected(
     framed(0x84, Uint8Array.of(0, 255, 255, 255, 255, 255, 255, 255, 16)),
     "integerOutOfRange",
     "varint-overflow",
   );
-  assertRefused(
+  assertRejected(
     framed(0x86, Uint8Array.of(0, 1, 0, 0x80, 0x80, 4)),
     "integerOutOfRange",
     "port-overflow",
   );
-  assertRefused(
+  assertRejected(
     framed(0x40, Uint8Array.of(1, 0xff)),
     "invalidText",
     "invalid-utf8",
   );
-  assertRefused(framed(0x85, Uint8Array.of(0, 1, 2)), "invalidValue", "invalid-bool");
-  assertRefused(
+  assertRejected(framed(0x85, Uint8Array.of(0, 1, 2)), "invalidValue", "invalid-bool");
+  assertRejected(
     framed(0x80, Uint8Array.of(0, 1, 5, 0)),
     "invalidValue",
     "invalid-enum",
   );
 });
 
-Deno.test("what is over a limit is not encoded either; what is at it goes both ways", () => {
+Deno.test("values at a limit round-trip, and the encoder rejects values above it", () => {
   for (
     const packet of [
       get(new Uint8Array(1)),
@@ -199,20 +199,20 @@ Deno.test("what is over a limit is not encoded either; what is at it goes both w
   reader.push(encodePacket(most));
   assertEquals(reader.next(), most);
 
-  const refused = (packet: Packet) => assertThrows(() => encodePacket(packet), PackraftError).code;
-  assertEquals(refused(get(new Uint8Array(0))), "limitExceeded");
-  assertEquals(refused(get(new Uint8Array(MAX_KEY_BYTES + 1))), "limitExceeded");
-  assertEquals(refused(found(new Uint8Array(MAX_VALUE_BYTES + 1))), "limitExceeded");
-  assertEquals(refused(chunk(new Uint8Array(MAX_SNAPSHOT_CHUNK_BYTES + 1))), "limitExceeded");
-  assertEquals(refused(chunk(new Uint8Array(), 2 ** 32)), "integerOutOfRange");
-  assertEquals(refused(append(new Array(MAX_ENTRIES_PER_MESSAGE + 1).fill(entry))), "limitExceeded");
-  assertEquals(refused({ ...PING, envelope: { transactionId: "\ud800" } }), "invalidText");
-  assertEquals(refused({ ...PING, envelope: { transactionId: "č".repeat(33) } }), "limitExceeded");
+  const errorCode = (packet: Packet) => assertThrows(() => encodePacket(packet), PackraftError).code;
+  assertEquals(errorCode(get(new Uint8Array(0))), "limitExceeded");
+  assertEquals(errorCode(get(new Uint8Array(MAX_KEY_BYTES + 1))), "limitExceeded");
+  assertEquals(errorCode(found(new Uint8Array(MAX_VALUE_BYTES + 1))), "limitExceeded");
+  assertEquals(errorCode(chunk(new Uint8Array(MAX_SNAPSHOT_CHUNK_BYTES + 1))), "limitExceeded");
+  assertEquals(errorCode(chunk(new Uint8Array(), 2 ** 32)), "integerOutOfRange");
+  assertEquals(errorCode(append(new Array(MAX_ENTRIES_PER_MESSAGE + 1).fill(entry))), "limitExceeded");
+  assertEquals(errorCode({ ...PING, envelope: { transactionId: "\ud800" } }), "invalidText");
+  assertEquals(errorCode({ ...PING, envelope: { transactionId: "č".repeat(33) } }), "limitExceeded");
   const mismatch = { ...PING, message: { type: "PingResponse" } } as unknown as Packet;
-  assertEquals(refused(mismatch), "unknownType");
+  assertEquals(errorCode(mismatch), "unknownType");
 });
 
-Deno.test("a frame may be as long as the limit to the byte, and one byte more is refused by the encoder", () => {
+Deno.test("a frame of exactly MAX_FRAME_BYTES round-trips, and the encoder rejects one more byte", () => {
   const big = new Uint8Array(MAX_VALUE_BYTES);
   const entriesOf = (lastBytes: number): Entry[] =>
     [...new Array(3).fill(big), new Uint8Array(lastBytes)]
@@ -232,7 +232,7 @@ Deno.test("a frame may be as long as the limit to the byte, and one byte more is
   assertEquals(encodePacket(PING), PING_FRAME, "the encoder works after an error");
 });
 
-Deno.test("after an error the reader is dead: the same error each time, and no memory for what comes", () => {
+Deno.test("after an error, the reader rethrows it and buffers no more input", () => {
   const reader = new PacketReader();
   reader.push(concat([PING_FRAME, Uint8Array.of(0x47), PING_FRAME]));
   assertEquals(reader.next(), PING);
@@ -242,8 +242,8 @@ Deno.test("after an error the reader is dead: the same error each time, and no m
   assertStrictEquals(assertThrows(() => reader.next(), PackraftError), first);
 });
 
-Deno.test("PacketReader.end() says how much of the frame is there", () => {
-  const says = (length: number) => {
+Deno.test("PacketReader.end() reports how much of an incomplete frame arrived", () => {
+  const errorMessage = (length: number) => {
     const reader = new PacketReader();
     reader.push(PING_FRAME.subarray(0, length));
     assertEquals(reader.next(), undefined);
@@ -252,8 +252,8 @@ Deno.test("PacketReader.end() says how much of the frame is there", () => {
     assertEquals(error.code, "truncated");
     return error.message;
   };
-  golden("incomplete-header", says(12));
-  golden("incomplete-body", says(17));
+  golden("incomplete-header", errorMessage(12));
+  golden("incomplete-body", errorMessage(17));
   const reader = new PacketReader();
   reader.end();
   reader.push(PING_FRAME);
@@ -261,7 +261,7 @@ Deno.test("PacketReader.end() says how much of the frame is there", () => {
   reader.end();
 });
 
-Deno.test("a 1 MiB frame in single bytes takes time in proportion to its length, read at each byte or at the end", () => {
+Deno.test("a 1 MiB frame pushed byte by byte takes linear time", () => {
   const frame = encodePacket(found(new Uint8Array(MAX_VALUE_BYTES).fill(7)));
   for (const readsEach of [true, false]) {
     const start = performance.now();
@@ -276,12 +276,12 @@ Deno.test("a 1 MiB frame in single bytes takes time in proportion to its length,
     assert(got?.message.type === "GetResponse");
     assertEquals(got.message.value.length, MAX_VALUE_BYTES);
     assertEquals(got.message.value.at(-1), 7);
-    // Squared, it would be many minutes. The bound leaves room for a busy machine.
+    // Quadratic work would take minutes. The bound allows for a busy host.
     assertLess(tookMs, 20_000);
   }
 });
 
-Deno.test("bytes of packets share memory with what was pushed, and never with each other's partial frames", () => {
+Deno.test("a reassembled packet is not overwritten by the next partial frame", () => {
   const frame = encodePacket(get(Uint8Array.of(1, 2, 3)));
   const other = encodePacket(get(Uint8Array.of(7, 8, 9)));
   const reader = new PacketReader();
@@ -296,7 +296,7 @@ Deno.test("bytes of packets share memory with what was pushed, and never with ea
   assertEquals(packet, get(Uint8Array.of(1, 2, 3)));
 });
 
-Deno.test("with `copiesPackets` what was pushed may be written to afterwards", () => {
+Deno.test("with `copiesPackets`, the pushed buffer can be reused", () => {
   const frame = encodePacket(get(Uint8Array.of(1, 2, 3)));
   const reader = new PacketReader({ copiesPackets: true });
   const pushed = concat([frame, frame]);
@@ -306,12 +306,12 @@ Deno.test("with `copiesPackets` what was pushed may be written to afterwards", (
   assertEquals(packets, [get(Uint8Array.of(1, 2, 3)), get(Uint8Array.of(1, 2, 3))]);
 });
 
-Deno.test("PacketReader.close() keeps nothing of an incomplete frame, and harms no packet that was read", () => {
+Deno.test("PacketReader.close() discards an incomplete frame and leaves decoded packets intact", () => {
   const frame = encodePacket(found(new Uint8Array(300_000).fill(7)));
   const reader = new PacketReader();
-  for (const piece of [frame.subarray(0, 100_000), frame.subarray(100_000)]) {
-    reader.push(piece);
-    if (piece.length === 100_000) assertEquals(reader.next(), undefined);
+  for (const part of [frame.subarray(0, 100_000), frame.subarray(100_000)]) {
+    reader.push(part);
+    if (part.length === 100_000) assertEquals(reader.next(), undefined);
   }
   const packet = reader.next();
   reader.push(frame.subarray(0, 200_000));
@@ -322,7 +322,7 @@ Deno.test("PacketReader.close() keeps nothing of an incomplete frame, and harms 
   assertEquals(packet, found(new Uint8Array(300_000).fill(7)));
 });
 
-Deno.test("PacketReader reads from a piece that lies somewhere in a larger buffer", () => {
+Deno.test("PacketReader reads a chunk with a non-zero byteOffset", () => {
   const buffer = new Uint8Array(100).fill(0xee);
   buffer.set(PING_FRAME, 37);
   const reader = new PacketReader();
@@ -330,7 +330,7 @@ Deno.test("PacketReader reads from a piece that lies somewhere in a larger buffe
   assertEquals(reader.next(), PING);
 });
 
-Deno.test("PacketReader works after 100,000 frames in pieces of 1,000 bytes", () => {
+Deno.test("PacketReader reads 100,000 frames in 1,000-byte chunks", () => {
   const writer = new ByteWriter(1 << 20);
   for (let i = 0; i < 1_000; i++) writer.raw(PING_FRAME);
   const bytes = writer.finish();

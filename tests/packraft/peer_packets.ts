@@ -1,5 +1,5 @@
 /**
- * Messages between nodes as the tests of the wire need them: one with entries, in a usual envelope.
+ * Peer packet builders for wire protocol tests.
  *
  * @module
  */
@@ -10,7 +10,7 @@ export const PEER_ENVELOPE = {
   clusterUid: "",
   from: 1,
   to: 2,
-  life: 0,
+  incarnation: 0,
   luid: "n1-1",
   host: "127.0.0.1",
   peerPort: 7001,
@@ -29,7 +29,7 @@ export function append(entries: readonly Entry[]): Packet {
   };
 }
 
-/** Node 2 asks node 1 for its vote, unless the envelope says otherwise. */
+/** A vote request, by default from node 2 to node 1. */
 export function voteRequestFrame(change: Partial<PeerEnvelope> = {}): Uint8Array {
   const address = { host: "", peerPort: 0 };
   const envelope = { ...PEER_ENVELOPE, ...address, from: 2, to: 1, luid: "peer-message-9", ...change };

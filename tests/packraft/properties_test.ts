@@ -14,7 +14,7 @@ import { ANY_PACKET, KINDS_OF_PACKET } from "./arbitraries.ts";
 import { framed } from "./framed.ts";
 
 for (const { type, packets } of KINDS_OF_PACKET) {
-  Deno.test(`a ${type} is read as it was written, whatever it says`, () => {
+  Deno.test(`any ${type} round-trips`, () => {
     fc.assert(
       fc.property(packets, (packet) => {
         const reader = new PacketReader({ families: [packet.family] });
@@ -28,7 +28,7 @@ for (const { type, packets } of KINDS_OF_PACKET) {
   });
 }
 
-Deno.test("PacketReader gives the same packets for any number of frames in any cuts", () => {
+Deno.test("PacketReader yields the same packets regardless of chunking", () => {
   const cuts = fc.array(fc.nat(2000), { minLength: 1, maxLength: 30 });
   fc.assert(
     fc.property(fc.array(ANY_PACKET, { maxLength: 8 }), cuts, fc.boolean(), (packets, cuts, readsEach) => {
@@ -53,7 +53,7 @@ Deno.test("PacketReader gives the same packets for any number of frames in any c
   );
 });
 
-Deno.test("whatever varint bytes are read, writing the value gives the same bytes: one form for each value", () => {
+Deno.test("varints are canonical: any accepted bytes re-encode identically", () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 10 }), (bytes) => {
       const reader = new ByteReader(bytes);
@@ -72,8 +72,8 @@ Deno.test("whatever varint bytes are read, writing the value gives the same byte
   );
 });
 
-Deno.test("whatever body is read, writing the packet gives the same frame: one form for each message", () => {
-  // Small bytes make bodies that are valid often.
+Deno.test("messages are canonical: any accepted body re-encodes identically", () => {
+  // Small byte values make valid bodies more likely.
   const byte = fc.oneof(fc.nat(3), fc.nat(255));
   const body = fc.array(byte, { maxLength: 40 }).map((bytes) => Uint8Array.from(bytes));
   let validCount = 0;
@@ -104,7 +104,7 @@ Deno.test("whatever body is read, writing the packet gives the same frame: one f
 });
 
 for (const value of [-1, 0.5, NaN, Infinity, 2 ** 53, -0.0001]) {
-  Deno.test(`ByteWriter.varint() refuses ${value}`, () => {
+  Deno.test(`ByteWriter.varint() rejects ${value}`, () => {
     const error = assertThrows(() => varint.write(new ByteWriter(), value), PackraftError);
     assertEquals(error.code, "integerOutOfRange");
   });

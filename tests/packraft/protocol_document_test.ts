@@ -1,6 +1,4 @@
-/**
- * docs/protocol.md says of every message what its schema says, so that neither can change without the other.
- */
+/** Keeps docs/reference/protocol.md in sync with the message schemas. */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import {
   ATOMIC,
@@ -12,6 +10,7 @@ import {
   CLIENT_REQUESTS,
   CLIENT_RESPONSES,
   CONFIGURATION,
+  DATABASE_REPORT,
   ENDPOINT,
   ENTRY,
   EVENT_REPORT,
@@ -19,24 +18,23 @@ import {
   FOLLOWER_REPORT,
   FRAME_HEADER_BYTES,
   KEY_RANGE,
+  KEY_VALUE_PAIR,
   MAX_FRAME_BYTES,
   MEMBER,
   MEMBERSHIP,
   MUTATION,
-  NEWS,
-  PACE_REPORT,
-  PAIR,
   PEER_ENVELOPE,
   PEER_MESSAGES,
   RANGE,
+  RATE_REPORT,
   READ,
-  READ_ANSWER,
+  READ_RESULT,
   type Shape,
-  SPACE_REPORT,
-  STORED_PAIR,
+  STORED_ENTRY,
   TRAFFIC_REPORT,
   VOTE_REPORT,
   WATCH,
+  WATCH_EVENTS,
 } from "../../packraft/mod.ts";
 import { LoggedCommand, MAX_CLIENTS, MAX_RESULTS_PER_CLIENT } from "../../src/state_machine/mod.ts";
 import { MAX_PAGE_BYTES } from "../../src/storage/durable_storage.ts";
@@ -44,10 +42,10 @@ import ERRORS_SOURCE from "../../packraft/errors.ts" with { type: "text" };
 import { DOCUMENT, rowsOf, SECTIONS } from "./protocol_document.ts";
 import { COMMAND_VECTORS, VALID_VECTORS } from "./vectors.ts";
 
-/** Records that have a name of their own. */
+/** The names that the document gives to records. */
 const RECORD_NAMES = new Map<Shape, string>([
   [ENTRY.shape, "Entry"],
-  [PAIR.shape, "Pair"],
+  [KEY_VALUE_PAIR.shape, "KeyValue"],
   [MEMBER.shape, "Member"],
   [ENDPOINT.shape, "Endpoint"],
   [MEMBERSHIP.shape, "Membership"],
@@ -55,9 +53,9 @@ const RECORD_NAMES = new Map<Shape, string>([
   [FOLLOWER_REPORT.shape, "FollowerReport"],
   [VOTE_REPORT.shape, "VoteReport"],
   [TRAFFIC_REPORT.shape, "TrafficReport"],
-  [PACE_REPORT.shape, "PaceReport"],
+  [RATE_REPORT.shape, "RateReport"],
   [EVENT_REPORT.shape, "EventReport"],
-  [STORED_PAIR.shape, "StoredPair"],
+  [STORED_ENTRY.shape, "StoredEntry"],
   [CHECK.shape, "Check"],
   [MUTATION.shape, "Mutation"],
   [ATOMIC.shape, "Atomic"],
@@ -65,12 +63,12 @@ const RECORD_NAMES = new Map<Shape, string>([
   [ATOMIC_RESULT.shape, "AtomicResult"],
   [RANGE.shape, "Range"],
   [READ.shape, "Read"],
-  [READ_ANSWER.shape, "ReadAnswer"],
-  [SPACE_REPORT.shape, "SpaceReport"],
+  [READ_RESULT.shape, "ReadResult"],
+  [DATABASE_REPORT.shape, "DatabaseReport"],
   [KEY_RANGE.shape, "KeyRange"],
   [WATCH.shape, "Watch"],
   [CHANGE.shape, "Change"],
-  [NEWS.shape, "News"],
+  [WATCH_EVENTS.shape, "WatchEvents"],
 ]);
 
 /** The type of a field as the document writes it. */
@@ -95,7 +93,7 @@ function typeName(shape: Shape, documented: string): string {
     case "list":
       return `list ≤ ${shape.max} of ${RECORD_NAMES.get(shape.item) ?? typeName(shape.item, "")}`;
     case "record":
-      return RECORD_NAMES.get(shape) ?? "a record without a name";
+      return RECORD_NAMES.get(shape) ?? "an unnamed record";
   }
 }
 
@@ -113,18 +111,18 @@ function assertDocumented(heading: string, shape: Shape): void {
 const MESSAGES = Object.entries({ ...PEER_MESSAGES, ...CLIENT_REQUESTS, ...CLIENT_RESPONSES });
 
 for (const [name, { number, schema }] of MESSAGES) {
-  Deno.test(`docs/protocol.md gives ${name}'s number, fields, types, limits and tags as they are`, () => {
+  Deno.test(`docs/reference/protocol.md matches ${name}'s number, fields, types, limits and tags`, () => {
     assertDocumented(`${name} (0x${number.toString(16).padStart(2, "0")})`, schema.shape);
   });
 }
 
-Deno.test("docs/protocol.md gives envelopes and records as they are", () => {
+Deno.test("docs/reference/protocol.md matches the envelope and record schemas", () => {
   assertDocumented("PeerEnvelope", PEER_ENVELOPE.shape);
   assertDocumented("ClientEnvelope", CLIENT_ENVELOPE.shape);
   for (const [shape, name] of RECORD_NAMES) assertDocumented(name, shape);
 });
 
-Deno.test("docs/protocol.md describes no enumeration that no field is of", () => {
+Deno.test("docs/reference/protocol.md describes no unused enumeration", () => {
   const types = [...SECTIONS.keys()].flatMap(rowsOf).map(([, type = ""]) => type);
   const used = types.filter((type) => type.startsWith("enum ")).map((type) => type.slice("enum ".length));
   const [enumerations = ""] = DOCUMENT.slice(DOCUMENT.indexOf("\n## Enumerations\n") + 1).split(
@@ -134,12 +132,12 @@ Deno.test("docs/protocol.md describes no enumeration that no field is of", () =>
   assertEquals(described.sort(), [...new Set(used)].sort());
 });
 
-Deno.test("docs/protocol.md describes no message that there is not", () => {
+Deno.test("docs/reference/protocol.md describes no nonexistent message", () => {
   const described = [...SECTIONS.keys()].filter((heading) => /\(0x/.test(heading));
   assertEquals(described.length, MESSAGES.length);
 });
 
-Deno.test("docs/protocol.md gives the fields of a command in their order", () => {
+Deno.test("docs/reference/protocol.md lists a command's fields in order", () => {
   for (const { bytes } of COMMAND_VECTORS) {
     const logged = new LoggedCommand({ index: 1, data: bytes });
     const writer = new ByteWriter();
@@ -156,19 +154,19 @@ Deno.test("docs/protocol.md gives the fields of a command in their order", () =>
   }
 });
 
-Deno.test("docs/protocol.md states the limits of frames, of sessions and of snapshots", () => {
+Deno.test("docs/reference/protocol.md states the limits of frames, of sessions and of snapshots", () => {
   const limits = [MAX_FRAME_BYTES, MAX_FRAME_BYTES - FRAME_HEADER_BYTES, MAX_CLIENTS, MAX_PAGE_BYTES];
   for (const limit of limits) assertStringIncludes(DOCUMENT, limit.toLocaleString("en"));
   assertStringIncludes(DOCUMENT, ` ${MAX_RESULTS_PER_CLIENT} results`);
 });
 
-Deno.test("docs/protocol.md names every error", () => {
+Deno.test("docs/reference/protocol.md names every error", () => {
   const codes = [...ERRORS_SOURCE.matchAll(/^ {2}\| "(\w+)"/gm)].map(([, code]) => code);
   assertEquals(codes.length, 13);
   for (const code of codes) assertStringIncludes(DOCUMENT, `\`${code}\``);
 });
 
-Deno.test("the varints in docs/protocol.md are right", () => {
+Deno.test("the varints in docs/reference/protocol.md are right", () => {
   const rows = [...DOCUMENT.matchAll(/^\| (\d+) +\| `([0-9a-f ]+)` +\|$/gm)];
   assertEquals(rows.length, 6);
   for (const [, value, bytes] of rows) {
@@ -178,7 +176,7 @@ Deno.test("the varints in docs/protocol.md are right", () => {
   }
 });
 
-Deno.test("the worked example in docs/protocol.md is, byte for byte, what the vectors say", () => {
+Deno.test("the worked example in docs/reference/protocol.md matches the vectors", () => {
   const example = DOCUMENT.slice(DOCUMENT.indexOf("## A worked example"));
   const blocks = [...example.matchAll(/```text\n([^]*?)```/g)].map(([, block = ""]) =>
     block.trim().split("\n").map((line) => line.split(" ")[0]).join("")

@@ -32,7 +32,7 @@ Deno.test("no field is called `type`, which names the message", () => {
   }
 });
 
-/** What a schema takes and refuses, each way. */
+/** The values and encodings that a schema accepts or rejects. */
 interface Case {
   readonly name: string;
   readonly schema: Schema<unknown>;
@@ -138,7 +138,7 @@ const CASES: readonly Case[] = [
     ],
   },
   {
-    name: "text() that is longer than a length of one byte",
+    name: "text() with a two-byte length",
     schema: text({ max: 200 }) as Schema<unknown>,
     accepted: [
       ["x".repeat(127), `7f${"78".repeat(127)}`],
@@ -189,7 +189,7 @@ for (const { name, schema, accepted, unwritable, unreadable } of CASES) {
     }
   });
 
-  Deno.test(`${name} refuses what is not allowed, and says why`, () => {
+  Deno.test(`${name} rejects invalid input with a reason`, () => {
     const errors = [
       ...unwritable.map(([value]) =>
         assertThrows(() => schema.write(new ByteWriter(), value), PackraftError)
@@ -203,7 +203,7 @@ for (const { name, schema, accepted, unwritable, unreadable } of CASES) {
   });
 }
 
-Deno.test("ByteWriter takes as many bytes as it may hold, and not one more", () => {
+Deno.test("ByteWriter enforces its size limit exactly", () => {
   const writer = new ByteWriter(1, 10);
   writer.raw(new Uint8Array(8));
   writer.varint(128);

@@ -1,4 +1,4 @@
-/** Requests that are longer than a reader takes, and not longer than the protocol allows. */
+/** Requests that exceed the reader's frame limit but not the protocol's. */
 import { assertEquals, assertLessOrEqual, assertThrows } from "@std/assert";
 import { concat } from "@std/bytes";
 import { encodePacket, MAX_FRAME_BYTES, PacketReader, PackraftError } from "../../packraft/mod.ts";
@@ -12,15 +12,15 @@ function frameOf(transactionId: string, keyBytes: number): Uint8Array<ArrayBuffe
   return encodePacket({ family: "request", envelope: { transactionId }, message });
 }
 
-/** What a reader makes of these bytes, when they come in pieces of this size. */
-function read(bytes: Uint8Array, maxFrameBytes: number, pieceBytes = bytes.length): string[] {
+/** Pushes the bytes in chunks and lists the requests that were read or skipped. */
+function read(bytes: Uint8Array, maxFrameBytes: number, chunkBytes = bytes.length): string[] {
   const seen: string[] = [];
   const reader = new PacketReader({
     maxFrameBytes,
     onTooLong: (transactionId, frameBytes) => seen.push(`${transactionId} has ${frameBytes} B`),
   });
-  for (let at = 0; at < bytes.length; at += pieceBytes) {
-    reader.push(bytes.subarray(at, at + pieceBytes));
+  for (let at = 0; at < bytes.length; at += chunkBytes) {
+    reader.push(bytes.subarray(at, at + chunkBytes));
     for (let packet = reader.next(); packet?.family === "request"; packet = reader.next()) {
       seen.push(packet.envelope.transactionId);
     }
@@ -30,19 +30,19 @@ function read(bytes: Uint8Array, maxFrameBytes: number, pieceBytes = bytes.lengt
   return seen;
 }
 
-Deno.test("a frame that is too long is named and passed over, in whatever pieces it comes", () => {
+Deno.test("an oversized frame is reported and skipped, regardless of chunking", () => {
   const longestId = "x".repeat(64);
   const [fitting, barely, long] = [frameOf("a", 1), frameOf("b", 2), frameOf(longestId, 200)];
   const bytes = concat([fitting, barely, long, fitting]);
-  for (let pieceBytes = 1; pieceBytes <= bytes.length; pieceBytes++) {
+  for (let chunkBytes = 1; chunkBytes <= bytes.length; chunkBytes++) {
     assertEquals(
-      read(bytes, fitting.length, pieceBytes),
+      read(bytes, fitting.length, chunkBytes),
       ["a", `b has ${barely.length} B`, `${longestId} has ${long.length} B`, "a"],
     );
   }
 });
 
-Deno.test("such a frame is an error if it is damaged, cut off, or longer than the protocol allows", () => {
+Deno.test("an oversized frame is an error if it is corrupt, truncated or above the protocol limit", () => {
   const codeOf = (bytes: Uint8Array) => assertThrows(() => read(bytes, 100), PackraftError).code;
   const frame = frameOf("1", 200);
   assertEquals(codeOf(frame.with(17, "2".charCodeAt(0))), "badChecksum");
@@ -51,7 +51,7 @@ Deno.test("such a frame is an error if it is damaged, cut off, or longer than th
   assertEquals(codeOf(frame), "badFrameLength");
 });
 
-Deno.test("of such a frame that is cut off, the error says how much has come", () => {
+Deno.test("the error for a truncated oversized frame reports how much arrived", () => {
   const frame = frameOf("1", 200);
   golden("truncated", assertThrows(() => read(frame.subarray(0, 150), 100), PackraftError).message);
 });

@@ -6,14 +6,14 @@
 import { type Membership, type Packet, type PackraftErrorCode } from "../../packraft/mod.ts";
 import vectors from "../../packraft/vectors.json" with { type: "json" };
 
-/** A frame that is valid, and what it says. */
+/** A valid frame and its decoded packet. */
 export interface ValidVector {
   readonly name: string;
   readonly packet: Packet;
   readonly frame: Uint8Array;
 }
 
-/** Bytes that are no frame, and what a reader calls the reason. */
+/** An invalid frame and the expected error code. */
 export interface InvalidVector {
   readonly name: string;
   readonly bytes: Uint8Array;

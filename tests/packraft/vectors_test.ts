@@ -33,30 +33,30 @@ const ERROR_CODES = [
   "invalidValue",
 ];
 
-/** What a reader gives for these pieces, the connection's end included. */
-function readAll(pieces: Iterable<Uint8Array>): Packet[] {
+/** Reads all chunks, then signals the end of the stream. */
+function readAll(chunks: Iterable<Uint8Array>): Packet[] {
   const reader = new PacketReader();
   const packets: Packet[] = [];
-  for (const piece of pieces) {
-    reader.push(piece);
+  for (const chunk of chunks) {
+    reader.push(chunk);
     for (let packet = reader.next(); packet !== undefined; packet = reader.next()) packets.push(packet);
   }
   reader.end();
   return packets;
 }
 
-function* inPiecesOf(bytes: Uint8Array, pieceBytes: number): Generator<Uint8Array> {
-  for (let at = 0; at < bytes.length; at += pieceBytes) yield bytes.subarray(at, at + pieceBytes);
+function* splitIntoChunks(bytes: Uint8Array, chunkBytes: number): Generator<Uint8Array> {
+  for (let at = 0; at < bytes.length; at += chunkBytes) yield bytes.subarray(at, at + chunkBytes);
 }
 
-Deno.test("the vectors hold every message, and every error code", () => {
+Deno.test("the vectors cover every message and error code", () => {
   const types = new Set(VALID_VECTORS.map(({ packet }) => packet.message.type));
   const defined = [PEER_MESSAGES, CLIENT_REQUESTS, CLIENT_RESPONSES].flatMap((family) => Object.keys(family));
   assertEquals([...types].sort(), defined.sort());
   assertEquals([...new Set(INVALID_VECTORS.map(({ error }) => error))].sort(), [...ERROR_CODES].sort());
 });
 
-/** The enumerations in a shape, each with the names of the fields on the way to it: `.followers.role`. */
+/** Yields each enumeration in a shape with its field path, such as `.followers.role`. */
 function* enumerationsOf(shape: Shape, path = ""): Generator<[path: string, names: readonly string[]]> {
   if (shape.kind === "oneOf") yield [path, shape.names];
   if (shape.kind === "list") yield* enumerationsOf(shape.item, path);
@@ -64,7 +64,7 @@ function* enumerationsOf(shape: Shape, path = ""): Generator<[path: string, name
   for (const [name, field] of Object.entries(shape.fields)) yield* enumerationsOf(field, `${path}.${name}`);
 }
 
-/** What a value has at such a path: more than one thing where there are lists on the way. */
+/** Returns the values at a field path; several if the path crosses a list. */
 function valuesAt(value: unknown, path: string): unknown[] {
   if (Array.isArray(value)) return value.flatMap((item) => valuesAt(item, path));
   const [, name, rest = ""] = /^\.(\w+)(.*)$/.exec(path) ?? [];
@@ -73,9 +73,9 @@ function valuesAt(value: unknown, path: string): unknown[] {
   return valuesAt(field, rest);
 }
 
-Deno.test("the vectors hold every tag of every enumeration", () => {
+Deno.test("the vectors cover every tag of every enumeration", () => {
   const schemas = { ...PEER_MESSAGES, ...CLIENT_REQUESTS, ...CLIENT_RESPONSES };
-  // An enumeration that several messages have counts once; two that only look alike count as two.
+  // Keyed by identity: a shared enumeration counts once, and two with the same tags count separately.
   const written = new Map<readonly string[], { readonly paths: string[]; readonly tags: Set<unknown> }>();
   for (const [type, { schema }] of Object.entries(schemas)) {
     const messages = VALID_VECTORS.map(({ packet }) => packet.message).filter((message) =>
@@ -94,8 +94,8 @@ Deno.test("the vectors hold every tag of every enumeration", () => {
   assert(written.size >= 12, `only ${written.size} enumerations were found`);
 });
 
-Deno.test("the vector that carries a whole snapshot carries one that a follower takes", () => {
-  const whole = VALID_VECTORS.find(({ name }) => name.includes("a whole snapshot in one piece"));
+Deno.test("the complete snapshot in the vectors passes the page check", () => {
+  const whole = VALID_VECTORS.find(({ name }) => name.includes("a complete snapshot in one chunk"));
   assert(whole?.packet.message.type === "InstallSnapshotRequest");
   const { data, totalBytes, checksum } = whole.packet.message;
   const check = new PageCheck();
@@ -107,11 +107,11 @@ Deno.test("the vector that carries a whole snapshot carries one that a follower 
 });
 
 for (const { name, packet, frame } of VALID_VECTORS) {
-  Deno.test(`encodePacket() and PacketReader agree with the vector, in any pieces: ${name}`, () => {
+  Deno.test(`encodePacket() and PacketReader agree with the vector for any chunking: ${name}`, () => {
     assertEquals(encodePacket(packet).toHex(), frame.toHex());
     assertEquals(readAll([frame]), [packet]);
-    for (let pieceBytes = 1; pieceBytes < frame.length; pieceBytes++) {
-      assertEquals(readAll(inPiecesOf(frame, pieceBytes)), [packet], `pieces of ${pieceBytes} B`);
+    for (let chunkBytes = 1; chunkBytes < frame.length; chunkBytes++) {
+      assertEquals(readAll(splitIntoChunks(frame, chunkBytes)), [packet], `chunks of ${chunkBytes} B`);
     }
     const twice = new Uint8Array(2 * frame.length);
     twice.set(frame);
@@ -124,9 +124,9 @@ for (const { name, packet, frame } of VALID_VECTORS) {
 }
 
 for (const { name, bytes, error } of INVALID_VECTORS) {
-  Deno.test(`PacketReader refuses the vector as ${error}, whole and byte by byte: ${name}`, () => {
+  Deno.test(`PacketReader rejects the vector as ${error}, whole and byte by byte: ${name}`, () => {
     assertEquals(assertThrows(() => readAll([bytes]), PackraftError).code, error);
-    assertEquals(assertThrows(() => readAll(inPiecesOf(bytes, 1)), PackraftError).code, error);
+    assertEquals(assertThrows(() => readAll(splitIntoChunks(bytes, 1)), PackraftError).code, error);
   });
 }
 
@@ -145,10 +145,10 @@ for (const { name, command, bytes } of COMMAND_VECTORS) {
   });
 }
 
-Deno.test("a command of a kind that is not defined is invalid, and says which", () => {
+Deno.test("decodeCommand() rejects and names an unknown command kind", () => {
   const deletes = COMMAND_VECTORS.find(({ name }) => name === "delete");
   const bytes = deletes?.bytes.slice() ?? new Uint8Array();
-  const kindAt = bytes.length - 4; // before the length of the key, and its two bytes
+  const kindAt = bytes.length - 4; // before the key length and the two-byte key
   assertEquals(bytes[kindAt], 1);
   bytes[kindAt] = 2;
   const error = assertThrows(() => decodeCommand(bytes), PackraftError);

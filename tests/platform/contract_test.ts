@@ -1,10 +1,10 @@
 /**
- * What a node may rely on, on this machine and in the simulator alike.
+ * The Platform contract, tested against both Deno and the simulator.
  *
  * @module
  */
 import { assert, assertEquals, assertGreaterOrEqual, assertThrows } from "@std/assert";
-import type { ByteStream, Platform, Port, StreamUser } from "../../src/node/platform.ts";
+import type { ByteStream, Platform, Port, StreamHandler } from "../../src/node/platform.ts";
 import { AcceptingPort } from "../../src/platform/deno/net/accepting_port.ts";
 import { DenoPlatform } from "../../src/platform/deno/deno_platform.ts";
 import type { TlsIdentity } from "../../src/platform/deno/tls/tls.ts";
@@ -19,335 +19,351 @@ import { Streams } from "../../src/platform/virtual/streams.ts";
 import { WallClock } from "../../src/platform/virtual/wall_clock.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { HOST, pause, testOnLoopback } from "../node/loopback.ts";
-import { CLUSTER, identityOf } from "./deno/certificates.ts";
+import { CLUSTER, createTlsIdentity } from "./deno/certificates.ts";
 
-/** More than the sockets of both ends hold. */
+/** Exceeds the socket buffers of both ends. */
 const FLOOD_BYTES = 32 * 1024 * 1024;
 
 /** Two processes that can reach each other. */
-interface Ground {
-  readonly near: Platform;
-  readonly far: Platform;
+interface Environment {
+  readonly client: Platform;
+  readonly server: Platform;
   readonly directory: string;
-  /** Does something in a turn of a process. */
+  /** Runs `step` in an event loop iteration of the given process. */
   run(platform: Platform, step: () => void): void;
-  /** Makes the present turn of the near one take this long. */
-  hold(forMs: number): void;
-  /** Opens a port of the far one. */
+  /** Blocks the client's event loop. */
+  block(forMs: number): void;
+  /** Opens a port on the server. */
   open(): Promise<{ readonly port: Port; readonly number: number }>;
-  /** Lets time pass until `isSo`. */
-  until(what: string, isSo: () => boolean): Promise<void>;
-  end(): void;
+  /** Advances time until `condition` holds. */
+  until(what: string, condition: () => boolean): Promise<void>;
+  dispose(): void;
 }
 
 /** With an identity, all connections use TLS. */
-function denoGround(identity?: TlsIdentity): Ground {
-  const platform = new DenoPlatform(identity && ((...place) => identity.connect(...place)));
+function createDenoEnvironment(identity?: TlsIdentity): Environment {
+  const platform = new DenoPlatform(identity && ((...args) => identity.connect(...args)));
   const directory = Deno.makeTempDirSync({ prefix: "drafty-contract-" });
   return {
-    near: platform,
-    far: platform,
+    client: platform,
+    server: platform,
     directory,
     run: (_platform, step) => step(),
-    hold: (forMs) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, forMs),
+    block: (forMs) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, forMs),
     open: () => {
       const listener = Deno.listen({ hostname: HOST, port: 0 });
       const number = listener.addr.port;
       const port = identity === undefined ? new AcceptingPort([listener]) : new TlsPort([listener], identity);
       return Promise.resolve({ port, number });
     },
-    until: async (what, isSo) => {
-      for (let turn = 0; !isSo(); turn++) {
-        assert(turn < 10_000, `did not come about: ${what}`);
+    until: async (what, condition) => {
+      for (let iteration = 0; !condition(); iteration++) {
+        assert(iteration < 10_000, `timed out waiting for: ${what}`);
         await pause(1);
       }
     },
-    end: () => Deno.removeSync(directory, { recursive: true }),
+    dispose: () => Deno.removeSync(directory, { recursive: true }),
   };
 }
 
-/** `loss` is how much the network loses. */
-function virtualGround(loss: number): Ground {
+/** @param loss the probability of each of loss, duplication and reordering */
+function createVirtualEnvironment(loss: number): Environment {
   const queue = new EventQueue();
   const random = new Random(1, "contract");
-  const calm = { minDelayMs: 0.2, meanDelayMs: 5, duplicate: loss, replayUpToMs: 50 };
-  const network = new Network(queue, random, { ...calm, loss, straggle: loss, straggleUpToMs: 50 });
+  const conditions = { minDelayMs: 0.2, meanDelayMs: 5, duplicate: loss, replayUpToMs: 50 };
+  const network = new Network(queue, random, { ...conditions, loss, straggle: loss, straggleUpToMs: 50 });
   const streams = new Streams(queue, network);
   const clock = new LocalClock(queue, new WallClock(queue, random, false));
-  const [near, far] = [1, 2].map((end) => {
+  const [client, server] = [1, 2].map((hostId) => {
     const files = new SimDisk({ random: random.next });
-    return new Process({ end, name: `node ${end}`, files, queue, clock, random, connect: streams.connect });
+    return new Process({
+      hostId,
+      name: `node ${hostId}`,
+      files,
+      queue,
+      clock,
+      random,
+      connect: streams.connect,
+    });
   }) as [Process, Process];
   return {
-    near,
-    far,
+    client,
+    server,
     directory: "/data",
-    run: (platform, step) => (platform === near ? near : far).handle(step),
-    hold: (forMs) => near.wait(forMs),
-    open: () => Promise.resolve({ port: streams.open(far, 7_001), number: 7_001 }),
-    until: (what, isSo) => {
-      while (!isSo()) assert(queue.runNext(60_000), `did not come about: ${what}`);
+    run: (platform, step) => (platform === client ? client : server).handle(step),
+    block: (forMs) => client.wait(forMs),
+    open: () => Promise.resolve({ port: streams.open(server, 7_001), number: 7_001 }),
+    until: (what, condition) => {
+      while (!condition()) assert(queue.runNext(60_000), `timed out waiting for: ${what}`);
       return Promise.resolve();
     },
-    end: () => {},
+    dispose: () => {},
   };
 }
 
-const IDENTITY = await identityOf({ cluster: CLUSTER, node: 1 });
+const IDENTITY = await createTlsIdentity({ cluster: CLUSTER, node: 1 });
 
-const GROUNDS: Readonly<Record<string, () => Ground>> = {
-  "Deno": () => denoGround(),
-  "Deno with TLS": () => denoGround(IDENTITY),
-  "the simulator": () => virtualGround(0),
-  "the simulator with a bad network": () => virtualGround(0.2),
+const ENVIRONMENTS: Readonly<Record<string, () => Environment>> = {
+  "Deno": () => createDenoEnvironment(),
+  "Deno with TLS": () => createDenoEnvironment(IDENTITY),
+  "the simulator": () => createVirtualEnvironment(0),
+  "the simulator with a lossy network": () => createVirtualEnvironment(0.2),
 };
 
-function contract(what: string, run: (ground: Ground) => Promise<void>): void {
-  for (const [name, open] of Object.entries(GROUNDS)) {
+function contract(what: string, run: (env: Environment) => Promise<void>): void {
+  for (const [name, open] of Object.entries(ENVIRONMENTS)) {
     testOnLoopback(`${name}: ${what}`, async () => {
-      const ground = open();
+      const env = open();
       try {
-        await run(ground);
+        await run(env);
       } finally {
-        ground.end();
+        env.dispose();
       }
     });
   }
 }
 
-/** Writes down what it is told, and reads on for as long as it wants more. */
-class Listener implements StreamUser {
+/** Records a stream's callbacks, and reads while `keepReading` is set. */
+class Recorder implements StreamHandler {
   readonly bytes: number[] = [];
-  readonly told: string[] = [];
+  readonly events: string[] = [];
   byteCount = 0;
-  takenCount = 0;
-  wantsMore = true;
+  writtenCount = 0;
+  keepReading = true;
   readonly stream: ByteStream;
   readonly #buffer: Uint8Array;
 
   constructor(stream: ByteStream, bufferBytes = 5) {
     this.stream = stream;
     this.#buffer = new Uint8Array(bufferBytes);
-    stream.begin(this);
-    this.readOn();
+    stream.start(this);
+    this.readNext();
   }
 
-  readOn(): void {
+  readNext(): void {
     this.stream.read(this.#buffer);
   }
 
-  came(byteCount: number | null): void {
-    if (byteCount === null) return void this.told.push("end");
+  onRead(byteCount: number | null): void {
+    if (byteCount === null) return void this.events.push("end");
     this.byteCount += byteCount;
     if (this.bytes.length < 100) this.bytes.push(...this.#buffer.subarray(0, Math.min(byteCount, 100)));
-    if (this.wantsMore) this.readOn();
+    if (this.keepReading) this.readNext();
   }
 
-  taken(bytesLeft: number): void {
-    this.takenCount++;
-    if (bytesLeft === 0) this.told.push("taken");
+  onWritten(bytesLeft: number): void {
+    this.writtenCount++;
+    if (bytesLeft === 0) this.events.push("written");
   }
 
-  ended(): void {
-    this.told.push("broken");
+  onError(): void {
+    this.events.push("error");
   }
 }
 
-/** Both ends of a connection. */
-async function connected(ground: Ground, bufferBytes?: number): Promise<[Listener, Listener, Port]> {
-  const { port, number } = await ground.open();
-  let near: Listener | undefined;
-  let far: Listener | undefined;
-  ground.run(ground.far, () => port.begin((stream) => far = new Listener(stream, bufferBytes), () => {}));
-  ground.run(ground.near, () => {
-    ground.near.connect(HOST, number, {
-      opened: (stream) => near = new Listener(stream, bufferBytes),
-      failed: (error) => assertEquals(error, undefined),
+/** Opens a connection and returns its client end, server end and port. */
+async function connected(env: Environment, bufferBytes?: number): Promise<[Recorder, Recorder, Port]> {
+  const { port, number } = await env.open();
+  let client: Recorder | undefined;
+  let server: Recorder | undefined;
+  env.run(env.server, () => port.start((stream) => server = new Recorder(stream, bufferBytes), () => {}));
+  env.run(env.client, () => {
+    env.client.connect(HOST, number, {
+      onConnect: (stream) => client = new Recorder(stream, bufferBytes),
+      onError: (error) => assertEquals(error, undefined),
     });
-    assertEquals(near, undefined, "nothing is told before connect() has returned");
+    assertEquals(client, undefined, "connect() must not call back synchronously");
   });
-  await ground.until("both ends are there", () => near !== undefined && far !== undefined);
-  return [near, far, port] as [Listener, Listener, Port];
+  await env.until("both ends are connected", () => client !== undefined && server !== undefined);
+  return [client, server, port] as [Recorder, Recorder, Port];
 }
 
-async function pass({ near, run, until }: Ground, delayMs: number): Promise<void> {
-  let isLater = false;
-  run(near, () => near.after(delayMs, () => isLater = true));
-  await until("time passes", () => isLater);
+async function sleep({ client, run, until }: Environment, delayMs: number): Promise<void> {
+  let hasElapsed = false;
+  run(client, () => client.after(delayMs, () => hasElapsed = true));
+  await until("time passes", () => hasElapsed);
 }
 
-async function close({ far, run, until }: Ground, ends: readonly Listener[], port: Port): Promise<void> {
+async function close(
+  { server, run, until }: Environment,
+  ends: readonly Recorder[],
+  port: Port,
+): Promise<void> {
   let isFree = false;
   for (const { stream } of ends) stream.close();
-  run(far, () => port.close(() => isFree = true));
+  run(server, () => port.close(() => isFree = true));
   await until("the port is free", () => isFree);
 }
 
-contract("time goes on, and a timer rings once, not early, and not at all if it was cancelled", async ({
-  near,
+contract("a timer fires once, never early, and not after being cancelled", async ({
+  client,
   run,
   until,
 }) => {
-  const rings: string[] = [];
-  let beganMs = 0;
-  let rangMs = 0;
-  run(near, () => {
-    beganMs = near.now();
-    // First the early one: on a busy machine more than the 20 ms may pass between the two lines.
-    near.after(0, () => rings.push("early"));
-    near.after(20, () => {
-      rings.push("late");
-      rangMs = near.now();
+  const fired: string[] = [];
+  let startMs = 0;
+  let firedMs = 0;
+  run(client, () => {
+    startMs = client.now();
+    // Set the early timer first: on a busy host, 20 ms may pass between the two calls.
+    client.after(0, () => fired.push("early"));
+    client.after(20, () => {
+      fired.push("late");
+      firedMs = client.now();
     });
-    near.after(5, () => rings.push("cancelled"))();
-    near.soon(() => rings.push("soon"));
-    rings.push("now");
+    client.after(5, () => fired.push("cancelled"))();
+    client.soon(() => fired.push("soon"));
+    fired.push("now");
   });
-  await until("both have rung", () => rings.includes("late"));
-  assertEquals(rings, ["now", "soon", "early", "late"]);
-  assertGreaterOrEqual(rangMs - beganMs, 19);
+  await until("both timers have fired", () => fired.includes("late"));
+  assertEquals(fired, ["now", "soon", "early", "late"]);
+  assertGreaterOrEqual(firedMs - startMs, 19);
 });
 
-contract("a timer that is due can still be cancelled", async (ground) => {
-  const { near, run, hold } = ground;
-  const rings: string[] = [];
-  run(near, () => {
-    near.after(5, () => {
-      rings.push("first");
+contract("a timer that is due can still be cancelled", async (env) => {
+  const { client, run, block } = env;
+  const fired: string[] = [];
+  run(client, () => {
+    client.after(5, () => {
+      fired.push("first");
       cancel();
     });
-    const cancel = near.after(6, () => rings.push("second"));
-    hold(20);
+    const cancel = client.after(6, () => fired.push("second"));
+    block(20);
   });
-  await pass(ground, 50);
-  assertEquals(rings, ["first"]);
+  await sleep(env, 50);
+  assertEquals(fired, ["first"]);
 });
 
 contract(
-  "all three clocks go on, and the time of day is in whole milliseconds since 1970",
-  async (ground) => {
-    const { near } = ground;
-    const read = () => [near.now(), near.steadyNow(), near.wallNow()];
+  "all three clocks advance, and the wall clock is in integer Unix milliseconds",
+  async (env) => {
+    const { client } = env;
+    const read = () => [client.now(), client.monotonicNow(), client.wallNow()];
     const before = read();
-    await pass(ground, 50);
+    await sleep(env, 50);
     assertEquals(read().map((ms, at) => ms - (before[at] ?? NaN) >= 40), [true, true, true]);
-    assert(Number.isInteger(near.wallNow()) && near.wallNow() > Date.UTC(2001, 0), `${near.wallNow()}`);
+    assert(Number.isInteger(client.wallNow()) && client.wallNow() > Date.UTC(2001, 0), `${client.wallNow()}`);
   },
 );
 
-contract("chance gives numbers from all of [0, 1), and bytes of every value", ({ near }) => {
-  // That a value is missing by chance happens once in 10^40 runs.
-  const tenths = new Set(Array.from({ length: 1_000 }, () => Math.floor(near.random() * 10)));
+contract("random() covers [0, 1), and randomBytes() every byte value", ({ client }) => {
+  // The probability of a spurious failure is about 1e-40.
+  const tenths = new Set(Array.from({ length: 1_000 }, () => Math.floor(client.random() * 10)));
   assertEquals([...tenths].toSorted(), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
-  const bytes = near.randomBytes(30_000);
+  const bytes = client.randomBytes(30_000);
   assertEquals([bytes.length, new Set(bytes).size], [30_000, 256]);
   return Promise.resolve();
 });
 
-for (const writerSide of ["near", "far"] as const) {
-  const readerSide = writerSide === "near" ? "far" : "near";
+for (const writerSide of ["client", "server"] as const) {
+  const readerSide = writerSide === "client" ? "server" : "client";
   contract(
-    `what the ${writerSide} end writes comes whole and in order, also if it is read late, and then the end`,
-    async (ground) => {
-      const [near, far, port] = await connected(ground);
-      const [writer, reader] = writerSide === "near" ? [near, far] : [far, near];
-      reader.wantsMore = false;
+    `bytes from the ${writerSide} arrive in order before EOF, even if read late`,
+    async (env) => {
+      const [client, server, port] = await connected(env);
+      const [writer, reader] = writerSide === "client" ? [client, server] : [server, client];
+      reader.keepReading = false;
       const sent = Array.from({ length: 90 }, (_, i) => i);
       for (let at = 0; at < sent.length; at += 30) {
-        const count = writer.told.length;
-        ground.run(ground[writerSide], () => writer.stream.write(new Uint8Array(sent.slice(at, at + 30))));
-        await ground.until("it is taken", () => writer.told.length > count);
+        const count = writer.events.length;
+        env.run(env[writerSide], () => writer.stream.write(new Uint8Array(sent.slice(at, at + 30))));
+        await env.until("the write completes", () => writer.events.length > count);
       }
-      ground.run(ground[writerSide], () => writer.stream.close());
-      await ground.until("the first bytes come", () => reader.byteCount > 0);
-      await pass(ground, 50);
-      reader.wantsMore = true;
-      ground.run(ground[readerSide], () => reader.readOn());
-      await ground.until("the end comes", () => reader.told.length > 0);
-      assertEquals([reader.bytes, reader.told, writer.told], [sent, ["end"], ["taken", "taken", "taken"]]);
-      await close(ground, [reader], port);
+      env.run(env[writerSide], () => writer.stream.close());
+      await env.until("the first bytes arrive", () => reader.byteCount > 0);
+      await sleep(env, 50);
+      reader.keepReading = true;
+      env.run(env[readerSide], () => reader.readNext());
+      await env.until("EOF", () => reader.events.length > 0);
+      assertEquals([reader.bytes, reader.events, writer.events], [sent, ["end"], [
+        "written",
+        "written",
+        "written",
+      ]]);
+      await close(env, [reader], port);
     },
   );
 }
 
-contract("a write that waits for a reader breaks when that reader closes", async (ground) => {
-  const [near, far, port] = await connected(ground, 256 * 1024);
-  far.wantsMore = false;
-  ground.run(ground.near, () => near.stream.write(new Uint8Array(FLOOD_BYTES)));
-  await ground.until("some of it comes", () => far.byteCount > 0);
-  ground.run(ground.far, () => far.stream.close());
-  await ground.until("the writer is told", () => near.told.includes("broken"));
-  assertEquals(near.told.filter((what) => what !== "end"), ["broken"]);
-  await close(ground, [near], port);
+contract("a blocked write fails when the reader closes", async (env) => {
+  const [client, server, port] = await connected(env, 256 * 1024);
+  server.keepReading = false;
+  env.run(env.client, () => client.stream.write(new Uint8Array(FLOOD_BYTES)));
+  await env.until("the first bytes arrive", () => server.byteCount > 0);
+  env.run(env.server, () => server.stream.close());
+  await env.until("the write fails", () => client.events.includes("error"));
+  assertEquals(client.events.filter((what) => what !== "end"), ["error"]);
+  await close(env, [client], port);
 });
 
 contract(
-  "a connection that was cancelled tells nothing, and does not stay open at the other end",
-  async (ground) => {
-    const { port, number } = await ground.open();
-    const told: string[] = [];
-    const accepted: Listener[] = [];
-    ground.run(ground.far, () => port.begin((stream) => accepted.push(new Listener(stream)), () => {}));
-    ground.run(ground.near, () => {
-      ground.near.connect(HOST, number, {
-        opened: () => told.push("opened"),
-        failed: () => told.push("failed"),
+  "a cancelled connect invokes no callback and leaves no connection open",
+  async (env) => {
+    const { port, number } = await env.open();
+    const events: string[] = [];
+    const accepted: Recorder[] = [];
+    env.run(env.server, () => port.start((stream) => accepted.push(new Recorder(stream)), () => {}));
+    env.run(env.client, () => {
+      env.client.connect(HOST, number, {
+        onConnect: () => events.push("opened"),
+        onError: () => events.push("failed"),
       })();
     });
-    await pass(ground, 200);
-    await ground.until("the other end is told", () => accepted.every((end) => end.told.length > 0));
-    assertEquals(told, []);
-    await close(ground, accepted, port);
+    await sleep(env, 200);
+    await env.until("the server sees the close", () => accepted.every((end) => end.events.length > 0));
+    assertEquals(events, []);
+    await close(env, accepted, port);
   },
 );
 
-contract("where nobody listens a connection is refused", async (ground) => {
-  const { port, number } = await ground.open();
+contract("connecting to a closed port is refused", async (env) => {
+  const { port, number } = await env.open();
   let isFree = false;
-  ground.run(ground.far, () => port.close(() => isFree = true));
-  await ground.until("the port is free", () => isFree);
+  env.run(env.server, () => port.close(() => isFree = true));
+  await env.until("the port is free", () => isFree);
   let reason = "";
-  ground.run(ground.near, () => {
-    const failed = ({ message }: Error) => reason = message;
-    ground.near.connect(HOST, number, { opened: () => reason = "opened", failed });
+  env.run(env.client, () => {
+    const onError = ({ message }: Error) => reason = message;
+    env.client.connect(HOST, number, { onConnect: () => reason = "opened", onError });
   });
-  await ground.until("that is told", () => reason !== "");
+  await env.until("the connect fails", () => reason !== "");
   assert(/refused/.test(reason), reason);
 });
 
-contract("who does not read slows down who writes", async (ground) => {
-  const [near, far, port] = await connected(ground, 256 * 1024);
-  far.wantsMore = false;
-  ground.run(ground.near, () => near.stream.write(new Uint8Array(FLOOD_BYTES)));
-  await ground.until("some of it comes", () => far.byteCount > 0);
-  // Until the writer stands still: one that is only slow would pass too.
-  for (let before = -1; before < near.takenCount;) {
-    before = near.takenCount;
-    await pass(ground, 50);
+contract("a stalled reader applies backpressure to the writer", async (env) => {
+  const [client, server, port] = await connected(env, 256 * 1024);
+  server.keepReading = false;
+  env.run(env.client, () => client.stream.write(new Uint8Array(FLOOD_BYTES)));
+  await env.until("the first bytes arrive", () => server.byteCount > 0);
+  // Wait until the writer stops making progress; otherwise a merely slow one would pass.
+  for (let before = -1; before < client.writtenCount;) {
+    before = client.writtenCount;
+    await sleep(env, 50);
   }
-  assertEquals(near.told, []);
-  far.wantsMore = true;
-  ground.run(ground.far, () => far.readOn());
-  await ground.until("all of it has come", () => far.byteCount === FLOOD_BYTES);
-  await ground.until("it is taken", () => near.told.length > 0);
-  assertEquals(near.told, ["taken"]);
-  await close(ground, [near, far], port);
+  assertEquals(client.events, []);
+  server.keepReading = true;
+  env.run(env.server, () => server.readNext());
+  await env.until("all bytes arrive", () => server.byteCount === FLOOD_BYTES);
+  await env.until("the write completes", () => client.events.length > 0);
+  assertEquals(client.events, ["written"]);
+  await close(env, [client, server], port);
 });
 
-contract("a connection that was closed here tells nothing more", async (ground) => {
-  const [near, far, port] = await connected(ground);
-  ground.run(ground.near, () => {
-    near.stream.write(new Uint8Array(10));
-    near.stream.close();
-    near.stream.close();
+contract("a locally closed stream invokes no more callbacks", async (env) => {
+  const [client, server, port] = await connected(env);
+  env.run(env.client, () => {
+    client.stream.write(new Uint8Array(10));
+    client.stream.close();
+    client.stream.close();
   });
-  await ground.until("the other side is told", () => far.told.length > 0);
-  assertEquals(near.told, []);
-  await close(ground, [far], port);
+  await env.until("the server sees the close", () => server.events.length > 0);
+  assertEquals(client.events, []);
+  await close(env, [server], port);
 });
 
-contract("files grow at their end, are renamed whole, and a directory is one process's", (ground) => {
-  const { near: { files }, directory } = ground;
+contract("files support append and rename, and directory locks are exclusive", (env) => {
+  const { client: { files }, directory } = env;
   const path = (name: string) => `${directory}/1/${name}`;
   files.makeDirectory(`${directory}/1`);
   assertEquals([files.kindOf(`${directory}/1`), files.kindOf(path("log"))], ["directory", "nothing"]);

@@ -1,5 +1,5 @@
 /**
- * Several servers of the tests and the messages between them.
+ * A cluster of test servers with an in-memory network.
  *
  * @module
  */
@@ -7,21 +7,21 @@ import { assert, assertEquals } from "@std/assert";
 import type { MemberChange, NodeId, Outgoing, PeerMessage, RaftEvent } from "../../src/raft/mod.ts";
 import { ELECTION_MAX_MS, HEARTBEAT_MS, seededRandom, type TestOptions, TestServer } from "./harness.ts";
 
-/** One message on its way. */
+/** A message in flight. */
 export interface Packet {
   readonly from: NodeId;
-  /** Which life of the sender speaks; by default the present one. */
-  readonly life?: number;
+  /** The sender's incarnation. Defaults to its current one. */
+  readonly incarnation?: number;
   readonly to: NodeId;
   readonly message: PeerMessage;
 }
 
-/** Several servers and the messages between them. Nothing moves by itself. */
+/** Time, disk writes and message delivery advance only when the test drives them. */
 export class TestCluster {
   readonly servers = new Map<NodeId, TestServer>();
-  /** On their way, oldest first. A test may take out, repeat or reorder what it likes. */
+  /** Messages in flight, oldest first. Tests may drop, duplicate or reorder them. */
   packets: Packet[] = [];
-  /** What the nodes have told while all ran by itself, in order. */
+  /** Events emitted during `run()`, in order. */
   readonly events: { readonly node: NodeId; readonly event: RaftEvent }[] = [];
   /** How many messages were delivered, by type. */
   delivered = new Map<PeerMessage["type"], number>();
@@ -34,10 +34,10 @@ export class TestCluster {
     for (const id of this.#voters) this.add(id, options(id));
   }
 
-  /** Starts one more node, with the members as they were at the beginning: it is none of them. */
+  /** Starts a node with the cluster's initial configuration. Does not register it. */
   add(id: NodeId, options: TestOptions = {}): TestServer {
-    const usual = { random: seededRandom(id), hashAfter: (index: number) => index };
-    const server = new TestServer(id, this.#voters, { ...usual, ...options });
+    const defaults = { random: seededRandom(id), hashAfter: (index: number) => index };
+    const server = new TestServer(id, this.#voters, { ...defaults, ...options });
     this.servers.set(id, server);
     return server;
   }
@@ -60,31 +60,29 @@ export class TestCluster {
     return !this.#dead.has(id);
   }
 
-  /** The events of one kind that the nodes have told, by node. */
-  eventsOf<Kind extends RaftEvent["kind"]>(kind: Kind): [NodeId, Extract<RaftEvent, { kind: Kind }>][] {
+  findEvents<Kind extends RaftEvent["kind"]>(kind: Kind): [NodeId, Extract<RaftEvent, { kind: Kind }>][] {
     const isOfKind = (event: RaftEvent): event is Extract<RaftEvent, { kind: Kind }> => event.kind === kind;
     return this.events.flatMap(({ node, event }) => isOfKind(event) ? [[node, event]] : []);
   }
 
-  /** Puts the messages of an output of `from` on their way. */
   send(from: NodeId, messages: readonly Outgoing[]): void {
-    const { life } = this.server(from).view;
-    for (const { to, message } of messages) this.packets.push({ from, life, to, message });
+    const { incarnation } = this.server(from).view;
+    for (const { to, message } of messages) this.packets.push({ from, incarnation, to, message });
   }
 
-  /** Delivers one message, if its way is open and its receiver lives; says whether it arrived. */
-  deliver({ from, life = this.server(from).view.life, to, message }: Packet): boolean {
+  /** Returns false if the link is cut or the receiver is down. */
+  deliver({ from, incarnation = this.server(from).view.incarnation, to, message }: Packet): boolean {
     if (this.#dead.has(to) || this.#cut.has(`${from}>${to}`)) return false;
     this.delivered.set(message.type, (this.delivered.get(message.type) ?? 0) + 1);
     const level = this.server(from).options.levels?.length;
-    this.server(to).step({ kind: "message", from, life, level, message });
+    this.server(to).step({ kind: "message", from, incarnation, level, message });
     return true;
   }
 
-  /** Lets everything happen that is under way: writes, applies and messages in order, until all is quiet. */
+  /** Completes pending writes, applies and deliveries, in order, until the cluster is idle. */
   run(): void {
     for (let rounds = 0;; rounds++) {
-      assert(rounds < 10_000, "the cluster does not come to rest");
+      assert(rounds < 10_000, "the cluster never becomes idle");
       for (const server of this.alive) {
         const { messages, events } = server.settle();
         for (const event of events) this.events.push({ node: server.id, event });
@@ -97,7 +95,7 @@ export class TestCluster {
     }
   }
 
-  /** Lets all clocks run, in small steps, and everything happen that follows. */
+  /** Advances all clocks, running the cluster after each step. */
   wait(ms: number, stepMs = 5): void {
     for (let passed = 0; passed < ms; passed += stepMs) {
       for (const server of this.alive) server.wait(stepMs);
@@ -105,7 +103,7 @@ export class TestCluster {
     }
   }
 
-  /** Cuts the ways between nodes of different groups; nodes that are in no group are alone. */
+  /** Cuts all links between groups. Unlisted nodes are isolated. */
   partition(...groups: NodeId[][]): void {
     const groupOf = (id: NodeId) => groups.findIndex((group) => group.includes(id));
     for (const from of this.servers.keys()) {
@@ -116,7 +114,7 @@ export class TestCluster {
     }
   }
 
-  /** Cuts the way of messages from `from` to `to`, not back. */
+  /** Cuts a link in one direction only. */
   cut(from: NodeId, to: NodeId): void {
     this.#cut.add(`${from}>${to}`);
   }
@@ -125,26 +123,25 @@ export class TestCluster {
     this.#cut.clear();
   }
 
-  /** The node is gone, with what it was writing. */
   crash(id: NodeId): void {
     this.#dead.add(id);
   }
 
-  /** The node is back with a new disk. */
+  /** Restarts the node with an empty disk. */
   wipe(id: NodeId): void {
     this.#dead.delete(id);
     this.server(id).wipe();
   }
 
-  /** The node is back with what was durable; a living node crashes first. */
+  /** Restarts the node from its durable state, crashing it first if it is running. */
   restart(id: NodeId, kept = 0, keptEntries = 0): void {
     this.#dead.delete(id);
     this.server(id).restart(kept, keptEntries);
   }
 
   /**
-   * Makes `id` stand for election and lets all that follows happen. The others have not heard from a leader for
-   * long enough to vote, and not long enough to stand themselves; a leader among them finds itself alone.
+   * Elects `id`. The other followers are advanced to just before their election timeout, so they grant votes
+   * but do not campaign. An existing leader loses its quorum and steps down.
    */
   elect(id: NodeId): TestServer {
     for (const other of this.alive) {
@@ -153,30 +150,30 @@ export class TestCluster {
       else other.wait(Math.max(0, other.nextWakeMs() - 1 - other.nowMs));
     }
     const server = this.server(id);
-    server.settle(); // what it knows to be committed, if it has just started
+    server.settle(); // apply the recovered committed entries, if it has just started
     server.waitForWake();
     this.run();
     assertEquals(server.view.role, "leader", `node ${id} was not elected`);
     return server;
   }
 
-  /** One heartbeat of a leader and all that follows. */
+  /** Triggers one heartbeat and runs the cluster. */
   heartbeat(id: NodeId): void {
     this.server(id).wait(HEARTBEAT_MS);
     this.run();
   }
 
-  /** Has a leader change the members and lets all that follows happen; asserts that it did. */
+  /** Proposes a membership change, asserts that it is accepted and runs the cluster. */
   change(leader: NodeId, change: MemberChange): void {
     const server = this.server(leader);
     server.changeMembers(0, change);
     const ready = server.take();
-    assertEquals(ready.refused, []);
+    assertEquals(ready.rejected, []);
     this.send(leader, ready.messages);
     this.run();
   }
 
-  /** Proposes through `leader` and lets all that follows happen. */
+  /** Proposes a command and runs the cluster. */
   commit(leader: NodeId, token: number, text?: string): void {
     this.server(leader).propose(token, text);
     this.run();

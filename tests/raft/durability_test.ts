@@ -1,16 +1,16 @@
 import { assert, assertEquals } from "@std/assert";
-import { HEARTBEAT_MS, leaderOf, TestServer } from "./harness.ts";
+import { createLeader, HEARTBEAT_MS, TestServer } from "./harness.ts";
 import {
   appendRequest,
   appendResponse,
   assertReady,
   command,
+  findSent,
   isEmptyReady,
   logOf,
   noop,
   preVoteRequest,
   preVoteResponse,
-  sentOf,
   termsOf,
   toEach,
   voteRequest,
@@ -19,7 +19,7 @@ import {
 
 const VOTERS = [1, 2, 3];
 
-Deno.test("a vote does not leave before it is durable", () => {
+Deno.test("a vote is not sent until it is durable", () => {
   const server = new TestServer(1, VOTERS);
   assertReady(server.receive(2, voteRequest(1)), {
     persist: { sequence: 1, hardState: { currentTerm: 1, votedFor: 2 }, entries: [] },
@@ -30,7 +30,7 @@ Deno.test("a vote does not leave before it is durable", () => {
   assertReady(server.take(), { messages: toEach([2], voteResponse(1)) });
 });
 
-Deno.test("an acknowledgement does not leave before the entries are durable", () => {
+Deno.test("an acknowledgement is not sent until the entries are durable", () => {
   const server = new TestServer(1, VOTERS);
   const entries = [noop(1, 1), command(2, 1)];
   const ready = server.receive(2, appendRequest({ term: 1, entries }));
@@ -40,7 +40,7 @@ Deno.test("an acknowledgement does not leave before the entries are durable", ()
   assertReady(server.take(), { messages: toEach([2], appendResponse({ term: 1, matchIndex: 2 })) });
 });
 
-Deno.test("a candidate's requests do not leave before its own vote is durable, and its vote counts only then", () => {
+Deno.test("a candidate neither requests votes nor counts its own until its own vote is durable", () => {
   for (const voters of [[1, 2, 3], [1, 2]]) {
     const server = new TestServer(1, voters);
     server.waitForWake();
@@ -48,7 +48,7 @@ Deno.test("a candidate's requests do not leave before its own vote is durable, a
     const ready = server.receive(2, preVoteResponse(0, 1));
     assertEquals(ready.messages, []);
     assertEquals(ready.persist?.hardState, { currentTerm: 1, votedFor: 1 });
-    // An answer to a request that has not left: nobody sends it, and it is no majority with the own vote missing.
+    // A forged response, since no request was sent yet. Without the candidate's own vote it is not a quorum.
     server.receive(2, voteResponse(1));
     assertEquals(server.view.role, "candidate");
     server.finishWrite();
@@ -56,15 +56,17 @@ Deno.test("a candidate's requests do not leave before its own vote is durable, a
   }
 });
 
-Deno.test("a refusal that tells a new term does not leave before the term is durable", () => {
+Deno.test("a rejection carrying a new term is not sent until the term is durable", () => {
   const server = new TestServer(1, VOTERS, { entries: logOf(1), hardState: { currentTerm: 1, votedFor: 0 } });
   const ready = server.receive(2, appendRequest({ term: 5, prevLogIndex: 9, prevLogTerm: 4 }));
   assertEquals([ready.messages, ready.persist?.hardState], [[], { currentTerm: 5, votedFor: 0 }]);
   server.finishWrite();
-  assertEquals(sentOf(server.take(), "AppendEntriesResponse").map(({ message }) => message.success), [false]);
+  assertEquals(findSent(server.take(), "AppendEntriesResponse").map(({ message }) => message.success), [
+    false,
+  ]);
 });
 
-Deno.test("what depends on no write leaves at once", () => {
+Deno.test("a response that depends on no write is sent immediately", () => {
   const server = new TestServer(1, VOTERS, { entries: logOf(1), hardState: { currentTerm: 1, votedFor: 3 } });
   assertEquals(server.receive(2, voteRequest(1, 9, 1)).messages.length, 1);
   assertEquals(
@@ -73,14 +75,14 @@ Deno.test("what depends on no write leaves at once", () => {
   );
 });
 
-Deno.test("a leader's entries leave while its own disk works, and its own copy counts when it is durable", () => {
-  const leader = leaderOf(VOTERS, 1);
+Deno.test("a leader replicates in parallel with its disk write, and counts its own copy once durable", () => {
+  const leader = createLeader(VOTERS, 1);
   leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 1 }));
   leader.propose(7);
   const ready = leader.take();
-  assertEquals(sentOf(ready, "AppendEntriesRequest").map(({ message }) => message.entries.length), [1]);
+  assertEquals(findSent(ready, "AppendEntriesRequest").map(({ message }) => message.entries.length), [1]);
   assertReady(leader.receive(2, appendResponse({ term: 1, matchIndex: 2, prevLogIndex: 1 })), {});
-  assertEquals(leader.view.commitIndex, 1, "node 2 has it, and node 1 not yet");
+  assertEquals(leader.view.commitIndex, 1, "durable only on node 2");
   leader.finishWrite();
   assertReady(leader.take(), {
     committed: leader.log.slice(1),
@@ -88,8 +90,8 @@ Deno.test("a leader's entries leave while its own disk works, and its own copy c
   });
 });
 
-Deno.test("two followers commit without the leader's disk, and the leader applies and counts only them", () => {
-  const leader = leaderOf(VOTERS, 1);
+Deno.test("two followers can commit an entry that is not yet durable on the leader", () => {
+  const leader = createLeader(VOTERS, 1);
   for (const from of [2, 3]) leader.receiveDurably(from, appendResponse({ term: 1, matchIndex: 1 }));
   leader.propose(7);
   leader.take();
@@ -101,16 +103,16 @@ Deno.test("two followers commit without the leader's disk, and the leader applie
   assertReady(leader.take(), {});
 });
 
-Deno.test("a follower applies what a quorum has, and acknowledges it when its own disk has it too", () => {
+Deno.test("a follower applies a committed entry immediately, but acknowledges it only once durable", () => {
   const server = new TestServer(1, VOTERS);
   const ready = server.receive(2, appendRequest({ term: 1, entries: [noop(1, 1)], leaderCommit: 1 }));
   assertEquals([ready.committed, ready.messages], [[noop(1, 1)], []]);
   server.finishWrite();
-  assertEquals(sentOf(server.take(), "AppendEntriesResponse").length, 1);
+  assertEquals(findSent(server.take(), "AppendEntriesResponse").length, 1);
 });
 
-Deno.test("a server alone commits when its disk has the entry, not before", () => {
-  const alone = leaderOf([1], 1);
+Deno.test("a single node commits an entry only once it is durable", () => {
+  const alone = createLeader([1], 1);
   assertEquals(alone.view.commitIndex, 1);
   alone.propose(7);
   assertEquals([alone.take().committed, alone.view.commitIndex], [[], 1]);
@@ -118,55 +120,57 @@ Deno.test("a server alone commits when its disk has the entry, not before", () =
   assertEquals([alone.take().committed.length, alone.view.commitIndex], [1, 2]);
 });
 
-Deno.test("each write releases what waits for it, in order, and nothing that waits for a later one", () => {
+Deno.test("each completed write releases only the messages that depend on it, in order", () => {
   const server = new TestServer(1, VOTERS);
   for (let index = 1; index <= 3; index++) {
     const prev = { prevLogIndex: index - 1, prevLogTerm: index === 1 ? 0 : 1 };
     server.receive(2, appendRequest({ term: 1, ...prev, entries: [command(index, 1)] }));
   }
-  assertEquals(server.writing.map(({ sequence }) => sequence), [1, 2, 3]);
+  assertEquals(server.pendingWrites.map(({ sequence }) => sequence), [1, 2, 3]);
   const acknowledged = [1, 2, 3].map(() => {
     server.finishWrite();
-    return sentOf(server.take(), "AppendEntriesResponse").map(({ message }) => message.matchIndex);
+    return findSent(server.take(), "AppendEntriesResponse").map(({ message }) => message.matchIndex);
   });
   assertEquals(acknowledged, [[1], [2], [3]]);
 });
 
-Deno.test("one sync may cover several writes: news of the last is news of all", () => {
+Deno.test("one fsync may cover several writes: completing the last completes them all", () => {
   const server = new TestServer(1, VOTERS);
   server.receive(2, appendRequest({ term: 1, entries: [command(1, 1)] }));
   server.receive(2, appendRequest({ term: 1, prevLogIndex: 1, prevLogTerm: 1, entries: [command(2, 1)] }));
   server.step({ kind: "persisted", sequence: 2 });
   assertEquals(
-    sentOf(server.take(), "AppendEntriesResponse").map(({ message }) => message.matchIndex),
+    findSent(server.take(), "AppendEntriesResponse").map(({ message }) => message.matchIndex),
     [1, 2],
   );
   assertEquals(server.view.log.durableIndex, 2);
 });
 
-Deno.test("news of a write that comes twice, late or of a write that was not asked for releases nothing more", () => {
+Deno.test("duplicate, late or unknown write completions release no messages", () => {
   const server = new TestServer(1, VOTERS);
   server.receive(2, appendRequest({ term: 1, entries: [command(1, 1)] }));
   server.step({ kind: "persisted", sequence: 1 });
   assertEquals(server.take().messages.length, 1);
-  server.step({ kind: "message", from: 2, message: voteRequest(2, 9, 9) }); // a leader lives: refused
+  server.step({ kind: "message", from: 2, message: voteRequest(2, 9, 9) }); // rejected: leaderAlive
   server.step({
     kind: "message",
     from: 2,
     message: appendRequest({ term: 1, prevLogIndex: 1, prevLogTerm: 1, entries: [command(2, 1)] }),
   });
-  // Not handed out yet: no news can be of it.
+  // Write 2 has not been issued yet, so no completion can refer to it.
   for (const sequence of [1, 0, 2, 99]) server.step({ kind: "persisted", sequence });
   const ready = server.take();
   assertEquals(ready.persist?.sequence, 2);
-  assertEquals([sentOf(ready, "AppendEntriesResponse"), server.view.log.durableIndex], [[], 1]);
+  assertEquals([findSent(ready, "AppendEntriesResponse"), server.view.log.durableIndex], [[], 1]);
   server.step({ kind: "persisted", sequence: 1 });
   assert(isEmptyReady(server.take()));
   server.step({ kind: "persisted", sequence: 2 });
-  assertEquals(sentOf(server.take(), "AppendEntriesResponse").map(({ message }) => message.matchIndex), [2]);
+  assertEquals(findSent(server.take(), "AppendEntriesResponse").map(({ message }) => message.matchIndex), [
+    2,
+  ]);
 });
 
-Deno.test("entries that are replaced before they are handed out are never written", () => {
+Deno.test("entries replaced before their write is issued are never written", () => {
   const server = new TestServer(1, VOTERS, { entries: logOf(1), hardState: { currentTerm: 2, votedFor: 0 } });
   const prev = { prevLogIndex: 1, prevLogTerm: 1 };
   server.step({
@@ -185,19 +189,19 @@ Deno.test("entries that are replaced before they are handed out are never writte
   assertEquals(server.disk.entries, [command(1, 1), command(2, 3)]);
 });
 
-Deno.test("a write that a truncation overtakes makes durable what is left of it, and no more", () => {
+Deno.test("a write truncated while in flight makes only its surviving prefix durable", () => {
   const server = new TestServer(1, VOTERS, { hardState: { currentTerm: 1, votedFor: 0 } });
   server.receive(2, appendRequest({ term: 1, entries: logOf(1, 1, 1) }));
   server.receive(3, appendRequest({ term: 2, prevLogIndex: 1, prevLogTerm: 1, entries: [command(2, 2)] }));
-  assertEquals(server.writing.map(({ entries }) => termsOf(entries)), [[1, 1, 1], [2]]);
+  assertEquals(server.pendingWrites.map(({ entries }) => termsOf(entries)), [[1, 1, 1], [2]]);
   server.finishWrite();
-  assertEquals(server.view.log.durableIndex, 1, "entry 2 is another now, and not on the disk");
+  assertEquals(server.view.log.durableIndex, 1, "the new entry 2 is not on disk yet");
   server.take();
   server.finishWrite();
   assertEquals([server.view.log.durableIndex, termsOf(server.disk.entries)], [2, [1, 2]]);
 });
 
-Deno.test("what replaces durable entries is not durable because they were", () => {
+Deno.test("entries that replace durable ones are not durable until written", () => {
   const server = new TestServer(1, VOTERS, {
     entries: logOf(1, 1, 1),
     hardState: { currentTerm: 1, votedFor: 0 },
@@ -215,9 +219,9 @@ Deno.test("what replaces durable entries is not durable because they were", () =
   assertEquals(server.view.log.durableIndex, 3);
 });
 
-Deno.test("an old write of the same entries says nothing of their second coming", () => {
-  // Node 2's entries of term 1 are being written; node 3 replaces them in term 2; node 2, elected again in term 3,
-  // brings them back. What the first write has put on the disk is taken away by the second.
+Deno.test("an earlier write does not make entries durable that were since truncated and re-appended", () => {
+  // While node 2's term 1 entries are being written, node 3 replaces them in term 2 and node 2 restores them
+  // in term 3. The second write will truncate what the first one wrote.
   const server = new TestServer(1, VOTERS, { hardState: { currentTerm: 1, votedFor: 0 } });
   server.receive(2, appendRequest({ term: 1, entries: logOf(1, 1, 1) }));
   server.receive(3, appendRequest({ term: 2, prevLogIndex: 1, prevLogTerm: 1, entries: [command(2, 2)] }));
@@ -231,12 +235,12 @@ Deno.test("an old write of the same entries says nothing of their second coming"
   assertEquals([server.view.log.durableIndex, termsOf(server.disk.entries)], [3, [1, 1, 1]]);
 });
 
-Deno.test("a leader with a stalled disk goes on sending heartbeats and commits through the others", () => {
-  const leader = leaderOf(VOTERS, 1);
+Deno.test("a leader with a stalled disk keeps sending heartbeats and commits through its followers", () => {
+  const leader = createLeader(VOTERS, 1);
   leader.propose(7);
   leader.take();
   leader.wait(HEARTBEAT_MS);
-  assertEquals(sentOf(leader.take(), "AppendEntriesRequest").map(({ to }) => to), [2, 3]);
+  assertEquals(findSent(leader.take(), "AppendEntriesRequest").map(({ to }) => to), [2, 3]);
   for (const from of [2, 3]) {
     leader.receive(from, appendResponse({ term: 1, matchIndex: 2, prevLogIndex: 1 }));
   }
@@ -244,7 +248,7 @@ Deno.test("a leader with a stalled disk goes on sending heartbeats and commits t
   assertEquals([leader.view.commitIndex, leader.applied.length], [2, 2]);
 });
 
-Deno.test("an answer to a PreVote names the term, so it does not leave before the term is durable", () => {
+Deno.test("a PreVote response is not sent until the term it carries is durable", () => {
   const server = new TestServer(1, VOTERS);
   server.receive(2, voteResponse(5, "alreadyVoted", 1));
   assertEquals(server.receive(3, preVoteRequest(6)).messages, []);
@@ -252,7 +256,7 @@ Deno.test("an answer to a PreVote names the term, so it does not leave before th
   assertReady(server.take(), { messages: toEach([3], preVoteResponse(5, 6)) });
 });
 
-Deno.test("old news of the disk after new ones makes nothing less durable", () => {
+Deno.test("an out-of-order write completion does not lower the durable index", () => {
   const server = new TestServer(1, VOTERS);
   server.receive(2, appendRequest({ term: 1, entries: [noop(1, 1)] }));
   server.receive(2, appendRequest({ term: 1, prevLogIndex: 1, prevLogTerm: 1, entries: [command(2, 1)] }));

@@ -1,27 +1,27 @@
-/** Reads that followers and learners serve (thesis §6.4; src/raft/reads.ts). */
+/** Linearizable reads on followers and learners (thesis §6.4; src/raft/reads.ts). */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import type { ReadIndexResponse } from "../../packraft/mod.ts";
 import type { Ready } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";
 import {
   acknowledge,
+  createLeader,
+  createSettledLeader,
   ELECTION_MAX_MS,
   ELECTION_MIN_MS,
   HEARTBEAT_MS,
-  leaderOf,
-  membersOf,
+  initialConfiguration,
   seededRandom,
-  settledLeaderOf,
   TestServer,
 } from "./harness.ts";
 import {
   appendRequest,
   appendResponse,
   assertReady,
-  eventsOf,
+  findEvents,
+  findSent,
   logOf,
   noop,
-  sentOf,
   toEach,
   voteRequest,
 } from "./messages.ts";
@@ -44,19 +44,18 @@ function follower(): TestServer {
   return server;
 }
 
-/** The rounds in which an output asks the leader. */
-function roundsOf(ready: Ready): number[] {
-  return sentOf(ready, "ReadIndexRequest").map(({ message }) => message.round);
+function sentRounds(ready: Ready): number[] {
+  return findSent(ready, "ReadIndexRequest").map(({ message }) => message.round);
 }
 
-/** The one round in which it asks. */
-function roundOf(ready: Ready): number {
-  const [round, ...others] = roundsOf(ready);
+/** Asserts that exactly one ReadIndex request was sent, and returns its round. */
+function sentRound(ready: Ready): number {
+  const [round, ...others] = sentRounds(ready);
   assert(round !== undefined && others.length === 0);
   return round;
 }
 
-function answer(round: number, readIndex: number): ReadIndexResponse {
+function readIndexResponse(round: number, readIndex: number): ReadIndexResponse {
   return { type: "ReadIndexResponse", term: 2, requestTerm: 2, round, confirmed: true, readIndex };
 }
 
@@ -64,87 +63,87 @@ function notLeader(...tokens: number[]) {
   return tokens.map((token) => ({ token, reason: "notLeader" as const }));
 }
 
-// ------------------------------------------------------------------------------------- the follower
+// ------------------------------------------------------------------------------------------ follower
 
-Deno.test("a follower asks its leader from which index on a read is current, and answers when that is applied", () => {
+Deno.test("a follower gets a read index from the leader and serves the read once that index is applied", () => {
   const server = follower();
   server.readAny(70);
   const ready = server.take();
-  const round = roundOf(ready);
+  const round = sentRound(ready);
   assertReady(ready, { messages: toEach([1], { type: "ReadIndexRequest", term: 2, round }) });
-  assertReady(server.receive(1, answer(round, 3)), {});
+  assertReady(server.receive(1, readIndexResponse(round, 3)), {});
   server.receive(1, appendRequest({ term: 2, prevLogIndex: 4, prevLogTerm: 2, leaderCommit: 4 }));
-  assertEquals(server.reads, [], "handed out, and not applied yet");
+  assertEquals(server.reads, [], "committed but not applied yet");
   server.finishApply();
   assertReady(server.take(), { reads: [70] });
 });
 
-Deno.test("it answers at once if it has applied that much already", () => {
+Deno.test("a follower serves the read immediately if the read index is already applied", () => {
   const server = follower();
   server.readAny(70);
-  assertReady(server.receive(1, answer(roundOf(server.take()), 2)), { reads: [70] });
+  assertReady(server.receive(1, readIndexResponse(sentRound(server.take()), 2)), { reads: [70] });
 });
 
-Deno.test("one question stands for all reads that were there when it was sent; later ones wait for the next", () => {
+Deno.test("one ReadIndex request covers all pending reads; later reads wait for the next", () => {
   const server = follower();
   server.readAny(70);
   server.readAny(71);
-  const first = roundOf(server.take());
+  const first = sentRound(server.take());
   server.readAny(72);
   server.readAny(73);
-  assertEquals(roundsOf(server.take()), [], "one question at a time");
-  const ready = server.receive(1, answer(first, 2));
+  assertEquals(sentRounds(server.take()), [], "only one request may be in flight");
+  const ready = server.receive(1, readIndexResponse(first, 2));
   assertEquals(ready.reads, [70, 71]);
-  const second = roundOf(ready);
+  const second = sentRound(ready);
   assertNotEquals(second, first);
-  assertEquals(server.receive(1, answer(second, 2)).reads, [72, 73]);
+  assertEquals(server.receive(1, readIndexResponse(second, 2)).reads, [72, 73]);
 });
 
-Deno.test("an answer to an earlier question says nothing about reads that came after it", () => {
+Deno.test("a response to an earlier ReadIndex request does not confirm later reads", () => {
   const server = follower();
   server.readAny(70);
-  const first = roundOf(server.take());
-  server.receive(1, answer(first, 2));
+  const first = sentRound(server.take());
+  server.receive(1, readIndexResponse(first, 2));
   server.readAny(71);
-  const second = roundOf(server.take());
-  for (const round of [first, 0, second + 1]) assertReady(server.receive(1, answer(round, 2)), {});
-  assertReady(server.receive(1, answer(second, 2)), { reads: [71] });
+  const second = sentRound(server.take());
+  for (const round of [first, 0, second + 1]) assertReady(server.receive(1, readIndexResponse(round, 2)), {});
+  assertReady(server.receive(1, readIndexResponse(second, 2)), { reads: [71] });
 });
 
-Deno.test("a question that is not answered is asked anew after a while, for those who have come meanwhile too", () => {
+Deno.test("a ReadIndex request is retried after a timeout, and the retry covers newer reads", () => {
   const server = follower();
   server.readAny(70);
-  const first = roundOf(server.take());
+  const first = sentRound(server.take());
   server.readAny(71);
   server.wait(ELECTION_MIN_MS - 1);
   server.step({ kind: "message", from: 1, message: appendRequest({ term: 2 }) });
-  assertEquals(roundsOf(server.take()), []);
+  assertEquals(sentRounds(server.take()), []);
   server.wait(1);
-  const second = roundOf(server.take());
-  assertReady(server.receive(1, answer(first, 2)), {});
-  assertEquals(server.receive(1, answer(second, 2)).reads, [70, 71]);
+  const second = sentRound(server.take());
+  assertReady(server.receive(1, readIndexResponse(first, 2)), {});
+  assertEquals(server.receive(1, readIndexResponse(second, 2)).reads, [70, 71]);
 });
 
-Deno.test("if the leader cannot tell, the reads are refused: the client asks elsewhere", () => {
+Deno.test("a follower rejects reads that the leader cannot confirm", () => {
   const server = follower();
   server.readAny(70);
-  const round = roundOf(server.take());
-  const ready = server.receive(1, { ...answer(round, 0), confirmed: false });
-  assertEquals([ready.refused, ready.reads], [notLeader(70), []]);
+  const round = sentRound(server.take());
+  const ready = server.receive(1, { ...readIndexResponse(round, 0), confirmed: false });
+  assertEquals([ready.rejected, ready.reads], [notLeader(70), []]);
   server.readAny(71);
-  assertEquals(roundsOf(server.take()).length, 1, "and the next read is asked for as usual");
+  assertEquals(sentRounds(server.take()).length, 1, "the next read sends a new request");
 });
 
-Deno.test("a read for the leader alone is refused by a follower, and one for any by a follower without a leader", () => {
+Deno.test("a follower rejects leader-only reads, and all linearizable reads while it has no leader", () => {
   const server = follower();
   server.read(70);
-  assertReady(server.take(), { refused: notLeader(70) });
+  assertReady(server.take(), { rejected: notLeader(70) });
   const alone = new TestServer(2, VOTERS);
   alone.readAny(71);
-  assertReady(alone.take(), { refused: notLeader(71) });
+  assertReady(alone.take(), { rejected: notLeader(71) });
 });
 
-Deno.test("a follower whose role or leader changes refuses all its reads, wherever they are on their way", () => {
+Deno.test("a role or leader change rejects a follower's pending reads at every stage", () => {
   const changes: [string, (server: TestServer) => void][] = [
     [
       "another leader",
@@ -154,110 +153,110 @@ Deno.test("a follower whose role or leader changes refuses all its reads, wherev
       "a new term",
       (server) => server.step({ kind: "message", from: 3, message: voteRequest(3, 9, 2, true) }),
     ],
-    ["a candidate itself", (server) => server.wait(ELECTION_MAX_MS)],
+    ["an election timeout", (server) => server.wait(ELECTION_MAX_MS)],
   ];
   for (const [what, change] of changes) {
     const server = follower();
     server.readAny(70);
-    server.receive(1, answer(roundOf(server.take()), 4)); // confirmed, and not applied
-    server.readAny(71); // asked for
-    const round = roundOf(server.take());
-    server.readAny(72); // waiting
+    server.receive(1, readIndexResponse(sentRound(server.take()), 4)); // confirmed but not applied
+    server.readAny(71); // request in flight
+    const round = sentRound(server.take());
+    server.readAny(72); // queued
     change(server);
     const ready = server.take();
-    assertEquals(ready.refused, notLeader(72, 71, 70), what);
+    assertEquals(ready.rejected, notLeader(72, 71, 70), what);
     server.receive(1, appendRequest({ term: 2, prevLogIndex: 4, prevLogTerm: 2, leaderCommit: 4 }));
-    server.receive(1, answer(round, 2));
+    server.receive(1, readIndexResponse(round, 2));
     server.finishApply();
     server.take();
     assertEquals(server.reads, [], what);
   }
 });
 
-Deno.test("a restarted follower does not take the answer to a question of its earlier life for one to its present", () => {
+Deno.test("a follower ignores responses to ReadIndex requests sent before its restart", () => {
   const server = follower();
   server.readAny(70);
-  const first = roundOf(server.take());
+  const first = sentRound(server.take());
   server.restart();
   server.receiveDurably(1, appendRequest({ term: 2, prevLogIndex: 4, prevLogTerm: 2, leaderCommit: 2 }));
   server.readAny(71);
-  assertNotEquals(roundOf(server.take()), first);
-  assertEquals(server.receive(1, answer(first, 2)).reads, []);
+  assertNotEquals(sentRound(server.take()), first);
+  assertEquals(server.receive(1, readIndexResponse(first, 2)).reads, []);
 });
 
-// --------------------------------------------------------------------------------------- the leader
+// -------------------------------------------------------------------------------------------- leader
 
-Deno.test("a leader takes the question for a read of its own: it answers when a majority still follows", () => {
-  const leader = settledLeaderOf(VOTERS, 2);
+Deno.test("a leader responds to ReadIndex once a quorum confirms its leadership", () => {
+  const leader = createSettledLeader(VOTERS, 2);
   leader.receive(2, { type: "ReadIndexRequest", term: 2, round: 99 });
-  const asked = sentOf(leader.take(), "ReadIndexResponse");
-  assertEquals(asked, []);
+  const responses = findSent(leader.take(), "ReadIndexResponse");
+  assertEquals(responses, []);
   const ready = acknowledge(leader, 3);
-  assertEquals(sentOf(ready, "ReadIndexResponse"), [{ to: 2, message: answer(99, 1) }]);
+  assertEquals(findSent(ready, "ReadIndexResponse"), [{ to: 2, message: readIndexResponse(99, 1) }]);
 });
 
-Deno.test("without a majority it answers nothing", () => {
-  const leader = settledLeaderOf([1, 2, 3, 4, 5], 2);
+Deno.test("a leader without a quorum does not respond to ReadIndex", () => {
+  const leader = createSettledLeader([1, 2, 3, 4, 5], 2);
   leader.receive(2, { type: "ReadIndexRequest", term: 2, round: 99 });
-  assertEquals(sentOf(acknowledge(leader, 2), "ReadIndexResponse"), [], "two of five");
+  assertEquals(findSent(acknowledge(leader, 2), "ReadIndexResponse"), [], "two of five");
   leader.wait(2 * ELECTION_MAX_MS);
-  assertEquals(sentOf(leader.settle(), "ReadIndexResponse"), []);
+  assertEquals(findSent(leader.settle(), "ReadIndexResponse"), []);
   assertEquals(leader.view.role, "follower");
 });
 
-Deno.test("answers to heartbeats that were sent before the question came confirm nothing", () => {
-  const leader = settledLeaderOf(VOTERS, 2);
+Deno.test("heartbeats sent before a ReadIndex request do not confirm it", () => {
+  const leader = createSettledLeader(VOTERS, 2);
   leader.wait(HEARTBEAT_MS);
   leader.settle();
   leader.step({ kind: "message", from: 2, message: { type: "ReadIndexRequest", term: 2, round: 99 } });
   leader.settle();
   const late = appendResponse({ term: 2, matchIndex: 1, prevLogIndex: 1, readRound: 0 });
-  for (const from of [2, 3]) assertEquals(sentOf(leader.receive(from, late), "ReadIndexResponse"), []);
-  assertEquals(sentOf(acknowledge(leader, 3), "ReadIndexResponse").length, 1, "but those to the round do");
+  for (const from of [2, 3]) assertEquals(findSent(leader.receive(from, late), "ReadIndexResponse"), []);
+  assertEquals(findSent(acknowledge(leader, 3), "ReadIndexResponse").length, 1, "the new round confirms it");
 });
 
-Deno.test("the index is what was committed when the question came, and a new leader waits for its own commit", () => {
-  const leader = leaderOf(VOTERS, 2, logOf(1, 1));
+Deno.test("a new leader returns a read index only after committing an entry in its term", () => {
+  const leader = createLeader(VOTERS, 2, logOf(1, 1));
   leader.receive(3, { type: "ReadIndexRequest", term: 2, round: 99 });
-  assertEquals(sentOf(acknowledge(leader, 3, 2), "ReadIndexResponse"), []);
+  assertEquals(findSent(acknowledge(leader, 3, 2), "ReadIndexResponse"), []);
   acknowledge(leader, 3);
   const ready = acknowledge(leader, 3);
-  assertEquals(sentOf(ready, "ReadIndexResponse").map(({ message }) => message.readIndex), [3]);
+  assertEquals(findSent(ready, "ReadIndexResponse").map(({ message }) => message.readIndex), [3]);
 });
 
-Deno.test("a server that does not lead, or not in that term, answers at once that it cannot tell", () => {
-  const cannot = { type: "ReadIndexResponse", confirmed: false, readIndex: 0, round: 5 } as const;
+Deno.test("ReadIndex is rejected immediately unless the receiver leads the request's term", () => {
+  const unconfirmed = { type: "ReadIndexResponse", confirmed: false, readIndex: 0, round: 5 } as const;
   assertReady(follower().receive(3, { type: "ReadIndexRequest", term: 2, round: 5 }), {
-    messages: toEach([3], { ...cannot, term: 2, requestTerm: 2 }),
+    messages: toEach([3], { ...unconfirmed, term: 2, requestTerm: 2 }),
   });
-  const leader = settledLeaderOf(VOTERS, 2);
+  const leader = createSettledLeader(VOTERS, 2);
   assertReady(leader.receive(3, { type: "ReadIndexRequest", term: 1, round: 5 }), {
-    messages: toEach([3], { ...cannot, term: 2, requestTerm: 1 }),
+    messages: toEach([3], { ...unconfirmed, term: 2, requestTerm: 1 }),
   });
 });
 
-Deno.test("reads of its own clients and of followers share a round", () => {
-  const leader = settledLeaderOf(VOTERS, 2);
+Deno.test("local and follower reads share a round", () => {
+  const leader = createSettledLeader(VOTERS, 2);
   leader.read(70);
   leader.step({ kind: "message", from: 2, message: { type: "ReadIndexRequest", term: 2, round: 5 } });
   leader.step({ kind: "message", from: 3, message: { type: "ReadIndexRequest", term: 2, round: 6 } });
-  assertEquals(sentOf(leader.settle(), "AppendEntriesRequest").map(({ message }) => message.readRound), [
+  assertEquals(findSent(leader.settle(), "AppendEntriesRequest").map(({ message }) => message.readRound), [
     1,
     1,
   ]);
   const ready = acknowledge(leader, 2);
   assertEquals([
     ready.reads,
-    sentOf(ready, "ReadIndexResponse").map(({ to, message }) => [to, message.round]),
+    findSent(ready, "ReadIndexResponse").map(({ to, message }) => [to, message.round]),
   ], [
     [70],
     [[2, 5], [3, 6]],
   ]);
 });
 
-// -------------------------------------------------------------------------------------- the cluster
+// ------------------------------------------------------------------------------------------- cluster
 
-Deno.test("a follower sees what was committed before the read came, wherever it was written", () => {
+Deno.test("a follower read sees every write committed before it", () => {
   const cluster = new TestCluster(3);
   cluster.elect(1);
   cluster.heartbeat(1);
@@ -272,20 +271,20 @@ Deno.test("a follower sees what was committed before the read came, wherever it 
   assertEquals([third.reads, third.view.lastApplied], [[70], 2]);
 });
 
-Deno.test("a learner serves reads too, and a leader answers it like all others", () => {
-  const configuration = membersOf(VOTERS, [4]);
+Deno.test("a learner serves linearizable reads", () => {
+  const configuration = initialConfiguration(VOTERS, [4]);
   const learner = new TestServer(4, VOTERS, { configuration });
   learner.receiveDurably(1, appendRequest({ term: 2, entries: [noop(1, 2)], leaderCommit: 1 }));
   learner.readAny(70);
-  const round = roundOf(learner.take());
-  const leader = settledLeaderOf(VOTERS, 2, [], { configuration });
+  const round = sentRound(learner.take());
+  const leader = createSettledLeader(VOTERS, 2, [], { configuration });
   leader.receive(4, { type: "ReadIndexRequest", term: 2, round });
-  const [answered] = sentOf(acknowledge(leader, 3), "ReadIndexResponse");
-  assertEquals(answered, { to: 4, message: answer(round, 1) });
-  assertReady(learner.receive(1, answer(round, 1)), { reads: [70] });
+  const [response] = findSent(acknowledge(leader, 3), "ReadIndexResponse");
+  assertEquals(response, { to: 4, message: readIndexResponse(round, 1) });
+  assertReady(learner.receive(1, readIndexResponse(round, 1)), { reads: [70] });
 });
 
-Deno.test("a follower of a leader that was deposed and does not know it serves nothing", () => {
+Deno.test("a follower of a stale leader serves no reads", () => {
   const cluster = new TestCluster(5);
   cluster.elect(1);
   cluster.heartbeat(1);
@@ -296,35 +295,35 @@ Deno.test("a follower of a leader that was deposed and does not know it serves n
   cluster.commit(3, 1, "new");
   const second = cluster.server(2);
   second.readAny(70);
-  const refused: number[] = [];
+  const rejected: number[] = [];
   for (let passed = 0; passed < 3 * ELECTION_MAX_MS; passed += HEARTBEAT_MS) {
     for (const id of [1, 2]) {
       cluster.server(id).wait(HEARTBEAT_MS);
       const ready = cluster.server(id).settle();
-      if (id === 2) refused.push(...ready.refused.map(({ token }) => token));
+      if (id === 2) rejected.push(...ready.rejected.map(({ token }) => token));
       cluster.send(id, ready.messages);
     }
     for (const packet of cluster.packets.splice(0)) cluster.deliver(packet);
   }
-  assertEquals([second.reads, refused], [[], [70]]);
+  assertEquals([second.reads, rejected], [[], [70]]);
 });
 
-Deno.test("a learner that hears no leader any more refuses what waits: it does not stand, and would wait for ever", () => {
-  const learner = new TestServer(4, VOTERS, { configuration: membersOf(VOTERS, [4]) });
+Deno.test("a learner rejects pending reads when it loses its leader, although it never campaigns", () => {
+  const learner = new TestServer(4, VOTERS, { configuration: initialConfiguration(VOTERS, [4]) });
   learner.receiveDurably(1, appendRequest({ term: 2, entries: [noop(1, 2)], leaderCommit: 1 }));
   learner.readAny(70);
   learner.take();
   learner.waitForWake();
   const ready = learner.take();
-  assertEquals([ready.refused, learner.view.role, learner.view.leader], [notLeader(70), "follower", 0]);
+  assertEquals([ready.rejected, learner.view.role, learner.view.leader], [notLeader(70), "follower", 0]);
   learner.readAny(71);
-  assertEquals(learner.take().refused, notLeader(71));
+  assertEquals(learner.take().rejected, notLeader(71));
 });
 
-Deno.test("why a read is refused is told", () => {
+Deno.test("an unconfirmed read emits an event with the reason", () => {
   const server = follower();
   server.readAny(70);
-  const round = roundOf(server.take());
-  const ready = server.receive(1, { ...answer(round, 0), confirmed: false });
-  golden("read-index-unavailable", eventsOf(ready, "ignored").map(({ reason }) => reason));
+  const round = sentRound(server.take());
+  const ready = server.receive(1, { ...readIndexResponse(round, 0), confirmed: false });
+  golden("read-index-unavailable", findEvents(ready, "ignored").map(({ reason }) => reason));
 });

@@ -1,9 +1,9 @@
-/** Messages that make no sense, in any order. */
+/** Fuzzes a server with arbitrary peer messages. */
 import { assert, assertEquals } from "@std/assert";
 import fc from "../../tools/fast_check.ts";
 import { encodeMembership, type Entry } from "../../packraft/mod.ts";
 import type { PeerMessage, Ready } from "../../src/raft/mod.ts";
-import { HEARTBEAT_MS, membersOf, TestServer } from "./harness.ts";
+import { HEARTBEAT_MS, initialConfiguration, TestServer } from "./harness.ts";
 import { logOf } from "./messages.ts";
 
 const VOTERS = [1, 2, 3];
@@ -19,7 +19,9 @@ const configuration = fc.record({
   term: number,
   clusterUid: fc.constantFrom("", "00112233445566778899aabbccddeeff"),
   hasAddresses: fc.boolean(),
-  members: fc.uniqueArray(node, { minLength: 1, maxLength: 4 }).map((ids) => membersOf(ids).members),
+  members: fc.uniqueArray(node, { minLength: 1, maxLength: 4 }).map((ids) =>
+    initialConfiguration(ids).members
+  ),
 });
 const entry: fc.Arbitrary<Entry> = fc.oneof(
   fc.record({
@@ -33,25 +35,25 @@ const entry: fc.Arbitrary<Entry> = fc.oneof(
   )),
 );
 const vote = { term: number, lastLogIndex: number, lastLogTerm: number };
-const refusal = fc.constantFrom(
+const rejection = fc.constantFrom(
   "none" as const,
   "staleTerm" as const,
   "leaderAlive" as const,
   "removed" as const,
 );
-const answer = {
+const response = {
   term: number,
   requestTerm: number,
   voteGranted: fc.boolean(),
-  refusal,
+  rejection,
   configurationIndex: number,
 };
 
 const ANY_MESSAGE: fc.Arbitrary<PeerMessage> = fc.oneof(
   fc.record({ type: fc.constant("PreVoteRequest" as const), ...vote }),
   fc.record({ type: fc.constant("RequestVoteRequest" as const), ...vote, isTransfer: fc.boolean() }),
-  fc.record({ type: fc.constant("PreVoteResponse" as const), ...answer }),
-  fc.record({ type: fc.constant("RequestVoteResponse" as const), ...answer }),
+  fc.record({ type: fc.constant("PreVoteResponse" as const), ...response }),
+  fc.record({ type: fc.constant("RequestVoteResponse" as const), ...response }),
   fc.record({
     type: fc.constant("AppendEntriesRequest" as const),
     term: number,
@@ -95,17 +97,17 @@ const ANY_MESSAGE: fc.Arbitrary<PeerMessage> = fc.oneof(
     type: fc.constant("RejoinRequest" as const),
     term: number,
     round: number,
-    answerTerm: number,
+    responseTerm: number,
     readRound: number,
   }),
   fc.record({
     type: fc.constant("RejoinResponse" as const),
     term: number,
     round: number,
-    recall: fc.constantFrom("whole" as const, "lost" as const, "new" as const, "copied" as const),
+    diskState: fc.constantFrom("intact" as const, "damaged" as const, "empty" as const, "restored" as const),
     isAdmitted: fc.boolean(),
-    life: number,
-    isElsewhere: fc.boolean(),
+    incarnation: number,
+    isDuplicate: fc.boolean(),
     readRound: number,
     commitIndex: number,
     commitTerm: number,
@@ -114,14 +116,14 @@ const ANY_MESSAGE: fc.Arbitrary<PeerMessage> = fc.oneof(
     configurations: fc.array(configuration, { maxLength: 2 }),
   }),
   fc.record({
-    type: fc.constant("LifeNotice" as const),
+    type: fc.constant("IncarnationNotice" as const),
     term: number,
-    life: number,
-    hasForgotten: fc.boolean(),
+    incarnation: number,
+    hasLostEntries: fc.boolean(),
   }),
 );
 
-Deno.test("no sequence of messages, however absurd, makes a server fail or its log lose its order", () => {
+Deno.test("no message sequence crashes a server or breaks its log ordering", () => {
   fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.nat(4), ANY_MESSAGE, fc.nat(8)), { minLength: 1, maxLength: 60 }),
@@ -136,7 +138,7 @@ Deno.test("no sequence of messages, however absurd, makes a server fail or its l
           if (then >= 2) server.settle();
           if (then === 3) server.propose(1);
           if (then === 4) server.read(2);
-          if (then === 5) server.step({ kind: "read", token: 3, isForAny: true });
+          if (then === 5) server.step({ kind: "read", token: 3, allowFollower: true });
           if (then === 6) server.step({ kind: "transfer", token: 4, to: from });
           if (then === 7) {
             server.step({ kind: "changeMembers", token: 5, change: { kind: "deregister", id: from } });

@@ -1,17 +1,18 @@
 /**
- * Drives Raft servers in the tests, without time, sockets or disks of their own.
+ * Drives Raft servers without real clocks, sockets or disks.
  *
- * A {@linkcode TestServer} is one server with its disk: what it asks to be persisted waits in `writing` until the
- * test says that it is durable, and only what is durable survives {@linkcode TestServer.restart}. Each server has a
- * clock of its own that moves only when told. A `TestCluster` (`cluster.ts`) is several of them.
+ * A {@linkcode TestServer} has a manual clock and a fake disk. Writes stay pending until the test completes
+ * them, and only completed writes survive {@linkcode TestServer.restart}. `TestCluster` (`cluster.ts`)
+ * connects several servers.
  *
  * @module
  */
-import { ADDRESS_BOOK, isHeardAt } from "../../src/config/addresses/mod.ts";
+import { ADDRESS_BOOK, isReachableAt } from "../../src/config/addresses/mod.ts";
 import { assert, assertEquals } from "@std/assert";
 import { decodeMembership, encodeMembership } from "../../packraft/mod.ts";
 import {
   type Configuration,
+  type DiskState,
   type Entry,
   type HardState,
   type Input,
@@ -27,7 +28,6 @@ import {
   RaftServer,
   type RaftView,
   type Ready,
-  type Recall,
   type Recovered,
 } from "../../src/raft/mod.ts";
 import { appendResponse, emptyReady, isEmptyReady, preVoteResponse, voteResponse } from "./messages.ts";
@@ -36,21 +36,30 @@ export const HEARTBEAT_MS = 30;
 export const ELECTION_MIN_MS = 180;
 export const ELECTION_MAX_MS = 360;
 
-/** What a test may set of a server; the rest is as in a usual cluster. */
 export interface TestOptions extends Partial<Omit<RaftOptions, "id">> {
   readonly hardState?: HardState;
   readonly entries?: readonly Entry[];
   readonly nowMs?: number;
-  /** What the disk remembers, until a hard state is written to it. */
-  readonly recall?: Recall;
-  /** The hash of the state machine after the entry at an index; without, the server is told none. */
+  /** The initial disk state. Persisting a hard state resets it to "intact". */
+  readonly diskState?: DiskState;
+  /** The state hash after applying the entry at `index`. If omitted, no hashes are reported. */
   readonly hashAfter?: (index: number) => number;
 }
 
-/** A cluster of these voters, as it begins. */
-export function membersOf(voters: readonly NodeId[], learners: readonly NodeId[] = []): Configuration {
+export function initialConfiguration(
+  voters: readonly NodeId[],
+  learners: readonly NodeId[] = [],
+): Configuration {
   const member = (role: Member["role"]) => (id: NodeId): Member => (
-    { id, host: "127.0.0.1", peerPort: 8_000 + id, clientPort: 9_000 + id, role, life: 0, admission: 0 }
+    {
+      id,
+      host: "127.0.0.1",
+      peerPort: 8_000 + id,
+      clientPort: 9_000 + id,
+      role,
+      incarnation: 0,
+      admission: 0,
+    }
   );
   const members = [...voters.map(member("voter")), ...learners.map(member("learner"))];
   return {
@@ -66,12 +75,12 @@ export function membersOf(voters: readonly NodeId[], learners: readonly NodeId[]
 export class TestServer {
   readonly options: RaftOptions;
   /** What would survive a crash. */
-  disk: { hardState: HardState; entries: Entry[]; commitIndex: number; recall: Recall };
-  /** What was handed out to be written and is not reported as durable yet. */
-  writing: Persist[] = [];
-  /** What was handed out to be applied in this life. */
+  disk: { hardState: HardState; entries: Entry[]; commitIndex: number; diskState: DiskState };
+  /** Writes that were issued but are not durable yet. */
+  pendingWrites: Persist[] = [];
+  /** Entries passed to the state machine since the last restart. */
   applied: Entry[] = [];
-  /** The tokens of the reads that may be answered, in order. */
+  /** Tokens of the reads that are ready to be served, in order. */
   reads: number[] = [];
   nowMs: number;
   #hashAfter: ((index: number) => number) | undefined;
@@ -79,10 +88,10 @@ export class TestServer {
 
   constructor(id: NodeId, voters: readonly NodeId[], options: TestOptions = {}) {
     const { hardState = { currentTerm: 0, votedFor: 0 }, entries = [], nowMs = 0, ...more } = options;
-    const { recall = "whole", hashAfter, ...rest } = more;
+    const { diskState = "intact", hashAfter, ...rest } = more;
     this.options = {
       id,
-      configuration: membersOf(voters),
+      configuration: initialConfiguration(voters),
       codec: { encode: encodeMembership, decode: decodeMembership },
       addresses: ADDRESS_BOOK,
       heartbeatMs: HEARTBEAT_MS,
@@ -95,7 +104,7 @@ export class TestServer {
       random: () => 0.5,
       ...rest,
     };
-    this.disk = { hardState, entries: [...entries], commitIndex: 0, recall };
+    this.disk = { hardState, entries: [...entries], commitIndex: 0, diskState };
     this.#hashAfter = hashAfter;
     this.nowMs = nowMs;
     this.#server = new RaftServer(this.options, this.#recovered(), nowMs);
@@ -109,9 +118,8 @@ export class TestServer {
     return this.#server.view();
   }
 
-  /** Where the others are to look for it, if it listens at `listensAt`. */
-  claimedAddress(listensAt: MemberAddress) {
-    return this.#server.claimedAddress((address) => isHeardAt(address, listensAt));
+  advertisedAddress(listenAddress: MemberAddress) {
+    return this.#server.advertisedAddress((address) => isReachableAt(address, listenAddress));
   }
 
   get log(): Entry[] {
@@ -122,36 +130,36 @@ export class TestServer {
     this.#server.step(input);
   }
 
-  /** Takes in one message and hands out what follows at once; nothing becomes durable or applied. */
+  /** Delivers a message and returns the immediate output, without completing writes or applies. */
   receive(from: NodeId, message: PeerMessage): Ready {
     this.step({ kind: "message", from, message });
     return this.take();
   }
 
-  /** Takes in one message, lets all that follows become durable, and returns all that came out. */
+  /** Delivers a message, settles and returns the combined output. */
   receiveDurably(from: NodeId, message: PeerMessage): Ready {
     this.step({ kind: "message", from, message });
     return this.settle();
   }
 
-  /** Hands out what is to be done now. Writes wait; committed entries are kept but not reported as applied. */
+  /** Takes the next `Ready`. Its write and committed entries are recorded but not reported as complete. */
   take(): Ready {
     const ready = this.#server.ready();
-    if (ready.persist !== undefined) this.writing.push(ready.persist);
+    if (ready.persist !== undefined) this.pendingWrites.push(ready.persist);
     this.applied.push(...ready.committed);
     this.reads.push(...ready.reads);
     return ready;
   }
 
-  /** The oldest write becomes durable, and the server is told. */
+  /** Completes the oldest pending write. */
   finishWrite(): void {
-    const persist = this.writing.shift();
-    assert(persist !== undefined, `node ${this.id} writes nothing`);
+    const persist = this.pendingWrites.shift();
+    assert(persist !== undefined, `node ${this.id} has no pending write`);
     this.#write(persist, persist.entries.length);
     this.step({ kind: "persisted", sequence: persist.sequence });
   }
 
-  /** The state machine has applied all that was handed out. */
+  /** Reports all committed entries taken so far as applied. */
   finishApply(): void {
     const upTo = endOf(this.applied);
     const hashAfter = this.#hashAfter;
@@ -161,26 +169,26 @@ export class TestServer {
     this.step({ kind: "applied", upTo, stateHashes });
   }
 
-  /** Writes and applies until nothing more is to be done; returns all that came out, joined. */
+  /** Completes writes and applies until the server is idle. Returns the combined output. */
   settle(): Ready {
     let all = emptyReady();
     for (;;) {
       const ready = this.take();
-      const hasWork = this.writing.length > 0 || this.view.lastApplied < endOf(this.applied);
-      while (this.writing.length > 0) this.finishWrite();
+      const hasWork = this.pendingWrites.length > 0 || this.view.lastApplied < endOf(this.applied);
+      while (this.pendingWrites.length > 0) this.finishWrite();
       this.finishApply();
       if (isEmptyReady(ready) && !hasWork) return all;
-      all = joined(all, ready);
+      all = mergeReady(all, ready);
     }
   }
 
-  /** Lets the clock run. */
+  /** Advances the clock. */
   wait(ms: number): void {
     this.nowMs += ms;
     this.step({ kind: "time", nowMs: this.nowMs });
   }
 
-  /** Lets the clock run to the point at which the server wants to be woken. */
+  /** Advances the clock to the server's next deadline. */
   waitForWake(): void {
     this.wait(this.#server.nextWakeMs() - this.nowMs);
   }
@@ -199,7 +207,7 @@ export class TestServer {
 
   /** A read that a follower may serve. */
   readAny(token: number): void {
-    this.step({ kind: "read", token, isForAny: true });
+    this.step({ kind: "read", token, allowFollower: true });
   }
 
   changeMembers(token: number, change: MemberChange): void {
@@ -211,31 +219,36 @@ export class TestServer {
   }
 
   /**
-   * A crash and a start: memory is lost, and what was being written is too, except the first `kept` writes and
-   * `keptEntries` entries of the one after (with its hard state, which stands before them).
+   * Crashes and restarts the server. Pending writes are lost, except for the first `kept` and a torn prefix
+   * of the next one: `keptEntries` entries, and the hard state that precedes them.
    */
   restart(kept = 0, keptEntries = 0): void {
-    for (const [at, persist] of this.writing.entries()) {
+    for (const [at, persist] of this.pendingWrites.entries()) {
       if (at < kept) this.#write(persist, persist.entries.length);
       else if (at === kept && keptEntries > 0) this.#write(persist, keptEntries);
     }
-    this.writing = [];
+    this.pendingWrites = [];
     this.applied = [];
     this.reads = [];
     this.#server = new RaftServer(this.options, this.#recovered(), this.nowMs);
   }
 
-  /** A new disk takes the place of the old one. */
+  /** Restarts with an empty disk. */
   wipe(): void {
-    this.disk = { hardState: { currentTerm: 0, votedFor: 0 }, entries: [], commitIndex: 0, recall: "new" };
-    this.writing = [];
+    this.disk = {
+      hardState: { currentTerm: 0, votedFor: 0 },
+      entries: [],
+      commitIndex: 0,
+      diskState: "empty",
+    };
+    this.pendingWrites = [];
     this.restart();
   }
 
   #write(persist: Persist, entryCount: number): void {
     if (persist.hardState !== undefined) {
       this.disk.hardState = persist.hardState;
-      this.disk.recall = "whole";
+      this.disk.diskState = "intact";
     }
     this.disk.commitIndex = Math.max(this.disk.commitIndex, persist.commitIndex ?? 0);
     for (const entry of persist.entries.slice(0, entryCount)) {
@@ -247,12 +260,12 @@ export class TestServer {
   }
 
   #recovered(): Recovered {
-    const { hardState, entries, commitIndex, recall } = this.disk;
-    return { ...NOTHING_RECOVERED, hardState, entries: [...entries], commitIndex, recall };
+    const { hardState, entries, commitIndex, diskState } = this.disk;
+    return { ...NOTHING_RECOVERED, hardState, entries: [...entries], commitIndex, diskState };
   }
 }
 
-/** Even numbers in [0, 1) by Lehmer's generator: the same for the same seed. */
+/** A Lehmer generator of uniform numbers in [0, 1). */
 export function seededRandom(seed: number): () => number {
   let state = 1 + (seed * 7919) % 2147483646;
   return () => {
@@ -261,19 +274,18 @@ export function seededRandom(seed: number): () => number {
   };
 }
 
-/** The index at which a log with these entries ends. */
 function endOf(entries: readonly Entry[]): number {
   return lastIndexAfter({ index: 0 }, entries);
 }
 
-function joined(a: Ready, b: Ready): Ready {
+function mergeReady(a: Ready, b: Ready): Ready {
   return {
     messages: [...a.messages, ...b.messages],
     persist: b.persist ?? a.persist,
     committed: [...a.committed, ...b.committed],
     accepted: [...a.accepted, ...b.accepted],
     reads: [...a.reads, ...b.reads],
-    refused: [...a.refused, ...b.refused],
+    rejected: [...a.rejected, ...b.rejected],
     transferred: [...a.transferred, ...b.transferred],
     chunksToSend: [...a.chunksToSend, ...b.chunksToSend],
     chunksToStore: [...a.chunksToStore, ...b.chunksToStore],
@@ -281,8 +293,8 @@ function joined(a: Ready, b: Ready): Ready {
   };
 }
 
-/** A server that has been elected by all voters in `term`, with `entries` and the no-op of its term durable. */
-export function leaderOf(
+/** Creates a leader of `term` on which `entries` and its no-op are durable. */
+export function createLeader(
   voters: readonly NodeId[],
   term: number,
   entries: readonly Entry[] = [],
@@ -303,27 +315,29 @@ export function leaderOf(
   return server;
 }
 
-/** The same, with the no-op committed and applied: it may change members, hand over and serve reads. */
-export function settledLeaderOf(
+/**
+ * Creates a leader whose no-op is applied, so it can change membership, transfer leadership and serve reads.
+ */
+export function createSettledLeader(
   voters: readonly NodeId[],
   term: number,
   entries: readonly Entry[] = [],
   options: TestOptions = {},
 ): TestServer {
-  const leader = leaderOf(voters, term, entries, options);
+  const leader = createLeader(voters, term, entries, options);
   for (const from of voters.slice(1)) acknowledge(leader, from);
   assertEquals(leader.view.lastApplied, leader.view.lastLogIndex);
   return leader;
 }
 
-/** `from` tells a leader that it has all of its log, or all up to `matchIndex`, and follows in its newest round. */
+/** Acknowledges the log up to `matchIndex` and the latest read round on behalf of `from`. */
 export function acknowledge(
   leader: TestServer,
   from: NodeId,
   matchIndex = leader.view.lastLogIndex,
 ): Ready {
-  const { part, currentTerm } = leader.view;
-  const readRound = part.name === "leader" ? part.reads.round : 0;
+  const { roleState, currentTerm } = leader.view;
+  const readRound = roleState.name === "leader" ? roleState.reads.round : 0;
   return leader.receiveDurably(
     from,
     appendResponse({ term: currentTerm, matchIndex, prevLogIndex: matchIndex, readRound }),

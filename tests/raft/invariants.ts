@@ -1,6 +1,6 @@
 /**
- * What must hold in every cluster after every step (Figure 3 of the paper, and what durability asks for), checked
- * against the history of the whole run, which no server has.
+ * Checks Raft's safety properties (Figure 3 of the paper) and the durability rules after every step, against
+ * the history of the whole run.
  *
  * @module
  */
@@ -15,7 +15,7 @@ interface Committed {
   readonly inTerm: number;
 }
 
-/** What was last seen of a server in this life. */
+/** A server's last observed state. Cleared on restart. */
 interface Seen {
   readonly currentTerm: number;
   readonly commitIndex: number;
@@ -28,9 +28,12 @@ export class Invariants {
   readonly #committed: Committed[] = [];
   /** The leader of each term. */
   readonly #leaders = new Map<number, NodeId>();
-  /** Whom each voter has voted for in each term, as far as it has left the voter. */
+  /** The votes sent so far, by voter and term. */
   readonly #votes = new Map<string, NodeId>();
-  /** The entry at each index and term, and the term before it: equal everywhere (Log Matching, by induction). */
+  /**
+   * The entry and previous term for each index and term. If all logs agree on these, Log Matching follows by
+   * induction.
+   */
   readonly #known = new Map<string, { readonly entry: Entry; readonly prevTerm: number }>();
   readonly #seen = new Map<NodeId, Seen>();
   /** How many entries were committed when each read arrived. */
@@ -49,26 +52,26 @@ export class Invariants {
     return this.#leaders.size;
   }
 
-  /** Notes a restart: what was only in memory may go back, what is on the disk may not. */
+  /** Records a restart, after which volatile state may regress but durable state may not. */
   restarted(server: TestServer): void {
     this.#seen.delete(server.id);
     assertEquals(server.view.currentTerm, server.disk.hardState.currentTerm);
     this.check(server);
   }
 
-  /** Notes the arrival of a read: it must see all that is committed anywhere now. */
+  /** Records a read, which must see everything committed on any server so far. */
   readArrived(token: number): void {
     this.#readFloors.set(token, this.#committed.length);
   }
 
-  /** Checks an output of `server`, after it was taken. */
+  /** Checks a `Ready` that was just taken from `server`. */
   checkReady(server: TestServer, ready: Ready): void {
     for (const outgoing of ready.messages) this.#checkMessage(server, outgoing);
     for (const token of ready.reads) {
       const floor = this.#readFloors.get(token) ?? 0;
       assert(
         server.applied.length >= floor,
-        `stale read: node ${server.id} answers at ${server.applied.length}, ${floor} were committed`,
+        `stale read: node ${server.id} read at index ${server.applied.length}, but ${floor} was committed`,
       );
     }
     for (const entry of ready.committed) {
@@ -83,8 +86,8 @@ export class Invariants {
     const log = server.log;
     const seen = this.#seen.get(id);
     assert(server.applied.length <= commitIndex && commitIndex <= lastLogIndex, `node ${id}: index order`);
-    assert(currentTerm >= (seen?.currentTerm ?? 0), `node ${id}: currentTerm went back`);
-    assert(commitIndex >= (seen?.commitIndex ?? 0), `node ${id}: commitIndex went back`);
+    assert(currentTerm >= (seen?.currentTerm ?? 0), `node ${id}: currentTerm decreased`);
+    assert(commitIndex >= (seen?.commitIndex ?? 0), `node ${id}: commitIndex decreased`);
     this.#checkLogMatching(log);
     this.#checkDurable(server, log);
     this.#checkCommitted(server, log);
@@ -96,7 +99,7 @@ export class Invariants {
     let prevTerm = 0;
     for (const [at, entry] of log.entries()) {
       assertEquals(entry.index, at + 1, "a gap in a log");
-      assert(entry.term >= prevTerm, "terms fall along a log");
+      assert(entry.term >= prevTerm, "terms decrease within a log");
       const key = `${entry.index}@${entry.term}`;
       const known = this.#known.get(key);
       if (known === undefined) this.#known.set(key, { entry, prevTerm });
@@ -105,7 +108,7 @@ export class Invariants {
     }
   }
 
-  /** What a server takes for durable is on its disk. */
+  /** Every entry up to `durableIndex` must be on disk. */
   #checkDurable({ id, view, disk }: TestServer, log: readonly Entry[]): void {
     for (let at = 0; at < view.log.durableIndex; at++) {
       assert(disk.entries[at] === log[at], `node ${id}: entry ${at + 1} is not durable`);
@@ -151,22 +154,25 @@ export class Invariants {
     }
   }
 
-  /** Nothing leaves before what it promises is durable; and one vote per term. */
+  /** A message may be sent only once the state it reports is durable, and a node votes once per term. */
   #checkMessage({ id, disk }: TestServer, { to, message }: Outgoing): void {
     const { currentTerm, votedFor } = disk.hardState;
     assert(to !== id, `node ${id} sends to itself`);
     switch (message.type) {
       case "RequestVoteRequest":
-        this.#noteVote(id, message.term, id);
-        assert(currentTerm > message.term || votedFor === id, `node ${id} stands before its vote is durable`);
+        this.#recordVote(id, message.term, id);
+        assert(
+          currentTerm > message.term || votedFor === id,
+          `node ${id} campaigns before its vote is durable`,
+        );
         break;
       case "RequestVoteResponse":
         if (!message.voteGranted) break;
-        this.#noteVote(id, message.term, to);
+        this.#recordVote(id, message.term, to);
         assert(currentTerm > message.term || votedFor === to, `node ${id}'s vote is not durable`);
         break;
       case "AppendEntriesResponse":
-        assert(currentTerm >= message.term, `node ${id} tells a term that is not durable`);
+        assert(currentTerm >= message.term, `node ${id} sends a term that is not durable`);
         if (!message.success || currentTerm > message.term) break;
         assert(
           disk.entries.length >= message.matchIndex,
@@ -180,10 +186,10 @@ export class Invariants {
     }
   }
 
-  #noteVote(voter: NodeId, term: number, candidate: NodeId): void {
+  #recordVote(voter: NodeId, term: number, candidate: NodeId): void {
     const key = `${voter} in ${term}`;
     const votedFor = this.#votes.get(key);
-    assert(votedFor === undefined || votedFor === candidate, `two votes of node ${key}`);
+    assert(votedFor === undefined || votedFor === candidate, `double vote by node ${key}`);
     this.#votes.set(key, candidate);
   }
 }

@@ -1,16 +1,16 @@
 /**
- * Short names for members and their changes in the tests of the Raft core.
+ * Builders for configurations and membership changes.
  *
  * @module
  */
 import { assert } from "@std/assert";
 import { encodeMembership, type Entry, type Member } from "../../packraft/mod.ts";
 import type { Configuration, MemberAddress, MemberChange, NodeId } from "../../src/raft/mod.ts";
-import { membersOf } from "./harness.ts";
+import { initialConfiguration } from "./harness.ts";
 
-/** Where {@linkcode membersOf} has a node. */
+/** The address that {@linkcode initialConfiguration} assigns to a node. */
 export function addressOf(id: NodeId): MemberAddress {
-  const [member] = membersOf([id]).members;
+  const [member] = initialConfiguration([id]).members;
   assert(member !== undefined);
   const { host, peerPort, clientPort } = member;
   return { host, peerPort, clientPort };
@@ -28,8 +28,8 @@ export function move(id: NodeId, address: MemberAddress): MemberChange {
   return { kind: "move", id, address };
 }
 
-/** The members of an entry, with `change` made to some. Their addresses are the log's unless `hasAddresses` says otherwise. */
-export function membersEntry(
+/** A configuration entry, with `change` applied to each member. */
+export function configurationEntry(
   index: number,
   term: number,
   voters: readonly NodeId[],
@@ -37,7 +37,7 @@ export function membersEntry(
   change: (member: Member) => Member = (member) => member,
   hasAddresses = true,
 ): Entry {
-  const members = membersOf(voters, learners).members.map(change);
+  const members = initialConfiguration(voters, learners).members.map(change);
   return {
     index,
     term,
@@ -46,17 +46,17 @@ export function membersEntry(
   };
 }
 
-/** The members as that entry makes them. */
-export function membersAt(
+/** The configuration that the corresponding {@linkcode membersEntry} produces. */
+export function configurationAt(
   index: number,
   term: number,
   voters: readonly NodeId[],
   learners: readonly NodeId[] = [],
 ): Configuration {
-  return { ...membersOf(voters, learners), hasAddresses: true, index, term };
+  return { ...initialConfiguration(voters, learners), hasAddresses: true, index, term };
 }
 
-/** The ids of all members, learners with a question mark: `1 2 3 4?`. */
-export function shown({ members }: Pick<Configuration, "members">): string {
+/** Formats member ids, marking learners with `?`: `1 2 3 4?`. */
+export function formatMemberIds({ members }: Pick<Configuration, "members">): string {
   return members.map(({ id, role }) => role === "voter" ? `${id}` : `${id}?`).join(" ");
 }

@@ -1,5 +1,5 @@
 /**
- * Short names for what the tests of the Raft core send and expect.
+ * Message builders and output assertions for the Raft core tests.
  *
  * @module
  */
@@ -14,11 +14,10 @@ import type {
   RequestVoteRequest,
   RequestVoteResponse,
 } from "../../packraft/mod.ts";
-import type { Entry, Outgoing, PeerMessage, RaftEvent, Ready, VoteRefusal } from "../../src/raft/mod.ts";
+import type { Entry, Outgoing, PeerMessage, RaftEvent, Ready, VoteRejection } from "../../src/raft/mod.ts";
 
 const encoder = new TextEncoder();
 
-/** A command of `term` at `index`; its data names both unless `text` is given. */
 export function command(index: number, term: number, text = `${index}@${term}`): Entry {
   return { index, term, kind: "command", data: encoder.encode(text) };
 }
@@ -27,12 +26,11 @@ export function noop(index: number, term: number): Entry {
   return { index, term, kind: "noop", data: new Uint8Array() };
 }
 
-/** A log given by the terms of its entries, as the paper draws it: `logOf(1, 1, 2)`. */
+/** Builds a log from its entries' terms, as in the paper's figures: `logOf(1, 1, 2)`. */
 export function logOf(...terms: number[]): Entry[] {
   return terms.map((term, at) => command(at + 1, term));
 }
 
-/** The terms of a log, as the paper draws it. */
 export function termsOf(entries: readonly Entry[]): number[] {
   return entries.map((entry) => entry.term);
 }
@@ -45,7 +43,7 @@ export function appendRequest(
     prevLogIndex: 0,
     prevLogTerm: 0,
     leaderCommit: 0,
-    // A request without entries that names no round wants no answer.
+    // A heartbeat with round 0 would get no response.
     readRound: fields.entries === undefined ? 1 : 0,
     hashIndex: 0,
     divergesAt: 0,
@@ -56,7 +54,7 @@ export function appendRequest(
   };
 }
 
-/** An acknowledgement of a request of `term`; `success: false` and the conflict fields make it a refusal. */
+/** An acknowledgement by default. Set `success: false` and the conflict fields for a rejection. */
 export function appendResponse(
   fields: Partial<Omit<AppendEntriesResponse, "type">> & { term: number },
 ): AppendEntriesResponse {
@@ -86,49 +84,48 @@ export function voteRequest(
   return { type: "RequestVoteRequest", term, lastLogIndex, lastLogTerm, isTransfer };
 }
 
-/** A voter's answer in `term` to a request of the same term. */
 export function voteResponse(
   term: number,
-  refusal: VoteRefusal = "none",
+  rejection: VoteRejection = "none",
   requestTerm = term,
 ): RequestVoteResponse {
-  return { type: "RequestVoteResponse", ...answerOf(term, requestTerm, refusal) };
+  return { type: "RequestVoteResponse", ...voteResponseFields(term, requestTerm, rejection) };
 }
 
 export function preVoteRequest(term: number, lastLogIndex = 0, lastLogTerm = 0): PreVoteRequest {
   return { type: "PreVoteRequest", term, lastLogIndex, lastLogTerm };
 }
 
-/** A voter's answer, whose currentTerm is `term`, to the question about `requestTerm`. */
+/** `term` is the voter's current term; `requestTerm` is the one the candidate proposed. */
 export function preVoteResponse(
   term: number,
   requestTerm: number,
-  refusal: VoteRefusal = "none",
+  rejection: VoteRejection = "none",
 ): PreVoteResponse {
-  return { type: "PreVoteResponse", ...answerOf(term, requestTerm, refusal) };
+  return { type: "PreVoteResponse", ...voteResponseFields(term, requestTerm, rejection) };
 }
 
-function answerOf(term: number, requestTerm: number, refusal: VoteRefusal) {
-  return { term, requestTerm, voteGranted: refusal === "none", refusal, configurationIndex: 0 };
+function voteResponseFields(term: number, requestTerm: number, rejection: VoteRejection) {
+  return { term, requestTerm, voteGranted: rejection === "none", rejection, configurationIndex: 0 };
 }
 
-/** The question of a node that has heard no answer yet, unless `fields` say more. */
+/** Defaults to a first request, which echoes no response. */
 export function rejoinRequest(
   fields: Partial<Omit<RejoinRequest, "type">> & { term: number; round: number },
 ): RejoinRequest {
-  return { type: "RejoinRequest", answerTerm: 0, readRound: 0, ...fields };
+  return { type: "RejoinRequest", responseTerm: 0, readRound: 0, ...fields };
 }
 
-/** The answer of a node that remembers everything and knows no other members, unless `fields` say more. */
+/** Defaults to an intact node's response, with no configurations. */
 export function rejoinResponse(
   fields: Partial<Omit<RejoinResponse, "type">> & { term: number; round: number },
 ): RejoinResponse {
   return {
     type: "RejoinResponse",
-    recall: "whole",
+    diskState: "intact",
     isAdmitted: false,
-    life: 0,
-    isElsewhere: false,
+    incarnation: 0,
+    isDuplicate: false,
     readRound: 0,
     commitIndex: 0,
     commitTerm: 0,
@@ -139,12 +136,11 @@ export function rejoinResponse(
   };
 }
 
-/** The same message to each of these nodes. */
 export function toEach(nodes: readonly number[], message: PeerMessage): Outgoing[] {
   return nodes.map((to) => ({ to, message }));
 }
 
-/** Asserts the whole output: what is not in `expected` must be empty. */
+/** Asserts the whole output: fields omitted from `expected` must be empty. */
 export function assertReady(actual: Ready, expected: Partial<Ready>): void {
   assertEquals<Ready>(actual, { ...emptyReady(), ...expected });
 }
@@ -163,7 +159,7 @@ export function emptyReady(): Ready {
     committed: [],
     accepted: [],
     reads: [],
-    refused: [],
+    rejected: [],
     transferred: [],
     chunksToSend: [],
     chunksToStore: [],
@@ -173,11 +169,10 @@ export function emptyReady(): Ready {
 
 export function isEmptyReady(ready: Ready): boolean {
   return ready.persist === undefined &&
-    Object.values(ready).every((part) => !Array.isArray(part) || part.length === 0);
+    Object.values(ready).every((field) => !Array.isArray(field) || field.length === 0);
 }
 
-/** The messages of one type in an output, with whom they go to. */
-export function sentOf<Type extends PeerMessage["type"]>(
+export function findSent<Type extends PeerMessage["type"]>(
   ready: Ready,
   type: Type,
 ): { to: number; message: Extract<PeerMessage, { type: Type }> }[] {
@@ -186,8 +181,7 @@ export function sentOf<Type extends PeerMessage["type"]>(
   return ready.messages.flatMap(({ to, message }) => isOfType(message) ? [{ to, message }] : []);
 }
 
-/** The events of one kind in an output. */
-export function eventsOf<Kind extends RaftEvent["kind"]>(
+export function findEvents<Kind extends RaftEvent["kind"]>(
   ready: Ready,
   kind: Kind,
 ): Extract<RaftEvent, { kind: Kind }>[] {

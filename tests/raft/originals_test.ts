@@ -1,22 +1,22 @@
 /**
- * One test for each protocol bug of the two programs that drafty descends from, drafty (in Python) and Chelsea
- * Troy's Raft, so that none comes back. The numbers are those of the list of these bugs; what does not concern the
- * Raft core (parsing, files, clients) is tested where it belongs.
+ * Regression tests for the protocol bugs of drafty's two ancestors: the Python drafty and Chelsea Troy's
+ * Raft. The numbers refer to the list of those bugs. Bugs in parsing, storage and clients are tested with
+ * those components.
  *
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
 import { TestCluster } from "./cluster.ts";
-import { ELECTION_MAX_MS, ELECTION_MIN_MS, HEARTBEAT_MS, leaderOf, TestServer } from "./harness.ts";
+import { createLeader, ELECTION_MAX_MS, ELECTION_MIN_MS, HEARTBEAT_MS, TestServer } from "./harness.ts";
 import {
   appendRequest,
   appendResponse,
   command,
+  findSent,
   logOf,
   noop,
   preVoteRequest,
   preVoteResponse,
-  sentOf,
   termsOf,
   toEach,
   voteRequest,
@@ -25,7 +25,7 @@ import {
 
 const VOTERS = [1, 2, 3];
 
-Deno.test("drafty #1: a vote is recorded in the server that gives it, durable before the reply; so is a candidate's own", () => {
+Deno.test("drafty #1: votes, including a candidate's own, are persisted before they are sent", () => {
   const voter = new TestServer(1, VOTERS);
   assertEquals(voter.receive(2, voteRequest(1)).messages, []);
   assertEquals(voter.view.votedFor, 2);
@@ -61,7 +61,7 @@ Deno.test("drafty #3: a follower commits up to leaderCommit, not one past it", (
 });
 
 Deno.test("drafty #4: a failed reply never commits (an ancestor counted replies without reading them)", () => {
-  const leader = leaderOf(VOTERS, 1);
+  const leader = createLeader(VOTERS, 1);
   for (const from of [2, 3, 2, 3]) {
     leader.receiveDurably(from, appendResponse({ term: 1, success: false, matchIndex: 1, conflictIndex: 1 }));
   }
@@ -70,25 +70,25 @@ Deno.test("drafty #4: a failed reply never commits (an ancestor counted replies 
   assertEquals(leader.view.commitIndex, 1);
 });
 
-Deno.test("drafty #5: a follower acknowledges after its disk has the entries, not before", () => {
+Deno.test("drafty #5: a follower acknowledges entries only once they are durable", () => {
   const server = new TestServer(1, VOTERS);
   assertEquals(server.receive(2, appendRequest({ term: 1, entries: logOf(1) })).messages, []);
   server.restart();
-  assertEquals(server.log, [], "a crash now takes nothing back that was promised");
+  assertEquals(server.log, [], "the lost entry was never acknowledged");
   const ready = server.receiveDurably(2, appendRequest({ term: 1, entries: logOf(1) }));
   assertEquals(ready.messages, toEach([2], appendResponse({ term: 1, matchIndex: 1 })));
   server.restart();
   assertEquals(server.log, logOf(1));
 });
 
-Deno.test("drafty #6: what is on the disk is not taken for committed after a restart, on no server", () => {
+Deno.test("drafty #6: entries on disk are not assumed to be committed after a restart", () => {
   const cluster = new TestCluster(3);
   cluster.elect(1);
   cluster.partition([1], [2, 3]);
   cluster.commit(1, 7, "never committed");
   assertEquals(cluster.server(1).disk.entries.length, 2, "the leader's disk has it");
   cluster.restart(1);
-  // It remembers that the no-op of its term was committed, and of what follows it knows nothing.
+  // The persisted commit index covers only the no-op.
   assertEquals([cluster.server(1).view.commitIndex, termsOf(cluster.server(1).settle().committed)], [1, [1]]);
   cluster.elect(2);
   cluster.heal();
@@ -97,14 +97,14 @@ Deno.test("drafty #6: what is on the disk is not taken for committed after a res
   assertEquals(
     termsOf(cluster.server(1).applied),
     [1, 2],
-    "and it is gone: a no-op of term 2 is in its place",
+    "term 2's no-op replaced the entry",
   );
   assertEquals(cluster.server(1).log, cluster.server(2).log);
 });
 
-Deno.test("drafty #7: a candidate answers the leader of its own term, follows it, and does not disturb it", () => {
+Deno.test("drafty #7: a candidate follows the leader of its own term without disrupting it", () => {
   const cluster = new TestCluster(5);
-  // 1 and 2 stand in the same term, for 2 does not hear in time that 1 does; the votes of 3, 4 and 5 go to 1.
+  // Node 2 misses node 1's PreVote, so both campaign in the same term. Nodes 3, 4 and 5 vote for 1.
   for (const id of [1, 2]) cluster.server(id).waitForWake();
   const toCandidate = new Set([1, 2]);
   for (let rounds = 0; cluster.server(1).view.role !== "leader"; rounds++) {
@@ -127,28 +127,28 @@ Deno.test("drafty #7: a candidate answers the leader of its own term, follows it
   assertEquals(cluster.server(2).log, cluster.server(1).log);
 });
 
-Deno.test("drafty #8: a leader and a candidate that step down on a later term answer the request that did it", () => {
+Deno.test("drafty #8: a leader or candidate responds to the request that made it step down", () => {
   const request = appendRequest({ term: 9, entries: [noop(1, 9)] });
-  const leader = leaderOf(VOTERS, 4);
-  assertEquals(sentOf(leader.receiveDurably(2, request), "AppendEntriesResponse").map(({ to }) => to), [2]);
+  const leader = createLeader(VOTERS, 4);
+  assertEquals(findSent(leader.receiveDurably(2, request), "AppendEntriesResponse").map(({ to }) => to), [2]);
 
   const candidate = new TestServer(1, VOTERS, { hardState: { currentTerm: 3, votedFor: 0 } });
   candidate.waitForWake();
   candidate.receiveDurably(2, preVoteResponse(3, 4));
-  const answer = candidate.receiveDurably(2, voteRequest(9));
-  assertEquals(answer.messages, toEach([2], voteResponse(9)));
+  const response = candidate.receiveDurably(2, voteRequest(9));
+  assertEquals(response.messages, toEach([2], voteResponse(9)));
 });
 
-Deno.test("drafty #8: every role answers a request of a stale term", () => {
+Deno.test("drafty #8: every role responds to a request with a stale term", () => {
   const candidate = new TestServer(1, VOTERS, { hardState: { currentTerm: 3, votedFor: 0 } });
   candidate.waitForWake();
   candidate.receiveDurably(2, preVoteResponse(3, 4));
   const follower = new TestServer(1, VOTERS, { hardState: { currentTerm: 4, votedFor: 0 } });
-  for (const server of [leaderOf(VOTERS, 4), candidate, follower]) {
+  for (const server of [createLeader(VOTERS, 4), candidate, follower]) {
     const role = server.view.role;
     const append = server.receiveDurably(2, appendRequest({ term: 3 }));
     assertEquals(
-      sentOf(append, "AppendEntriesResponse").map(({ message }) => [message.term, message.success]),
+      findSent(append, "AppendEntriesResponse").map(({ message }) => [message.term, message.success]),
       [[4, false]],
       role,
     );
@@ -157,7 +157,7 @@ Deno.test("drafty #8: every role answers a request of a stale term", () => {
   }
 });
 
-Deno.test("drafty #9: all servers apply the same entries in the same order, the leader too; a retry is an entry of its own", () => {
+Deno.test("drafty #9: all servers apply the same entries in order, and a retry gets its own entry", () => {
   const cluster = new TestCluster(3);
   cluster.elect(1);
   for (const text of ["put old", "put new", "put old"]) cluster.commit(1, 7, text);
@@ -172,7 +172,7 @@ Deno.test("drafty #9: all servers apply the same entries in the same order, the 
   }
 });
 
-Deno.test("drafty #10: an entry that was cut off is never reported as committed under its index and term", () => {
+Deno.test("drafty #10: a truncated entry is never reported as committed", () => {
   const cluster = new TestCluster(3);
   const old = cluster.elect(1);
   cluster.partition([1], [2, 3]);
@@ -184,20 +184,20 @@ Deno.test("drafty #10: an entry that was cut off is never reported as committed 
   cluster.heal();
   cluster.heartbeat(2);
   cluster.heartbeat(2);
-  // Index 2 is committed now, in another term: whoever waits for (2, term 1) knows that it was lost.
+  // Index 2 committed with another term, which shows the proposer that its entry was lost.
   assertEquals(old.applied.map(({ index, term }) => [index, term]), [[1, 1], [2, 2], [3, 2]]);
   assert(old.applied.every(({ data }) => new TextDecoder().decode(data) !== "lost"));
 });
 
-Deno.test("drafty #12: backing up ends at the beginning of the log, whatever a follower answers", () => {
-  const leader = leaderOf(VOTERS, 2, logOf(1, 1, 1));
+Deno.test("drafty #12: nextIndex never backs up past the start of the log", () => {
+  const leader = createLeader(VOTERS, 2, logOf(1, 1, 1));
   for (let times = 0; times < 10; times++) {
     for (const prevLogIndex of [3, 2, 1, 0]) {
       const ready = leader.receiveDurably(
         2,
         appendResponse({ term: 2, success: false, prevLogIndex, conflictTerm: 0, conflictIndex: 0 }),
       );
-      for (const { message } of sentOf(ready, "AppendEntriesRequest")) assert(message.prevLogIndex >= 0);
+      for (const { message } of findSent(ready, "AppendEntriesRequest")) assert(message.prevLogIndex >= 0);
     }
     leader.wait(HEARTBEAT_MS);
     leader.settle();
@@ -216,14 +216,14 @@ Deno.test("drafty #13: a follower acknowledges what it has verified, not the len
     appendRequest({ term: 3, entries: [command(1, 1)] }),
     appendRequest({ term: 3 }),
   ].map((request) =>
-    sentOf(server.receiveDurably(2, request), "AppendEntriesResponse").map(({ message }) =>
+    findSent(server.receiveDurably(2, request), "AppendEntriesResponse").map(({ message }) =>
       message.matchIndex
     )
   );
   assertEquals(matched, [[1], [1], [0]]);
 });
 
-Deno.test("drafty #14: what is cut off in memory is cut off on the disk, in the same write as what replaces it", () => {
+Deno.test("drafty #14: a truncation is persisted in the same write as the replacement entries", () => {
   const server = new TestServer(1, VOTERS, {
     entries: logOf(1, 2, 2, 2),
     hardState: { currentTerm: 3, votedFor: 0 },
@@ -238,7 +238,7 @@ Deno.test("drafty #14: what is cut off in memory is cut off on the disk, in the 
   assertEquals(server.log, logOf(1, 3));
 });
 
-Deno.test("drafty #16: a server that is alone leads and commits without a reply from anyone", () => {
+Deno.test("drafty #16: a single node elects itself and commits without any replies", () => {
   const cluster = new TestCluster(1);
   const alone = cluster.elect(1);
   cluster.commit(1, 7);
@@ -257,24 +257,24 @@ Deno.test("drafty #17: votes are counted per voter, not per reply", () => {
   assertEquals(candidate.view.role, "candidate");
 });
 
-Deno.test("drafty #17: the leader of a past term is forgotten, and the new term is durable", () => {
+Deno.test("drafty #17: a new term clears the known leader and is persisted", () => {
   const server = new TestServer(1, VOTERS);
   server.receiveDurably(2, appendRequest({ term: 1 }));
   assertEquals(server.view.leader, 2);
   server.receiveDurably(3, preVoteResponse(5, 2, "staleTerm"));
   assertEquals([server.view.leader, server.disk.hardState.currentTerm], [0, 5]);
-  const leader = leaderOf(VOTERS, 2);
+  const leader = createLeader(VOTERS, 2);
   leader.receiveDurably(3, appendResponse({ term: 5, requestTerm: 2, success: false }));
   assertEquals([leader.view.leader, leader.disk.hardState.currentTerm], [0, 5]);
 });
 
-Deno.test("drafty #17: the token 0 is a token like any other", () => {
-  const leader = leaderOf(VOTERS, 1);
+Deno.test("drafty #17: 0 is a valid proposal token", () => {
+  const leader = createLeader(VOTERS, 1);
   leader.propose(0);
   assertEquals(leader.take().accepted, [{ token: 0, index: 2, term: 1 }]);
 });
 
-Deno.test("chelseatroy #19: a command travels when it is proposed, not with the next heartbeat", () => {
+Deno.test("chelseatroy #19: a command is replicated when proposed, not with the next heartbeat", () => {
   const cluster = new TestCluster(3);
   cluster.elect(1);
   cluster.commit(1, 7);
@@ -282,18 +282,18 @@ Deno.test("chelseatroy #19: a command travels when it is proposed, not with the 
   assertEquals(cluster.server(2).log.length, 2);
 });
 
-Deno.test("chelseatroy #20: the rule that refuses votes while a leader lives can say no, and can say yes", () => {
+Deno.test("chelseatroy #20: votes are rejected while the leader is alive and granted afterwards", () => {
   const server = new TestServer(1, VOTERS);
   server.receiveDurably(2, appendRequest({ term: 1 }));
   const votes = [0, ELECTION_MIN_MS].map((ms) => {
     server.wait(ms);
     const ready = server.receiveDurably(3, voteRequest(9, 0, 0));
-    return sentOf(ready, "RequestVoteResponse").map(({ message }) => message.voteGranted);
+    return findSent(ready, "RequestVoteResponse").map(({ message }) => message.voteGranted);
   });
   assertEquals(votes, [[false], [true]]);
 });
 
-Deno.test("chelseatroy #21: a voter takes the term that it votes in and does not vote twice in it", () => {
+Deno.test("chelseatroy #21: a voter adopts the candidate's term and votes only once in it", () => {
   const voter = new TestServer(1, VOTERS, { hardState: { currentTerm: 3, votedFor: 0 } });
   voter.receiveDurably(2, voteRequest(7));
   assertEquals(voter.disk.hardState, { currentTerm: 7, votedFor: 2 });
@@ -303,7 +303,7 @@ Deno.test("chelseatroy #21: a voter takes the term that it votes in and does not
   );
 });
 
-Deno.test("chelseatroy #21: a candidate's term goes up by one for each election, not for each vote", () => {
+Deno.test("chelseatroy #21: a candidate increments its term per election, not per vote", () => {
   const candidate = new TestServer(1, [1, 2, 3, 4, 5]);
   candidate.waitForWake();
   for (const from of [2, 3, 4, 5]) candidate.receiveDurably(from, preVoteResponse(0, 1));
@@ -311,11 +311,11 @@ Deno.test("chelseatroy #21: a candidate's term goes up by one for each election,
   assertEquals([candidate.view.role, candidate.view.currentTerm], ["leader", 1]);
 });
 
-Deno.test("chelseatroy #23: a node that is not a voter does not stand, and its votes and acknowledgements do not count", () => {
-  const stranger = new TestServer(9, VOTERS);
-  stranger.wait(10 * ELECTION_MAX_MS);
-  assertEquals(stranger.settle().messages, []);
-  const leader = leaderOf(VOTERS, 1);
+Deno.test("chelseatroy #23: a non-voter does not campaign, and its votes and acknowledgements do not count", () => {
+  const nonMember = new TestServer(9, VOTERS);
+  nonMember.wait(10 * ELECTION_MAX_MS);
+  assertEquals(nonMember.settle().messages, []);
+  const leader = createLeader(VOTERS, 1);
   for (const from of [8, 9]) leader.receiveDurably(from, appendResponse({ term: 1, matchIndex: 1 }));
   assertEquals(leader.view.commitIndex, 0);
   const candidate = new TestServer(1, VOTERS);
@@ -324,7 +324,7 @@ Deno.test("chelseatroy #23: a node that is not a voter does not stand, and its v
   assertEquals(candidate.view.role, "preCandidate");
 });
 
-Deno.test("chelseatroy #26: half of the votes, and half of the copies, are no majority", () => {
+Deno.test("chelseatroy #26: half of the votes or replicas is not a majority", () => {
   const four = [1, 2, 3, 4];
   const candidate = new TestServer(1, four);
   candidate.waitForWake();
@@ -339,15 +339,15 @@ Deno.test("chelseatroy #26: half of the votes, and half of the copies, are no ma
   assertEquals(candidate.view.commitIndex, 1, "3 of 4");
 });
 
-Deno.test("chelseatroy #26: the answers to heartbeats commit nothing that they do not cover", () => {
-  const leader = leaderOf(VOTERS, 1);
+Deno.test("chelseatroy #26: heartbeat responses commit nothing beyond their matchIndex", () => {
+  const leader = createLeader(VOTERS, 1);
   leader.propose(7);
   leader.settle();
   for (const from of [2, 3]) leader.receiveDurably(from, appendResponse({ term: 1, matchIndex: 0 }));
   assertEquals(leader.view.commitIndex, 0);
 });
 
-Deno.test("chelseatroy #26: a delayed request removes nothing that a later one has appended", () => {
+Deno.test("chelseatroy #26: a delayed request does not truncate later entries", () => {
   const server = new TestServer(1, VOTERS);
   const early = appendRequest({ term: 1, entries: logOf(1) });
   server.receiveDurably(2, early);
@@ -359,11 +359,11 @@ Deno.test("chelseatroy #26: a delayed request removes nothing that a later one h
   assertEquals([ready.persist, server.log], [undefined, logOf(1, 1, 1)]);
 });
 
-Deno.test("chelseatroy #26: a read is not served by a leader that was deposed and does not know it", () => {
+Deno.test("chelseatroy #26: a stale leader serves no reads", () => {
   const cluster = new TestCluster(3);
   const asleep = cluster.elect(1);
   cluster.partition([1], [2, 3]);
-  // Its clock stands still, so that it does not notice how long it has heard nothing.
+  // Node 1's clock is frozen, so CheckQuorum never fires.
   cluster.server(3).wait(ELECTION_MIN_MS);
   cluster.server(2).waitForWake();
   cluster.run();
@@ -374,22 +374,22 @@ Deno.test("chelseatroy #26: a read is not served by a leader that was deposed an
   assertEquals(asleep.reads, []);
   cluster.heal();
   asleep.wait(HEARTBEAT_MS);
-  const answers = asleep.take().messages.flatMap(({ to, message }) =>
-    cluster.server(to).receiveDurably(1, message).messages.map((answer) => ({ from: to, ...answer }))
+  const responses = asleep.take().messages.flatMap(({ to, message }) =>
+    cluster.server(to).receiveDurably(1, message).messages.map((response) => ({ from: to, ...response }))
   );
-  const [answer] = answers;
-  assert(answer !== undefined);
-  const ready = asleep.receiveDurably(answer.from, answer.message);
-  assertEquals([ready.reads, ready.refused], [[], [{ token: 8, reason: "leadershipLost" }]]);
+  const [response] = responses;
+  assert(response !== undefined);
+  const ready = asleep.receiveDurably(response.from, response.message);
+  assertEquals([ready.reads, ready.rejected], [[], [{ token: 8, reason: "leadershipLost" }]]);
   assertEquals(asleep.view.role, "follower");
 });
 
-Deno.test("chelseatroy #26: a candidate with a log of the same last term and at least the same length gets the vote", () => {
+Deno.test("chelseatroy #26: with equal last terms, a log at least as long gets the vote", () => {
   const entries = logOf(1, 1);
   for (const [lastLogIndex, voteGranted] of [[1, false], [2, true], [3, true]] as const) {
     const voter = new TestServer(1, VOTERS, { entries, hardState: { currentTerm: 1, votedFor: 0 } });
     const ready = voter.receiveDurably(2, voteRequest(2, lastLogIndex, 1));
-    assertEquals(sentOf(ready, "RequestVoteResponse").map(({ message }) => message.voteGranted), [
+    assertEquals(findSent(ready, "RequestVoteResponse").map(({ message }) => message.voteGranted), [
       voteGranted,
     ]);
   }

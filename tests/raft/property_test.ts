@@ -2,67 +2,67 @@ import { assert } from "@std/assert";
 import fc from "../../tools/fast_check.ts";
 import { RAFT_RULES, type Rules } from "../../src/raft/mod.ts";
 import { ELECTION_MAX_MS } from "./harness.ts";
-import { actionsOf, WEIGHTS, World } from "./world.ts";
+import { arbitraryActions, ScheduleRunner, WEIGHTS } from "./schedule_runner.ts";
 
-const ACTIONS = actionsOf(WEIGHTS);
+const ACTIONS = arbitraryActions(WEIGHTS);
 
-interface Happened {
+interface RunStats {
   committed: number;
   terms: number;
 }
 
-/** Runs random schedules; returns how much happened in them, so that a test that does nothing is noticed. */
-function runSchedules(sizes: readonly number[], runs: number): Happened {
-  const happened = { committed: 0, terms: 0 };
-  fc.assert(scheduleProperty(sizes, RAFT_RULES, happened), { numRuns: runs });
-  return happened;
+/** Returns activity counts, so that callers can detect a vacuous run. */
+function runSchedules(sizes: readonly number[], runs: number): RunStats {
+  const stats = { committed: 0, terms: 0 };
+  fc.assert(scheduleProperty(sizes, RAFT_RULES, stats), { numRuns: runs });
+  return stats;
 }
 
-function scheduleProperty(sizes: readonly number[], rules: Rules, happened: Happened) {
+function scheduleProperty(sizes: readonly number[], rules: Rules, stats: RunStats) {
   return fc.property(fc.constantFrom(...sizes), fc.nat(1_000_000), ACTIONS, (size, seed, actions) => {
-    const world = new World(size, seed, rules);
-    for (const action of actions) world.do(action);
-    world.converge(10 * ELECTION_MAX_MS);
-    happened.committed += world.invariants.committedCount;
-    happened.terms += world.invariants.terms;
+    const runner = new ScheduleRunner(size, seed, rules);
+    for (const action of actions) runner.do(action);
+    runner.converge(10 * ELECTION_MAX_MS);
+    stats.committed += runner.invariants.committedCount;
+    stats.terms += runner.invariants.terms;
   });
 }
 
-Deno.test("random schedules of 3 and 5 servers break no invariant, and a healed cluster agrees in bounded time", () => {
+Deno.test("random schedules of 3 and 5 servers keep all invariants and converge after healing", () => {
   const { committed, terms } = runSchedules([3, 5], 250);
   assert(committed > 250 * 5, `only ${committed} entries were committed`);
   assert(terms > 250, `only ${terms} leaders were elected`);
 });
 
-Deno.test("random schedules of 1, 2, 4 and 7 servers break no invariant either", () => {
+Deno.test("random schedules of 1, 2, 4 and 7 servers keep all invariants", () => {
   const { committed } = runSchedules([1, 2, 4, 7], 60);
   assert(committed > 60 * 5, `only ${committed} entries were committed`);
 });
 
 /**
- * Rules of Raft, each broken alone, that the schedules must notice: else they test less than they seem to. (What
- * takes thousands of schedules to show is left to the simulator and to the tests of the paper's claims.)
+ * Broken rules that the schedules must catch. Those that need thousands of schedules are left to the
+ * simulator and the tests in `paper/`.
  */
 const MUTANTS: { [name: string]: Partial<Rules> } = {
   "half of the servers are a quorum": { quorum: (voterCount) => Math.ceil(voterCount / 2) },
-  "a voter votes for whoever asks": { mayVoteFor: () => true },
+  "a voter grants every vote": { mayVoteFor: () => true },
   "any log may win": { isUpToDate: () => true },
   "conflicts are kept": { conflicts: () => false },
   "a follower acknowledges its whole log": { matchIndexAfter: (_prev, _count, lastLogIndex) => lastLogIndex },
-  "a follower commits what the leader has": { followerCommitIndex: (leaderCommit) => leaderCommit },
-  "one server's copy commits": { quorumIndex: (indexes) => Math.max(...indexes) },
-  "a new leader reads at once": { mayServeReads: () => true },
+  "a follower does not clamp leaderCommit": { followerCommitIndex: (leaderCommit) => leaderCommit },
+  "one replica is enough to commit": { quorumIndex: (indexes) => Math.max(...indexes) },
+  "a new leader serves reads immediately": { mayServeReads: () => true },
   "a new term keeps the old vote": { votedForInNewTerm: (votedFor) => votedFor },
-  "larger terms are not taken": { adoptsTerm: () => false },
-  "a candidate votes for nobody": { voteOfCandidate: () => 0 },
+  "higher terms are not adopted": { adoptsTerm: () => false },
+  "a candidate does not record its own vote": { voteOfCandidate: () => 0 },
 };
 
 for (const [name, rules] of Object.entries(MUTANTS)) {
-  Deno.test(`random schedules notice that ${name}`, () => {
+  Deno.test(`random schedules catch the mutant: ${name}`, () => {
     const mutant = { ...RAFT_RULES, ...rules };
     const property = scheduleProperty([2, 3, 4, 5], mutant, { committed: 0, terms: 0 });
-    // No report and no shrinking: that it fails is what is wanted. The seed is fixed so that it always does.
+    // Failure is expected, so skip shrinking. The fixed seed makes it deterministic.
     const { failed } = fc.check(property, { numRuns: 200, seed: 7, endOnFailure: true });
-    assert(failed, "200 schedules break no invariant");
+    assert(failed, "the mutant survived 200 schedules");
   });
 }

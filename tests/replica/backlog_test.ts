@@ -1,4 +1,4 @@
-/** A follower that applies more slowly than its leader writes. */
+/** Backpressure from a follower that applies more slowly than its leader writes. */
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { Backlog } from "../../src/replica/backlog.ts";
 import { command, preVoteRequest, voteRequest } from "../raft/messages.ts";
@@ -8,7 +8,7 @@ import { appendRequest } from "./options.ts";
 const MEBIBYTE = new Uint8Array(1024 * 1024);
 const WINDOW = 16;
 
-/** Node 2 leads, and has entries of 1 MiB without end. Node 1 applies one of them in each turn, which takes 20 ms. */
+/** Leader 2 sends an endless stream of 1 MiB entries. Node 1 applies one per iteration, in 20 ms. */
 class SlowFollower extends Fixture {
   sentUpTo = 0;
   matchIndex = 0;
@@ -16,7 +16,7 @@ class SlowFollower extends Fixture {
 
   constructor() {
     super([1, 2, 3]);
-    this.isTurnLong = true;
+    this.isIterationLong = true;
     this.msPerCommand = 20;
   }
 
@@ -24,11 +24,14 @@ class SlowFollower extends Fixture {
     return this.sentUpTo - this.replica.view().lastApplied;
   }
 
-  /** The leader fills the window in each turn. Returns for how many turns it waited for an acknowledgement at most. */
-  feed(turnCount: number, commits: "without it" | "with it", window = WINDOW): number {
+  /** Fills the window on each iteration. Returns the longest wait for an acknowledgement, in iterations. */
+  feed(iterations: number, commits: "outsideQuorum" | "inQuorum", window = WINDOW): number {
     let [waited, longest] = [0, 0];
-    for (let turn = 0; turn < turnCount; turn++) {
-      this.leaderCommit = Math.max(this.leaderCommit + (commits === "with it" ? 0 : WINDOW), this.matchIndex);
+    for (let iteration = 0; iteration < iterations; iteration++) {
+      this.leaderCommit = Math.max(
+        this.leaderCommit + (commits === "inQuorum" ? 0 : WINDOW),
+        this.matchIndex,
+      );
       const before = this.matchIndex;
       this.send(Math.max(0, before + window - this.sentUpTo));
       waited = this.matchIndex > before ? 0 : waited + 1;
@@ -41,87 +44,87 @@ class SlowFollower extends Fixture {
     const { sentUpTo: prevLogIndex, leaderCommit } = this;
     const entries = Array.from({ length: count }, () => ({ ...command(++this.sentUpTo, 1), data: MEBIBYTE }));
     const fields = { term, prevLogIndex, prevLogTerm: Math.min(prevLogIndex, 1), leaderCommit, readRound: 1 };
-    for (const answer of this.receive(2, appendRequest({ ...fields, entries }))) {
-      if (answer.type === "AppendEntriesResponse") this.matchIndex = answer.matchIndex;
+    for (const response of this.receive(2, appendRequest({ ...fields, entries }))) {
+      if (response.type === "AppendEntriesResponse") this.matchIndex = response.matchIndex;
     }
     assert(
       this.matchIndex <= this.replica.view().log.durableIndex,
-      "it acknowledged what it has not written",
+      "acknowledged entries that are not durable",
     );
   }
 }
 
-function stayingBehind(): SlowFollower {
+function laggingFollower(): SlowFollower {
   const follower = new SlowFollower();
-  assertEquals(follower.feed(12, "without it", 2), 0, "a burst delays no write");
+  assertEquals(follower.feed(12, "outsideQuorum", 2), 0, "a burst must not delay writes");
   return follower;
 }
 
 function withUnwrittenEntries(): SlowFollower {
-  const follower = stayingBehind();
-  while (follower.feed(1, "without it") === 0) assertLess(follower.backlog, 100);
+  const follower = laggingFollower();
+  while (follower.feed(1, "outsideQuorum") === 0) assertLess(follower.backlog, 100);
   return follower;
 }
 
-Deno.test("a slow follower that nobody needs holds 32 MiB and a few windows", () => {
-  const follower = stayingBehind();
-  follower.feed(300, "without it");
+Deno.test("a slow follower outside the quorum buffers at most 32 MiB plus a few windows", () => {
+  const follower = laggingFollower();
+  follower.feed(300, "outsideQuorum");
   assertLess(follower.backlog, 32 + 3 * WINDOW);
-  assertEquals(follower.replica.view().lastApplied, 312, "it applied in every turn");
+  assertEquals(follower.replica.view().lastApplied, 312, "it applies on every iteration");
 });
 
-Deno.test("a slow follower that is needed acknowledges within 100 ms, until it holds 192 MiB", () => {
-  const follower = stayingBehind();
-  assertEquals(follower.feed(60, "with it") * follower.msPerCommand, 100);
-  follower.feed(300, "with it");
+Deno.test("a slow follower needed for the quorum acknowledges within 100 ms until it buffers 192 MiB", () => {
+  const follower = laggingFollower();
+  assertEquals(follower.feed(60, "inQuorum") * follower.msPerCommand, 100);
+  follower.feed(300, "inQuorum");
   assertLess(follower.backlog, 192 + 3 * WINDOW);
 });
 
-Deno.test("the limit of 192 MiB holds for a burst too: a quicker follower takes in more windows during one", () => {
+Deno.test("the 192 MiB limit also applies during a burst", () => {
   const follower = new SlowFollower();
   follower.msPerCommand = 3;
-  follower.feed(100, "with it");
+  follower.feed(100, "inQuorum");
   assertLess(follower.backlog, 192 + 3 * WINDOW);
 });
 
-/** How many MiB a backlog has when a write first waits for more than 100 ms, while node 2 leads in term 1. */
+/** The backlog in MiB at which a write is first delayed beyond 100 ms. Node 2 leads term 1. */
 function limitWith(stateMebibytes: number, commits?: { from: number; term: number }): number {
   const backlog = new Backlog({ approximateBytes: stateMebibytes * MEBIBYTE.length });
   let count = 0;
-  while (!backlog.comesFirst) {
-    backlog.noteReceived([{ ...command(++count, 1), data: MEBIBYTE }]);
-    backlog.noteWritten();
-    backlog.noteApplied([], 250);
+  while (!backlog.shouldDelayWrite) {
+    backlog.onReceived([{ ...command(++count, 1), data: MEBIBYTE }]);
+    backlog.onWritten();
+    backlog.onApplied([], 250);
     if (commits === undefined) continue;
     const request = appendRequest({ term: commits.term, leaderCommit: count });
-    backlog.noteMessage(commits.from, request, { leader: 2, currentTerm: 1 });
+    backlog.onMessage(commits.from, request, { leader: 2, currentTerm: 1 });
   }
   return count;
 }
 
-Deno.test("the limits of a backlog grow with the state", () => {
+Deno.test("backlog limits grow with the state size", () => {
   assertEquals([limitWith(0), limitWith(100)], [192, 392]);
   assertEquals([0, 100].map((size) => limitWith(size, { from: 2, term: 1 })), [32, 132]);
 });
 
-Deno.test("only the commits of the present leader show that a follower is not needed", () => {
+Deno.test("only the current leader's commits show that a follower is outside the quorum", () => {
   assertEquals([limitWith(0, { from: 3, term: 1 }), limitWith(0, { from: 2, term: 0 })], [192, 192]);
 });
 
-Deno.test("a follower that works off a backlog acknowledges single writes at once", () => {
+Deno.test("a follower draining its backlog acknowledges single writes immediately", () => {
   const follower = withUnwrittenEntries();
-  follower.feed(10, "with it", 1);
-  assertEquals([follower.feed(10, "with it", 1), follower.backlog > 10], [0, true]);
+  follower.feed(10, "inQuorum", 1);
+  assertEquals([follower.feed(10, "inQuorum", 1), follower.backlog > 10], [0, true]);
 });
 
-Deno.test("entries that wait for the disk are written without another message", () => {
+Deno.test("delayed entries are written without waiting for another message", () => {
   const follower = withUnwrittenEntries();
   while (follower.replica.nextWakeMs() <= 0) follower.replica.flush();
   assertEquals(follower.replica.view().log.durableIndex, follower.sentUpTo);
 });
 
 for (
-  const [what, ask, answer] of [
+  const [what, deliver, response] of [
     ["a heartbeat", (follower: SlowFollower) => follower.send(0), "AppendEntriesResponse"],
     ["a new leader", (follower: SlowFollower) => follower.send(0, 2), "AppendEntriesResponse"],
     [
@@ -133,18 +136,18 @@ for (
 ) {
   Deno.test(`${what} does not wait for a follower's backlog`, () => {
     const follower = withUnwrittenEntries();
-    ask(follower);
-    assertEquals(follower.sent.at(-1)?.message.type, answer);
+    deliver(follower);
+    assertEquals(follower.sent.at(-1)?.message.type, response);
   });
 }
 
-Deno.test("a write without entries does not wait for a backlog, so a repeated append is answered at once", () => {
+Deno.test("a disk write without entries is not delayed, so a duplicate append is acknowledged immediately", () => {
   const follower = withUnwrittenEntries();
   const { replica } = follower;
   while (follower.matchIndex < follower.sentUpTo) follower.send(0);
-  // After a second, the follower records what is committed since its last write.
+  // The follower persists its commit index after one second.
   follower.leaderCommit = follower.sentUpTo;
-  replica.isResting = true;
+  replica.isApplyPaused = true;
   for (let nowMs = 0; nowMs <= 1_100; nowMs += 5) {
     replica.advance(nowMs);
     follower.send(0);
@@ -154,24 +157,24 @@ Deno.test("a write without entries does not wait for a backlog, so a repeated ap
   assertEquals(follower.sent.map(({ message }) => message.type), ["AppendEntriesResponse"]);
 });
 
-Deno.test("a write without entries lets no more entries in, so bursts with pauses are bounded too", () => {
-  const follower = stayingBehind();
+Deno.test("a disk write without entries does not lift backpressure, so intermittent bursts are bounded", () => {
+  const follower = laggingFollower();
   const { replica } = follower;
   let nowMs = 0;
   for (let burst = 0; burst < 20; burst++) {
     follower.send(WINDOW);
     while (follower.matchIndex < follower.sentUpTo) follower.send(0);
     follower.leaderCommit = follower.sentUpTo;
-    replica.isResting = true;
+    replica.isApplyPaused = true;
     for (const untilMs = nowMs + 1_100; nowMs < untilMs; follower.send(0)) replica.advance(nowMs += 5);
-    replica.isResting = false;
+    replica.isApplyPaused = false;
   }
   assertLess(follower.backlog, 192 + 3 * WINDOW);
 });
 
-Deno.test("a follower with a backlog lets one election timeout pass before it stands", () => {
-  const follower = stayingBehind();
-  follower.feed(30, "without it");
+Deno.test("a follower with a backlog waits an extra election timeout before campaigning", () => {
+  const follower = laggingFollower();
+  follower.feed(30, "outsideQuorum");
   let nowMs = 0;
   while (follower.replica.view().role === "follower") {
     follower.replica.advance(nowMs += 5);
@@ -180,27 +183,30 @@ Deno.test("a follower with a backlog lets one election timeout pass before it st
   assertEquals([nowMs, follower.backlog > 0], [2 * 50, true]);
 });
 
-Deno.test("a candidate is refused at once, and that lets no more entries in", () => {
+Deno.test("a pre-vote is rejected immediately without lifting backpressure", () => {
   const follower = withUnwrittenEntries();
   assertEquals(follower.receive(3, preVoteRequest(2)).map(({ type }) => type), ["PreVoteResponse"]);
   assertLess(follower.replica.view().log.durableIndex, follower.sentUpTo);
 });
 
-Deno.test("a follower whose turns are longer than a heartbeat notices that its leader is dead, and would vote", () => {
-  const follower = stayingBehind();
-  follower.standStill(0);
-  follower.feed(30, "without it");
-  for (let turn = 0; turn < 8; turn++) follower.standStill(0);
-  const answer = follower.receive(3, preVoteRequest(2, 999, 1)).at(-1);
-  assertEquals([answer?.type === "PreVoteResponse" && answer.refusal, follower.backlog > 0], ["none", true]);
+Deno.test("a follower with long iterations still detects a dead leader and grants pre-votes", () => {
+  const follower = laggingFollower();
+  follower.stall(0);
+  follower.feed(30, "outsideQuorum");
+  for (let iteration = 0; iteration < 8; iteration++) follower.stall(0);
+  const response = follower.receive(3, preVoteRequest(2, 999, 1)).at(-1);
+  assertEquals([response?.type === "PreVoteResponse" && response.rejection, follower.backlog > 0], [
+    "none",
+    true,
+  ]);
 });
 
-Deno.test("a pre-vote that is granted does not wait for a backlog: the entries before it are written", () => {
+Deno.test("granting a pre-vote writes the delayed entries instead of waiting for the backlog", () => {
   const follower = withUnwrittenEntries();
   const { replica, sentUpTo } = follower;
   for (let nowMs = 5; nowMs <= 55; nowMs += 5) replica.advance(nowMs);
   assertLess(replica.view().log.durableIndex, sentUpTo);
-  const answer = follower.receive(3, preVoteRequest(2, 999, 1)).at(-1);
-  assertEquals(answer?.type === "PreVoteResponse" && answer.refusal, "none");
+  const response = follower.receive(3, preVoteRequest(2, 999, 1)).at(-1);
+  assertEquals(response?.type === "PreVoteResponse" && response.rejection, "none");
   assertEquals(replica.view().log.durableIndex, sentUpTo);
 });

@@ -4,7 +4,7 @@ import { appendRequest, votesFor } from "./options.ts";
 
 /** The indexes that were appended to the log, batch by batch. */
 function appended(fixture: Fixture): string[] {
-  return fixture.did.filter((what) => /^append \d/.test(what));
+  return fixture.effects.filter((what) => /^append \d/.test(what));
 }
 
 function putEach(fixture: Fixture, ...sequences: number[]): void {
@@ -14,7 +14,7 @@ function putEach(fixture: Fixture, ...sequences: number[]): void {
   }
 }
 
-Deno.test("a third batch gathers until one of two is committed, and then is proposed as one", () => {
+Deno.test("with two batches uncommitted, further writes accumulate into one batch", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.leadSettled();
   putEach(fixture, 1, 2, 3, 4, 5);
@@ -30,7 +30,7 @@ Deno.test("a third batch gathers until one of two is committed, and then is prop
   assertEquals([fixture.outcome("r2"), fixture.outcome("r5")], ["PutResponse", "PutResponse"]);
 });
 
-Deno.test("a batch that is large enough waits for nobody", () => {
+Deno.test("a full batch is proposed without waiting", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.leadSettled();
   putEach(fixture, 1, 2, 3);
@@ -39,7 +39,7 @@ Deno.test("a batch that is large enough waits for nobody", () => {
   assertEquals(appended(fixture), ["append 2", "append 3", "append 4,5"]);
 });
 
-Deno.test("writes that gather are done nothing for when the leader is deposed, and not proposed when it leads again", () => {
+Deno.test("queued writes are redirected on leadership loss and not proposed after re-election", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.leadSettled();
   putEach(fixture, 1, 2, 3);
@@ -51,81 +51,83 @@ Deno.test("writes that gather are done nothing for when the leader is deposed, a
   fixture.wait(1_000);
   for (const vote of votesFor(3)) fixture.receive(2, vote);
   assertEquals(fixture.replica.view().role, "leader");
-  // The no-op of the new term, and nothing of the past; and nothing of the past counts as under way.
+  // Only the new no-op is appended, and the old batches no longer count as in flight.
   assertEquals(appended(fixture), ["append 2", "append 3", "append 4"]);
   putEach(fixture, 6, 7);
   assertEquals(appended(fixture).slice(3), ["append 5", "append 6"]);
 });
 
-Deno.test("a cluster of one has never anything under way", () => {
+Deno.test("a single node never queues writes behind uncommitted batches", () => {
   const fixture = new Fixture([1]);
   fixture.wait(1);
   putEach(fixture, 1, 2, 3, 4);
   assertEquals(["r1", "r2", "r3", "r4"].map((name) => fixture.outcome(name)), Array(4).fill("PutResponse"));
 });
 
-Deno.test("explain counts the writes that gather", () => {
+Deno.test("the status counts queued writes", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.leadSettled();
   putEach(fixture, 1, 2, 3, 4);
-  const answer = fixture.ask("e", { type: "StatusRequest", includeActivity: false });
-  assertEquals(answer?.type === "StatusResponse" && answer.waitingWrites, 4);
+  const response = fixture.sendRequest("e", { type: "StatusRequest", includeActivity: false });
+  assertEquals(response?.type === "StatusResponse" && response.waitingWrites, 4);
 });
 
-/** What was done with a batch and its disk, in order. */
+/** The replication, disk, apply and response steps, in order. */
 function steps(fixture: Fixture): string[] {
-  return fixture.did.filter((what) => /^(send Append|append|sync|apply|answer)/.test(what));
+  return fixture.effects.filter((what) =>
+    /^(send Append|append|sync|apply|respond|flush responses)/.test(what)
+  );
 }
 
-Deno.test("a leader answers what is committed before it writes what is new, and after it has sent that", () => {
+Deno.test("a leader sends new entries, then responds to committed writes, then writes to disk", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.leadSettled();
   putEach(fixture, 1, 2);
   fixture.put("r3", 3);
-  fixture.did.length = 0;
+  fixture.effects.length = 0;
   fixture.acknowledge(2);
   assertEquals(steps(fixture), [
     "send AppendEntriesRequest to 2",
     "apply 2",
-    "answer r1",
-    "answers leave",
+    "respond r1",
+    "flush responses",
     "append 4",
     "sync",
   ]);
 });
 
-Deno.test("a follower acknowledges what it has written before it applies what is committed", () => {
+Deno.test("a follower acknowledges new entries before applying committed ones", () => {
   const fixture = new Fixture([1, 2, 3]);
   const data = new Uint8Array();
   fixture.receive(2, appendRequest({ term: 1, entries: [{ index: 1, term: 1, kind: "noop", data }] }));
-  fixture.did.length = 0;
+  fixture.effects.length = 0;
   const entries = [{ index: 2, term: 1, kind: "noop" as const, data }];
   fixture.receive(2, appendRequest({ term: 1, prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 1, entries }));
   assertEquals(steps(fixture), ["append 2", "sync", "send AppendEntriesResponse to 2", "apply 1"]);
 });
 
-Deno.test("reads that come in one turn are one question, and each has its own answer or refusal", () => {
+Deno.test("reads in one iteration share a round, but each gets its own result", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.leadSettled();
   putEach(fixture, 1, 2);
   fixture.acknowledge(3);
   const read = (name: string, key: string, mode: "leader" | "any") =>
     fixture.replica.request(name, { type: "GetRequest", key: new TextEncoder().encode(key), mode });
-  const before = fixture.did.filter((what) => what.startsWith("send")).length;
+  const before = fixture.effects.filter((what) => what.startsWith("send")).length;
   for (const mode of ["leader", "any"] as const) {
-    read(`there, ${mode}`, "k", mode);
-    read(`not there, ${mode}`, "other", mode);
+    read(`present, ${mode}`, "k", mode);
+    read(`missing, ${mode}`, "other", mode);
   }
   fixture.replica.flush();
   assertEquals(
-    fixture.did.filter((what) => what.startsWith("send")).length - before,
+    fixture.effects.filter((what) => what.startsWith("send")).length - before,
     2,
     "one to each follower",
   );
   fixture.acknowledge(3);
-  const found = ["there, leader", "not there, leader", "there, any", "not there, any"].map((name) => {
-    const [answer] = fixture.answers.get(name) ?? [];
-    return answer?.type === "GetResponse" && answer.found;
+  const found = ["present, leader", "missing, leader", "present, any", "missing, any"].map((name) => {
+    const [response] = fixture.responses.get(name) ?? [];
+    return response?.type === "GetResponse" && response.found;
   });
   assertEquals(found, [true, false, true, false]);
   fixture.receive(3, appendRequest({ term: 2 }));

@@ -1,42 +1,42 @@
-/** A state machine that wants to be told when something is due is told, though nobody writes. */
+/** State machine deadlines fire even when the cluster is idle. */
 import { assert, assertEquals } from "@std/assert";
 import {
-  type EntryPlace,
+  type EntryContext,
   type LoggedTime,
   ReplicatedState,
   type StateMachine,
 } from "../../src/state_machine/mod.ts";
 import { Replica } from "../../src/replica/mod.ts";
 import { type ClockJump, ClockJumpDetector, formatClockJump } from "../../src/replica/clock_jumps.ts";
-import { forgetfulStorage } from "./memory_storage.ts";
-import { raftOptionsOf } from "./options.ts";
+import { createStubStorage } from "./stub_storage.ts";
+import { createRaftOptions } from "./options.ts";
 
 const NOON_MS = Date.UTC(2026, 0, 1, 12);
 const DAY_MS = 86_400_000;
 const YEAR_MS = 365 * DAY_MS;
 
-/** Notes when it was told, and wants to be told again. */
-class Sleeper implements StateMachine {
+/** Records each `advanceTime` call and clears its deadline. */
+class DeadlineMachine implements StateMachine {
   readonly name = "sleeper";
   readonly sizeBytes = 0;
   readonly digest = 0;
-  readonly told: EntryPlace[] = [];
-  due: LoggedTime | undefined;
+  readonly ticks: EntryContext[] = [];
+  nextDeadline: LoggedTime | undefined;
 
   apply(): Uint8Array {
     return new Uint8Array();
   }
 
-  passTime(place: EntryPlace): void {
-    this.told.push(place);
-    this.due = undefined;
+  advanceTime(context: EntryContext): void {
+    this.ticks.push(context);
+    this.nextDeadline = undefined;
   }
 
   query(): Uint8Array[] {
     return [];
   }
 
-  capture(): Uint8Array[] {
+  snapshot(): Uint8Array[] {
     return [];
   }
 
@@ -44,12 +44,12 @@ class Sleeper implements StateMachine {
 }
 
 function clusterOfOne() {
-  const machine = new Sleeper();
+  const machine = new DeadlineMachine();
   const clock = { aheadMs: 0 };
   const jumps: ClockJump[] = [];
   const options = {
-    raft: raftOptionsOf([1]),
-    storage: forgetfulStorage({ append: () => {}, sync: () => {} }),
+    raft: createRaftOptions([1]),
+    storage: createStubStorage({ append: () => {}, sync: () => {} }),
     store: new ReplicatedState(machine),
     clusterId: "drafty",
     maxPendingRequests: 10,
@@ -57,14 +57,14 @@ function clusterOfOne() {
     snapshotAfterBytes: 1_000_000,
     snapshotChunkBytes: 1_000,
   };
-  const replica = new Replica<string, ReplicatedState<Sleeper>>(
+  const replica = new Replica<string, ReplicatedState<DeadlineMachine>>(
     options,
-    { send: () => {}, respond: () => {}, tell: (event) => event.kind === "clockJump" && jumps.push(event) },
+    { send: () => {}, respond: () => {}, emit: (event) => event.kind === "clockJump" && jumps.push(event) },
     0,
   );
   let nowMs = 0;
-  /** Wakes it when it wants to be, and no sooner. */
-  const pass = (ms: number) => {
+  /** Advances time, waking the replica only at its requested deadlines. */
+  const advance = (ms: number) => {
     const endMs = nowMs + ms;
     while (nowMs < endMs) {
       nowMs = Math.min(endMs, Math.max(nowMs + 0.1, replica.nextWakeMs()));
@@ -72,75 +72,75 @@ function clusterOfOne() {
       replica.flush();
     }
   };
-  pass(10);
+  advance(10);
   assert(replica.view().role === "leader");
-  return { machine, replica, pass, clock, jumps };
+  return { machine, replica, pass: advance, clock, jumps };
 }
 
-Deno.test("what is due by the time of day is told then, by an entry of its own", () => {
-  const { machine, replica, pass } = clusterOfOne();
+Deno.test("a wall-clock deadline fires on time, using one log entry", () => {
+  const { machine, replica, pass: advance } = clusterOfOne();
   const before = replica.view().lastLogIndex;
-  machine.due = { timeMs: NOON_MS + 5_000, elapsedMs: Infinity };
-  pass(4_980);
-  assertEquals([machine.told, replica.view().lastLogIndex], [[], before]);
-  pass(60_000);
-  const [{ timeMs = 0, index = 0 } = {}] = machine.told;
+  machine.nextDeadline = { timeMs: NOON_MS + 5_000, elapsedMs: Infinity };
+  advance(4_980);
+  assertEquals([machine.ticks, replica.view().lastLogIndex], [[], before]);
+  advance(60_000);
+  const [{ timeMs = 0, index = 0 } = {}] = machine.ticks;
   assert(timeMs >= NOON_MS + 5_000 && timeMs < NOON_MS + 5_020, `${timeMs - NOON_MS} ms`);
-  assertEquals([index, machine.told.length, replica.view().lastLogIndex], [before + 1, 1, before + 1]);
+  assertEquals([index, machine.ticks.length, replica.view().lastLogIndex], [before + 1, 1, before + 1]);
 });
 
-Deno.test("what is due after so much time is told then", () => {
-  const { machine, replica, pass } = clusterOfOne();
-  machine.due = { timeMs: Infinity, elapsedMs: replica.store.time.elapsedMs + 700 };
-  pass(60_000);
-  const [{ elapsedMs = 0 } = {}] = machine.told;
+Deno.test("an elapsed-time deadline fires on time", () => {
+  const { machine, replica, pass: advance } = clusterOfOne();
+  machine.nextDeadline = { timeMs: Infinity, elapsedMs: replica.store.time.elapsedMs + 700 };
+  advance(60_000);
+  const [{ elapsedMs = 0 } = {}] = machine.ticks;
   assert(elapsedMs >= 700 && elapsedMs < 730, `${elapsedMs} ms`);
-  assertEquals(machine.told.length, 1);
+  assertEquals(machine.ticks.length, 1);
 });
 
-Deno.test("a machine for which something is always due does not fill the log", () => {
-  const { machine, replica, pass } = clusterOfOne();
+Deno.test("a permanently overdue deadline does not flood the log", () => {
+  const { machine, replica, pass: advance } = clusterOfOne();
   const before = replica.view().lastLogIndex;
-  machine.passTime = () => {};
-  machine.due = { timeMs: 0, elapsedMs: 0 };
-  pass(1_000);
+  machine.advanceTime = () => {};
+  machine.nextDeadline = { timeMs: 0, elapsedMs: 0 };
+  advance(1_000);
   const count = replica.view().lastLogIndex - before;
   assert(count > 20 && count <= 51, `${count} entries in a second`);
 });
 
-Deno.test("while something is due later, a restart can lose only a little of the time that has passed", () => {
-  const { machine, replica, pass } = clusterOfOne();
+Deno.test("elapsed time is logged periodically before a deadline, so a restart loses little of it", () => {
+  const { machine, replica, pass: advance } = clusterOfOne();
   const before = replica.view().lastLogIndex;
-  machine.due = { timeMs: Infinity, elapsedMs: 600_000 };
+  machine.nextDeadline = { timeMs: Infinity, elapsedMs: 600_000 };
   for (let passedMs = 10_000; passedMs < 600_000; passedMs += 10_000) {
-    pass(10_000);
+    advance(10_000);
     const loggedMs = replica.store.time.elapsedMs;
     assert(
       passedMs - loggedMs <= Math.max(5_000, (600_000 - loggedMs) / 10),
       `${loggedMs} of ${passedMs} ms`,
     );
   }
-  assertEquals(machine.told, []);
+  assertEquals(machine.ticks, []);
   const count = replica.view().lastLogIndex - before;
   assert(count < 60, `${count} entries in ten minutes`);
 });
 
 Deno.test("however soon a leader crashes, most of its tenure has counted towards TTLs", () => {
-  const { machine, replica, pass } = clusterOfOne();
-  machine.due = { timeMs: Infinity, elapsedMs: DAY_MS };
+  const { machine, replica, pass: advance } = clusterOfOne();
+  machine.nextDeadline = { timeMs: Infinity, elapsedMs: DAY_MS };
   for (let tenureMs = 100; tenureMs < 60_000; tenureMs += 100) {
-    pass(100);
+    advance(100);
     const lostMs = tenureMs - replica.store.time.elapsedMs;
     assert(lostMs <= Math.max(250, tenureMs / 5), `${lostMs} of ${tenureMs} ms`);
   }
 });
 
 Deno.test("an idle cluster follows a clock jump and its correction, and reports both", () => {
-  const { replica, pass, clock, jumps } = clusterOfOne();
+  const { replica, pass: advance, clock, jumps } = clusterOfOne();
   const before = replica.view().lastLogIndex;
   for (const aheadMs of [YEAR_MS, 0]) {
     clock.aheadMs = aheadMs;
-    pass(5_000);
+    advance(5_000);
     const { timeMs, elapsedMs } = replica.store.time;
     assert(Math.abs(timeMs - elapsedMs - NOON_MS - aheadMs) < 20);
   }

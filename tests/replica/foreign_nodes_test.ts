@@ -1,23 +1,23 @@
 import { assertEquals } from "@std/assert";
-import { Strangers } from "../../src/replica/foreign_nodes.ts";
+import { ForeignNodes } from "../../src/replica/foreign_nodes.ts";
 
 const MEMORY_MS = 1_000;
 
-/** What node 1 concludes each time, when strangers speak as all other voters, one after the other. */
-function verdicts(voters: number[], gapMs = 0): boolean[] {
-  const strangers = new Strangers(MEMORY_MS);
+/** Node 1's conclusion after each other voter in turn identifies as part of a foreign cluster. */
+function detectWrongCluster(voters: number[], gapMs = 0): boolean[] {
+  const foreignNodes = new ForeignNodes(MEMORY_MS);
   return voters.slice(1).map((node) =>
-    strangers.heardStranger(node, { voters, hasLeader: false }, node * gapMs)
+    foreignNodes.recordForeign(node, { voters, hasLeader: false }, node * gapMs)
   );
 }
 
-Deno.test("a node is in the wrong place when most of its voters are strangers, and not when half are", () => {
-  assertEquals(verdicts([1, 2]), [false]);
-  assertEquals(verdicts([1, 2, 3]), [false, true]);
-  assertEquals(verdicts([1, 2, 3, 4]), [false, false, true]);
+Deno.test("a node is in the wrong cluster only if a strict majority of its voters is foreign", () => {
+  assertEquals(detectWrongCluster([1, 2]), [false]);
+  assertEquals(detectWrongCluster([1, 2, 3]), [false, true]);
+  assertEquals(detectWrongCluster([1, 2, 3, 4]), [false, false, true]);
 });
 
-Deno.test("a stranger that has been silent for long counts no more", () => {
-  assertEquals(verdicts([1, 2, 3], MEMORY_MS), [false, true]);
-  assertEquals(verdicts([1, 2, 3], MEMORY_MS + 1), [false, false]);
+Deno.test("a foreign node is forgotten after a period without contact", () => {
+  assertEquals(detectWrongCluster([1, 2, 3], MEMORY_MS), [false, true]);
+  assertEquals(detectWrongCluster([1, 2, 3], MEMORY_MS + 1), [false, false]);
 });

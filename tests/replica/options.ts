@@ -1,5 +1,5 @@
 /**
- * The options of the replicas in these tests, and their peers' messages.
+ * Raft options and peer messages for replica tests.
  *
  * @module
  */
@@ -14,8 +14,8 @@ import {
 } from "../../packraft/mod.ts";
 import type { RaftOptions } from "../../src/raft/mod.ts";
 
-/** A cluster of these voters at `host1`, `host2` and so on, as it begins. */
-export function configurationOf(voters: readonly number[]): Configuration {
+/** An initial configuration with hosts `host1`, `host2` and so on. */
+export function createConfiguration(voters: readonly number[]): Configuration {
   const members = voters.map((id) => (
     {
       id,
@@ -23,18 +23,18 @@ export function configurationOf(voters: readonly number[]): Configuration {
       peerPort: 8_000 + id,
       clientPort: 9_000 + id,
       role: "voter",
-      life: 0,
+      incarnation: 0,
       admission: 0,
     } as const
   ));
   return { index: 0, term: 0, clusterUid: "", hasAddresses: false, members };
 }
 
-/** Node 1 of these voters. */
-export function raftOptionsOf(voters: readonly number[]): RaftOptions {
+/** Options for node 1. */
+export function createRaftOptions(voters: readonly number[]): RaftOptions {
   return {
     id: 1,
-    configuration: configurationOf(voters),
+    configuration: createConfiguration(voters),
     codec: { encode: encodeMembership, decode: decodeMembership },
     addresses: ADDRESS_BOOK,
     heartbeatMs: 10,
@@ -48,16 +48,15 @@ export function raftOptionsOf(voters: readonly number[]): RaftOptions {
   };
 }
 
-/** The answers that make a server which has just been waiting for too long the leader of `term`. */
+/** The responses that make a pre-candidate the leader of `term`. */
 export function votesFor(term: number): PeerMessage[] {
-  const granted = { voteGranted: true, refusal: "none", requestTerm: term, configurationIndex: 0 } as const;
+  const granted = { voteGranted: true, rejection: "none", requestTerm: term, configurationIndex: 0 } as const;
   return [
     { type: "PreVoteResponse", term: term - 1, ...granted },
     { type: "RequestVoteResponse", term, ...granted },
   ];
 }
 
-/** A follower has everything up to `matchIndex`. */
 export function acknowledgement(
   term: number,
   matchIndex: number,
@@ -81,8 +80,8 @@ export function acknowledgement(
   };
 }
 
-/** Lets time pass as for a process that is woken when it wants to be. */
-export function passTime(
+/** Advances time, waking the replica at each of its deadlines. */
+export function advanceTime(
   replica: { nextWakeMs(): number; advance(nowMs: number): void; flush(): void },
   fromMs: number,
   toMs: number,

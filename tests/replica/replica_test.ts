@@ -5,45 +5,45 @@ import { appendRequest } from "./options.ts";
 
 const encoder = new TextEncoder();
 
-Deno.test("a put is sent to the followers, then written, then synced, and answered only when a majority has it", () => {
+Deno.test("a put is replicated, written and fsynced in that order, and acknowledged once committed", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.lead();
   fixture.acknowledge(1);
-  fixture.did.length = 0;
+  fixture.effects.length = 0;
   fixture.put("r1", 1);
   fixture.replica.flush();
-  assertEquals(fixture.did, [
+  assertEquals(fixture.effects, [
     "send AppendEntriesRequest to 2",
     "append 2",
     "sync",
   ]);
   fixture.acknowledge(2);
-  assertEquals(fixture.answers.get("r1"), [{ type: "PutResponse", index: 2 }]);
+  assertEquals(fixture.responses.get("r1"), [{ type: "PutResponse", index: 2 }]);
 });
 
-Deno.test("puts that come together share one write and one sync", () => {
+Deno.test("concurrent puts share one write and one fsync", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.lead();
-  fixture.did.length = 0;
+  fixture.effects.length = 0;
   for (let i = 1; i <= 5; i++) fixture.put(`r${i}`, i);
   fixture.replica.flush();
-  assertEquals(fixture.did.filter((what) => !what.startsWith("send")), ["append 2,3,4,5,6", "sync"]);
+  assertEquals(fixture.effects.filter((what) => !what.startsWith("send")), ["append 2,3,4,5,6", "sync"]);
 });
 
-Deno.test("a follower redirects to the leader that it knows, and says so when it knows none", () => {
+Deno.test("a follower redirects to the leader, or returns an error if it has none", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.put("r1", 1);
   fixture.replica.flush();
-  assertEquals(fixture.answers.get("r1")?.[0]?.type, "ErrorResponse");
+  assertEquals(fixture.responses.get("r1")?.[0]?.type, "ErrorResponse");
   fixture.replica.receive(3, appendRequest({ term: 1 }));
   fixture.put("r2", 2);
   fixture.replica.request("r3", { type: "GetRequest", key: encoder.encode("k"), mode: "leader" });
   fixture.replica.flush();
   const redirect: ClientResponse = { type: "RedirectResponse", leader: 3, host: "host3", clientPort: 9003 };
-  assertEquals([fixture.answers.get("r2"), fixture.answers.get("r3")], [[redirect], [redirect]]);
+  assertEquals([fixture.responses.get("r2"), fixture.responses.get("r3")], [[redirect], [redirect]]);
 });
 
-Deno.test("a leader that is deposed tells its waiting writers that the outcome is unknown, and its readers that nothing was done", () => {
+Deno.test("a deposed leader fails pending writes with an unknown outcome and redirects pending reads", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.lead();
   fixture.put("write", 1);
@@ -51,12 +51,12 @@ Deno.test("a leader that is deposed tells its waiting writers that the outcome i
   fixture.replica.flush();
   fixture.replica.receive(3, appendRequest({ term: 2 }));
   fixture.replica.flush();
-  const [write] = fixture.answers.get("write") ?? [];
+  const [write] = fixture.responses.get("write") ?? [];
   assertEquals(write?.type === "ErrorResponse" && [write.code, write.outcome], ["leadershipLost", "unknown"]);
-  assertEquals(fixture.answers.get("read")?.[0]?.type, "RedirectResponse");
+  assertEquals(fixture.responses.get("read")?.[0]?.type, "RedirectResponse");
 });
 
-Deno.test("a get sees what was committed before it, after a round to the followers", () => {
+Deno.test("a get waits for a read round and sees earlier commits", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.lead();
   fixture.put("r1", 1, "seen");
@@ -64,9 +64,9 @@ Deno.test("a get sees what was committed before it, after a round to the followe
   fixture.acknowledge(2);
   fixture.replica.request("r2", { type: "GetRequest", key: encoder.encode("k"), mode: "leader" });
   fixture.replica.flush();
-  assertEquals(fixture.answers.has("r2"), false);
+  assertEquals(fixture.responses.has("r2"), false);
   fixture.acknowledge(2);
-  assertEquals(fixture.answers.get("r2"), [{
+  assertEquals(fixture.responses.get("r2"), [{
     type: "GetResponse",
     found: true,
     value: encoder.encode("seen"),
@@ -76,13 +76,13 @@ Deno.test("a get sees what was committed before it, after a round to the followe
   }]);
 });
 
-Deno.test("data is answered in pages, all but the last of which say that more follows", () => {
+Deno.test("data is paginated, with `more` set on all but the last page", () => {
   const fixture = new Fixture([1]);
   fixture.replica.advance(1);
   fixture.replica.flush();
   const big = new Uint8Array(200_000);
   for (let i = 1; i <= 4; i++) {
-    const session = { clientId: new Uint8Array(16), sequence: i, answeredUpTo: 0 };
+    const session = { clientId: new Uint8Array(16), sequence: i, acknowledgedUpTo: 0 };
     fixture.replica.request(`p${i}`, {
       type: "PutRequest",
       ...session,
@@ -93,66 +93,66 @@ Deno.test("data is answered in pages, all but the last of which say that more fo
   fixture.replica.flush();
   fixture.replica.request("all", { type: "DataRequest", mode: "leader" });
   fixture.replica.flush();
-  const pages = fixture.answers.get("all") ?? [];
-  assertEquals(pages.map((page) => page.type === "DataResponse" && [page.more, page.pairs.length]), [
+  const pages = fixture.responses.get("all") ?? [];
+  assertEquals(pages.map((page) => page.type === "DataResponse" && [page.more, page.entries.length]), [
     [true, 2],
     [true, 2],
     [false, 0],
   ]);
 });
 
-Deno.test("requests beyond the limit are refused as busy, and nothing was done for them", () => {
+Deno.test("requests over the limit are rejected as busy and notDone", () => {
   const fixture = new Fixture([1, 2, 3], 2);
   fixture.lead();
   for (let i = 1; i <= 3; i++) fixture.put(`r${i}`, i);
-  const [answer] = fixture.answers.get("r3") ?? [];
-  assertEquals(answer?.type === "ErrorResponse" && [answer.code, answer.outcome], ["busy", "notDone"]);
+  const [response] = fixture.responses.get("r3") ?? [];
+  assertEquals(response?.type === "ErrorResponse" && [response.code, response.outcome], ["busy", "notDone"]);
 });
 
-Deno.test("a failed sync is thrown, and nothing that depended on it has left", () => {
+Deno.test("a failed fsync throws, and no dependent response is sent", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.lead();
   fixture.put("r1", 1);
   fixture.diskFails = true;
   assertThrows(() => fixture.replica.flush(), Error, "EIO");
-  assertEquals(fixture.answers.has("r1"), false);
+  assertEquals(fixture.responses.has("r1"), false);
 });
 
-Deno.test("stop() tells those who wait, and refuses whoever comes after", () => {
+Deno.test("stop() fails pending requests and rejects new ones", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.lead();
   fixture.put("r1", 1);
   fixture.replica.flush();
   fixture.replica.stop();
   fixture.put("r2", 2);
-  const outcomes = ["r1", "r2"].map((luid) => fixture.answers.get(luid)?.[0])
-    .map((answer) => answer?.type === "ErrorResponse" && `${answer.code} ${answer.outcome}`);
+  const outcomes = ["r1", "r2"].map((luid) => fixture.responses.get(luid)?.[0])
+    .map((response) => response?.type === "ErrorResponse" && `${response.code} ${response.outcome}`);
   assertEquals(outcomes, ["shuttingDown unknown", "shuttingDown notDone"]);
 });
 
-Deno.test("request() keeps nothing of the bytes that it is given: they may be overwritten when it returns", () => {
+Deno.test("the caller may reuse its buffer once request() returns", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.leadSettled();
-  const value = "v".repeat(10_000); // read when there is room for it, if it is read at once
-  const recall = new Uint8Array(20_000);
+  const value = "v".repeat(10_000); // large enough to be read lazily
+  const buffer = new Uint8Array(20_000);
   const bytes = (text: string, offset: number) => {
-    const { written } = encoder.encodeInto(text, recall.subarray(offset));
-    return recall.subarray(offset, offset + written);
+    const { written } = encoder.encodeInto(text, buffer.subarray(offset));
+    return buffer.subarray(offset, offset + written);
   };
-  const ask = (luid: string, request: ClientRequest) => {
+  const sendRequest = (luid: string, request: ClientRequest) => {
     fixture.replica.request(luid, request);
-    recall.fill(0xee);
+    buffer.fill(0xee);
   };
-  const session = { clientId: recall.subarray(0, 16), sequence: 1, answeredUpTo: 0 };
-  ask("put", { type: "PutRequest", ...session, key: bytes("key", 16), value: bytes(value, 100) });
+  const session = { clientId: buffer.subarray(0, 16), sequence: 1, acknowledgedUpTo: 0 };
+  sendRequest("put", { type: "PutRequest", ...session, key: bytes("key", 16), value: bytes(value, 100) });
   fixture.replica.flush();
   fixture.acknowledge(2);
-  ask("get", { type: "GetRequest", key: bytes("key", 0), mode: "leader" });
-  ask("stale", { type: "GetRequest", key: bytes("key", 0), mode: "stale" });
+  sendRequest("get", { type: "GetRequest", key: bytes("key", 0), mode: "leader" });
+  sendRequest("stale", { type: "GetRequest", key: bytes("key", 0), mode: "stale" });
   fixture.replica.flush();
   fixture.acknowledge(2);
   for (const luid of ["get", "stale"]) {
-    const [answer] = fixture.answers.get(luid) ?? [];
-    assertEquals(answer?.type === "GetResponse" && answer.value, encoder.encode(value));
+    const [response] = fixture.responses.get(luid) ?? [];
+    assertEquals(response?.type === "GetResponse" && response.value, encoder.encode(value));
   }
 });

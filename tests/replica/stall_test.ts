@@ -1,63 +1,63 @@
-/** Time in which the process did not run: it says nothing about the others. */
+/** A local process stall must not be mistaken for a peer failure. */
 import { assertEquals } from "@std/assert";
 import { Fixture } from "./fixture.ts";
 import { acknowledgement, appendRequest } from "./options.ts";
 
 const VOTERS = [1, 2, 3];
 /** Longer than any election timeout of the fixture. */
-const STANDSTILL_MS = 5_000;
+const STALL_MS = 5_000;
 
 function roleOf({ replica }: Fixture): string {
   return replica.view().role;
 }
 
-Deno.test("a leader that stood still leads on: its followers' answers wait to be read", () => {
+Deno.test("a leader does not step down after a stall, since responses may be queued", () => {
   const fixture = new Fixture(VOTERS);
   fixture.leadSettled();
-  fixture.standStill(STANDSTILL_MS);
+  fixture.stall(STALL_MS);
   assertEquals(roleOf(fixture), "leader");
   fixture.receive(2, acknowledgement(1, 1, { readRound: 1 }));
   fixture.wait(50);
   assertEquals(roleOf(fixture), "leader");
 });
 
-Deno.test("a leader that stood still, and then hears from nobody, steps down after an election timeout", () => {
+Deno.test("a leader steps down if no response arrives within an election timeout after a stall", () => {
   const fixture = new Fixture(VOTERS);
   fixture.leadSettled();
-  fixture.standStill(STANDSTILL_MS);
+  fixture.stall(STALL_MS);
   fixture.wait(150);
   assertEquals(roleOf(fixture) === "leader", false);
 });
 
-Deno.test("a follower that stood still reads first what its leader sent meanwhile", () => {
+Deno.test("a follower does not campaign after a stall, since heartbeats may be queued", () => {
   const fixture = new Fixture(VOTERS);
   fixture.receive(2, appendRequest({ term: 1 }));
-  fixture.standStill(STANDSTILL_MS);
+  fixture.stall(STALL_MS);
   assertEquals(roleOf(fixture), "follower");
   fixture.receive(2, appendRequest({ term: 1 }));
   fixture.wait(40);
   assertEquals(roleOf(fixture), "follower");
 });
 
-Deno.test("a follower that always stands still waits for its leader once, and then asks for votes", () => {
+Deno.test("a follower campaigns after a second stall without leader contact", () => {
   const fixture = new Fixture(VOTERS);
   fixture.receive(2, appendRequest({ term: 1 }));
-  fixture.standStill(STANDSTILL_MS);
-  fixture.standStill(STANDSTILL_MS);
+  fixture.stall(STALL_MS);
+  fixture.stall(STALL_MS);
   assertEquals(roleOf(fixture), "preCandidate");
 });
 
-Deno.test("a follower that stood still votes for nobody before it has read what its leader sent", () => {
+Deno.test("a follower rejects pre-votes immediately after a stall", () => {
   const fixture = new Fixture(VOTERS);
   fixture.receive(2, appendRequest({ term: 1 }));
-  fixture.standStill(STANDSTILL_MS);
-  const [answer] = fixture.receive(3, { type: "PreVoteRequest", term: 2, lastLogIndex: 9, lastLogTerm: 1 });
-  assertEquals(answer?.type === "PreVoteResponse" && answer.refusal, "leaderAlive");
+  fixture.stall(STALL_MS);
+  const [response] = fixture.receive(3, { type: "PreVoteRequest", term: 2, lastLogIndex: 9, lastLogTerm: 1 });
+  assertEquals(response?.type === "PreVoteResponse" && response.rejection, "leaderAlive");
 });
 
-Deno.test("a follower that has much to apply answers its leader between the pieces", () => {
+Deno.test("a follower with an apply backlog responds to heartbeats between batches", () => {
   const fixture = new Fixture(VOTERS);
-  fixture.isTurnLong = true;
+  fixture.isIterationLong = true;
   const count = 2_000;
   const entries = Array.from({ length: count }, (_, at) => (
     { index: at + 1, term: 1, kind: "noop", data: new Uint8Array() } as const
@@ -66,18 +66,18 @@ Deno.test("a follower that has much to apply answers its leader between the piec
   const appliedUpTo: number[] = [];
   while (fixture.replica.view().lastApplied < count) {
     appliedUpTo.push(fixture.replica.view().lastApplied);
-    assertEquals(fixture.replica.nextWakeMs() <= fixture.nowMs, true, "it wants its next turn at once");
+    assertEquals(fixture.replica.nextWakeMs() <= fixture.nowMs, true, "it requests an immediate wakeup");
     const heartbeat = appendRequest({ term: 1, prevLogIndex: count, prevLogTerm: 1, leaderCommit: count });
     assertEquals(fixture.receive(2, heartbeat).map(({ type }) => type), ["AppendEntriesResponse"]);
   }
   assertEquals(appliedUpTo.length > 1, true, `${appliedUpTo}`);
 });
 
-Deno.test("a follower that has few turns, each with many entries, applies them as fast as they come", () => {
+Deno.test("a follower keeps up when each iteration delivers many entries", () => {
   const fixture = new Fixture(VOTERS);
-  const perTurn = 10_000;
-  for (let after = 0; after < 3 * perTurn; after += perTurn) {
-    const entries = Array.from({ length: perTurn }, (_, at) => (
+  const perIteration = 10_000;
+  for (let after = 0; after < 3 * perIteration; after += perIteration) {
+    const entries = Array.from({ length: perIteration }, (_, at) => (
       { index: after + at + 1, term: 1, kind: "noop", data: new Uint8Array() } as const
     ));
     const before = { prevLogIndex: after, prevLogTerm: Math.min(after, 1) };

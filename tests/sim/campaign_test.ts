@@ -1,21 +1,19 @@
-/**
- * Many seeds: what they add up to, and what must repeat itself.
- */
+/** Multi-seed campaigns: totals and determinism checks. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { campaign, hunt, Tally } from "../../src/sim/campaign.ts";
+import { campaign, CampaignTotals, runUntilKilled } from "../../src/sim/campaign.ts";
 import { type RunResult, runSeed } from "../../src/sim/run.ts";
-import { slowTest } from "../../tools/slow_test.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const SHORT = { safetyMs: 2_000, nodes: 3 } as const;
 const template = runSeed({ seed: 1, override: SHORT });
 
-function resultOf(seed: number, parts: Partial<RunResult> = {}): RunResult {
+function createResult(seed: number, parts: Partial<RunResult> = {}): RunResult {
   return { ...template, seed, ...parts };
 }
 
-Deno.test("campaign() runs the seeds in order, as far as they are taken", async () => {
+Deno.test("campaign() runs seeds lazily and in order", async () => {
   const seen: number[] = [];
-  for await (const { seed } of campaign(7, 1_000, (seed) => resultOf(seed))) {
+  for await (const { seed } of campaign(7, 1_000, (seed) => createResult(seed))) {
     seen.push(seed);
     if (seen.length === 3) break;
   }
@@ -26,61 +24,61 @@ Deno.test("campaign() runs one seed in 50 twice", async () => {
   const runs: number[] = [];
   const count = (await Array.fromAsync(campaign(100, 101, (seed) => {
     runs.push(seed);
-    return resultOf(seed);
+    return createResult(seed);
   }))).length;
   assertEquals(count, 101);
   assertEquals(runs.length, 104);
   assertEquals(runs.filter((seed, i) => runs.indexOf(seed) !== i), [100, 150, 200]);
 });
 
-Deno.test("campaign() reports a run that does not repeat itself as a failure of determinism", async () => {
+Deno.test("campaign() reports an unreproducible run as a determinism failure", async () => {
   let run = 0;
   const results = await Array.fromAsync(
-    campaign(5, 2, (seed) => resultOf(seed, { traceHash: `hash ${run++}` })),
+    campaign(5, 2, (seed) => createResult(seed, { traceHash: `hash ${run++}` })),
   );
   assertEquals(results.map(({ failure }) => failure?.invariant), ["determinism", undefined]);
   assertStringIncludes(results[0]?.failure?.detail ?? "", "hash 0, hash 1");
 });
 
-slowTest("campaign() of real seeds finds nothing, and its tally shows that faults did happen", async () => {
-  const tally = new Tally();
-  for await (const result of campaign(1, 10, (seed) => runSeed({ seed }))) tally.add(result);
-  assertEquals(tally.failed, []);
-  assertEquals(tally.seeds, 10);
+slowTest("a real campaign injects faults and finds no violation", async () => {
+  const totals = new CampaignTotals();
+  for await (const result of campaign(1, 10, (seed) => runSeed({ seed }))) totals.add(result);
+  assertEquals(totals.failed, []);
+  assertEquals(totals.seeds, 10);
   for (const kind of ["partition", "kill", "powerCut", "lost", "duplicated"]) {
-    assertEquals((tally.faults[kind] ?? 0) > 0, true, `no ${kind}`);
+    assertEquals((totals.faults[kind] ?? 0) > 0, true, `no ${kind}`);
   }
-  assertEquals(tally.operations.ok > 100, true);
-  assertEquals(tally.simulatedMs > 10 * 15_000, true);
+  assertEquals(totals.operations.ok > 100, true);
+  assertEquals(totals.simulatedMs > 10 * 15_000, true);
 });
 
-Deno.test("Tally.add() keeps the seeds that failed, and adds up the rest", () => {
-  const tally = new Tally();
-  const failure = { invariant: "no-crash", detail: "as told", atMs: 5 } as const;
-  tally.add(resultOf(1, { faults: { kill: 2 }, operations: { ok: 1, unknown: 2, retries: 3 } }));
-  tally.add(
-    resultOf(2, { faults: { kill: 1, wipe: 4 }, operations: { ok: 1, unknown: 0, retries: 0 }, failure }),
+Deno.test("CampaignTotals.add() records failed seeds and sums the counters", () => {
+  const totals = new CampaignTotals();
+  const failure = { invariant: "no-crash", detail: "injected", atMs: 5 } as const;
+  totals.add(createResult(1, { faults: { kill: 2 }, operations: { ok: 1, unknown: 2, retries: 3 } }));
+  totals.add(
+    createResult(2, { faults: { kill: 1, wipe: 4 }, operations: { ok: 1, unknown: 0, retries: 0 }, failure }),
   );
-  assertEquals(tally.faults, { kill: 3, wipe: 4 });
-  assertEquals(tally.operations, { ok: 2, unknown: 2, retries: 3 });
-  assertEquals(tally.failed, [{ seed: 2, failure }]);
+  assertEquals(totals.faults, { kill: 3, wipe: 4 });
+  assertEquals(totals.operations, { ok: 2, unknown: 2, retries: 3 });
+  assertEquals(totals.failed, [{ seed: 2, failure }]);
 });
 
-Deno.test("hunt() ends with the first seed that notices, and says so of a survivor", () => {
+Deno.test("runUntilKilled() stops at the first failing seed or reports a survivor", () => {
   const mutant = { name: "none", summary: "nothing is wrong", origin: "a test" };
-  const failure = { invariant: "no-crash", detail: "as told", atMs: 5 } as const;
-  const killed = hunt(mutant, 10, (seed) => resultOf(seed, seed === 4 ? { failure } : {}));
+  const failure = { invariant: "no-crash", detail: "injected", atMs: 5 } as const;
+  const killed = runUntilKilled(mutant, 10, (seed) => createResult(seed, seed === 4 ? { failure } : {}));
   assertEquals([killed.killed?.seed, killed.seeds], [4, 4]);
-  const survivor = hunt(mutant, 10, (seed) => resultOf(seed));
+  const survivor = runUntilKilled(mutant, 10, (seed) => createResult(seed));
   assertEquals([survivor.killed, survivor.seeds], [undefined, 10]);
 });
 
-slowTest("runSeed() finds nothing on the seeds that once failed", () => {
+slowTest("runSeed() passes on seeds that once failed", () => {
   const seeds = [
-    790, // a write that the network had held up was applied just before the last look, and was called lost
-    5010300, // a learner that was taken in lost power before it knew, and was healed without one that it had to ask
-    5002726, // a learner became a voter after the nodes were chosen that are healed: they were no majority any more
-    3003540, // a voter that had moved told the others, after a power cut, where its snapshot had it
+    790, // a delayed write was applied just before the final check and reported as lost
+    5010300, // a learner lost power before learning of its admission; a peer it needed was not healed
+    5002726, // a learner was promoted after the healed nodes were chosen, so they lacked a quorum
+    3003540, // after a power cut, a moved voter advertised the old address from its snapshot
   ];
   for (const seed of seeds) assertEquals(runSeed({ seed }).failure, undefined, `drafty sim --seed ${seed}`);
 });

@@ -1,15 +1,15 @@
-/** Damaged numbers in the messages of a cluster at work (src/sim/scenarios/numbers.ts), on more seeds than other scenarios. */
+/** Runs the scenario that corrupts numbers in peer messages (src/sim/scenarios/numbers.ts) on extra seeds. */
 import { assert, assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../packraft/mod.ts";
 import { withDamagedNumber } from "../../src/sim/scenarios/numbers.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
-import { runScenario, scenarioNamed } from "../../src/sim/scenarios/mod.ts";
-import { slowTest } from "../../tools/slow_test.ts";
+import { findScenario, runScenario } from "../../src/sim/scenarios/mod.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const SEEDS = 150;
 
-slowTest(`scenario damaged-numbers holds on ${SEEDS} seeds`, () => {
-  const scenario = scenarioNamed("damaged-numbers");
+slowTest(`scenario damaged-numbers passes on ${SEEDS} seeds`, () => {
+  const scenario = findScenario("damaged-numbers");
   assert(scenario !== undefined);
   for (let seed = 1001; seed <= 1000 + SEEDS; seed++) {
     const { failure } = runScenario(scenario, seed);
@@ -17,7 +17,7 @@ slowTest(`scenario damaged-numbers holds on ${SEEDS} seeds`, () => {
   }
 });
 
-Deno.test("withDamagedNumber() comes to every number of a message, and changes one at a time", () => {
+Deno.test("withDamagedNumber() reaches every numeric field, one at a time", () => {
   const message: PeerMessage = {
     type: "AppendEntriesRequest",
     term: 3,

@@ -1,16 +1,14 @@
-/**
- * One seed, one run: byte for byte, in one process and in two.
- */
+/** A seed reproduces its run byte for byte, within and across processes. */
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { runSeed } from "../../src/sim/run.ts";
 import { runScenario, SCENARIOS } from "../../src/sim/scenarios/mod.ts";
 import { PROGRAM_PATH } from "../chaos/program.ts";
 import { permitted } from "../cli/capture.ts";
-import { slowTest } from "../../tools/slow_test.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const { isAllowed, named } = await permitted("run", "read", "write");
 
-slowTest("runSeed() gives the same trace on two runs", () => {
+slowTest("runSeed() is deterministic", () => {
   for (let seed = 1; seed <= 12; seed++) {
     const [first, second] = [runSeed({ seed }), runSeed({ seed })];
     assertEquals(second.traceHash, first.traceHash, `drafty sim --seed ${seed}`);
@@ -18,14 +16,14 @@ slowTest("runSeed() gives the same trace on two runs", () => {
   }
 });
 
-slowTest("runSeed() gives the same trace whether it is written down or not, down to the sentences", () => {
+slowTest("recording a trace does not change the run, and the trace text is deterministic", () => {
   const silent = runSeed({ seed: 3 });
-  const [first, second] = [runSeed({ seed: 3, records: true }), runSeed({ seed: 3, records: true })];
+  const [first, second] = [runSeed({ seed: 3, recordTrace: true }), runSeed({ seed: 3, recordTrace: true })];
   assertEquals(first.traceHash, silent.traceHash);
   assertEquals(second.lines, first.lines);
 });
 
-slowTest("runSeed() gives another trace for another seed", () => {
+slowTest("different seeds produce different traces", () => {
   const hashes = Array.from(
     { length: 12 },
     (_, seed) => runSeed({ seed, override: { safetyMs: 3_000 } }).traceHash,
@@ -33,17 +31,17 @@ slowTest("runSeed() gives another trace for another seed", () => {
   assertEquals(new Set(hashes).size, hashes.length);
 });
 
-slowTest("runSeed() gives another trace when one fault is left out", () => {
+slowTest("omitting one fault changes the trace", () => {
   const whole = runSeed({ seed: 2 });
   const { settings: override, plan } = whole;
   assertEquals(runSeed({ seed: 2, override, plan }).traceHash, whole.traceHash);
-  // Not an operator's wish, which may be one that nobody can fulfil.
+  // Omit a power cut: an operator action might have had no effect.
   const cut = plan.findIndex(({ fault }) => fault.kind === "powerCut");
   const without = plan.filter((_, at) => at !== cut);
   assertNotEquals(runSeed({ seed: 2, override, plan: without }).traceHash, whole.traceHash);
 });
 
-slowTest("runScenario() gives the same trace on two runs", () => {
+slowTest("runScenario() is deterministic", () => {
   for (const scenario of SCENARIOS) {
     assertEquals(runScenario(scenario, 7).traceHash, runScenario(scenario, 7).traceHash, scenario.name);
   }
@@ -55,7 +53,7 @@ Deno.test({
   fn: async () => {
     const directory = await Deno.makeTempDir();
     try {
-      // Two processes differ in their hash seeds, their addresses and their time of day.
+      // Processes differ in hash seeds, memory addresses and wall-clock time.
       const traces = await Promise.all([1, 2].map((i) => traceOf(8, `${directory}/${i}.txt`)));
       assertEquals(traces[1], traces[0]);
       const { traceHash } = runSeed({ seed: 8 });

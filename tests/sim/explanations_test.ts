@@ -1,47 +1,49 @@
 /**
- * What `drafty explain` makes of nodes in the middle of faults. People ask it in just such moments, and the reports that
- * other tests write by hand are those that somebody thought of.
+ * Runs `drafty explain` on simulated clusters during faults, which reach states that the handwritten reports
+ * in other tests do not cover.
  *
  * @module
  */
 import { assert, assertGreater } from "@std/assert";
 import type { ClusterReports, NodeReport } from "../../src/diagnostics/explain/cluster_reports.ts";
 import { explainCluster, explainNode } from "../../src/diagnostics/explain/explanation.ts";
-import { planOf } from "../../src/sim/faults/actions.ts";
+import { generatePlan } from "../../src/sim/faults/actions.ts";
 import { addressAt } from "../../src/sim/bootstrap.ts";
-import { settingsOf } from "../../src/sim/settings.ts";
+import { generateSettings } from "../../src/sim/settings.ts";
 import { World } from "../../src/sim/world.ts";
 
 const SEED_COUNT = 8;
-const LOOK_EVERY_MS = 170;
-const BROKEN_WORDS =
+const SAMPLE_INTERVAL_MS = 170;
+const MALFORMED =
   /undefined|null|NaN|Infinity|\[object|node 0\b|\s-\d|\s[,.;:]|\s\s|\.\.|\b1 (entries|writes|reads)/;
 
-function reportsOf(world: World, earlier: readonly NodeReport[]): ClusterReports {
-  const addressOf = (node: number) => ({ host: "sim", port: addressAt(world.machine(node).port).clientPort });
-  const reports = world.machines.flatMap(({ replica }) => replica?.status() ?? []);
+function collectReports(world: World, earlier: readonly NodeReport[]): ClusterReports {
+  const addressOf = (node: number) => ({ host: "sim", port: addressAt(world.host(node).port).clientPort });
+  const reports = world.hosts.flatMap(({ replica }) => replica?.status() ?? []);
   return {
     reports,
     earlier,
-    answeredAt: new Map(reports.map(({ node }) => [node, addressOf(node)])),
-    unreachable: world.machines.filter(({ isUp }) => !isUp).map(({ id }) => (
-      { node: id, address: addressOf(id), silence: "refused" }
+    respondedAt: new Map(reports.map(({ node }) => [node, addressOf(node)])),
+    unreachable: world.hosts.filter(({ isUp }) => !isUp).map(({ id }) => (
+      { node: id, address: addressOf(id), cause: "refused" }
     )),
     configured: world.nodes.slice(0, world.settings.nodes),
   };
 }
 
-Deno.test("whatever happens to a cluster, it and each of its nodes are explained in whole sentences", () => {
+Deno.test("cluster and node explanations are well-formed sentences under any faults", () => {
   const kinds = new Set<string>();
   for (let seed = 1; seed <= SEED_COUNT; seed++) {
-    const settings = settingsOf(seed, { safetyMs: 15_000 });
+    const settings = generateSettings(seed, { safetyMs: 15_000 });
     const world = new World({ seed, settings });
-    for (const { atMs, fault } of planOf(seed, settings)) world.queue.at(atMs, () => world.apply(fault));
+    for (const { atMs, fault } of generatePlan(seed, settings)) {
+      world.queue.at(atMs, () => world.apply(fault));
+    }
     world.addClient().start();
     let earlier: readonly NodeReport[] = [];
     while (world.queue.nowMs < settings.safetyMs) {
-      world.advance(LOOK_EVERY_MS);
-      const cluster = reportsOf(world, earlier);
+      world.advance(SAMPLE_INTERVAL_MS);
+      const cluster = collectReports(world, earlier);
       earlier = cluster.reports;
       const where = `seed ${seed} at ${world.queue.nowMs} ms`;
       for (
@@ -52,11 +54,11 @@ Deno.test("whatever happens to a cluster, it and each of its nodes are explained
       ) {
         assertGreater(sentences.length, 0, where);
         for (const sentence of sentences) {
-          assert(/^[A-Z0-9"].*\.$/.test(sentence) && !BROKEN_WORDS.test(sentence), `${where}: ${sentence}`);
+          assert(/^[A-Z0-9"].*\.$/.test(sentence) && !MALFORMED.test(sentence), `${where}: ${sentence}`);
           kinds.add(sentence.replace(/[\d.,]+/g, ""));
         }
       }
     }
   }
-  assertGreater(kinds.size, 30, "the runs meet too few states");
+  assertGreater(kinds.size, 30, "the runs cover too few states");
 });

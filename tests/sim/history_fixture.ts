@@ -1,56 +1,64 @@
 import type { Operation } from "../../src/sim/linearizability/history.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
 
-type Place = { readonly client?: number; readonly key?: string };
+type CallOptions = { readonly client?: number; readonly key?: string };
 
 let nextId = 1;
 
-function call(invokedAt: number, returnedAt: number | undefined, place: Place) {
+function call(invokedAt: number, returnedAt: number | undefined, options: CallOptions) {
   const id = nextId++;
-  return { id, client: place.client ?? id, key: place.key ?? "k", invokedAt, returnedAt };
+  return { id, client: options.client ?? id, key: options.key ?? "k", invokedAt, returnedAt };
 }
 
-/** A put that was called and answered at these events; its outcome is unknown without the second. */
-export function put(input: string, invokedAt: number, returnedAt?: number, place: Place = {}): Operation {
-  return { ...call(invokedAt, returnedAt, place), kind: "put", input };
+/** Without `returnedAt`, the outcome is unknown. */
+export function put(
+  input: string,
+  invokedAt: number,
+  returnedAt?: number,
+  options: CallOptions = {},
+): Operation {
+  return { ...call(invokedAt, returnedAt, options), kind: "put", input };
 }
 
 export function get(
   output: string | undefined,
   invokedAt: number,
   returnedAt?: number,
-  place: Place = {},
+  options: CallOptions = {},
 ): Operation {
-  return { ...call(invokedAt, returnedAt, place), kind: "get", output };
+  return { ...call(invokedAt, returnedAt, options), kind: "get", output };
 }
 
 export function del(
   output: boolean | undefined,
   invokedAt: number,
   returnedAt?: number,
-  place: Place = {},
+  options: CallOptions = {},
 ): Operation {
-  return { ...call(invokedAt, returnedAt, place), kind: "delete", output };
+  return { ...call(invokedAt, returnedAt, options), kind: "delete", output };
 }
 
-/** Whether `order` obeys who returned before whom was called, and gives every answer that there was. */
+/** Whether `order` respects real-time precedence and produces every observed result. */
 export function isValidOrder(order: readonly Operation[]): boolean {
   let value: string | undefined;
   return order.every((operation, i) => {
     if (order.slice(i + 1).some((later) => precedes(later, operation))) return false;
-    const answer = operation.kind === "get"
+    const result = operation.kind === "get"
       ? value
       : operation.kind === "delete"
       ? value !== undefined
       : null;
     if (operation.kind === "put") value = operation.input;
     if (operation.kind === "delete") value = undefined;
-    return operation.kind === "put" || operation.returnedAt === undefined || operation.output === answer;
+    return operation.kind === "put" || operation.returnedAt === undefined || operation.output === result;
   });
 }
 
-/** The definition, word for word: tries every order of every choice of what took effect. For few operations. */
-export function hasOrderByTryingAll(
+/**
+ * Brute-force reference: tries every order and every subset of the unknown operations. For tiny histories
+ * only.
+ */
+export function isLinearizableByBruteForce(
   operations: readonly Operation[],
   order: readonly Operation[] = [],
 ): boolean {
@@ -58,7 +66,7 @@ export function hasOrderByTryingAll(
   if (left.every(({ returnedAt }) => returnedAt === undefined)) return true;
   return left.some((operation) => {
     const longer = [...order, operation];
-    return isValidOrder(longer) && hasOrderByTryingAll(operations, longer);
+    return isValidOrder(longer) && isLinearizableByBruteForce(operations, longer);
   });
 }
 
@@ -70,67 +78,69 @@ export interface HistoryShape {
   readonly operations: number;
   readonly clients: number;
   readonly keys: number;
-  /** The share of the writes that get no answer. Half of them take effect, at some time. */
+  /** The fraction of writes that get no response. Half of them may take effect later. */
   readonly unknown: number;
-  /** How many different values there are; unlimited by default. */
+  /** The number of distinct values; unlimited by default. */
   readonly values?: number;
 }
 
 /**
- * What clients of a real register see. Each has one operation at a time; a call, its effect and its answer are
- * steps in random order among those of the others.
+ * Generates a linearizable history. Each client runs one operation at a time; invocations, effects and
+ * responses are interleaved randomly.
  */
-export function historyOfRegister(seed: number, shape: HistoryShape): Operation[] {
+export function generateHistory(seed: number, shape: HistoryShape): Operation[] {
   const random = new Random(seed, "history");
   const registers = new Map<string, string>();
   const done: Operation[] = [];
   const late: (() => void)[] = [];
   const running = new Map<number, { step: () => boolean }>();
   let event = 0;
-  let begun = 0;
+  let started = 0;
   const begin = (client: number) => {
-    const place = { client, key: `k${random.below(shape.keys)}` };
+    const options = { client, key: `k${random.below(shape.keys)}` };
     const invokedAt = ++event;
-    const count = begun++;
-    const dice = random.next();
+    const count = started++;
+    const roll = random.next();
     const value = `v${shape.values === undefined ? count : random.below(shape.values)}`;
-    const isUnknown = dice >= 0.45 && random.chance(shape.unknown);
-    let answer: Operation | undefined;
+    const isUnknown = roll >= 0.45 && random.chance(shape.unknown);
+    let result: Operation | undefined;
     const takeEffect = () => {
-      const old = registers.get(place.key);
-      if (dice < 0.45) {
-        answer = get(old, invokedAt, 0, place);
-      } else if (dice < 0.85) {
-        registers.set(place.key, value);
-        answer = put(value, invokedAt, 0, place);
+      const old = registers.get(options.key);
+      if (roll < 0.45) {
+        result = get(old, invokedAt, 0, options);
+      } else if (roll < 0.85) {
+        registers.set(options.key, value);
+        result = put(value, invokedAt, 0, options);
       } else {
-        registers.delete(place.key);
-        answer = del(old !== undefined, invokedAt, 0, place);
+        registers.delete(options.key);
+        result = del(old !== undefined, invokedAt, 0, options);
       }
     };
     const step = () => {
       if (isUnknown) {
         done.push(
-          dice < 0.85 ? put(value, invokedAt, undefined, place) : del(undefined, invokedAt, undefined, place),
+          roll < 0.85
+            ? put(value, invokedAt, undefined, options)
+            : del(undefined, invokedAt, undefined, options),
         );
         if (random.chance(0.5)) late.push(takeEffect);
         return true;
       }
-      if (answer === undefined) {
+      if (result === undefined) {
         takeEffect();
         return false;
       }
-      done.push({ ...answer, returnedAt: ++event });
+      done.push({ ...result, returnedAt: ++event });
       return true;
     };
     running.set(client, { step });
   };
-  while (begun < shape.operations || running.size > 0) {
+  while (started < shape.operations || running.size > 0) {
     if (late.length > 0 && random.chance(0.05)) late.splice(random.below(late.length), 1)[0]?.();
     const client = random.below(shape.clients);
     const operation = running.get(client);
     if (operation === undefined) {
-      if (begun < shape.operations) begin(client);
+      if (started < shape.operations) begin(client);
     } else if (operation.step()) running.delete(client);
   }
   return done;

@@ -1,12 +1,12 @@
-/** The client library in simulated worlds: what it retries, follows and claims is judged like everything else there. */
+/** Runs the real client library in the simulator, so its retries, redirects and results are checked too. */
 import { assert, assertEquals } from "@std/assert";
 import type { SettingsOverride } from "../../src/sim/settings.ts";
 import { runWithLibrary } from "../../src/sim/workload/library_run.ts";
-import { slowTest } from "../../tools/slow_test.ts";
+import { slowTest } from "../../tools/slow.ts";
 
-/** Enough for some calls to end without anybody knowing whether they were done. */
+/** Enough for some calls to have an unknown outcome. */
 const SEEDS = { from: 6, upTo: 13 };
-/** Few keys and much trouble, so that a retry meets others' writes. */
+/** One key and many faults, so that retries race with other clients' writes. */
 const BUSY: SettingsOverride = {
   clients: 4,
   keys: 1,
@@ -17,7 +17,7 @@ const BUSY: SettingsOverride = {
 };
 
 slowTest(
-  "what programs with the client library see can be explained, whatever happens to the cluster",
+  "histories observed through the client library are linearizable under faults",
   async () => {
     let [done, unknown] = [0, 0];
     for (let seed = SEEDS.from; seed <= SEEDS.upTo; seed++) {
@@ -30,12 +30,12 @@ slowTest(
   },
 );
 
-Deno.test("a run with the client library is the same again", async () => {
+Deno.test("a run with the client library is deterministic", async () => {
   const options = { seed: 3, override: BUSY };
   assertEquals(await runWithLibrary(options), await runWithLibrary(options));
 });
 
-Deno.test("a program whose client met another cluster first is served when it starts anew", async () => {
+Deno.test("an application whose client first reached another cluster is served after it restarts", async () => {
   for (const seed of [1231000105, 1231000278]) {
     assertEquals((await runWithLibrary({ seed })).failure, undefined);
   }

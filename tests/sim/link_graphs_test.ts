@@ -1,16 +1,15 @@
 /**
- * Liveness under partial partitions, for every graph of links that three or five nodes can have: as long as some
- * majority can talk to each other, at most one change of leader, and no more than two seconds without a write.
+ * Liveness under partial partitions, for every link graph of three or five nodes. If some majority is fully
+ * connected, the leader changes at most once and writes stall for at most two seconds.
  *
  * @module
  */
 import { assertEquals } from "@std/assert";
-import { CALM_NETWORK } from "../../src/platform/virtual/network.ts";
-import { NO_FAULTS, settingsOf } from "../../src/sim/settings.ts";
+import { HEALTHY_NETWORK } from "../../src/platform/virtual/network.ts";
+import { generateSettings, NO_FAULTS } from "../../src/sim/settings.ts";
 import { World } from "../../src/sim/world.ts";
-import { slowTest } from "../../tools/slow_test.ts";
+import { slowTest } from "../../tools/slow.ts";
 
-/** The settings that a node has by default. */
 const TIMES = { heartbeatMs: 30, electionTimeoutMs: { min: 180, max: 360 } };
 const WATCHED_MS = 4_000;
 const MAX_GAP_MS = 2_000;
@@ -23,7 +22,7 @@ function linksOf(nodes: number): Link[] {
   return links;
 }
 
-/** Whether some majority of the nodes are all linked with each other. */
+/** Whether some majority is fully connected. */
 function hasMajority(nodes: number, present: readonly Link[]): boolean {
   const linked = (a: number, b: number) =>
     present.some(([x, y]) => (x === a && y === b) || (x === b && y === a));
@@ -40,23 +39,25 @@ interface Outcome {
   readonly longestGapMs: number;
 }
 
-/** Node 1 leads; then only the links of `graph` are left, and a client that reaches every node goes on writing. */
+/**
+ * Elects a leader, then cuts the links not in `graph` while a client that reaches every node keeps writing.
+ */
 function watch(nodes: number, graph: number, links: readonly Link[]): Outcome {
-  const settings = settingsOf(graph, {
+  const settings = generateSettings(graph, {
     ...TIMES,
     nodes,
     spares: 0,
     clients: 0,
     keys: 1,
     faults: NO_FAULTS,
-    ambush: 0,
-    network: { ...CALM_NETWORK, loss: 0, duplicate: 0, straggle: 0 },
-    hasBegun: true,
+    leaderIsolation: 0,
+    network: { ...HEALTHY_NETWORK, loss: 0, duplicate: 0, straggle: 0 },
+    isBootstrapped: true,
     shortWrite: 0,
   });
   const world = new World({ seed: graph, settings });
   world.setRestarts(false);
-  // Whichever leads at first: by the symmetry of the graphs it is node 1 once in so many.
+  // Any initial leader will do, because every permutation of each graph is tested.
   world.advanceUntil(() => world.leader() !== 0, 10_000);
   world.advance(500);
   const client = world.addClient();
@@ -93,7 +94,7 @@ function watch(nodes: number, graph: number, links: readonly Link[]): Outcome {
 
 for (const nodes of [3, 5]) {
   slowTest(
-    `all link graphs of ${nodes} nodes: one change of leader at most, and no gap over two seconds`,
+    `all link graphs of ${nodes} nodes: at most one leader change and no write gap over two seconds`,
     () => {
       const links = linksOf(nodes);
       const wrong: string[] = [];

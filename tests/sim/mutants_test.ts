@@ -1,16 +1,14 @@
-/**
- * Every known bug put back: the simulator must notice.
- */
+/** Mutation testing: the simulator must detect every known bug. */
 import { assert, assertEquals, assertGreaterOrEqual } from "@std/assert";
-import { hunt } from "../../src/sim/campaign.ts";
-import { mutantNamed, MUTANTS } from "../../src/sim/mutants/mod.ts";
+import { runUntilKilled } from "../../src/sim/campaign.ts";
+import { findMutant, MUTANTS } from "../../src/sim/mutants/mod.ts";
 import { runMutant } from "../../src/sim/mutants/run.ts";
 import { runSeed } from "../../src/sim/run.ts";
-import { slowTest } from "../../tools/slow_test.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const MAX_SEEDS = 200;
 
-Deno.test("MUTANTS has at least 25 bugs, each with its own name, what is wrong and where it was found", () => {
+Deno.test("MUTANTS has at least 25 bugs, each with a unique name, a summary and an origin", () => {
   assertGreaterOrEqual(MUTANTS.length, 25);
   assertEquals(new Set(MUTANTS.map(({ name }) => name)).size, MUTANTS.length);
   for (const { name, summary, origin } of MUTANTS) {
@@ -19,20 +17,24 @@ Deno.test("MUTANTS has at least 25 bugs, each with its own name, what is wrong a
   }
 });
 
-Deno.test("mutantNamed() finds a bug by its name", () => {
-  assertEquals(mutantNamed("votes-twice")?.name, "votes-twice");
-  assertEquals(mutantNamed("votes-thrice"), undefined);
+Deno.test("findMutant() finds a bug by its name", () => {
+  assertEquals(findMutant("votes-twice")?.name, "votes-twice");
+  assertEquals(findMutant("votes-thrice"), undefined);
 });
 
 for (const mutant of MUTANTS) {
-  slowTest(`runSeed() notices the bug ${mutant.name}: ${mutant.summary}`, () => {
-    const { killed } = hunt(mutant, MAX_SEEDS, (seed, { records }) => runMutant(mutant, seed, records));
+  slowTest(`runSeed() detects the bug ${mutant.name}: ${mutant.summary}`, () => {
+    const { killed } = runUntilKilled(
+      mutant,
+      MAX_SEEDS,
+      (seed, { recordTrace }) => runMutant(mutant, seed, recordTrace),
+    );
     assert(killed !== undefined, `survives ${MAX_SEEDS} seeds`);
   });
 }
 
-slowTest("runSeed() finds nothing under the settings of the mutants when no bug is put back", () => {
-  // Equal settings make equal runs.
+slowTest("runSeed() passes with each mutant's settings when the bug is not injected", () => {
+  // Identical settings produce identical runs.
   const distinct = new Map(MUTANTS.map((mutant) => [JSON.stringify(mutant.settings), mutant]));
   for (const { name, settings } of distinct.values()) {
     if (settings === undefined) continue;

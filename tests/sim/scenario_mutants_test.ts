@@ -1,15 +1,15 @@
-/** Each scenario that is about a bug fails when that bug is put back. */
+/** Each scenario that targets a bug fails when that bug is injected. */
 import { assert, assertNotEquals } from "@std/assert";
 import type { Mutant } from "../../src/sim/mutant.ts";
-import { EXHIBITS } from "../../src/sim/mutants/known_bugs.ts";
-import { mutantNamed } from "../../src/sim/mutants/mod.ts";
-import { runScenario, scenarioNamed } from "../../src/sim/scenarios/mod.ts";
+import { KNOWN_BUGS } from "../../src/sim/mutants/known_bugs.ts";
+import { findMutant } from "../../src/sim/mutants/mod.ts";
+import { findScenario, runScenario } from "../../src/sim/scenarios/mod.ts";
 import { SECTOR_BYTES } from "../../src/storage/file_header.ts";
-import { slowTest } from "../../tools/slow_test.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const SEEDS = [1, 2, 3];
 
-/** Bugs that only these tests put in. */
+/** Mutants used only by these tests. */
 const LOCAL_MUTANTS: readonly Mutant[] = [
   {
     name: "directory-not-synced",
@@ -19,7 +19,7 @@ const LOCAL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "cuts-at-damage",
-    summary: "a damaged log is cut where the damage begins, as a repair tool would",
+    summary: "truncates a corrupt log at the first damaged sector, as a repair tool would",
     origin: "etcd's Repair",
     hooks: () => ({
       disk: (disk) => {
@@ -33,10 +33,10 @@ const LOCAL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "hints-in-a-circle",
-    summary: "a node that does not lead sends its clients to its neighbour",
+    summary: "a follower redirects clients to its neighbour instead of the leader",
     origin: "redisraft #13",
     hooks: (node) => ({
-      answer: (request, replica) =>
+      serveLocally: (request, replica) =>
         replica.view().role === "leader" || request.type !== "PutRequest"
           ? undefined
           : { type: "RedirectResponse", leader: node % 5 + 1, host: "sim", clientPort: node % 5 + 1 },
@@ -44,22 +44,22 @@ const LOCAL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "syncs-after-all",
-    summary: "a disk that cannot be made to lie",
-    origin: "to see that lying-sync fails when nothing lies",
+    summary: "the disk ignores the lyingSync fault",
+    origin: "checks that lying-sync fails when fsync works",
     hooks: () => ({
       disk: (disk) => Object.defineProperty(disk.faults, "lyingSync", { get: () => 0, set() {} }),
     }),
   },
 ];
 
-/** Which bugs each scenario must fail with, beside those that the museum shows in it. */
-const SHARP: Readonly<Record<string, readonly string[]>> = {
+/** The bugs that each scenario must detect, in addition to those in `KNOWN_BUGS`. */
+const EXPECTED_BUGS: Readonly<Record<string, readonly string[]>> = {
   "half-cluster": ["tie-wins"],
   "restart-commits-nothing": ["restart-commits-all"],
   "lost-appends": ["failed-replies-count"],
   "readindex-retry-race": ["reads-without-quorum"],
   "restart-empty-read": ["local-reads"],
-  "stopped-follower-age": ["ages-from-handling", "ages-by-a-clock-that-stops"],
+  "stopped-follower-age": ["staleness-ignores-delay", "staleness-uses-election-clock"],
   "proxy-loop": ["hints-in-a-circle"],
   "power-off-all": ["sync-lies"],
   "mid-log-flip": ["cuts-at-damage"],
@@ -68,21 +68,21 @@ const SHARP: Readonly<Record<string, readonly string[]>> = {
 };
 
 const pairs = [
-  ...Object.entries(SHARP).flatMap(([name, bugs]) => bugs.map((bug) => [name, bug] as const)),
-  ...Object.entries(EXHIBITS).map(([bug, { scenario }]) => [scenario, bug] as const),
+  ...Object.entries(EXPECTED_BUGS).flatMap(([name, bugs]) => bugs.map((bug) => [name, bug] as const)),
+  ...Object.entries(KNOWN_BUGS).map(([bug, { scenario }]) => [scenario, bug] as const),
 ];
 
 for (const [name, bug] of pairs) {
   slowTest(`scenario ${name} fails with the bug ${bug}`, () => {
-    const scenario = scenarioNamed(name);
+    const scenario = findScenario(name);
     assert(scenario !== undefined, `no scenario ${name}`);
-    const mutant = LOCAL_MUTANTS.find((local) => local.name === bug) ?? mutantNamed(bug);
+    const mutant = LOCAL_MUTANTS.find((local) => local.name === bug) ?? findMutant(bug);
     assert(mutant !== undefined, `no mutant ${bug}`);
     for (const seed of SEEDS) {
       assertNotEquals(
         runScenario(scenario, seed, { mutant }).failure,
         undefined,
-        `seed ${seed} does not notice it`,
+        `seed ${seed} does not detect it`,
       );
     }
   });

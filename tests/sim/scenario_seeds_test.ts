@@ -1,10 +1,10 @@
-/** The named scenarios hold on more seeds than the one of `scenarios_test.ts`. */
+/** Runs the named scenarios on more seeds than `scenarios_test.ts` does. */
 import { assertEquals } from "@std/assert";
 import { runScenario, SCENARIOS } from "../../src/sim/scenarios/mod.ts";
-import { slowTest } from "../../tools/slow_test.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 for (const seed of [2, 3]) {
-  slowTest(`all scenarios hold on seed ${seed}`, () => {
+  slowTest(`all scenarios pass on seed ${seed}`, () => {
     const failed = SCENARIOS.filter((scenario) => runScenario(scenario, seed).failure !== undefined);
     assertEquals(failed.map(({ name }) => `drafty sim --scenario ${name} --seed ${seed}`), []);
   });

@@ -1,6 +1,4 @@
-/**
- * The gate: many seeds with all faults, and nothing may break. `DRAFTY_SEEDS` says how many.
- */
+/** The main campaign: many seeds with all faults enabled. `DRAFTY_SEEDS` sets the number of seeds. */
 import { assert, assertEquals } from "@std/assert";
 import { PROGRAM_PATH } from "../chaos/program.ts";
 import { type Captured, permitted, run } from "../cli/capture.ts";
@@ -8,10 +6,13 @@ import { type Captured, permitted, run } from "../cli/capture.ts";
 const { isAllowed, named } = await permitted("run", "read");
 const DEFAULT_SEEDS = 300;
 const FIRST_SEED = 1;
-/** Fewer seeds run in this process. A new one takes longer to compile the simulator than to run them. */
-const SHARED_FROM_SEEDS = 100;
+/**
+ * Smaller campaigns run in-process, because a new process takes longer to compile the simulator than to run
+ * them.
+ */
+const MIN_PARALLEL_SEEDS = 100;
 
-/** What must have happened at least once, or the run proves nothing. */
+/** Each must occur at least once for the campaign to be meaningful. */
 const FAULT_KINDS = [
   "partition",
   "cut",
@@ -34,7 +35,7 @@ const FAULT_KINDS = [
   "move_member",
   "transfer",
   "back_up",
-  "put_back",
+  "restore",
   "other_directory",
   "move_cluster",
   "flag_left",
@@ -54,7 +55,7 @@ interface Report {
   readonly failures: readonly { readonly seed: number; readonly invariant: string }[];
   readonly simulated_ms: number;
   readonly wall_ms: number;
-  /** By kind; those of the disks themselves apart. */
+  /** Counts by kind, with disk-level faults nested under `disk`. */
   readonly faults: { readonly disk: Readonly<Record<string, number>> } & Readonly<Record<string, unknown>>;
   readonly operations: number;
 }
@@ -62,10 +63,10 @@ interface Report {
 const seeds = await seedCount();
 
 Deno.test({
-  name: named(`drafty sim holds all promises on ${seeds} seeds`),
+  name: named(`drafty sim finds no violation in ${seeds} seeds`),
   ignore: !isAllowed,
   fn: async () => {
-    const report = await reportOf(seeds);
+    const report = await runCampaign(seeds);
     const { disk, ...others } = report.faults;
     const ofDisks = Object.entries(disk).map(([kind, count]) => [`disk.${kind}`, count] as const);
     const faults = Object.fromEntries([...Object.entries(others), ...ofDisks]);
@@ -80,16 +81,16 @@ Deno.test({
         .join(", "),
     );
 
-    const told = report.failures.map(({ seed, invariant }) => `${invariant}: drafty sim --seed ${seed}`);
-    assertEquals(told, []);
+    const failures = report.failures.map(({ seed, invariant }) => `${invariant}: drafty sim --seed ${seed}`);
+    assertEquals(failures, []);
     assertEquals(report.seeds, seeds);
     if (seeds >= DEFAULT_SEEDS) assertEquals(FAULT_KINDS.filter((kind) => !faults[kind]), []);
     assert(report.operations > seeds);
   },
 });
 
-Deno.test(named("drafty sim --library holds them on a fifth as many"), { ignore: !isAllowed }, async () => {
-  const report = await reportOf(Math.ceil(seeds / 5), "--library");
+Deno.test(named("drafty sim --library finds no violation"), { ignore: !isAllowed }, async () => {
+  const report = await runCampaign(Math.ceil(seeds / 5), "--library");
   assertEquals(
     report.failures.map(({ seed, invariant }) => `${invariant}: drafty sim --library --seed ${seed}`),
     [],
@@ -102,19 +103,19 @@ async function seedCount(): Promise<number> {
   const given = state === "granted" ? Deno.env.get("DRAFTY_SEEDS") : undefined;
   const count = Number(given ?? DEFAULT_SEEDS);
   if (!Number.isSafeInteger(count) || count < 1) {
-    throw new RangeError(`DRAFTY_SEEDS=${given} is not a number of seeds`);
+    throw new RangeError(`DRAFTY_SEEDS must be a positive integer, got ${given}`);
   }
   return count;
 }
 
-async function reportOf(count: number, ...more: string[]): Promise<Report> {
+async function runCampaign(count: number, ...more: string[]): Promise<Report> {
   const args = ["sim", "--seed", `${FIRST_SEED}`, "--seeds", `${count}`, "--json", ...more];
-  const { exitCode, out, err } = await (count < SHARED_FROM_SEEDS ? run(...args) : runOnAllProcessors(args));
+  const { exitCode, out, err } = await (count < MIN_PARALLEL_SEEDS ? run(...args) : runInParallel(args));
   assert(exitCode <= 1, err);
   return JSON.parse(out) as Report;
 }
 
-async function runOnAllProcessors(args: readonly string[]): Promise<Captured> {
+async function runInParallel(args: readonly string[]): Promise<Captured> {
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: [
       "run",

@@ -1,14 +1,12 @@
-/**
- * `drafty sim` as people and programs call it.
- */
+/** The `drafty sim` command line. */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ClosedPipe } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
-import { EXHIBITS } from "../../src/sim/mutants/known_bugs.ts";
+import { KNOWN_BUGS } from "../../src/sim/mutants/known_bugs.ts";
 import { MUTANTS } from "../../src/sim/mutants/mod.ts";
 import { SCENARIOS } from "../../src/sim/scenarios/mod.ts";
-import { titleOf } from "../../src/sim/report/report.ts";
-import { assertSpelling, permitted, run, runWith, SILENT_IO } from "../cli/capture.ts";
+import { invariantTitle } from "../../src/sim/report/report.ts";
+import { assertSnakeCase, permitted, run, runWith, SILENT_IO } from "../cli/capture.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/sim_command.golden" with { type: "text" };
 
@@ -30,7 +28,7 @@ function summary(out: string): string[] {
   ];
 }
 
-Deno.test("drafty sim --json prints exactly one object with the sums", async () => {
+Deno.test("drafty sim --json prints exactly one object with the totals", async () => {
   const { exitCode, out, err } = await run("sim", "--seed", "1", "--seeds", "3", "--json");
   assertEquals([exitCode, err], [0, ""]);
   const report = JSON.parse(out);
@@ -40,11 +38,11 @@ Deno.test("drafty sim --json prints exactly one object with the sums", async () 
   );
   assertEquals([report.seeds, report.failed, report.failures], [3, 0, []]);
   assert(report.simulated_ms > 3 * 15_000 && report.wall_ms > 0 && report.operations > 0);
-  assertSpelling(report);
+  assertSnakeCase(report);
   assert(report.faults.duplicated > 0);
 });
 
-Deno.test("drafty sim --json with a bug names the seed and the broken promise, exit 1", async () => {
+Deno.test("drafty sim --json reports the failing seed and invariant and exits with 1", async () => {
   const { exitCode, out } = await run("sim", "--bug", "commits-on-one", "--json");
   const report = JSON.parse(out);
   assertEquals(exitCode, 1);
@@ -52,15 +50,15 @@ Deno.test("drafty sim --json with a bug names the seed and the broken promise, e
   assertEquals([report.seeds, report.failed], [1, 1]);
 });
 
-Deno.test("drafty sim --storm lets faults strike more often than a usual seed can, and is for seeds only", async () => {
+Deno.test("drafty sim --storm raises the fault rate and applies only to random runs", async () => {
   const { exitCode, out } = await run("sim", "--storm", "--seed", "2", "--json");
   const { faults, simulated_ms } = JSON.parse(out);
   assertEquals(exitCode, 0);
   assert(faults.stop * 60_000 / simulated_ms > 100, out);
   for (const other of [["--scenario", "figure-8"], ["--bug", "votes-twice"], ["--mutants"]]) {
-    const refused = await run("sim", "--storm", ...other);
-    assertEquals(refused.exitCode, 2);
-    golden(`storm${other[0]}`, refused.err);
+    const rejected = await run("sim", "--storm", ...other);
+    assertEquals(rejected.exitCode, 2);
+    golden(`storm${other[0]}`, rejected.err);
   }
 });
 
@@ -71,12 +69,12 @@ Deno.test("drafty sim --seed runs that one seed and shows speed, time, operation
   assertMatch(out, /│ message \w+ +│ +\d/);
 });
 
-Deno.test("drafty sim draws the first seed by chance and prints it", async () => {
+Deno.test("drafty sim picks a random first seed and prints it", async () => {
   const { out } = await run("sim", "--seeds", "2");
   golden("random-seed", out.split("\n")[0]!.replace(/\d{2,}/, "N"));
 });
 
-Deno.test("drafty sim --bug with seeds tells the story of a failure and how to see it again", async () => {
+Deno.test("drafty sim --bug --seeds reports the failure and a command that reproduces it", async () => {
   const { exitCode, out } = await run("sim", "--bug", "commits-on-one", "--seeds", "50");
   assertEquals(exitCode, 1);
   const [heading = "", shrinking = "", report = ""] = out.split("\n\n");
@@ -91,26 +89,26 @@ Deno.test("drafty sim --bug with seeds tells the story of a failure and how to s
 /** Bugs whose reports make no sense if the line that shows the cause is omitted. */
 const GOLDEN_BUGS = [
   "ttl-cut-short",
-  "renewal-forgotten",
+  "renewal-ignored",
   "watch-skips",
   "sync-lies",
   "time-by-one-clock",
-  "believes-any-number",
-  "batch-parted-on-its-way",
+  "no-range-checks",
+  "batch-split-in-transit",
   "syncs-after-sending",
-  "stale-life-counts",
-  "earlier-life-counts",
+  "ack-survives-reregistration",
+  "old-incarnation-counts",
   "level-raised-early",
 ];
 
-Deno.test("drafty sim --bug shows each bug on a page, with the deed and the promise", async () => {
-  for (const [bug, { scenario, breaks }] of Object.entries(EXHIBITS)) {
+Deno.test("drafty sim --bug shows each bug's cause and violated invariant in at most 30 lines", async () => {
+  for (const [bug, { scenario, violates }] of Object.entries(KNOWN_BUGS)) {
     const { exitCode, out } = await run("sim", "--bug", bug);
     assertEquals(exitCode, 1, bug);
     const lines = out.trimEnd().split("\n");
     assert(lines.length <= 30, `${bug} takes ${lines.length} lines`);
     assertStringIncludes(out, `\nscenario ${scenario}: `);
-    assertStringIncludes(out, ` ${titleOf(breaks)}: `, bug);
+    assertStringIncludes(out, ` ${invariantTitle(violates)}: `, bug);
     if (GOLDEN_BUGS.includes(bug)) golden(`bug-${bug}`, stripTimes(out));
   }
 });
@@ -120,13 +118,13 @@ Deno.test("drafty sim --columns shows the nodes side by side, and their logs", a
   golden("columns", stripTimes(out));
 });
 
-Deno.test("drafty sim --scenario tells what happens in it", async () => {
+Deno.test("drafty sim --scenario prints the scenario's events", async () => {
   const { exitCode, out } = await run("sim", "--scenario", "figure-8");
   assertEquals(exitCode, 0);
   golden("figure-8", stripTimes(out));
 });
 
-Deno.test("drafty sim --bug says so when the seeds do not show the bug", async () => {
+Deno.test("drafty sim --bug reports when no seed detects the bug", async () => {
   const { exitCode, out } = await run("sim", "--bug", "votes-twice", "--seed", "1");
   assertEquals(exitCode, 0);
   golden("bug-not-detected", out.split("\n").filter((line) => line.includes("votes-twice")));
@@ -140,7 +138,7 @@ Deno.test("drafty sim --nodes runs a cluster of that size", async () => {
   }
 });
 
-Deno.test("drafty sim --bug list and --scenario list show all there is", async () => {
+Deno.test("drafty sim --bug list and --scenario list are complete", async () => {
   const bugs = (await run("sim", "--bug", "list")).out;
   for (const { name } of MUTANTS) assertStringIncludes(bugs, `\n${name} `);
   assertMatch(bugs, /\ncommits-old-terms +Raft §5\.4\.2, Figure 8 +figure-8 +Leader Completeness\n/);
@@ -149,19 +147,21 @@ Deno.test("drafty sim --bug list and --scenario list show all there is", async (
     bug: "votes-twice",
     section: "Raft §5.2",
     scenario: "one-vote",
-    breaks: '"one-vote-per-term"',
+    violates: '"one-vote-per-term"',
   });
   const scenarios = (await run("sim", "--scenario", "list")).out;
-  for (const { name, says } of SCENARIOS) assertStringIncludes(scenarios, `${name}\n    ${says}`);
+  for (const { name, description } of SCENARIOS) {
+    assertStringIncludes(scenarios, `${name}\n    ${description}`);
+  }
 });
 
-Deno.test("drafty sim --scenario plays a scenario on its seeds", async () => {
+Deno.test("drafty sim --scenario runs a scenario on several seeds", async () => {
   const { exitCode, out } = await run("sim", "--scenario", "figure-8", "--seed", "1", "--seeds", "2");
   assertEquals(exitCode, 0, out);
   golden("scenario-seeds", summary(out));
 });
 
-Deno.test("drafty sim refuses what makes no sense, and says what would", async () => {
+Deno.test("drafty sim rejects invalid arguments and suggests a fix", async () => {
   const cases = [
     ["--bug", "vote-twice"],
     ["--scenario", "figure8"],
@@ -183,7 +183,7 @@ Deno.test("drafty sim refuses what makes no sense, and says what would", async (
 });
 
 Deno.test({
-  name: writing.named("drafty sim --trace writes the run in sentences, with its hash at the end"),
+  name: writing.named("drafty sim --trace writes a readable trace followed by its hash"),
   ignore: !writing.isAllowed,
   fn: async () => {
     const directory = await Deno.makeTempDir();
@@ -195,8 +195,8 @@ Deno.test({
       assert(lines.length > 500);
       golden("first-trace-line", lines[0] ?? "");
       assertMatch(lines.at(-1) ?? "", /^trace hash [0-9a-f]{16}$/);
-      const told = await runWith(files, "sim", "--bug", "votes-twice", "--trace", path);
-      assertEquals(told.exitCode, 1);
+      const failed = await runWith(files, "sim", "--bug", "votes-twice", "--trace", path);
+      assertEquals(failed.exitCode, 1);
       assertMatch(await Deno.readTextFile(path), /node \d.*node \d.*vote.*term 1/i);
     } finally {
       await Deno.remove(directory, { recursive: true });
@@ -204,7 +204,7 @@ Deno.test({
   },
 });
 
-Deno.test("a seed that fails gives exit code 1, also when nobody reads any more", async () => {
+Deno.test("a failing seed exits with 1 even if stdout is closed", async () => {
   const out = () => {
     throw new ClosedPipe();
   };
@@ -216,7 +216,7 @@ Deno.test("a seed that fails gives exit code 1, also when nobody reads any more"
   }
 });
 
-Deno.test("--each and --json are heeded or refused, and never passed over", async () => {
+Deno.test("--each and --json are either honoured or rejected, never ignored", async () => {
   assertEquals(JSON.parse((await run("sim", "--scenario", "figure-8", "--seed", "4", "--each")).out).seed, 4);
   assertEquals(JSON.parse((await run("sim", "--scenario", "list", "--json")).out).length, SCENARIOS.length);
   const { exitCode, err } = await run("sim", "--seed", "1", "--each", "--trace", "trace.txt");
@@ -224,7 +224,7 @@ Deno.test("--each and --json are heeded or refused, and never passed over", asyn
   golden("trace-and-each", err);
 });
 
-Deno.test("drafty sim --trace - prints the trace, and makes no file of that name", async () => {
+Deno.test("drafty sim --trace - writes to stdout instead of a file", async () => {
   const saved: string[] = [];
   const args = ["sim", "--scenario", "figure-8", "--trace", "-"];
   const { out } = await runWith({ save: (path) => void saved.push(path) }, ...args);

@@ -1,6 +1,4 @@
-/**
- * `drafty sim --jobs` as a process that has others.
- */
+/** `drafty sim --jobs` and its child processes. */
 import { assertEquals } from "@std/assert";
 import { processTree } from "../../src/cli/commands/lock/process_tree.ts";
 import { PROGRAM_PATH } from "../chaos/program.ts";
@@ -12,15 +10,15 @@ import expected from "./testdata/sim_jobs.golden" with { type: "text" };
 const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("run", "read");
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 Deno.test({
-  name: named("drafty sim --jobs adds up to the same as without"),
+  name: named("drafty sim --jobs produces the same totals as a single process"),
   ignore: !isAllowed,
   fn: async () => {
     for (const clients of [[], ["--library", "--storm"]]) {
       const options = ["--seed", "7", "--seeds", "3", "--json", ...clients];
-      const { stdout } = await simulating(...options, "--jobs", "2").output();
+      const { stdout } = await simCommand(...options, "--jobs", "2").output();
       const shared = JSON.parse(new TextDecoder().decode(stdout));
       const alone = JSON.parse((await run("sim", ...options)).out);
       assertEquals({ ...shared, wall_ms: 0 }, { ...alone, wall_ms: 0 });
@@ -29,24 +27,24 @@ Deno.test({
 });
 
 Deno.test({
-  name: named("drafty sim --jobs takes its processes along when it is told to end"),
+  name: named("drafty sim --jobs stops its child processes on SIGINT"),
   ignore: !isAllowed,
   fn: async () => {
-    await using parent = simulating("--seeds", "100000", "--jobs", "2").spawn();
+    await using parent = simCommand("--seeds", "100000", "--jobs", "2").spawn();
     let all: number[] = [];
-    const look = setInterval(async () => all = await processTree(parent.pid), 100);
+    const poll = setInterval(async () => all = await processTree(parent.pid), 100);
     try {
-      await until(() => all.length === 3, "all processes run", PATIENCE_MS);
+      await until(() => all.length === 3, "all processes are running", TIMEOUT_MS);
     } finally {
-      clearInterval(look);
+      clearInterval(poll);
     }
     parent.kill("SIGINT");
     assertEquals((await parent.status).code, 130);
-    await until(() => !all.some(isRunning), "all processes have ended", PATIENCE_MS);
+    await until(() => !all.some(isRunning), "all processes have exited", TIMEOUT_MS);
   },
 });
 
-Deno.test("drafty sim --jobs is for many seeds, and says so", async () => {
+Deno.test("drafty sim --jobs is rejected with --bug and --scenario", async () => {
   for (const options of [["--bug", "votes-twice"], ["--scenario", "figure-8"]]) {
     const { exitCode, err } = await run("sim", "--jobs", "2", ...options);
     assertEquals(exitCode, 2);
@@ -54,13 +52,13 @@ Deno.test("drafty sim --jobs is for many seeds, and says so", async () => {
   }
 });
 
-Deno.test("drafty sim --jobs with a bug does not ask for --seeds, which would not help", async () => {
+Deno.test("the error for --jobs with --bug does not suggest --seeds", async () => {
   const { exitCode, err } = await run("sim", "--jobs", "2", "--bug", "votes-twice", "--seeds", "10");
   assertEquals(exitCode, 2);
   golden("jobs-with-bug-and-seeds", err);
 });
 
-function simulating(...options: string[]): Deno.Command {
+function simCommand(...options: string[]): Deno.Command {
   return new Deno.Command(Deno.execPath(), {
     args: ["run", "--quiet", "--no-prompt", "--allow-all", PROGRAM_PATH, "sim", ...options],
     stdout: "piped",
@@ -70,7 +68,7 @@ function simulating(...options: string[]): Deno.Command {
 
 function isRunning(pid: number): boolean {
   try {
-    Deno.kill(pid, "SIGCONT"); // it runs already
+    Deno.kill(pid, "SIGCONT"); // no effect on a running process
     return true;
   } catch {
     return false;

@@ -1,31 +1,31 @@
 /**
- * The simulated world: machines live and die as told, faults do what they say, and damage stays a minority's.
+ * The simulated world: host lifecycle, fault injection, and the rule that only a minority loses data.
  *
  * @module
  */
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import type { Settings } from "../../src/sim/settings.ts";
-import { NO_FAULTS, settingsOf } from "../../src/sim/settings.ts";
-import { CALM_NETWORK } from "../../src/platform/virtual/network.ts";
-import { letterWatch } from "../../src/sim/dsl/message_interceptor.ts";
+import { generateSettings, NO_FAULTS } from "../../src/sim/settings.ts";
+import { HEALTHY_NETWORK } from "../../src/platform/virtual/network.ts";
+import { interceptMessages } from "../../src/sim/dsl/message_interceptor.ts";
 import { World } from "../../src/sim/world.ts";
 
 function newWorld(override: Partial<Settings> = {}, seed = 1): World {
-  const settings = settingsOf(seed, {
+  const settings = generateSettings(seed, {
     nodes: 3,
     spares: 0,
     faults: NO_FAULTS,
-    ambush: 0,
-    network: CALM_NETWORK,
+    leaderIsolation: 0,
+    network: HEALTHY_NETWORK,
     ...override,
   });
-  const world = new World({ seed, settings, records: true });
+  const world = new World({ seed, settings, recordTrace: true });
   world.setRestarts(false);
   return world;
 }
 
-/** A world with a leader, and its id. */
-function led(world: World): number {
+/** Waits for a leader and returns its id. */
+function waitForLeader(world: World): number {
   assert(world.advanceUntil(() => world.leader() !== 0, 20_000));
   world.advance(1_000);
   return world.leader();
@@ -35,7 +35,7 @@ Deno.test("World elects a leader and serves a client", () => {
   const world = newWorld();
   const client = world.addClient();
   let read: unknown;
-  client.put("x", () => client.get("x", (answer) => read = answer), "1");
+  client.put("x", () => client.get("x", (response) => read = response), "1");
   assert(world.advanceUntil(() => read !== undefined, 20_000));
   const age = { appliedIndex: 3, isAgeKnown: true, ageMs: 0 };
   assertEquals(read, { type: "GetResponse", found: true, value: new Uint8Array([0x31]), ...age });
@@ -46,7 +46,7 @@ Deno.test("World elects a leader and serves a client", () => {
   ]);
 });
 
-Deno.test("World does the same for the same seed, event by event", () => {
+Deno.test("World is deterministic", () => {
   const hashes = [1, 1, 2].map((seed) => {
     const world = newWorld({}, seed);
     world.addClient().start();
@@ -72,108 +72,108 @@ Deno.test("World.apply() partitions, bridges and heals", () => {
   assertEquals(world.faultCounts, { partition: 1, heal: 1 });
 });
 
-Deno.test("World.apply() kills, and the machine comes back by itself unless told otherwise", () => {
+Deno.test("a killed node restarts automatically only if restarts are enabled", () => {
   const world = newWorld();
   world.apply({ kind: "kill", node: 2 });
   world.advance(5_000);
-  assertEquals(world.machine(2).condition, "down");
+  assertEquals(world.host(2).status, "down");
   world.setRestarts(true);
   world.advance(5_000);
-  assertEquals(world.machine(2).condition, "up");
+  assertEquals(world.host(2).status, "up");
 });
 
-Deno.test("World keeps what was synced through a power cut", () => {
+Deno.test("synced state survives a power cut", () => {
   const world = newWorld();
-  const leader = led(world);
-  const before = world.machine(leader).view();
+  const leader = waitForLeader(world);
+  const before = world.host(leader).view();
   world.apply({ kind: "powerCut", node: leader });
-  assertEquals(world.machine(leader).view(), undefined);
-  world.machine(leader).start();
-  const after = world.machine(leader).view();
+  assertEquals(world.host(leader).view(), undefined);
+  world.host(leader).start();
+  const after = world.host(leader).view();
   assertEquals([after?.currentTerm, after?.lastLogIndex], [before?.currentTerm, before?.lastLogIndex]);
   assertEquals(after?.role, "follower");
 });
 
-Deno.test("World.apply() pauses: nothing is taken in until it is over, and then everything", () => {
+Deno.test("a paused node processes its queued messages only when it resumes", () => {
   const world = newWorld();
-  const leader = led(world);
+  const leader = waitForLeader(world);
   const follower = leader === 1 ? 2 : 1;
-  let answers = 0;
-  world.streams.watch = letterWatch(({ from }) => {
-    if (from === follower) answers++;
+  let responses = 0;
+  world.streams.interceptor = interceptMessages(({ from }) => {
+    if (from === follower) responses++;
     return false;
   });
   world.apply({ kind: "pause", node: follower, forMs: 1_000 });
   world.advance(999);
-  assertEquals(answers, 0);
+  assertEquals(responses, 0);
   world.advance(10);
-  assert(answers > 1, `${answers} answers at once`);
+  assert(responses > 1, `${responses} responses after resuming`);
 });
 
-Deno.test("World.apply() steps a clock without deposing a leader that is ahead", () => {
+Deno.test("a backward clock step does not depose the leader", () => {
   const world = newWorld();
-  const leader = led(world);
+  const leader = waitForLeader(world);
   world.apply({ kind: "clockStep", node: leader, byMs: -3_600_000 });
   world.advance(5_000);
   assertEquals(world.leader(), leader);
 });
 
-Deno.test("World.apply() damages a minority at most", () => {
+Deno.test("World.apply() damages at most a minority", () => {
   const world = newWorld({ nodes: 5 });
-  led(world);
+  waitForLeader(world);
   for (const node of [1, 2, 3, 4, 5]) world.apply({ kind: "bitFlip", node });
   for (const node of [1, 2, 3, 4, 5]) world.apply({ kind: "wipe", node });
-  assertEquals(world.soundness.sound, [3, 4, 5]);
+  assertEquals(world.diskIntegrity.intact, [3, 4, 5]);
   assertEquals(world.faultCounts, { bitFlip: 2 });
 });
 
-Deno.test("World.flipBit() in the middle of a log makes the node ask the others", () => {
+Deno.test("a bit flip in the middle of the log makes the node rejoin", () => {
   const world = newWorld();
-  led(world);
+  waitForLeader(world);
   world.flipBit(3, { kind: "log", offsetOf: (durableBytes) => Math.floor(durableBytes / 2) });
-  assertEquals(world.machine(3).condition, "down");
-  world.machine(3).start();
-  assertEquals(world.machine(3).view()?.role, "rejoining");
-  assertEquals(world.soundness.sound, [1, 2]);
-  assert(world.advanceUntil(() => world.soundness.sound.length === 3, 10_000), "it finds its way back");
+  assertEquals(world.host(3).status, "down");
+  world.host(3).start();
+  assertEquals(world.host(3).view()?.role, "rejoining");
+  assertEquals(world.diskIntegrity.intact, [1, 2]);
+  assert(world.advanceUntil(() => world.diskIntegrity.intact.length === 3, 10_000), "the node rejoins");
 });
 
-Deno.test("World.apply() wipes: the node remembers nothing until the others have told it", () => {
+Deno.test("a wiped node rejoins", () => {
   const world = newWorld();
-  led(world);
-  world.advance(500); // all have entries, and know of a past
+  waitForLeader(world);
+  world.advance(500); // until every node has entries
   world.apply({ kind: "wipe", node: 1 });
-  world.machine(1).start();
-  assertEquals(world.machine(1).view()?.role, "rejoining");
-  assertEquals(world.soundness.sound, [2, 3]);
-  assert(world.advanceUntil(() => world.soundness.sound.length === 3, 10_000), "it finds its way back");
+  world.host(1).start();
+  assertEquals(world.host(1).view()?.role, "rejoining");
+  assertEquals(world.diskIntegrity.intact, [2, 3]);
+  assert(world.advanceUntil(() => world.diskIntegrity.intact.length === 3, 10_000), "the node rejoins");
 });
 
-Deno.test("World.healCore() starts the core whatever was wrong with it, and ends the others", () => {
+Deno.test("World.healCore() repairs and starts the given nodes and stops the others", () => {
   const world = newWorld();
   world.apply({ kind: "partition", groups: [[1], [2], [3]] });
   world.apply({ kind: "diskFull", node: 1, isFull: true });
   world.apply({ kind: "kill", node: 2 });
   world.advance(3_000);
   world.healCore([1, 2]);
-  assertEquals(world.machines.map((machine) => machine.condition), ["up", "up", "down"]);
+  assertEquals(world.hosts.map((host) => host.status), ["up", "up", "down"]);
   assert(world.advanceUntil(() => world.leader() !== 0, 10_000));
 });
 
-Deno.test("letterWatch() takes a message out of the network, and can put it back", () => {
+Deno.test("interceptMessages() can hold messages and send them later", () => {
   const world = newWorld();
   const kept: (() => void)[] = [];
-  world.streams.watch = letterWatch(({ send }) => kept.push(send) > 0);
+  world.streams.interceptor = interceptMessages(({ send }) => kept.push(send) > 0);
   world.advance(5_000);
   assertEquals(world.leader(), 0);
   assertEquals(world.network.counts.sent, 0);
-  world.streams.watch = undefined;
+  world.streams.interceptor = undefined;
   const count = kept.length;
   for (const send of kept) send();
   assertEquals(world.network.counts.sent, count);
-  led(world);
+  waitForLeader(world);
 });
 
-Deno.test("World.machine() knows its nodes only", () => {
-  assertThrows(() => newWorld().machine(4), RangeError, "node 4");
+Deno.test("World.host() rejects an unknown node", () => {
+  assertThrows(() => newWorld().host(4), RangeError, "node 4");
 });

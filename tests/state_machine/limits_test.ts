@@ -1,4 +1,4 @@
-/** Tables and buffers of the state machine, one below their size, at it, above it and several times as much. */
+/** Session tables and buffers just below, at, just above and far above their limits. */
 import { assertEquals } from "@std/assert";
 import { ByteArena } from "../../packraft/mod.ts";
 import { MAX_CLIENTS, MAX_RESULTS_PER_CLIENT, NO_RESULT, Sessions } from "../../src/state_machine/mod.ts";
@@ -9,18 +9,18 @@ function clientIdOf(number: number): Uint8Array {
   return id;
 }
 
-/** Does a write, or repeats it: the index is that of the first time. */
+/** Applies or retries a write. Returns the index of its first execution, or the kind of rejection. */
 function once(
   sessions: Sessions,
   client: number,
   sequence: number,
   index: number,
-  answeredUpTo = 0,
+  acknowledgedUpTo = 0,
 ): number | string {
   const write = {
     clientId: clientIdOf(client),
     sequence,
-    answeredUpTo,
+    acknowledgedUpTo,
     digest: sequence,
   } as const;
   const result = sessions.once(write, () => ({ kind: "done", index, digest: sequence, result: NO_RESULT }));
@@ -29,35 +29,35 @@ function once(
 
 for (const more of [-1, 0, 1, 2 * MAX_RESULTS_PER_CLIENT]) {
   const count = MAX_RESULTS_PER_CLIENT + more;
-  Deno.test(`of ${count} results of one client the last 1,024 are told again, each as it was, and the others are stale`, () => {
+  Deno.test(`of a client's ${count} results, the last 1,024 are cached and the rest are stale`, () => {
     const sessions = new Sessions();
     for (let sequence = 1; sequence <= count; sequence++) once(sessions, 1, sequence, 10_000 + sequence);
-    const forgotten = Math.max(0, count - MAX_RESULTS_PER_CLIENT);
+    const evicted = Math.max(0, count - MAX_RESULTS_PER_CLIENT);
     const retried = Array.from({ length: count }, (_, at) => once(sessions, 1, at + 1, 0));
-    assertEquals(retried, retried.map((_, at) => at < forgotten ? "stale" : 10_001 + at));
+    assertEquals(retried, retried.map((_, at) => at < evicted ? "stale" : 10_001 + at));
   });
 }
 
 for (const more of [-1, 0, 1, MAX_CLIENTS / 2]) {
   const count = MAX_CLIENTS + more;
-  Deno.test(`of ${count} clients the last 65,536 are known, each with its own result`, () => {
+  Deno.test(`of ${count} clients, the last 65,536 keep their sessions and results`, () => {
     const sessions = new Sessions();
     for (let client = 0; client < count; client++) once(sessions, client, 1, client + 1);
     assertEquals(sessions.clientCount, Math.min(count, MAX_CLIENTS));
-    // From the newest on: a retry makes a client the one that wrote last, and none is forgotten for one that is known.
+    // Newest first. A retry refreshes an existing session and evicts no other.
     const wrong: number[] = [];
     for (let client = count - 1; client >= Math.max(0, count - MAX_CLIENTS); client--) {
       if (once(sessions, client, 1, 0) !== client + 1) wrong.push(client);
     }
     assertEquals(wrong, []);
-    // One that says that it has answers, and is not known, was forgotten.
+    // An unknown client that acknowledges earlier results must have been evicted.
     if (count > MAX_CLIENTS) assertEquals(once(sessions, 0, 2, 0, 1), "stale");
   });
 }
 
 const KIB = 1024;
 
-Deno.test("ByteArena gives nobody memory of another, at the sizes at which it does something else", () => {
+Deno.test("ByteArena copies never overlap at its size thresholds", () => {
   const sizes = [8 * KIB, 64 * KIB].flatMap((limit) => [limit - 1, limit, limit + 1, 0, 1, 2 * limit + 3]);
   const arena = new ByteArena();
   const copies = Array.from({ length: 40 }, () => sizes).flat().map((size, at) => (

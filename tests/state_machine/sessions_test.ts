@@ -3,12 +3,12 @@ import { NO_RESULT, type SessionLimits, Sessions, type WriteResult } from "../..
 import { readSessions, sessionPages } from "../../src/state_machine/snapshot_pages.ts";
 import { clientId } from "../kv/commands.ts";
 
-/** Which entry did it, if one has. */
-function toldOf(result: WriteResult): unknown {
+/** Reduces a successful result to its index. */
+function summarize(result: WriteResult): unknown {
   return result.kind === "done" ? { kind: "done", index: result.index } : result;
 }
 
-/** Sessions with small limits, whose writes tell how often they ran. */
+/** Sessions with small limits and a count of executed writes. */
 class Fixture {
   readonly sessions: Sessions;
   readonly #result: Uint8Array;
@@ -22,49 +22,49 @@ class Fixture {
     this.#result = result;
   }
 
-  write(client: number, sequence: number, answeredUpTo = 0, what = { digest: 5 }): WriteResult {
-    const write = { clientId: clientId(client), sequence, answeredUpTo, ...what } as const;
+  write(client: number, sequence: number, acknowledgedUpTo = 0, what = { digest: 5 }): WriteResult {
+    const write = { clientId: clientId(client), sequence, acknowledgedUpTo, ...what } as const;
     return this.sessions.once(write, () => {
       return { kind: "done", index: ++this.runs, digest: write.digest | 0, result: this.#result };
     });
   }
 }
 
-Deno.test("once() runs a write once and gives its first result to every retry", () => {
+Deno.test("once() runs a write once and returns its result to every retry", () => {
   const fixture = new Fixture();
-  assertEquals(toldOf(fixture.write(1, 1)), { kind: "done", index: 1 });
-  assertEquals(toldOf(fixture.write(1, 1)), { kind: "done", index: 1 });
+  assertEquals(summarize(fixture.write(1, 1)), { kind: "done", index: 1 });
+  assertEquals(summarize(fixture.write(1, 1)), { kind: "done", index: 1 });
   assertEquals(fixture.runs, 1);
 });
 
-Deno.test("once() never answers another write with the result of the first that had its sequence", () => {
+Deno.test("once() reports a conflict when a different write reuses a sequence number", () => {
   const fixture = new Fixture();
   const digests = [5, 0xffff_ffff];
   for (const [at, digest] of digests.entries()) fixture.write(1, at + 1, 0, { digest });
   for (const [at, digest] of digests.entries()) {
-    assertEquals(toldOf(fixture.write(1, at + 1, 0, { digest })), { kind: "done", index: at + 1 });
-    assertEquals(fixture.write(1, at + 1, 0, { digest: 6 }), { kind: "taken", index: at + 1 });
+    assertEquals(summarize(fixture.write(1, at + 1, 0, { digest })), { kind: "done", index: at + 1 });
+    assertEquals(fixture.write(1, at + 1, 0, { digest: 6 }), { kind: "conflict", index: at + 1 });
   }
   assertEquals(fixture.runs, 2);
 });
 
-Deno.test("once() takes the same sequence of two clients for two writes", () => {
+Deno.test("once() tracks sequence numbers per client", () => {
   const fixture = new Fixture();
   fixture.write(1, 1);
-  assertEquals(toldOf(fixture.write(2, 1)), { kind: "done", index: 2 });
+  assertEquals(summarize(fixture.write(2, 1)), { kind: "done", index: 2 });
 });
 
-Deno.test("once() takes writes of one client in any order", () => {
+Deno.test("once() accepts a client's writes in any order", () => {
   const fixture = new Fixture();
   assertEquals([fixture.write(1, 3), fixture.write(1, 1), fixture.write(1, 2)].map((result) => result.kind), [
     "done",
     "done",
     "done",
   ]);
-  assertEquals(toldOf(fixture.write(1, 3)), { kind: "done", index: 1 });
+  assertEquals(summarize(fixture.write(1, 3)), { kind: "done", index: 1 });
 });
 
-Deno.test("once() forgets what the client says it holds, and then refuses it as stale", () => {
+Deno.test("once() discards acknowledged results and rejects their retries as stale", () => {
   const fixture = new Fixture();
   fixture.write(1, 1);
   fixture.write(1, 2, 1);
@@ -72,31 +72,31 @@ Deno.test("once() forgets what the client says it holds, and then refuses it as 
   assertEquals(fixture.runs, 2);
 });
 
-Deno.test("once() keeps a bounded number of results of a client, and does not run a forgotten write again", () => {
+Deno.test("once() bounds the results per client and does not rerun an evicted write", () => {
   const fixture = new Fixture();
   for (const sequence of [1, 2, 3, 4]) fixture.write(1, sequence);
   assertEquals(fixture.write(1, 1), { kind: "stale" });
-  assertEquals(toldOf(fixture.write(1, 2)), { kind: "done", index: 2 });
+  assertEquals(summarize(fixture.write(1, 2)), { kind: "done", index: 2 });
 });
 
-Deno.test("once() keeps a bounded number of clients and forgets the one that wrote longest ago", () => {
+Deno.test("once() bounds the number of clients by evicting the least recent writer", () => {
   const fixture = new Fixture();
   fixture.write(1, 1);
   fixture.write(2, 1);
   fixture.write(1, 2); // now client 2 is the older one
   fixture.write(3, 1);
   assertEquals(fixture.sessions.clientCount, 2);
-  assertEquals(toldOf(fixture.write(1, 2)), { kind: "done", index: 3 });
+  assertEquals(summarize(fixture.write(1, 2)), { kind: "done", index: 3 });
 });
 
-Deno.test("once() refuses a client that holds answers and is not known: it was forgotten", () => {
+Deno.test("once() treats an unknown client that acknowledges results as evicted", () => {
   const fixture = new Fixture();
   assertEquals(fixture.write(7, 5, 4), { kind: "stale" });
   assertEquals(fixture.runs, 0);
   assertEquals(fixture.sessions.clientCount, 0);
 });
 
-Deno.test("once() keeps the same results on two nodes that see the same writes", () => {
+Deno.test("once() is deterministic across nodes", () => {
   const [a, b] = [new Fixture(), new Fixture()];
   const writes: [number, number, number][] = [
     [1, 1, 0],
@@ -115,7 +115,7 @@ Deno.test("once() keeps the same results on two nodes that see the same writes",
   assertEquals(writes.map((write) => a.write(...write)), writes.map((write) => b.write(...write)));
 });
 
-Deno.test("once() keeps no more clients than its limit for writes that are stale from the start either", () => {
+Deno.test("once() respects the client limit for writes that are stale on arrival", () => {
   const fixture = new Fixture();
   for (let client = 1; client <= 9; client++) {
     assertEquals(fixture.write(client, 0), { kind: "stale" });
@@ -125,45 +125,45 @@ Deno.test("once() keeps no more clients than its limit for writes that are stale
 
 const KIB = new Uint8Array(1024);
 
-Deno.test("once() bounds what all results take: who keeps most of them loses his own, and nobody else's", () => {
+Deno.test("at the byte limit, once() evicts only the heaviest client's results", () => {
   const fixture = new Fixture({ maxBytes: 64 * 1024 }, KIB);
   for (let client = 2; client <= 5; client++) fixture.write(client, 1);
   for (let sequence = 1; sequence <= 1_000; sequence++) fixture.write(1, sequence);
   assertEquals(fixture.sessions.clientCount, 5);
   for (let client = 2; client <= 5; client++) {
-    assertEquals(toldOf(fixture.write(client, 1)), { kind: "done", index: client - 1 });
+    assertEquals(summarize(fixture.write(client, 1)), { kind: "done", index: client - 1 });
   }
   assertEquals(fixture.write(1, 1), { kind: "stale" });
-  assertEquals(toldOf(fixture.write(1, 1_000)), { kind: "done", index: 1_004 });
+  assertEquals(summarize(fixture.write(1, 1_000)), { kind: "done", index: 1_004 });
   assertEquals(fixture.runs, 1_004);
 });
 
-Deno.test("once() forgets whoever has not written for longest when all together keep too much", () => {
+Deno.test("at the byte limit, once() evicts the least recent of equally heavy clients", () => {
   const fixture = new Fixture({ maxBytes: 64 * 1024 }, KIB);
   for (let client = 1; client <= 200; client++) fixture.write(client, 1);
   const { clientCount } = fixture.sessions;
   assertEquals(clientCount, Math.floor(64 * 1024 / (1024 + 128)));
-  assertEquals(toldOf(fixture.write(201 - clientCount, 1)), { kind: "done", index: 201 - clientCount });
+  assertEquals(summarize(fixture.write(201 - clientCount, 1)), { kind: "done", index: 201 - clientCount });
 });
 
-Deno.test("sessions that were restored are as large as they were", () => {
+Deno.test("restored sessions keep their size accounting", () => {
   const fixtures = [1, 2].map(() => new Fixture({ maxBytes: 16 * 1024 }, KIB));
   const [before, after] = fixtures as [Fixture, Fixture];
   for (let sequence = 1; sequence <= 40; sequence++) before.write(sequence % 5, sequence);
-  for (const page of sessionPages(before.sessions.capture())) readSessions(page, after.sessions);
+  for (const page of sessionPages(before.sessions.snapshot())) readSessions(page, after.sessions);
   after.runs = before.runs;
   const writes = Array.from({ length: 60 }, (_, i) => [i % 7, 41 + i] as const);
   assertEquals(writes.map((write) => after.write(...write)), writes.map((write) => before.write(...write)));
   assertEquals(
-    [...after.sessions.capture()].map(([name]) => name),
-    [...before.sessions.capture()].map(([name]) => name),
+    [...after.sessions.snapshot()].map(([name]) => name),
+    [...before.sessions.snapshot()].map(([name]) => name),
   );
 });
 
-Deno.test("a retry gets every byte of the first result, also from a snapshot", () => {
+Deno.test("a retry gets the exact original result, also after a restore", () => {
   const result = Uint8Array.from({ length: 1_024 }, (_, at) => at);
   const [before, after] = [new Fixture({}, result), new Fixture()];
   const first = before.write(1, 1);
-  for (const page of sessionPages(before.sessions.capture())) readSessions(page, after.sessions);
+  for (const page of sessionPages(before.sessions.snapshot())) readSessions(page, after.sessions);
   assertEquals([before.write(1, 1), after.write(1, 1)], [first, first]);
 });

@@ -1,13 +1,13 @@
-/** Batches about as long as the log's buffer is at first, and as it may stay (src/storage/wal/write_ahead_log.ts). */
+/** Batches near the initial size and the largest retained size of the write-ahead log's buffer. */
 import { assertEquals } from "@std/assert";
 import {
   after,
   appendAndSync,
+  createDisk,
   describe,
   describeOpened,
+  EMPTY_STATE,
   entry,
-  makeDisk,
-  NOTHING,
   open,
   persist,
 } from "./log_fixture.ts";
@@ -16,16 +16,16 @@ const LONGEST_BYTES = 1024 * 1024;
 const RECORD_OVERHEAD_BYTES = 48;
 
 for (const kib of [64, 4_096]) {
-  Deno.test(`batches of about ${kib} KiB are read back as they were, and so is what follows them`, () => {
-    const disk = makeDisk();
+  Deno.test(`batches of about ${kib} KiB and the batches after them are recovered intact`, () => {
+    const disk = createDisk();
     const { storage } = open(disk);
-    let remembered = NOTHING;
+    let persisted = EMPTY_STATE;
     let index = 0;
     const add = (...sizes: number[]) => {
       const entries = sizes.map((size) => entry(++index, 1, size));
       const batch = persist({ currentTerm: 1, votedFor: index % 3 }, ...entries);
       appendAndSync(storage, batch);
-      remembered = after(remembered, batch);
+      persisted = after(persisted, batch);
     };
     const limit = kib * 1024;
     for (const bytes of [limit - RECORD_OVERHEAD_BYTES, limit - 1, limit, limit + 1, limit + 4_096]) {
@@ -35,6 +35,6 @@ for (const kib of [64, 4_096]) {
       add(1, 0, 23, 24, 25);
     }
     disk.crash();
-    assertEquals(describeOpened(open(disk)), describe(remembered));
+    assertEquals(describeOpened(open(disk)), describe(persisted));
   });
 }

@@ -1,4 +1,4 @@
-/** What a start makes of bytes that changed, of files that are gone, and of files that are where they do not belong. */
+/** Recovery from corrupt, missing and misplaced files. */
 import { assert, assertEquals } from "@std/assert";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";
 import { CorruptLogError, type Damage, describeDamage, StorageError } from "../../src/storage/errors.ts";
@@ -9,16 +9,16 @@ import { snapshotName } from "../../src/storage/snapshot/snapshot_format.ts";
 import {
   after,
   appendAndSync,
-  bodyOf,
+  buildSnapshotBody,
   Crash,
+  createDisk,
   describe,
   describeOpened,
+  EMPTY_STATE,
   entry,
-  makeDisk,
-  NOTHING,
   open,
   persist,
-  type Remembered,
+  type PersistentState,
   takeSnapshot,
 } from "./log_fixture.ts";
 import { goldenFile } from "../../tools/golden.ts";
@@ -26,31 +26,34 @@ import goldenText from "./testdata/damage.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, goldenText);
 
-interface Made {
+interface Fixture {
   readonly disk: SimDisk;
-  readonly remembered: Remembered;
+  readonly persisted: PersistentState;
 }
 
 const SEGMENT_BYTES = 1200;
 const OPTIONS = { segmentBytes: SEGMENT_BYTES };
 
-/** A directory with entries up to `last` in segments of a few each, and a snapshot up to `snapshot` if that is not 0. */
-function make(last: number, snapshot: number, seed = 1): Made {
-  const disk = makeDisk(seed);
+/**
+ * Creates a directory with entries up to `last` in small segments, and a snapshot at index `snapshot` unless
+ * it is 0.
+ */
+function createDirectory(last: number, snapshot: number, seed = 1): Fixture {
+  const disk = createDisk(seed);
   const { storage } = open(disk, OPTIONS);
-  let remembered = NOTHING;
+  let persisted = EMPTY_STATE;
   for (let index = 1; index <= last; index++) {
     const hardState = index % 5 === 1 ? { currentTerm: index, votedFor: 1 } : undefined;
     const batch = persist(hardState, entry(index, Math.ceil(index / 5) * 5 - 4, 150));
-    remembered = after(remembered, batch);
+    persisted = after(persisted, batch);
     appendAndSync(storage, batch);
-    if (index === snapshot + 1 && snapshot > 0) takeSnapshot(storage, remembered, snapshot);
+    if (index === snapshot + 1 && snapshot > 0) takeSnapshot(storage, persisted, snapshot);
   }
   disk.crash();
-  return { disk, remembered };
+  return { disk, persisted };
 }
 
-function segmentsOf(disk: SimDisk): string[] {
+function listSegments(disk: SimDisk): string[] {
   return disk.list("d").filter((name) => name.startsWith("log-"));
 }
 
@@ -59,7 +62,7 @@ function content(disk: SimDisk): Map<string, string> {
   return new Map(files.map((path) => [path, disk.read(path).join()]));
 }
 
-/** Replaces a file as somebody with an editor would: durably, and without asking the disk's faults. */
+/** Durably replaces a file from outside the node. */
 function put(disk: SimDisk, path: string, bytes: Uint8Array): void {
   if (disk.kindOf(path) === "file") disk.remove(path);
   const file = disk.openAppend(path, { create: true });
@@ -85,24 +88,24 @@ function checkDamage(
   assert(damage !== undefined, `${context}: no damage reported`);
   if (typeof want === "string") golden(want, describeDamage(damage));
   else assertEquals(damage, { ...damage, ...want }, context);
-  assertEquals(storage.recovered.recall, "lost", context);
+  assertEquals(storage.recovered.diskState, "damaged", context);
   storage.close();
-  assertEquals(content(disk), before, `${context}: something was changed`);
+  assertEquals(content(disk), before, `${context}: files were modified`);
   const again = open(disk, OPTIONS);
   const { recovered, report } = again.storage;
-  assertEquals(report.damage, damage, `${context}: a second start finds the same`);
+  assertEquals(report.damage, damage, `${context}: a second start reports the same damage`);
   assert(recovered.base.index <= recovered.snapshot.index);
   const lastIndex = recovered.base.index + recovered.entries.length;
   assertEquals(state.pages.length, recovered.snapshot.index);
-  const rejoin = { currentTerm: 1000, votedFor: 0, life: 1000 };
+  const rejoin = { currentTerm: 1000, votedFor: 0, incarnation: 1000 };
   appendAndSync(again.storage, persist(rejoin, entry(lastIndex + 1, 1000, 30)));
   const repaired = describeOpened(again);
   disk.crash();
   for (let start = 0; start < 2; start++) {
     const opened = open(disk, OPTIONS);
     assertEquals(
-      [opened.storage.recovered.recall, opened.storage.report.damage],
-      ["whole", undefined],
+      [opened.storage.recovered.diskState, opened.storage.report.damage],
+      ["intact", undefined],
       context,
     );
     assertEquals(opened.storage.recovered.hardState, rejoin, context);
@@ -111,15 +114,15 @@ function checkDamage(
     assert(log(describeOpened(opened)).startsWith(log(repaired)), context);
     opened.storage.close();
   }
-  return { lastIndex, segments: segmentsOf(disk).length };
+  return { lastIndex, segments: listSegments(disk).length };
 }
 
-Deno.test("byte sweep: a flip of any byte of any file of a directory is detected", () => {
-  const { disk, remembered } = make(14, 4);
+Deno.test("byte sweep: a bit flip in any byte of any data file is detected", () => {
+  const { disk, persisted } = createDirectory(14, 4);
   const files = disk.paths().filter((path) => path !== "d/lock");
   assertEquals(files.filter((path) => path.includes("log-")).length, 4);
   assertEquals(files.filter((path) => path.includes("snapshot-")).length, 1);
-  const expected = describe(remembered);
+  const expected = describe(persisted);
   assertEquals(describeOpened(open(disk, OPTIONS)), expected);
   disk.killProcess();
   let flips = 0;
@@ -131,12 +134,12 @@ Deno.test("byte sweep: a flip of any byte of any file of a directory is detected
       const { storage, state } = open(disk, OPTIONS);
       const { damage } = storage.report;
       assert(
-        damage !== undefined && storage.recovered.recall === "lost",
+        damage !== undefined && storage.recovered.diskState === "damaged",
         `${path} byte ${offset} bit ${bit}`,
       );
       assertEquals(damage.path, path);
       assert(damage.offset <= offset, `${path} byte ${offset}: found at ${damage.offset}`);
-      // What is still relied on is what was written.
+      // The data that is recovered must be correct.
       const { entries } = storage.recovered;
       assert(entries.every((one) => one.data.every((byte) => byte === one.index) && one.data.length === 150));
       assert(state.pages.length === 4 || (path.includes("snapshot-") && state.pages.length === 0));
@@ -150,14 +153,14 @@ Deno.test("byte sweep: a flip of any byte of any file of a directory is detected
   assertEquals(describeOpened(open(disk, OPTIONS)), expected);
 });
 
-Deno.test("the note in a lock file counts also before the end of a longer one", () => {
-  const text = encodeLockText({ pid: 1_234_567, notedMs: 5 });
-  text.set(encodeLockText({ pid: 0, notedMs: 7 }));
-  assertEquals(decodeLockText(text), { pid: 0, notedMs: 7 });
+Deno.test("a lock file record is valid when followed by the remains of a longer one", () => {
+  const text = encodeLockText({ pid: 1_234_567, recordedMs: 5 });
+  text.set(encodeLockText({ pid: 0, recordedMs: 7 }));
+  assertEquals(decodeLockText(text), { pid: 0, recordedMs: 7 });
 });
 
-Deno.test("byte sweep: a flip of any byte of the lock file is seen by those who inspect", () => {
-  const { disk } = make(2, 0);
+Deno.test("byte sweep: inspectDirectory() detects any bit flip in the lock file", () => {
+  const { disk } = createDirectory(2, 0);
   open(disk, OPTIONS);
   disk.killProcess();
   const size = disk.read("d/lock").length;
@@ -173,14 +176,14 @@ Deno.test("byte sweep: a flip of any byte of the lock file is seen by those who 
   open(disk, OPTIONS);
 });
 
-Deno.test("mid-log-flip: damage is left as it is until the first batch, which leaves it behind in one step", () => {
-  const { disk: sample } = make(30, 8);
-  const names = segmentsOf(sample);
+Deno.test("mid-log-flip: damage is left untouched until the first batch discards it atomically", () => {
+  const { disk: sample } = createDirectory(30, 8);
+  const names = listSegments(sample);
   assert(names.length >= 4);
   for (const name of names) {
     const size = sample.read(`d/${name}`).length;
     for (let offset = 0; offset < size; offset += 61) {
-      const { disk } = make(30, 8);
+      const { disk } = createDirectory(30, 8);
       disk.flipBit(`d/${name}`, offset, 3);
       checkDamage(
         disk,
@@ -191,9 +194,9 @@ Deno.test("mid-log-flip: damage is left as it is until the first batch, which le
   }
 });
 
-Deno.test("a damaged snapshot takes the log with it, if that does not begin at the first entry", () => {
+Deno.test("a corrupt snapshot invalidates a log that does not start at index 1", () => {
   for (const offset of [5, 300, 511, 512, 600, 700]) {
-    const { disk } = make(30, 12);
+    const { disk } = createDirectory(30, 12);
     disk.flipBit(`d/${snapshotName(12)}`, offset, 1);
     const { lastIndex } = checkDamage(
       disk,
@@ -201,61 +204,65 @@ Deno.test("a damaged snapshot takes the log with it, if that does not begin at t
       `byte ${offset}`,
     );
     assertEquals(lastIndex, 0);
-    assertEquals(segmentsOf(disk).length, 1);
-    assertEquals(disk.list("d").filter((name) => name.startsWith("snapshot-")), [], "it is not found again");
+    assertEquals(listSegments(disk).length, 1);
+    assertEquals(
+      disk.list("d").filter((name) => name.startsWith("snapshot-")),
+      [],
+      "the snapshot is removed",
+    );
   }
 });
 
-Deno.test("a damaged snapshot beside a log from the first entry on leaves that log", () => {
-  const { disk } = make(12, 2);
-  assertEquals(segmentsOf(disk)[0], segmentName(1));
+Deno.test("a log that starts at index 1 survives a corrupt snapshot", () => {
+  const { disk } = createDirectory(12, 2);
+  assertEquals(listSegments(disk)[0], segmentName(1));
   disk.flipBit(`d/${snapshotName(2)}`, 520, 1);
   assertEquals(checkDamage(disk, "old-snapshot").lastIndex, 12);
 });
 
-Deno.test("a snapshot in the place of a damaged one does not go with it when the log begins anew", () => {
-  const { disk, remembered } = make(12, 2);
+Deno.test("a snapshot that replaces a corrupt one survives the rejoin", () => {
+  const { disk, persisted } = createDirectory(12, 2);
   disk.flipBit(`d/${snapshotName(2)}`, 520, 1);
   const { storage } = open(disk, OPTIONS);
-  takeSnapshot(storage, remembered, 2);
-  appendAndSync(storage, persist({ currentTerm: 99, votedFor: 0, life: 98 }));
+  takeSnapshot(storage, persisted, 2);
+  appendAndSync(storage, persist({ currentTerm: 99, votedFor: 0, incarnation: 98 }));
   disk.crash();
-  const { snapshot, recall } = open(disk, OPTIONS).storage.recovered;
-  assertEquals([snapshot.index, recall], [2, "whole"]);
+  const { snapshot, diskState } = open(disk, OPTIONS).storage.recovered;
+  assertEquals([snapshot.index, diskState], [2, "intact"]);
 });
 
-Deno.test("any segment that is needed and missing is found, and so is its loss", () => {
-  const { disk: sample, remembered } = make(40, 9);
-  const names = segmentsOf(sample);
+Deno.test("a missing required segment is detected", () => {
+  const { disk: sample, persisted } = createDirectory(40, 9);
+  const names = listSegments(sample);
   for (const name of names.slice(0, -1)) {
-    const { disk } = make(40, 9);
+    const { disk } = createDirectory(40, 9);
     disk.remove(`d/${name}`);
     const { lastIndex } = checkDamage(
       disk,
       `missing-${name}`,
       name,
     );
-    assert(lastIndex >= 9 && lastIndex < remembered.log.length);
+    assert(lastIndex >= 9 && lastIndex < persisted.log.length);
   }
 });
 
-Deno.test("a snapshot that is missing is found by the gap before the log", () => {
-  const { disk } = make(30, 12);
+Deno.test("a missing snapshot is detected from the gap before the log", () => {
+  const { disk } = createDirectory(30, 12);
   disk.remove(`d/${snapshotName(12)}`);
   assertEquals(checkDamage(disk, "missing-snapshot").lastIndex, 0);
 });
 
-Deno.test("where the snapshot is missing, the damage does not only name a segment that was rightly removed", () => {
-  const { disk } = make(30, 12);
+Deno.test("the report for a missing snapshot does not blame only a compacted segment", () => {
+  const { disk } = createDirectory(30, 12);
   disk.remove(`d/${snapshotName(12)}`);
   checkDamage(disk, "missing-snapshot");
 });
 
-Deno.test("a snapshot that was received and is missing is found by the log that began anew after it", () => {
-  const { disk, remembered } = make(30, 12);
+Deno.test("a missing received snapshot is detected from the log that restarted after it", () => {
+  const { disk, persisted } = createDirectory(30, 12);
   const { storage, state } = open(disk, OPTIONS);
-  const others = [...remembered.log, entry(31, 90, 5), entry(32, 90, 5)];
-  const { info, body } = bodyOf(others, 32);
+  const others = [...persisted.log, entry(31, 90, 5), entry(32, 90, 5)];
+  const { info, body } = buildSnapshotBody(others, 32);
   const receiver = storage.beginReceiving(info);
   receiver.write(body);
   receiver.finish(state, false);
@@ -268,21 +275,21 @@ Deno.test("a snapshot that was received and is missing is found by the log that 
   assertEquals(lastIndex, 0);
 });
 
-Deno.test("a snapshot without any log is found", () => {
-  const { disk } = make(30, 12);
-  for (const name of segmentsOf(disk)) disk.remove(`d/${name}`);
+Deno.test("a snapshot without a log is detected", () => {
+  const { disk } = createDirectory(30, 12);
+  for (const name of listSegments(disk)) disk.remove(`d/${name}`);
   const { lastIndex } = checkDamage(disk, "missing-log");
   assertEquals(lastIndex, 12);
 });
 
-Deno.test("a segment under another's name is found", () => {
-  const { disk: sample } = make(40, 0);
-  const names = segmentsOf(sample);
+Deno.test("a misnamed segment is detected", () => {
+  const { disk: sample } = createDirectory(40, 0);
+  const names = listSegments(sample);
   const newest = names.length;
   for (
     const [from, to] of [[1, 2], [2, 1], [newest, newest - 1], [newest - 1, newest], [2, newest + 1]] as const
   ) {
-    const { disk } = make(40, 0);
+    const { disk } = createDirectory(40, 0);
     put(disk, `d/${segmentName(to)}`, disk.read(`d/${segmentName(from)}`));
     checkDamage(
       disk,
@@ -292,34 +299,34 @@ Deno.test("a segment under another's name is found", () => {
   }
 });
 
-Deno.test("a snapshot under another's name is found", () => {
-  const { disk } = make(30, 12);
+Deno.test("a misnamed snapshot is detected", () => {
+  const { disk } = createDirectory(30, 12);
   put(disk, `d/${snapshotName(14)}`, disk.read(`d/${snapshotName(12)}`));
   checkDamage(disk, "renamed-snapshot");
 });
 
-Deno.test("a segment of another directory of the same node is found", () => {
-  const { disk } = make(30, 0);
-  const foreign = makeDisk();
-  const { storage } = open(foreign, { ...OPTIONS, drawId: () => new Uint8Array(16).fill(0xee) });
+Deno.test("a segment from another directory of the same node is detected", () => {
+  const { disk } = createDirectory(30, 0);
+  const foreign = createDisk();
+  const { storage } = open(foreign, { ...OPTIONS, generateId: () => new Uint8Array(16).fill(0xee) });
   for (let index = 1; index <= 30; index++) appendAndSync(storage, persist(undefined, entry(index, 1, 150)));
   put(disk, `d/${segmentName(2)}`, foreign.read(`d/${segmentName(2)}`));
   checkDamage(disk, "foreign-segment");
 });
 
-Deno.test("a snapshot of an earlier directory of the same node is found, and is to be moved away", () => {
-  const { disk, remembered } = make(30, 12);
-  const foreign = makeDisk();
-  const { storage } = open(foreign, { ...OPTIONS, drawId: () => new Uint8Array(16).fill(0xee) });
-  takeSnapshot(storage, remembered, 20);
+Deno.test("a snapshot from an earlier directory of the same node is reported with advice to move it", () => {
+  const { disk, persisted } = createDirectory(30, 12);
+  const foreign = createDisk();
+  const { storage } = open(foreign, { ...OPTIONS, generateId: () => new Uint8Array(16).fill(0xee) });
+  takeSnapshot(storage, persisted, 20);
   const path = `d/${snapshotName(20)}`;
   put(disk, path, foreign.read(path));
   checkDamage(disk, "foreign-snapshot");
 });
 
-Deno.test("a segment of the same shape and another content is found by the one after it", () => {
-  const { disk } = make(30, 0);
-  const other = makeDisk();
+Deno.test("a segment with the same size but different contents breaks the checksum chain", () => {
+  const { disk } = createDirectory(30, 0);
+  const other = createDisk();
   const { storage } = open(other, OPTIONS);
   for (let index = 1; index <= 30; index++) {
     const hardState = index % 5 === 1 ? { currentTerm: index, votedFor: 1 } : undefined;
@@ -332,9 +339,9 @@ Deno.test("a segment of the same shape and another content is found by the one a
   checkDamage(disk, "broken-chain");
 });
 
-Deno.test("a record copied over another is found at that place", () => {
-  const { disk, remembered } = make(8, 0);
-  const path = `d/${segmentsOf(disk)[0]}`;
+Deno.test("a record copied over another is detected at that offset", () => {
+  const { disk, persisted } = createDirectory(8, 0);
+  const path = `d/${listSegments(disk)[0]}`;
   const bytes = disk.read(path);
   const record = 24 + 150 + 8 + 8;
   for (const from of [512, 704, 896]) {
@@ -343,37 +350,42 @@ Deno.test("a record copied over another is found at that place", () => {
     put(disk, path, copy);
     const { storage } = open(disk, OPTIONS);
     assert(storage.report.damage !== undefined && storage.report.damage.offset <= 720);
-    assert(storage.recovered.entries.length < remembered.log.length);
+    assert(storage.recovered.entries.length < persisted.log.length);
     disk.killProcess();
   }
 });
 
-Deno.test("empty and cut files are found", () => {
-  const { disk: sample } = make(30, 12);
+Deno.test("empty and truncated files are detected", () => {
+  const { disk: sample } = createDirectory(30, 12);
   for (const path of sample.paths().filter((path) => path !== "d/lock")) {
     const size = sample.read(path).length;
-    const last = path.endsWith(segmentsOf(sample).at(-1) ?? "");
+    const last = path.endsWith(listSegments(sample).at(-1) ?? "");
     for (const length of [0, 1, 511, 512, 515, Math.floor(size / 2), size - 1]) {
-      const { disk } = make(30, 12);
+      const { disk } = createDirectory(30, 12);
       put(disk, path, disk.read(path).subarray(0, length));
       const { storage } = open(disk, OPTIONS);
-      const { damage, cutBytes } = storage.report;
-      // The last batch of the last segment cannot be told from one that was torn.
-      if (damage === undefined) assert(last && length > 512 && cutBytes > 0, `${path} cut to ${length}`);
-      else assertEquals([storage.recovered.recall, damage.path], ["lost", path], `${path} cut to ${length}`);
+      const { damage, truncatedBytes } = storage.report;
+      // Truncating the last segment is indistinguishable from a torn write.
+      if (damage === undefined) {
+        assert(last && length > 512 && truncatedBytes > 0, `${path} cut to ${length}`);
+      } else {assertEquals(
+          [storage.recovered.diskState, damage.path],
+          ["damaged", path],
+          `${path} cut to ${length}`,
+        );}
     }
   }
 });
 
-Deno.test("superfluous files that a crash brings back are dropped unread, and the report says so", () => {
-  const { disk: full } = make(40, 0);
-  const old = new Map(segmentsOf(full).map((name) => [name, full.read(`d/${name}`)]));
-  const { disk: sample, remembered } = make(40, 21);
-  const kept = segmentsOf(sample);
+Deno.test("obsolete files that reappear after a crash are removed unread and reported", () => {
+  const { disk: full } = createDirectory(40, 0);
+  const old = new Map(listSegments(full).map((name) => [name, full.read(`d/${name}`)]));
+  const { disk: sample, persisted } = createDirectory(40, 21);
+  const kept = listSegments(sample);
   const gone = [...old.keys()].filter((name) => !kept.includes(name));
   assert(gone.length >= 3);
   for (let set = 0; set < 2 ** gone.length; set++) {
-    const { disk } = make(40, 21);
+    const { disk } = createDirectory(40, 21);
     const back = gone.filter((_, i) => (set >> i) & 1);
     for (const name of back) {
       const bytes = old.get(name) ?? new Uint8Array(0);
@@ -381,13 +393,13 @@ Deno.test("superfluous files that a crash brings back are dropped unread, and th
       put(disk, `d/${name}`, bytes);
     }
     const opened = open(disk, OPTIONS);
-    assertEquals(describeOpened(opened), describe(remembered));
+    assertEquals(describeOpened(opened), describe(persisted));
     assertEquals(opened.storage.report.dropped, back.map((name) => `d/${name}`));
-    assertEquals(segmentsOf(disk), kept);
+    assertEquals(listSegments(disk), kept);
   }
 });
 
-Deno.test("a crash at any step of leaving damage behind finds the damage again, or all of it done", () => {
+Deno.test("a crash at any step of a repair leaves the damage either detectable or fully repaired", () => {
   const outcomes = new Set<string>();
   for (
     const [last, snapshot, path, offset] of [
@@ -397,13 +409,13 @@ Deno.test("a crash at any step of leaving damage behind finds the damage again, 
   ) {
     for (let seed = 0; seed < 20; seed++) {
       for (let step = 0; step < 14; step++) {
-        const { disk } = make(last, snapshot, seed * 50 + step);
+        const { disk } = createDirectory(last, snapshot, seed * 50 + step);
         disk.flipBit(path, offset, 0);
         Object.assign(disk.faults, { loseSector: 0.3, loseTail: 0.5, loseNameChange: 0.5 });
         const { storage } = open(disk, OPTIONS);
         const { entries, base } = storage.recovered;
         const lastIndex = base.index + entries.length;
-        const rejoin = { currentTerm: 77, votedFor: 0, life: 77 };
+        const rejoin = { currentTerm: 77, votedFor: 0, incarnation: 77 };
         let countdown = step;
         disk.beforeOperation = () => {
           if (countdown-- <= 0) throw new Crash();
@@ -418,27 +430,28 @@ Deno.test("a crash at any step of leaving damage behind finds the damage again, 
         disk.beforeOperation = undefined;
         disk.crash();
         const { recovered, report } = open(disk, OPTIONS).storage;
-        outcomes.add(`${recovered.recall} ${recovered.hardState.life} ${isSynced}`);
-        // The one thing that must not be: a recall that looks whole and does not say that it rejoins.
-        if (recovered.recall === "whole") {
+        outcomes.add(`${recovered.diskState} ${recovered.hardState.incarnation} ${isSynced}`);
+        // The disk must never look intact without recording the new incarnation.
+        if (recovered.diskState === "intact") {
           assertEquals([recovered.hardState, report.damage], [rejoin, undefined]);
           if (isSynced) assertEquals(recovered.entries.at(-1)?.index, lastIndex + 1);
           else assert(recovered.base.index + recovered.entries.length >= lastIndex);
         } else {
           assertEquals(report.damage?.path, path);
-          // What has been synced may be found damaged again only because the snapshot's removal was not durable.
-          assert(!isSynced || path.includes("snapshot"), "it was synced");
+          // After the fsync, damage may reappear only if the snapshot's removal was not durable.
+          assert(!isSynced || path.includes("snapshot"), "damage reappeared after fsync");
         }
       }
     }
   }
   assert(
-    outcomes.has("lost undefined false") && outcomes.has("whole 77 true") && outcomes.has("whole 77 false"),
+    outcomes.has("damaged undefined false") && outcomes.has("intact 77 true") &&
+      outcomes.has("intact 77 false"),
   );
 });
 
-Deno.test("CorruptLogError says where and what is lost, in one line", () => {
-  const { disk } = make(30, 0);
+Deno.test("CorruptLogError reports the location and the loss in one line", () => {
+  const { disk } = createDirectory(30, 0);
   disk.flipBit(`d/${segmentName(3)}`, 700, 0);
   const { damage } = open(disk, OPTIONS).storage.report;
   assert(damage !== undefined);

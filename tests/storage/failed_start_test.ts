@@ -1,12 +1,12 @@
-/** A start on a failing disk. The program around the node may go on, so nothing may stay open. */
+/** Startup on a failing disk. An embedding application may keep running, so no file may leak. */
 import { assert, assertEquals } from "@std/assert";
 import { StorageIoError } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
-import { entry, makeDisk, open, persist } from "./log_fixture.ts";
+import { createDisk, entry, open, persist } from "./log_fixture.ts";
 
-Deno.test("whichever operation fails at a start that cuts a torn tail, no file stays open", () => {
+Deno.test("no file leaks when any operation fails while recovering from a torn tail", () => {
   for (let failing = 1;; failing++) {
-    const disk = makeDisk();
+    const disk = createDisk();
     const { storage } = open(disk);
     storage.append(persist({ currentTerm: 1, votedFor: 0 }, entry(1, 1, 10)));
     storage.sync();
@@ -16,10 +16,10 @@ Deno.test("whichever operation fails at a start that cuts a torn tail, no file s
     disk.replaceFile(path, disk.read(path).subarray(0, -50));
     let count = 0;
     disk.beforeOperation = (operation, at) => {
-      if (++count === failing) throw new FileSystemError("io", operation, at, "as told");
+      if (++count === failing) throw new FileSystemError("io", operation, at, "injected");
     };
     try {
-      assert(open(disk).storage.report.cutBytes > 0 && failing > 3, "in the end it starts, and cuts");
+      assert(open(disk).storage.report.truncatedBytes > 0 && failing > 3, "the tail is finally truncated");
       return;
     } catch (error) {
       if (!(error instanceof StorageIoError)) throw error;

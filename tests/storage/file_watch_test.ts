@@ -4,8 +4,8 @@ import { StorageIoError } from "../../src/storage/errors.ts";
 import { type AppendFile, FileSystemError, type FileSystemErrorCode } from "../../src/storage/file_system.ts";
 import { FileWatch } from "../../src/storage/file_watch.ts";
 
-/** Looks at files whose names give this error, and then asks for the disk. */
-function look(code: FileSystemErrorCode): void {
+/** Runs the file check with `stat` failing with `code`, then requires the disk to be usable. */
+function checkFiles(code: FileSystemErrorCode): void {
   const fail = () => {
     throw new FileSystemError(code, "stat", "d/file", "no");
   };
@@ -20,7 +20,7 @@ function look(code: FileSystemErrorCode): void {
   guard.requireUsable();
 }
 
-Deno.test("a log goes on while it may not look at its files, but not if the disk fails the look", () => {
-  look("denied");
-  assertThrows(() => look("io"), StorageIoError);
+Deno.test("FileWatch tolerates a permission error but fails on an I/O error", () => {
+  checkFiles("denied");
+  assertThrows(() => checkFiles("io"), StorageIoError);
 });

@@ -1,25 +1,25 @@
-/** Whatever happens to a directory, against a model: the list of all that it may remember. */
+/** Model-based test of a data directory. The model lists every state that recovery may produce. */
 import { assert, assertEquals } from "@std/assert";
 import fc from "../../tools/fast_check.ts";
 import type { Entry } from "../../src/raft/types.ts";
 import { CRASH_FAULTS } from "../../src/platform/virtual/disk.ts";
 import { SECTOR_BYTES } from "../../src/storage/file_header.ts";
 import {
-  bodyOf,
+  buildSnapshotBody,
   Crash,
+  createDisk,
   describe,
   describeOpened,
+  EMPTY_STATE,
   entry,
-  makeDisk,
-  NOTHING,
   open,
   pagesOf,
   persist,
+  type PersistentState,
   positionOf,
-  type Remembered,
   statesAfterEachRecord,
 } from "./log_fixture.ts";
-import { slowTest } from "../../tools/slow_test.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 type Step =
   | {
@@ -28,8 +28,13 @@ type Step =
     readonly sizes: readonly number[];
     readonly vote: boolean;
   }
-  | { readonly kind: "snapshot"; readonly share: number; readonly crashAfter: number }
-  | { readonly kind: "receive"; readonly ahead: number; readonly share: number; readonly crashAfter: number }
+  | { readonly kind: "snapshot"; readonly fraction: number; readonly crashAfter: number }
+  | {
+    readonly kind: "receive";
+    readonly ahead: number;
+    readonly fraction: number;
+    readonly crashAfter: number;
+  }
   | { readonly kind: "sync" | "crash" | "kill" | "close" };
 
 const CRASH_AFTER = fc.oneof(fc.constant(Infinity), fc.nat({ max: 12 }));
@@ -48,7 +53,7 @@ const STEP: fc.Arbitrary<Step> = fc.oneof(
     weight: 2,
     arbitrary: fc.record({
       kind: fc.constant("snapshot" as const),
-      share: fc.double({ min: 0, max: 1, noNaN: true }),
+      fraction: fc.double({ min: 0, max: 1, noNaN: true }),
       crashAfter: CRASH_AFTER,
     }),
   },
@@ -57,7 +62,7 @@ const STEP: fc.Arbitrary<Step> = fc.oneof(
     arbitrary: fc.record({
       kind: fc.constant("receive" as const),
       ahead: fc.nat({ max: 5 }),
-      share: fc.double({ min: 0, max: 1, noNaN: true }),
+      fraction: fc.double({ min: 0, max: 1, noNaN: true }),
       crashAfter: CRASH_AFTER,
     }),
   },
@@ -65,29 +70,30 @@ const STEP: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("close" as const) }) },
 );
 
-/** What is remembered once a snapshot is durable: a log that does not reach it is superseded. */
-function withSnapshot(state: Remembered, snapshot: readonly Entry[] | undefined): Remembered {
+/** The state once a snapshot is durable: it supersedes a log that lacks its last entry. */
+function withSnapshot(state: PersistentState, snapshot: readonly Entry[] | undefined): PersistentState {
   const last = snapshot?.at(-1);
   if (snapshot === undefined || last === undefined) return state;
   return state.log[last.index - 1]?.term === last.term ? state : { ...state, log: snapshot };
 }
 
 function runHistory(seed: number, steps: readonly Step[]): void {
-  const disk = makeDisk(seed, { ...CRASH_FAULTS, shortWrite: 0.2 });
+  const disk = createDisk(seed, { ...CRASH_FAULTS, shortWrite: 0.2 });
   let opened = open(disk, { segmentBytes: 2048 });
-  // From what is certain to the newest, record by record; and the snapshots that may be the newest durable one.
-  let possible: Remembered[] = [NOTHING];
+  // The states from the last synced to the newest, one per record, and the candidates for the latest durable
+  // snapshot.
+  let possible: PersistentState[] = [EMPTY_STATE];
   let snapshots: (readonly Entry[] | undefined)[] = [undefined];
   let nextTerm = 1;
-  // What has been in a snapshot was committed: it is never replaced.
+  // Entries in a snapshot are committed and never replaced.
   let committed = 0;
-  const newest = () => possible.at(-1) ?? NOTHING;
+  const newest = () => possible.at(-1) ?? EMPTY_STATE;
   const reopen = () => {
     disk.beforeOperation = undefined;
     opened = open(disk, { segmentBytes: 2048 });
     const { recovered, report } = opened.storage;
     assertEquals(report.damage, undefined);
-    assert(recovered.recall !== "lost");
+    assert(recovered.diskState !== "damaged");
     const candidates = snapshots.flatMap((snapshot) =>
       possible.map((state) => withSnapshot(state, snapshot))
     );
@@ -101,7 +107,7 @@ function runHistory(seed: number, steps: readonly Step[]): void {
     const snapshot = opened.state.pages.length === 0
       ? undefined
       : found.log.slice(0, opened.state.pages.length);
-    assert(snapshots.some((one) => one?.length === snapshot?.length), "a snapshot that was durable is there");
+    assert(snapshots.some((one) => one?.length === snapshot?.length), "the durable snapshot survives");
     snapshots = [snapshot];
     committed = opened.state.pages.length;
   };
@@ -140,7 +146,7 @@ function runHistory(seed: number, steps: readonly Step[]): void {
         possible = [newest()];
         break;
       case "snapshot": {
-        const index = Math.floor(step.share * log.length);
+        const index = Math.floor(step.fraction * log.length);
         if (index <= (opened.storage.snapshot?.index ?? 0)) break;
         committed = Math.max(committed, index);
         snapshots.push(log.slice(0, index));
@@ -154,9 +160,9 @@ function runHistory(seed: number, steps: readonly Step[]): void {
         break;
       }
       case "receive": {
-        // Of a leader whose log goes on where this one's committed part ends, and is as long or longer.
+        // The leader's snapshot either covers a prefix of this log or diverges after its committed part.
         const isKept = step.ahead === 0;
-        const index = isKept ? Math.floor(step.share * log.length) : committed + step.ahead;
+        const index = isKept ? Math.floor(step.fraction * log.length) : committed + step.ahead;
         if (index <= (opened.storage.snapshot?.index ?? 0)) break;
         const others = isKept ? log.slice(0, index) : [
           ...log.slice(0, committed),
@@ -164,7 +170,7 @@ function runHistory(seed: number, steps: readonly Step[]): void {
         ];
         nextTerm++;
         committed = index;
-        const { info, body } = bodyOf(others, index);
+        const { info, body } = buildSnapshotBody(others, index);
         snapshots.push(others);
         const isDone = orCrash(step.crashAfter, () => {
           const receiver = opened.storage.beginReceiving(info);
@@ -174,7 +180,7 @@ function runHistory(seed: number, steps: readonly Step[]): void {
         if (!isDone) break;
         assertEquals(opened.state.pages.length, index);
         snapshots = [others];
-        // The new segment begins with the newest hard state; the rest of the batch before may or may not be synced.
+        // The new segment starts with the latest hard state; the rest of the previous batch may be unsynced.
         possible = isKept ? possible : [{ hardState: newest().hardState, log: others }];
         break;
       }
@@ -198,14 +204,14 @@ function runHistory(seed: number, steps: readonly Step[]): void {
     const after = Math.max(opened.storage.snapshot?.index ?? 0, seed % (all.length + 1));
     const upTo = Math.max(after, all.length - seed % 2);
     assertEquals(opened.storage.readEntries(after, upTo), { entries: all.slice(after, upTo) });
-    assert(opened.storage.logBytes < 60_000, "superfluous segments go away");
+    assert(opened.storage.logBytes < 60_000, "obsolete segments are removed");
   }
   disk.crash();
   reopen();
 }
 
 slowTest(
-  "whatever is appended, rolled, snapshot, received, synced and crashed, nothing that was synced is lost",
+  "no sequence of appends, rotations, snapshots and crashes loses synced data",
   () => {
     fc.assert(
       fc.property(fc.nat(), fc.array(STEP, { maxLength: 60, size: "max" }), runHistory),

@@ -9,10 +9,10 @@ import { snapshotName } from "../../src/storage/snapshot/snapshot_format.ts";
 import {
   after,
   appendAndSync,
+  createDisk,
+  EMPTY_STATE,
   entry,
   IDENTITY,
-  makeDisk,
-  NOTHING,
   open,
   PagesState,
   persist,
@@ -25,15 +25,15 @@ const golden = goldenFile(import.meta, expected);
 
 const OPTIONS = { segmentBytes: 900 };
 
-function make(): SimDisk {
-  const disk = makeDisk();
+function createDirectory(): SimDisk {
+  const disk = createDisk();
   const { storage } = open(disk, OPTIONS);
-  let remembered = NOTHING;
+  let persisted = EMPTY_STATE;
   for (let index = 1; index <= 20; index++) {
     const batch = persist({ currentTerm: index, votedFor: 1 }, entry(index, index, 100));
-    remembered = after(remembered, batch);
+    persisted = after(persisted, batch);
     appendAndSync(storage, batch);
-    if (index === 9) takeSnapshot(storage, remembered, 7);
+    if (index === 9) takeSnapshot(storage, persisted, 7);
   }
   storage.close();
   return disk;
@@ -43,8 +43,8 @@ function content(disk: SimDisk): unknown {
   return disk.paths().map((path) => [path, disk.read(path).join()]);
 }
 
-Deno.test("inspectDirectory() shows a sound directory, and changes nothing", () => {
-  const disk = make();
+Deno.test("inspectDirectory() describes an intact directory without modifying it", () => {
+  const disk = createDirectory();
   disk.openAppend(`d/${segmentName(99)}.tmp`, { create: true });
   const before = content(disk);
   disk.beforeOperation = (operation) => {
@@ -63,15 +63,15 @@ Deno.test("inspectDirectory() shows a sound directory, and changes nothing", () 
     7,
     7,
   ]]);
-  assertEquals([found.damage, found.tear, found.unknown, found.lockProblem, found.copied], [
+  assertEquals([found.damage, found.tornTail, found.unknown, found.lockProblem, found.copied], [
     [],
     undefined,
     [],
     undefined,
     undefined,
   ]);
-  assertEquals(found.superfluous, [`d/${segmentName(99)}.tmp`]);
-  assertEquals([found.recall, found.lastIndex, found.hardState], ["whole", 20, {
+  assertEquals(found.obsolete, [`d/${segmentName(99)}.tmp`]);
+  assertEquals([found.diskState, found.lastIndex, found.hardState], ["intact", 20, {
     currentTerm: 20,
     votedFor: 1,
   }]);
@@ -87,8 +87,8 @@ Deno.test("inspectDirectory() shows a sound directory, and changes nothing", () 
   assertEquals(content(disk), before);
 });
 
-Deno.test("inspectDirectory() shows all damage, not only the first, and what is behind it", () => {
-  const disk = make();
+Deno.test("inspectDirectory() reports all damage and the records after it", () => {
+  const disk = createDirectory();
   const [first, second] = inspectDirectory(disk, "d").segments;
   assert(first !== undefined && second !== undefined);
   const count = [...inspectDirectory(disk, "d").records(first)].length;
@@ -100,41 +100,48 @@ Deno.test("inspectDirectory() shows all damage, not only the first, and what is 
     new Set(found.damage.map(({ path }) => path)),
     new Set([`d/${snapshotName(7)}`, first.path, second.path]),
   );
-  assertEquals(found.recall, "lost");
+  assertEquals(found.diskState, "damaged");
   assertEquals(
     found.damage[0],
     open(disk, OPTIONS).storage.report.damage,
-    "what a start reports stands first",
+    "the damage reported at startup comes first",
   );
   const records = [...found.records(first)];
   const at = records.findIndex(({ kind }) => kind === "damaged");
-  assert(at > 0 && records.length === count, "one record is damaged, and those behind it are shown");
+  assert(at > 0 && records.length === count, "the records after the damaged one are listed");
   let end = 512;
   for (const record of records) {
-    assertEquals(record.offset, end, "no byte is left out");
+    assertEquals(record.offset, end, "no byte is skipped");
     end += record.bytes;
   }
   assertEquals(end, first.bytes);
   assertEquals(found.snapshots[0]?.use, "damaged");
 });
 
-Deno.test("inspectDirectory() shows a torn tail as a start would cut it", () => {
-  const disk = make();
+Deno.test("inspectDirectory() reports the torn tail that recovery would truncate", () => {
+  const disk = createDirectory();
   const last = inspectDirectory(disk, "d").segments.at(-1);
   assert(last !== undefined);
   const file = disk.openAppend(last.path, { create: false });
   file.truncate(last.bytes - 5);
   file.sync();
   const found = inspectDirectory(disk, "d");
-  assertEquals([found.damage, found.recall, found.tear?.path], [[], "whole", last.path]);
+  assertEquals([found.damage, found.diskState, found.tornTail?.path], [[], "intact", last.path]);
   const torn = [...found.records(last)].at(-1);
-  assertEquals([torn?.kind, torn?.offset, torn?.bytes], ["torn", found.tear?.offset, found.tear?.bytes]);
+  assertEquals([torn?.kind, torn?.offset, torn?.bytes], [
+    "torn",
+    found.tornTail?.offset,
+    found.tornTail?.bytes,
+  ]);
   const { report } = open(disk, OPTIONS).storage;
-  assertEquals([report.cutBytes, report.tear], [found.tear?.bytes ?? -1, found.tear?.problem]);
+  assertEquals([report.truncatedBytes, report.tornTail], [
+    found.tornTail?.bytes ?? -1,
+    found.tornTail?.problem,
+  ]);
 });
 
-Deno.test("inspectDirectory() shows missing segments, unreadable headers, copies and unknown names", () => {
-  const disk = make();
+Deno.test("inspectDirectory() reports missing segments, unreadable headers, copies and unknown files", () => {
+  const disk = createDirectory();
   const sequences = inspectDirectory(disk, "d").segments.map(({ sequence }) => sequence);
   const [, second = 0, third = 0] = sequences;
   disk.remove(`d/${segmentName(second)}`);
@@ -147,7 +154,7 @@ Deno.test("inspectDirectory() shows missing segments, unreadable headers, copies
   golden("damaged-header", String(broken?.problem));
   assertEquals([...(broken === undefined ? [] : found.records(broken))], []);
   assert(found.damage.some(({ path }) => path.endsWith(segmentName(third))));
-  const whole = make();
+  const whole = createDirectory();
   whole.remove(`d/${segmentName(second)}`);
   golden("missing-segment", inspectDirectory(whole, "d").damage[0]?.problem ?? "");
   copyDirectory(whole, "d", "copy");
@@ -155,9 +162,9 @@ Deno.test("inspectDirectory() shows missing segments, unreadable headers, copies
   assertEquals(inspectDirectory(whole, "d").copied, undefined);
 });
 
-Deno.test("inspectDirectory() takes a lock file whose sector a power loss has not written for no damage", () => {
-  const disk = make();
-  // The power fails between the write of the text and its sync.
+Deno.test("inspectDirectory() does not treat a lock file zeroed by a power loss as damage", () => {
+  const disk = createDirectory();
+  // The power fails between the write and its fsync.
   const [written, lock] = [disk.read("d/lock"), disk.openAppend("d/lock", { create: false })];
   lock.truncate(0);
   lock.append(written);
@@ -168,21 +175,21 @@ Deno.test("inspectDirectory() takes a lock file whose sector a power loss has no
   assertEquals(inspectDirectory(disk, "d").lockProblem, undefined);
 });
 
-Deno.test("inspectDirectory() refuses what is no directory", () => {
-  const error = assertThrows(() => inspectDirectory(makeDisk(), "d"), DataDirectoryError);
+Deno.test("inspectDirectory() rejects a missing directory", () => {
+  const error = assertThrows(() => inspectDirectory(createDisk(), "d"), DataDirectoryError);
   golden("missing-directory", error.message);
 });
 
 /** Puts the snapshot of entry 20 of another directory into "d". */
 function addStraySnapshot(disk: SimDisk, identity = IDENTITY): string {
-  const options = { drawId: () => new Uint8Array(16).fill(0xee) };
+  const options = { generateId: () => new Uint8Array(16).fill(0xee) };
   const other = DataDirectory.open(disk, "other", identity, options, new PagesState());
   const batch = persist(
     { currentTerm: 1, votedFor: 1 },
     ...Array.from({ length: 20 }, (_, at) => entry(at + 1, 1, 10)),
   );
   appendAndSync(other, batch);
-  takeSnapshot(other, after(NOTHING, batch), 20);
+  takeSnapshot(other, after(EMPTY_STATE, batch), 20);
   other.close();
   const file = disk.openAppend(`d/${snapshotName(20)}`, { create: true });
   file.append(disk.read(`other/${snapshotName(20)}`));
@@ -190,9 +197,9 @@ function addStraySnapshot(disk: SimDisk, identity = IDENTITY): string {
   return file.path;
 }
 
-Deno.test("a snapshot of another node or cluster is to be moved away, and the directory is to be kept", () => {
+Deno.test("the error for a foreign snapshot advises moving that file, not the directory", () => {
   for (const identity of [{ ...IDENTITY, node: 1 }, { ...IDENTITY, clusterId: "shop" }]) {
-    const disk = make();
+    const disk = createDirectory();
     const stray = addStraySnapshot(disk, identity);
     for (const read of [() => inspectDirectory(disk, "d"), () => open(disk)]) {
       const { message, code } = assertThrows(read, IdentityError, stray);
@@ -200,16 +207,16 @@ Deno.test("a snapshot of another node or cluster is to be moved away, and the di
       assertEquals(code, "foreignDirectory");
     }
     disk.remove(stray);
-    assertEquals(inspectDirectory(disk, "d").recall, "whole");
+    assertEquals(inspectDirectory(disk, "d").diskState, "intact");
   }
 });
 
-Deno.test("inspectDirectory() does not call the own files superfluous because of a stray snapshot", () => {
-  const disk = make();
+Deno.test("a stray snapshot does not make inspectDirectory() report the node's own files as obsolete", () => {
+  const disk = createDirectory();
   const stray = addStraySnapshot(disk);
-  const { damage, superfluous, segments, snapshots } = inspectDirectory(disk, "d");
+  const { damage, obsolete, segments, snapshots } = inspectDirectory(disk, "d");
   assertEquals(damage.map(({ path }) => path), [stray]);
-  assertEquals(superfluous, []);
+  assertEquals(obsolete, []);
   assertEquals(snapshots.map(({ use }) => use), ["spare", "damaged"]);
   assertEquals(new Set(segments.map(({ use }) => use)), new Set(["spare", "used"]));
 });

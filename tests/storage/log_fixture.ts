@@ -1,6 +1,6 @@
 /**
- * What the tests of storage share: a seeded generator, short ways to write entries, segments made of bytes, a state
- * that is restored from pages, and the whole of what a directory remembers in words.
+ * Helpers for storage tests: a seeded generator, entry and segment builders, a minimal restorable state, and
+ * a model of a directory's durable state.
  *
  * @module
  */
@@ -33,10 +33,10 @@ export const FIRST_HEADER: SegmentHeader = {
   previousCrc: 0,
 };
 
-/** Stands for the end of the process in the middle of something. */
+/** Thrown to simulate a crash in the middle of an operation. */
 export class Crash extends Error {}
 
-/** Mulberry32: even numbers in [0, 1) from a seed. */
+/** Mulberry32: seeded uniform numbers in [0, 1). */
 export function seededRandom(seed: number): () => number {
   let state = seed >>> 0;
   return () => {
@@ -47,7 +47,7 @@ export function seededRandom(seed: number): () => number {
   };
 }
 
-export function makeDisk(
+export function createDisk(
   seed = 1,
   faults: SimDiskOptions["faults"] = {},
   nowMs: () => number = () => 0,
@@ -64,12 +64,12 @@ export function persist(hardState: HardState | undefined, ...entries: Entry[]): 
   return { sequence: 1, hardState, entries };
 }
 
-/** A first segment made directly of records, as the log would write them: one element is one synced batch. */
+/** Encodes a first segment as the log would, treating each batch as synced. */
 export function buildSegment(batches: readonly Persist[], options: { sealed?: boolean } = {}): {
   bytes: Uint8Array<ArrayBuffer>;
-  /** Where each record starts, and the end. */
+  /** The offset of each record, followed by the end offset. */
   recordStarts: number[];
-  /** Where each batch starts, and the end. */
+  /** The offset of each batch, followed by the end offset. */
   batchStarts: number[];
 } {
   const format = new RecordFormat(DIRECTORY_ID, 1);
@@ -78,30 +78,30 @@ export function buildSegment(batches: readonly Persist[], options: { sealed?: bo
   const recordStarts: number[] = [];
   const batchStarts: number[] = [];
   let [lastIndex, syncedBytes, previousCrc] = [0, 0, 0];
-  const place = () => {
+  const position = () => {
     recordStarts.push(writer.length);
     return { fileOffset: writer.length, syncedBytes, previousCrc };
   };
   for (const { hardState, entries } of batches) {
     syncedBytes = writer.length;
     batchStarts.push(syncedBytes);
-    if (hardState !== undefined) previousCrc = format.writeHardState(writer, place(), hardState);
+    if (hardState !== undefined) previousCrc = format.writeHardState(writer, position(), hardState);
     for (const one of entries) {
-      previousCrc = format.writeEntry(writer, place(), one);
+      previousCrc = format.writeEntry(writer, position(), one);
       lastIndex = one.index;
     }
   }
   if (options.sealed) {
     syncedBytes = writer.length;
     batchStarts.push(syncedBytes);
-    format.writeSealed(writer, place(), lastIndex, { commitIndex: 0, writtenMs: 0 });
+    format.writeSealed(writer, position(), lastIndex, { commitIndex: 0, writtenMs: 0 });
   }
   recordStarts.push(writer.length);
   batchStarts.push(writer.length);
   return { bytes: writer.finish(), recordStarts, batchStarts };
 }
 
-/** A state that is nothing but the pages that it was restored from. */
+/** A state that only records the pages it was restored from. */
 export class PagesState implements RestorableState {
   pages: string[] = [];
 
@@ -124,7 +124,7 @@ export interface Opened {
 /** Opens "d" with segments of 4 KiB. */
 export function open(fileSystem: FileSystem, options: Partial<OpenOptions> = {}, path = "d"): Opened {
   const state = new PagesState();
-  const all = { drawId: () => DIRECTORY_ID.slice(), segmentBytes: 4096, ...options };
+  const all = { generateId: () => DIRECTORY_ID.slice(), segmentBytes: 4096, ...options };
   return { storage: DataDirectory.open(fileSystem, path, IDENTITY, all, state), state };
 }
 
@@ -133,24 +133,24 @@ export function appendAndSync(storage: DataDirectory, batch: Persist): void {
   storage.sync();
 }
 
-/** All that a node remembers. Entry `i + 1` is `log[i]`, whether a snapshot stands for it or not. */
-export interface Remembered {
+/** A node's persistent state. `log[i]` is entry `i + 1`, even if a snapshot covers it. */
+export interface PersistentState {
   readonly hardState: HardState;
   readonly log: readonly Entry[];
 }
 
-export const NOTHING: Remembered = { hardState: { currentTerm: 0, votedFor: 0 }, log: [] };
+export const EMPTY_STATE: PersistentState = { hardState: { currentTerm: 0, votedFor: 0 }, log: [] };
 
-/** An entry in words: what the page of a snapshot holds for it. */
+/** A text fingerprint of an entry, also used as its snapshot page. */
 export function describeEntry({ index, term, kind, data }: Entry): string {
   return `${index}:${term}:${kind}:${data.length}:${data.reduce((mix, byte) => (mix * 31 + byte) | 0, 7)}`;
 }
 
-export function describe({ hardState, log }: Remembered): string {
+export function describe({ hardState, log }: PersistentState): string {
   return describeLines(hardState, log.map(describeEntry));
 }
 
-/** The same of a directory that was opened: what its snapshot stands for, and the entries after that. */
+/** Like `describe`, for the recovered snapshot and the entries after it. */
 export function describeOpened({ storage, state }: Opened): string {
   const { hardState, snapshot, base, entries } = storage.recovered;
   const lines = [...state.pages];
@@ -170,17 +170,17 @@ export function describeOpened({ storage, state }: Opened): string {
   return describeLines(hardState, lines);
 }
 
-function describeLines({ currentTerm, votedFor, life }: HardState, lines: readonly string[]): string {
-  return `term ${currentTerm} vote ${votedFor} life ${life ?? 0} log ${lines.join(" ")}`;
+function describeLines({ currentTerm, votedFor, incarnation }: HardState, lines: readonly string[]): string {
+  return `term ${currentTerm} vote ${votedFor} incarnation ${incarnation ?? 0} log ${lines.join(" ")}`;
 }
 
-/** What is remembered after a batch. */
-export function after(from: Remembered, batch: Persist): Remembered {
+/** The state after a batch. */
+export function after(from: PersistentState, batch: Persist): PersistentState {
   return statesAfterEachRecord(from, [batch]).at(-1) ?? from;
 }
 
-/** All that is remembered, in turn, while these batches are taken in record by record, from `from` on. */
-export function statesAfterEachRecord(from: Remembered, batches: readonly Persist[]): Remembered[] {
+/** Returns `from`, then the state after each record of the batches. */
+export function statesAfterEachRecord(from: PersistentState, batches: readonly Persist[]): PersistentState[] {
   const states = [from];
   let { hardState, log } = from;
   for (const batch of batches) {
@@ -196,8 +196,8 @@ export function statesAfterEachRecord(from: Remembered, batches: readonly Persis
   return states;
 }
 
-/** Takes a snapshot of what `remembered` holds up to `index`. */
-export function takeSnapshot(storage: DataDirectory, { log }: Remembered, index: number): SnapshotInfo {
+/** Takes a snapshot of `log` up to `index`. */
+export function takeSnapshot(storage: DataDirectory, { log }: PersistentState, index: number): SnapshotInfo {
   const writer = storage.beginSnapshot(positionOf(log, index));
   try {
     for (const page of pagesOf(log, index)) writer.write(page);
@@ -216,10 +216,13 @@ export function pagesOf(log: readonly Entry[], index: number): Uint8Array[] {
   return log.slice(0, index).map((one) => new TextEncoder().encode(describeEntry(one)));
 }
 
-/** The body of a snapshot, made in a directory of its own as another node would. */
-export function bodyOf(log: readonly Entry[], index: number): { info: SnapshotInfo; body: Uint8Array } {
-  const { storage } = open(makeDisk());
-  const info = takeSnapshot(storage, { hardState: NOTHING.hardState, log }, index);
+/** Builds a snapshot body in a separate directory, as another node would. */
+export function buildSnapshotBody(
+  log: readonly Entry[],
+  index: number,
+): { info: SnapshotInfo; body: Uint8Array } {
+  const { storage } = open(createDisk());
+  const info = takeSnapshot(storage, { hardState: EMPTY_STATE.hardState, log }, index);
   const reader = storage.openSnapshot();
   const body = reader?.read(0, info.totalBytes) ?? new Uint8Array(0);
   reader?.close();

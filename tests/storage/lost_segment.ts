@@ -1,4 +1,7 @@
-/** Without its last segment, a log looks like the whole log of an earlier day. People remove "logs" to make room. */
+/**
+ * A log without its last segment looks like a complete older log, and operators do delete "logs" to free
+ * space.
+ */
 import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { adoptDirectory } from "../../src/storage/adoption.ts";
 import type { FileSystem } from "../../src/storage/file_system.ts";
@@ -25,15 +28,15 @@ export function checkLostSegment(
   const why = inspectDirectory(files, path).copied;
   assertStringIncludes(why ?? "", last);
   for (let starts = 0; starts < 2; starts++) {
-    const doubting = start();
-    assertEquals([doubting.recovered.recall, doubting.report.copied], ["lost", why]);
-    stop(doubting);
+    const damaged = start();
+    assertEquals([damaged.recovered.diskState, damaged.report.copied], ["damaged", why]);
+    stop(damaged);
   }
-  assertThrows(() => adoptDirectory(files, path, IDENTITY), Error, "lost");
+  assertThrows(() => adoptDirectory(files, path, IDENTITY), Error, "damaged");
   const rejoining = start();
-  appendAndSync(rejoining, persist({ currentTerm: 2, votedFor: 2, life: 3 }));
+  appendAndSync(rejoining, persist({ currentTerm: 2, votedFor: 2, incarnation: 3 }));
   rejoining.close();
   const back = start();
-  assertEquals([back.recovered.recall, back.recovered.entries.length], ["whole", 2]);
+  assertEquals([back.recovered.diskState, back.recovered.entries.length], ["intact", 2]);
   back.close();
 }

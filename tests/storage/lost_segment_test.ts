@@ -4,10 +4,10 @@ import { appendAll } from "../../src/storage/disk_guard.ts";
 import { StorageBlockedError, StorageIoError } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
-import { LockNotes } from "../../src/storage/lock_file.ts";
+import { LockFileWriter } from "../../src/storage/lock_file.ts";
 import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import { snapshotName } from "../../src/storage/snapshot/snapshot_format.ts";
-import { appendAndSync, bodyOf, entry, makeDisk, open, persist } from "./log_fixture.ts";
+import { appendAndSync, buildSnapshotBody, createDisk, entry, open, persist } from "./log_fixture.ts";
 import { checkLostSegment } from "./lost_segment.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/lost_segment.golden" with { type: "text" };
@@ -16,35 +16,35 @@ const golden = goldenFile(import.meta, expected);
 
 const VOTED = { currentTerm: 1, votedFor: 1 };
 
-Deno.test("a node that was killed misses its last segment, until it begins a new life", () => {
-  const disk = makeDisk();
+Deno.test("after a kill, a missing last segment is reported until a new incarnation starts", () => {
+  const disk = createDisk();
   checkLostSegment(disk, "d", () => disk.killProcess());
 });
 
 /** A disk with three segments in the directory `d`. */
-function withThreeSegments(disk = makeDisk()) {
+function withThreeSegments(disk = createDisk()) {
   const { storage } = open(disk, { segmentBytes: 1_000 }, "d");
   for (const index of [1, 2, 3]) appendAndSync(storage, persist(VOTED, entry(index, 1, 1_000)));
   storage.close();
   return disk;
 }
 
-Deno.test("a start that finds no segment left makes none before its first batch", () => {
+Deno.test("if all segments are missing, none is created before the first batch", () => {
   const disk = withThreeSegments();
   for (const sequence of [1, 2, 3]) disk.remove(`d/${segmentName(sequence)}`);
   open(disk, {}, "d").storage.close();
   assertEquals(disk.list("d"), ["lock"]);
 
   const { storage } = open(disk, {}, "d");
-  assertEquals(storage.recovered.recall, "lost");
-  appendAndSync(storage, persist({ ...VOTED, life: 1 }, entry(1, 1, 10)));
+  assertEquals(storage.recovered.diskState, "damaged");
+  appendAndSync(storage, persist({ ...VOTED, incarnation: 1 }, entry(1, 1, 10)));
   storage.close();
   const next = open(disk, {}, "d").storage;
-  assertEquals([next.recovered.recall, next.recovered.entries.length], ["whole", 1]);
+  assertEquals([next.recovered.diskState, next.recovered.entries.length], ["intact", 1]);
   next.close();
 });
 
-Deno.test("a copy that lacks its last segment says that, and not only that it is a copy", () => {
+Deno.test("a copy without its last segment reports the missing segment", () => {
   const disk = withThreeSegments();
   disk.makeDirectory("copy");
   for (const name of disk.list("d").filter((name) => name !== segmentName(3))) {
@@ -55,9 +55,9 @@ Deno.test("a copy that lacks its last segment says that, and not only that it is
   golden("missing-last-segment", String(inspectDirectory(disk, "copy").copied));
 });
 
-Deno.test("a log that had only one segment is missed too, also if the lock file did not name it at first", () => {
+Deno.test("the loss of the only segment is detected, even if the lock file did not name it at first", () => {
   for (const wasNamed of [true, false]) {
-    const disk = makeDisk();
+    const disk = createDisk();
     const { storage } = open(disk, {}, "d");
     appendAndSync(storage, persist(VOTED, entry(1, 1, 10)));
     storage.close();
@@ -69,7 +69,7 @@ Deno.test("a log that had only one segment is missed too, also if the lock file 
     }
     disk.remove(`d/${segmentName(1)}`);
     const next = open(disk, {}, "d").storage;
-    assertEquals([next.recovered.recall, next.report.missingSegment], ["lost", segmentName(1)]);
+    assertEquals([next.recovered.diskState, next.report.missingSegment], ["damaged", segmentName(1)]);
     next.close();
   }
 });
@@ -78,28 +78,28 @@ Deno.test("a snapshot that arrives before the first batch does not hide that the
   const disk = withThreeSegments();
   disk.remove(`d/${segmentName(3)}`);
   const { storage, state } = open(disk, {}, "d");
-  const { info, body } = bodyOf([1, 2, 3, 4].map((index) => entry(index, 1)), 4);
+  const { info, body } = buildSnapshotBody([1, 2, 3, 4].map((index) => entry(index, 1)), 4);
   const receiver = storage.beginReceiving(info);
   receiver.write(body);
   receiver.finish(state, false);
   disk.killProcess();
   const next = open(disk, {}, "d").storage;
-  assertEquals(next.recovered.recall, "lost");
-  appendAndSync(next, persist({ ...VOTED, life: 5 }, entry(5, 1)));
+  assertEquals(next.recovered.diskState, "damaged");
+  appendAndSync(next, persist({ ...VOTED, incarnation: 5 }, entry(5, 1)));
   next.close();
   assertEquals(inspectDirectory(disk, "d").missingSegment, undefined);
 });
 
 Deno.test("a power cut after a start does not hide that the last segment is missing", () => {
   for (let seed = 1; seed <= 20; seed++) {
-    const disk = withThreeSegments(makeDisk(seed, { loseTail: 1 }, () => 1_000));
-    // The system has written the lock file long ago.
+    const disk = withThreeSegments(createDisk(seed, { loseTail: 1 }, () => 1_000));
+    // Make the lock file durable, as the OS would have by now.
     disk.replaceFile("d/lock", disk.read("d/lock"));
     disk.remove(`d/${segmentName(3)}`);
     open(disk, {}, "d");
     disk.crash();
     const { storage } = open(disk, {}, "d");
-    assertEquals([storage.recovered.recall, storage.report.missingSegment], ["lost", segmentName(3)]);
+    assertEquals([storage.recovered.diskState, storage.report.missingSegment], ["damaged", segmentName(3)]);
     storage.close();
   }
 });
@@ -113,34 +113,38 @@ const BEFORE_THE_CUT: Readonly<Record<string, (disk: SimDisk) => void>> = {
 };
 
 for (const [what, act] of Object.entries(BEFORE_THE_CUT)) {
-  Deno.test(`a last segment is missed also if the power was cut right after ${what}`, () => {
+  Deno.test(`a missing last segment is detected if the power was cut right after ${what}`, () => {
     for (let seed = 1; seed <= 20; seed++) {
-      const disk = withThreeSegments(makeDisk(seed, CRASH_FAULTS));
-      // The system has written the lock file long ago.
+      const disk = withThreeSegments(createDisk(seed, CRASH_FAULTS));
+      // Make the lock file durable, as the OS would have by now.
       disk.replaceFile("d/lock", disk.read("d/lock"));
       act(disk);
       disk.crash();
       const last = disk.list("d").at(-1);
       disk.remove(`d/${last}`);
       const { storage } = open(disk, {}, "d");
-      assertEquals([storage.recovered.recall, storage.report.missingSegment], ["lost", last], `seed ${seed}`);
+      assertEquals(
+        [storage.recovered.diskState, storage.report.missingSegment],
+        ["damaged", last],
+        `seed ${seed}`,
+      );
       storage.close();
     }
   });
 }
 
-Deno.test("a disk that fails at the note of a new segment ends the log, and one without room for it does not", () => {
+Deno.test("when recording a new segment in the lock file, an I/O error is fatal but a full disk is not", () => {
   for (const code of ["io", "noSpace"] as const) {
     const disk = withThreeSegments();
     let isFailing = false;
     disk.lock = (path) => {
-      const notes = new LockNotes(disk.read("d/lock"), 1, () => 0, {
+      const writer = new LockFileWriter(disk.read("d/lock"), 1, () => 0, {
         write: () => {
-          if (isFailing) throw new FileSystemError(code, "note", `${path}/lock`, "as told");
+          if (isFailing) throw new FileSystemError(code, "note", `${path}/lock`, "injected");
         },
         sync: () => {},
       });
-      return Object.assign(notes, { isReplaced: () => false, close: () => notes.leave() });
+      return Object.assign(writer, { isReplaced: () => false, close: () => writer.release() });
     };
     const { storage } = open(disk, { segmentBytes: 1_000 }, "d");
     isFailing = true;
@@ -153,13 +157,13 @@ Deno.test("a disk that fails at the note of a new segment ends the log, and one 
   }
 });
 
-Deno.test("a received snapshot is missed as soon as anything was written after it; until then the log is as before", () => {
+Deno.test("losing a received snapshot is damage only once something was written after it", () => {
   const batches = [undefined, persist({ currentTerm: 2, votedFor: 3 }), persist(undefined, entry(6, 1))];
   for (const batch of batches) {
     const disk = withThreeSegments();
     const { storage, state } = open(disk, {}, "d");
     const before = storage.recovered;
-    const { info, body } = bodyOf([1, 2, 3, 4, 5].map((index) => entry(index, 1)), 5);
+    const { info, body } = buildSnapshotBody([1, 2, 3, 4, 5].map((index) => entry(index, 1)), 5);
     const receiver = storage.beginReceiving(info);
     receiver.write(body);
     disk.capacityBytes = 0;
@@ -173,6 +177,6 @@ Deno.test("a received snapshot is missed as soon as anything was written after i
     disk.remove(`d/${snapshotName(5)}`);
     const { recovered } = open(disk, {}, "d").storage;
     if (batch === undefined) assertEquals(recovered, before);
-    else assertEquals(recovered.recall, "lost");
+    else assertEquals(recovered.diskState, "damaged");
   }
 });

@@ -1,10 +1,10 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";
-import { putBack, saveDirectory } from "../../src/sim/faults/directories.ts";
+import { restoreFiles, saveDirectory } from "../../src/sim/faults/directories.ts";
 import { StorageBlockedError } from "../../src/storage/errors.ts";
 import { segmentName } from "../../src/storage/wal/segment_format.ts";
-import { appendAndSync, Crash, entry, makeDisk, open, persist } from "./log_fixture.ts";
-import { slowTest } from "../../tools/slow_test.ts";
+import { appendAndSync, Crash, createDisk, entry, open, persist } from "./log_fixture.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const VOTE = { currentTerm: 3, votedFor: 1 };
 const STALL_MS = 2_000;
@@ -48,14 +48,14 @@ function killDuringExercise(killAt: number, stallAt: number | "operations"): Sim
     }
     return nowMs;
   };
-  const disk: SimDisk = makeDisk(0, {}, advance);
+  const disk: SimDisk = createDisk(0, {}, advance);
   disk.beforeOperation = () => {
     advance();
     if (stallAt === "operations") nowMs += STALL_MS;
   };
   exerciseLog(disk);
   if (image === undefined) return undefined;
-  const killed = makeDisk(0, {}, () => nowMs);
+  const killed = createDisk(0, {}, () => nowMs);
   killed.makeDirectory("d");
   for (const { path, bytes, changedMs } of image) {
     nowMs = changedMs;
@@ -84,7 +84,7 @@ for (const restored of ["all files", "only the log"]) {
   for (const when of ["after kill -9", "after a clean stop", "before a clean stop"]) {
     Deno.test(`restoring ${restored} in place ${when} is detected at every start`, () => {
       let nowMs = 1_000;
-      const disk = makeDisk(0, {}, () => nowMs);
+      const disk = createDisk(0, {}, () => nowMs);
       const path = `d/${segmentName(1)}`;
       const { storage } = open(disk);
       appendAndSync(storage, persist(VOTE, entry(1, 3, 10)));
@@ -93,7 +93,7 @@ for (const restored of ["all files", "only the log"]) {
       if (when === "after a clean stop") storage.close();
       nowMs += 10_000;
       if (when === "before a clean stop") disk.remove(path);
-      if (restored === "all files") putBack(disk, "d", backup);
+      if (restored === "all files") restoreFiles(disk, "d", backup);
       else disk.replaceFile(path, oldLog);
       if (when === "before a clean stop") storage.close();
       disk.beforeOperation = (operation) => {
@@ -102,7 +102,7 @@ for (const restored of ["all files", "only the log"]) {
       for (let start = 0; start < 2; start++) {
         disk.killProcess();
         const { storage } = open(disk);
-        assertEquals(storage.recovered.recall, "copied");
+        assertEquals(storage.recovered.diskState, "restored");
         assertThrows(() => storage.append(persist({ currentTerm: 4, votedFor: 0 })), Crash);
       }
     });

@@ -1,4 +1,4 @@
-/** Snapshots: their bytes, how they are written, received and read, and what a crash or a full disk leaves of them. */
+/** Writing, receiving and reading snapshot files, including crashes and full disks. */
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { CRASH_FAULTS, type SimDisk } from "../../src/platform/virtual/disk.ts";
 import { MAX_PAGE_BYTES } from "../../src/storage/durable_storage.ts";
@@ -10,19 +10,19 @@ import { readPages, SnapshotDamage } from "../../src/storage/snapshot/snapshot_r
 import {
   after,
   appendAndSync,
-  bodyOf,
+  buildSnapshotBody,
   Crash,
+  createDisk,
   describe,
   describeOpened,
+  EMPTY_STATE,
   entry,
-  makeDisk,
-  NOTHING,
   open,
   type Opened,
   pagesOf,
   persist,
+  type PersistentState,
   positionOf,
-  type Remembered,
   takeSnapshot,
 } from "./log_fixture.ts";
 import { goldenFile } from "../../tools/golden.ts";
@@ -32,75 +32,75 @@ const golden = goldenFile(import.meta, goldenText);
 
 const OPTIONS = { segmentBytes: 900 };
 
-function remember(count: number, term = 1): Remembered {
+function createState(count: number, term = 1): PersistentState {
   const entries = Array.from({ length: count }, (_, i) => entry(i + 1, term, 100));
-  return after(NOTHING, persist({ currentTerm: term, votedFor: 1 }, ...entries));
+  return after(EMPTY_STATE, persist({ currentTerm: term, votedFor: 1 }, ...entries));
 }
 
-function fill(disk: SimDisk, { hardState, log }: Remembered): Opened {
+function fill(disk: SimDisk, { hardState, log }: PersistentState): Opened {
   const opened = open(disk, OPTIONS);
   appendAndSync(opened.storage, persist(hardState));
   for (const one of log) appendAndSync(opened.storage, persist(undefined, one));
   return opened;
 }
 
-function filesOf(disk: SimDisk, kind: string): string[] {
+function listFiles(disk: SimDisk, kind: string): string[] {
   return disk.list("d").filter((name) => name.startsWith(kind));
 }
 
-Deno.test("a snapshot takes the place of the segments before it, and is what a start begins with", () => {
-  const disk = makeDisk();
-  const remembered = remember(20);
-  const { storage } = fill(disk, remembered);
-  const segments = filesOf(disk, "log-").length;
-  const info = takeSnapshot(storage, remembered, 15);
+Deno.test("a snapshot compacts the segments before it and is loaded at startup", () => {
+  const disk = createDisk();
+  const persisted = createState(20);
+  const { storage } = fill(disk, persisted);
+  const segments = listFiles(disk, "log-").length;
+  const info = takeSnapshot(storage, persisted, 15);
   assertEquals(storage.snapshot, info);
   assertEquals([info.index, info.term], [15, 1]);
   assertEquals(disk.list("d").filter((name) => name.startsWith("snapshot")), [snapshotName(15)]);
   assertEquals(info.totalBytes, disk.read(`d/${snapshotName(15)}`).length - 512);
-  assert(filesOf(disk, "log-").length < segments - 1);
-  takeSnapshot(storage, remembered, 18);
-  assertEquals(filesOf(disk, "snapshot-"), [snapshotName(18)]);
+  assert(listFiles(disk, "log-").length < segments - 1);
+  takeSnapshot(storage, persisted, 18);
+  assertEquals(listFiles(disk, "snapshot-"), [snapshotName(18)]);
   disk.crash();
   const again = open(disk, OPTIONS);
-  assertEquals(describeOpened(again), describe(remembered));
+  assertEquals(describeOpened(again), describe(persisted));
   assertEquals(again.storage.recovered.snapshot, { index: 18, term: 1 });
   assertEquals(again.storage.report.snapshot, again.storage.snapshot);
   assert(again.storage.recovered.base.index > 0);
 });
 
-Deno.test("a snapshot of the whole log leaves a segment with the hard state alone", () => {
-  const disk = makeDisk();
-  const remembered = remember(20);
-  const { storage } = fill(disk, remembered);
-  takeSnapshot(storage, remembered, 20);
-  assertEquals(filesOf(disk, "log-").length, 1);
+Deno.test("a snapshot of the whole log leaves one segment with only the hard state", () => {
+  const disk = createDisk();
+  const persisted = createState(20);
+  const { storage } = fill(disk, persisted);
+  takeSnapshot(storage, persisted, 20);
+  assertEquals(listFiles(disk, "log-").length, 1);
   assert(storage.logBytes < 600);
   appendAndSync(storage, persist(undefined, entry(21, 1, 3)));
   disk.crash();
   assertEquals(
     describeOpened(open(disk, OPTIONS)),
-    describe(after(remembered, persist(undefined, entry(21, 1, 3)))),
+    describe(after(persisted, persist(undefined, entry(21, 1, 3)))),
   );
 });
 
-Deno.test("a snapshot that ends after a newer one was received changes nothing", () => {
-  const disk = makeDisk();
-  const remembered = remember(9);
-  const { storage, state } = fill(disk, remembered);
-  const writer = storage.beginSnapshot(positionOf(remembered.log, 5));
-  for (const page of pagesOf(remembered.log, 5)) writer.write(page);
-  const { info, body } = bodyOf(remember(12).log, 12);
+Deno.test("a snapshot that finishes after a newer one was received is discarded", () => {
+  const disk = createDisk();
+  const persisted = createState(9);
+  const { storage, state } = fill(disk, persisted);
+  const writer = storage.beginSnapshot(positionOf(persisted.log, 5));
+  for (const page of pagesOf(persisted.log, 5)) writer.write(page);
+  const { info, body } = buildSnapshotBody(createState(12).log, 12);
   const receiver = storage.beginReceiving(info);
   receiver.write(body);
   receiver.finish(state, false);
   assertEquals(writer.finish(), info);
-  assertEquals(filesOf(disk, "snapshot-"), [snapshotName(12)]);
+  assertEquals(listFiles(disk, "snapshot-"), [snapshotName(12)]);
   golden("writer-closed", assertThrows(() => writer.write(new Uint8Array(1)), Error).message);
 });
 
-Deno.test("SnapshotWriter refuses pages that are too short or too long, and a second one at a time", () => {
-  const { storage } = fill(makeDisk(), remember(3));
+Deno.test("SnapshotWriter rejects empty and oversized pages and a concurrent writer", () => {
+  const { storage } = fill(createDisk(), createState(3));
   const writer = storage.beginSnapshot({ index: 3, term: 1 });
   golden("empty-page", assertThrows(() => writer.write(new Uint8Array(0)), RangeError).message);
   assertThrows(() => writer.write(new Uint8Array(MAX_PAGE_BYTES + 1)), RangeError, "2097153 B");
@@ -116,15 +116,15 @@ Deno.test("SnapshotWriter refuses pages that are too short or too long, and a se
 });
 
 Deno.test("abort() leaves nothing behind and keeps the older snapshot", () => {
-  const disk = makeDisk();
-  const remembered = remember(9);
-  const { storage, state } = fill(disk, remembered);
-  const older = takeSnapshot(storage, remembered, 4);
+  const disk = createDisk();
+  const persisted = createState(9);
+  const { storage, state } = fill(disk, persisted);
+  const older = takeSnapshot(storage, persisted, 4);
   const before = disk.list("d");
   const writer = storage.beginSnapshot({ index: 8, term: 1 });
   writer.write(new Uint8Array(300_000));
   writer.abort();
-  const { info, body } = bodyOf(remember(12).log, 12);
+  const { info, body } = buildSnapshotBody(createState(12).log, 12);
   const receiver = storage.beginReceiving(info);
   receiver.write(body.subarray(0, 100));
   receiver.abort();
@@ -132,9 +132,9 @@ Deno.test("abort() leaves nothing behind and keeps the older snapshot", () => {
   assertEquals([disk.list("d"), storage.snapshot], [before, older]);
 });
 
-Deno.test("pages of all sizes come back as they were, across the pieces in which a file is read", () => {
-  const disk = makeDisk();
-  const { storage } = fill(disk, remember(3));
+Deno.test("pages of all sizes round-trip across read chunk boundaries", () => {
+  const disk = createDisk();
+  const { storage } = fill(disk, createState(3));
   const sizes = [1, 7, 8, 4096, 1024 * 1024 - 24, 1, 1024 * 1024, MAX_PAGE_BYTES, 3, 262_144, 700_000, 2];
   const pages = sizes.map((size, i) => Uint8Array.from({ length: size }, (_, at) => (at * 31 + i) & 0xff));
   const writer = storage.beginSnapshot({ index: 3, term: 1 });
@@ -150,28 +150,28 @@ Deno.test("pages of all sizes come back as they were, across the pieces in which
   assertEquals(result.value, { totalBytes: info.totalBytes, checksum: info.checksum });
 });
 
-Deno.test("SnapshotReader reads any part, and goes on when a newer snapshot takes the place", () => {
-  const disk = makeDisk();
-  const remembered = remember(9);
-  const { storage } = fill(disk, remembered);
+Deno.test("SnapshotReader reads any range, even after a newer snapshot replaces its file", () => {
+  const disk = createDisk();
+  const persisted = createState(9);
+  const { storage } = fill(disk, persisted);
   assertEquals(storage.openSnapshot(), undefined);
-  const info = takeSnapshot(storage, remembered, 4);
+  const info = takeSnapshot(storage, persisted, 4);
   const reader = storage.openSnapshot();
   assert(reader !== undefined);
   const whole = reader.read(0, 1e6);
   assertEquals(whole.length, info.totalBytes);
-  takeSnapshot(storage, remembered, 8);
+  takeSnapshot(storage, persisted, 8);
   assertEquals(reader.read(30, 20), whole.subarray(30, 50));
   assertEquals(reader.read(info.totalBytes - 5, 20), whole.subarray(info.totalBytes - 5));
   assertEquals([reader.read(info.totalBytes, 9).length, reader.info], [0, info]);
   reader.close();
 });
 
-Deno.test("PageCheck takes a body in pieces of any length and notices every flip of it", () => {
-  const { info, body } = bodyOf(remember(5).log, 5);
-  for (const piece of [1, 2, 3, 7, 8, 9, 50, body.length]) {
+Deno.test("PageCheck accepts any chunk size and detects every bit flip", () => {
+  const { info, body } = buildSnapshotBody(createState(5).log, 5);
+  for (const chunkBytes of [1, 2, 3, 7, 8, 9, 50, body.length]) {
     const check = new PageCheck();
-    for (let at = 0; at < body.length; at += piece) check.push(body.subarray(at, at + piece));
+    for (let at = 0; at < body.length; at += chunkBytes) check.push(body.subarray(at, at + chunkBytes));
     assertEquals([check.isComplete, check.totalBytes, check.checksum], [
       true,
       info.totalBytes,
@@ -194,14 +194,14 @@ Deno.test("PageCheck takes a body in pieces of any length and notices every flip
   }
 });
 
-Deno.test("a received snapshot replaces the log, or stands before it", () => {
+Deno.test("a received snapshot replaces either the whole log or a prefix", () => {
   for (const keepsLog of [false, true]) {
-    const disk = makeDisk();
-    const remembered = remember(9);
-    const opened = fill(disk, remembered);
+    const disk = createDisk();
+    const persisted = createState(9);
+    const opened = fill(disk, persisted);
     const index = keepsLog ? 7 : 12;
-    const log = keepsLog ? remembered.log : remember(12, 3).log;
-    const { info, body } = bodyOf(log, index);
+    const log = keepsLog ? persisted.log : createState(12, 3).log;
+    const { info, body } = buildSnapshotBody(log, index);
     const receiver = opened.storage.beginReceiving(info);
     for (let at = 0; at < body.length; at += 33) {
       assertEquals(receiver.receivedBytes, at);
@@ -210,24 +210,24 @@ Deno.test("a received snapshot replaces the log, or stands before it", () => {
     receiver.finish(opened.state, keepsLog);
     assertEquals(opened.state.pages.length, index);
     assertEquals(opened.storage.snapshot, info);
-    const expected = { hardState: remembered.hardState, log };
+    const expected = { hardState: persisted.hardState, log };
     const next = persist(undefined, entry(log.length + 1, 5, 9));
     if (!keepsLog) assert(opened.storage.logBytes < 600);
     appendAndSync(opened.storage, next);
     disk.crash();
     const again = open(disk, OPTIONS);
     assertEquals(describeOpened(again), describe(after(expected, next)));
-    assertEquals([again.storage.recovered.recall, again.storage.report.dropped], ["whole", []]);
+    assertEquals([again.storage.recovered.diskState, again.storage.report.dropped], ["intact", []]);
   }
 });
 
-Deno.test("what is not the snapshot that was announced is refused, and changes nothing", () => {
-  const disk = makeDisk();
-  const remembered = remember(9);
-  const { storage, state } = fill(disk, remembered);
-  const older = takeSnapshot(storage, remembered, 4);
+Deno.test("a corrupt, mismatched or stale received snapshot is rejected without side effects", () => {
+  const disk = createDisk();
+  const persisted = createState(9);
+  const { storage, state } = fill(disk, persisted);
+  const older = takeSnapshot(storage, persisted, 4);
   const before = [disk.list("d"), storage.logBytes];
-  const { info, body } = bodyOf(remember(12).log, 12);
+  const { info, body } = buildSnapshotBody(createState(12).log, 12);
   const flipped = body.slice();
   flipped[40] = (flipped[40] ?? 0) ^ 1;
   const attempts: [typeof info, Uint8Array, string][] = [
@@ -254,24 +254,24 @@ Deno.test("what is not the snapshot that was announced is refused, and changes n
 
 Deno.test("snapshot-log-gap, torn-snapshot: a crash at any step leaves the old snapshot or the new one", () => {
   const outcomes = new Set<string>();
-  for (const kind of ["written", "kept", "anew"] as const) {
-    const remembered = remember(9);
-    const log = kind === "anew" ? remember(12, 3).log : remembered.log;
-    const index = kind === "anew" ? 12 : 8;
-    const { info, body } = bodyOf(log, index);
+  for (const kind of ["written", "kept", "replaced"] as const) {
+    const persisted = createState(9);
+    const log = kind === "replaced" ? createState(12, 3).log : persisted.log;
+    const index = kind === "replaced" ? 12 : 8;
+    const { info, body } = buildSnapshotBody(log, index);
     for (let seed = 0; seed < 25; seed++) {
       for (let step = 0; step < 24; step++) {
-        const disk = makeDisk(seed * 100 + step, CRASH_FAULTS);
-        const opened = fill(disk, remembered);
+        const disk = createDisk(seed * 100 + step, CRASH_FAULTS);
+        const opened = fill(disk, persisted);
         const { storage } = opened;
-        takeSnapshot(storage, remembered, 3);
+        takeSnapshot(storage, persisted, 3);
         let countdown = step;
         disk.beforeOperation = () => {
           if (countdown-- <= 0) throw new Crash();
         };
         let isDone = false;
         try {
-          if (kind === "written") takeSnapshot(storage, remembered, index);
+          if (kind === "written") takeSnapshot(storage, persisted, index);
           else {
             const receiver = storage.beginReceiving(info);
             for (let at = 0; at < body.length; at += 120) receiver.write(body.subarray(at, at + 120));
@@ -285,42 +285,42 @@ Deno.test("snapshot-log-gap, torn-snapshot: a crash at any step leaves the old s
         disk.crash();
         const again = open(disk, OPTIONS);
         const { recovered, report } = again.storage;
-        assertEquals([report.damage, recovered.recall], [undefined, "whole"]);
+        assertEquals([report.damage, recovered.diskState], [undefined, "intact"]);
         assert(recovered.snapshot.index === index || (!isDone && recovered.snapshot.index === 3));
         const isNew = recovered.snapshot.index === index;
-        assertEquals(describeOpened(again), describe(isNew ? { ...remembered, log } : remembered));
-        const next = persist(undefined, entry((isNew ? log : remembered.log).length + 1, 7, 3));
+        assertEquals(describeOpened(again), describe(isNew ? { ...persisted, log } : persisted));
+        const next = persist(undefined, entry((isNew ? log : persisted.log).length + 1, 7, 3));
         appendAndSync(again.storage, next);
         disk.crash();
         const third = open(disk, OPTIONS);
         assertEquals(
           describeOpened(third),
-          describe(after(isNew ? { ...remembered, log } : remembered, next)),
+          describe(after(isNew ? { ...persisted, log } : persisted, next)),
         );
         outcomes.add(`${kind} ${isNew} ${isDone}`);
       }
     }
   }
-  for (const kind of ["written", "kept", "anew"]) {
+  for (const kind of ["written", "kept", "replaced"]) {
     for (const outcome of ["false false", "true false", "true true"]) {
       assert(outcomes.has(`${kind} ${outcome}`));
     }
   }
 });
 
-Deno.test("disk-full: a snapshot that does not fit is refused, its file goes, and the log goes on", () => {
-  const remembered = remember(9);
-  const { info, body } = bodyOf(remember(12, 3).log, 12);
-  for (let room = 0; room < 1800; room += 60) {
+Deno.test("disk-full: a snapshot that does not fit is rejected and removed, and the log stays usable", () => {
+  const persisted = createState(9);
+  const { info, body } = buildSnapshotBody(createState(12, 3).log, 12);
+  for (let freeBytes = 0; freeBytes < 1800; freeBytes += 60) {
     for (const isReceiving of [false, true]) {
-      const disk = makeDisk();
-      const { storage, state } = fill(disk, remembered);
-      const older = takeSnapshot(storage, remembered, 2);
+      const disk = createDisk();
+      const { storage, state } = fill(disk, persisted);
+      const older = takeSnapshot(storage, persisted, 2);
       const before = disk.list("d");
       const usedBytes = disk.paths().reduce((sum, path) => sum + disk.read(path).length, 0);
-      disk.capacityBytes = usedBytes + room;
+      disk.capacityBytes = usedBytes + freeBytes;
       const run = () => {
-        if (!isReceiving) return takeSnapshot(storage, remembered, 8);
+        if (!isReceiving) return takeSnapshot(storage, persisted, 8);
         const receiver = storage.beginReceiving(info);
         try {
           receiver.write(body);
@@ -344,23 +344,23 @@ Deno.test("disk-full: a snapshot that does not fit is refused, its file goes, an
       appendAndSync(storage, persist(undefined, entry(index, 7, 50)));
       disk.crash();
       const again = open(disk, OPTIONS);
-      const log = isReceiving ? remember(12, 3).log : remembered.log;
-      const expected = after({ ...remembered, log }, persist(undefined, entry(index, 7, 50)));
-      assertEquals(describeOpened(again), describe(expected), `room ${room}`);
+      const log = isReceiving ? createState(12, 3).log : persisted.log;
+      const expected = after({ ...persisted, log }, persist(undefined, entry(index, 7, 50)));
+      assertEquals(describeOpened(again), describe(expected), `${freeBytes} B free`);
     }
   }
 });
 
-Deno.test("disk-full: an unfinished file that could not be removed is not in the way of the next", () => {
-  const disk = makeDisk();
+Deno.test("disk-full: a temporary file that could not be removed does not block the next attempt", () => {
+  const disk = createDisk();
   const { storage } = open(disk);
   const batch = persist({ currentTerm: 1, votedFor: 0 }, entry(1, 1, 5_000));
   appendAndSync(storage, batch);
   const attempts = [
     () => storage.append(persist(undefined, entry(2, 1, 10))),
-    () => takeSnapshot(storage, after(NOTHING, batch), 1),
+    () => takeSnapshot(storage, after(EMPTY_STATE, batch), 1),
   ];
-  // A file system that copies on write needs room to remove a file, too.
+  // A copy-on-write file system needs free space even to remove a file.
   disk.beforeOperation = (operation, path) => {
     if (operation !== "create") throw new FileSystemError("noSpace", operation, path, "No space left");
   };
@@ -370,32 +370,32 @@ Deno.test("disk-full: an unfinished file that could not be removed is not in the
   assertEquals(disk.paths().filter((path) => path.endsWith(".tmp")), []);
 });
 
-Deno.test("disk-full: a received snapshot for whose segment there is no room keeps the hard state before it", () => {
-  for (let room = 0; room < 600; room += 50) {
-    const disk = makeDisk(1, { loseSector: 1, loseTail: 1 });
-    const remembered = remember(4);
-    const { storage, state } = fill(disk, remembered);
-    const { info, body } = bodyOf(remember(12, 3).log, 12);
+Deno.test("disk-full: the hard state survives if the segment after a received snapshot does not fit", () => {
+  for (let freeBytes = 0; freeBytes < 600; freeBytes += 50) {
+    const disk = createDisk(1, { loseSector: 1, loseTail: 1 });
+    const persisted = createState(4);
+    const { storage, state } = fill(disk, persisted);
+    const { info, body } = buildSnapshotBody(createState(12, 3).log, 12);
     const receiver = storage.beginReceiving(info);
     receiver.write(body);
     const hardState = { currentTerm: 8, votedFor: 3 };
     storage.append(persist(hardState));
-    disk.capacityBytes = disk.paths().reduce((sum, path) => sum + disk.read(path).length, 0) + room;
+    disk.capacityBytes = disk.paths().reduce((sum, path) => sum + disk.read(path).length, 0) + freeBytes;
     receiver.finish(state, false);
     storage.sync();
     disk.crash();
     disk.capacityBytes = Infinity;
     const again = open(disk, OPTIONS);
-    assertEquals(describeOpened(again), describe({ hardState, log: remember(12, 3).log }));
-    assertEquals(again.storage.recovered.recall, "whole");
+    assertEquals(describeOpened(again), describe({ hardState, log: createState(12, 3).log }));
+    assertEquals(again.storage.recovered.diskState, "intact");
   }
 });
 
-Deno.test("SnapshotReader tells a failing disk as such", () => {
-  const disk = makeDisk();
-  const remembered = remember(4);
-  const { storage } = fill(disk, remembered);
-  takeSnapshot(storage, remembered, 3);
+Deno.test("SnapshotReader reports a read error as a disk failure", () => {
+  const disk = createDisk();
+  const persisted = createState(4);
+  const { storage } = fill(disk, persisted);
+  takeSnapshot(storage, persisted, 3);
   const read = () => {
     throw new FileSystemError("io", "read", "the snapshot", "Input/output error");
   };
@@ -404,11 +404,11 @@ Deno.test("SnapshotReader tells a failing disk as such", () => {
   assertThrows(() => storage.append(persist(undefined, entry(5, 1))), StorageIoError);
 });
 
-Deno.test("SnapshotReader tells a file that was cut as damaged, and the log goes on", () => {
-  const disk = makeDisk();
-  const remembered = remember(4);
-  const { storage } = fill(disk, remembered);
-  takeSnapshot(storage, remembered, 3);
+Deno.test("SnapshotReader reports a truncated file as damage, and the log stays usable", () => {
+  const disk = createDisk();
+  const persisted = createState(4);
+  const { storage } = fill(disk, persisted);
+  takeSnapshot(storage, persisted, 3);
   const reader = storage.openSnapshot();
   const file = disk.openAppend(`d/${snapshotName(3)}`, { create: false });
   file.truncate(540);
@@ -416,11 +416,11 @@ Deno.test("SnapshotReader tells a file that was cut as damaged, and the log goes
   storage.append(persist(undefined, entry(5, 1)));
 });
 
-Deno.test("SnapshotReader notices every flip, also in what it has sent before", () => {
-  const disk = makeDisk();
-  const remembered = remember(4);
-  const { storage } = fill(disk, remembered);
-  const { totalBytes } = takeSnapshot(storage, remembered, 3);
+Deno.test("SnapshotReader detects every bit flip, even in data it has already sent", () => {
+  const disk = createDisk();
+  const persisted = createState(4);
+  const { storage } = fill(disk, persisted);
+  const { totalBytes } = takeSnapshot(storage, persisted, 3);
   const path = `d/${snapshotName(3)}`;
   const reader = storage.openSnapshot();
   const send = () => {
@@ -435,30 +435,30 @@ Deno.test("SnapshotReader notices every flip, also in what it has sent before", 
   send();
 });
 
-Deno.test("a disk that fails while a snapshot is written refuses everything from then on", () => {
+Deno.test("a disk failure while writing a snapshot fails all later writes", () => {
   for (const fault of ["appendError", "syncError", "renameError"] as const) {
-    const disk = makeDisk();
-    const remembered = remember(9);
-    const { storage } = fill(disk, remembered);
+    const disk = createDisk();
+    const persisted = createState(9);
+    const { storage } = fill(disk, persisted);
     const writer = storage.beginSnapshot({ index: 5, term: 1 });
-    for (const page of pagesOf(remembered.log, 5)) writer.write(page);
+    for (const page of pagesOf(persisted.log, 5)) writer.write(page);
     disk.faults[fault] = 1;
     assertThrows(() => writer.finish(), StorageIoError);
     disk.faults[fault] = 0;
     writer.abort();
     assertThrows(() => storage.append(persist(undefined, entry(10, 1))), StorageIoError);
     disk.crash();
-    assertEquals(describeOpened(open(disk, OPTIONS)), describe(remembered));
+    assertEquals(describeOpened(open(disk, OPTIONS)), describe(persisted));
   }
 });
 
-Deno.test("a log goes on after a batch that replaced entries of a segment which a snapshot has removed", () => {
-  const disk = makeDisk();
+Deno.test("the log recovers after a batch overwrote entries in a segment that was later compacted", () => {
+  const disk = createDisk();
   const { storage } = open(disk, OPTIONS);
   appendAndSync(storage, persist({ currentTerm: 1, votedFor: 0 }, entry(1, 1, 10), entry(2, 1, 1_000)));
   const batch = { ...entry(2, 2, 30), count: 3 };
   appendAndSync(storage, persist({ currentTerm: 2, votedFor: 0 }, batch, entry(5, 2, 10), entry(6, 2, 10)));
-  takeSnapshot(storage, remember(5, 2), 5);
+  takeSnapshot(storage, createState(5, 2), 5);
   disk.crash();
   assertEquals(open(disk, OPTIONS).storage.recovered.entries, [entry(5, 2, 10), entry(6, 2, 10)]);
 });

@@ -1,50 +1,75 @@
 /**
- * The source files of the project, as the tidy tests look at them.
+ * Lists and scans the repository's files for the tidy tests.
  *
  * @module
  */
 const canRead = (await Deno.permissions.query({ name: "read" })).state === "granted";
 export const ROOT = new URL("../../", import.meta.url);
 
-/** Runs where files can be read; elsewhere it is skipped, and says so. */
+/** Registers a test that is skipped without read permission. */
 export function tidyTest(name: string, run: () => void | Promise<void>): void {
   Deno.test({ name: canRead ? name : `${name} (skipped: needs --allow-read)`, ignore: !canRead, fn: run });
 }
 
 export interface SourceFile {
-  /** From the top of the repository. */
+  /** Relative to the repository root. */
   readonly path: string;
   readonly text: string;
 }
 
+export const FOLDERS = [
+  ".ci",
+  "bench",
+  "deploy",
+  "docs",
+  "examples",
+  "packraft",
+  "src",
+  "tests",
+  "tools",
+  "types",
+];
+const TEXT_FILE = /(\.(m?[jt]s|md|golden|json|toml|ya?ml|html|css|go|py|sh|service)|Dockerfile|\.ci\/run)$/;
+/** Local artifacts, and the fixtures of releases, which must not change. */
+const IGNORED = /\/node_modules$|^bench\/results\/(?!latest\.md)|^tests\/fixtures\/\d/;
+
+/** The TypeScript files under `folders`. */
 export function sourceFiles(folders: readonly string[]): SourceFile[] {
-  return folders.flatMap((folder) => [...walk(folder)]).map((path) => {
-    return { path, text: Deno.readTextFileSync(new URL(path, ROOT)) };
+  return folders.flatMap(walk).filter((path) => path.endsWith(".ts")).map(readFile);
+}
+
+/** All code, docs and configuration. */
+export function textFiles(): SourceFile[] {
+  const topLevel = [...Deno.readDirSync(ROOT)].filter(({ isFile }) => isFile).map(({ name }) => name);
+  return [...topLevel, ...FOLDERS.flatMap(walk)].filter((path) => TEXT_FILE.test(path)).map(readFile);
+}
+
+function readFile(path: string): SourceFile {
+  return { path, text: Deno.readTextFileSync(new URL(path, ROOT)) };
+}
+
+function walk(folder: string): string[] {
+  return [...Deno.readDirSync(new URL(folder, ROOT))].flatMap(({ name, isDirectory }) => {
+    const path = `${folder}/${name}`;
+    if (IGNORED.test(path)) return [];
+    return isDirectory ? walk(path) : [path];
   });
 }
 
-function* walk(folder: string): Generator<string> {
-  for (const entry of Deno.readDirSync(new URL(folder, ROOT))) {
-    const path = `${folder}/${entry.name}`;
-    if (entry.isDirectory) yield* walk(path);
-    else if (path.endsWith(".ts")) yield path;
-  }
-}
-
-/** `src/raft` of `src/raft/log/log.ts`, `packraft` of `packraft/frame.ts`. */
+/** For example, `src/raft` for `src/raft/log/log.ts`, and `packraft` for `packraft/mod.ts`. */
 export function layerOf(path: string): string {
   return path.startsWith("src/") ? path.split("/").slice(0, 2).join("/") : path.split("/")[0] ?? "";
 }
 
-/** What a file imports of ours, statically or when it runs, as paths from the top. */
-export function relativeImportsOf(file: SourceFile): string[] {
+/** Returns a file's static and dynamic relative imports as repository paths. */
+export function findRelativeImports(file: SourceFile): string[] {
   const text = withoutComments(file.text);
   return [...text.matchAll(/(?:from|import)\s*\(?\s*"(\.[^"]*)"/g)].map((match) => {
     return new URL(match[1] ?? "", new URL(file.path, "file:///")).pathname.slice(1);
   });
 }
 
-/** The text with comments blanked out, line by line the same. */
+/** Blanks out comments, preserving line numbers. */
 export function withoutComments(text: string): string {
   return text
     .replace(/\/\*[\s\S]*?\*\//g, (comment) => comment.replace(/[^\n]/g, " "))

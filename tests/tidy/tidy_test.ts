@@ -1,13 +1,13 @@
 /**
- * Style as a test: the shape of the project cannot drift without somebody noticing.
+ * Enforces the project's layering and conventions.
  *
  * @module
  */
 import { assertEquals } from "@std/assert";
 import { FEATURE_LEVELS } from "../../packraft/mod.ts";
 import {
+  findRelativeImports,
   layerOf,
-  relativeImportsOf,
   ROOT,
   type SourceFile,
   sourceFiles,
@@ -15,7 +15,7 @@ import {
   withoutComments,
 } from "./source_files.ts";
 
-/** What each folder may import of ours, besides itself. Downwards only. */
+/** The layers that each layer may import. */
 const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "packraft": [],
   "src/version.ts": [],
@@ -112,11 +112,11 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** What must not be said in a folder, and why. Comments are left out of the search. */
+/** Code patterns banned per folder. Comments are not searched. */
 const BANS: readonly {
   readonly folders: readonly string[];
   readonly pattern: RegExp;
-  readonly why: string;
+  readonly reason: string;
 }[] = [
   {
     folders: [
@@ -133,7 +133,7 @@ const BANS: readonly {
     ],
     pattern:
       /\b(Date\b|performance\b|Math\.random|getRandomValues|randomUUID|set(Timeout|Interval)|queueMicrotask)/,
-    why: "time and chance come in from outside",
+    reason: "clocks, timers and randomness must be injected",
   },
   {
     folders: [
@@ -148,7 +148,7 @@ const BANS: readonly {
       "src/storage",
     ],
     pattern: /\b(await|async)\b/,
-    why: "it is synchronous",
+    reason: "the core is synchronous",
   },
   {
     folders: [
@@ -163,43 +163,43 @@ const BANS: readonly {
       "src/storage",
     ],
     pattern: /\bDeno\b|"node:/,
-    why: "it runs in any JavaScript runtime",
+    reason: "the core must run in any JavaScript runtime",
   },
   {
     folders: ["src/raft"],
     pattern: /\b(host|port|peerPort|clientPort|endpoints)\b/,
-    why: "consensus carries addresses and does not read them (src/config/addresses does)",
+    reason: "addresses are opaque to Raft; see src/config/addresses",
   },
   {
     folders: ["src/cli", "src/config", "src/sim"],
     pattern: /Deno\.(connect|listen)\b/,
-    why: "only the platform and the client open sockets",
+    reason: "only the platform and the client open sockets",
   },
   {
     folders: ["src"],
-    // In quotes it is a program that people are shown.
+    // A leading backtick marks sample code shown to users.
     pattern: /(?<!`)\bconsole\./,
-    why: "what is said goes through the log or the command line's io",
+    reason: "write output through the logger or the CLI's io",
   },
   {
     folders: ["src", "packraft", "tests", "tools", "bench"],
     pattern: /@ts-(ignore|expect-error|nocheck)|\bas any\b/,
-    why: "types are not silenced",
+    reason: "do not suppress type errors",
   },
   {
     folders: ["src", "packraft", "tests", "tools", "bench"],
     pattern: /\b(TODO|FIXME|XXX)\b/,
-    why: "what is left to do is an issue, not a comment",
+    reason: "file an issue instead",
   },
   {
     folders: ["src", "tests", "tools", "bench"],
     pattern: /(import\.meta\.url|\bROOT)\)\.pathname\b/,
-    why: "the URL of a checkout has %20 where its path has a blank; fileURLToPath knows that",
+    reason: "pathname is percent-encoded; use fileURLToPath",
   },
-  { folders: ["tests"], pattern: /\.only\(/, why: "all tests run" },
+  { folders: ["tests"], pattern: /\.only\(/, reason: "it disables the other tests" },
 ];
 
-/** Places where a banned word is right. */
+/** Exceptions to `BANS`. */
 const EXCEPTIONS: readonly { readonly path: string; readonly pattern: RegExp }[] = [
   { path: "tests/tidy/tidy_test.ts", pattern: /./ },
   // It replaces the clock and the random source, to detect state machines that use them.
@@ -211,17 +211,17 @@ const EXCEPTIONS: readonly { readonly path: string; readonly pattern: RegExp }[]
 const RAFT_TYPE_ONLY = /^import type |^export type |^export \* from "\.\//;
 
 tidyTest("imports point downwards only", () => {
-  const wrong: string[] = [];
+  const violations: string[] = [];
   for (const file of sourceFiles(["packraft", "src"])) {
     const folder = layerOf(file.path);
     const allowed = [folder, ...(ALLOWED_IMPORTS[folder] ?? [])];
-    for (const target of relativeImportsOf(file)) {
+    for (const target of findRelativeImports(file)) {
       if (!allowed.includes(layerOf(target)) && !allowed.includes(target)) {
-        wrong.push(`${file.path} imports ${target}`);
+        violations.push(`${file.path} imports ${target}`);
       }
     }
   }
-  assertEquals(wrong, []);
+  assertEquals(violations, []);
 });
 
 /** Imports that may bypass `mod.ts`, as path prefixes. */
@@ -259,98 +259,98 @@ const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly st
 ];
 
 tidyTest("top-level folders import each other only through mod.ts", () => {
-  const wrong = sourceFiles(["src"]).flatMap((file) => {
+  const violations = sourceFiles(["src"]).flatMap((file) => {
     const exempt = DIRECT_IMPORTS.filter(({ from }) => file.path.startsWith(from)).flatMap(({ to }) => to);
-    return relativeImportsOf(file)
+    return findRelativeImports(file)
       .filter((target) => layerOf(target) !== layerOf(file.path) && target !== "src/version.ts")
       .filter((target) => !target.endsWith("/mod.ts") && !exempt.some((prefix) => target.startsWith(prefix)))
       .map((target) => `${file.path} imports ${target}`);
   });
-  assertEquals(wrong, []);
+  assertEquals(violations, []);
 });
 
-tidyTest("every folder of src is in the table of layers", () => {
+tidyTest("every folder of src is listed in ALLOWED_IMPORTS", () => {
   const folders = [...Deno.readDirSync(new URL("src", ROOT))].filter((entry) => entry.isDirectory)
     .map((entry) => `src/${entry.name}`);
   assertEquals(folders.filter((folder) => ALLOWED_IMPORTS[folder] === undefined), []);
 });
 
-tidyTest("src/raft takes only types from packraft", () => {
-  const wrong = sourceFiles(["src/raft"]).flatMap((file) =>
-    importStatementsOf(file.text)
+tidyTest("src/raft imports only types from packraft", () => {
+  const violations = sourceFiles(["src/raft"]).flatMap((file) =>
+    findImportStatements(file.text)
       .filter((statement) => statement.includes("packraft") && !RAFT_TYPE_ONLY.test(statement))
       .map((statement) => `${file.path}: ${statement.replace(/\s+/g, " ")}`)
   );
-  assertEquals(wrong, []);
+  assertEquals(violations, []);
 });
 
 tidyTest(
-  "Node's modules are loaded when they are needed: the bundler would load them for each command",
+  "node: modules are imported lazily, so the bundle does not load them for every command",
   () => {
-    const wrong = sourceFiles(["packraft", "src"]).flatMap(({ path, text }) =>
-      importStatementsOf(text)
+    const violations = sourceFiles(["packraft", "src"]).flatMap(({ path, text }) =>
+      findImportStatements(text)
         .filter((statement) => statement.includes('from "node:') && !statement.startsWith("import type "))
         .map((statement) => `${path}: ${statement}`)
     );
-    assertEquals(wrong, []);
+    assertEquals(violations, []);
   },
 );
 
-tidyTest("nothing banned is said", () => {
-  const wrong: string[] = [];
-  for (const { folders, pattern, why } of BANS) {
+tidyTest("no code matches a banned pattern", () => {
+  const violations: string[] = [];
+  for (const { folders, pattern, reason } of BANS) {
     for (const file of sourceFiles(folders)) {
       const allowed = EXCEPTIONS.find(({ path }) => path === file.path)?.pattern;
       for (const [i, line] of withoutComments(file.text).split("\n").entries()) {
         if (pattern.test(line) && !allowed?.test(line)) {
-          wrong.push(`${file.path}:${i + 1}: ${line.trim()} (${why})`);
+          violations.push(`${file.path}:${i + 1}: ${line.trim()} (${reason})`);
         }
       }
     }
   }
-  assertEquals(wrong, []);
+  assertEquals(violations, []);
 });
 
-/** What only those read who type commands: nodes and clients run in other programs too. */
+/** Nodes and clients can be embedded in other programs, where CLI hints would be wrong. */
 const COMMANDS =
   /\bdrafty (client|console|log|check|recover|adopt|explain|db|help|-)|\bclient (move|register|data|get)\b/;
 const OPTIONS = /--(?!allow-)[a-z]{3}/;
-/** The layers that speak to people with commands. */
-const WITH_COMMANDS = ["src/cli", "src/sim"];
-/** The file that a cluster is described in is written for people with commands; a console takes some of its own. */
-const FOR_PEOPLE = ["src/config/default_cluster.ts"];
+const CLI_LAYERS = ["src/cli", "src/sim"];
+/** The default configuration file is written for CLI users. */
+const CLI_FACING_FILES = ["src/config/default_cluster.ts"];
 
-tidyTest("no layer below the command line names a command or an option of it", () => {
-  const below = Object.keys(ALLOWED_IMPORTS).filter((layer) => !WITH_COMMANDS.includes(layer));
-  const wrong = sourceFiles(below.filter((layer) => !layer.endsWith(".ts"))).flatMap((file) =>
-    FOR_PEOPLE.includes(file.path)
+tidyTest("layers below the CLI do not mention its commands or options", () => {
+  const below = Object.keys(ALLOWED_IMPORTS).filter((layer) => !CLI_LAYERS.includes(layer));
+  const violations = sourceFiles(below.filter((layer) => !layer.endsWith(".ts"))).flatMap((file) =>
+    CLI_FACING_FILES.includes(file.path)
       ? []
       : withoutComments(file.text).split("\n").flatMap((line, i) =>
-        COMMANDS.test(line) || stringsIn(line).some((text) => OPTIONS.test(text))
+        COMMANDS.test(line) || findStrings(line).some((text) => OPTIONS.test(text))
           ? [`${file.path}:${i + 1}: ${line.trim()}`]
           : []
       )
   );
-  assertEquals(wrong, []);
+  assertEquals(violations, []);
 });
 
 tidyTest(
-  "every error that leaves a layer says its code, and whose fault it is",
+  "errors that cross layers extend DraftyError",
   () => {
-    const wrong = sourceFiles(["packraft", "src"]).filter(({ path }) => layerOf(path) !== "src/sim").flatMap((
-      { path, text },
-    ) =>
-      [...text.matchAll(/^export (?:abstract )?class (\w+) extends Error\b/gm)].map(([, name]) =>
-        `${path}: ${name}`
-      )
-    );
-    assertEquals(wrong.sort(), [
-      "packraft/drafty_error.ts: DraftyError", // it is what the others extend
-      "src/cli/terminal/io.ts: ClosedPipe", // it ends a command without a word
+    const violations = sourceFiles(["packraft", "src"]).filter(({ path }) => layerOf(path) !== "src/sim")
+      .flatMap((
+        { path, text },
+      ) =>
+        [...text.matchAll(/^export (?:abstract )?class (\w+) extends Error\b/gm)].map(([, name]) =>
+          `${path}: ${name}`
+        )
+      );
+    assertEquals(violations.sort(), [
+      "packraft/drafty_error.ts: DraftyError", // the base class
+      "src/cli/terminal/io.ts: ClosedPipe", // exits a command silently
       "src/client/transport/node_socket.ts: HandshakeError", // the rest are caught in their own layer
       "src/http/kv_connect/store.ts: NotDoneError",
       "src/http/kv_connect/store.ts: UnknownOutcomeError",
-      "src/http/ui/user_client.ts: BadQuestion",
+      "src/http/ui/user_client.ts: BadInputError",
       "src/observability/console/commands.ts: ConsoleError",
       "src/raft/integrity/assertions.ts: InvariantError", // the node wraps it in an InternalError
       "src/storage/snapshot/snapshot_reader.ts: SnapshotDamage",
@@ -366,16 +366,16 @@ tidyTest("Deno internals are used only in the workarounds folder", () => {
   assertEquals(paths.filter((path) => !path.startsWith("src/platform/deno/workarounds/")), []);
 });
 
-tidyTest("files are snake_case nouns", () => {
-  const wrong = sourceFiles(["packraft", "src", "tests", "tools", "bench"]).map((file) => file.path)
+tidyTest("file names are snake_case", () => {
+  const violations = sourceFiles(["packraft", "src", "tests", "tools", "bench"]).map((file) => file.path)
     .filter((path) => !/^[a-z0-9_/]+\.(d\.)?ts$/.test(path));
-  assertEquals(wrong, []);
+  assertEquals(violations, []);
 });
 
-tidyTest("every module of the product opens with what it is for", () => {
-  const wrong = sourceFiles(["packraft", "src"]).filter((file) => !isGenerated(file))
+tidyTest("every product module starts with a doc comment", () => {
+  const violations = sourceFiles(["packraft", "src"]).filter((file) => !isGenerated(file))
     .filter(({ text }) => !text.startsWith("/**")).map(({ path }) => path);
-  assertEquals(wrong, []);
+  assertEquals(violations, []);
 });
 
 tidyTest("no folder in src or packraft has more than 25 source files", () => {
@@ -384,12 +384,12 @@ tidyTest("no folder in src or packraft has more than 25 source files", () => {
 });
 
 tidyTest(
-  "no module of the product is dead: each is reachable from the program or the module of a folder that others may use",
+  "every product module is reachable from an entry point",
   () => {
     const files = new Map(sourceFiles(["packraft", "src"]).map((file) => [file.path, file]));
     const reached = new Set<string>();
     const visit = (file: SourceFile) => {
-      for (const target of relativeImportsOf(file)) {
+      for (const target of findRelativeImports(file)) {
         const next = files.get(target);
         if (next === undefined || reached.has(target)) continue;
         reached.add(target);
@@ -419,7 +419,8 @@ tidyTest("the version is the same everywhere", () => {
   const headings = [...read("CHANGELOG.md").matchAll(/^## (\S+) — (?:unreleased|\d{4}-\d\d-\d\d)$/gm)];
   const versions = headings.map(([, name = ""]) => name);
   assertEquals(versions[0], version);
-  // A node that is too old asks for one of these by name. The first version is no level.
+  // Feature levels are named after releases, so an outdated node can report which it needs. The first release
+  // has no level.
   assertEquals(
     FEATURE_LEVELS,
     versions.toReversed().slice(1).filter((name) => FEATURE_LEVELS.includes(name)),
@@ -436,23 +437,22 @@ tidyTest("dependencies are pinned to exact versions", () => {
   );
 });
 
-tidyTest("tests take fast-check from tools/fast_check.ts, which makes inputs as long as they ask for", () => {
+tidyTest("tests import fast-check through tools/fast_check.ts", () => {
   const direct = sourceFiles(["tests"]).filter(({ text }) => /from "fast-check";$/m.test(text));
   assertEquals(direct.map(({ path }) => path), []);
 });
 
-/** What a program wrote has the form that it gives it. */
 function isGenerated({ path }: SourceFile): boolean {
   return path.endsWith("_pb.ts");
 }
 
-function importStatementsOf(text: string): string[] {
+function findImportStatements(text: string): string[] {
   return [...withoutComments(text).matchAll(/^(?:import|export)\b[^;]*?from "[^"]*"/gm)].map((match) =>
     match[0]
   );
 }
 
-/** What stands between quotes in a line; a piece of a template too. */
-function stringsIn(line: string): string[] {
+/** Returns the string literals in a line, including an unterminated template. */
+function findStrings(line: string): string[] {
   return [...line.matchAll(/"[^"]*"|'[^']*'|`[^`]*`?/g)].map(([text]) => text);
 }

@@ -1,8 +1,8 @@
 /**
- * Parses atomic operations in text form. There is one line for each check and each write, in the words of the prompt.
+ * Parses the input of `drafty atomic`: one check or write per line, tokenized as in the REPL.
  *
  * ```
- * # Sell one chair, if nobody else has changed the stock.
+ * # Sell one chair, unless the stock has changed.
  * check stock 00000000000000070000
  * check orders/7 absent
  * set stock 41
@@ -12,7 +12,7 @@
  * sum sold 1
  * ```
  *
- * Programs can write one JSON object instead. `entry_json.ts` describes its keys and values.
+ * The input can also be one JSON object, with keys and values as in `entry_json.ts`.
  *
  * ```
  * {"checks":[{"key":"stock","version":"00000000000000070000"},{"key":"orders/7","version":null}],
@@ -27,32 +27,32 @@ import type { EncodedValue, ExpiryOptions } from "../../client/mod.ts";
 import { type Arguments, type Option, parseArguments } from "../arguments.ts";
 import { UsageError } from "../errors.ts";
 import {
-  digitsOfJson,
+  expiryFromJson,
   type JsonObject,
-  keyOfJson,
-  lifetimeOfJson,
-  objectOf,
-  valueOfJson,
+  keyFromJson,
+  parseJsonObject,
+  u64TextFromJson,
+  valueFromJson,
 } from "./entry_json.ts";
-import { type TypedKey, typedKey } from "./key_syntax.ts";
-import { typedValue, u64Bytes } from "./value_syntax.ts";
-import { lifetimeMs, versionstamp } from "../values.ts";
+import { type ParsedKey, parseKey } from "./key_syntax.ts";
+import { parseValue, u64Bytes } from "./value_syntax.ts";
+import { parseTtlMs, validateVersion } from "../values.ts";
 import { splitWords } from "../repl/tokenizer.ts";
 
 /** One check or write, for a key or for all keys with a prefix. */
 export type Step =
-  & { readonly key: TypedKey }
+  & { readonly key: ParsedKey }
   & (
     | { readonly kind: "check"; /** null: the key must not exist. */ readonly version: string | null }
-    | { readonly kind: "set"; readonly value: EncodedValue; readonly lifetime: ExpiryOptions }
+    | { readonly kind: "set"; readonly value: EncodedValue; readonly expiry: ExpiryOptions }
     | { readonly kind: "delete" | "deletePrefix" }
     | { readonly kind: "sum" | "min" | "max"; readonly number: bigint }
   );
 
-type Given = Pick<Arguments, "flags" | "values">;
+type OptionArgs = Pick<Arguments, "flags" | "values">;
 
 const NUMBER_STEPS = ["sum", "min", "max"] as const;
-const SET_MEMBERS = ["value", "json", "u64", "v8", "expires_at", "ttl_ms"];
+const SET_FIELDS = ["value", "json", "u64", "v8", "expires_at", "ttl_ms"];
 const LINE_OPTIONS: readonly Option[] = [
   { name: "ttl", value: "TIME", summary: "" },
   { name: "as", value: "KIND", summary: "" },
@@ -61,14 +61,14 @@ const LINE_OPTIONS: readonly Option[] = [
 const FORMS =
   "check K VERSION, check K absent, set K V [--ttl TIME] [--as KIND], delete K, delete --prefix P, or sum, min, max K N";
 
-/** @param given names the database of tuple keys, and the form of plain keys */
-export async function stepsOf(text: string, given: Given): Promise<Step[]> {
-  if (text.trimStart().startsWith("{")) return stepsOfJson(objectOf(text, "the operation"), given);
+/** @param args selects the database for tuple keys and the syntax of plain keys */
+export async function parseSteps(text: string, args: OptionArgs): Promise<Step[]> {
+  if (text.trimStart().startsWith("{")) return parseJsonSteps(parseJsonObject(text, "the transaction"), args);
   const steps: Step[] = [];
   for (const [i, line] of text.split("\n").entries()) {
     if (/^\s*(#|$)/.test(line)) continue;
     try {
-      steps.push(await stepOfLine(splitWords(line), given));
+      steps.push(await parseLineStep(splitWords(line), args));
     } catch (error) {
       if (error instanceof UsageError) throw new UsageError(`line ${i + 1}: ${error.message}`);
       throw error;
@@ -77,100 +77,102 @@ export async function stepsOf(text: string, given: Given): Promise<Step[]> {
   return steps;
 }
 
-async function stepOfLine(line: readonly string[], given: Given): Promise<Step> {
+async function parseLineStep(line: readonly string[], args: OptionArgs): Promise<Step> {
   const { positionals, values } = await parseArguments(line, LINE_OPTIONS);
   const [kind = "", word = "", operand = "", ...more] = positionals;
   const count = positionals.length;
   const others = [...values.keys()].filter((name) => kind !== "set" || name === "prefix");
   const prefix = values.get("prefix");
   if (kind === "delete" && count === 1 && prefix !== undefined && others.length === 1) {
-    return { kind: "deletePrefix", key: typedKey(given, prefix) };
+    return { kind: "deletePrefix", key: parseKey(args, prefix) };
   }
   if (more.length === 0 && others.length === 0) {
-    const key = typedKey(given, word);
+    const key = parseKey(args, word);
     if (kind === "delete" && count === 2) return { kind, key };
     if (kind === "check" && count === 3) {
-      return { kind, key, version: operand === "absent" ? null : versionstamp(`check ${word}`, operand) };
+      return { kind, key, version: operand === "absent" ? null : validateVersion(`check ${word}`, operand) };
     }
     if (kind === "set" && count === 3) {
       const ttl = values.get("ttl");
-      const lifetime = ttl === undefined ? {} : { ttlMs: lifetimeMs("ttl", ttl) };
-      return { kind, key, value: typedValue({ values }, key.space, operand), lifetime };
+      const expiry = ttl === undefined ? {} : { ttlMs: parseTtlMs("ttl", ttl) };
+      return { kind, key, value: parseValue({ values }, key.database, operand), expiry };
     }
-    const number = NUMBER_STEPS.find((one) => one === kind);
-    if (number !== undefined && count === 3) return { kind: number, key, number: u64Of(operand) };
+    const number = NUMBER_STEPS.find((item) => item === kind);
+    if (number !== undefined && count === 3) return { kind: number, key, number: parseU64(operand) };
   }
-  throw new UsageError(`"${line.join(" ")}" is not understood; give ${FORMS}`);
+  throw new UsageError(`invalid operation "${line.join(" ")}"; expected ${FORMS}`);
 }
 
-function stepsOfJson({ checks = [], writes = [], ...others }: JsonObject, given: Given): Step[] {
+function parseJsonSteps({ checks = [], writes = [], ...others }: JsonObject, args: OptionArgs): Step[] {
   const [other] = Object.keys(others);
   if (other !== undefined || !Array.isArray(checks) || !Array.isArray(writes)) {
-    throw new UsageError(`the operation has ${other ?? "no lists"}; give {"checks":[...],"writes":[...]}`);
+    throw new UsageError(
+      `invalid transaction field ${other ?? "checks or writes"}; expected {"checks":[...],"writes":[...]}`,
+    );
   }
   return [
     ...checks.map((check: unknown, i): Step => {
-      const where = `check ${i + 1}`;
-      const { key, version } = membersOf(check, where);
+      const location = `check ${i + 1}`;
+      const { key, version } = requireStepObject(check, location);
       if (version !== null && typeof version !== "string") {
         throw new UsageError(
-          `${where} has no version; give 20 hex digits, or null for a key that must not exist`,
+          `${location}: version must be 20 hex digits, or null if the key must not exist`,
         );
       }
       return {
         kind: "check",
-        key: keyIn(given, key, where),
-        version: version === null ? null : versionstamp(where, version),
+        key: parseStepKey(args, key, location),
+        version: version === null ? null : validateVersion(location, version),
       };
     }),
-    ...writes.map((write: unknown, i) => stepOfJson(write, given, `write ${i + 1}`)),
+    ...writes.map((write: unknown, i) => parseJsonStep(write, args, `write ${i + 1}`)),
   ];
 }
 
-function stepOfJson(step: unknown, given: Given, where: string): Step {
-  const write = membersOf(step, where);
+function parseJsonStep(step: unknown, args: OptionArgs, location: string): Step {
+  const write = requireStepObject(step, location);
   const kind = (["set", "delete", "delete_prefix", ...NUMBER_STEPS] as const).find((name) => name in write);
   if (kind === undefined) {
     throw new UsageError(
-      `${where} says nothing to do; give set, delete, delete_prefix, sum, min or max, with a key`,
+      `${location}: missing operation; expected set, delete, delete_prefix, sum, min or max, with a key`,
     );
   }
-  // Else "ttl" would make a pair that never goes, and "version" a condition that nobody checks.
-  const known = [kind, ...kind === "set" ? SET_MEMBERS : kind.startsWith("delete") ? [] : ["u64"]];
+  // Ignoring unknown fields would silently drop an intended expiry ("ttl") or condition ("version").
+  const known = [kind, ...kind === "set" ? SET_FIELDS : kind.startsWith("delete") ? [] : ["u64"]];
   const other = Object.keys(write).find((name) => !known.includes(name));
   if (other !== undefined) {
     throw new UsageError(
-      `${where} has ${other}, which does not go with ${kind}; give only ${known.join(", ")}`,
+      `${location}: unknown field ${other} for ${kind}; valid fields: ${known.join(", ")}`,
     );
   }
-  const key = keyIn(given, write[kind], where);
+  const key = parseStepKey(args, write[kind], location);
   if (kind === "set") {
-    return { kind, key, value: valueOfJson(write, where), lifetime: lifetimeOfJson(write, where) };
+    return { kind, key, value: valueFromJson(write, location), expiry: expiryFromJson(write, location) };
   }
   if (kind === "delete") return { kind, key };
   if (kind === "delete_prefix") return { kind: "deletePrefix", key };
-  return { kind, key, number: u64Of(digitsOfJson(write.u64, where)) };
+  return { kind, key, number: parseU64(u64TextFromJson(write.u64, location)) };
 }
 
-/** The lines of an export have `db`. To pass it over would change another database than the one that is meant. */
-function membersOf(step: unknown, where: string): JsonObject {
+/** Rejects `db`, which exported lines contain: ignoring it would write to the wrong database. */
+function requireStepObject(step: unknown, location: string): JsonObject {
   if (typeof step !== "object" || step === null) {
-    throw new UsageError(`${where} is ${JSON.stringify(step)}; give an object`);
+    throw new UsageError(`${location} must be an object, got ${JSON.stringify(step)}`);
   }
-  if ("db" in step) throw new UsageError(`${where} has db; name the database with --db`);
+  if ("db" in step) throw new UsageError(`${location}: the db field is not supported; use --db`);
   return step as JsonObject;
 }
 
-function keyIn({ values }: Given, key: unknown, where: string): TypedKey {
-  const database = values.get("db");
-  const typed = keyOfJson(key, database ?? DEFAULT_DATABASE, where);
-  if (database === undefined || typed.space === database) return typed;
+function parseStepKey({ values }: OptionArgs, key: unknown, location: string): ParsedKey {
+  const dbOption = values.get("db");
+  const parsed = keyFromJson(key, dbOption ?? DEFAULT_DATABASE, location);
+  if (dbOption === undefined || parsed.database === dbOption) return parsed;
   const text = JSON.stringify(key);
   throw new UsageError(
-    `${where}: ${text} is no tuple, and database ${database} has no other keys; give [${text}]`,
+    `${location}: invalid key ${text}: database ${dbOption} requires a tuple, such as [${text}]`,
   );
 }
 
-function u64Of(text: string): bigint {
+function parseU64(text: string): bigint {
   return new DataView(u64Bytes(text).buffer).getBigUint64(0, true);
 }

@@ -1,19 +1,18 @@
 /**
- * Defines the JSON that this program prints: names and words in snake_case, null for missing or unknown values, and one
- * name for one thing.
+ * JSON output conventions: snake_case field names and enum values, null for missing or unknown values, and
+ * the same field names across commands.
  *
  * @module
  */
 import { jsonText } from "./render.ts";
 
-export { jsonFrom, jsonOf, snakeCase } from "../../diagnostics/explain/json.ts";
+export { bytesToJson, snakeCase, toJsonValue } from "../../diagnostics/explain/json.ts";
 
-/** One JSON value on a line. */
 export function jsonLine(value: unknown): string {
   return jsonText(value) + "\n";
 }
 
-/** Prints an array with one item on each line, for items that arrive one by one. Returns the text to print. */
+/** Formats an array incrementally, one item per line. */
 export class JsonArray {
   #isEmpty = true;
 

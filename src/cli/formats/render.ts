@@ -1,41 +1,41 @@
 /**
- * Shows keys and values, which are bytes, as text for people and for programs.
+ * Escapes and formats binary keys and values for output.
  *
  * @module
  */
-import { textOf } from "../../diagnostics/explain/json.ts";
+import { tryDecodeUtf8 } from "../../diagnostics/explain/json.ts";
 
 /**
- * The characters that are escaped: control characters, invisible ones, and those that change the direction of text. The
- * joiners of Persian, of Indian scripts and of emoji are normal text.
+ * Backslashes, and control, invisible and bidirectional formatting characters. ZWNJ and ZWJ are exempt,
+ * because Persian, Indic scripts and emoji need them.
  */
 const UNPRINTABLE = /[\\\p{Cc}\p{Zl}\p{Zp}]|(?![\u200c\u200d])\p{Cf}/gu;
 const EXCERPT_CHARACTERS = 80;
 
 /**
- * One line for people, different for different bytes. Printable text stays as it is, and `\n`, `\t`, `\r` and `\\` are
- * escaped. All other bytes become `\xNN`. So no text can move the cursor of a terminal.
+ * Formats bytes as one unambiguous, terminal-safe line. Uses the escapes `\n`, `\t`, `\r` and `\\`, and
+ * `\xNN` for other unprintable bytes.
  */
-export function lineOf(bytes: Uint8Array): string {
-  const text = textOf(bytes);
+export function escapeBytes(bytes: Uint8Array): string {
+  const text = tryDecodeUtf8(bytes);
   if (text !== undefined) return text.replaceAll(UNPRINTABLE, escaped);
   let line = "";
   for (const byte of bytes) line += BYTES[byte];
   return line;
 }
 
-/** A text that others have chosen, for a sentence: it cannot move the cursor. Backslashes stay, as advice has them. */
+/** Makes untrusted text terminal-safe. Backslashes are kept, because hints contain them. */
 export function printable(text: string): string {
   return text.replaceAll(UNPRINTABLE, (character) => character === "\\" ? character : escaped(character));
 }
 
 /** A stored value for a terminal. Text keeps its newlines and tabs; all other control characters are escaped. */
 export function escapeForTerminal(bytes: Uint8Array): string {
-  return textOf(bytes)?.replaceAll(/[^\n\t]+/g, printable) ?? lineOf(bytes);
+  return tryDecodeUtf8(bytes)?.replaceAll(/[^\n\t]+/g, printable) ?? escapeBytes(bytes);
 }
 
-/** Reverses {@linkcode lineOf}. Undefined if a backslash begins no valid escape. */
-export function bytesOfLine(line: string): Uint8Array | undefined {
+/** The inverse of {@linkcode escapeBytes}. Returns undefined for an invalid escape sequence. */
+export function unescapeBytes(line: string): Uint8Array | undefined {
   const parts = line.match(/\\x[0-9a-fA-F]{2}|\\[\\ntr]|[^\\]+/g) ?? [];
   if (parts.join("") !== line) return undefined;
   const bytes = parts.flatMap((part) => {
@@ -46,7 +46,7 @@ export function bytesOfLine(line: string): Uint8Array | undefined {
   return Uint8Array.from(bytes);
 }
 
-/** A value as JSON in one line. It cannot move the cursor either, and parses to the same value. */
+/** Single-line, terminal-safe JSON. */
 export function jsonText(value: unknown): string {
   return escapeJson(JSON.stringify(value));
 }
@@ -71,8 +71,8 @@ export function escapeJson(json: string): string {
   });
 }
 
-/** "812 B", "2.1 MB": a size for people. */
-export function sizeOf(bytes: number): string {
+/** For example, "812 B" or "2.1 MB". */
+export function formatSize(bytes: number): string {
   const units = ["B", "kB", "MB", "GB", "TB"];
   let value = bytes;
   let unit = 0;
@@ -85,7 +85,7 @@ export function sizeOf(bytes: number): string {
 
 const ESCAPES: Readonly<Record<string, string>> = { "\\": "\\\\", "\n": "\\n", "\t": "\\t", "\r": "\\r" };
 
-/** The text for each byte that belongs to no character. */
+/** The escaped form of each byte. */
 const BYTES: readonly string[] = Array.from({ length: 256 }, (_, byte) => {
   const character = String.fromCharCode(byte);
   return ESCAPES[character] ?? (byte >= 0x20 && byte <= 0x7e ? character : hexByte(byte));

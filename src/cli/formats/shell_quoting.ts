@@ -1,15 +1,16 @@
 /**
- * Texts as words of a shell. The prompt has other rules (`tokenizer.ts`): within its double quotes a shell would expand `$`.
+ * Shell quoting. The REPL's quoting (`tokenizer.ts`) is not safe for shells, which expand `$` inside double
+ * quotes.
  *
  * @module
  */
 
-/** One word that means exactly this text. Backslashes stand outside the quotes: within them, fish reads two as one. */
+/** Backslashes go outside the quotes, because fish treats them as escapes even within single quotes. */
 export function shellQuoted(text: string): string {
   return `'${text.replace(/['\\]/g, "'\\$&'")}'`;
 }
 
-/** The same for people to read: without quotes where none are needed. */
+/** Quotes only if necessary. */
 export function shellWord(text: string): string {
   return /^[\p{L}\p{N}_./-]+$/u.test(text) ? text : shellQuoted(text);
 }

@@ -5,65 +5,62 @@
  */
 import { RequestError, RpcClient } from "../../client/mod.ts";
 import type { Arguments } from "../arguments.ts";
-import { targetsOf } from "../commands/client/client_targets.ts";
-import { credentialsOf } from "../commands/client/credentials.ts";
-import { ConsoleTalk } from "./console_session.ts";
+import { resolveTargets } from "../commands/client/client_targets.ts";
+import { loadCredentials } from "../commands/client/credentials.ts";
+import { ConsoleSession } from "./console_session.ts";
 import { EXIT_CODES, UsageError } from "../errors.ts";
 import type { CliIo } from "../terminal/io.ts";
-import { linesOf } from "../terminal/lines.ts";
-import { beforeSignalsEnd } from "../commands/serve/stop_signals.ts";
-import { nodeNumber } from "../values.ts";
+import { readLines } from "../terminal/lines.ts";
+import { onExitSignal } from "../commands/serve/stop_signals.ts";
+import { parseNodeId } from "../values.ts";
 
-/**
- * How long to wait for an answer. A busy node may take a moment; one that is gone refuses at once, and is asked again
- * until then.
- */
+/** Long enough for a busy node. Refused connections are retried until this timeout. */
 const TIMEOUT_MS = 1_000;
 const SWITCHES = ["server-msgs", "client-msgs"] as const;
 
-export async function runConsole(given: Arguments, io: CliIo): Promise<number> {
-  const named = given.values.get("node");
-  const node = named === undefined ? undefined : nodeNumber("node", named);
-  const { targets: [target, other], platform, insecure } = targetsOf(given, node);
+export async function runConsole(args: Arguments, io: CliIo): Promise<number> {
+  const nodeArgument = args.values.get("node");
+  const node = nodeArgument === undefined ? undefined : parseNodeId("node", nodeArgument);
+  const { targets: [target, other], platform, insecure } = resolveTargets(args, node);
   if (target === undefined || other !== undefined) {
-    throw new UsageError("console needs to know which node; name it: drafty console --node 1");
+    throw new UsageError("console requires a node: drafty console --node 1");
   }
   using client = new RpcClient({
-    ...credentialsOf(given),
+    ...loadCredentials(args),
     platform,
     insecure,
     servers: [target.address],
     timeoutMs: TIMEOUT_MS,
   });
-  const switches = SWITCHES.filter((name) => given.flags.has(name)).map((name) => `${name} on`);
-  const talk = new ConsoleTalk(client, switches, io);
-  const words = given.positionals;
-  if (words.length > 0) return await typeAll(talk, [words.join(" ")], io);
-  if (io.terminal === undefined) return await typeAll(talk, linesOf(io.stream()), io);
-  const { converse } = await import("./console_prompt.ts");
+  const switches = SWITCHES.filter((name) => args.flags.has(name)).map((name) => `${name} on`);
+  const session = new ConsoleSession(client, switches, io);
+  const words = args.positionals;
+  if (words.length > 0) return await runLines(session, [words.join(" ")], io);
+  if (io.terminal === undefined) return await runLines(session, readLines(io.stream()), io);
+  const { runInteractiveConsole } = await import("./console_prompt.ts");
   const { terminal } = io;
-  const isAttached = given.flags.has("attached");
-  // A shell repairs the terminal after a program that a signal has ended. But it knows only the node.
-  using _signals = isAttached ? beforeSignalsEnd(() => terminal.setRaw(false)) : undefined;
-  return await converse(talk, terminal, isAttached);
+  const isAttached = args.flags.has("attached");
+  // A shell restores the terminal when its child is killed, but here its child is the node, not the console.
+  using _signals = isAttached ? onExitSignal(() => terminal.setRaw(false)) : undefined;
+  return await runInteractiveConsole(session, terminal, isAttached);
 }
 
-/** Sends lines from a script. A wrong line does not stop the others, but the exit code shows it. */
-async function typeAll(
-  talk: ConsoleTalk,
+/** An invalid line sets the exit code but does not stop the script. */
+async function runLines(
+  session: ConsoleSession,
   lines: Iterable<string> | AsyncIterable<string>,
   io: CliIo,
 ): Promise<number> {
-  let exitCode: number = EXIT_CODES.done;
+  let exitCode: number = EXIT_CODES.success;
   for await (const line of lines) {
     if (line.trim() === "") continue;
     try {
-      const { news, text, isOver } = await talk.type(line);
-      await io.print(talk.shown(news + text));
-      if (isOver) break;
+      const { events, text, done: isDone } = await session.send(line);
+      await io.print(session.format(events + text));
+      if (isDone) break;
     } catch (error) {
       if (!(error instanceof RequestError)) throw error;
-      io.err(talk.shown(`drafty: ${error.message}\n`));
+      io.err(session.format(`drafty: ${error.message}\n`));
       exitCode = EXIT_CODES.usage;
     }
   }

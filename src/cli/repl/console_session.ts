@@ -1,19 +1,19 @@
 /**
- * Sends typed lines to the console of a node, and shows its answers.
+ * Sends console commands to a node and formats the responses.
  *
  * @module
  */
 import type { ClientResponseOf } from "../../../packraft/mod.ts";
 import { ClientError, RequestError, type RpcClient } from "../../client/mod.ts";
-import { shownOn } from "../terminal/word_wrap.ts";
+import { wrapForOutput } from "../terminal/word_wrap.ts";
 import type { CliIo } from "../terminal/io.ts";
 
-export type ConsoleAnswer = ClientResponseOf<"ConsoleResponse">;
+export type ConsoleResponse = ClientResponseOf<"ConsoleResponse">;
 
-/** The commands that change settings. The settings belong to a connection, so they are sent again on a new one. */
+/** These settings are per connection, so they are replayed after a reconnect. */
 const SWITCH = /^\s*(server-msgs|client-msgs)\b/;
 
-export class ConsoleTalk {
+export class ConsoleSession {
   readonly #client: RpcClient;
   readonly #io: CliIo;
   readonly #switches = new Map<string, string>();
@@ -22,37 +22,33 @@ export class ConsoleTalk {
   constructor(client: RpcClient, switches: readonly string[], io: CliIo) {
     this.#client = client;
     this.#io = io;
-    for (const line of switches) this.#note(line);
+    for (const line of switches) this.#recordSwitch(line);
   }
 
-  /**
-   * Sends a line; an empty one fetches the news. Rejects with a `RequestError` if the node does not understand the
-   * line.
-   */
-  async type(line: string): Promise<ConsoleAnswer> {
+  /** An empty line only fetches events. Rejects with a `RequestError` for an invalid command. */
+  async send(line: string): Promise<ConsoleResponse> {
     try {
       const isNew = !this.#areSwitchesSet;
       this.#areSwitchesSet = true;
       if (isNew) { for (const each of this.#switches.values()) await this.#client.console(each); }
-      const answer = await this.#client.console(line);
-      this.#note(line);
-      return answer;
+      const response = await this.#client.console(line);
+      this.#recordSwitch(line);
+      return response;
     } catch (error) {
-      // If the node refused the line, the connection is still the same.
+      // A rejected command leaves the connection open.
       if (error instanceof ClientError && !(error instanceof RequestError)) this.#areSwitchesSet = false;
       throw error;
     }
   }
 
-  /** Makes whole lines that fit the terminal. Quoted text in them cannot control it. */
-  shown(text: string): string {
-    return text.split("\n").slice(0, -1).map((line) => shownOn(this.#io, printable(line))).join("");
+  /** Escapes control characters and wraps lines to the terminal's width. */
+  format(text: string): string {
+    return text.split("\n").slice(0, -1).map((line) => wrapForOutput(this.#io, printable(line))).join("");
   }
 
-  #note(line: string): void {
+  #recordSwitch(line: string): void {
     const name = SWITCH.exec(line)?.[1];
-    // Without a value, the command reverses the setting. It must not be sent twice, so the next connection begins
-    // without it.
+    // Without a value the command is a toggle, which is not idempotent and cannot be replayed.
     if (name === undefined) return;
     if (line.trim() === name) this.#switches.delete(name);
     else this.#switches.set(name, line);

@@ -1,88 +1,89 @@
 /**
- * Shows people at a prompt when another node becomes the leader.
+ * Reports leader changes in the REPL.
  *
  * @module
  */
 import type { Member, RpcClient } from "../../client/mod.ts";
-import { endOfError } from "../errors.ts";
+import { toErrorReport } from "../errors.ts";
 import { nodeList } from "../../diagnostics/explain/phrases.ts";
 
-/** How often the cluster is asked for its leader. */
-const LOOK_EVERY_MS = 1_000;
-/** After this time the prompt says that there is no leader. It is longer than an election. */
-const LOOK_LIMIT_MS = 3_000;
+const POLL_INTERVAL_MS = 1_000;
+/** Longer than an election, so that a normal failover is not reported as an error. */
+const POLL_TIMEOUT_MS = 3_000;
 
 export interface LeaderWatchOptions {
-  /** Returns the present client: after an interruption there is a new one. */
+  /** A function because Ctrl-C replaces the client. */
   readonly client: () => RpcClient;
-  /** Called with the members. They are requested when another node leads. */
-  readonly learn: (members: readonly Member[]) => void;
-  readonly tell: (news: string) => void;
-  /** Whether to show the leader at the start too, and not only when it changes. */
-  readonly isGreeted: boolean;
+  /** Called with the membership, which is refreshed on each leader change. */
+  readonly onMembers: (members: readonly Member[]) => void;
+  readonly notify: (message: string) => void;
+  /** Whether to also report the initial leader. */
+  readonly reportInitial: boolean;
 }
 
 export class LeaderWatch implements Disposable {
   readonly #options: LeaderWatchOptions;
-  /** 0 if there is no leader; undefined before the first answer. */
+  /** 0 if there is no leader; undefined before the first response. */
   #leader: number | undefined;
-  #isLooking = false;
-  #isOver = false;
+  #isPolling = false;
+  #isClosed = false;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(options: LeaderWatchOptions) {
     this.#options = options;
-    if (options.isGreeted) void this.#lookOn();
-    else this.#lookLater();
+    if (options.reportInitial) void this.#pollAndReschedule();
+    else this.#schedulePoll();
   }
 
-  /** Asks for the leader, and shows it if it has changed. Never rejects. */
-  async look(): Promise<void> {
-    // The requests below may be redirected too, and each redirect calls this again.
-    if (this.#isLooking) return;
-    this.#isLooking = true;
-    await this.#look();
-    this.#isLooking = false;
+  /** Reports the leader if it has changed. Never rejects. */
+  async poll(): Promise<void> {
+    // Prevents reentry: redirects of the poll's own requests also call this.
+    if (this.#isPolling) return;
+    this.#isPolling = true;
+    await this.#poll();
+    this.#isPolling = false;
   }
 
   [Symbol.dispose](): void {
-    this.#isOver = true;
+    this.#isClosed = true;
     clearTimeout(this.#timer);
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const client = this.#options.client();
     try {
-      // This is no ping, because a node shows the pings of people. It only counts the requests that programs make by
-      // themselves (src/observability/log/message_logger.ts).
-      const heard = await client.status({ timeoutMs: LOOK_LIMIT_MS });
-      if (heard.leader !== 0 && heard.leader === this.#leader) return;
-      // A node may still believe in an old leader. Only the real one can answer this.
-      const { leader, members } = await client.members({ timeoutMs: LOOK_LIMIT_MS });
-      if (!this.#isOver) this.#found(leader, members);
+      // Use status rather than ping: message tracing prints every ping, but only counts background requests
+      // (src/observability/log/message_logger.ts).
+      const status = await client.status({ timeoutMs: POLL_TIMEOUT_MS });
+      if (status.leader !== 0 && status.leader === this.#leader) return;
+      // The status may name a stale leader. Only the current leader serves this request.
+      const { leader, members } = await client.members({ timeoutMs: POLL_TIMEOUT_MS });
+      if (!this.#isClosed) this.#onLeader(leader, members);
     } catch (error) {
-      if (this.#isOver || client !== this.#options.client()) return;
-      if (this.#leader !== 0) this.#options.tell(endOfError(error).message);
+      if (this.#isClosed || client !== this.#options.client()) return;
+      if (this.#leader !== 0) this.#options.notify(toErrorReport(error).message);
       this.#leader = 0;
     }
   }
 
-  async #lookOn(): Promise<void> {
-    await this.look();
-    if (!this.#isOver) this.#lookLater();
+  async #pollAndReschedule(): Promise<void> {
+    await this.poll();
+    if (!this.#isClosed) this.#schedulePoll();
   }
 
-  #lookLater(): void {
-    this.#timer = setTimeout(() => void this.#lookOn(), LOOK_EVERY_MS);
+  #schedulePoll(): void {
+    this.#timer = setTimeout(() => void this.#pollAndReschedule(), POLL_INTERVAL_MS);
   }
 
-  #found(leader: number, members: readonly Member[]): void {
-    const { learn, tell, isGreeted } = this.#options;
-    learn(members);
+  #onLeader(leader: number, members: readonly Member[]): void {
+    const { onMembers, notify, reportInitial } = this.#options;
+    onMembers(members);
     if (leader === this.#leader) return;
     const isFirst = this.#leader === undefined;
     this.#leader = leader;
-    if (!isFirst) tell(`node ${leader} leads now`);
-    else if (isGreeted) tell(`connected to ${nodeList(members.map(({ id }) => id))}; node ${leader} leads`);
+    if (!isFirst) notify(`leader changed to node ${leader}`);
+    else if (reportInitial) {
+      notify(`connected to ${nodeList(members.map(({ id }) => id))}; leader is node ${leader}`);
+    }
   }
 }

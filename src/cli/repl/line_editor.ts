@@ -1,29 +1,29 @@
 /**
- * Reads lines from a terminal, with editing, history and completion. Shows news above the line that is being typed.
+ * A line editor with history and completion that can print notifications above the input line.
  *
- * Node's `readline` does the editing, and gets only one line at a time. Text that is typed or pasted while a command
- * runs waits here, and appears at the next prompt.
+ * It feeds Node's `readline` one line at a time. Input typed or pasted while a command runs is buffered until
+ * the next prompt.
  *
  * @module
  */
 import type { Interface } from "node:readline";
-import { withoutTokens } from "../../config/secrets.ts";
+import { redactTokens } from "../../config/secrets.ts";
 import type { Terminal } from "../terminal/terminal.ts";
 
-/** The possible replacements for `replaced`, which is the end of the typed text. */
+/** Candidates for `replaced`, a suffix of the input. */
 export interface Completion {
   readonly choices: readonly string[];
   readonly replaced: string;
 }
 
 export interface LineEditorOptions {
-  /** Earlier lines, the newest first. */
+  /** Newest first. */
   readonly history?: readonly string[];
   /** Completes the text before the cursor. */
-  readonly complete?: (typed: string) => Promise<Completion>;
-  /** Called for Ctrl-C on an empty line, or while no line is read. On any other line, Ctrl-C only drops the line. */
+  readonly complete?: (input: string) => Promise<Completion>;
+  /** Called for Ctrl-C on an empty line or between reads. Otherwise Ctrl-C only discards the line. */
   readonly interrupted?: () => void;
-  /** Called for Ctrl-Z. By default the program is suspended, and the shell has the terminal until `fg`. */
+  /** Called for Ctrl-Z instead of suspending the process. */
   readonly suspended?: () => void;
 }
 
@@ -31,7 +31,7 @@ export const HISTORY_SIZE = 1_000;
 const CTRL_C = "\x03";
 const CLEAR_FROM_HERE = "\r\x1b[J";
 
-/** Members that Node's interface also has, in Deno too. */
+/** Undocumented members of Node's `Interface`, which Deno also has. */
 interface Readline extends Interface {
   /** How many rows the cursor is below the first row of the line. */
   prevRows: number;
@@ -41,16 +41,16 @@ interface Readline extends Interface {
 export class LineEditor implements Disposable {
   readonly #terminal: Terminal;
   readonly #readline: Readline;
-  readonly #type: (text: string) => void;
+  readonly #writeInput: (text: string) => void;
   readonly #interrupted: () => void;
-  readonly #forgetSize: () => void;
-  /** The typed text that readline has not got yet. */
-  #waiting = "";
-  #isEnded = false;
-  #answer: ((line: string | undefined) => void) | undefined;
+  readonly #removeResizeListener: () => void;
+  /** Input not yet passed to readline. */
+  #pendingInput = "";
+  #isClosed = false;
+  #resolveLine: ((line: string | undefined) => void) | undefined;
 
   static async open(terminal: Terminal, options: LineEditorOptions = {}): Promise<LineEditor> {
-    // These modules load Deno's whole Node layer, so only programs that edit lines load them.
+    // Imported lazily, because they load Deno's entire Node compatibility layer.
     const [{ createInterface }, { PassThrough, Writable }] = await Promise.all([
       import("node:readline"),
       import("node:stream"),
@@ -75,10 +75,10 @@ export class LineEditor implements Disposable {
       historySize: HISTORY_SIZE,
       removeHistoryDuplicates: true,
       ...(complete === undefined ? {} : {
-        completer: (typed: string, done: (error: null, found: [string[], string]) => void) => {
-          complete(typed).then(
+        completer: (input: string, done: (error: null, found: [string[], string]) => void) => {
+          complete(input).then(
             ({ choices, replaced }) => done(null, [[...choices], replaced]),
-            () => done(null, [[], typed]),
+            () => done(null, [[], input]),
           );
         },
       }),
@@ -89,80 +89,78 @@ export class LineEditor implements Disposable {
   private constructor(
     terminal: Terminal,
     readline: Readline,
-    type: (text: string) => void,
+    writeInput: (text: string) => void,
     options: LineEditorOptions,
   ) {
     this.#terminal = terminal;
     this.#readline = readline;
-    this.#type = type;
+    this.#writeInput = writeInput;
     this.#interrupted = options.interrupted ?? (() => {});
     readline.on("line", (line) => this.#settle(line));
-    readline.on("close", () => this.#end());
+    readline.on("close", () => this.#close());
     readline.on("SIGINT", () => this.#interrupt());
     if (options.suspended !== undefined) readline.on("SIGTSTP", options.suspended);
-    // This comes after Ctrl-Z and `fg`.
+    // Redraw after Ctrl-Z and `fg`.
     readline.on("SIGCONT", () => readline.prompt(true));
     readline.on("history", (history) => {
-      if (!isKept(history[0] ?? "")) history.shift();
+      if (!belongsInHistory(history[0] ?? "")) history.shift();
     });
-    // A narrower terminal breaks the line into more rows than readline knows.
-    this.#forgetSize = terminal.onResize?.(() => this.print("")) ?? (() => {});
+    // A resize rewraps the line, which invalidates readline's row count.
+    this.#removeResizeListener = terminal.onResize?.(() => this.print("")) ?? (() => {});
     void this.#listen();
   }
 
-  /** Reads one line, without its end. Undefined after Ctrl-D on an empty line, and when the terminal is gone. */
+  /** Reads one line without its newline. Resolves to undefined on EOF (Ctrl-D or a hangup). */
   read(prompt: string): Promise<string | undefined> {
     return new Promise((resolve) => {
-      this.#answer = resolve;
-      if (this.#isEnded) return this.#settle(undefined);
+      this.#resolveLine = resolve;
+      if (this.#isClosed) return this.#settle(undefined);
       this.#readline.setPrompt(prompt);
       this.#readline.prompt();
       this.#feed();
     });
   }
 
-  /** Prints whole lines, above the line that is being typed. */
+  /** Prints complete lines above the input line. */
   print(text: string): void {
-    if (this.#answer === undefined) return this.#terminal.write(text);
+    if (this.#resolveLine === undefined) return this.#terminal.write(text);
     const { rows } = this.#readline.getCursorPos();
     this.#terminal.write((rows > 0 ? `\x1b[${rows}A` : "") + CLEAR_FROM_HERE + text);
     this.#readline.prevRows = 0;
     this.#readline.prompt(true);
   }
 
-  /** Changes the prompt in front of the line that is being typed. */
   changePrompt(prompt: string): void {
     this.#readline.setPrompt(prompt);
-    if (this.#answer !== undefined) this.print("");
+    if (this.#resolveLine !== undefined) this.print("");
   }
 
   /** Restores the terminal. */
   [Symbol.dispose](): void {
-    this.#forgetSize();
+    this.#removeResizeListener();
     this.#readline.close();
   }
 
   async #listen(): Promise<void> {
     const decoder = new TextDecoder();
-    for await (const bytes of this.#terminal.typed) {
-      this.#waiting += decoder.decode(bytes, { stream: true });
-      if (this.#answer !== undefined) {
+    for await (const bytes of this.#terminal.input) {
+      this.#pendingInput += decoder.decode(bytes, { stream: true });
+      if (this.#resolveLine !== undefined) {
         this.#feed();
-      } else if (this.#waiting.includes(CTRL_C)) {
-        // People who interrupt a command also do not want the commands that they typed after it.
-        this.#waiting = this.#waiting.slice(this.#waiting.lastIndexOf(CTRL_C) + 1);
+      } else if (this.#pendingInput.includes(CTRL_C)) {
+        // Ctrl-C also discards commands that were typed ahead.
+        this.#pendingInput = this.#pendingInput.slice(this.#pendingInput.lastIndexOf(CTRL_C) + 1);
         this.#interrupted();
       }
     }
-    // The input of readline must not end here: it would take half a line for a whole one, "delete user" for "delete
-    // users".
-    this.#end();
+    // Don't close readline's input: it would submit a partial line, such as "delete user" for "delete users".
+    this.#close();
   }
 
   #feed(): void {
-    const line = /^[^\r\n]*(?:\r\n?|\n)?/.exec(this.#waiting)?.[0] ?? "";
-    this.#waiting = this.#waiting.slice(line.length);
-    if (line !== "") this.#type(line);
+    const line = /^[^\r\n]*(?:\r\n?|\n)?/.exec(this.#pendingInput)?.[0] ?? "";
+    this.#pendingInput = this.#pendingInput.slice(line.length);
+    if (line !== "") this.#writeInput(line);
   }
 
   #interrupt(): void {
@@ -173,25 +171,25 @@ export class LineEditor implements Disposable {
     this.#readline.prompt();
   }
 
-  #end(): void {
-    this.#isEnded = true;
+  #close(): void {
+    this.#isClosed = true;
     this.#settle(undefined);
   }
 
   #settle(line: string | undefined): void {
-    const answer = this.#answer;
-    this.#answer = undefined;
-    answer?.(line);
+    const resolve = this.#resolveLine;
+    this.#resolveLine = undefined;
+    resolve?.(line);
   }
 }
 
 /**
- * Whether a line goes into the history. As in a shell, a space at the start keeps a secret line out. So does `--token`,
- * which people type although it is refused, and a token in any place.
+ * Keeps secrets out of the history: lines that start with a space (as in a shell), contain a token, or use
+ * the unsupported `--token` option.
  */
-export function isKept(line: string): boolean {
+export function belongsInHistory(line: string): boolean {
   return line.trim() !== "" && !line.startsWith(" ") && !/--token[ =]/.test(line) &&
-    withoutTokens(line) === line;
+    redactTokens(line) === line;
 }
 
 function setRaw(terminal: Terminal, isRaw: boolean): void {

@@ -1,76 +1,75 @@
 /**
- * `drafty client` without a command reads commands from a terminal or from the lines of standard input, and keeps its
- * connections open. The commands are those of `client_commands.ts`, with the same arguments as on the command line.
+ * The REPL of `drafty client`. Runs the commands of `client_commands.ts` from a terminal or standard input
+ * over persistent connections.
  *
- * A failed command does not end the prompt. For lines on standard input, the exit code is that of the first failure,
- * because later ones often follow from it. "No such key" is an answer, and decides the exit code only if nothing
- * failed.
+ * A failed command does not stop it. A script exits with the code of its first error, which often causes the
+ * later ones. A negative result, such as a missing key, sets the exit code only if there was no error.
  *
  * @module
  */
-import { withoutTokens } from "../../config/secrets.ts";
+import { redactTokens } from "../../config/secrets.ts";
 import { VERSION } from "../../version.ts";
-import { type Arguments, isGiven } from "../arguments.ts";
-import { refuseOthersOptions } from "../commands/client/client_request.ts";
-import { CommandError, endOfError, EXIT_CODES, UsageError } from "../errors.ts";
-import { shownOn } from "../terminal/word_wrap.ts";
+import { type Arguments, hasOption } from "../arguments.ts";
+import { rejectInapplicableOptions } from "../commands/client/client_request.ts";
+import { CommandError, EXIT_CODES, toErrorReport, UsageError } from "../errors.ts";
+import { wrapForOutput } from "../terminal/word_wrap.ts";
 import { formatReplHelp, helpColumns, stripProgramName } from "../help.ts";
 import { type CliIo, ClosedPipe } from "../terminal/io.ts";
 import { jsonLine } from "../formats/json.ts";
 import { LineEditor } from "./line_editor.ts";
-import { linesOf } from "../terminal/lines.ts";
-import { completionOf } from "./prompt_completion.ts";
+import { readLines } from "../terminal/lines.ts";
+import { completeLine } from "./prompt_completion.ts";
 import { userHistory } from "./prompt_history.ts";
-import { AnswerIo } from "./prompt_io.ts";
+import { PromptIo } from "./prompt_io.ts";
 import { PromptSession } from "./prompt_session.ts";
-import { beforeSignalsEnd } from "../commands/serve/stop_signals.ts";
+import { onExitSignal } from "../commands/serve/stop_signals.ts";
 import type { Terminal } from "../terminal/terminal.ts";
-import { nodeNumber } from "../values.ts";
+import { parseNodeId } from "../values.ts";
 import { splitWords } from "./tokenizer.ts";
 
 const PROMPT = "drafty> ";
-const ENDS = ["exit", "quit"];
+const EXIT_COMMANDS = ["exit", "quit"];
 
-export async function runPrompt(given: Arguments, io: CliIo): Promise<number> {
-  refuseOthersOptions(undefined, given);
-  const [positional] = given.positionals;
-  const option = given.values.get("node");
+export async function runPrompt(args: Arguments, io: CliIo): Promise<number> {
+  rejectInapplicableOptions(undefined, args);
+  const [positional] = args.positionals;
+  const option = args.values.get("node");
   if (positional !== undefined && option !== undefined) {
-    throw new UsageError(`the node is named twice (${option}, ${positional}); name it once`);
+    throw new UsageError(`node specified more than once (${option}, ${positional})`);
   }
-  const named = option ?? positional;
-  const node = named === undefined ? undefined : nodeNumber("node", named);
-  const isJson = given.flags.has("json");
-  using session = new PromptSession(given, node);
+  const nodeArgument = option ?? positional;
+  const node = nodeArgument === undefined ? undefined : parseNodeId("node", nodeArgument);
+  const isJson = args.flags.has("json");
+  using session = new PromptSession(args, node);
   return io.terminal === undefined
     ? await runLines(session, io, isJson)
-    : await converse(session, io, isJson, io.terminal);
+    : await runInteractive(session, io, isJson, io.terminal);
 }
 
-/** Runs the lines of a program or a file. */
 async function runLines(session: PromptSession, io: CliIo, isJson: boolean): Promise<number> {
-  if (!isJson) session.watch((news) => io.err(`${news}\n`), false);
-  let [count, failure, isNo] = [0, 0, false];
-  for await (const line of linesOf(io.stream())) {
+  if (!isJson) session.watch((message) => io.err(`${message}\n`), false);
+  let [count, failure, hasNegativeResult] = [0, 0, false];
+  for await (const line of readLines(io.stream())) {
     count++;
-    const exitCode = await answer(line, session, io, isJson, `line ${count}: `).catch((error) => {
+    const exitCode = await runLine(line, session, io, isJson, `line ${count}: `).catch((error) => {
       if (!(error instanceof ClosedPipe)) throw error;
-      // Other commands end quietly then. Here that would report writes as done which nobody has tried.
+      // Other commands exit with 0 on a closed pipe. Here that would report success for writes that never
+      // ran.
       throw new CommandError(
         "ioFailed",
-        `line ${count}: nobody reads the answers, so no later line is done; read them all, or send them to a file`,
+        `line ${count}: standard output was closed, so the remaining lines were not run; read all ` +
+          "output or redirect it to a file",
       );
     });
     if (exitCode === undefined) break;
-    if (exitCode === EXIT_CODES.no) isNo = true;
+    if (exitCode === EXIT_CODES.failure) hasNegativeResult = true;
     else failure ||= exitCode;
   }
   if (count === 0) throw new UsageError("missing command; see drafty help client");
-  return failure || (isNo ? EXIT_CODES.no : EXIT_CODES.done);
+  return failure || (hasNegativeResult ? EXIT_CODES.failure : EXIT_CODES.success);
 }
 
-/** Runs the lines that a person types. */
-async function converse(
+async function runInteractive(
   session: PromptSession,
   io: CliIo,
   isJson: boolean,
@@ -79,64 +78,66 @@ async function converse(
   const history = userHistory();
   using editor = await LineEditor.open(terminal, {
     history: history.lines,
-    complete: (typed) => completionOf(typed, session),
-    interrupted: () => session.interrupt() || editor.print("Ctrl-D, or exit, leaves the prompt\n"),
+    complete: (input) => completeLine(input, session),
+    interrupted: () => session.interrupt() || editor.print("press Ctrl-D or type exit to quit\n"),
   });
-  // Without this, a signal that ends the program would leave a terminal that does not show typed text.
-  using _ = beforeSignalsEnd(() => editor[Symbol.dispose]());
-  editor.print(shownOn(io, `drafty ${VERSION}: type a command, or help; Ctrl-D leaves`));
-  session.watch((news) => editor.print(shownOn(io, news)), true);
+  // Otherwise a signal would leave the terminal without echo.
+  using _ = onExitSignal(() => editor[Symbol.dispose]());
+  editor.print(wrapForOutput(io, `drafty ${VERSION}: type help for commands, Ctrl-D to quit`));
+  session.watch((message) => editor.print(wrapForOutput(io, message)), true);
   for (;;) {
     const line = await editor.read(PROMPT);
     if (line === undefined) editor.print("\n");
     else history.add(line);
-    if (line === undefined || await answer(line, session, io, isJson) === undefined) return EXIT_CODES.done;
+    if (line === undefined || await runLine(line, session, io, isJson) === undefined) {
+      return EXIT_CODES.success;
+    }
   }
 }
 
-/** Carries out a line. Resolves to its exit code, or to undefined if the person leaves. */
-async function answer(
+/** Resolves to the line's exit code, or to undefined for `exit` and `quit`. */
+async function runLine(
   line: string,
   session: PromptSession,
   io: CliIo,
   isJson: boolean,
-  where?: string,
+  location?: string,
 ): Promise<number | undefined> {
-  if (/^\s*(#|$)/.test(line)) return EXIT_CODES.done;
-  let answerIo = new AnswerIo(io, isJson);
+  if (/^\s*(#|$)/.test(line)) return EXIT_CODES.success;
+  let promptIo = new PromptIo(io, isJson);
   try {
-    const words = wordsIn(line);
-    if (ENDS.includes(words[0]?.toLowerCase() ?? "") && words.length === 1) return undefined;
-    if (!isJson && isGiven("--json", words)) answerIo = new AnswerIo(io, true);
-    const help = await helpFor(words, io);
-    if (help !== undefined) answerIo.out(isJson ? jsonLine({ help }) : help);
-    const exitCode = help === undefined ? await session.run(words, answerIo) : EXIT_CODES.done;
-    await answerIo.end();
+    const words = parseLine(line);
+    if (EXIT_COMMANDS.includes(words[0]?.toLowerCase() ?? "") && words.length === 1) return undefined;
+    if (!isJson && hasOption("--json", words)) promptIo = new PromptIo(io, true);
+    const help = await findHelp(words, io);
+    if (help !== undefined) promptIo.out(isJson ? jsonLine({ help }) : help);
+    const exitCode = help === undefined ? await session.run(words, promptIo) : EXIT_CODES.success;
+    await promptIo.end();
     return exitCode;
   } catch (error) {
     if (error instanceof ClosedPipe) throw error;
-    const end = endOfError(error);
-    await answerIo.end({ ...end, message: stripProgramName(withoutTokens(end.message)) }, where);
-    return end.exitCode;
+    const report = toErrorReport(error);
+    await promptIo.end({ ...report, message: stripProgramName(redactTokens(report.message)) }, location);
+    return report.exitCode;
   }
 }
 
-function wordsIn(line: string): string[] {
+function parseLine(line: string): string[] {
   if (line.includes("\ufffd")) {
     throw new UsageError(
-      "the line is no UTF-8 text; give what is none from a file (--from FILE) or --escaped",
+      "the line is not valid UTF-8; pass binary data with --from FILE or --escaped",
     );
   }
   const words = splitWords(line);
-  // People may paste "drafty client put k v" from the documentation.
+  // Accept commands pasted from the documentation, such as "drafty client put k v".
   while (words[0] === "drafty" || words[0] === "client") words.shift();
   return words;
 }
 
 /** The text for "help", "help put" or "put --help"; undefined for other lines. */
-async function helpFor(words: readonly string[], { columns }: CliIo): Promise<string | undefined> {
+async function findHelp(words: readonly string[], { columns }: CliIo): Promise<string | undefined> {
   const isCommand = words[0]?.toLowerCase() === "help";
-  if (!isCommand && !isGiven("--help", words) && !isGiven("-h", words)) return undefined;
+  if (!isCommand && !hasOption("--help", words) && !hasOption("-h", words)) return undefined;
   const topic = words.slice(isCommand ? 1 : 0).filter((word) => !word.startsWith("-") && word !== "client");
   return await formatReplHelp(topic, helpColumns(columns));
 }

@@ -1,38 +1,36 @@
 /**
- * Completes what is typed at the prompt. The commands and options come from their table, and the keys and members from
- * the cluster.
+ * Tab completion for the REPL. Commands and options come from the command table, keys and node IDs from the
+ * cluster.
  *
  * @module
  */
 import type { RpcClient } from "../../client/mod.ts";
-import { textOf } from "../../diagnostics/explain/json.ts";
+import { tryDecodeUtf8 } from "../../diagnostics/explain/json.ts";
 import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "../commands/client/client_commands.ts";
 import { findCommand, nextWords } from "../command.ts";
 import type { Completion } from "./line_editor.ts";
-import { isNodeNumber } from "../values.ts";
-import { quoted, wordsOf } from "./tokenizer.ts";
+import { isNodeId } from "../values.ts";
+import { quoted, tokenize } from "./tokenizer.ts";
 
-/** How long people wait after Tab. */
-const LIMIT_MS = 300;
-/** Nobody reads more keys than this. */
+/** Keeps Tab responsive. */
+const TIMEOUT_MS = 300;
 const MAX_KEYS = 100;
 
-/** What the completion knows of the cluster. */
-export interface Known {
+export interface CompletionSource {
   readonly client: Pick<RpcClient, "stream">;
   members(timeoutMs: number): Promise<readonly { readonly id: number }[]>;
 }
 
-export async function completionOf(typed: string, known: Known): Promise<Completion> {
-  const words = wordsOf(typed);
+export async function completeLine(input: string, source: CompletionSource): Promise<Completion> {
+  const words = tokenize(input);
   const last = words.at(-1);
-  const isBegun = last !== undefined && (last.openQuote !== undefined || !/\s$/.test(typed));
-  const before = (isBegun ? words.slice(0, -1) : words).map(({ text }) => text);
-  const begun = isBegun ? last.text : "";
-  const replaced = isBegun ? typed.slice(last.start) : "";
+  const isPartial = last !== undefined && (last.openQuote !== undefined || !/\s$/.test(input));
+  const before = (isPartial ? words.slice(0, -1) : words).map(({ text }) => text);
+  const prefix = isPartial ? last.text : "";
+  const replaced = isPartial ? input.slice(last.start) : "";
   const quote = /^["']/.exec(replaced)?.[0] ?? '"';
 
-  const found = (await choicesAfter(before, begun, known)).filter((choice) => choice.startsWith(begun));
+  const found = (await choicesAfter(before, prefix, source)).filter((choice) => choice.startsWith(prefix));
   const choices = found.map((choice) => quoted(choice, quote));
   // A single choice is complete, so the next word can follow.
   return { choices: choices.length === 1 ? [`${choices[0]} `] : choices, replaced };
@@ -40,10 +38,10 @@ export async function completionOf(typed: string, known: Known): Promise<Complet
 
 async function choicesAfter(
   before: readonly string[],
-  begun: string,
-  known: Known,
+  prefix: string,
+  source: CompletionSource,
 ): Promise<readonly string[]> {
-  const words = before.filter((word, at) => at > 0 || !isNodeNumber(word));
+  const words = before.filter((word, i) => i > 0 || !isNodeId(word));
   const [name] = words;
   const namesAfter = (parent?: string) => nextWords(CLIENT_COMMANDS, parent).map(({ name }) => name);
   if (name === undefined) return [...namesAfter(), "help", "exit"];
@@ -54,55 +52,56 @@ async function choicesAfter(
 
   const options = [...REQUEST_OPTIONS, ...command.options];
   const optionBefore = options.find((option) => `--${option.name}` === words.at(-1));
-  if (optionBefore?.value !== undefined) return optionBefore.value === "N" ? await nodes(known) : [];
-  if (begun.startsWith("-")) return options.map((option) => `--${option.name}`);
+  if (optionBefore?.value !== undefined) return optionBefore.value === "N" ? await nodes(source) : [];
+  if (prefix.startsWith("-")) return options.map((option) => `--${option.name}`);
 
   const valued = new Set(
     options.filter(({ value }) => value !== undefined).map((option) => `--${option.name}`),
   );
-  const given = rest.filter((word, at) => !word.startsWith("--") && !valued.has(rest[at - 1] ?? ""));
+  const positionals = rest.filter((word, i) => !word.startsWith("--") && !valued.has(rest[i - 1] ?? ""));
   const { parameters } = command;
   const last = parameters.at(-1);
-  const parameter = parameters[given.length] ?? (last?.includes("...") === true ? last : undefined);
+  const parameter = parameters[positionals.length] ?? (last?.includes("...") === true ? last : undefined);
   switch (parameter?.replaceAll(/[[\].]/g, "")) {
     case "K":
     case "PREFIX":
-      return await keysFrom(begun, known);
+      return await findKeys(prefix, source);
     case "N":
     case "ID":
-      return await nodes(known);
+      return await nodes(source);
     default:
       return [];
   }
 }
 
-async function nodes(known: Known): Promise<string[]> {
-  return (await known.members(LIMIT_MS)).map(({ id }) => `${id}`);
+async function nodes(source: CompletionSource): Promise<string[]> {
+  return (await source.members(TIMEOUT_MS)).map(({ id }) => `${id}`);
 }
 
-/** The keys that begin with `begun`. They arrive in order, and later ones are not waited for. */
-async function keysFrom(begun: string, { client }: Known): Promise<string[]> {
+/** Keys arrive in order, so the scan stops after the last match. */
+async function findKeys(prefix: string, { client }: CompletionSource): Promise<string[]> {
   const keys: string[] = [];
   try {
     const request = { type: "DataRequest", mode: "stale" } as const;
-    for await (const { pairs } of client.stream(request, "DataResponse", { timeoutMs: LIMIT_MS })) {
-      for (const pair of pairs) {
-        const key = textOf(pair.key);
-        if (key?.startsWith(begun) === true && !/\p{C}/u.test(key)) keys.push(key);
-        else if (keys.length > 0 || (key !== undefined && key > begun)) return keys;
-        if (keys.length === MAX_KEYS) return andMore(keys, begun);
+    for await (const { entries } of client.stream(request, "DataResponse", { timeoutMs: TIMEOUT_MS })) {
+      for (const entry of entries) {
+        const key = tryDecodeUtf8(entry.key);
+        if (key?.startsWith(prefix) === true && !/\p{C}/u.test(key)) keys.push(key);
+        else if (keys.length > 0 || (key !== undefined && key > prefix)) return keys;
+        if (keys.length === MAX_KEYS) return markTruncated(keys, prefix);
       }
     }
   } catch {
-    // The keys that have arrived in time are still useful.
-    return andMore(keys, begun);
+    // Partial results are still useful.
+    return markTruncated(keys, prefix);
   }
   return keys;
 }
 
 /**
- * Marks that more keys exist. Only the typed text is sure to be common to all of them, so nothing more is completed.
+ * Adds a placeholder to a truncated list, so that readline does not complete a prefix that the omitted keys
+ * may not share.
  */
-function andMore(keys: readonly string[], begun: string): string[] {
-  return keys.length === 0 ? [] : [...keys, `${begun}…`];
+function markTruncated(keys: readonly string[], prefix: string): string[] {
+  return keys.length === 0 ? [] : [...keys, `${prefix}…`];
 }

@@ -1,48 +1,46 @@
 /**
- * Keeps the lines that were typed at the prompt. The file has one line for each, the newest last, and is in the folder
- * where programs keep their state. Like the history of a shell, only its owner may read it, and it leaves out lines
- * that begin with a space, or that hold a token.
+ * Persists the REPL history in the XDG state directory, one command per line, newest last. The file is
+ * readable only by its owner, and omits lines that start with a space or contain a token.
  *
- * If the file cannot be used, the prompt works without a history.
+ * File errors are ignored: the REPL works without a history.
  *
  * @module
  */
 import { writeAllSync } from "../terminal/io.ts";
-import { HISTORY_SIZE, isKept } from "./line_editor.ts";
+import { belongsInHistory, HISTORY_SIZE } from "./line_editor.ts";
 
 const READABLE_BY_OWNER = 0o600;
 
-/** The path of the history: DRAFTY_HISTORY if it is set. If that is empty, there is no history. */
+/** DRAFTY_HISTORY overrides the path. An empty value disables the history. */
 export function historyPath(variable: (name: string) => string | undefined): string | undefined {
   const chosen = variable("DRAFTY_HISTORY");
   if (chosen !== undefined) return chosen === "" ? undefined : chosen;
-  // The specification of these folders says that a relative path does not count.
+  // The XDG specification requires ignoring relative paths.
   const state = variable("XDG_STATE_HOME");
   if (state?.startsWith("/") === true) return `${state}/drafty/history`;
   const home = variable("HOME");
   return home === undefined || home === "" ? undefined : `${home}/.local/state/drafty/history`;
 }
 
-/** The history of the user who runs this program. */
 export function userHistory(): PromptHistory {
-  return new PromptHistory(historyPath((name) => quietly(() => Deno.env.get(name))));
+  return new PromptHistory(historyPath((name) => ignoreErrors(() => Deno.env.get(name))));
 }
 
 export class PromptHistory {
   readonly #path: string | undefined;
-  /** The lines, the newest first. */
+  /** Newest first. */
   readonly lines: readonly string[];
 
   constructor(path: string | undefined) {
     this.#path = path;
-    this.lines = path === undefined ? [] : quietly(() => linesIn(path)) ?? [];
+    this.lines = path === undefined ? [] : ignoreErrors(() => loadLines(path)) ?? [];
   }
 
-  /** Writes the line at once, because the program ends without warning when the terminal hangs up. */
+  /** Writes immediately, because a terminal hangup kills the process without warning. */
   add(line: string): void {
     const path = this.#path;
-    if (path === undefined || !isKept(line)) return;
-    quietly(() => {
+    if (path === undefined || !belongsInHistory(line)) return;
+    ignoreErrors(() => {
       Deno.mkdirSync(path.replace(/[^/]*$/, "") || ".", { recursive: true, mode: 0o700 });
       // Deno.writeTextFile would change the mode of an existing file, and that may be a link to /dev/null.
       using file = Deno.openSync(path, { append: true, create: true, mode: READABLE_BY_OWNER });
@@ -51,28 +49,28 @@ export class PromptHistory {
   }
 }
 
-function linesIn(path: string): string[] {
-  // The prompt never saves a line that could control the terminal, so such a line comes from elsewhere.
+function loadLines(path: string): string[] {
+  // The REPL never saves control characters, so lines that contain them are untrusted.
   const lines = Deno.readTextFileSync(path).split(/\r?\n/).filter((line) =>
-    isKept(line) && !/\p{Cc}/u.test(line)
+    belongsInHistory(line) && !/\p{Cc}/u.test(line)
   )
     .reverse();
-  // Anything else, such as a link to /dev/null, stays as it is.
+  // Only modify regular files, not a symlink to /dev/null.
   if (Deno.lstatSync(path).isFile) {
     Deno.chmodSync(path, READABLE_BY_OWNER);
-    if (lines.length > 2 * HISTORY_SIZE) shorten(path, lines.slice(0, HISTORY_SIZE));
+    if (lines.length > 2 * HISTORY_SIZE) rewrite(path, lines.slice(0, HISTORY_SIZE));
   }
   return lines.slice(0, HISTORY_SIZE);
 }
 
-function shorten(path: string, lines: readonly string[]): void {
-  const unfinished = `${path}.${Deno.pid}`;
+function rewrite(path: string, lines: readonly string[]): void {
+  const tempPath = `${path}.${Deno.pid}`;
   const text = [...lines].reverse().map((line) => `${line}\n`).join("");
-  Deno.writeTextFileSync(unfinished, text, { mode: READABLE_BY_OWNER });
-  Deno.renameSync(unfinished, path);
+  Deno.writeTextFileSync(tempPath, text, { mode: READABLE_BY_OWNER });
+  Deno.renameSync(tempPath, path);
 }
 
-function quietly<Result>(run: () => Result): Result | undefined {
+function ignoreErrors<Result>(run: () => Result): Result | undefined {
   try {
     return run();
   } catch {

@@ -1,24 +1,24 @@
 /**
- * The input and output of one command at the prompt.
+ * I/O for one REPL command.
  *
- * With --json, each command prints exactly one line on standard output: its answer or its error. A program that writes
- * commands can then match the answers to them.
+ * With --json, each command prints exactly one line to standard output, its result or its error, so that
+ * scripts can match output to input.
  *
  * @module
  */
-import { type ErrorEnd, UsageError } from "../errors.ts";
-import { shownOn } from "../terminal/word_wrap.ts";
+import { type ErrorReport, UsageError } from "../errors.ts";
+import { wrapForOutput } from "../terminal/word_wrap.ts";
 import type { CliIo } from "../terminal/io.ts";
 import { jsonLine } from "../formats/json.ts";
 import type { Terminal } from "../terminal/terminal.ts";
 
-export class AnswerIo implements CliIo {
+export class PromptIo implements CliIo {
   readonly #io: CliIo;
   readonly #isJson: boolean;
-  /** The JSON answer so far. It is printed only at the end, when it is complete. */
-  #pieces: string[] = [];
+  /** JSON output is buffered until the command finishes. */
+  #chunks: string[] = [];
   #isAtLineStart = true;
-  #isOver = false;
+  #isClosed = false;
   readonly terminal: Terminal | undefined = undefined;
 
   constructor(io: CliIo, isJson: boolean) {
@@ -27,41 +27,41 @@ export class AnswerIo implements CliIo {
   }
 
   out(data: string | Uint8Array): void {
-    if (this.#isOver || data.length === 0) return;
-    if (this.#isJson) return void this.#pieces.push(withoutBreaks(`${data}`));
+    if (this.#isClosed || data.length === 0) return;
+    if (this.#isJson) return void this.#chunks.push(withoutBreaks(`${data}`));
     this.#io.out(data);
     this.#isAtLineStart = data.at(-1) === "\n" || data.at(-1) === 0x0a;
   }
 
   async print(text: string): Promise<void> {
-    if (this.#isOver) return;
-    if (this.#isJson) this.#pieces.push(withoutBreaks(text));
+    if (this.#isClosed) return;
+    if (this.#isJson) this.#chunks.push(withoutBreaks(text));
     else await this.#io.print(text);
   }
 
   err(text: string): void {
-    if (!this.#isOver) this.#io.err(text);
+    if (!this.#isClosed) this.#io.err(text);
   }
 
-  input(path: string, upToBytes: number): Uint8Array {
-    if (path !== "-") return this.#io.input(path, upToBytes);
-    throw new UsageError("standard input is where the commands come from; give a file: --from FILE");
+  input(path: string, maxBytes: number): Uint8Array {
+    if (path !== "-") return this.#io.input(path, maxBytes);
+    throw new UsageError("standard input is in use for commands; use --from FILE");
   }
 
   stream(): AsyncIterable<Uint8Array> {
-    throw new UsageError("standard input is where the commands come from; name a file");
+    throw new UsageError("standard input is in use for commands; specify a file");
   }
 
-  ask(): undefined {
+  prompt(): undefined {
     return undefined;
   }
 
   save(path: string, bytes: Uint8Array): void {
-    if (!this.#isOver) this.#io.save(path, bytes);
+    if (!this.#isClosed) this.#io.save(path, bytes);
   }
 
-  get isColourful(): boolean {
-    return this.#io.isColourful;
+  get useColour(): boolean {
+    return this.#io.useColour;
   }
 
   get columns(): number | undefined {
@@ -69,23 +69,25 @@ export class AnswerIo implements CliIo {
   }
 
   /**
-   * Ends the output of the command; an interrupted command may run on for a while. `where` names the line, for people
-   * who have sent many.
+   * Flushes the output and drops later writes, since an interrupted command may still be running. `location`
+   * prefixes errors with a script's line number.
    */
-  async end(error?: ErrorEnd, where = ""): Promise<void> {
-    this.#isOver = true;
-    const isSeen = this.#io.terminal !== undefined;
+  async end(error?: ErrorReport, location = ""): Promise<void> {
+    this.#isClosed = true;
+    const isInteractive = this.#io.terminal !== undefined;
     if (!this.#isJson) {
-      // The prompt needs a line of its own.
-      if (isSeen && !this.#isAtLineStart) this.#io.out("\n");
+      // Start the next prompt on a new line.
+      if (isInteractive && !this.#isAtLineStart) this.#io.out("\n");
       if (error !== undefined) {
-        this.#io.err(shownOn(this.#io, `${isSeen ? "" : "drafty: "}${where}${error.message}`));
+        this.#io.err(
+          wrapForOutput(this.#io, `${isInteractive ? "" : "drafty: "}${location}${error.message}`),
+        );
       }
       return;
     }
-    if (error !== undefined) return this.#io.out(jsonLine(errorWith(error, this.#pieces.join(""))));
-    const last = this.#pieces.pop() ?? "";
-    for (const piece of this.#pieces) await this.#io.print(piece);
+    if (error !== undefined) return this.#io.out(jsonLine(errorToJson(error, this.#chunks.join(""))));
+    const last = this.#chunks.pop() ?? "";
+    for (const chunk of this.#chunks) await this.#io.print(chunk);
     this.#io.out(`${last}\n`);
   }
 }
@@ -95,13 +97,16 @@ function withoutBreaks(json: string): string {
   return json.replaceAll("\n", "");
 }
 
-/** Adds the error to the answer. A table of nodes without a leader is still an answer; half of an array is not. */
-function errorWith({ message, code, exitCode, outcome }: ErrorEnd, text: string): Record<string, unknown> {
-  let answer: unknown;
+/** Includes the command's output if it is complete JSON, such as the status of a leaderless cluster. */
+function errorToJson(
+  { message, code, exitCode, outcome }: ErrorReport,
+  text: string,
+): Record<string, unknown> {
+  let result: unknown;
   try {
-    answer = JSON.parse(text);
+    result = JSON.parse(text);
   } catch {
-    answer = undefined;
+    result = undefined;
   }
-  return { error: message, code, exit_code: exitCode, outcome, answer };
+  return { error: message, code, exit_code: exitCode, outcome, result };
 }

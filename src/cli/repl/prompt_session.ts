@@ -1,35 +1,34 @@
 /**
- * Keeps what the commands at a prompt share: a client with its connections, the leader, and the members.
+ * State shared by REPL commands: the client, the current leader and the membership.
  *
  * @module
  */
 import {
   ClientClosedError,
+  formatServerAddress,
   type Member,
-  nameOf,
   type RpcClient,
   type ServerAddress,
 } from "../../client/mod.ts";
 import { type Arguments, parseArguments } from "../arguments.ts";
-import { type Asking, askingOf, MEMBERS_LIMIT_MS } from "../commands/client/client_targets.ts";
+import { type ClientSetup, MEMBERS_TIMEOUT_MS, setUpClient } from "../commands/client/client_targets.ts";
 import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "../commands/client/client_commands.ts";
-import { type Request, requestOf } from "../commands/client/client_request.ts";
-import { optionsOf } from "../command.ts";
+import { parseRequest, type Request } from "../commands/client/client_request.ts";
+import { collectOptions } from "../command.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import type { CliIo } from "../terminal/io.ts";
 import { LeaderWatch } from "./leader_watch.ts";
 import { nodeList } from "../../diagnostics/explain/phrases.ts";
 
-/** How long to wait for an interrupted command. A request reports its outcome at once; nothing else is worth a wait. */
+/** Time for an interrupted request to report its outcome, which it normally does immediately. */
 const INTERRUPTION_MS = 100;
-/** Options that say whom to ask, and how. A command with one of them gets a client of its own. */
-const ASKING_OPTIONS = ["config", "node", "server", "timeout", "guid"];
-/** Options that name a cluster. */
+/** A command with any of these options gets a dedicated client. */
+const CONNECTION_OPTIONS = ["config", "node", "server", "timeout", "guid"];
+/** Options that select a cluster. */
 const CLUSTER_OPTIONS = ["config", "server"];
 
-const OPTIONS = optionsOf({ options: REQUEST_OPTIONS, commands: CLIENT_COMMANDS });
+const OPTIONS = collectOptions({ options: REQUEST_OPTIONS, commands: CLIENT_COMMANDS });
 
-/** The command that runs now. */
 interface Running {
   readonly client: RpcClient;
   readonly interruption: PromiseWithResolvers<never>;
@@ -37,81 +36,83 @@ interface Running {
 }
 
 export class PromptSession implements Disposable {
-  readonly #given: Arguments;
+  readonly #args: Arguments;
   readonly #node: number | undefined;
-  #asking: Asking;
+  #setup: ClientSetup;
   #members: readonly Member[] = [];
-  /** The addresses that the client knows. */
+  /** The addresses that the shared client was created with. */
   #addresses: ReadonlySet<string> = new Set();
   #running: Running | undefined;
   #watch: LeaderWatch | undefined;
 
-  /** `node` is the node to ask first. */
-  constructor(given: Arguments, node: number | undefined) {
-    this.#given = given;
+  /** `node` is contacted first. */
+  constructor(args: Arguments, node: number | undefined) {
+    this.#args = args;
     this.#node = node;
-    this.#asking = this.#open();
+    this.#setup = this.#open();
   }
 
-  /** Calls `tell` from now on when another node leads. With `isGreeted` it also names the present leader at once. */
-  watch(tell: (news: string) => void, isGreeted: boolean): void {
+  /** Calls `notify` on each leader change and, with `reportInitial`, for the current leader. */
+  watch(notify: (message: string) => void, reportInitial: boolean): void {
     this.#watch = new LeaderWatch({
       client: () => this.client,
-      learn: (members) => this.#members = members,
-      tell,
-      isGreeted,
+      onMembers: (members) => this.#members = members,
+      notify,
+      reportInitial,
     });
   }
 
-  /** The client for requests in the background, such as keys for completion. */
+  /** The shared client, also used for background requests such as completion. */
   get client(): RpcClient {
-    return this.#asking.client;
+    return this.#setup.client;
   }
 
   /** Runs one command. Resolves to its exit code. */
   async run(words: readonly string[], io: CliIo): Promise<number> {
     const line = await parseArguments(words, OPTIONS);
-    const request = await requestOf(line);
-    const isElsewhere = CLUSTER_OPTIONS.some((name) => line.values.has(name));
-    const given = this.#withDefaults(line, request, isElsewhere);
-    const isJson = given.flags.has("json");
-    const { name, notAtPrompt, notAtJsonPrompt } = request.command;
-    const isEndless = given.flags.has("watch") ? "--watch takes over the screen" : undefined;
-    const obstacle = notAtPrompt ?? isEndless ?? (isJson ? notAtJsonPrompt : undefined);
-    if (obstacle !== undefined) {
-      throw new UsageError(`${name} is not available in the REPL: ${obstacle}; run it from a shell`);
+    const request = await parseRequest(line);
+    const isOtherCluster = CLUSTER_OPTIONS.some((name) => line.values.has(name));
+    const args = this.#withDefaults(line, request, isOtherCluster);
+    const isJson = args.flags.has("json");
+    const { name, unavailableInRepl, unavailableInJsonRepl } = request.command;
+    const watchReason = args.flags.has("watch") ? "--watch takes over the screen" : undefined;
+    const reason = unavailableInRepl ?? watchReason ?? (isJson ? unavailableInJsonRepl : undefined);
+    if (reason !== undefined) {
+      throw new UsageError(`${name} is not available in the REPL: ${reason}; run it from a shell`);
     }
-    const isOwn = request.node !== undefined || request.command.timeoutMs !== undefined ||
-      ASKING_OPTIONS.some((name) => line.values.has(name));
-    const asking = isOwn ? await this.#askingFor(request, given, isElsewhere) : this.#current();
-    const running: Running = { client: asking.client, interruption: Promise.withResolvers<never>() };
+    const isDedicated = request.node !== undefined || request.command.timeoutMs !== undefined ||
+      CONNECTION_OPTIONS.some((name) => line.values.has(name));
+    const setup = isDedicated
+      ? await this.#createDedicatedClient(request, args, isOtherCluster)
+      : this.#current();
+    const running: Running = { client: setup.client, interruption: Promise.withResolvers<never>() };
     this.#running = running;
     try {
-      const act = await request.command.loadAction();
-      const acting = act({ ...asking, io, isJson, given }, request.words);
-      return await Promise.race([acting, running.interruption.promise]);
+      const action = await request.command.loadAction();
+      const result = action({ ...setup, io, isJson, args }, request.words);
+      return await Promise.race([result, running.interruption.promise]);
     } catch (error) {
-      // A write has to report its outcome. After a read or a watch, people know that they have ended it.
+      // An interrupted write must report its outcome. For reads and watches, "interrupted" is enough.
       if (running.timer === undefined || !(error instanceof ClientClosedError)) throw error;
       throw interrupted();
     } finally {
       this.#running = undefined;
       clearTimeout(running.timer);
-      if (isOwn) asking.client.close();
+      if (isDedicated) setup.client.close();
     }
   }
 
-  /** Interrupts the present command. Returns whether there was one. */
+  /** Returns false if no command is running. */
   interrupt(): boolean {
     const running = this.#running;
     if (running === undefined) return false;
     running.client.close();
-    if (running.client === this.#asking.client) this.#asking = this.#open();
+    if (running.client === this.#setup.client) this.#setup = this.#open();
     running.timer = setTimeout(() => running.interruption.reject(interrupted()), INTERRUPTION_MS);
     return true;
   }
 
-  /** The members, as the leader knows them now. */
+  /** Fetches the membership from the leader. */
   async members(timeoutMs: number): Promise<readonly Member[]> {
     const { members } = await this.client.members({ timeoutMs });
     return this.#members = members;
@@ -122,36 +123,40 @@ export class PromptSession implements Disposable {
     this.client.close();
   }
 
-  #open(): Asking {
-    const others = this.#members.map(addressOf);
-    const asking = askingOf(this.#given, this.#node, {
+  #open(): ClientSetup {
+    const others = this.#members.map(clientAddress);
+    const setup = setUpClient(this.#args, this.#node, {
       oneShot: false,
       others,
-      onRedirect: () => void this.#watch?.look(),
+      onRedirect: () => void this.#watch?.poll(),
     });
-    this.#addresses = new Set([...asking.targets.map(({ address }) => address), ...others].map(nameOf));
-    return asking;
+    this.#addresses = new Set(
+      [...setup.targets.map(({ address }) => address), ...others].map(formatServerAddress),
+    );
+    return setup;
   }
 
-  /** The client that the commands share. It is replaced when members have addresses that it does not know. */
-  #current(): Asking {
-    if (this.#members.every((member) => this.#addresses.has(nameOf(addressOf(member))))) return this.#asking;
+  /** Recreates the shared client if any member has a new address. */
+  #current(): ClientSetup {
+    if (this.#members.every((member) => this.#addresses.has(formatServerAddress(clientAddress(member))))) {
+      return this.#setup;
+    }
     this.client.close();
-    return this.#asking = this.#open();
+    return this.#setup = this.#open();
   }
 
   /**
-   * Adds the options that the prompt was started with, unless the command has its own. If the command names another
-   * cluster, the options for the cluster and the node are left out.
+   * Uses the REPL's own options as defaults, except for the cluster and node options if the command selects
+   * another cluster.
    */
-  #withDefaults(line: Arguments, request: Request, isElsewhere: boolean): Arguments {
-    const node = request.node ?? (isElsewhere ? undefined : this.#node);
-    const defaults = [...this.#given.values].filter(([name]) =>
-      name !== "node" && !(isElsewhere && CLUSTER_OPTIONS.includes(name))
+  #withDefaults(line: Arguments, request: Request, isOtherCluster: boolean): Arguments {
+    const node = request.node ?? (isOtherCluster ? undefined : this.#node);
+    const defaults = [...this.#args.values].filter(([name]) =>
+      name !== "node" && !(isOtherCluster && CLUSTER_OPTIONS.includes(name))
     );
     return {
       positionals: line.positionals,
-      flags: new Set([...this.#given.flags, ...line.flags]),
+      flags: new Set([...this.#args.flags, ...line.flags]),
       values: new Map([
         ...defaults,
         ...(node === undefined ? [] : [["node", `${node}`] as const]),
@@ -160,25 +165,30 @@ export class PromptSession implements Disposable {
     };
   }
 
-  /** Makes a client for one command that says whom to ask, or how. */
-  async #askingFor(request: Request, given: Arguments, isElsewhere: boolean): Promise<Asking> {
-    const how = { timeoutMs: request.command.timeoutMs, oneShot: true };
-    if (isElsewhere) return askingOf(given, request.node, how);
+  async #createDedicatedClient(
+    request: Request,
+    args: Arguments,
+    isOtherCluster: boolean,
+  ): Promise<ClientSetup> {
+    const options = { timeoutMs: request.command.timeoutMs, oneShot: true };
+    if (isOtherCluster) return setUpClient(args, request.node, options);
     const node = request.node ?? this.#node;
-    if (node === undefined) return askingOf(given, node, { ...how, others: this.#members.map(addressOf) });
-    // The cluster knows its members and their addresses better than the configuration file.
-    const nodeAddress = await this.#addressOf(node);
-    if (nodeAddress !== undefined) return askingOf(given, node, { ...how, nodeAddress });
-    if (!given.values.has("server")) return askingOf(given, node, how);
+    if (node === undefined) {
+      return setUpClient(args, node, { ...options, others: this.#members.map(clientAddress) });
+    }
+    // The live membership is more current than the configuration file.
+    const nodeAddress = await this.#lookUpAddress(node);
+    if (nodeAddress !== undefined) return setUpClient(args, node, { ...options, nodeAddress });
+    if (!args.values.has("server")) return setUpClient(args, node, options);
     const known = this.#members.map(({ id }) => id);
-    throw new UsageError(`node ${node} is not known; the members are ${nodeList(known)}`);
+    throw new UsageError(`unknown node ${node}; the members are ${nodeList(known)}`);
   }
 
-  async #addressOf(node: number): Promise<string | undefined> {
+  async #lookUpAddress(node: number): Promise<string | undefined> {
     const isNode = ({ id }: Member) => id === node;
     const known = this.#members.find(isNode) ??
-      (await this.members(MEMBERS_LIMIT_MS).catch(() => [])).find(isNode);
-    return known && nameOf(addressOf(known));
+      (await this.members(MEMBERS_TIMEOUT_MS).catch(() => [])).find(isNode);
+    return known && formatServerAddress(clientAddress(known));
   }
 }
 
@@ -186,6 +196,6 @@ function interrupted(): CommandError {
   return new CommandError("interrupted", "interrupted");
 }
 
-function addressOf({ host, clientPort }: Member): ServerAddress {
+function clientAddress({ host, clientPort }: Member): ServerAddress {
   return { host, port: clientPort };
 }

@@ -1,46 +1,43 @@
 /**
- * The surroundings of the command line. Tests can replace them.
+ * The CLI's I/O interface, which tests replace, and its implementation on the standard streams.
  *
  * @module
  */
 import type { ClientPlatform } from "../../client/mod.ts";
 import { CommandError } from "../errors.ts";
-import { outputAtomBytes, outputPieces } from "./output_chunks.ts";
+import { atomicWriteBytes, outputChunks } from "./output_chunks.ts";
 import { pauseSync } from "./pause.ts";
 import { escapeForTerminal } from "../formats/render.ts";
-import { consoleColumns, processTerminal, type Terminal, typedChunks } from "./terminal.ts";
+import { consoleColumns, processTerminal, stdinChunks, type Terminal } from "./terminal.ts";
 
 export interface CliIo {
   /** Writes to standard output. Pass stored values as bytes: they are escaped if the output is a terminal. */
   out(data: string | Uint8Array): void;
-  /** The same for long texts. While the reader is slow, the rest of the text can still arrive. */
+  /** Like `out`, for large output: applies backpressure without blocking the event loop. */
   print(text: string): Promise<void>;
-  /** Writes to standard error without changes. */
+  /** Writes to standard error without escaping. */
   err(text: string): void;
-  /** The same, but the process goes on while the reader is slow. Absent where `err` never waits. */
+  /** Like `err`, without blocking the event loop. Absent if `err` never blocks. */
   printError?(text: string): Promise<void>;
-  /**
-   * Reads the start of a file, or of standard input for "-". This is everything, unless there are more than
-   * `upToBytes`.
-   */
-  input(path: string, upToBytes: number): Uint8Array;
-  /** Asks a question on standard error. Returns the typed line; undefined if nobody can answer. */
-  ask(question: string): string | undefined;
-  /** Standard input, piece by piece. */
+  /** Reads up to `maxBytes` from a file, or from standard input for "-". */
+  input(path: string, maxBytes: number): Uint8Array;
+  /** Prompts on standard error and reads a line. Returns undefined if no input is available. */
+  prompt(text: string): string | undefined;
+  /** Streams standard input. */
   stream(): AsyncIterable<Uint8Array>;
-  /** The terminal of a person who types and reads. Undefined if standard input or output is no terminal. */
+  /** Undefined unless both standard input and standard output are terminals. */
   readonly terminal: Terminal | undefined;
   /** Writes a file. */
   save(path: string, bytes: Uint8Array): void;
   /** Whether standard output is a terminal that shows colours. */
-  readonly isColourful: boolean;
-  /** The width of the terminal on standard output; undefined if it is no terminal. */
+  readonly useColour: boolean;
+  /** The terminal's width; undefined if standard output is not a terminal. */
   readonly columns: number | undefined;
-  /** Another clock and other sockets than those of this machine, for `explain` and a single command of the client. */
+  /** Overrides the clock and sockets for `explain` and for client commands outside the REPL. */
   readonly platform?: ClientPlatform;
 }
 
-/** Standard output is closed, because its reader has seen enough. */
+/** The reader closed standard output (EPIPE), as `head` does. */
 export class ClosedPipe extends Error {
   override readonly name = "ClosedPipe";
 }
@@ -50,17 +47,17 @@ export class IoError extends CommandError {
   override readonly name = "IoError";
 
   constructor(what: string, cause: unknown, hint: string) {
-    const said = cause instanceof Error ? cause.message : String(cause);
-    // Deno would advise a flag of its own, which this program does not have.
-    const reason = cause instanceof Deno.errors.NotCapable ? "this program may not open it" : said;
+    const message = cause instanceof Error ? cause.message : String(cause);
+    // Deno's message suggests an --allow flag, which drafty does not accept.
+    const reason = cause instanceof Deno.errors.NotCapable ? "not allowed by Deno's permissions" : message;
     super("ioFailed", `${what}: ${reason.replace(/ \(os error \d+\).*$/s, "")}; ${hint}`, { cause });
   }
 }
 
-/** How long to wait before the next attempt if the other side of a stream is not ready. */
-const PAUSE_MS = 2;
+/** Retry delay after EAGAIN. */
+const RETRY_DELAY_MS = 2;
 
-const TYPING_HINT = "what you type now is read, up to Ctrl-D at the start of a line\n";
+const TYPING_HINT = "reading from standard input; press Ctrl-D on an empty line to finish\n";
 
 /** The standard streams of this process. */
 export function processIo(): CliIo {
@@ -85,7 +82,7 @@ export function processIo(): CliIo {
       try {
         writeAllSync(Deno.stderr, encoder.encode(text));
       } catch {
-        // Standard error does not work either, so the message is lost.
+        // There is nowhere left to report the error.
       }
     },
     async printError(text) {
@@ -93,42 +90,42 @@ export function processIo(): CliIo {
         let rest = encoder.encode(text);
         while (rest.length > 0) rest = rest.subarray(await tryToWrite(Deno.stderr, rest) ?? 0);
       } catch {
-        // The message is lost, as above.
+        // There is nowhere left to report the error.
       }
     },
-    input(path, upToBytes) {
+    input(path, maxBytes) {
       try {
         if (path === "-") {
           if (Deno.stdin.isTerminal()) this.err(TYPING_HINT);
-          return readUpToSync(Deno.stdin, upToBytes);
+          return readUpToSync(Deno.stdin, maxBytes);
         }
         using file = Deno.openSync(path);
-        return readUpToSync(file, upToBytes);
+        return readUpToSync(file, maxBytes);
       } catch (error) {
         const what = path === "-" ? "standard input" : path;
-        throw new IoError(`cannot read ${what}`, error, "name a file that can be read");
+        throw new IoError(`cannot read ${what}`, error, "check the path and its permissions");
       }
     },
-    ask(question) {
-      this.err(question);
+    prompt(message) {
+      this.err(message);
       return readLineSync(Deno.stdin);
     },
     stream() {
       if (Deno.stdin.isTerminal()) this.err(TYPING_HINT);
-      return typedChunks();
+      return stdinChunks();
     },
     get terminal() {
-      const isOne = Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
-      return isOne ? processTerminal((text) => this.out(text)) : undefined;
+      const isInteractive = Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
+      return isInteractive ? processTerminal((text) => this.out(text)) : undefined;
     },
     save(path, bytes) {
       try {
         Deno.writeFileSync(path, bytes);
       } catch (error) {
-        throw new IoError(`cannot write ${path}`, error, "name a file in a folder that can be written to");
+        throw new IoError(`cannot write ${path}`, error, "check that the directory exists and is writable");
       }
     },
-    get isColourful() {
+    get useColour() {
       return !Deno.noColor && Deno.stdout.isTerminal();
     },
     get columns() {
@@ -139,40 +136,40 @@ export function processIo(): CliIo {
 
 function outputError(error: unknown): Error {
   if (error instanceof Deno.errors.BrokenPipe) return new ClosedPipe();
-  return new IoError("cannot write to standard output", error, "the command itself may be done");
+  return new IoError("cannot write to standard output", error, "the command may still have taken effect");
 }
 
 async function writeOut(bytes: Uint8Array): Promise<void> {
-  const pieces = outputPieces(bytes, outputAtomBytes());
-  for (let piece = pieces.next(); !piece.done;) {
-    piece = pieces.next(await tryToWrite(Deno.stdout, piece.value));
+  const chunks = outputChunks(bytes, atomicWriteBytes());
+  for (let chunk = chunks.next(); !chunk.done;) {
+    chunk = chunks.next(await tryToWrite(Deno.stdout, chunk.value));
   }
 }
 
-/** Resolves to the number of bytes that were taken; for "try again" to undefined, after a pause. */
+/** Resolves to the number of bytes written or, after a short delay, to undefined on EAGAIN. */
 async function tryToWrite(stream: typeof Deno.stderr, bytes: Uint8Array): Promise<number | undefined> {
   try {
     return await stream.write(bytes);
   } catch (error) {
     if (!(error instanceof Deno.errors.WouldBlock)) throw error;
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+    await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS));
   }
 }
 
 function writeOutSync(bytes: Uint8Array): void {
-  const pieces = outputPieces(bytes, outputAtomBytes());
-  for (let piece = pieces.next(); !piece.done;) {
+  const chunks = outputChunks(bytes, atomicWriteBytes());
+  for (let chunk = chunks.next(); !chunk.done;) {
     try {
-      piece = pieces.next(Deno.stdout.writeSync(piece.value));
+      chunk = chunks.next(Deno.stdout.writeSync(chunk.value));
     } catch (error) {
       if (!(error instanceof Deno.errors.WouldBlock)) throw error;
-      pauseSync(PAUSE_MS);
-      piece = pieces.next(undefined);
+      pauseSync(RETRY_DELAY_MS);
+      chunk = chunks.next(undefined);
     }
   }
 }
 
-/** Writes all bytes, however few the stream takes at a time. Not for standard output: see `output_chunks.ts`. */
+/** Handles short writes and EAGAIN. Not safe for standard output: see `output_chunks.ts`. */
 export function writeAllSync(stream: { writeSync(bytes: Uint8Array): number }, bytes: Uint8Array): void {
   for (let offset = 0; offset < bytes.length;) {
     offset += whenReady(() => stream.writeSync(bytes.subarray(offset)));
@@ -181,11 +178,11 @@ export function writeAllSync(stream: { writeSync(bytes: Uint8Array): number }, b
 
 function readUpToSync(
   stream: { readSync(buffer: Uint8Array): number | null },
-  upToBytes: number,
+  maxBytes: number,
 ): Uint8Array {
-  const bytes = new Uint8Array(upToBytes);
+  const bytes = new Uint8Array(maxBytes);
   let length = 0;
-  while (length < upToBytes) {
+  while (length < maxBytes) {
     const count = whenReady(() => stream.readSync(bytes.subarray(length)));
     if (count === null) break;
     length += count;
@@ -196,7 +193,7 @@ function readUpToSync(
 /** Reads byte by byte, so that the text after the line stays in the stream. */
 function readLineSync(stream: { readSync(buffer: Uint8Array): number | null }): string | undefined {
   const [bytes, byte]: [number[], Uint8Array] = [[], new Uint8Array(1)];
-  while (bytes.length < LINE_BYTES) {
+  while (bytes.length < MAX_LINE_BYTES) {
     const count = whenReady(() => stream.readSync(byte));
     if (count === null && bytes.length === 0) return undefined;
     if (count === null || byte[0] === NEWLINE) break;
@@ -205,13 +202,12 @@ function readLineSync(stream: { readSync(buffer: Uint8Array): number | null }): 
   return new TextDecoder().decode(Uint8Array.from(bytes)).trim();
 }
 
-/** Longer than any answer needs to be. */
-const LINE_BYTES = 4_096;
+const MAX_LINE_BYTES = 4_096;
 const NEWLINE = 0x0a;
 
 /**
- * The process shares its standard streams with whoever started it. That program may have made them "non-blocking", as
- * those in Node and Go do. "Try again" is then no failure and only means that the reader is slow.
+ * Retries on EAGAIN. The standard streams are shared with the parent process, which may have made them
+ * non-blocking, as Node and Go do.
  */
 function whenReady<Result>(run: () => Result): Result {
   for (;;) {
@@ -219,7 +215,7 @@ function whenReady<Result>(run: () => Result): Result {
       return run();
     } catch (error) {
       if (!(error instanceof Deno.errors.WouldBlock)) throw error;
-      pauseSync(PAUSE_MS);
+      pauseSync(RETRY_DELAY_MS);
     }
   }
 }

@@ -12,42 +12,42 @@ const NEWLINE = 0x0a;
 
 export interface LineOptions {
   readonly maxLength?: number;
-  /** Whether bytes that are no UTF-8 are refused. By default they become U+FFFD. */
+  /** Reject invalid UTF-8 instead of replacing it with U+FFFD. */
   readonly isStrict?: boolean;
 }
 
-/** Yields each line as soon as it is complete, without its end. */
-export async function* linesOf(
+/** Yields each line as soon as it is complete, without its terminator. */
+export async function* readLines(
   chunks: AsyncIterable<Uint8Array>,
   { maxLength = MAX_LINE_LENGTH, isStrict = false }: LineOptions = {},
 ): AsyncGenerator<string, void> {
   const decoder = new TextDecoder("utf-8", { fatal: isStrict });
-  let [begun, line] = ["", 1];
-  const textOf = (bytes?: Uint8Array) => {
+  let [partial, line] = ["", 1];
+  const decode = (bytes?: Uint8Array) => {
     try {
       return decoder.decode(bytes, { stream: bytes !== undefined });
     } catch {
       throw new UsageError(
-        `line ${line} has bytes that are no UTF-8; give text in UTF-8, and unpack it if it is compressed`,
+        `line ${line} is not valid UTF-8; if the input is compressed, decompress it first`,
       );
     }
   };
   for await (const chunk of chunks) {
     let from = 0;
     for (let end = chunk.indexOf(NEWLINE); end >= 0; end = chunk.indexOf(NEWLINE, from)) {
-      // With its end, so that half a character counts for this line.
-      const text = begun + textOf(chunk.subarray(from, end + 1));
+      // Include the newline, so that a truncated character is attributed to this line.
+      const text = partial + decode(chunk.subarray(from, end + 1));
       yield text.slice(0, text.endsWith("\r\n") ? -2 : -1);
-      [begun, from] = ["", end + 1];
+      [partial, from] = ["", end + 1];
       line++;
     }
-    begun += textOf(chunk.subarray(from));
-    if (begun.length > maxLength) {
+    partial += decode(chunk.subarray(from));
+    if (partial.length > maxLength) {
       throw new UsageError(
-        `a line has more than ${maxLength} characters; give a long value from a file: --from FILE`,
+        `line exceeds the limit of ${maxLength} characters; pass large values with --from FILE`,
       );
     }
   }
-  begun += textOf();
-  if (begun !== "") yield begun;
+  partial += decode();
+  if (partial !== "") yield partial;
 }

@@ -1,10 +1,10 @@
 /**
- * A pause for code that cannot wait for a promise.
+ * Synchronous sleep.
  *
  * @module
  */
 
-/** Holds this thread still: no timer rings, and no socket is read. */
+/** Blocks the thread, including its timers and I/O. */
 export function pauseSync(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }

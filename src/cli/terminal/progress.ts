@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { duration } from "../../diagnostics/explain/phrases.ts";
+import { formatDuration } from "../../diagnostics/explain/phrases.ts";
 import type { CliIo } from "./io.ts";
 
 const DELAY_MS = 800;
@@ -12,7 +12,7 @@ const LOG_INTERVAL_MS = 2_000;
 const FRAMES = "⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏";
 const BAR_COLUMNS = 20;
 
-export type ProgressIo = Pick<CliIo, "isColourful" | "err"> & Partial<Pick<CliIo, "columns">>;
+export type ProgressIo = Pick<CliIo, "useColour" | "err"> & Partial<Pick<CliIo, "columns">>;
 
 export interface ProgressOptions {
   /** The amount of work, if known. */
@@ -36,7 +36,7 @@ export class Progress implements Disposable {
     this.#io = io;
     this.#log = log;
     this.total = total;
-    const visible = !quiet && (log || io.isColourful);
+    const visible = !quiet && (log || io.useColour);
     this.#dueMs = visible ? performance.now() + (delayMs ?? (log ? LOG_INTERVAL_MS : DELAY_MS)) : Infinity;
   }
 
@@ -72,9 +72,9 @@ export class Progress implements Disposable {
 export function showWaiting(io: CliIo, delayMs = DELAY_MS): Disposable & { readonly io: CliIo } {
   const progress = new Progress(io, { delayMs });
   const startMs = performance.now();
-  const timer = io.isColourful && io.terminal !== undefined
+  const timer = io.useColour && io.terminal !== undefined
     ? setInterval(
-      () => progress.update(0, `waiting for ${duration(performance.now() - startMs)}`),
+      () => progress.update(0, `waiting for ${formatDuration(performance.now() - startMs)}`),
       FRAME_MS / 2,
     )
     : undefined;
@@ -86,7 +86,7 @@ export function showWaiting(io: CliIo, delayMs = DELAY_MS): Disposable & { reado
     [Symbol.dispose]: stop,
     io: new Proxy(io, {
       get(target, name) {
-        if (name !== "isColourful" && name !== "columns") stop();
+        if (name !== "useColour" && name !== "columns") stop();
         const member = Reflect.get(target, name, target);
         return typeof member === "function" ? member.bind(target) : member;
       },

@@ -1,64 +1,62 @@
 /**
- * Tables for people, with columns but no lines, and with colours that have a meaning. If the terminal is too narrow,
- * the remaining columns follow below, after a copy of the first.
+ * Borderless text tables with semantic colours. Columns that do not fit the terminal continue below, with the
+ * first column repeated.
  *
  * @module
  */
 import type { CliIo } from "./io.ts";
 
-/** The meaning of a cell's colour. */
-export type Meaning = "good" | "bad" | "unsettled" | "aside";
+export type CellStyle = "good" | "bad" | "warning" | "dim";
 
-const CODES: Readonly<Record<Meaning | "head", string>> = {
+const CODES: Readonly<Record<CellStyle | "head", string>> = {
   good: "32",
   bad: "31",
-  unsettled: "33",
-  aside: "2",
+  warning: "33",
+  dim: "2",
   head: "1",
 };
 
 /** A cell; null if the value is unknown. */
-export type Cell = string | number | null | { readonly text: string; readonly meaning: Meaning };
+export type Cell = string | number | null | { readonly text: string; readonly style: CellStyle };
 
 const UNKNOWN = "-";
-/** "12,346", "1.5 ms" or an unknown value. A column of these is aligned to the right. */
+/** Matches "12,346", "1.5 ms" and "-". Such columns are right-aligned. */
 const QUANTITY = /^(-|\d[\d,]*(\.\d+)?( [a-zA-Z]+)?)$/;
 const GAP = "  ";
 
-type Screen = Pick<CliIo, "columns" | "isColourful">;
+type Screen = Pick<CliIo, "columns" | "useColour">;
 
-/** Makes a table. Each row has one cell for each name in `head`. */
+/** Each row has one cell per column in `head`. */
 export function table(head: readonly string[], rows: readonly (readonly Cell[])[], screen: Screen): string {
-  const columns = head.map((name, at) => {
-    const cells = rows.map((row) => row[at] ?? null);
-    const width = Math.max(name.length, ...cells.map((cell) => textOf(cell).length));
-    const isNumeric = cells.every((cell) => QUANTITY.test(textOf(cell)));
+  const columns = head.map((name, i) => {
+    const cells = rows.map((row) => row[i] ?? null);
+    const width = Math.max(name.length, ...cells.map((cell) => cellText(cell).length));
+    const isNumeric = cells.every((cell) => QUANTITY.test(cellText(cell)));
     const padded = (text: string) => isNumeric ? text.padStart(width) : text.padEnd(width);
     return {
       width,
       lines: [
-        painted(padded(name), "head", screen),
-        ...cells.map((cell) => painted(padded(textOf(cell)), meaningOf(cell), screen)),
+        colourize(padded(name), "head", screen),
+        ...cells.map((cell) => colourize(padded(cellText(cell)), cellStyle(cell), screen)),
       ],
     };
   });
-  return blocksOf(columns, screen.columns ?? Infinity).map((block) =>
+  return splitColumns(columns, screen.columns ?? Infinity).map((block) =>
     ["", ...rows].map((_, line) => block.map(({ lines }) => lines[line] ?? "").join(GAP).trimEnd() + "\n")
       .join("")
   ).join("\n");
 }
 
-/** The text in a colour, if the output shows colours. */
-export function painted(
+export function colourize(
   text: string,
-  meaning: Meaning | "head" | undefined,
-  { isColourful }: Pick<CliIo, "isColourful">,
+  style: CellStyle | "head" | undefined,
+  { useColour }: Pick<CliIo, "useColour">,
 ): string {
-  return isColourful && meaning !== undefined ? `\x1b[${CODES[meaning]}m${text}\x1b[0m` : text;
+  return useColour && style !== undefined ? `\x1b[${CODES[style]}m${text}\x1b[0m` : text;
 }
 
 /** Groups the columns into blocks that fit the width. The first column is in every block. */
-function blocksOf<Column extends { readonly width: number }>(
+function splitColumns<Column extends { readonly width: number }>(
   [first, ...others]: readonly Column[],
   columns: number,
 ): Column[][] {
@@ -78,11 +76,11 @@ function blocksOf<Column extends { readonly width: number }>(
   return blocks;
 }
 
-function textOf(cell: Cell): string {
+function cellText(cell: Cell): string {
   if (cell === null) return UNKNOWN;
   return typeof cell === "object" ? cell.text : `${cell}`;
 }
 
-function meaningOf(cell: Cell): Meaning | undefined {
-  return typeof cell === "object" ? cell?.meaning : undefined;
+function cellStyle(cell: Cell): CellStyle | undefined {
+  return typeof cell === "object" ? cell?.style : undefined;
 }

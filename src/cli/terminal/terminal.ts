@@ -1,32 +1,32 @@
 /**
- * The terminal of a person. It has what the line editor needs, so that tests can replace it.
+ * A minimal terminal interface that tests can replace.
  *
  * @module
  */
 export interface Terminal {
-  /** The typed bytes as they arrive. Ends when nobody can type any more. */
-  readonly typed: AsyncIterable<Uint8Array>;
-  /** Writes a text with its control characters. */
+  /** Keyboard input, until EOF or a hangup. */
+  readonly input: AsyncIterable<Uint8Array>;
+  /** Writes without escaping control characters. */
   write(text: string): void;
-  /** In raw mode every key arrives at once, even Ctrl-C, and the terminal does not show typed text by itself. */
+  /** Raw mode disables echo and line buffering, and delivers Ctrl-C as input. */
   setRaw(isRaw: boolean): void;
   /** The width; 0 if unknown. */
   readonly columns: number;
   /** The height, if known. */
   readonly rows?: number;
-  /** Calls `run` after each change of the width. The returned function ends that. */
+  /** Registers a resize listener. Returns a function that removes it. */
   onResize?(run: () => void): () => void;
 }
 
 /** The terminal of this process. `write` must write to standard output. */
 export function processTerminal(write: (text: string) => void): Terminal {
   return {
-    typed: typedChunks(),
+    input: stdinChunks(),
     write(text) {
       try {
         write(text);
       } catch {
-        // The terminal has hung up. The stream of typed text ends too, and that is handled.
+        // The terminal hung up, which is handled as EOF on the input.
       }
     },
     setRaw: (isRaw) => Deno.stdin.setRaw(isRaw),
@@ -44,12 +44,12 @@ export function processTerminal(write: (text: string) => void): Terminal {
 }
 
 /**
- * Whether this process is in the foreground of its terminal. After `&` or `bg` it is not, and the terminal stops any
- * process that reads from it then. If nobody can tell, the answer is yes.
+ * False after `&` or `bg`, when reading from the terminal would suspend the process. Defaults to true if
+ * unknown.
  */
 export async function isInForeground(): Promise<boolean> {
   try {
-    // Deno has no call for this, and may not read /proc.
+    // Deno has no API for this, and restricts access to /proc.
     const args = ["-o", "stat=", "-p", `${Deno.pid}`];
     const { success, stdout } = await new Deno.Command("ps", { args, stdin: "null", stderr: "null" })
       .output();
@@ -72,15 +72,14 @@ function consoleSize(): { readonly columns: number; readonly rows: number } | un
   }
 }
 
-/** Standard input, piece by piece. */
-export async function* typedChunks(): AsyncGenerator<Uint8Array, void> {
+export async function* stdinChunks(): AsyncGenerator<Uint8Array, void> {
   const buffer = new Uint8Array(4096);
   for (;;) {
     let count: number | null;
     try {
       count = await Deno.stdin.read(buffer);
     } catch {
-      // A terminal that has hung up gives an error and not an end.
+      // After a hangup, reads fail instead of returning EOF.
       return;
     }
     if (count === null) return;

@@ -1,35 +1,32 @@
 /**
- * Fits text to the width of a terminal. Lines break at blanks, and never within a word.
+ * Word wrapping for terminal output.
  *
  * @module
  */
 
-/** The right side of a list needs this width. If there is less, it goes below the left side. */
+/** The minimum width of a list's description column. */
 const MIN_RIGHT_COLUMNS = 30;
 
-/**
- * Folds a text of paragraphs. A line that begins with a blank stays separate, and continues with the same indent. The
- * other lines of a paragraph are joined and filled.
- */
-export function foldText(text: string, columns: number): string {
+/** Reflows paragraphs. Indented lines are wrapped individually instead of being joined. */
+export function wrapText(text: string, columns: number): string {
   return text.split(/\n{2,}/).map((paragraph) => {
     const lines: string[] = [];
     let isOpen = false;
     for (const line of paragraph.split("\n")) {
-      const isOwn = line.startsWith(" ");
-      if (isOpen && !isOwn) lines.push(`${lines.pop()} ${line}`);
+      const isIndented = line.startsWith(" ");
+      if (isOpen && !isIndented) lines.push(`${lines.pop()} ${line}`);
       else lines.push(line);
-      isOpen = !isOwn;
+      isOpen = !isIndented;
     }
-    return lines.map((line) => foldLine(line, columns)).join("\n");
+    return lines.map((line) => wrapLine(line, columns)).join("\n");
   }).join("\n\n");
 }
 
 /**
- * Folds one line into several of at most `columns` characters. All but the first have two more blanks in front, and all
- * but the last end with `tail`.
+ * Wraps a line to `columns`. An indented line gets a hanging indent of two more spaces. `tail` is appended to
+ * all lines but the last.
  */
-export function foldLine(line: string, columns: number, tail = ""): string {
+export function wrapLine(line: string, columns: number, tail = ""): string {
   const indent = /^ */.exec(line)?.[0] ?? "";
   const hanging = indent === "" ? "" : `${indent}  `;
   const lines: string[] = [];
@@ -48,21 +45,18 @@ export function foldLine(line: string, columns: number, tail = ""): string {
   return [...lines, current].join("\n");
 }
 
-/**
- * Folds a list with names on the left and their meanings on the right. If there is no room for both, each meaning goes
- * below its name.
- */
-export function foldList(rows: readonly (readonly [left: string, right: string])[], columns: number): string {
+/** Formats names and descriptions in two columns, or stacked if the terminal is too narrow. */
+export function wrapList(rows: readonly (readonly [left: string, right: string])[], columns: number): string {
   const width = Math.max(0, ...rows.map(([left]) => left.length)) + 4;
   const isNarrow = columns - width < MIN_RIGHT_COLUMNS;
   return rows.map(([left, right]) => {
     const start = isNarrow ? 6 : width;
-    const text = foldLine(right, columns - start).split("\n").join(`\n${" ".repeat(start)}`);
+    const text = wrapLine(right, columns - start).split("\n").join(`\n${" ".repeat(start)}`);
     return isNarrow ? `  ${left}\n${" ".repeat(start)}${text}` : `  ${left.padEnd(width - 2)}${text}`;
   }).join("\n");
 }
 
-/** Folds a sentence for a terminal, and leaves it unchanged for other outputs. */
-export function shownOn({ columns }: { readonly columns: number | undefined }, sentence: string): string {
-  return (columns === undefined ? sentence : foldLine(sentence, columns)) + "\n";
+/** Wraps only if the output is a terminal. Always appends a newline. */
+export function wrapForOutput({ columns }: { readonly columns: number | undefined }, text: string): string {
+  return (columns === undefined ? text : wrapLine(text, columns)) + "\n";
 }

@@ -1,5 +1,5 @@
 /**
- * The checks and mutations of Deno KV: all are done, or none.
+ * Deno KV transactions.
  *
  * @module
  */
@@ -7,13 +7,13 @@ import {
   type Atomic,
   type AtomicResult,
   type Check,
+  formatVersionstamp,
   type Mutation,
-  versionstampOf,
 } from "../../../packraft/mod.ts";
 import { decodeV8Number } from "../../encodings/mod.ts";
 import { versionToCheck } from "../store/atomic_operation.ts";
 import type { WriteResult } from "../store/calls.ts";
-import { encodedOf, keyBytesOf } from "./entries.ts";
+import { encodeKey, encodeValue } from "./entries.ts";
 import { checkCounts, checkWrite } from "./limits.ts";
 import { validateKvOptions } from "./options.ts";
 import type {
@@ -26,50 +26,58 @@ import type {
 } from "./types.ts";
 import { KvU64 } from "./u64.ts";
 
-/** As the last part of a key, this stands for the versionstamp of the write. */
+/** As the last key part, a placeholder for the commit's versionstamp. */
 export const COMMIT_VERSIONSTAMP = Symbol("KvCommitVersionstamp");
 
 export const NO_QUEUES =
   "Enqueue operations are not supported: drafty has no queues; set a key that ends with commitVersionstamp(), and watch";
 
-const NOTHING = new Uint8Array();
+const EMPTY = new Uint8Array();
 
-interface Planned {
+interface PendingMutation {
   readonly kind: "set" | "delete" | "sum" | "min" | "max";
   readonly key: KvKey;
   readonly value: Pick<Mutation, "value" | "encoding">;
   readonly expireIn: number | undefined;
 }
 
-/** Sends an atomic to the store. */
-export type Write = (atomic: Omit<Atomic, "space">) => Promise<WriteResult>;
+export type Write = (atomic: Omit<Atomic, "database">) => Promise<WriteResult>;
 
-/** The same as `Deno.AtomicOperation`, without queues. */
+/**
+ * A transaction builder, equivalent to `Deno.AtomicOperation` without queues.
+ *
+ * @example Create a key only if it does not exist
+ * ```ts ignore
+ * const key = ["users", "ada"];
+ * const result = await kv.atomic().check({ key, versionstamp: null }).set(key, { admin: true }).commit();
+ * console.log(result.ok); // true
+ * ```
+ */
 export class AtomicOperation {
   readonly #write: Write;
   readonly #checks: AtomicCheck[] = [];
-  readonly #mutations: Planned[] = [];
+  readonly #mutations: PendingMutation[] = [];
 
   /** Use `kv.atomic()`. */
   constructor(write: Write) {
     this.#write = write;
   }
 
-  /** Each key must have the given versionstamp. Else `commit` writes nothing. */
+  /** Makes the commit conditional on each key having the given versionstamp. */
   check(...checks: AtomicCheck[]): this {
-    // Copies: a check is often an entry, which the caller may go on to change.
+    // Copy, because a check is often an entry that the caller modifies later.
     this.#checks.push(...checks.map(({ key, versionstamp }) => ({ key, versionstamp })));
     return this;
   }
 
-  /** Adds several changes, given as data. */
+  /** Adds mutations. Throws a `TypeError` if one is malformed. */
   mutate(...mutations: KvMutation[]): this {
     for (const mutation of mutations) {
       const { type, key } = mutation;
       // A mutation is often built by spreading an entry, which has a versionstamp.
       validateKvOptions("mutate()", mutation, ["type", "key", "value", "expireIn", "versionstamp"]);
       const given = mutation as { readonly value?: unknown; readonly expireIn?: number | null };
-      // Deno ignores it for a sum. The store would not, and the counter would vanish.
+      // Deno ignores `expireIn` on a sum, whereas the store would expire the counter.
       const expireIn = type === "set" ? given.expireIn : undefined;
       switch (type) {
         case "delete":
@@ -83,7 +91,7 @@ export class AtomicOperation {
           if (!Object.hasOwn(mutation, "value")) {
             throw new TypeError(`Invalid mutation '${type}' without value`);
           }
-          this.#plan(type, key, given.value, expireIn ?? undefined);
+          this.#addMutation(type, key, given.value, expireIn ?? undefined);
           break;
         default:
           throw new TypeError("Invalid mutation type");
@@ -94,23 +102,23 @@ export class AtomicOperation {
 
   /** Adds `n` to a `KvU64`. */
   sum(key: KvKey, n: bigint): this {
-    return this.#plan("sum", key, new KvU64(n));
+    return this.#addMutation("sum", key, new KvU64(n));
   }
 
-  /** Sets the key to the smaller of its number and `n`. */
+  /** Sets a `KvU64` to the minimum of its current value and `n`. */
   min(key: KvKey, n: bigint): this {
-    return this.#plan("min", key, new KvU64(n));
+    return this.#addMutation("min", key, new KvU64(n));
   }
 
-  /** Sets the key to the greater of its number and `n`. */
+  /** Sets a `KvU64` to the maximum of its current value and `n`. */
   max(key: KvKey, n: bigint): this {
-    return this.#plan("max", key, new KvU64(n));
+    return this.#addMutation("max", key, new KvU64(n));
   }
 
   /** Sets a key. `expireIn` is in ms. */
   set(key: KvKey, value: unknown, options?: { expireIn?: number }): this {
     validateKvOptions("set()", options, ["expireIn"]);
-    return this.#plan("set", key, value, options?.expireIn);
+    return this.#addMutation("set", key, value, options?.expireIn);
   }
 
   /** Removes a key if it exists. */
@@ -119,72 +127,74 @@ export class AtomicOperation {
     this.#mutations.push({
       kind: "delete",
       key,
-      value: { value: NOTHING, encoding: "bytes" },
+      value: { value: EMPTY, encoding: "bytes" },
       expireIn: undefined,
     });
     return this;
   }
 
-  /** Throws: there are no queues. */
+  /** Throws a `TypeError`: queues are not supported. */
   enqueue(_value: unknown, _options?: KvEnqueueOptions): this {
     throw new TypeError(NO_QUEUES);
   }
 
-  /** Does all changes; or none, if a check fails. */
+  /**
+   * Applies all mutations atomically, or resolves to `{ ok: false }` if a check fails.
+   *
+   * @throws {TypeError} if a mutation is invalid or a Deno KV limit is exceeded (100 checks, 1,000 mutations,
+   * 800 KiB)
+   */
   async commit(): Promise<KvCommitResult | KvCommitError> {
     checkCounts(this.#checks.length, this.#mutations.length);
-    const checks = this.#checks.map(checkOf);
+    const checks = this.#checks.map(encodeCheck);
     const nowMs = Date.now();
-    const mutations = this.#mutations.map((planned) => mutationOf(planned, nowMs));
+    const mutations = this.#mutations.map((pending) => encodeMutation(pending, nowMs));
     checkWrite(checks, mutations);
     const { version, result } = await this.#write({ checks, mutations });
-    if (result.status === "refused") throw new TypeError(refusalOf(result, mutations));
-    return result.status === "done" ? { ok: true, versionstamp: versionstampOf(version) } : { ok: false };
+    if (result.status === "rejected") throw new TypeError(formatRejection(result, mutations));
+    return result.status === "done" ? { ok: true, versionstamp: formatVersionstamp(version) } : { ok: false };
   }
 
-  /**
-   * Throws. Without this, `await` of the operation itself, with `commit()` forgotten, would write nothing and give no
-   * error.
-   */
+  /** Always throws, so that awaiting the builder without `commit()` does not silently write nothing. */
   then(): never {
     throw new TypeError("'Deno.AtomicOperation' is not a promise: did you forget to call 'commit()'");
   }
 
-  #plan(kind: Planned["kind"], key: KvKey, value: unknown, expireIn?: number): this {
+  #addMutation(kind: PendingMutation["kind"], key: KvKey, value: unknown, expireIn?: number): this {
     if (expireIn !== undefined && (!Number.isSafeInteger(expireIn) || expireIn < 0)) {
       throw new TypeError(`expireIn must be a non-negative integer: received ${expireIn}`);
     }
-    this.#mutations.push({ kind, key, value: encodedOf(value), expireIn });
+    this.#mutations.push({ kind, key, value: encodeValue(value), expireIn });
     return this;
   }
 }
 
-function checkOf({ key, versionstamp }: AtomicCheck): Check {
+function encodeCheck({ key, versionstamp }: AtomicCheck): Check {
   const isAbsent = versionstamp === null || versionstamp === undefined;
   if (!isAbsent && !/^[0-9a-f]{20}$/i.test(versionstamp)) throw new TypeError("Invalid check");
-  return { key: keyBytesOf(key), version: versionToCheck(isAbsent ? null : versionstamp.toLowerCase()) };
+  return { key: encodeKey(key), version: versionToCheck(isAbsent ? null : versionstamp.toLowerCase()) };
 }
 
-function mutationOf({ kind, key, value, expireIn }: Planned, nowMs: number): Mutation {
+function encodeMutation({ kind, key, value, expireIn }: PendingMutation, nowMs: number): Mutation {
   const isVersionstamped = kind === "set" && key.at(-1) === COMMIT_VERSIONSTAMP;
   return {
     kind: isVersionstamped ? "setVersionstamped" : kind,
-    key: keyBytesOf(isVersionstamped ? key.slice(0, -1) : key),
+    key: encodeKey(isVersionstamped ? key.slice(0, -1) : key),
     ...value,
-    before: NOTHING,
+    before: EMPTY,
     ttlMs: 0,
     // Like Deno.openKv, send a deadline by the client's clock, so that cluster downtime counts.
     expiresAtMs: expireIn === undefined ? 0 : Math.min(nowMs + expireIn, Number.MAX_SAFE_INTEGER),
     lease: 0,
-    sumMin: NOTHING,
-    sumMax: NOTHING,
+    sumMin: EMPTY,
+    sumMax: EMPTY,
     sumClamp: false,
   };
 }
 
-function refusalOf({ refusal, mutation }: AtomicResult, mutations: readonly Mutation[]): string {
-  const { kind, value = NOTHING } = mutations[mutation] ?? {};
-  switch (refusal) {
+function formatRejection({ rejection, mutation }: AtomicResult, mutations: readonly Mutation[]): string {
+  const { kind, value = EMPTY } = mutations[mutation] ?? {};
+  switch (rejection) {
     case "notU64":
       return `Failed to perform '${kind}' mutation on a non-U64 value in the database`;
     case "operandNotU64":
@@ -198,6 +208,6 @@ function refusalOf({ refusal, mutation }: AtomicResult, mutations: readonly Muta
     case "outOfRange":
       return "The result of a Sum operation would exceed its range limit";
     default:
-      return `The store refused mutation ${mutation}: ${refusal}`;
+      return `The store rejected mutation ${mutation}: ${rejection}`;
   }
 }

@@ -1,12 +1,12 @@
 /**
- * Deno KV's interface to a database of the cluster.
+ * The `Deno.Kv` API on top of a drafty database.
  *
  * @module
  */
 import type { Range } from "../../../packraft/mod.ts";
 import type { ReadResult, StoreCalls } from "../store/calls.ts";
 import { AtomicOperation, COMMIT_VERSIONSTAMP, NO_QUEUES } from "./atomic_operation.ts";
-import { entryMaybeOf, keyBytesOf, rangeOf } from "./entries.ts";
+import { encodeKey, singleKeyRange, toKvEntryMaybe } from "./entries.ts";
 import { checkRanges, checkReadKey, checkWatchedKeys } from "./limits.ts";
 import { KvListIterator } from "./list_iterator.ts";
 import { validateKvOptions } from "./options.ts";
@@ -22,39 +22,78 @@ import type {
 import type { WatchStatus } from "../store/watch.ts";
 import { watchEntries } from "./watch_stream.ts";
 
-/** A database with the interface of `Deno.Kv`, without queues. It can be assigned to a `Deno.Kv`. `openKv` makes it. */
+/**
+ * A database handle returned by {@linkcode openKv}. It is assignable to `Deno.Kv`, but does not support
+ * queues.
+ *
+ * Invalid arguments throw a `TypeError`, as in Deno. Cluster failures reject with a {@linkcode ClientError}.
+ *
+ * @example
+ * ```ts ignore
+ * await kv.set(["users", 1], { name: "Ada" });
+ * await kv.delete(["users", 1]);
+ * console.log((await kv.get(["users", 1])).value); // null
+ * ```
+ */
 export class Kv implements Disposable {
   readonly #calls: StoreCalls;
-  readonly #space: string;
+  readonly #database: string;
 
   /** Use `openKv()`. */
   constructor(calls: StoreCalls, database: string) {
     this.#calls = calls;
-    this.#space = database;
+    this.#database = database;
   }
 
-  /** The entry of a key. Its value is null if the key does not exist. */
+  /**
+   * Reads a key. `value` and `versionstamp` are null if it does not exist.
+   *
+   * @example
+   * ```ts ignore
+   * await kv.set(["users", 1], { name: "Ada" });
+   * const { value } = await kv.get<{ name: string }>(["users", 1]);
+   * console.log(value?.name); // Ada
+   * ```
+   */
   async get<T = unknown>(
     key: KvKey,
     options?: { consistency?: KvConsistencyLevel },
   ): Promise<KvEntryMaybe<T>> {
     validateKvOptions("get()", options, ["consistency"]);
-    const { ranges } = await this.#read([rangeOf(key)], options?.consistency);
-    return entryMaybeOf(key, ranges[0]?.pairs[0]);
+    const { ranges } = await this.#read([singleKeyRange(key)], options?.consistency);
+    return toKvEntryMaybe(key, ranges[0]?.entries[0]);
   }
 
-  /** The entries of several keys as they are at one moment. */
+  /**
+   * Reads up to ten keys at a single point in time.
+   *
+   * @example
+   * ```ts ignore
+   * await kv.set(["a"], 1);
+   * const [a, b] = await kv.getMany([["a"], ["b"]]);
+   * console.log(a.value, b.value); // 1 null
+   * ```
+   */
   async getMany<T extends readonly unknown[]>(
     keys: readonly [...{ [K in keyof T]: KvKey }],
     options?: { consistency?: KvConsistencyLevel },
   ): Promise<{ [K in keyof T]: KvEntryMaybe<T[K]> }> {
     validateKvOptions("getMany()", options, ["consistency"]);
-    const { ranges } = await this.#read(keys.map(rangeOf), options?.consistency);
-    const entries = keys.map((key, i) => entryMaybeOf(key, ranges[i]?.pairs[0]));
+    const { ranges } = await this.#read(keys.map(singleKeyRange), options?.consistency);
+    const entries = keys.map((key, i) => toKvEntryMaybe(key, ranges[i]?.entries[0]));
     return entries as { [K in keyof T]: KvEntryMaybe<T[K]> };
   }
 
-  /** Sets a key. `expireIn` is in ms. */
+  /**
+   * Sets a key. `expireIn` is in milliseconds.
+   *
+   * @throws {TypeError} if the encoded key exceeds 2 KiB, or the value exceeds 64 KiB or cannot be serialized
+   *
+   * @example
+   * ```ts ignore
+   * await kv.set(["sessions", "abc"], { user: 1 }, { expireIn: 60_000 });
+   * ```
+   */
   async set(key: KvKey, value: unknown, options?: { expireIn?: number }): Promise<KvCommitResult> {
     return await this.#commit(this.atomic().set(key, value, options));
   }
@@ -64,34 +103,61 @@ export class Kv implements Disposable {
     await this.#commit(this.atomic().delete(key, options));
   }
 
-  /** The entries of a range, in the order of their keys. */
+  /**
+   * Lists a range in key order. Each batch is a separate read.
+   *
+   * @example
+   * ```ts ignore
+   * await kv.set(["users", 1], "Ada");
+   * for await (const { value } of kv.list({ prefix: ["users"] })) console.log(value); // Ada
+   * ```
+   */
   list<T = unknown>(selector: KvListSelector, options: KvListOptions = {}): KvListIterator<T> {
     validateKvOptions("list()", options, ["limit", "cursor", "reverse", "consistency", "batchSize"]);
     return new KvListIterator<T>(
       async (bounds, limit, reverse) => {
-        const range = { ...bounds, limit, reverse, select: "pairs" } as const;
+        const range = { ...bounds, limit, reverse, select: "entries" } as const;
         const { ranges } = await this.#read([range], options.consistency);
-        return ranges[0]?.pairs ?? [];
+        return ranges[0]?.entries ?? [];
       },
       selector,
       options,
     );
   }
 
-  /** Begins an atomic operation: all its changes are done, or none. */
+  /**
+   * Starts a transaction.
+   *
+   * @example
+   * ```ts ignore
+   * await kv.atomic().set(["users", 1], "Ada").sum(["userCount"], 1n).commit();
+   * ```
+   */
   atomic(): AtomicOperation {
     return new AtomicOperation((atomic) => {
       this.#checkOpen();
-      return this.#calls.write({ space: this.#space, ...atomic });
+      return this.#calls.write({ database: this.#database, ...atomic });
     });
   }
 
-  /** As the last part of a key that is set, this symbol stands for the versionstamp of the write. */
+  /** Returns a placeholder for the commit's versionstamp, valid as the last key part in `set()`. */
   commitVersionstamp(): symbol {
     return COMMIT_VERSIONSTAMP;
   }
 
-  /** The entries of all keys whenever one has changed. A slow reader sees only the newest state. */
+  /**
+   * Streams the entries of up to ten keys, initially and after each change. Reconnects automatically. A slow
+   * consumer skips intermediate states.
+   *
+   * @example
+   * ```ts ignore
+   * await kv.set(["theme"], "dark");
+   * for await (const [theme] of kv.watch([["theme"]])) {
+   *   console.log(theme.value); // dark
+   *   break;
+   * }
+   * ```
+   */
   watch<T extends readonly unknown[]>(
     keys: readonly [...{ [K in keyof T]: KvKey }],
     options?: { raw?: boolean; onStatus?: (status: WatchStatus) => void },
@@ -99,28 +165,28 @@ export class Kv implements Disposable {
     validateKvOptions("watch()", options, ["raw"]);
     this.#checkOpen();
     checkWatchedKeys(keys.length);
-    // Before the copy, which would make a key of the letters of a text.
-    for (const key of keys) checkReadKey(keyBytesOf(key));
+    // Validate before copying: spreading a string would turn it into a valid key.
+    for (const key of keys) checkReadKey(encodeKey(key));
     return watchEntries(this.#calls, {
-      space: this.#space,
+      database: this.#database,
       keys: keys.map((key) => [...key]),
       isRaw: options?.raw ?? false,
       onStatus: options?.onStatus,
     }) as ReadableStream<{ [K in keyof T]: KvEntryMaybe<T[K]> }>;
   }
 
-  /** Rejects: there are no queues. */
+  /** Rejects with a `TypeError`: queues are not supported. */
   enqueue(_value: unknown, _options?: KvEnqueueOptions): Promise<KvCommitResult> {
     return Promise.reject(new TypeError(NO_QUEUES));
   }
 
-  /** Rejects: there are no queues. */
+  /** Rejects with a `TypeError`: queues are not supported. */
   // deno-lint-ignore no-explicit-any
   listenQueue(_handler: (value: any) => Promise<void> | void): Promise<void> {
     return Promise.reject(new TypeError(NO_QUEUES));
   }
 
-  /** Closes all connections. */
+  /** Closes all connections. Throws if already closed, as Deno does. */
   close(): void {
     this.#checkOpen();
     this[Symbol.dispose]();
@@ -147,7 +213,9 @@ export class Kv implements Disposable {
       checkReadKey(before);
     }
     checkRanges(ranges.length, ranges.reduce((sum, { limit }) => sum + limit, 0));
-    return await this.#calls.read({ space: this.#space, ranges }, { stale: consistency === "eventual" });
+    return await this.#calls.read({ database: this.#database, ranges }, {
+      stale: consistency === "eventual",
+    });
   }
 
   #checkOpen(): void {

@@ -1,5 +1,5 @@
 /**
- * The limits of Deno KV, with Deno's error messages: what works here works there too.
+ * Enforces Deno KV's limits with Deno's error messages, so that applications stay portable.
  *
  * @module
  */
@@ -18,21 +18,21 @@ const MAX_TOTAL_KEY_BYTES = 81_920;
 const MAX_WATCHED_KEYS = 10;
 
 export function checkReadKey(key: Uint8Array): void {
-  atMost(key.length, MAX_READ_KEY_BYTES, "Key too large for read", " bytes");
+  checkLimit(key.length, MAX_READ_KEY_BYTES, "Key too large for read", " bytes");
 }
 
 export function checkRanges(count: number, entryCount: number): void {
-  atMost(count, MAX_RANGES, "Too many ranges");
-  atMost(entryCount, MAX_ENTRIES, "Too many entries");
+  checkLimit(count, MAX_RANGES, "Too many ranges");
+  checkLimit(entryCount, MAX_ENTRIES, "Too many entries");
 }
 
 export function checkWatchedKeys(count: number): void {
-  atMost(count, MAX_WATCHED_KEYS, "Too many keys");
+  checkLimit(count, MAX_WATCHED_KEYS, "Too many keys");
 }
 
 export function checkCounts(checkCount: number, mutationCount: number): void {
-  atMost(checkCount, MAX_CHECKS, "Too many checks");
-  atMost(mutationCount, MAX_MUTATIONS, "Too many mutations");
+  checkLimit(checkCount, MAX_CHECKS, "Too many checks");
+  checkLimit(mutationCount, MAX_MUTATIONS, "Too many mutations");
 }
 
 export function checkWrite(checks: readonly Check[], mutations: readonly Mutation[]): void {
@@ -40,20 +40,20 @@ export function checkWrite(checks: readonly Check[], mutations: readonly Mutatio
   let totalKeyBytes = 0;
   for (const { key } of [...checks, ...mutations]) {
     if (key.length === 0) throw new TypeError("key cannot be empty");
-    atMost(key.length, MAX_WRITTEN_KEY_BYTES, "Key too large for write", " bytes");
+    checkLimit(key.length, MAX_WRITTEN_KEY_BYTES, "Key too large for write", " bytes");
     totalBytes += key.length;
   }
   for (const { kind, key, value } of mutations) {
     if (kind === "delete") continue;
-    atMost(value.length, MAX_VALUE_BYTES, "Value too large", " bytes");
+    checkLimit(value.length, MAX_VALUE_BYTES, "Value too large", " bytes");
     // Deno counts the bytes of these keys twice.
     totalBytes += key.length + value.length;
     totalKeyBytes += key.length;
   }
-  atMost(totalBytes, MAX_TOTAL_BYTES, "Total mutation size too large", " bytes");
-  atMost(totalKeyBytes, MAX_TOTAL_KEY_BYTES, "Total key size too large", " bytes");
+  checkLimit(totalBytes, MAX_TOTAL_BYTES, "Total mutation size too large", " bytes");
+  checkLimit(totalKeyBytes, MAX_TOTAL_KEY_BYTES, "Total key size too large", " bytes");
 }
 
-function atMost(count: number, max: number, what: string, unit = ""): void {
+function checkLimit(count: number, max: number, what: string, unit = ""): void {
   if (count > max) throw new TypeError(`${what} (max ${max}${unit})`);
 }

@@ -1,24 +1,34 @@
 /**
- * Lists entries as Deno KV does: in batches, with a cursor from which another list can continue.
+ * Batched range iteration with Deno KV's resumable cursors.
  *
  * @module
  */
-import type { StoredPair } from "../../../packraft/mod.ts";
-import { entryOf } from "./entries.ts";
+import type { StoredEntry } from "../../../packraft/mod.ts";
+import { toKvEntry } from "./entries.ts";
 import { checkedSelector, type KeyRange, Selection } from "./selector.ts";
 import type { KvEntry, KvListOptions, KvListSelector } from "./types.ts";
 
 const DEFAULT_BATCH = 100;
-const MAX_CHOSEN_BATCH = 500;
+const MAX_DEFAULT_BATCH = 500;
 
-/** Reads one part of a range. */
 export type ReadBatch = (
   range: KeyRange,
   limit: number,
   isReverse: boolean,
-) => Promise<readonly StoredPair[]>;
+) => Promise<readonly StoredEntry[]>;
 
-/** The same as `Deno.KvListIterator`. */
+/**
+ * The result of `kv.list()`, equivalent to `Deno.KvListIterator`.
+ *
+ * @example Pagination
+ * ```ts ignore
+ * for (const name of ["ada", "bob"]) await kv.set(["users", name], name);
+ * const page = kv.list({ prefix: ["users"] }, { limit: 1 });
+ * for await (const { value } of page) console.log(value); // ada
+ * const rest = kv.list({ prefix: ["users"] }, { cursor: page.cursor });
+ * for await (const { value } of rest) console.log(value); // bob
+ * ```
+ */
 export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
   readonly #readBatch: ReadBatch;
   readonly #parts: ReturnType<typeof checkedSelector>;
@@ -27,8 +37,8 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
   readonly #isReverse: boolean;
   #selection: Selection | undefined;
   #cursor: string | undefined;
-  /** The pairs that have been read and not yet handed out; the next one is last. */
-  #batch: StoredPair[] = [];
+  /** Fetched but not yet yielded, in reverse order. */
+  #batch: StoredEntry[] = [];
   #isLastBatch = false;
   #count = 0;
 
@@ -40,38 +50,39 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
     this.#readBatch = readBatch;
     this.#parts = checkedSelector(selector);
     this.#limit = limit ?? Infinity;
-    this.#batchSize = options.batchSize ?? Math.min(limit ?? DEFAULT_BATCH, MAX_CHOSEN_BATCH);
+    this.#batchSize = options.batchSize ?? Math.min(limit ?? DEFAULT_BATCH, MAX_DEFAULT_BATCH);
     this.#isReverse = reverse;
     this.#cursor = cursor || undefined;
   }
 
   /**
-   * The present position. A list with the same selector and this cursor continues after it. Empty after the last entry.
+   * Pass this to `list()` with the same selector to resume. Empty once the range is exhausted. Throws before
+   * the first iteration.
    */
   get cursor(): string {
     if (this.#cursor === undefined) throw new Error("Cannot get cursor before first iteration");
     return this.#cursor;
   }
 
-  /** The next entry. Reads another batch if none is left. */
+  /** Returns the next entry, fetching another batch if necessary. */
   async next(): Promise<IteratorResult<KvEntry<T>, undefined>> {
     if (this.#count >= this.#limit) return { done: true, value: undefined };
     this.#selection ??= new Selection(this.#parts);
     if (this.#batch.length === 0 && !this.#isLastBatch) {
       const range = this.#selection.after(this.#cursor, this.#isReverse);
-      const pairs = await this.#readBatch(range, this.#batchSize, this.#isReverse);
-      this.#batch = pairs.toReversed();
-      this.#isLastBatch = pairs.length < this.#batchSize;
+      const entries = await this.#readBatch(range, this.#batchSize, this.#isReverse);
+      this.#batch = entries.toReversed();
+      this.#isLastBatch = entries.length < this.#batchSize;
     }
-    const pair = this.#batch.pop();
-    if (pair === undefined) {
+    const entry = this.#batch.pop();
+    if (entry === undefined) {
       this.#cursor = "";
       this.#isLastBatch = true;
       return { done: true, value: undefined };
     }
-    this.#cursor = this.#selection.cursorAt(pair.key);
+    this.#cursor = this.#selection.cursorAt(entry.key);
     this.#count++;
-    return { done: false, value: entryOf(pair) };
+    return { done: false, value: toKvEntry(entry) };
   }
 
   /** Returns this iterator itself. */

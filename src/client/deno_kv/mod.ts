@@ -1,5 +1,5 @@
 /**
- * Deno KV's interface, over packraft.
+ * The Deno KV API over the native protocol.
  *
  * @module
  */

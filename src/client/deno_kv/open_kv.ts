@@ -1,18 +1,26 @@
 /**
- * `openKv` opens a database of the cluster, with the interface of `Deno.openKv`.
+ * The entry point of the Deno KV API.
  *
  * @module
  */
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
 import { CLIENT_OPTIONS, type ClientOptions } from "../options.ts";
-import { callsTo, mergeOptions } from "../store/connect.ts";
+import { connectStore, mergeOptions } from "../store/connect.ts";
 import { checkedDatabase } from "../store/keys.ts";
 import { Kv } from "./kv.ts";
 
 /**
- * Opens a database whose keys are tuples: `await openKv("db1:9001,db2:9001,db3:9001")`. Any node may be down, and the
- * leader may change. It also takes the options of `connect()`, such as `token`. The default `database` is the one that
- * `Deno.openKv` sees.
+ * Opens a database with the `Deno.Kv` API and automatic failover. Accepts the same addresses and options as
+ * {@linkcode connect}, and throws the same errors. `database` defaults to the one that `Deno.openKv` uses.
+ *
+ * @example
+ * ```ts ignore
+ * import { openKv } from "@drafty/drafty/client";
+ *
+ * using kv = await openKv("127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003");
+ * await kv.set(["greeting"], "hello");
+ * console.log((await kv.get(["greeting"])).value); // hello
+ * ```
  */
 export async function openKv(
   to: string | readonly string[] | (ClientOptions & { readonly database?: string }),
@@ -20,6 +28,6 @@ export async function openKv(
 ): Promise<Kv> {
   const schema = { ...CLIENT_OPTIONS, database: "string" } as const;
   const { database = DEFAULT_DATABASE, ...options } = mergeOptions("openKv()", to, more, schema);
-  const space = checkedDatabase(database);
-  return new Kv(await callsTo(options), space);
+  const name = checkedDatabase(database);
+  return new Kv(await connectStore(options), name);
 }

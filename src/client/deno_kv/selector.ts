@@ -1,29 +1,29 @@
 /**
- * Turns the selector of a list into a range of bytes. The cursors are the same as Deno's.
+ * Converts list selectors to byte ranges. Cursors are compatible with Deno's.
  *
  * @module
  */
-import { prefixRangeOf } from "../../encodings/mod.ts";
+import { tuplePrefixRange } from "../../encodings/mod.ts";
 import { compareBytes } from "../../../packraft/mod.ts";
 import { nextKey } from "../store/keys.ts";
-import { keyBytesOf } from "./entries.ts";
+import { encodeKey } from "./entries.ts";
 import type { KvKey, KvListSelector } from "./types.ts";
 
-interface Parts {
+interface SelectorParts {
   readonly prefix?: KvKey;
   readonly start?: KvKey;
   readonly end?: KvKey;
 }
 
-/** The keys from `from` on and before `before`. */
+/** A half-open range of keys. */
 export interface KeyRange {
   readonly from: Uint8Array;
   readonly before: Uint8Array;
 }
 
-/** A copy of the selector. Throws if the selector says too little, or too much. */
-export function checkedSelector(selector: KvListSelector): Parts {
-  const { prefix, start, end } = selector as Parts;
+/** Validates and copies a selector. */
+export function checkedSelector(selector: KvListSelector): SelectorParts {
+  const { prefix, start, end } = selector as SelectorParts;
   if (prefix !== undefined && start !== undefined && end !== undefined) {
     throw new TypeError(
       "Selector can not specify both 'start' and 'end' key when specifying 'prefix'",
@@ -39,40 +39,39 @@ export function checkedSelector(selector: KvListSelector): Parts {
   };
 }
 
-/** A selector as bytes. */
 export class Selection {
   readonly #from: Uint8Array;
   readonly #before: Uint8Array;
   readonly #hasStart: boolean;
   readonly #hasEnd: boolean;
-  /** What all selected keys begin with. Cursors leave it out. */
+  /** The common prefix of all selected keys, which cursors omit. */
   readonly #common: Uint8Array;
 
-  constructor({ prefix, start, end }: Parts) {
-    const within = prefix && keyBytesOf(prefix);
-    const range = within === undefined ? undefined : prefixRangeOf(within);
-    const from = start === undefined ? range?.from : keyBytesOf(start);
-    const before = end === undefined ? range?.before : keyBytesOf(end);
+  constructor({ prefix, start, end }: SelectorParts) {
+    const prefixBytes = prefix && encodeKey(prefix);
+    const range = prefixBytes === undefined ? undefined : tuplePrefixRange(prefixBytes);
+    const from = start === undefined ? range?.from : encodeKey(start);
+    const before = end === undefined ? range?.before : encodeKey(end);
     if (from === undefined || before === undefined) throw new TypeError("Invalid range");
-    if (within !== undefined) {
-      if (!beginsWith(from, within)) {
+    if (prefixBytes !== undefined) {
+      if (!hasStrictPrefix(from, prefixBytes)) {
         throw new TypeError("Start key is not in the keyspace defined by prefix");
       }
-      if (!beginsWith(before, within)) {
+      if (!hasStrictPrefix(before, prefixBytes)) {
         throw new TypeError("End key is not in the keyspace defined by prefix");
       }
     } else if (compareBytes(from, before) > 0) throw new TypeError("Start key is greater than end key");
     this.#from = from;
-    this.#before = before.length === 0 ? nextKey(before) : before; // to the store, no bytes mean no end
+    this.#before = before.length === 0 ? nextKey(before) : before; // empty would mean unbounded
     this.#hasStart = start !== undefined;
     this.#hasEnd = end !== undefined;
-    this.#common = within ?? commonBeginningOf(from, before);
+    this.#common = prefixBytes ?? commonPrefix(from, before);
   }
 
   /** The part of the range that follows a cursor. */
   after(cursor: string | undefined, isReverse: boolean): KeyRange {
     if (cursor === undefined) return { from: this.#from, before: this.#before };
-    const rest = bytesOfBase64(cursor);
+    const rest = decodeBase64Url(cursor);
     const key = new Uint8Array(this.#common.length + rest.length);
     key.set(this.#common);
     key.set(rest, this.#common.length);
@@ -86,25 +85,25 @@ export class Selection {
   }
 
   cursorAt(key: Uint8Array): string {
-    return base64Of(key.subarray(this.#common.length));
+    return encodeBase64Url(key.subarray(this.#common.length));
   }
 }
 
-function beginsWith(key: Uint8Array, prefix: Uint8Array): boolean {
+function hasStrictPrefix(key: Uint8Array, prefix: Uint8Array): boolean {
   return key.length > prefix.length && compareBytes(key.subarray(0, prefix.length), prefix) === 0;
 }
 
-function commonBeginningOf(a: Uint8Array, b: Uint8Array): Uint8Array {
+function commonPrefix(a: Uint8Array, b: Uint8Array): Uint8Array {
   let length = 0;
   while (length < a.length && a[length] === b[length]) length++;
   return a.subarray(0, length);
 }
 
-function base64Of(bytes: Uint8Array): string {
+function encodeBase64Url(bytes: Uint8Array): string {
   return btoa(String.fromCharCode(...bytes)).replaceAll("+", "-").replaceAll("/", "_");
 }
 
-function bytesOfBase64(text: string): Uint8Array {
+function decodeBase64Url(text: string): Uint8Array {
   if (!/^(?:[\w-]{4})*(?:[\w-]{2}==|[\w-]{3}=)?$/.test(text)) throw new TypeError("invalid cursor");
   const characters = atob(text.replaceAll("-", "+").replaceAll("_", "/"));
   return Uint8Array.from(characters, (character) => character.charCodeAt(0));

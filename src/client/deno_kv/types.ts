@@ -1,28 +1,25 @@
 /**
- * The types of Deno KV's interface, for runtimes that have no `Deno`. Values of these types fit wherever code expects
- * those of Deno.
+ * Structurally compatible copies of the Deno KV types, for runtimes without the `Deno` namespace.
  *
  * @module
  */
 
-/**
- * A part of a key. The only symbol allowed is that of `commitVersionstamp()`, as the last part of a key that is set.
- */
+/** A key part. The only valid symbol is `commitVersionstamp()`, as the last part in `set()`. */
 export type KvKeyPart = Uint8Array | string | number | bigint | boolean | symbol;
 /** A key. Keys are ordered by their parts. */
 export type KvKey = readonly KvKeyPart[];
 
-/** "strong" sees every write that was answered before. "eventual" shows the state of the first node that answers. */
+/** "strong" is linearizable. "eventual" reads the local state of the first node that responds. */
 export type KvConsistencyLevel = "strong" | "eventual";
 
-/** Which keys are listed. */
+/** The range to list. `start` is inclusive and `end` exclusive. */
 export type KvListSelector =
   | { prefix: KvKey }
   | { prefix: KvKey; start: KvKey }
   | { prefix: KvKey; end: KvKey }
   | { start: KvKey; end: KvKey };
 
-/** How they are listed. */
+/** Options for `kv.list()`. */
 export type KvListOptions = {
   limit?: number;
   cursor?: string | undefined;
@@ -41,13 +38,13 @@ export type KvEntry<T> = {
 /** The entry of a key that may not exist. */
 export type KvEntryMaybe<T> = KvEntry<T> | { key: KvKey; value: null; versionstamp: null };
 
-/** The result of a commit that was done. */
+/** The result of a successful commit. */
 export type KvCommitResult = {
   ok: true;
   versionstamp: string;
 };
 
-/** The result of a commit whose check failed: nothing was done. */
+/** The result of a commit whose check failed. Nothing was written. */
 export type KvCommitError = {
   ok: false;
 };
@@ -58,7 +55,7 @@ export type AtomicCheck = {
   versionstamp: string | null;
 };
 
-/** A change, given as data. */
+/** An argument of `mutate()`. */
 export type KvMutation =
   & { key: KvKey }
   & (
@@ -69,7 +66,7 @@ export type KvMutation =
     | { type: "min"; value: { readonly value: bigint } }
   );
 
-/** The options of Deno's queues. There are no queues here. */
+/** For type compatibility only: queues are not supported. */
 export type KvEnqueueOptions = {
   delay?: number;
   keysIfUndelivered?: KvKey[];

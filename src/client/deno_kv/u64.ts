@@ -1,16 +1,27 @@
 /**
- * The 64-bit numbers of Deno KV.
+ * Deno KV's unsigned 64-bit integers.
  *
  * @module
  */
 import { MAX_U64 } from "../../encodings/mod.ts";
 
-/** The type of value that `sum`, `min` and `max` change. All methods that take one also take a `Deno.KvU64`. */
+/**
+ * An unsigned 64-bit integer for `sum`, `min` and `max`. Interchangeable with `Deno.KvU64`.
+ *
+ * @example
+ * ```ts ignore
+ * import { KvU64 } from "@drafty/drafty/client";
+ *
+ * await kv.set(["visits"], new KvU64(41n));
+ * await kv.atomic().sum(["visits"], 1n).commit();
+ * console.log(String((await kv.get(["visits"])).value)); // 42
+ * ```
+ */
 export class KvU64 {
-  /** A whole number from 0 to 2^64-1. */
+  /** An integer from 0 to 2^64-1. */
   readonly value: bigint;
 
-  /** Throws if `value` is no bigint from 0 to 2^64-1. */
+  /** Throws a `TypeError` if `value` is not a bigint, and a `RangeError` if it is out of range. */
   constructor(value: bigint) {
     if (typeof value !== "bigint") throw new TypeError(`Value must be a bigint: received ${typeof value}`);
     if (value < 0n) throw new RangeError(`Value must be a positive bigint: received ${value}`);
@@ -29,7 +40,7 @@ export class KvU64 {
     return this.value.toString();
   }
 
-  /** The same as that of `Deno.KvU64`. */
+  /** Matches `Deno.KvU64`. */
   get [Symbol.toStringTag](): string {
     return "Deno.KvU64";
   }
@@ -40,11 +51,8 @@ export function isU64(value: unknown): value is KvU64 {
   return Object.prototype.toString.call(value) === "[object Deno.KvU64]";
 }
 
-/**
- * Makes a `Deno.KvU64` where the runtime has that class, so that `instanceof Deno.KvU64` holds for values that are
- * read.
- */
-export function u64Of(value: bigint): KvU64 {
+/** Prefers the runtime's class, so that values pass `instanceof Deno.KvU64`. */
+export function createU64(value: bigint): KvU64 {
   const { Deno: deno } = globalThis as unknown as { readonly Deno?: { readonly KvU64?: typeof KvU64 } };
   return new (deno?.KvU64 ?? KvU64)(value);
 }

@@ -1,7 +1,6 @@
 /**
- * Remembers what failed in the last attempt at each server, so that the final error says where to look. All requests of
- * a client share this, because most of them wait while one looks for the leader. A request is not told of failures from
- * before its start.
+ * Records the latest failure per server, to explain timeouts. It is shared by all of a client's requests,
+ * because most only wait while one searches for the leader. A request's error omits failures that predate it.
  *
  * @module
  */
@@ -15,59 +14,58 @@ import {
   UnreachableError,
 } from "../errors.ts";
 
-interface Trouble {
+interface AttemptError {
   readonly kind:
     | "unreachable"
-    | "hopeless"
-    | "unanswered"
+    | "fatal"
+    | "noResponse"
     | "tooManyConnections"
     | "redirected"
     | "noLeader"
     | "noSpace"
-    | "refused";
+    | "rejected";
   readonly text: string;
-  /** The word of the node for it, where its code does not say all. */
+  /** The `reason` of the node's error response, if any. */
   readonly reason?: string;
   readonly atMs: number;
 }
 
-export class Troubles {
-  readonly #byServer = new Map<string, Trouble>();
+export class AttemptErrors {
+  readonly #byServer = new Map<string, AttemptError>();
 
-  /** Notes the result of an attempt at this server at `nowMs`: a failure, or a success that clears the last failure. */
-  note(server: string, attempt: Attempt, nowMs: number): void {
-    const trouble = troubleOf(attempt, nowMs);
-    this.#byServer.delete(server); // so that the newest is the last
-    if (trouble !== undefined) this.#byServer.set(server, trouble);
+  /** Records a failed attempt, or clears the server's entry after a successful one. */
+  record(server: string, attempt: Attempt, nowMs: number): void {
+    const failure = toAttemptError(attempt, nowMs);
+    this.#byServer.delete(server); // keeps the map in chronological order
+    if (failure !== undefined) this.#byServer.set(server, failure);
   }
 
-  /** Whether this server failed at `sinceMs` or later; without a name, whether any did. */
-  isKnownSince(sinceMs: number, server?: string): boolean {
-    const troubles = server === undefined ? [...this.#byServer.values()] : [this.#byServer.get(server)];
-    return troubles.some((trouble) => trouble !== undefined && trouble.atMs >= sinceMs);
+  /** Whether `server`, or by default any server, has failed at or after `sinceMs`. */
+  hasFailedSince(sinceMs: number, server?: string): boolean {
+    const attemptErrors = server === undefined ? [...this.#byServer.values()] : [this.#byServer.get(server)];
+    return attemptErrors.some((failure) => failure !== undefined && failure.atMs >= sinceMs);
   }
 
   clear(): void {
     this.#byServer.clear();
   }
 
-  /** The error for a request that began at `sinceMs` and whose time is up. */
+  /** Builds the timeout error for a request that started at `sinceMs`. */
   timedOut(timeoutMs: number, sinceMs: number, mayHaveTakenEffect: boolean): ClientError {
-    const troubles = [...this.#byServer].filter(([, { atMs }]) => atMs >= sinceMs);
-    const after = `after ${timeoutMs / 1_000} s${listOf(troubles)}`;
-    const kinds = new Set(troubles.map(([, { kind }]) => kind));
+    const attemptErrors = [...this.#byServer].filter(([, { atMs }]) => atMs >= sinceMs);
+    const after = `after ${timeoutMs / 1_000} s${formatAttemptErrors(attemptErrors)}`;
+    const kinds = new Set(attemptErrors.map(([, { kind }]) => kind));
     if (mayHaveTakenEffect) {
       return new OutcomeUnknownError(
-        `timed out ${after}, outcome unknown: the write may have taken effect; ` +
-          "look what is there before you write again",
+        `timed out ${after}, outcome unknown: the write may have taken effect; check before retrying`,
       );
     }
-    const blocked = troubles.findLast(([, { kind }]) => kind === "noSpace")?.[1];
+    const blocked = attemptErrors.findLast(([, { kind }]) => kind === "noSpace")?.[1];
     if (blocked !== undefined) {
       return new NoSpaceError(
         blocked.reason === undefined
-          ? `the disk is full ${after}: nothing was changed; the leader's log says how to make room`
-          : `the leader cannot write ${after}: nothing was changed; its log says what to do`,
+          ? `disk still full ${after}: nothing was changed; see the leader's log for how to free space`
+          : `the leader still cannot write ${after}: nothing was changed; see its log for the fix`,
         blocked.reason,
       );
     }
@@ -79,7 +77,7 @@ export class Troubles {
       );
     }
     if (kinds.has("noLeader") || kinds.has("redirected")) {
-      const responses = troubles.filter(([, { kind }]) => kind === "noLeader" || kind === "redirected");
+      const responses = attemptErrors.filter(([, { kind }]) => kind === "noLeader" || kind === "redirected");
       if (responses.every(([, { reason }]) => reason === "bootstrapping")) {
         return new NoLeaderError(
           `no leader ${after}: the nodes that responded have no data yet, and a new cluster waits for all its ` +
@@ -87,37 +85,41 @@ export class Troubles {
           "bootstrapping",
         );
       }
-      return new NoLeaderError(`no leader ${after}: a majority of the nodes must run and reach each other`);
+      return new NoLeaderError(
+        `no leader ${after}: a majority of the nodes must be running and able to reach each other`,
+      );
     }
     if (kinds.size === 1 && kinds.has("unreachable")) {
       return new UnreachableError(
         `cannot reach the cluster ${after}: start the nodes, or check the addresses`,
       );
     }
-    return new TimeoutError(`no answer ${after}: nothing was changed`);
+    return new TimeoutError(`timed out ${after}: nothing was changed`);
   }
 }
 
-/** " (127.0.0.1:9001: connection refused, 127.0.0.1:9002 knows no leader)" */
-function listOf(troubles: readonly (readonly [server: string, trouble: Trouble])[]): string {
-  if (troubles.length === 0) return "";
-  return ` (${troubles.map(([server, { text }]) => server + text).join(", ")})`;
+/** " (127.0.0.1:9001: connection refused, 127.0.0.1:9002: no leader)" */
+function formatAttemptErrors(
+  attemptErrors: readonly (readonly [server: string, failure: AttemptError])[],
+): string {
+  if (attemptErrors.length === 0) return "";
+  return ` (${attemptErrors.map(([server, { text }]) => server + text).join(", ")})`;
 }
 
-function troubleOf(attempt: Attempt, atMs: number): Trouble | undefined {
+function toAttemptError(attempt: Attempt, atMs: number): AttemptError | undefined {
   if (attempt.kind === "unreachable" && attempt.atConnectionLimit) {
     return { kind: "tooManyConnections", text: `: ${attempt.reason}`, atMs };
   }
-  if (attempt.kind !== "answered") return { kind: attempt.kind, text: `: ${attempt.reason}`, atMs };
+  if (attempt.kind !== "responded") return { kind: attempt.kind, text: `: ${attempt.reason}`, atMs };
   const { response } = attempt;
   if (response.type === "RedirectResponse") {
-    return { kind: "redirected", text: ` names node ${response.leader}`, atMs };
+    return { kind: "redirected", text: `: redirected to node ${response.leader}`, atMs };
   }
   if (response.type !== "ErrorResponse") return undefined;
   const { code, message, reason } = response;
-  if (code === "noLeader") return { kind: "noLeader", text: " knows no leader", reason, atMs };
-  if (code !== "noSpace") return { kind: "refused", text: `: ${message}`, atMs };
+  if (code === "noLeader") return { kind: "noLeader", text: ": no leader", reason, atMs };
+  if (code !== "noSpace") return { kind: "rejected", text: `: ${message}`, atMs };
   return reason === ""
-    ? { kind: "noSpace", text: " has no room", atMs }
+    ? { kind: "noSpace", text: ": disk full", atMs }
     : { kind: "noSpace", text: `: ${message}`, reason, atMs };
 }

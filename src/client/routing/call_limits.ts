@@ -1,5 +1,5 @@
 /**
- * How long a call may take, and what can end it early.
+ * The deadline and abort signal of a call.
  *
  * @module
  */
@@ -8,38 +8,37 @@ import { type CallOptions, checkedTimeout } from "../options.ts";
 import { isSignal } from "../validation.ts";
 
 export interface CallLimits {
-  /** The time at which the call must be over. */
+  /** On the platform's monotonic clock. */
   readonly deadlineMs: number;
-  /** How long the call may take in all, in ms. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
-/** The limits of a call that begins at `nowMs`. If the signal is aborted already, this throws its reason. */
-export function limitsOf(nowMs: number, timeoutMs: number, options: CallOptions): CallLimits {
+/** Throws the signal's reason if it is already aborted. */
+export function createCallLimits(nowMs: number, timeoutMs: number, options: CallOptions): CallLimits {
   const { signal } = options;
   signal?.throwIfAborted();
   const ms = options.timeoutMs === undefined ? timeoutMs : checkedTimeout("timeoutMs", options.timeoutMs);
   return { deadlineMs: nowMs + ms, timeoutMs: ms, signal };
 }
 
-export function beganMs({ deadlineMs, timeoutMs }: CallLimits): number {
+export function callStartMs({ deadlineMs, timeoutMs }: CallLimits): number {
   return deadlineMs - timeoutMs;
 }
 
-/** The result of `call`, unless the signal is aborted first. `call` itself has checked the signal at its start. */
+/** Races `call` against the signal. `call` itself must handle a signal that is already aborted. */
 export function unlessAborted<Result>(
   call: Promise<Result>,
   signal: AbortSignal | undefined,
 ): Promise<Result> {
   if (signal === undefined || !isSignal(signal) || signal.aborted) return call;
   return new Promise((resolve, reject) => {
-    const forget = onAbort(signal, () => reject(signal.reason));
+    const removeListener = onAbort(signal, () => reject(signal.reason));
     call.then((result) => {
-      forget();
+      removeListener();
       resolve(result);
     }, (error) => {
-      forget();
+      removeListener();
       reject(error);
     });
   });

@@ -1,6 +1,6 @@
 /**
- * Knows the leader, as far as this client can. While the leader is unknown, one request looks for it and the others
- * wait for the result. Hundreds of searches at once would take the processors that the election needs.
+ * Leader discovery. While the leader is unknown, one request searches and the others wait for its result.
+ * Hundreds of concurrent searches would take CPU time away from the election.
  *
  * @module
  */
@@ -10,21 +10,21 @@ import { isSameServer, type ServerAddress } from "../transport/platform.ts";
 import { Sleepers, type Timers } from "./sleepers.ts";
 
 /** A request that needs the leader. */
-export interface Seeker {
+export interface LeaderRequest {
   readonly limits: Pick<CallLimits, "deadlineMs" | "signal">;
 }
 
 type Clock = Timers & Pick<EventPlatform, "now">;
 
-export class LeaderSearch<Request extends Seeker = Seeker> {
+export class LeaderSearch<Request extends LeaderRequest = LeaderRequest> {
   readonly #clock: Clock;
   readonly #sleepers: Sleepers;
   #leader: ServerAddress | undefined;
-  /** The request that looks for the leader. There is none while the leader is known. */
-  #scout: Request | undefined;
-  /** The requests that wait for the scout, and what wakes each. */
+  /** The request that is searching. Undefined while the leader is known. */
+  #searcher: Request | undefined;
+  /** The requests waiting for the searcher, with their wake functions. */
   readonly #waiting = new Map<Request, () => void>();
-  #onAwaited: ((waiting: Request) => boolean) | undefined;
+  #waiterListener: ((waiting: Request) => boolean) | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -35,75 +35,74 @@ export class LeaderSearch<Request extends Seeker = Seeker> {
     return this.#leader;
   }
 
-  /** Notes that a server answered as only a leader does. */
+  /** Records that `server` responded as the leader. */
   found(server: ServerAddress): void {
     if (isSameServer(server, this.#leader)) return;
     this.#leader = server;
-    this.#scout = this.#onAwaited = undefined;
+    this.#searcher = this.#waiterListener = undefined;
     this.#sleepers.wakeAll();
   }
 
-  /** Notes that a server did not answer as a leader does. */
+  /** Records that `server` failed or is not the leader. */
   lost(server: ServerAddress): void {
     if (isSameServer(server, this.#leader)) this.#leader = undefined;
   }
 
-  /** Whether a new request should wait, because another one already looks for the leader. */
-  get isUnderWay(): boolean {
-    return this.#scout !== undefined;
+  get isInProgress(): boolean {
+    return this.#searcher !== undefined;
   }
 
   /**
-   * Makes `request` wait for `pauseMs`. If another request looks for the leader, it waits instead until that one has
-   * found something or hands the search over. It never waits longer than `maxMs`.
+   * Delays `request` by `pauseMs` or, if another request is searching, until that one finds the leader or
+   * hands over the search. Waits at most `maxMs`.
    */
-  pause(request: Request, pauseMs: number, maxMs: number, goOn: () => void): void {
-    if (this.#leader === undefined) this.#scout ??= request;
-    if (!this.isUnderWay || this.#scout === request) return this.sleep(Math.min(pauseMs, maxMs), goOn);
+  pause(request: Request, pauseMs: number, maxMs: number, resume: () => void): void {
+    if (this.#leader === undefined) this.#searcher ??= request;
+    if (!this.isInProgress || this.#searcher === request) return this.sleep(Math.min(pauseMs, maxMs), resume);
     const wake = this.#sleepers.add(maxMs, () => {
       this.#waiting.delete(request);
-      goOn();
+      resume();
     });
     this.#waiting.set(request, wake);
-    if (this.#onAwaited?.(request) === true) this.#onAwaited = undefined;
+    if (this.#waiterListener?.(request) === true) this.#waiterListener = undefined;
   }
 
-  /** Tells the scout of each request that waits for it, now or later, until `tell` returns true or is replaced. */
-  whenAwaited(scout: Request, tell: (waiting: Request) => boolean): void {
-    if (this.#scout !== scout) return;
-    this.#onAwaited = undefined;
-    for (const request of this.#waiting.keys()) if (tell(request)) return;
-    this.#onAwaited = tell;
+  /** Calls `listener` for each current and future waiter, until it returns true or is replaced. */
+  onWaiter(searcher: Request, listener: (waiting: Request) => boolean): void {
+    if (this.#searcher !== searcher) return;
+    this.#waiterListener = undefined;
+    for (const request of this.#waiting.keys()) if (listener(request)) return;
+    this.#waiterListener = listener;
   }
 
-  /** Calls `goOn` after `ms`, or when a leader is found or the search ends. */
-  sleep(ms: number, goOn: () => void): void {
-    this.#sleepers.add(ms, goOn);
+  /** Calls `resume` after `ms`, or earlier if the search ends. */
+  sleep(ms: number, resume: () => void): void {
+    this.#sleepers.add(ms, resume);
   }
 
-  /** `request` is over. If it looked for the leader, another request takes over the search. */
-  ended(request: Request): void {
-    if (this.#scout !== request) return;
-    this.#onAwaited = undefined;
+  /** Called when a request completes. If it was searching, another request takes over. */
+  onRequestDone(request: Request): void {
+    if (this.#searcher !== request) return;
+    this.#waiterListener = undefined;
     const nowMs = this.#clock.now();
-    this.#scout = hasGivenUp(request, nowMs) ? this.#wakeSuccessor(nowMs) : undefined;
-    // The scout has met an error that the others will meet too.
-    if (this.#scout === undefined) this.#sleepers.wakeAll();
+    this.#searcher = isAbandoned(request, nowMs) ? this.#wakeSuccessor(nowMs) : undefined;
+    // The searcher hit an error that the others will hit too.
+    if (this.#searcher === undefined) this.#sleepers.wakeAll();
   }
 
-  /** Ends all waits, because the client closes. */
+  /** Wakes all waiters when the client closes. */
   stop(): void {
     this.#sleepers.wakeAll();
   }
 
   /**
-   * Wakes and returns the request that has the most time left. The oldest would give up a moment later, and the next one
-   * too. Requests that have given up are woken as well, so that they end.
+   * Wakes and returns the request with the latest deadline, since the oldest is about to time out too. Also
+   * wakes expired and aborted requests so that they can fail.
    */
   #wakeSuccessor(nowMs: number): Request | undefined {
     let successor: Request | undefined;
     for (const [request, wake] of this.#waiting) {
-      if (hasGivenUp(request, nowMs)) wake();
+      if (isAbandoned(request, nowMs)) wake();
       else if (request.limits.deadlineMs >= (successor?.limits.deadlineMs ?? nowMs)) successor = request;
     }
     if (successor !== undefined) this.#waiting.get(successor)?.();
@@ -111,6 +110,6 @@ export class LeaderSearch<Request extends Seeker = Seeker> {
   }
 }
 
-function hasGivenUp({ limits: { deadlineMs, signal } }: Seeker, nowMs: number): boolean {
+function isAbandoned({ limits: { deadlineMs, signal } }: LeaderRequest, nowMs: number): boolean {
   return deadlineMs <= nowMs || signal?.aborted === true;
 }

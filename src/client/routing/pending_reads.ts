@@ -1,43 +1,44 @@
 /**
- * Reads that any node may serve wait here when none has served them. They ask again one at a time, and when one is served
- * all go on. A thousand that each asked by themselves took the processors that the election needed.
+ * Throttles retries of reads that any node may serve. They retry one at a time, and all resume once one
+ * succeeds. A thousand independent retries would take CPU time away from the election.
  *
- * They do not wait for the search for the leader: followers can serve them while this client cannot reach the leader.
- * Nor does one wait for the end of another, whose question may be the only one that takes too long.
+ * They do not wait for the leader search, because followers can serve them even if this client cannot reach
+ * the leader. Nor do they wait for each other to finish, because a single query may be slow.
  *
  * @module
  */
 import { Sleepers, type Timers } from "./sleepers.ts";
 
-/** The time between two reads that ask again. */
-const GAP_MS = 20;
+const RETRY_INTERVAL_MS = 20;
 
-export class WaitingReads {
+export class PendingReads {
   readonly #platform: Timers;
   readonly #sleepers: Sleepers;
-  /** Undefined if the next read may ask at once. */
-  #cancelGap: (() => void) | undefined;
+  /** Undefined if the next read may retry immediately. */
+  #cancelTimer: (() => void) | undefined;
 
   constructor(platform: Timers) {
     this.#platform = platform;
     this.#sleepers = new Sleepers(platform);
   }
 
-  /** Calls `goOn` when it is this read's turn, or after `maxMs`. */
-  wait(maxMs: number, signal: AbortSignal | undefined, goOn: () => void): void {
-    this.#sleepers.add(maxMs, goOn, signal);
-    if (this.#cancelGap === undefined) this.#wakeNext();
+  /** Calls `resume` when this read may retry, or after `maxMs`. */
+  wait(maxMs: number, signal: AbortSignal | undefined, resume: () => void): void {
+    this.#sleepers.add(maxMs, resume, signal);
+    if (this.#cancelTimer === undefined) this.#wakeNext();
   }
 
-  /** Ends all waits, because a node serves reads or the client closes. */
-  open(): void {
-    if (this.#cancelGap === undefined) return;
-    this.#cancelGap();
-    this.#cancelGap = undefined;
+  /** Called when a node serves reads again, or the client closes. */
+  releaseAll(): void {
+    if (this.#cancelTimer === undefined) return;
+    this.#cancelTimer();
+    this.#cancelTimer = undefined;
     this.#sleepers.wakeAll();
   }
 
   readonly #wakeNext = (): void => {
-    this.#cancelGap = this.#sleepers.wakeFirst() ? this.#platform.after(GAP_MS, this.#wakeNext) : undefined;
+    this.#cancelTimer = this.#sleepers.wakeFirst()
+      ? this.#platform.after(RETRY_INTERVAL_MS, this.#wakeNext)
+      : undefined;
   };
 }

@@ -1,5 +1,5 @@
 /**
- * Says which response answers which request.
+ * Classifies requests and matches them to response types.
  *
  * @module
  */
@@ -8,8 +8,7 @@ import type { Outcome } from "../transport/connection.ts";
 import type { Attempt } from "./retry_policy.ts";
 import { ProtocolError } from "../errors.ts";
 
-/** The response that answers each request. */
-const ANSWERS: Readonly<Record<ClientRequest["type"], ClientResponse["type"]>> = {
+const RESPONSE_TYPES: Readonly<Record<ClientRequest["type"], ClientResponse["type"]>> = {
   HelloRequest: "HelloResponse",
   PingRequest: "PingResponse",
   StatusRequest: "StatusResponse",
@@ -29,7 +28,7 @@ const ANSWERS: Readonly<Record<ClientRequest["type"], ClientResponse["type"]>> =
   ConsoleRequest: "ConsoleResponse",
 };
 
-/** Requests that every node answers without the leader. */
+/** Requests that any node serves locally. */
 const ANY_NODE: ReadonlySet<ClientRequest["type"]> = new Set([
   "HelloRequest",
   "PingRequest",
@@ -40,14 +39,13 @@ const ANY_NODE: ReadonlySet<ClientRequest["type"]> = new Set([
   "UnsubscribeRequest",
 ]);
 
-/** Whether only the leader can answer. */
 export function needsLeader(request: ClientRequest): boolean {
-  const mode = readModeOf(request);
+  const mode = getReadMode(request);
   return mode === undefined ? !ANY_NODE.has(request.type) : mode === "leader";
 }
 
-/** How current a read has to be. Undefined for requests that do not read the state. */
-export function readModeOf(request: ClientRequest): ReadMode | undefined {
+/** Returns undefined if the request does not read the state machine. */
+export function getReadMode(request: ClientRequest): ReadMode | undefined {
   switch (request.type) {
     case "GetRequest":
     case "DataRequest":
@@ -58,7 +56,6 @@ export function readModeOf(request: ClientRequest): ReadMode | undefined {
   }
 }
 
-/** Whether a request changes something. */
 export function isWrite(request: ClientRequest): boolean {
   return request.type === "PutRequest" || request.type === "PutManyRequest" ||
     request.type === "DeleteRequest" ||
@@ -66,32 +63,32 @@ export function isWrite(request: ClientRequest): boolean {
     request.type === "TransferRequest";
 }
 
-/** Whether an outcome answers the request. The others only say where or when to ask again. */
+/** Whether the outcome is a successful response, rather than a redirect or an error. */
 export function isFinal(
   request: ClientRequest,
   outcome: Outcome,
-): outcome is Extract<Outcome, { kind: "answered" }> {
-  return outcome.kind === "answered" && outcome.responses.at(-1)?.type === ANSWERS[request.type];
+): outcome is Extract<Outcome, { kind: "responded" }> {
+  return outcome.kind === "responded" && outcome.responses.at(-1)?.type === RESPONSE_TYPES[request.type];
 }
 
-/** Turns an outcome into an attempt for the next decision. An answer to another request counts as no answer. */
-export function attemptOf(request: ClientRequest, outcome: Outcome): Attempt {
-  if (outcome.kind !== "answered") return outcome;
+/** Converts an outcome for the retry policy. A response of the wrong type counts as no response. */
+export function toAttempt(request: ClientRequest, outcome: Outcome): Attempt {
+  if (outcome.kind !== "responded") return outcome;
   const response = outcome.responses.at(-1);
-  const isFitting = response !== undefined &&
-    [ANSWERS[request.type], "RedirectResponse", "ErrorResponse"].includes(response.type);
-  return isFitting
-    ? { kind: "answered", response }
-    : { kind: "unanswered", reason: `it answered with ${response?.type}` };
+  const isExpected = response !== undefined &&
+    [RESPONSE_TYPES[request.type], "RedirectResponse", "ErrorResponse"].includes(response.type);
+  return isExpected
+    ? { kind: "responded", response }
+    : { kind: "noResponse", reason: `unexpected ${response?.type}` };
 }
 
-/** The response, known by its name. */
-export function expected<Name extends ClientResponse["type"]>(
+/** Narrows the response type, or throws a `ProtocolError`. */
+export function expectResponse<Name extends ClientResponse["type"]>(
   response: ClientResponse | undefined,
   name: Name,
 ): ClientResponseOf<Name> {
   if (response?.type !== name) {
-    throw new ProtocolError(`the node answered with ${response?.type}, not ${name}`);
+    throw new ProtocolError(`expected ${name} from the node, got ${response?.type}`);
   }
   return response as ClientResponseOf<Name>;
 }

@@ -1,149 +1,150 @@
 /**
- * One request whose leader is not known, or whose first attempt has failed. It follows redirects and tries again until
- * it has an answer or its time is up. `retry_policy.ts` decides; this file does it.
+ * The slow path of a request: follows redirects and retries until it succeeds or times out, as directed by
+ * `retry_policy.ts`.
  *
  * @module
  */
 import type { ClientRequest, ClientResponse } from "../../../packraft/mod.ts";
-import { attemptOf, isFinal, isWrite, needsLeader, readModeOf } from "./response_types.ts";
-import { beganMs, type CallLimits } from "./call_limits.ts";
+import { getReadMode, isFinal, isWrite, needsLeader, toAttempt } from "./response_types.ts";
+import { type CallLimits, callStartMs } from "./call_limits.ts";
 import type { Outcome } from "../transport/connection.ts";
-import { type Attempt, doesNotLead, isSilence, type RequestProgress } from "./retry_policy.ts";
+import { type Attempt, isNotLeader, isUnresponsive, type RetryPolicy } from "./retry_policy.ts";
 import { clientClosed, OutcomeUnknownError, RequestError, TimeoutError } from "../errors.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
 import type { LeaderSearch } from "./leader_search.ts";
 import type { PageQueue } from "../transport/page_queue.ts";
-import { nameOf, type ServerAddress } from "../transport/platform.ts";
+import { formatServerAddress, type ServerAddress } from "../transport/platform.ts";
 import type { ServerOrder } from "./server_order.ts";
 import type { Servers } from "./servers.ts";
-import type { Troubles } from "./attempt_errors.ts";
-import type { WaitingReads } from "./pending_reads.ts";
+import type { AttemptErrors } from "./attempt_errors.ts";
+import type { PendingReads } from "./pending_reads.ts";
 
 /**
- * With less time left than this, the client begins no further attempt after a failure. The deadline would cut the
- * attempt short and leave the outcome of a write unknown, although all earlier attempts surely did nothing.
+ * No retry starts with less time left than this. The deadline would interrupt it, turning a write's definite
+ * failure into an unknown outcome.
  */
-const LAST_ATTEMPT_MS = 50;
+const MIN_ATTEMPT_MS = 50;
 
-/** Hears how a call has ended: one of the two is called, once. */
-export interface CallUser {
-  /** With the whole answer of one node. */
-  answered(responses: readonly ClientResponse[]): void;
-  failed(error: unknown): void;
+/** Exactly one of the methods is called, once. */
+export interface CallHandler {
+  /** Receives all pages of one node's response. */
+  onResponse(responses: readonly ClientResponse[]): void;
+  onError(error: unknown): void;
 }
 
-/** What all requests of a client share. */
-export interface Shared {
+/** State shared by all of a client's requests. */
+export interface RoutingState {
   readonly platform: EventPlatform;
   readonly servers: Servers;
   readonly search: LeaderSearch<Call>;
   readonly order: ServerOrder;
-  readonly waitingReads: WaitingReads;
-  readonly troubles: Troubles;
+  readonly pendingReads: PendingReads;
+  readonly attemptErrors: AttemptErrors;
   readonly onRedirect: ((leader: number, address: ServerAddress) => void) | undefined;
-  /** Called after each attempt that another one follows, if there is time. */
+  /** Called whenever the policy decides to retry. */
   readonly onRetry: (() => void) | undefined;
 }
 
 export interface Call {
   readonly request: ClientRequest;
   readonly limits: CallLimits;
-  readonly user: CallUser;
-  /** Takes the pages of a long answer as they come. */
+  readonly handler: CallHandler;
+  /** Receives the pages of a streamed response. */
   readonly pages?: PageQueue | undefined;
 }
 
-export class Pursuit {
-  readonly #shared: Shared;
+export class RetryingCall {
+  readonly #shared: RoutingState;
   readonly #call: Call;
-  readonly #progress: RequestProgress;
+  readonly #policy: RetryPolicy;
   readonly #isForLeader: boolean;
-  /** Whether it is a read that any node serves, as long as there is a leader. */
-  readonly #isForAny: boolean;
-  /** The servers that have got the request since the last pause, and have not denied that they lead. */
+  /** Whether this is a linearizable read that followers may serve. */
+  readonly #allowFollower: boolean;
+  /** Servers that received the request since the last pause and did not deny being the leader. */
   readonly #possibleLeaders: ServerAddress[] = [];
 
-  constructor(shared: Shared, call: Call, progress: RequestProgress) {
+  constructor(shared: RoutingState, call: Call, policy: RetryPolicy) {
     this.#shared = shared;
     this.#call = call;
-    this.#progress = progress;
+    this.#policy = policy;
     this.#isForLeader = needsLeader(call.request);
-    this.#isForAny = readModeOf(call.request) === "any";
+    this.#allowFollower = getReadMode(call.request) === "any";
   }
 
-  /** Makes the first attempt. If other requests already look for the leader, it waits for what they find. */
-  begin(server: ServerAddress): void {
+  /** Makes the first attempt, after waiting for any leader search in progress. */
+  start(server: ServerAddress): void {
     this.#step(() => {
-      if (this.#isForLeader && this.#shared.search.isUnderWay) this.#awaitSearch(server);
+      if (this.#isForLeader && this.#shared.search.isInProgress) this.#awaitSearch(server);
       else this.#attempt(server);
     });
   }
 
-  /** Goes on after an attempt at `server`. */
-  goOn(server: ServerAddress, outcome: Outcome): void {
+  /** Continues after an attempt at `server`. */
+  resume(server: ServerAddress, outcome: Outcome): void {
     this.#step(() => this.#decide(server, outcome));
   }
 
-  /** Whatever a step throws ends the call. */
+  /** An exception in `step` fails the call. */
   #step(step: () => void): void {
     try {
       step();
     } catch (error) {
-      this.#end(() => this.#call.user.failed(error));
+      this.#finish(() => this.#call.handler.onError(error));
     }
   }
 
-  /** The user hears of the end in a step of its own: it may begin the next call, and its errors are not this one's. */
-  #end(tell: () => void): void {
-    this.#shared.search.ended(this.#call);
-    this.#shared.platform.soon(tell);
+  /** Defers the handler, which may start another call or throw errors unrelated to this one. */
+  #finish(notify: () => void): void {
+    this.#shared.search.onRequestDone(this.#call);
+    this.#shared.platform.soon(notify);
   }
 
   #awaitSearch(server: ServerAddress): void {
-    const { platform, search, troubles } = this.#shared;
+    const { platform, search, attemptErrors } = this.#shared;
     const { limits } = this.#call;
     const attempt = () => this.#step(() => this.#attempt(this.#leaderOr(server)));
-    search.pause(this.#call, 0, this.#leftMs(), () => {
-      const leftMs = limits.deadlineMs - platform.now();
-      // The search was given up, and it is too late to begin another.
-      const isLate = search.leader === undefined && leftMs < LAST_ATTEMPT_MS;
-      if (isLate && troubles.isKnownSince(beganMs(limits))) search.sleep(leftMs, attempt);
+    search.pause(this.#call, 0, this.#remainingMs(), () => {
+      const remainingMs = limits.deadlineMs - platform.now();
+      // The search was abandoned, and there is no time for another.
+      const isLate = search.leader === undefined && remainingMs < MIN_ATTEMPT_MS;
+      if (isLate && attemptErrors.hasFailedSince(callStartMs(limits))) search.sleep(remainingMs, attempt);
       else attempt();
     });
   }
 
   #attempt(server: ServerAddress): void {
     const { platform, servers } = this.#shared;
-    // In a later step: the connection that tells the outcome is in the middle of its own work.
-    const ended = (outcome: Outcome) => platform.soon(() => this.goOn(server, outcome));
+    // Deferred to avoid reentering the connection.
+    const onDone = (outcome: Outcome) => platform.soon(() => this.resume(server, outcome));
     const { request, limits, pages } = this.#call;
     if (request.type === "SnapshotRequest") {
-      return servers.attemptSnapshot(server, this.#leftMs(), limits.signal, ended);
+      return servers.attemptSnapshot(server, this.#remainingMs(), limits.signal, onDone);
     }
-    // Other calls must not wait for the last page: it may take long, or the reader may never want it.
+    // Unblock other calls on the first page: the last one may be slow, or never consumed.
     if (pages !== undefined) {
-      pages.onBegun = (response) => this.#learn(server, { kind: "answered", response }, this.#isForLeader);
+      pages.onFirstPage = (response) =>
+        this.#updateRouting(server, { kind: "responded", response }, this.#isForLeader);
     }
-    servers.attempt(server, request, this.#leftMs(), ended, pages);
+    servers.attempt(server, request, this.#remainingMs(), onDone, pages);
   }
 
   #decide(server: ServerAddress, outcome: Outcome): void {
-    const { request, pages, user } = this.#call;
-    const attempt = attemptOf(request, outcome);
-    if (pages?.isBegun === true && !isFinal(request, outcome)) {
-      if (isSilence(attempt)) this.#learn(server, attempt, false); // or a watch would begin there again
-      throw this.#shared.servers.isClosed ? clientClosed() : brokenOff(server, request, outcome);
+    const { request, pages, handler } = this.#call;
+    const attempt = toAttempt(request, outcome);
+    if (pages?.hasStarted === true && !isFinal(request, outcome)) {
+      if (isUnresponsive(attempt)) this.#updateRouting(server, attempt, false); // so that a watch resumes elsewhere
+      throw this.#shared.servers.isClosed ? clientClosed() : interruptedError(server, request, outcome);
     }
-    const decision = this.#progress.after(server, attempt);
-    // Not after a broken connection: each ping would end the pause, and the next attempt would break at once.
-    const mayLead = attempt.kind === "unanswered" ? attempt.isLate === true : !doesNotLead(attempt);
+    const decision = this.#policy.after(server, attempt);
+    // Exclude broken connections: each ping would cut the backoff short, only for the retry to fail again.
+    const mayLead = attempt.kind === "noResponse" ? attempt.isLate === true : !isNotLeader(attempt);
     if (this.#isForLeader && mayLead) this.#possibleLeaders.push(server);
-    this.#noteTrouble(server, attempt);
-    this.#learn(server, attempt, this.#isForLeader && decision.kind === "done");
+    this.#recordError(server, attempt);
+    this.#updateRouting(server, attempt, this.#isForLeader && decision.kind === "done");
     if (decision.kind === "try" || decision.kind === "pause") this.#shared.onRetry?.();
     switch (decision.kind) {
       case "done":
-        return this.#end(() => user.answered(outcome.kind === "answered" ? outcome.responses : []));
+        return this.#finish(() => handler.onResponse(outcome.kind === "responded" ? outcome.responses : []));
       case "fail":
         throw decision.error;
       case "try":
@@ -154,52 +155,54 @@ export class Pursuit {
     }
   }
 
-  #redirect(namedBy: ServerAddress, leader: number, address: ServerAddress): void {
+  #redirect(source: ServerAddress, leader: number, address: ServerAddress): void {
     const { platform, servers, onRedirect } = this.#shared;
     const follow = () => {
       if (!servers.isTrusted(address)) {
         // Usually transient: the redirecting node has died, or the membership is changing. Retry at the other servers.
-        const reason = `not contacted because ${nameOf(namedBy)} did not confirm that it is a member`;
+        const reason = `not contacted because ${
+          formatServerAddress(source)
+        } did not confirm that it is a member`;
         return this.#decide(address, { kind: "unreachable", reason });
       }
       onRedirect?.(leader, address);
       this.#attempt(address);
     };
     if (servers.isTrusted(address)) follow();
-    else servers.learnMembers(namedBy, this.#leftMs(), () => platform.soon(() => this.#step(follow)));
+    else servers.learnMembers(source, this.#remainingMs(), () => platform.soon(() => this.#step(follow)));
   }
 
-  /** Waits before the next attempt; until the deadline, if the attempt would begin too late. */
+  /** Backs off. If that leaves too little time for an attempt, waits out the deadline. */
   #pause(pauseMs: number, next: ServerAddress, last: Attempt): void {
-    const { search, waitingReads } = this.#shared;
-    const leftMs = this.#leftMs();
-    const ms = leftMs - pauseMs < LAST_ATTEMPT_MS ? leftMs : pauseMs;
+    const { search, pendingReads } = this.#shared;
+    const remainingMs = this.#remainingMs();
+    const ms = remainingMs - pauseMs < MIN_ATTEMPT_MS ? remainingMs : pauseMs;
     const attempt = () => this.#step(() => this.#attempt(this.#leaderOr(next)));
     if (this.#isForLeader) {
-      search.pause(this.#call, ms, leftMs, attempt);
+      search.pause(this.#call, ms, remainingMs, attempt);
       const servers = this.#possibleLeaders.splice(0);
       if (servers.length > 0) {
-        search.whenAwaited(this.#call, (other) => this.#maybeAskWhoLeads(servers, other));
+        search.onWaiter(this.#call, (other) => this.#maybeProbeLeaders(servers, other));
       }
       return;
     }
-    const lineUp = () =>
-      this.#step(() => waitingReads.wait(this.#leftMs(), this.#call.limits.signal, attempt));
-    search.sleep(ms, this.#isForAny && doesNotLead(last) ? lineUp : attempt);
+    const enqueue = () =>
+      this.#step(() => pendingReads.wait(this.#remainingMs(), this.#call.limits.signal, attempt));
+    search.sleep(ms, this.#allowFollower && isNotLeader(last) ? enqueue : attempt);
   }
 
   /**
-   * The trouble may lie in this request: the leader takes long for it, or has no room for it. Then it would never find
-   * the leader, and all other requests would wait for it in vain. Returns whether it has asked.
+   * The leader may be slow or out of capacity for this request only. The search would then never finish and
+   * would block all other requests, so ping the likely leaders. Returns whether it did.
    */
-  #maybeAskWhoLeads(servers: readonly ServerAddress[], other: Call): boolean {
-    // A leader that cannot commit this write would only leave the outcome of others unknown too.
-    if (this.#progress.mayHaveTakenEffect && isWrite(other.request)) return false;
+  #maybeProbeLeaders(servers: readonly ServerAddress[], other: Call): boolean {
+    // If the leader cannot commit this write, releasing other writes would make their outcomes unknown too.
+    if (this.#policy.mayHaveTakenEffect && isWrite(other.request)) return false;
     const { search, order } = this.#shared;
     for (const server of servers) {
       order.ping(server, (response) => {
-        const leads = response?.type === "PingResponse" && response.role === "leader";
-        if (leads && search.leader === undefined) search.found(server);
+        const isLeader = response?.type === "PingResponse" && response.role === "leader";
+        if (isLeader && search.leader === undefined) search.found(server);
       });
     }
     return true;
@@ -209,65 +212,66 @@ export class Pursuit {
     return (this.#isForLeader ? this.#shared.search.leader : undefined) ?? server;
   }
 
-  /** How long the call may still take, in ms. Throws if its time is up, it was aborted, or the client is closed. */
-  #leftMs(): number {
-    const { servers, troubles } = this.#shared;
+  /** Throws if the call has timed out or was aborted, or the client is closed. */
+  #remainingMs(): number {
+    const { servers, attemptErrors } = this.#shared;
     const { limits } = this.#call;
-    const { mayHaveTakenEffect } = this.#progress;
+    const { mayHaveTakenEffect } = this.#policy;
     limits.signal?.throwIfAborted();
     if (servers.isClosed) {
       throw mayHaveTakenEffect
         ? new OutcomeUnknownError("the client was closed, outcome unknown: the write may have taken effect")
         : clientClosed();
     }
-    const leftMs = limits.deadlineMs - servers.turnMs;
-    if (leftMs <= 0) throw troubles.timedOut(limits.timeoutMs, beganMs(limits), mayHaveTakenEffect);
-    return leftMs;
+    const remainingMs = limits.deadlineMs - servers.cachedNowMs;
+    if (remainingMs <= 0) {
+      throw attemptErrors.timedOut(limits.timeoutMs, callStartMs(limits), mayHaveTakenEffect);
+    }
+    return remainingMs;
   }
 
-  /**
-   * Notes a failure. An attempt that the deadline cut short is no news about a server that this request already has a
-   * result from.
-   */
-  #noteTrouble(server: ServerAddress, attempt: Attempt): void {
-    const { platform, troubles } = this.#shared;
+  /** An attempt interrupted by the deadline does not overwrite an earlier, more informative error. */
+  #recordError(server: ServerAddress, attempt: Attempt): void {
+    const { platform, attemptErrors } = this.#shared;
     const { limits } = this.#call;
-    const [name, nowMs] = [nameOf(server), platform.now()];
-    const isCutShort = attempt.kind === "unanswered" && nowMs >= limits.deadlineMs;
-    if (!isCutShort || !troubles.isKnownSince(beganMs(limits), name)) troubles.note(name, attempt, nowMs);
+    const [name, nowMs] = [formatServerAddress(server), platform.now()];
+    const isCutShort = attempt.kind === "noResponse" && nowMs >= limits.deadlineMs;
+    if (!isCutShort || !attemptErrors.hasFailedSince(callStartMs(limits), name)) {
+      attemptErrors.record(name, attempt, nowMs);
+    }
   }
 
-  #learn(server: ServerAddress, attempt: Attempt, isFromLeader: boolean): void {
-    const { search, troubles, order, waitingReads } = this.#shared;
-    order.note(server, attempt);
-    if (this.#isForAny && !doesNotLead(attempt)) waitingReads.open();
+  #updateRouting(server: ServerAddress, attempt: Attempt, isFromLeader: boolean): void {
+    const { search, attemptErrors, order, pendingReads } = this.#shared;
+    order.record(server, attempt);
+    if (this.#allowFollower && !isNotLeader(attempt)) pendingReads.releaseAll();
     if (isFromLeader) {
       search.found(server);
-      troubles.clear();
-    } else if (doesNotLead(attempt)) {
+      attemptErrors.clear();
+    } else if (isNotLeader(attempt)) {
       search.lost(server);
     }
   }
 }
 
-/** The error when an answer breaks off after a part was handed out: another node cannot continue it. */
-function brokenOff(
+/** The error for a partly delivered response, which another node cannot resume. */
+function interruptedError(
   server: ServerAddress,
   request: ClientRequest,
   outcome: Outcome,
 ): TimeoutError | RequestError {
-  const last = outcome.kind === "answered" ? outcome.responses.at(-1) : undefined;
-  // The state machine has failed. It would do the same for whoever asks again.
+  const last = outcome.kind === "responded" ? outcome.responses.at(-1) : undefined;
+  // The state machine failed, and would fail again on a retry.
   if (last?.type === "ErrorResponse" && last.code === "badRequest") {
     return new RequestError(last.message, last.reason);
   }
-  const why = outcome.kind === "answered" ? reasonIn(last) : outcome.reason;
+  const reason = outcome.kind === "responded" ? describeResponse(last) : outcome.reason;
   const fix = request.type === "SubscribeRequest"
     ? "watch() resumes automatically; after subscribe(), subscribe again and expect missed events"
-    : "ask again for all of it";
-  return new TimeoutError(`the answer of ${nameOf(server)} broke off (${why}); ${fix}`);
+    : "restart the request";
+  return new TimeoutError(`response from ${formatServerAddress(server)} was interrupted (${reason}); ${fix}`);
 }
 
-function reasonIn(last: ClientResponse | undefined): string {
-  return last?.type === "ErrorResponse" ? last.message : "it answered with something else";
+function describeResponse(last: ClientResponse | undefined): string {
+  return last?.type === "ErrorResponse" ? last.message : "unexpected response type";
 }

@@ -1,9 +1,9 @@
 /**
- * Finds a server that answers, for calls that have no time to wait for a silent one. A new client cannot know which
- * are silent, and each command at a shell is a new client.
+ * Finds a responsive server for calls whose timeout is too short to wait out a dead one. This matters for new
+ * clients, which includes every CLI command.
  *
- * It pings the servers in their order, each a little after the one before. A slow one may still be the first to answer.
- * It does not try them with the call itself: a write that is sent to a silent node has an unknown outcome.
+ * Servers are pinged in order at staggered times, and the first response wins. The call itself cannot serve
+ * as the probe, because a write sent to an unresponsive node has an unknown outcome.
  *
  * @module
  */
@@ -13,72 +13,72 @@ import type { ServerAddress } from "../transport/platform.ts";
 import type { ServerOrder } from "./server_order.ts";
 import type { ServersOptions } from "./servers.ts";
 
-export class RollCall {
-  readonly #listed: readonly ServerAddress[];
+export class ServerProbe {
+  readonly #configured: readonly ServerAddress[];
   readonly #order: ServerOrder;
   readonly #platform: Pick<EventPlatform, "after" | "now" | "soon">;
-  /** With less time than this, a silent minority of the servers could leave a call no whole attempt. */
-  readonly #enoughMs: number;
-  /** The calls that wait, in their order. They share the pings. */
+  /** Below this timeout, an unresponsive minority could leave a call without one full attempt. */
+  readonly #thresholdMs: number;
+  /** The calls that share the current probe, in arrival order. */
   readonly #waiting: ((found: ServerAddress | undefined) => void)[] = [];
-  /** When the hastiest of them has to go on. */
+  /** The earliest deadline among them. */
   #untilMs = Infinity;
-  /** The place of the server that was pinged last. */
-  #place = 0;
-  #cancelPatience: (() => void) | undefined;
+  /** The server pinged most recently. */
+  #index = 0;
+  #cancelTimer: (() => void) | undefined;
 
   constructor({ servers, attemptTimeoutMs, platform }: ServersOptions, order: ServerOrder) {
-    this.#listed = servers;
-    this.#enoughMs = servers.length > 1 ? attemptTimeoutMs * (Math.floor(servers.length / 2) + 1) : 0;
+    this.#configured = servers;
+    this.#thresholdMs = servers.length > 1 ? attemptTimeoutMs * (Math.floor(servers.length / 2) + 1) : 0;
     this.#order = order;
     this.#platform = platform;
   }
 
-  /** While pings are under way, a call with more time waits too. Else it would overtake those before it. */
+  /** During a probe, calls with long timeouts wait too, to preserve call order. */
   isNeededFor({ timeoutMs }: CallLimits): boolean {
-    return this.#isUnderWay || (this.#order.isGuess && timeoutMs < this.#enoughMs);
+    return this.#isInProgress || (this.#order.isUnverified && timeoutMs < this.#thresholdMs);
   }
 
-  get #isUnderWay(): boolean {
+  get #isInProgress(): boolean {
     return this.#waiting.length > 0;
   }
 
-  /** Calls `goOn` with the first server that answers, or with none after `maxMs` at the latest. */
-  find(maxMs: number, goOn: (found: ServerAddress | undefined) => void): void {
-    this.#waiting.push(goOn);
+  /** Calls `resume` with the first server that responds, or with undefined within `maxMs`. */
+  find(maxMs: number, resume: (found: ServerAddress | undefined) => void): void {
+    this.#waiting.push(resume);
     const untilMs = this.#platform.now() + maxMs;
     if (untilMs >= this.#untilMs) return;
     this.#untilMs = untilMs;
-    if (this.#waiting.length === 1) this.#ask(0);
-    else this.#setPatience();
+    if (this.#waiting.length === 1) this.#ping(0);
+    else this.#resetTimer();
   }
 
-  #ask(place: number): void {
-    const server = this.#listed[place];
-    if (server === undefined) return this.#end(undefined);
-    this.#place = place;
-    this.#setPatience();
-    const goOn = (hasAnswered: boolean) => {
-      if (hasAnswered) this.#end(server);
-      else if (this.#isUnderWay && this.#place === place) this.#ask(place + 1);
+  #ping(index: number): void {
+    const server = this.#configured[index];
+    if (server === undefined) return this.#finish(undefined);
+    this.#index = index;
+    this.#resetTimer();
+    const resume = (hasResponded: boolean) => {
+      if (hasResponded) this.#finish(server);
+      else if (this.#isInProgress && this.#index === index) this.#ping(index + 1);
     };
-    // In a later step: the connection that tells the outcome is in the middle of its own work.
-    this.#order.ping(server, (response) => this.#platform.soon(() => goOn(response !== undefined)));
+    // Deferred to avoid reentering the connection.
+    this.#order.ping(server, (response) => this.#platform.soon(() => resume(response !== undefined)));
   }
 
-  /** Each server that is left gets an equal part of the time. */
-  #setPatience(): void {
-    const leftMs = Math.max(0, this.#untilMs - this.#platform.now());
-    this.#cancelPatience?.();
-    this.#cancelPatience = this.#platform.after(leftMs / (this.#listed.length - this.#place), () => {
-      this.#order.noteSilence(this.#listed[this.#place] as ServerAddress);
-      this.#ask(this.#place + 1);
+  /** Divides the remaining time equally among the remaining servers. */
+  #resetTimer(): void {
+    const remainingMs = Math.max(0, this.#untilMs - this.#platform.now());
+    this.#cancelTimer?.();
+    this.#cancelTimer = this.#platform.after(remainingMs / (this.#configured.length - this.#index), () => {
+      this.#order.markUnresponsive(this.#configured[this.#index] as ServerAddress);
+      this.#ping(this.#index + 1);
     });
   }
 
-  #end(found: ServerAddress | undefined): void {
-    this.#cancelPatience?.();
+  #finish(found: ServerAddress | undefined): void {
+    this.#cancelTimer?.();
     this.#untilMs = Infinity;
-    for (const goOn of this.#waiting.splice(0)) goOn(found);
+    for (const resume of this.#waiting.splice(0)) resume(found);
   }
 }

@@ -1,24 +1,24 @@
 /**
- * The connections of a client to its servers, and one attempt of a request on them.
+ * The client's connection pool, which performs single attempts.
  *
  * @module
  */
 import type { ClientRequest } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import { Connection, type Outcome } from "../transport/connection.ts";
-import type { MeantCluster } from "../transport/handshake.ts";
+import type { ExpectedCluster } from "../transport/handshake.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
 import type { Page, PageQueue } from "../transport/page_queue.ts";
-import { nameOf, type ServerAddress } from "../transport/platform.ts";
+import { formatServerAddress, type ServerAddress } from "../transport/platform.ts";
 
-/** After so long, a turn looks up the time anew. A call can lose as much of its limit. */
-const LONG_TURN_MS = 10;
+/** New calls refresh a cached time older than this. A call can lose this much of its timeout. */
+const MAX_CACHED_TIME_AGE_MS = 10;
 
 export interface ServersOptions {
   readonly servers: readonly ServerAddress[];
   readonly attemptTimeoutMs: number;
   readonly oneShot: boolean;
-  readonly cluster: MeantCluster;
+  readonly cluster: ExpectedCluster;
   readonly token?: string | undefined;
   readonly platform: EventPlatform;
 }
@@ -28,67 +28,69 @@ export class Servers {
   readonly #connections = new Map<string, Connection>();
   /** The connections that serve one request each. */
   readonly #oneShots = new Set<Connection>();
-  /** The connection used last. The next request almost always needs the same. */
+  /** Caches the latest lookup, which the next request almost always repeats. */
   #last: { readonly server: ServerAddress; readonly connection: Connection } | undefined;
-  /** The names of the servers that the token may go to. */
+  /** The addresses to which the token may be sent. */
   readonly #trusted: Set<string>;
-  #turnMs: number | undefined;
+  #cachedNowMs: number | undefined;
   #isClosed = false;
 
   constructor(options: ServersOptions) {
     this.#options = options;
-    this.#trusted = new Set(options.servers.map(nameOf));
+    this.#trusted = new Set(options.servers.map(formatServerAddress));
   }
 
   get isClosed(): boolean {
     return this.#isClosed;
   }
 
-  /** The time, looked up once in a turn: when one read brings hundreds of answers, hundreds of requests follow. */
-  get turnMs(): number {
-    if (this.#turnMs === undefined) {
-      this.#turnMs = this.#options.platform.now();
-      this.#options.platform.soon(this.#forgetTime);
+  /** Cached per event loop iteration, because one socket read can trigger hundreds of requests. */
+  get cachedNowMs(): number {
+    if (this.#cachedNowMs === undefined) {
+      this.#cachedNowMs = this.#options.platform.now();
+      this.#options.platform.soon(this.#clearCachedTime);
     }
-    return this.#turnMs;
+    return this.#cachedNowMs;
   }
 
-  /** The time for a call that begins now. The program may have computed for seconds since its last call in this turn. */
-  callMs(): number {
-    if (this.#turnMs === undefined) return this.turnMs;
+  /**
+   * The start time for a new call. The application may have blocked for seconds since the time was cached.
+   */
+  newCallMs(): number {
+    if (this.#cachedNowMs === undefined) return this.cachedNowMs;
     const nowMs = this.#options.platform.now();
-    if (nowMs - this.#turnMs > LONG_TURN_MS) this.#turnMs = nowMs;
-    return this.#turnMs;
+    if (nowMs - this.#cachedNowMs > MAX_CACHED_TIME_AGE_MS) this.#cachedNowMs = nowMs;
+    return this.#cachedNowMs;
   }
 
-  readonly #forgetTime = (): void => {
-    this.#turnMs = undefined;
+  readonly #clearCachedTime = (): void => {
+    this.#cachedNowMs = undefined;
   };
 
   /**
-   * Sends a request to a server once, and calls `ended` once. All pages of a long answer but the last go into `pages`.
-   * Throws a `PackraftError` if the request cannot be encoded.
+   * Sends a request once and calls `onDone` once. All pages but the last go to `pages`. Throws a
+   * `PackraftError` if the request cannot be encoded.
    */
   attempt(
     server: ServerAddress,
     request: ClientRequest,
-    leftMs: number,
-    ended: (outcome: Outcome) => void,
+    remainingMs: number,
+    onDone: (outcome: Outcome) => void,
     pages?: PageQueue,
   ): void {
-    const limitMs = Math.min(leftMs, this.#options.attemptTimeoutMs);
+    const limitMs = Math.min(remainingMs, this.#options.attemptTimeoutMs);
     const onPage = pages && ((page: Page) => pages.push(page));
-    // A long answer gets a connection of its own, so that other requests do not wait behind it and the client can end
-    // it. News comes in small pieces and can be ended separately.
-    const isForNews = request.type === "SubscribeRequest";
-    const oneShot = this.#options.oneShot || (pages !== undefined && !isForNews);
+    // A streamed response gets a dedicated connection, to avoid head-of-line blocking and allow cancellation.
+    // Subscriptions don't need one: their pages are small, and they can unsubscribe.
+    const isSubscription = request.type === "SubscribeRequest";
+    const oneShot = this.#options.oneShot || (pages !== undefined && !isSubscription);
     const connection = oneShot ? this.#connect(server) : this.#connectionTo(server);
     if (oneShot) this.#oneShots.add(connection);
     try {
-      const settle = oneShot ? this.#closingFirst(connection, ended) : ended;
-      const id = connection.ask(request, limitMs, this.turnMs, settle, onPage, leftMs);
+      const settle = oneShot ? this.#closingFirst(connection, onDone) : onDone;
+      const id = connection.send(request, limitMs, this.cachedNowMs, settle, onPage, remainingMs);
       if (pages !== undefined) {
-        pages.cancel = () => isForNews ? connection.unsubscribe(id) : connection.close();
+        pages.cancel = () => isSubscription ? connection.unsubscribe(id) : connection.close();
       }
     } catch (error) {
       if (this.#oneShots.delete(connection)) connection.close();
@@ -97,53 +99,57 @@ export class Servers {
   }
 
   /**
-   * The same for a snapshot. It may use all the time that is left, because another node would only begin another one.
-   * So it has its own connection, which the limits of other requests cannot end. A ping proves that connection first.
+   * A snapshot attempt may use all the remaining time, since failing over would only start another snapshot.
+   * It runs on a dedicated connection, verified with a ping, that other requests' timeouts cannot close.
    */
   attemptSnapshot(
     server: ServerAddress,
-    leftMs: number,
+    remainingMs: number,
     signal: AbortSignal | undefined,
-    ended: (outcome: Outcome) => void,
+    onDone: (outcome: Outcome) => void,
   ): void {
-    const deadlineMs = this.turnMs + leftMs;
+    const deadlineMs = this.cachedNowMs + remainingMs;
     const connection = this.#connect(server);
     this.#oneShots.add(connection);
     const stopListening = onAbort(signal, () => connection.close());
     const settle = this.#closingFirst(connection, (outcome) => {
       stopListening();
-      ended(outcome);
+      onDone(outcome);
     });
-    const ask = () =>
-      void connection.ask(
+    const send = () =>
+      void connection.send(
         { type: "SnapshotRequest" },
-        Math.max(0, deadlineMs - this.turnMs),
-        this.turnMs,
+        Math.max(0, deadlineMs - this.cachedNowMs),
+        this.cachedNowMs,
         settle,
       );
-    if (this.#options.servers.length === 1) return ask(); // there is no other to go to
-    const limitMs = Math.min(leftMs, this.#options.attemptTimeoutMs);
-    const pinged = (outcome: Outcome) =>
-      outcome.kind === "answered" && outcome.responses[0]?.type === "PingResponse" ? ask() : settle(outcome);
-    connection.ask({ type: "PingRequest" }, limitMs, this.turnMs, pinged, undefined, leftMs);
+    if (this.#options.servers.length === 1) return send(); // no failover is possible
+    const limitMs = Math.min(remainingMs, this.#options.attemptTimeoutMs);
+    const onPing = (outcome: Outcome) =>
+      outcome.kind === "responded" && outcome.responses[0]?.type === "PingResponse"
+        ? send()
+        : settle(outcome);
+    connection.send({ type: "PingRequest" }, limitMs, this.cachedNowMs, onPing, undefined, remainingMs);
   }
 
-  /** Whether the token may go to this server: the client was told of it, or a server that it was told of names it. */
+  /** The token may be sent only to configured servers and to members reported by a trusted server. */
   isTrusted(server: ServerAddress): boolean {
-    return this.#options.token === undefined || this.#trusted.has(nameOf(server));
+    return this.#options.token === undefined || this.#trusted.has(formatServerAddress(server));
   }
 
-  /** Asks a server for the members, because it has named one as the leader that is new to this client. */
-  learnMembers(server: ServerAddress, leftMs: number, ended: () => void): void {
-    this.attempt(server, { type: "StatusRequest", includeActivity: false }, leftMs, (outcome) => {
-      const response = outcome.kind === "answered" ? outcome.responses.at(-1) : undefined;
+  /** Fetches the membership from `server` after it redirected to an unknown address. */
+  learnMembers(server: ServerAddress, remainingMs: number, onDone: () => void): void {
+    this.attempt(server, { type: "StatusRequest", includeActivity: false }, remainingMs, (outcome) => {
+      const response = outcome.kind === "responded" ? outcome.responses.at(-1) : undefined;
       const members = response?.type === "StatusResponse" ? response.configuration.members : [];
-      for (const { host, clientPort } of members) this.#trusted.add(nameOf({ host, port: clientPort }));
-      ended();
+      for (const { host, clientPort } of members) {
+        this.#trusted.add(formatServerAddress({ host, port: clientPort }));
+      }
+      onDone();
     });
   }
 
-  /** Closes all connections. Their requests end without an answer. */
+  /** Closes all connections and fails their pending requests. */
   close(): void {
     this.#isClosed = true;
     for (const connection of [...this.#connections.values(), ...this.#oneShots]) connection.close();
@@ -153,7 +159,7 @@ export class Servers {
 
   #connectionTo(server: ServerAddress): Connection {
     if (this.#last?.server === server && !this.#last.connection.isClosed) return this.#last.connection;
-    const name = nameOf(server);
+    const name = formatServerAddress(server);
     let connection = this.#connections.get(name);
     if (connection === undefined || connection.isClosed) {
       connection = this.#connect(server);
@@ -168,11 +174,11 @@ export class Servers {
     return new Connection(server, platform, attemptTimeoutMs, cluster, token);
   }
 
-  #closingFirst(connection: Connection, ended: (outcome: Outcome) => void): (outcome: Outcome) => void {
+  #closingFirst(connection: Connection, onDone: (outcome: Outcome) => void): (outcome: Outcome) => void {
     return (outcome) => {
       this.#oneShots.delete(connection);
       connection.close();
-      ended(outcome);
+      onDone(outcome);
     };
   }
 }

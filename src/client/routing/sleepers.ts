@@ -1,5 +1,5 @@
 /**
- * Calls that sleep for a time, unless they are woken before.
+ * A set of timed waits that can be woken early.
  *
  * @module
  */
@@ -9,28 +9,27 @@ export type Timers = Pick<EventPlatform, "after" | "soon">;
 
 export class Sleepers {
   readonly #platform: Timers;
-  /** What wakes each call, with its signal, in the order in which they came. */
+  /** Wake functions and their calls' signals, in arrival order. */
   readonly #wakers = new Map<() => void, AbortSignal | undefined>();
 
   constructor(platform: Timers) {
     this.#platform = platform;
   }
 
-  /** Calls `goOn` in a step of its own: after `ms`, or when the call is woken. Returns what wakes it. */
-  add(ms: number, goOn: () => void, signal?: AbortSignal): () => void {
+  /** Calls `resume` asynchronously after `ms`, or earlier if woken. Returns the wake function. */
+  add(ms: number, resume: () => void, signal?: AbortSignal): () => void {
     const wake = () => {
       if (!this.#wakers.delete(wake)) return;
       cancel();
-      this.#platform.soon(goOn);
+      this.#platform.soon(resume);
     };
-    // Timers count whole milliseconds. One that rings a fraction early would leave some time, and the caller would
-    // use it.
+    // Round up: a timer that fired just before the deadline would trigger one more attempt.
     const cancel = this.#platform.after(Math.ceil(Math.max(0, ms)), wake);
     this.#wakers.set(wake, signal);
     return wake;
   }
 
-  /** Wakes the first call that is still wanted, and the aborted ones before it. Returns whether there was one. */
+  /** Wakes calls up to and including the first that is not aborted. Returns whether there was one. */
   wakeFirst(): boolean {
     for (const [wake, signal] of this.#wakers) {
       wake();

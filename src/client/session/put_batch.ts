@@ -1,33 +1,33 @@
 /**
- * Puts of one turn that travel in one frame. Client and leader then pay once for the envelope, the checksum, the time
- * limit and the answer.
+ * Batches the puts of one event loop iteration into one frame, to amortize the envelope, checksum, timeout
+ * and response.
  *
- * A group has one attempt, at the known leader. Whatever is not done by it goes on as a single put with the same sequence.
- * So retries, redirects and errors exist once, and know nothing of groups.
+ * A batch gets one attempt, at the known leader. Puts that fail continue individually with the same sequence
+ * numbers, so retries, redirects and errors need no batch handling.
  *
  * @module
  */
 import {
-  MAX_PUT_BYTES_AT_ONCE,
-  MAX_PUTS_AT_ONCE,
+  MAX_PUT_BYTES_PER_MESSAGE,
+  MAX_PUTS_PER_MESSAGE,
   type PutManyRequest,
   type PutRequest,
 } from "../../../packraft/mod.ts";
 import type { CallLimits } from "../routing/call_limits.ts";
 import type { Outcome } from "../transport/connection.ts";
 
-export class PutGroup<User> {
+export class PutBatch<Handler> {
   readonly limits: CallLimits;
   readonly #first: PutRequest;
   readonly #puts: PutRequest[];
-  readonly #users: User[];
+  readonly #handlers: Handler[];
   #bytes: number;
 
-  constructor(put: PutRequest, limits: CallLimits, user: User) {
+  constructor(put: PutRequest, limits: CallLimits, handler: Handler) {
     this.limits = limits;
     this.#first = put;
     this.#puts = [put];
-    this.#users = [user];
+    this.#handlers = [handler];
     this.#bytes = put.key.length + put.value.length;
   }
 
@@ -36,37 +36,40 @@ export class PutGroup<User> {
   }
 
   get request(): PutManyRequest {
-    const { clientId, sequence, answeredUpTo } = this.#first;
-    return { type: "PutManyRequest", clientId, sequence, answeredUpTo, pairs: this.#puts };
+    const { clientId, sequence, acknowledgedUpTo } = this.#first;
+    return { type: "PutManyRequest", clientId, sequence, acknowledgedUpTo, entries: this.#puts };
   }
 
-  /** Adds a put if it is the next of the same session, has the same limits, and fits. Returns whether it did. */
-  add(put: PutRequest, limits: CallLimits, user: User): boolean {
+  /**
+   * Adds a put if it has the session's next sequence number and the same limits, and fits. Returns whether it
+   * did.
+   */
+  add(put: PutRequest, limits: CallLimits, handler: Handler): boolean {
     const bytes = this.#bytes + put.key.length + put.value.length;
     const isNext = put.clientId === this.#first.clientId && put.sequence === this.#first.sequence + this.size;
-    const fits = this.size < MAX_PUTS_AT_ONCE && bytes <= MAX_PUT_BYTES_AT_ONCE;
+    const fits = this.size < MAX_PUTS_PER_MESSAGE && bytes <= MAX_PUT_BYTES_PER_MESSAGE;
     if (!isNext || !fits || limits !== this.limits) return false;
     this.#puts.push(put);
-    this.#users.push(user);
+    this.#handlers.push(handler);
     this.#bytes = bytes;
     return true;
   }
 
-  forEach(visit: (put: PutRequest, user: User, place: number) => void): void {
-    this.#puts.forEach((put, place) => visit(put, this.#users[place] as User, place));
+  forEach(visit: (put: PutRequest, handler: Handler, position: number) => void): void {
+    this.#puts.forEach((put, position) => visit(put, this.#handlers[position] as Handler, position));
   }
 
-  /** What the outcome of the group means for one put. Undefined if nothing was done for it, and it has to ask why. */
-  outcomeAt(place: number, outcome: Outcome): Outcome | undefined {
-    if (outcome.kind !== "answered") return outcome;
+  /** The outcome of one put. Undefined if it was not applied and must be resent alone to learn why. */
+  outcomeAt(position: number, outcome: Outcome): Outcome | undefined {
+    if (outcome.kind !== "responded") return outcome;
     const response = outcome.responses[0];
     if (response?.type === "PutManyResponse" && response.indexes.length === this.size) {
-      const index = response.indexes[place] ?? 0;
-      return index === 0 ? undefined : { kind: "answered", responses: [{ type: "PutResponse", index }] };
+      const index = response.indexes[position] ?? 0;
+      return index === 0 ? undefined : { kind: "responded", responses: [{ type: "PutResponse", index }] };
     }
-    // One key that is forbidden must not make the other puts fail.
+    // One forbidden key must not fail the other puts.
     if (response?.type === "ErrorResponse") return response.code === "forbidden" ? undefined : outcome;
     if (response?.type === "RedirectResponse") return outcome;
-    return { kind: "unanswered", reason: `it answered with a ${response?.type} that does not fit` };
+    return { kind: "noResponse", reason: `${response?.type} does not match the batch` };
   }
 }

@@ -1,35 +1,36 @@
 /**
- * The writes that wait for room in a session. One whose time is up is told so at once, but keeps its place. Else later
- * sequences would depend on time, and a program that runs again under its client id would repeat writes.
+ * Queues writes while the session window is full. An expired write is rejected promptly but keeps its
+ * position. Otherwise sequence numbers would depend on timing, and a rerun with the same client id would
+ * duplicate writes.
  *
- * One timer serves all of them: a program may put a hundred thousand keys at once.
+ * One timer serves the whole queue, which may hold 100,000 writes.
  *
  * @module
  */
 import { Fifo } from "../../../packraft/mod.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
 
-/** The line is searched no more often than this. A time limit can be exceeded by as much. */
+/** The minimum interval between expiry scans. A timeout can be late by this much. */
 const MIN_SWEEP_MS = 20;
 
-export interface WaitingWrite {
+export interface QueuedWrite {
   readonly deadlineMs: number;
-  /** Whether it goes before those that are not. */
+  /** Urgent writes are dequeued first. */
   readonly urgent: boolean;
-  /** Its time is up. It may be told so again. */
+  /** Called after the deadline, possibly more than once. */
   expire(): void;
 }
 
-export type LineClock = Pick<EventPlatform, "now" | "after">;
+export type QueueClock = Pick<EventPlatform, "now" | "after">;
 
-export class WriteLine<Write extends WaitingWrite> {
-  readonly #clock: LineClock;
+export class WriteQueue<Write extends QueuedWrite> {
+  readonly #clock: QueueClock;
   readonly #urgent = new Fifo<Write>();
   readonly #others = new Fifo<Write>();
   #sweepMs = Infinity;
   #cancelSweep: (() => void) | undefined;
 
-  constructor(clock: LineClock) {
+  constructor(clock: QueueClock) {
     this.#clock = clock;
   }
 
@@ -42,15 +43,13 @@ export class WriteLine<Write extends WaitingWrite> {
     if (write.deadlineMs + MIN_SWEEP_MS < this.#sweepMs) this.#sweepAt(write.deadlineMs);
   }
 
-  /** The write whose turn it is. */
   get first(): Write | undefined {
     return this.#urgent.first ?? this.#others.first;
   }
 
-  /** Takes that one out. */
   shift(): void {
     (this.#urgent.length > 0 ? this.#urgent : this.#others).shift();
-    if (this.isEmpty) this.#stopSweeping(); // the timer would keep the program running
+    if (this.isEmpty) this.#stopSweeping(); // the timer would keep the process alive
   }
 
   #sweepAt(dueMs: number): void {

@@ -1,100 +1,102 @@
 /**
- * The session of one client id. It numbers the writes, and limits how many are under way: the cluster must still hold
- * the result of each write that may be sent again.
+ * The sliding window of a client session. It assigns sequence numbers and bounds the writes in flight, so
+ * that the cluster still has the result of any write that may be retried.
  *
- * The cluster keeps the last 1,024 results of a client. It forgets the result of a write when it applies one that is
- * 1,024 later, and the client does not begin that one before the first is over. So the limit is 1,024: one more would
- * be too many.
+ * The cluster evicts the result of write n when it applies write n + 1,024, so the latter must not start
+ * until the former has finished.
  *
  * @module
  */
-import { type LineClock, type WaitingWrite, WriteLine } from "./write_queue.ts";
+import { type QueueClock, type QueuedWrite, WriteQueue } from "./write_queue.ts";
 
-/** How far the newest write may be ahead of the last one that is over together with all before it. */
+/** The maximum distance between the newest sequence number and the contiguous finished prefix. */
 const MAX_SPAN = 1_024;
-/** Only urgent writes begin while so much is under way. Behind a thousand long values, a renewal would come too late. */
+/**
+ * With this much in flight, only urgent writes start. Behind 1,000 large values, a lease renewal would be too
+ * late.
+ */
 const MAX_BYTES = 16 * 1024 * 1024;
 
-/** The fields with which a write takes effect once, however often it is sent. */
+/** The request fields that deduplicate retries. */
 export interface WriteSession {
   readonly clientId: Uint8Array;
   readonly sequence: number;
-  readonly answeredUpTo: number;
+  readonly acknowledgedUpTo: number;
 }
 
-/** A write as its session sees it. `begin` is called once, even after `expire`. */
-export interface SessionWrite extends WaitingWrite {
+/** `start` is called exactly once, even after `expire`. */
+export interface SessionWrite extends QueuedWrite {
   readonly sizeBytes: number;
-  begin(session: WriteSession): void;
+  start(session: WriteSession): void;
 }
 
 export class WriteWindow {
   readonly #clientId: Uint8Array;
   readonly #maxSpan: number;
-  readonly #line: WriteLine<SessionWrite>;
-  readonly #endedOutOfOrder = new Set<number>();
+  readonly #queue: WriteQueue<SessionWrite>;
+  readonly #finishedOutOfOrder = new Set<number>();
   #nextSequence = 1;
-  #bytesUnderWay = 0;
+  #bytesInFlight = 0;
   #isStarting = false;
-  #endedUpTo = 0;
+  #finishedUpTo = 0;
   #isKnownToCluster = false;
 
-  /** @param maxSpan how many results of one client the cluster keeps */
-  constructor(clientId: Uint8Array, clock: LineClock, maxSpan = MAX_SPAN) {
-    this.#line = new WriteLine(clock);
+  /** @param maxSpan the number of results that the cluster retains per client */
+  constructor(clientId: Uint8Array, clock: QueueClock, maxSpan = MAX_SPAN) {
+    this.#queue = new WriteQueue(clock);
     this.#clientId = clientId;
     this.#maxSpan = maxSpan;
   }
 
-  /** Begins a write at once, or when there is room. The order of the calls is kept, but urgent writes go first. */
+  /** Starts a write as soon as the window has capacity: urgent writes first, otherwise in call order. */
   add(write: SessionWrite): void {
-    if (this.#line.isEmpty && this.#hasRoomFor(write)) return write.begin(this.#take(write));
-    this.#line.push(write);
-    this.#beginWaiting();
+    if (this.#queue.isEmpty && this.#hasCapacityFor(write)) return write.start(this.#reserve(write));
+    this.#queue.push(write);
+    this.#startQueued();
   }
 
   /**
-   * Says that a write is over: its caller will not send it again.
+   * Records that a write will not be sent again.
    *
-   * @param isAcknowledged whether the cluster answered that the write was done
-   * @param sizeBytes what it had when it began
+   * @param isAcknowledged whether the cluster confirmed it
+   * @param sizeBytes its size when it started
    */
-  end(sequence: number, isAcknowledged: boolean, sizeBytes = 0): void {
-    this.#bytesUnderWay -= sizeBytes;
+  finish(sequence: number, isAcknowledged: boolean, sizeBytes = 0): void {
+    this.#bytesInFlight -= sizeBytes;
     this.#isKnownToCluster ||= isAcknowledged;
-    if (sequence === this.#endedUpTo + 1) this.#endedUpTo = sequence;
-    else this.#endedOutOfOrder.add(sequence);
-    while (this.#endedOutOfOrder.size > 0 && this.#endedOutOfOrder.delete(this.#endedUpTo + 1)) {
-      this.#endedUpTo++;
+    if (sequence === this.#finishedUpTo + 1) this.#finishedUpTo = sequence;
+    else this.#finishedOutOfOrder.add(sequence);
+    while (this.#finishedOutOfOrder.size > 0 && this.#finishedOutOfOrder.delete(this.#finishedUpTo + 1)) {
+      this.#finishedUpTo++;
     }
-    this.#beginWaiting();
+    this.#startQueued();
   }
 
-  #beginWaiting(): void {
-    // A write that ends as soon as it begins calls this again. The loop that began it then goes on: a deeper call for
-    // each of many such writes would overflow the stack.
+  #startQueued(): void {
+    // A write that finishes synchronously reenters here. Leave it to the outer loop, to avoid a stack
+    // overflow.
     if (this.#isStarting) return;
     this.#isStarting = true;
-    for (let next = this.#line.first; next && this.#hasRoomFor(next); next = this.#line.first) {
-      this.#line.shift();
-      next.begin(this.#take(next));
+    for (let next = this.#queue.first; next && this.#hasCapacityFor(next); next = this.#queue.first) {
+      this.#queue.shift();
+      next.start(this.#reserve(next));
     }
     this.#isStarting = false;
   }
 
-  #hasRoomFor(write: SessionWrite): boolean {
-    return this.#nextSequence - this.#endedUpTo <= this.#maxSpan &&
-      (this.#bytesUnderWay < MAX_BYTES || write.urgent);
+  #hasCapacityFor(write: SessionWrite): boolean {
+    return this.#nextSequence - this.#finishedUpTo <= this.#maxSpan &&
+      (this.#bytesInFlight < MAX_BYTES || write.urgent);
   }
 
-  #take({ sizeBytes }: SessionWrite): WriteSession {
-    this.#bytesUnderWay += sizeBytes;
+  #reserve({ sizeBytes }: SessionWrite): WriteSession {
+    this.#bytesInFlight += sizeBytes;
     return {
       clientId: this.#clientId,
       sequence: this.#nextSequence++,
-      // A client that claims to hold answers, and that the cluster does not know, counts as forgotten. So the client
-      // claims nothing before its first write is done, even if it gave up earlier ones.
-      answeredUpTo: this.#isKnownToCluster ? this.#endedUpTo : 0,
+      // The cluster treats an unknown client with a nonzero value as an evicted session. So send 0 until a
+      // write has succeeded, even if earlier ones were abandoned.
+      acknowledgedUpTo: this.#isKnownToCluster ? this.#finishedUpTo : 0,
     };
   }
 }

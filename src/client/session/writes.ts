@@ -1,8 +1,8 @@
 /**
- * The writes of a client, from the call to its result. Each gets the fields of a session, by which it takes effect once.
+ * The lifecycle of an exactly-once write.
  *
- * A write that waits is one object. When its answer comes, a thousand others have pushed it out of the processor's cache,
- * and each closure on the way to its promise would be another wait for memory.
+ * A pending write is a single object. By the time its response arrives it has left the CPU cache, so every
+ * closure on the way to its promise would cost another cache miss.
  *
  * @module
  */
@@ -16,46 +16,46 @@ import {
 import { SessionLostError } from "../errors.ts";
 import type { CallLimits } from "../routing/call_limits.ts";
 import type { Caller } from "../routing/caller.ts";
-import { expected } from "../routing/response_types.ts";
-import type { CallUser } from "../routing/retrying_call.ts";
+import { expectResponse } from "../routing/response_types.ts";
+import type { CallHandler } from "../routing/retrying_call.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
-import type { LineClock } from "./write_queue.ts";
+import type { QueueClock } from "./write_queue.ts";
 import { type SessionWrite, type WriteSession, WriteWindow } from "./write_window.ts";
 
-/** How one kind of write is asked for and answered. `subject` is its key or command. */
+/** Builds the request and parses the response for one kind of write. `subject` is the key or command. */
 export interface WriteKind<Result> {
-  /** Whether it goes before the writes that wait for room in the session. */
+  /** Whether it overtakes queued writes. */
   readonly urgent?: boolean;
-  requestOf(
+  createRequest(
     session: WriteSession,
     subject: Uint8Array,
     value: Uint8Array,
   ): ClientRequestOf<"PutRequest" | "DeleteRequest" | "SubmitRequest">;
-  resultOf(response: ClientResponse | undefined): Result;
+  parseResponse(response: ClientResponse | undefined): Result;
 }
 
 export const PUT: WriteKind<{ index: number }> = {
-  requestOf: ({ clientId, sequence, answeredUpTo }, key, value) => ({
+  createRequest: ({ clientId, sequence, acknowledgedUpTo }, key, value) => ({
     type: "PutRequest",
     clientId,
     sequence,
-    answeredUpTo,
+    acknowledgedUpTo,
     key,
     value,
   }),
-  resultOf: (response) => ({ index: expected(response, "PutResponse").index }),
+  parseResponse: (response) => ({ index: expectResponse(response, "PutResponse").index }),
 };
 
 export const DELETE: WriteKind<{ found: boolean; index: number }> = {
-  requestOf: ({ clientId, sequence, answeredUpTo }, key) => ({
+  createRequest: ({ clientId, sequence, acknowledgedUpTo }, key) => ({
     type: "DeleteRequest",
     clientId,
     sequence,
-    answeredUpTo,
+    acknowledgedUpTo,
     key,
   }),
-  resultOf(response) {
-    const { found, index } = expected(response, "DeleteResponse");
+  parseResponse(response) {
+    const { found, index } = expectResponse(response, "DeleteResponse");
     return { found, index };
   },
 };
@@ -66,16 +66,16 @@ export function submitTo(
 ): WriteKind<{ result: Uint8Array; index: number }> {
   return {
     urgent,
-    requestOf: ({ clientId, sequence, answeredUpTo }, command) => ({
+    createRequest: ({ clientId, sequence, acknowledgedUpTo }, command) => ({
       type: "SubmitRequest",
       clientId,
       sequence,
-      answeredUpTo,
+      acknowledgedUpTo,
       command,
       ...machine,
     }),
-    resultOf(response) {
-      const { result, index } = expected(response, "SubmitResponse");
+    parseResponse(response) {
+      const { result, index } = expectResponse(response, "SubmitResponse");
       return { result, index };
     },
   };
@@ -83,19 +83,19 @@ export function submitTo(
 
 const NO_VALUE = new Uint8Array();
 
-type WriterPlatform = LineClock & Pick<EventPlatform, "randomBytes">;
+type WriterPlatform = QueueClock & Pick<EventPlatform, "randomBytes">;
 
-/** What the writes of one client share. */
+/** State shared by a client's writes. */
 export class Writer {
   readonly caller: Caller;
-  readonly isIdChosen: boolean;
+  readonly hasFixedId: boolean;
   readonly barriers = new WriteBarriers();
   window: WriteWindow;
   readonly #platform: WriterPlatform;
 
   constructor(caller: Caller, clientId: Uint8Array | undefined, platform: WriterPlatform) {
     this.caller = caller;
-    this.isIdChosen = clientId !== undefined;
+    this.hasFixedId = clientId !== undefined;
     this.#platform = platform;
     this.window = new WriteWindow(
       new Uint8Array(clientId ?? platform.randomBytes(CLIENT_ID_BYTES)),
@@ -111,19 +111,19 @@ export class Writer {
     });
     const cancelTimer = this.#platform.after(Math.max(0, write.deadlineMs - this.#platform.now()), () => {
       // With a fixed client id, an expired write must still use up its sequence number: a rerun has to get the same ones.
-      if (!this.isIdChosen) cancelSend();
+      if (!this.hasFixedId) cancelSend();
       write.expire();
     });
   }
 
   /** Later writes get a new client id. */
-  beginSession(): void {
+  startSession(): void {
     this.window = new WriteWindow(this.#platform.randomBytes(CLIENT_ID_BYTES), this.#platform);
   }
 }
 
-export class Write<Result> implements SessionWrite, CallUser {
-  /** Kept, because the caller may shrink its arrays after an abort. */
+export class Write<Result> implements SessionWrite, CallHandler {
+  /** Stored because the caller may shrink its buffers after an abort. */
   sizeBytes = 0;
   readonly #writer: Writer;
   readonly #kind: WriteKind<Result>;
@@ -134,7 +134,7 @@ export class Write<Result> implements SessionWrite, CallUser {
   #value: Uint8Array = NO_VALUE;
   #window: WriteWindow;
   #sequence = 0;
-  #isBegunAnew = false;
+  #isResent = false;
   #isExpired = false;
 
   constructor(
@@ -160,7 +160,7 @@ export class Write<Result> implements SessionWrite, CallUser {
     return this.#kind.urgent === true;
   }
 
-  /** Sends it as soon as the session has room. */
+  /** Sends the write as soon as the session window has capacity. */
   send(subject: Uint8Array, value: Uint8Array = NO_VALUE): void {
     this.#subject = subject;
     this.#value = value;
@@ -175,10 +175,14 @@ export class Write<Result> implements SessionWrite, CallUser {
     this.#window.add(this);
   }
 
-  begin(session: WriteSession): void {
-    if (this.#isExpired) return this.#window.end(session.sequence, false, this.sizeBytes);
+  start(session: WriteSession): void {
+    if (this.#isExpired) return this.#window.finish(session.sequence, false, this.sizeBytes);
     this.#sequence = session.sequence;
-    this.#writer.caller.call(this.#kind.requestOf(session, this.#subject, this.#value), this.#limits, this);
+    this.#writer.caller.call(
+      this.#kind.createRequest(session, this.#subject, this.#value),
+      this.#limits,
+      this,
+    );
   }
 
   expire(): void {
@@ -187,20 +191,20 @@ export class Write<Result> implements SessionWrite, CallUser {
     this.#reject(this.#writer.caller.timedOutUnsent(this.#limits));
   }
 
-  answered(responses: readonly ClientResponse[]): void {
-    this.#window.end(this.#sequence, true, this.sizeBytes);
-    this.#resolve(this.#kind.resultOf(responses[0]));
+  onResponse(responses: readonly ClientResponse[]): void {
+    this.#window.finish(this.#sequence, true, this.sizeBytes);
+    this.#resolve(this.#kind.parseResponse(responses[0]));
   }
 
-  failed(error: unknown): void {
+  onError(error: unknown): void {
     const writer = this.#writer;
-    // The cluster has forgotten this client id. Later writes get a new one, unless the caller chose the id.
-    const isForgotten = error instanceof SessionLostError && !writer.isIdChosen;
-    if (isForgotten && this.#window === writer.window) writer.beginSession();
-    this.#window.end(this.#sequence, false, this.sizeBytes);
-    if (!isForgotten || error.isRetry || this.#isBegunAnew) return this.#reject(error);
-    // No node can have done this write, so it is sent again under the new id: a client that was idle notices nothing.
-    this.#isBegunAnew = true;
+    // The session was evicted. Switch to a new client id, unless the caller fixed it.
+    const isEvicted = error instanceof SessionLostError && !writer.hasFixedId;
+    if (isEvicted && this.#window === writer.window) writer.startSession();
+    this.#window.finish(this.#sequence, false, this.sizeBytes);
+    if (!isEvicted || error.isRetry || this.#isResent) return this.#reject(error);
+    // The write cannot have been applied, so resend it under the new id. Idle clients recover transparently.
+    this.#isResent = true;
     this.send(this.#subject, this.#value);
   }
 }

@@ -1,16 +1,16 @@
 /**
- * Several writes as one: all of them are done, or none.
+ * Transactions: version checks and mutations that commit atomically.
  *
  * @module
  */
 import {
   type Check,
+  formatVersionstamp,
   MAX_KEY_BYTES,
   MAX_USER_KEY_BYTES,
   type Mutation,
-  PLAIN_MUTATION,
-  versionOf,
-  versionstampOf,
+  MUTATION_DEFAULTS,
+  parseVersionstamp,
 } from "../../../packraft/mod.ts";
 import { encodeU64 } from "../../encodings/mod.ts";
 import { RequestError } from "../errors.ts";
@@ -19,70 +19,62 @@ import { describeType, type OptionSchema, validateOptions } from "../validation.
 import type { StoreCalls } from "./calls.ts";
 import { boundsToDelete, encodedValue, type Key, keyBytes, type Selector, type Value } from "./keys.ts";
 import { Lease } from "./lease.ts";
-import { refusedBy } from "./rejections.ts";
+import { toRejectedError } from "./rejections.ts";
 
-/** How long a pair exists. By default for ever. */
+/** When a key expires. Specify at most one option; by default it never expires. */
 export interface ExpiryOptions {
-  /**
-   * In ms. The pair goes after this time; only time in which the cluster has a leader counts, whatever the clocks say.
-   */
+  /** The time to live. Only time during which the cluster has a leader counts; wall clocks are ignored. */
   readonly ttlMs?: number | undefined;
-  /** The pair goes at this time, by the wall clock of the leader. */
+  /** The expiry time, by the leader's wall clock. */
   readonly expiresAt?: Date | undefined;
-  /** The pair goes when this lease ends. */
+  /** Deletes the key when this lease expires or is revoked. */
   readonly lease?: Lease | undefined;
 }
 
-export const LIFETIME_OPTIONS: OptionSchema<ExpiryOptions> = { ttlMs: "any", expiresAt: "any", lease: "any" };
-const LIFETIME = Object.keys(LIFETIME_OPTIONS) as (keyof ExpiryOptions)[];
+export const EXPIRY_OPTIONS: OptionSchema<ExpiryOptions> = { ttlMs: "any", expiresAt: "any", lease: "any" };
+const EXPIRY_NAMES = Object.keys(EXPIRY_OPTIONS) as (keyof ExpiryOptions)[];
 
 /** The result of an atomic operation. */
 export type CommitResult =
   | { readonly ok: true; /** The version of everything that was written. */ readonly version: string }
-  /**
-   * A check failed, so nothing was written. `failed` has the keys with their present versions; null if a key does not
-   * exist.
-   */
+  /** Nothing was written. `failed` lists each failed check's key and current version (null if absent). */
   | {
     readonly ok: false;
     readonly failed: readonly { readonly key: Key; readonly version: string | null }[];
   };
 
 /**
- * Checks, then writes, in the order of the calls. `commit` sends them.
+ * A transaction builder. `commit()` evaluates all checks, then applies the mutations in order. Methods throw
+ * a `RequestError` for invalid arguments.
  *
+ * @example
  * ```ts ignore
- * const stock = await client.get("stock");
- * const result = await client.atomic()
- *   .check("stock", stock?.version ?? null)
- *   .set("stock", "41")
- *   .set("orders/7", "one chair")
- *   .commit();
- * if (!result.ok) console.log("somebody was quicker");
+ * await client.atomic().set("orders/7", "one chair").delete("carts/7").sum("orderCount", 1n).commit();
+ * console.log((await client.get("orderCount"))?.text); // 1
  * ```
  */
 export class AtomicOperation {
   readonly #calls: StoreCalls;
-  readonly #space: string;
+  readonly #database: string;
   readonly #checks: Check[] = [];
   readonly #checkedKeys: Key[] = [];
   readonly #mutations: Mutation[] = [];
 
-  /** Use `store.atomic()`. */
-  constructor(calls: StoreCalls, space: string) {
+  /** Use `client.atomic()`. */
+  constructor(calls: StoreCalls, database: string) {
     this.#calls = calls;
-    this.#space = space;
+    this.#database = database;
   }
 
-  /** The key must have this version, or with null must not exist. Else `commit` writes nothing. */
+  /** Makes the commit conditional on the key's version. `null` requires that the key does not exist. */
   check(key: Key, version: string | null): this {
     if (version !== null && !/^[0-9a-f]{20}$/.test(version)) {
       throw new RequestError(
-        `version is ${JSON.stringify(version)}; give the 20 hex digits of an entry, or null`,
+        `check(): version must be 20 hex digits or null, got ${JSON.stringify(version)}`,
       );
     }
     this.#checks.push({
-      key: keyBytes(this.#space, key),
+      key: keyBytes(this.#database, key),
       version: versionToCheck(version),
     });
     this.#checkedKeys.push(key);
@@ -90,106 +82,126 @@ export class AtomicOperation {
   }
 
   /** Sets a key. */
-  set(key: Key, value: Value, lifetime: ExpiryOptions = {}): this {
-    return this.#set("set", key, value, lifetime);
+  set(key: Key, value: Value, expiry: ExpiryOptions = {}): this {
+    return this.#set("set", key, value, expiry);
   }
 
-  /** Sets the key that consists of `key` and the version of this write. Such keys are in the order of their writes. */
-  setVersionstamped(key: Key, value: Value, lifetime: ExpiryOptions = {}): this {
-    return this.#set("setVersionstamped", key, value, lifetime);
+  /** Sets `key` with the commit's version appended, so that such keys sort in commit order. */
+  setVersionstamped(key: Key, value: Value, expiry: ExpiryOptions = {}): this {
+    return this.#set("setVersionstamped", key, value, expiry);
   }
 
   /** Removes a key if it exists. */
   delete(key: Key, options?: never): this {
     validateOptions("delete()", options, {});
-    return this.#add({ kind: "delete", key: keyBytes(this.#space, key) });
+    return this.#add({ kind: "delete", key: keyBytes(this.#database, key) });
   }
 
-  /** Removes all keys of a range. */
+  /** Deletes a range atomically. For large ranges, which the store rejects, use `client.deleteRange()`. */
   deleteRange(selector: Selector, options?: never): this {
     validateOptions("deleteRange()", options, {});
-    const { from, before } = boundsToDelete(this.#space, selector);
+    const { from, before } = boundsToDelete(this.#database, selector);
     return this.#add({ kind: "deleteRange", key: from, before });
   }
 
-  /** Adds `amount` to a number of 64 bits. A key that does not exist gets `amount`. */
+  /** Adds `amount` to an unsigned 64-bit integer. A missing key counts as 0. */
   sum(key: Key, amount: bigint, options?: never): this {
-    return this.#number("sum", key, amount, options);
+    return this.#addNumeric("sum", key, amount, options);
   }
 
-  /** Sets the key to the smaller of its number and this one. */
-  min(key: Key, number: bigint, options?: never): this {
-    return this.#number("min", key, number, options);
+  /** Sets an unsigned 64-bit integer to the minimum of its current value and `operand`. */
+  min(key: Key, operand: bigint, options?: never): this {
+    return this.#addNumeric("min", key, operand, options);
   }
 
-  /** Sets the key to the greater of its number and this one. */
-  max(key: Key, number: bigint, options?: never): this {
-    return this.#number("max", key, number, options);
+  /** Sets an unsigned 64-bit integer to the maximum of its current value and `operand`. */
+  max(key: Key, operand: bigint, options?: never): this {
+    return this.#addNumeric("max", key, operand, options);
   }
 
   /**
-   * Sends the operation. A check that fails is a result, not an error. If the store refuses a write, this rejects with
-   * a `RejectedError`, and nothing is written.
+   * Commits the transaction. A failed check resolves to `{ ok: false }` instead of throwing.
+   *
+   * @throws {RejectedError} if a mutation is rejected, such as a sum on a non-numeric value; nothing is
+   * written
+   *
+   * @example
+   * ```ts ignore
+   * await client.put("owner", "ada");
+   * const result = await client.atomic().check("owner", null).set("owner", "bob").commit();
+   * if (!result.ok) console.log("conflict on", result.failed[0]?.key); // conflict on owner
+   * ```
    */
   async commit(options?: CallOptions): Promise<CommitResult> {
     validateOptions("commit()", options, CALL_OPTIONS);
     const { version, result } = await this.#calls.write(
-      { space: this.#space, checks: this.#checks, mutations: this.#mutations },
+      { database: this.#database, checks: this.#checks, mutations: this.#mutations },
       options,
     );
-    if (result.status === "refused") throw refusedBy(result);
-    if (result.status === "done") return { ok: true, version: versionstampOf(version) };
+    if (result.status === "rejected") throw toRejectedError(result);
+    if (result.status === "done") return { ok: true, version: formatVersionstamp(version) };
     const failed = result.failed.map(({ check, version }) => ({
       key: this.#checkedKeys[check] ?? new Uint8Array(),
-      version: version === 0 ? null : versionstampOf(version),
+      version: version === 0 ? null : formatVersionstamp(version),
     }));
     return { ok: false, failed };
   }
 
-  #set(kind: "set" | "setVersionstamped", key: Key, value: Value, lifetime: ExpiryOptions): this {
-    validateOptions(`${kind}()`, lifetime, LIFETIME_OPTIONS);
-    const { ttlMs = 0, expiresAt, lease } = lifetime;
+  #set(kind: "set" | "setVersionstamped", key: Key, value: Value, expiry: ExpiryOptions): this {
+    validateOptions(`${kind}()`, expiry, EXPIRY_OPTIONS);
+    const { ttlMs = 0, expiresAt, lease } = expiry;
     if (lease !== undefined && !(lease instanceof Lease)) {
       throw new RequestError(
         `option "lease" must be a Lease, got ${describeType(lease)}; pass the result of await client.lease()`,
         "invalidOption",
       );
     }
-    if (!Number.isSafeInteger(ttlMs) || ttlMs < 0 || (lifetime.ttlMs !== undefined && ttlMs === 0)) {
-      throw new RequestError(`ttlMs is ${ttlMs}; give whole milliseconds, at least 1`);
+    if (!Number.isSafeInteger(ttlMs) || ttlMs < 0 || (expiry.ttlMs !== undefined && ttlMs === 0)) {
+      throw new RequestError(`ttlMs must be a positive integer, got ${ttlMs}`);
     }
-    const ends = LIFETIME.filter((name) => lifetime[name] !== undefined);
-    if (ends.length > 1) throw new RequestError(`a set has ${ends.join(" and ")}; give one of them`);
+    const specified = EXPIRY_NAMES.filter((name) => expiry[name] !== undefined);
+    if (specified.length > 1) throw new RequestError(`${specified.join(" and ")} are mutually exclusive`);
     const expiresAtMs = expiresAt === undefined ? 0 : expiresAt instanceof Date ? expiresAt.getTime() : NaN;
     if (!Number.isSafeInteger(expiresAtMs) || expiresAtMs < 0) {
-      throw new RequestError(`expiresAt is ${expiresAt}; give a Date after 1970`);
+      throw new RequestError(`expiresAt must be a Date in 1970 or later, got ${expiresAt}`);
     }
     return this.#add({
       kind,
-      key: keyBytes(this.#space, key, kind === "set" ? MAX_KEY_BYTES : MAX_USER_KEY_BYTES),
-      ...encodedValue(this.#space, value),
+      key: keyBytes(this.#database, key, kind === "set" ? MAX_KEY_BYTES : MAX_USER_KEY_BYTES),
+      ...encodedValue(this.#database, value),
       ttlMs,
-      // A time before 1970 must still end the pair: 0 would mean that there is no end.
+      // 0 means no expiry, so round the epoch itself up.
       expiresAtMs: expiresAt === undefined ? 0 : Math.max(1, expiresAtMs),
       lease: lease?.id ?? 0,
     });
   }
 
-  #number(kind: "sum" | "min" | "max", key: Key, number: bigint, options?: never): this {
+  #addNumeric(kind: "sum" | "min" | "max", key: Key, operand: bigint, options?: never): this {
     validateOptions(`${kind}()`, options, {});
-    if (typeof number !== "bigint" || number < 0n || number >= 2n ** 64n) {
-      throw new RequestError(`${kind} is told ${String(number)}; give a BigInt from 0n to 2n ** 64n - 1n`);
+    if (typeof operand !== "bigint" || operand < 0n || operand >= 2n ** 64n) {
+      throw new RequestError(
+        `${kind}(): operand must be a bigint from 0n to 2n ** 64n - 1n, got ${typeof operand} ${
+          String(operand)
+        }`,
+      );
     }
-    return this.#add({ kind, key: keyBytes(this.#space, key), value: encodeU64(number), encoding: "u64" });
+    return this.#add({
+      kind,
+      key: keyBytes(this.#database, key),
+      value: encodeU64(operand),
+      encoding: "u64",
+    });
   }
 
   #add(mutation: Pick<Mutation, "kind"> & Partial<Mutation>): this {
-    this.#mutations.push({ ...PLAIN_MUTATION, ...mutation });
+    this.#mutations.push({ ...MUTATION_DEFAULTS, ...mutation });
     return this;
   }
 }
 
-/** What a check sends. To the store 0 means an absent key. So zeros, which no pair has, become a version that none has. */
+/**
+ * On the wire, 0 means "absent". An all-zero versionstamp must never match, so it maps to an unused version.
+ */
 export function versionToCheck(versionstamp: string | null): number {
-  return versionstamp === null ? 0 : versionOf(versionstamp) || Number.MAX_SAFE_INTEGER;
+  return versionstamp === null ? 0 : parseVersionstamp(versionstamp) || Number.MAX_SAFE_INTEGER;
 }

@@ -1,6 +1,5 @@
 /**
- * The requests of the key-value store, over a client that knows only bytes: commands, reads and watches as packraft has
- * them. All that builds on the store goes through here.
+ * Typed key-value store requests on top of the byte-oriented `RpcClient`.
  *
  * @module
  */
@@ -12,20 +11,20 @@ import {
   ByteReader,
   ByteWriter,
   type Codec,
+  DATABASE_REPORT,
+  type DatabaseReport,
   KEY_VALUE_NAME,
-  NEWS,
-  type News,
   PackraftError,
   type Read,
-  READ_ANSWER,
-  SPACE_REPORT,
-  type SpaceReport,
+  READ_RESULT,
   STORE_COMMANDS,
-  STORE_QUESTIONS,
+  STORE_QUERIES,
   type StoreCommands,
-  type StoredPair,
-  type StoreQuestions,
+  type StoredEntry,
+  type StoreQueries,
   type Watch,
+  WATCH_EVENTS,
+  type WatchEvents,
 } from "../../../packraft/mod.ts";
 import type { RpcClient } from "../client.ts";
 import { clientClosed, ProtocolError, RequestError } from "../errors.ts";
@@ -34,44 +33,37 @@ import type { ClientPlatform } from "../transport/platform.ts";
 
 /** One page of a read. */
 export interface RangePage {
-  /** The number of the range, from 0. */
+  /** The index of the range in the request. */
   readonly range: number;
-  /** The pairs in the order of the range. */
-  readonly pairs: readonly StoredPair[];
-  /** How many pairs of that range have been counted up to here. */
+  readonly entries: readonly StoredEntry[];
+  /** The running total of keys in the range. */
   readonly count: number;
-  /** Whether the range has more pairs than its limit allowed. */
+  /** Whether the limit truncated the range. */
   readonly hasMore: boolean;
 }
 
-/** All ranges of a read, as they were right after one entry. */
+/** All ranges of a read, at a single store version. */
 export interface ReadResult {
-  /** The version of the store that the read shows. */
   readonly version: number;
-  /** The ranges in the order in which they were asked for. */
+  /** In request order. */
   readonly ranges: readonly Omit<RangePage, "range">[];
 }
 
-/** The result of a write, and its version. */
 export interface WriteResult {
-  /** The version of the write. */
   readonly version: number;
-  /** What the store answered. */
   readonly result: AtomicResult;
 }
 
-/** One message of news. */
-export interface Told {
-  /** The news in the order in which it happened. */
-  readonly news: readonly News[];
-  /** The news up to this version is complete; 0 while more is to come. */
-  readonly toldUpTo: number;
+/** One decoded subscription response. */
+export interface WatchResponse {
+  /** Oldest first. */
+  readonly events: readonly WatchEvents[];
+  /** All events up to this version have been delivered; 0 if more are pending. */
+  readonly progressVersion: number;
 }
 
-/**
- * The first byte of commands and questions that are no puts. A put begins with the length of its key, which is never 0.
- */
-const NO_PUT = 0;
+/** The first byte of everything but a plain put, which starts with its nonzero key length. */
+const COMMAND_MARKER = 0;
 
 /** Short, because the lease expires anyway, but long enough to try another node if the leader does not respond. */
 const REVOKE_TIMEOUT_MS = 3_000;
@@ -82,22 +74,22 @@ const REVOKE_TIMEOUT_MS = 3_000;
  * @internal
  */
 export class StoreCalls {
-  /** The client that sends them. */
+  /** The underlying RPC client. */
   readonly client: RpcClient;
-  /** Time and chance. */
+  /** The clock and random source. */
   readonly platform: ClientPlatform;
   /** The lease ids of the locks that this client holds or waits for. `close()` revokes them. */
   readonly lockLeases: Set<number> = new Set();
   readonly #closing = new AbortController();
   #releasing: Promise<void> | undefined;
 
-  /** `platform` must be that of the client. */
+  /** `platform` must be the one that `client` uses. */
   constructor(client: RpcClient, platform: ClientPlatform) {
     this.client = client;
     this.platform = platform;
   }
 
-  /** How many servers the client was told of. */
+  /** The number of configured servers. */
   get serverCount(): number {
     return this.client.serverCount;
   }
@@ -119,7 +111,7 @@ export class StoreCalls {
   /** Revokes a lease on a best-effort basis. Never rejects. */
   async revokeLease(lease: number): Promise<void> {
     try {
-      await this.command("endLease", { lease }, { timeoutMs: REVOKE_TIMEOUT_MS });
+      await this.command("revokeLease", { lease }, { timeoutMs: REVOKE_TIMEOUT_MS });
     } catch {
       // The lease will expire.
     }
@@ -134,12 +126,12 @@ export class StoreCalls {
     await calls.close();
   }
 
-  /** Carries out an atomic operation once. */
+  /** Commits a transaction exactly once. */
   write(atomic: Atomic, options?: CallOptions): Promise<WriteResult> {
     return this.command("atomic", atomic, options);
   }
 
-  /** Sends any command whose answer has the form of an atomic operation's. */
+  /** Sends a command that returns an `AtomicResult`. */
   async command<Name extends Exclude<keyof StoreCommands, "delete">>(
     name: Name,
     fields: StoreCommands[Name],
@@ -147,110 +139,108 @@ export class StoreCalls {
   ): Promise<WriteResult> {
     const { number } = STORE_COMMANDS[name];
     const schema = STORE_COMMANDS[name].schema as unknown as Codec<typeof fields>;
-    const bytes = ARENA.copy(bytesOf(number, schema, fields));
+    const bytes = ARENA.copy(encodeRequest(number, schema, fields));
     const { result, index } = await this.client.submit(bytes, forStore(options));
-    return { version: index, result: decoded(ATOMIC_RESULT, result) };
+    return { version: index, result: decodeResult(ATOMIC_RESULT, result) };
   }
 
-  /** Reads several ranges as they are at one moment. */
+  /** Reads several ranges at a single point in time. */
   async read(read: Read, options?: CallOptions & { readonly stale?: boolean }): Promise<ReadResult> {
-    const ranges = read.ranges.map(() => ({ pairs: [] as StoredPair[], count: 0, hasMore: false }));
-    const { results: answers, appliedIndex } = await this.client.query(
-      questionOf("read", read),
+    const ranges = read.ranges.map(() => ({ entries: [] as StoredEntry[], count: 0, hasMore: false }));
+    const { results, appliedIndex } = await this.client.query(
+      encodeQuery("read", read),
       forStore(options),
     );
-    for (const answer of answers) {
-      const { range, pairs, count, hasMore } = decoded(READ_ANSWER, answer);
+    for (const result of results) {
+      const { range, entries, count, hasMore } = decodeResult(READ_RESULT, result);
       const read = ranges[range];
       if (read === undefined) continue;
-      read.pairs.push(...pairs);
+      read.entries.push(...entries);
       read.count = count;
       read.hasMore = hasMore;
     }
     return { version: appliedIndex, ranges };
   }
 
-  /** The same, page by page, as they arrive. If the node goes away before the end, this fails. */
+  /** Like `read()`, but yields pages as they arrive. Throws if the node fails before the last one. */
   async *readStream(
     read: Read,
     options?: CallOptions,
   ): AsyncGenerator<RangePage & { readonly version: number }, void> {
     for await (
-      const { results: answers, appliedIndex } of this.client.queryStream(
-        questionOf("read", read),
+      const { results, appliedIndex } of this.client.queryStream(
+        encodeQuery("read", read),
         forStore(options),
       )
     ) {
-      for (const answer of answers) {
-        yield { ...decoded(READ_ANSWER, answer), version: appliedIndex };
+      for (const result of results) {
+        yield { ...decodeResult(READ_RESULT, result), version: appliedIndex };
       }
     }
   }
 
-  /**
-   * The news of one node, until that node goes away: then this fails. Another node can go on after the last version.
-   */
-  async *news(
+  /** Streams events from one node. Throws if it fails; the caller can resume on another. */
+  async *subscribe(
     watch: Watch,
-    options?: CallOptions & { readonly serverNumber?: number },
-  ): AsyncGenerator<Told, void> {
+    options?: CallOptions & { readonly serverIndex?: number },
+  ): AsyncGenerator<WatchResponse, void> {
     for await (
-      const { events: news, progressIndex: toldUpTo } of this.client.subscribe(
-        questionOf("watch", watch),
+      const { events, progressIndex: progressVersion } of this.client.subscribe(
+        encodeQuery("watch", watch),
         forStore(options),
       )
     ) {
-      yield { news: news.map((piece) => decoded(NEWS, piece)), toldUpTo };
+      yield { events: events.map((event) => decodeResult(WATCH_EVENTS, event)), progressVersion };
     }
   }
 
-  /** The spaces that exist. */
-  async spaces(options?: CallOptions): Promise<SpaceReport[]> {
-    const { results: answers } = await this.client.query(questionOf("spaces", {}), forStore(options));
-    return answers.map((answer) => decoded(SPACE_REPORT, answer));
+  /** Lists all databases, including internal ones. */
+  async databases(options?: CallOptions): Promise<DatabaseReport[]> {
+    const { results } = await this.client.query(encodeQuery("databases", {}), forStore(options));
+    return results.map((result) => decodeResult(DATABASE_REPORT, result));
   }
 
-  /** The present version of the store. Every later write has a greater one. */
+  /** Returns the current store version. Every later write has a greater one. */
   async version(options?: CallOptions): Promise<number> {
-    const { version } = await this.read({ space: "", ranges: [] }, options);
+    const { version } = await this.read({ database: "", ranges: [] }, options);
     return version;
   }
 }
 
-/** Without the name, another state machine would take the store's bytes for its own commands and questions. */
+/** Names the state machine, so that a custom one rejects the request instead of misinterpreting it. */
 function forStore<Options extends CallOptions>(
   options: Options | undefined,
 ): Partial<Options> & StateMachineCallOptions {
   return { ...options, machine: KEY_VALUE_NAME } as Partial<Options> & StateMachineCallOptions;
 }
 
-function decoded<T>(codec: Codec<T>, answer: Uint8Array): T {
+function decodeResult<T>(codec: Codec<T>, result: Uint8Array): T {
   try {
-    return codec.read(new ByteReader(answer));
+    return codec.read(new ByteReader(result));
   } catch (error) {
     if (!(error instanceof PackraftError)) throw error;
-    throw new ProtocolError(`the answer is not one of the key-value store (${error.message})`);
+    throw new ProtocolError(`invalid key-value store response: ${error.message}`);
   }
 }
 
-function questionOf<Name extends keyof StoreQuestions>(
+function encodeQuery<Name extends keyof StoreQueries>(
   name: Name,
-  fields: StoreQuestions[Name],
+  fields: StoreQueries[Name],
 ): Uint8Array {
-  const { number } = STORE_QUESTIONS[name];
-  return bytesOf(number, STORE_QUESTIONS[name].schema as unknown as Codec<typeof fields>, fields).slice();
+  const { number } = STORE_QUERIES[name];
+  return encodeRequest(number, STORE_QUERIES[name].schema as unknown as Codec<typeof fields>, fields).slice();
 }
 
-/** Shared by all writes: a buffer for each would cost more than all that is written into it. */
+/** Shared, because allocating a buffer per write would cost more than the encoding. */
 const WRITER = new ByteWriter();
-/** For commands, which live until they are answered. Questions may be those of watches, and would keep a whole buffer. */
+/** For commands only, which are short-lived. A watch's query would pin a whole arena block. */
 const ARENA = new ByteArena();
 
 /** Valid until the next call. */
-function bytesOf<T>(number: number, codec: Codec<T>, fields: T): Uint8Array {
+function encodeRequest<T>(opcode: number, codec: Codec<T>, fields: T): Uint8Array {
   WRITER.reset();
-  WRITER.u8(NO_PUT);
-  WRITER.u8(number);
+  WRITER.u8(COMMAND_MARKER);
+  WRITER.u8(opcode);
   try {
     codec.write(WRITER, fields);
   } catch (error) {

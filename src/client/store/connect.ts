@@ -1,5 +1,5 @@
 /**
- * Connects to a cluster by the addresses of its nodes.
+ * `connect()` and address parsing.
  *
  * @module
  */
@@ -12,18 +12,29 @@ import { type OptionSchema, validateOptions } from "../validation.ts";
 import { StoreCalls } from "./calls.ts";
 import { Client } from "./store.ts";
 
-/** The port of an address that names none. */
 const DEFAULT_PORT = 9_001;
 
 /**
- * Connects to a cluster. Resolves when a node has answered. Give the addresses of all nodes, so that any of them may be
- * down: `"db1:9001,db2:9001,db3:9001"`, a list, or a `ClientOptions` object.
+ * Connects to a cluster, and resolves once a node responds.
+ *
+ * @param to `HOST:PORT` addresses (comma-separated or an array; the default port is 9001), or a
+ * `ClientOptions` object. List every node, so that the client can fail over.
+ * @throws {UnreachableError} if no node is reachable within `timeoutMs`
+ * @throws {RequestError} if an address or option is invalid
+ *
+ * @example
+ * ```ts ignore
+ * import { connect } from "@drafty/drafty/client";
+ *
+ * await using client = await connect("127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003", { timeoutMs: 10_000 });
+ * await client.put("greeting", "hello");
+ * ```
  */
 export async function connect(
   to: string | readonly string[] | ClientOptions,
   more: Omit<ClientOptions, "servers"> = {},
 ): Promise<Client> {
-  return new Client(await callsTo(mergeOptions("connect()", to, more, CLIENT_OPTIONS)));
+  return new Client(await connectStore(mergeOptions("connect()", to, more, CLIENT_OPTIONS)));
 }
 
 /** Validates and merges the two arguments of `connect()` or `openKv()`. */
@@ -34,13 +45,13 @@ export function mergeOptions<More extends Omit<ClientOptions, "servers">>(
   schema: OptionSchema,
 ): More & ClientOptions {
   validateOptions(call, more, schema);
-  if (typeof to === "string" || isList(to)) return { ...more, servers: addressesIn(to) };
+  if (typeof to === "string" || isList(to)) return { ...more, servers: parseAddresses(to) };
   validateOptions(call, to, schema);
   return { ...more, ...to };
 }
 
-/** Like `connect()`, for code that builds on the store's calls. */
-export async function callsTo(options: ClientOptions): Promise<StoreCalls> {
+/** Like `connect()`, but returns the internal layer below `Client`. */
+export async function connectStore(options: ClientOptions): Promise<StoreCalls> {
   const platform = options.platform ?? runtimePlatform();
   const client = new RpcClient({ ...options, platform });
   try {
@@ -56,8 +67,8 @@ function isList(to: readonly string[] | ClientOptions): to is readonly string[] 
   return Array.isArray(to);
 }
 
-/** The addresses in `HOST:PORT,HOST:PORT`, or in a list of such texts. */
-export function addressesIn(text: string | readonly string[]): ServerAddress[] {
+/** Parses `HOST:PORT,HOST:PORT`, or an array of such strings. */
+export function parseAddresses(text: string | readonly string[]): ServerAddress[] {
   const list = [text].flat();
   const invalid = list.findIndex((address) => typeof address !== "string");
   if (invalid >= 0) throw new RequestError(`addresses[${invalid}] must be a string of the form HOST:PORT`);
@@ -67,7 +78,7 @@ export function addressesIn(text: string | readonly string[]): ServerAddress[] {
     const host = bracketed ?? plain;
     if (host !== undefined) return { host, port: port === undefined ? DEFAULT_PORT : Number(port) };
     throw new RequestError(
-      `${JSON.stringify(address)} is no address; give HOST:PORT, or several with commas`,
+      `invalid address ${JSON.stringify(address)}; expected HOST:PORT or a comma-separated list`,
     );
   });
 }

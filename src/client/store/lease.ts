@@ -1,137 +1,154 @@
 /**
- * A lease: the pairs that are set with it go when it ends. It renews itself for as long as this program runs and
- * reaches the cluster.
+ * Leases with automatic renewal.
  *
  * @module
  */
 import { onAbort } from "../abort_listeners.ts";
 import { LeaseLostError, RejectedError } from "../errors.ts";
-import { type CallOptions, checkWhole, MAX_TIMEOUT_MS, pickCallOptions } from "../options.ts";
+import { type CallOptions, checkInteger, MAX_TIMEOUT_MS, pickCallOptions } from "../options.ts";
 import type { StoreCalls } from "./calls.ts";
 import { pause } from "./pause.ts";
-import { refusedBy } from "./rejections.ts";
+import { toRejectedError } from "./rejections.ts";
 
-/** How long a lease lasts. */
+/** Options for `client.lease()`. */
 export interface LeaseOptions extends CallOptions {
   /**
-   * How long the lease lasts after its last renewal, in ms. If this program dies, others wait this long for what the
-   * lease holds. From 100 ms to 24 days; by default 10,000.
+   * The lifetime after the last renewal, and so how long keys and locks outlive a crashed holder. From 100 ms
+   * to 24 days. Default: 10,000.
    */
   readonly ttlMs?: number | undefined;
 }
 
 const DEFAULT_TTL_MS = 10_000;
 const MIN_TTL_MS = 100;
-/** How many renewals fit into the time of a lease. */
-const RENEWALS = 3;
+const RENEWALS_PER_TTL = 3;
 /**
- * The lease counts as ended here after this part of its time: the clocks of two machines differ, and a timer may be
- * late.
+ * The client considers a lease lost after this fraction of its TTL, to allow for clock drift and late timers.
  */
-const TRUSTED_PART = 0.85;
+const SAFE_TTL_FRACTION = 0.85;
 
-/** A lease that this program holds. */
+/**
+ * A lease that renews itself in the background. Attached keys are deleted when it expires or is revoked.
+ *
+ * @example
+ * ```ts ignore
+ * const lease = await client.lease();
+ * await client.put("workers/1", "idle", { lease });
+ * await lease.revoke();
+ * console.log(await client.get("workers/1")); // undefined
+ * ```
+ */
 export class Lease implements AsyncDisposable {
   /** The id of the lease in the cluster. */
   readonly id: number;
-  /** How long the lease lasts after its last renewal, in ms. */
+  /** The lifetime after the last renewal. */
   readonly ttlMs: number;
   readonly #calls: StoreCalls;
   readonly #lost = new AbortController();
-  /** Aborted when the lease is lost or ended. */
-  readonly #over = new AbortController();
-  /** Until then the lease surely lasts. */
-  #trustedUntilMs: number;
-  /** Whether somebody relies on the lease. If not, it may be renewed late, as long as the cluster still has it. */
-  #isReliedOn: boolean;
-  #cancelAlarm: () => void = () => {};
-  #ending: Promise<void> | undefined;
+  /** Aborted when the lease is lost or revoked. */
+  readonly #stopped = new AbortController();
+  /** The lease cannot expire before this time. */
+  #validUntilMs: number;
+  /** If false, late renewals are tolerated as long as the cluster still has the lease. */
+  #isStrict: boolean;
+  #cancelExpiryTimer: () => void = () => {};
+  #revocation: Promise<void> | undefined;
 
   /**
-   * Asks for a lease.
+   * Use `client.lease()`.
    *
-   * @param isReliedOn whether the signal is aborted as soon as the lease may have ended; else only when it surely has
+   * @param isStrict abort `signal` as soon as the lease may have expired, rather than once the cluster
+   * confirms it
    */
-  static async grant(calls: StoreCalls, options: LeaseOptions = {}, isReliedOn = true): Promise<Lease> {
+  static async grant(calls: StoreCalls, options: LeaseOptions = {}, isStrict = true): Promise<Lease> {
     const { ttlMs = DEFAULT_TTL_MS } = options;
-    checkWhole("ttlMs", ttlMs, MIN_TTL_MS, MAX_TIMEOUT_MS);
-    // Counted from before the request: the time of the lease begins when the cluster has it, which is before the answer
-    // is here.
+    checkInteger("ttlMs", ttlMs, MIN_TTL_MS, MAX_TIMEOUT_MS);
+    // Measure from before the request, because the cluster starts the TTL before the response arrives.
     const sinceMs = calls.platform.now();
     const { version, result } = await calls.command("grantLease", { ttlMs }, asUrgent(options));
-    if (result.status !== "done") throw refusedBy(result);
-    return new Lease(calls, version, ttlMs, sinceMs, isReliedOn);
+    if (result.status !== "done") throw toRejectedError(result);
+    return new Lease(calls, version, ttlMs, sinceMs, isStrict);
   }
 
-  private constructor(calls: StoreCalls, id: number, ttlMs: number, sinceMs: number, isReliedOn: boolean) {
+  private constructor(calls: StoreCalls, id: number, ttlMs: number, sinceMs: number, isStrict: boolean) {
     this.#calls = calls;
     this.id = id;
     this.ttlMs = ttlMs;
-    this.#trustedUntilMs = sinceMs + ttlMs * TRUSTED_PART;
-    this.#isReliedOn = isReliedOn;
-    this.#setAlarm();
-    const forget = onAbort(calls.closed, () => this.#lose("the client was closed"));
-    this.#over.signal.addEventListener("abort", forget);
+    this.#validUntilMs = sinceMs + ttlMs * SAFE_TTL_FRACTION;
+    this.#isStrict = isStrict;
+    this.#resetExpiryTimer();
+    const removeListener = onAbort(calls.closed, () => this.#markLost("the client was closed"));
+    this.#stopped.signal.addEventListener("abort", removeListener);
     void this.#renew(sinceMs);
   }
 
-  /** Aborted when the lease may have ended by itself, and before anybody else can have what it held. */
+  /** Aborted with a `LeaseLostError` when the lease may be lost, ahead of its expiry in the cluster. */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
 
-  /** Whether the lease lasts at this moment. A program that stood still learns it here before its signal is aborted. */
+  /** Whether the lease is still valid. After a process pause, this turns false before `signal` is aborted. */
   get isAlive(): boolean {
-    return !this.#over.signal.aborted && this.#calls.platform.now() < this.#trustedUntilMs;
+    return !this.#stopped.signal.aborted && this.#calls.platform.now() < this.#validUntilMs;
   }
 
-  /** Aborts the signal now if it is overdue. A program that stood still gets here before the timer does. */
-  maybeLose(): void {
-    if (!this.#over.signal.aborted && !this.isAlive) this.#loseByTime();
-  }
-
-  /** Says that somebody relies on the lease from now on. Rejects with a `RejectedError` if it has ended. */
-  async relyOn(signal: AbortSignal): Promise<void> {
-    // At least once: an admin may have revoked the lease, and that command may still be in flight. A read
-    // can overtake it, a write cannot.
-    do await this.#renewOnce({ signal }); while (!this.isAlive);
-    this.#isReliedOn = true;
-    this.#setAlarm();
+  /** Aborts `signal` if the lease is overdue. After a process pause, the timer may not have fired yet. */
+  checkDeadline(): void {
+    if (!this.#stopped.signal.aborted && !this.isAlive) this.#expire();
   }
 
   /**
-   * Ends the lease now, and all pairs that were set with it go. If the cluster is unreachable, the lease ends by itself
+   * Renews the lease and starts enforcing its local deadline. Rejects with a `RejectedError` if it no longer
+   * exists.
+   */
+  async enforceDeadline(signal: AbortSignal): Promise<void> {
+    // At least once: an admin may have revoked the lease, and that command may still be in flight. A read
+    // can overtake it, a write cannot.
+    do await this.#renewOnce({ signal }); while (!this.isAlive);
+    this.#isStrict = true;
+    this.#resetExpiryTimer();
+  }
+
+  /**
+   * Revokes the lease and deletes its keys. Never rejects: if the cluster is unreachable, the lease expires
    * later.
    */
   revoke(): Promise<void> {
-    return this.#ending ??= this.#end();
+    return this.#revocation ??= this.#revoke();
   }
 
-  /** Ends the lease at the end of an `await using` block. */
+  /** Revokes the lease at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.revoke();
   }
 
-  async #end(): Promise<void> {
-    this.#cancelAlarm();
-    this.#over.abort();
+  async #revoke(): Promise<void> {
+    this.#cancelExpiryTimer();
+    this.#stopped.abort();
     await this.#calls.revokeLease(this.id);
   }
 
-  /** The pauses count from each request, as the trust does. Else one slow answer would leave no time to renew. */
-  async #renew(askedMs: number): Promise<void> {
+  /**
+   * Like validity, intervals are measured from the request. Otherwise a slow response would leave no time to
+   * renew.
+   */
+  async #renew(requestedAtMs: number): Promise<void> {
     const { platform } = this.#calls;
-    const { signal } = this.#over;
+    const { signal } = this.#stopped;
     for (;;) {
-      await pause(platform, Math.max(0, askedMs + this.ttlMs / RENEWALS - platform.now()), signal);
+      await pause(
+        platform,
+        Math.max(0, requestedAtMs + this.ttlMs / RENEWALS_PER_TTL - platform.now()),
+        signal,
+      );
       if (signal.aborted) return;
-      askedMs = platform.now();
-      const leftMs = Math.max(1, this.#trustedUntilMs - askedMs);
+      requestedAtMs = platform.now();
+      const remainingMs = Math.max(1, this.#validUntilMs - requestedAtMs);
       try {
-        await this.#renewOnce({ signal, ...(this.#isReliedOn && { timeoutMs: leftMs }) });
+        await this.#renewOnce({ signal, ...(this.#isStrict && { timeoutMs: remainingMs }) });
       } catch (error) {
-        // Another error may be gone at the next renewal. If not, the alarm ends the lease.
-        if (error instanceof RejectedError) this.#lose("the cluster has ended it");
+        // Other errors may be transient. If they persist, the expiry timer fires.
+        if (error instanceof RejectedError) this.#markLost("it expired or was revoked");
       }
     }
   }
@@ -139,31 +156,33 @@ export class Lease implements AsyncDisposable {
   async #renewOnce(options: CallOptions): Promise<void> {
     const sinceMs = this.#calls.platform.now();
     const { result } = await this.#calls.command("renewLease", { lease: this.id }, asUrgent(options));
-    if (result.status !== "done") throw refusedBy(result);
-    this.#trustedUntilMs = Math.max(this.#trustedUntilMs, sinceMs + this.ttlMs * TRUSTED_PART);
-    this.#setAlarm();
+    if (result.status !== "done") throw toRejectedError(result);
+    this.#validUntilMs = Math.max(this.#validUntilMs, sinceMs + this.ttlMs * SAFE_TTL_FRACTION);
+    this.#resetExpiryTimer();
   }
 
-  #setAlarm(): void {
-    this.#cancelAlarm();
-    if (!this.#isReliedOn || this.#over.signal.aborted) return;
-    const leftMs = this.#trustedUntilMs - this.#calls.platform.now();
-    this.#cancelAlarm = this.#calls.platform.after(Math.max(0, leftMs), () => this.#loseByTime());
+  #resetExpiryTimer(): void {
+    this.#cancelExpiryTimer();
+    if (!this.#isStrict || this.#stopped.signal.aborted) return;
+    const remainingMs = this.#validUntilMs - this.#calls.platform.now();
+    this.#cancelExpiryTimer = this.#calls.platform.after(Math.max(0, remainingMs), () => this.#expire());
   }
 
-  #loseByTime(): void {
-    this.#lose(`it lasts ${this.ttlMs} ms, and the cluster has not renewed it in time`);
+  #expire(): void {
+    this.#markLost(`it could not be renewed within its TTL of ${this.ttlMs} ms`);
   }
 
-  #lose(why: string): void {
+  #markLost(reason: string): void {
     this.#calls.lockLeases.delete(this.id);
-    this.#cancelAlarm();
-    this.#over.abort();
-    this.#lost.abort(new LeaseLostError(`the lease is lost, and what it held may be another's: ${why}`));
+    this.#cancelExpiryTimer();
+    this.#stopped.abort();
+    this.#lost.abort(
+      new LeaseLostError(`lease lost: ${reason}; another client may now hold its locks and keys`),
+    );
   }
 }
 
-/** Behind thousands of this program's other writes, the lease would end before its renewal has left. */
+/** Queued behind thousands of other writes, a renewal would not be sent before the lease expires. */
 function asUrgent(options: CallOptions): CallOptions & { readonly urgent: true } {
   return { ...pickCallOptions(options), urgent: true };
 }

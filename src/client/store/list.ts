@@ -1,110 +1,123 @@
 /**
- * Walks a range in the order of its keys, page by page.
+ * Paginated range iteration.
  *
  * @module
  */
-import { type Range, type StoredPair, versionstampOf } from "../../../packraft/mod.ts";
-import { type CallOptions, checkWhole, pickCallOptions } from "../options.ts";
+import { formatVersionstamp, type Range, type StoredEntry } from "../../../packraft/mod.ts";
+import { type CallOptions, checkInteger, pickCallOptions } from "../options.ts";
 import type { StoreCalls } from "./calls.ts";
 import { Entry } from "./entry.ts";
-import { boundsOf, nextKey, type Selector } from "./keys.ts";
+import { nextKey, type Selector, selectorBounds } from "./keys.ts";
 
-/** Which part of a range is listed, and how. */
+/** Options for `client.list()`. */
 export interface ListOptions extends CallOptions {
-  /** The greatest number of entries. By default there is no limit. */
+  /** The maximum number of entries. Default: unlimited. */
   readonly limit?: number | undefined;
-  /** Whether the last key comes first. */
+  /** Lists in descending key order. */
   readonly reverse?: boolean | undefined;
-  /** Whether the values are left out; they are empty then. */
+  /** Returns entries with empty values. */
   readonly keysOnly?: boolean | undefined;
-  /** How many entries one request fetches. By default 100. */
+  /** Entries per request. Default: 100. */
   readonly pageSize?: number | undefined;
   /**
-   * Whether all entries are as they were at one moment. The list then has a connection of its own, and fails if the
-   * node goes away. By default each page shows a moment of its own, and another node can serve the next page.
+   * Reads the whole range at a single point in time, on a dedicated connection and without failover. By
+   * default, each page is a separate read.
    */
   readonly consistent?: boolean | undefined;
 }
 
 const DEFAULT_PAGE_SIZE = 100;
 
-/** Entries in order: walk it with `for await`. */
+/**
+ * The result of `client.list()`. Iterate it with `for await`, or call `toArray()`.
+ *
+ * @example List, then watch without a gap
+ * ```ts ignore
+ * const list = client.list({ prefix: "jobs/" });
+ * console.log((await list.toArray()).length); // 0
+ * await client.put("jobs/1", "queued");
+ * for await (const event of client.watch({ prefix: "jobs/" }, { after: list.version })) {
+ *   console.log(event.keyText); // jobs/1
+ *   break;
+ * }
+ * ```
+ */
 export class EntryList implements AsyncIterable<Entry> {
   readonly #calls: StoreCalls;
-  readonly #space: string;
+  readonly #database: string;
   readonly #selector: Selector;
   readonly #options: ListOptions;
   #version = Infinity;
 
-  /** Use `store.list()`. */
-  constructor(calls: StoreCalls, space: string, selector: Selector, options: ListOptions) {
+  /** Use `client.list()`. */
+  constructor(calls: StoreCalls, database: string, selector: Selector, options: ListOptions) {
     const { limit, pageSize } = options;
-    if (limit !== undefined) checkWhole("limit", limit, 1);
-    if (pageSize !== undefined) checkWhole("pageSize", pageSize, 1);
+    if (limit !== undefined) checkInteger("limit", limit, 1);
+    if (pageSize !== undefined) checkInteger("pageSize", pageSize, 1);
     this.#calls = calls;
-    this.#space = space;
+    this.#database = database;
     this.#selector = selector;
     this.#options = options;
   }
 
   /**
-   * The version of the store when the first page was read. A watch after it misses nothing. It repeats the changes that
-   * were made while the other pages were read.
+   * The store version of the first page. A watch from this version misses nothing, but may repeat changes
+   * that later pages already reflect.
    */
   get version(): string {
-    return versionstampOf(this.#version === Infinity ? 0 : this.#version);
+    return formatVersionstamp(this.#version === Infinity ? 0 : this.#version);
   }
 
-  /** The entries in their order. The list fetches the next page when the loop needs it. */
+  /** Yields the entries in order, fetching pages on demand. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Entry, void> {
     const { reverse = false, keysOnly = false, limit = 0, consistent = false } = this.#options;
     const range: Range = {
-      ...boundsOf(this.#space, this.#selector),
+      ...selectorBounds(this.#database, this.#selector),
       limit,
       reverse,
-      select: keysOnly ? "keys" : "pairs",
+      select: keysOnly ? "keys" : "entries",
     };
     this.#version = Infinity;
-    for await (const pairs of consistent ? this.#stream(range) : this.#pages(range)) {
-      for (const pair of pairs) {
+    for await (const entries of consistent ? this.#stream(range) : this.#pages(range)) {
+      for (const entry of entries) {
         this.#options.signal?.throwIfAborted();
-        yield new Entry(pair);
+        yield new Entry(entry);
       }
     }
   }
 
-  /** All entries, in an array. */
+  /** Collects all entries in memory. */
   async toArray(): Promise<Entry[]> {
     const entries: Entry[] = [];
     for await (const entry of this) entries.push(entry);
     return entries;
   }
 
-  async *#stream(range: Range): AsyncGenerator<readonly StoredPair[], void> {
-    const read = { space: this.#space, ranges: [range] };
-    for await (const { pairs, version } of this.#calls.readStream(read, pickCallOptions(this.#options))) {
+  async *#stream(range: Range): AsyncGenerator<readonly StoredEntry[], void> {
+    const read = { database: this.#database, ranges: [range] };
+    for await (const { entries, version } of this.#calls.readStream(read, pickCallOptions(this.#options))) {
       this.#version = version;
-      yield pairs;
+      yield entries;
     }
   }
 
-  async *#pages(range: Range): AsyncGenerator<readonly StoredPair[], void> {
+  async *#pages(range: Range): AsyncGenerator<readonly StoredEntry[], void> {
     const { pageSize = DEFAULT_PAGE_SIZE } = this.#options;
     let { from, before } = range;
     let left = range.limit === 0 ? Infinity : range.limit;
     for (;;) {
       const page = { ...range, from, before, limit: Math.min(left, pageSize) };
       const { version, ranges } = await this.#calls.read(
-        { space: this.#space, ranges: [page] },
+        { database: this.#database, ranges: [page] },
         pickCallOptions(this.#options),
       );
-      const { pairs = [], hasMore = false } = ranges[0] ?? {};
-      // The version of the last page would be wrong: a watch after it would miss later changes to earlier pages. A
-      // stale page may be older still.
+      const { entries = [], hasMore = false } = ranges[0] ?? {};
+      // Keep the oldest version, or a watch would miss changes to earlier pages. A stale page can be older
+      // than the first.
       this.#version = Math.min(this.#version, version);
-      const lastKey = pairs.at(-1)?.key.slice(); // the reader may change its key
-      yield pairs;
-      left -= pairs.length;
+      const lastKey = entries.at(-1)?.key.slice(); // the consumer may modify the key
+      yield entries;
+      left -= entries.length;
       if (!hasMore || left <= 0 || lastKey === undefined) return;
       if (range.reverse) before = lastKey;
       else from = nextKey(lastKey);

@@ -1,20 +1,20 @@
 /**
- * Locks and elections. Those who want a lock stand in a queue of keys: each key ends with the version of its write, and
- * goes with the lease of whoever waits. The first in the queue holds the lock, and its version is its token: every
- * later holder has a greater one.
+ * Distributed locks and leader election. Contenders form a queue of versionstamped keys, each attached to a
+ * lease. The first key holds the lock, and its version is the fencing token.
  *
- * Each waits only for the one before it, so the end of a lock wakes one program and not all.
+ * Each contender watches only its predecessor, which avoids a thundering herd. The queues have their own
+ * database, which keeps them out of key listings.
  *
  * @module
  */
 import {
   compareBytes,
+  formatVersionstamp,
   LOCK_DATABASE,
   type Range,
-  type StoredPair,
-  versionstampOf,
+  type StoredEntry,
 } from "../../../packraft/mod.ts";
-import { encodeTupleKey, prefixRangeOf } from "../../encodings/mod.ts";
+import { encodeTupleKey, tuplePrefixRange } from "../../encodings/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import {
   ClientError,
@@ -24,30 +24,28 @@ import {
   RequestError,
   SessionLostError,
 } from "../errors.ts";
-import { type CallOptions, checkedTimeout, kindOf } from "../options.ts";
+import { type CallOptions, checkedTimeout, describeKind } from "../options.ts";
 import { AtomicOperation } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
 import { nextKey } from "./keys.ts";
 import { Lease, type LeaseOptions } from "./lease.ts";
 import { pause } from "./pause.ts";
-import { NewsWalk } from "./watch.ts";
+import { ResumableWatch } from "./watch.ts";
 
-/** The space of the queues. It is separate, so that a list of keys does not show them. */
-export const LOCK_SPACE: string = LOCK_DATABASE;
 const MAX_NAME_BYTES = 1_024;
 const RETRY_PAUSE_MS = 100;
-const LEAVE_MS = 1_000;
+const LEAVE_TIMEOUT_MS = 1_000;
 /**
- * After so many attempts to watch, some two seconds, the queue is read again. Nodes may have no room for a watch. Then
- * the first in the queue would never learn of its turn, and would keep all others waiting.
+ * Re-read the queue after this many failed watch attempts (about 2 s). If nodes are at their watch limit, the
+ * first waiter would otherwise never notice the release and would block the rest.
  */
-const MAX_FRUITLESS = 6;
+const MAX_WATCH_ATTEMPTS = 6;
 
-/** How long to wait for a lock, and what others see of its holder. */
+/** Options for `client.lock()` and `client.elect()`. */
 export interface LockOptions extends LeaseOptions {
-  /** How long to wait for the lock, in ms. By default without limit. */
+  /** How long to wait for the lock. Default: indefinitely. */
   readonly timeoutMs?: number | undefined;
-  /** What others see of the holder, such as a host or an address. */
+  /** Identifies the holder in `lockHolder()`, for example by host name. */
   readonly value?: string | undefined;
 }
 
@@ -55,39 +53,47 @@ export interface LockOptions extends LeaseOptions {
 export interface LockHolder {
   /** Greater than the token of every earlier holder. */
   readonly fencingToken: string;
-  /** What the holder says about itself. */
+  /** The holder's `value` option. */
   readonly value: string;
 }
 
-/** A lock that is held. */
+/**
+ * An acquired lock, backed by a lease.
+ *
+ * @example
+ * ```ts ignore
+ * const first = await client.lock("report");
+ * await first.release();
+ * await using second = await client.lock("report");
+ * console.log(second.fencingToken > first.fencingToken); // true
+ * ```
+ */
 export class Lock implements AsyncDisposable {
   /** The name of the lock. */
   readonly name: string;
   /**
-   * Greater for each new holder. Give the token to whatever the lock protects, and let that refuse a smaller token than
-   * it has seen. Nothing else stops a program that has lost the lock and does not know it yet.
+   * Increases with each holder. Pass it to the protected resource, which should reject tokens lower than the
+   * highest it has seen. Nothing else can stop a holder that has lost the lock without noticing.
    */
   readonly fencingToken: string;
-  /** Aborted when the lock may be lost, or when the signal of `elect` is. Stop the protected work then. */
+  /** Aborted when the lock may be lost or `elect()` is aborted. Stop the protected work when it fires. */
   readonly signal: AbortSignal;
   readonly #lease: Lease;
 
-  /** Use `store.lock()`. */
-  constructor(name: string, token: string, lease: Lease, signal: AbortSignal = lease.signal) {
+  /** Use `client.lock()`. */
+  constructor(name: string, fencingToken: string, lease: Lease, signal: AbortSignal = lease.signal) {
     this.name = name;
-    this.fencingToken = token;
+    this.fencingToken = fencingToken;
     this.signal = signal;
     this.#lease = lease;
   }
 
-  /**
-   * Whether the lock is held at this moment. A program that stood still learns it here before its signal is aborted.
-   */
+  /** Whether the lock is still held. After a process pause, this turns false before `signal` is aborted. */
   get isHeld(): boolean {
     return this.#lease.isAlive;
   }
 
-  /** Releases the lock, so that the next one in the queue gets it. */
+  /** Releases the lock. Never rejects: if the cluster is unreachable, the lock expires with its lease. */
   release(): Promise<void> {
     return this.#lease.revoke();
   }
@@ -98,16 +104,15 @@ export class Lock implements AsyncDisposable {
   }
 }
 
-/** What somebody asks for, and whether another has been seen to stand before it. */
-interface Wish {
+/** `hasWaited` records whether another contender was seen ahead in the queue. */
+interface LockRequest {
   readonly prefix: Uint8Array;
   readonly value: string;
   hasWaited: boolean;
 }
 
-/** The first place in a queue. */
-interface Turn {
-  readonly token: string;
+interface LockGrant {
+  readonly fencingToken: string;
   readonly lease: Lease;
 }
 
@@ -118,204 +123,213 @@ export class Locks {
     this.#calls = calls;
   }
 
-  /** Waits in the queue until the lock is held. */
-  async take(name: string, options: LockOptions = {}): Promise<Lock> {
-    const { token, lease } = await this.#win(name, options);
-    return new Lock(name, token, lease);
+  async acquire(name: string, options: LockOptions = {}): Promise<Lock> {
+    const { fencingToken, lease } = await this.#acquire(name, options);
+    return new Lock(name, fencingToken, lease);
   }
 
-  /**
-   * Takes the lock again and again, and calls `lead` each time. Ends with what `lead` returns while it still has the
-   * lock. The lock is kept until `lead` has ended, also if the caller gives up.
-   */
+  /** See `Client.elect`. The lock is not released until `lead` settles, even if the caller aborts. */
   async elect<Result>(
     name: string,
     lead: (lock: Lock) => Result | Promise<Result>,
     options: LockOptions = {},
   ): Promise<Result> {
     for (;;) {
-      const { token, lease } = await this.#win(name, options);
-      const { signal, part } = joined([lease.signal, options.signal]);
-      const lock = new Lock(name, token, lease, signal);
+      const { fencingToken, lease } = await this.#acquire(name, options);
+      const { signal, detach } = combineSignals([lease.signal, options.signal]);
+      const lock = new Lock(name, fencingToken, lease, signal);
       try {
         const result = await lead(lock);
-        lease.maybeLose();
+        lease.checkDeadline();
         if (!lock.signal.aborted) return result;
       } catch (error) {
-        if (!isFrom(lock.signal, error)) throw error;
+        if (!isAbortReason(lock.signal, error)) throw error;
       } finally {
-        part();
+        detach();
         await lock.release();
       }
       options.signal?.throwIfAborted();
     }
   }
 
-  /** Who holds the lock now; undefined if nobody does. */
   async holder(name: string, options?: CallOptions): Promise<LockHolder | undefined> {
-    const { pairs: [first] } = await this.#queue(queueOf(name), {}, options);
+    const { entries: [first] } = await this.#readQueue(queuePrefix(name), {}, options);
     if (first === undefined) return undefined;
-    return { fencingToken: versionstampOf(first.version), value: new TextDecoder().decode(first.value) };
+    return { fencingToken: formatVersionstamp(first.version), value: new TextDecoder().decode(first.value) };
   }
 
-  async #win(name: string, { timeoutMs, signal, ttlMs, value = "" }: LockOptions): Promise<Turn> {
-    const wish = { prefix: queueOf(name), value, hasWaited: false };
+  async #acquire(name: string, { timeoutMs, signal, ttlMs, value = "" }: LockOptions): Promise<LockGrant> {
+    const request = { prefix: queuePrefix(name), value, hasWaited: false };
     const limit = new AbortController();
     const cancel = timeoutMs === undefined ? () => {} : this.#calls.platform.after(
       checkedTimeout("timeoutMs", timeoutMs),
       () => {
-        const or = wish.hasWaited ? "" : ", or the cluster did not answer in that time";
-        limit.abort(new LockBusyError(`${name} was not free for ${timeoutMs} ms${or}`));
+        const detail = request.hasWaited ? "" : " (it is held, or the cluster did not respond)";
+        limit.abort(new LockBusyError(`timed out after ${timeoutMs} ms waiting for lock ${name}${detail}`));
       },
     );
-    const giveUp = signal === undefined ? limit.signal : AbortSignal.any([limit.signal, signal]);
+    const cancelled = signal === undefined ? limit.signal : AbortSignal.any([limit.signal, signal]);
     try {
       for (;;) {
-        const turn = await this.#persistently(giveUp, () => this.#queueUp(wish, { ttlMs, signal: giveUp }));
-        if (turn !== undefined) return turn;
-        // The cluster was unreachable for so long that the place in the queue is gone.
+        const grant = await this.#retry(
+          cancelled,
+          () => this.#enqueue(request, { ttlMs, signal: cancelled }),
+        );
+        if (grant !== undefined) return grant;
+        // The queue entry expired during an outage, so enqueue again.
       }
     } finally {
       cancel();
     }
   }
 
-  /** Undefined if the lease ended during the wait. */
-  async #queueUp(
-    wish: Wish,
+  /** Returns undefined if the lease was lost while waiting. */
+  async #enqueue(
+    request: LockRequest,
     options: LeaseOptions & { readonly signal: AbortSignal },
-  ): Promise<Turn | undefined> {
-    const { prefix, value } = wish;
-    // This lease only keeps a place in the queue so far, so the cluster alone decides whether it lasts: nobody loses a
-    // place because of an election.
+  ): Promise<LockGrant | undefined> {
+    const { prefix, value } = request;
+    // While waiting, only the cluster decides on expiry, so that a Raft election does not cost a queue
+    // position.
     const lease = await Lease.grant(this.#calls, options, false);
     this.#calls.lockLeases.add(lease.id);
     let isHeld = false;
     try {
-      const place = await new AtomicOperation(this.#calls, LOCK_SPACE)
+      const position = await new AtomicOperation(this.#calls, LOCK_DATABASE)
         .setVersionstamped(prefix, { value: new TextEncoder().encode(value), encoding: "bytes" }, { lease })
         .commit({ signal: options.signal });
-      if (!place.ok) return undefined;
-      const token = place.version;
+      if (!position.ok) return undefined;
+      const fencingToken = position.version;
       const signal = AbortSignal.any([options.signal, lease.signal]);
-      if (!await this.#waitForTurn(wish, token, signal)) return undefined;
-      await this.#persistently(signal, () => lease.relyOn(signal));
+      if (!await this.#waitUntilFirst(request, fencingToken, signal)) return undefined;
+      await this.#retry(signal, () => lease.enforceDeadline(signal));
       isHeld = true;
-      return { token, lease };
+      return { fencingToken, lease };
     } catch (error) {
       options.signal.throwIfAborted();
-      if (lease.signal.aborted || isOver(error)) return undefined;
+      if (lease.signal.aborted || isLeaseMissing(error)) return undefined;
       throw error;
     } finally {
       if (!isHeld) await this.#leave(lease);
     }
   }
 
-  /** Gives up a place in the queue. If that takes long, it goes on without the caller, whose time is up. */
+  /**
+   * Leaves the queue. A slow revocation continues in the background, since the caller has already timed out.
+   */
   async #leave(lease: Lease): Promise<void> {
-    const gone = new AbortController();
-    void lease.revoke().then(() => gone.abort());
-    await pause(this.#calls.platform, LEAVE_MS, gone.signal);
+    const revoked = new AbortController();
+    void lease.revoke().then(() => revoked.abort());
+    await pause(this.#calls.platform, LEAVE_TIMEOUT_MS, revoked.signal);
   }
 
-  /** False if the place in the queue is gone. */
-  async #waitForTurn(wish: Wish, token: string, signal: AbortSignal): Promise<boolean> {
-    const { prefix } = wish;
-    const own = keyIn(prefix, token);
+  /** Returns false if the caller's queue entry no longer exists. */
+  async #waitUntilFirst(request: LockRequest, fencingToken: string, signal: AbortSignal): Promise<boolean> {
+    const { prefix } = request;
+    const own = queueKey(prefix, fencingToken);
     for (;;) {
-      const { version, pairs: [last, beforeIt] } = await this.#persistently(signal, () => {
-        return this.#queue(prefix, { before: nextKey(own), reverse: true, limit: 2 }, { signal });
+      const { version, entries: [last, predecessor] } = await this.#retry(signal, () => {
+        return this.#readQueue(prefix, { before: nextKey(own), reverse: true, limit: 2 }, { signal });
       });
       if (last === undefined || compareBytes(last.key, own) !== 0) return false;
-      if (beforeIt === undefined) return true;
-      wish.hasWaited = true;
-      await this.#waitForChange(beforeIt.key, version, signal);
+      if (predecessor === undefined) return true;
+      request.hasWaited = true;
+      await this.#waitForChange(predecessor.key, version, signal);
       signal.throwIfAborted();
     }
   }
 
   async #waitForChange(key: Uint8Array, afterVersion: number, signal: AbortSignal): Promise<void> {
-    const watch = { space: LOCK_SPACE, keys: [key], ranges: [], afterVersion };
+    const watch = { database: LOCK_DATABASE, keys: [key], ranges: [], afterVersion };
     try {
-      for await (const { changes } of new NewsWalk(this.#calls, watch, signal).walk(MAX_FRUITLESS)) {
+      for await (
+        const { changes } of new ResumableWatch(this.#calls, watch, signal).iterate(MAX_WATCH_ATTEMPTS)
+      ) {
         if (changes.length > 0) return;
       }
     } catch (error) {
-      // The changes are no longer kept, so something may have happened. The queue itself shows it.
+      // After compaction, the caller re-reads the queue to see what changed.
       if (!(error instanceof CompactedError)) throw error;
     }
   }
 
-  /** Repeats a call for as long as the cluster cannot serve it: whoever wants a lock has time. */
-  async #persistently<Result>(signal: AbortSignal, call: () => Promise<Result>): Promise<Result> {
+  /** Retries transient errors until the signal is aborted. */
+  async #retry<Result>(signal: AbortSignal, call: () => Promise<Result>): Promise<Result> {
     for (;;) {
       try {
         return await call();
       } catch (error) {
         signal.throwIfAborted();
-        if (!mayPass(error)) throw error;
+        if (!isTransient(error)) throw error;
         await pause(this.#calls.platform, RETRY_PAUSE_MS, signal);
       }
     }
   }
 
-  async #queue(
+  async #readQueue(
     prefix: Uint8Array,
     part: Partial<Range>,
     options: CallOptions | undefined,
-  ): Promise<{ readonly version: number; readonly pairs: readonly StoredPair[] }> {
-    const range = { ...prefixRangeOf(prefix), reverse: false, limit: 1, select: "pairs", ...part } as const;
+  ): Promise<{ readonly version: number; readonly entries: readonly StoredEntry[] }> {
+    const range = {
+      ...tuplePrefixRange(prefix),
+      reverse: false,
+      limit: 1,
+      select: "entries",
+      ...part,
+    } as const;
     const { version, ranges: [queue] } = await this.#calls.read(
-      { space: LOCK_SPACE, ranges: [range] },
+      { database: LOCK_DATABASE, ranges: [range] },
       options,
     );
-    return { version, pairs: queue?.pairs ?? [] };
+    return { version, entries: queue?.entries ?? [] };
   }
 }
 
 /**
- * A signal that is aborted with any of `sources`, until `part` is called. `AbortSignal.any` does not do for a signal
- * that the caller gets: its sources keep all its listeners for ever, and Deno before 2.8 keeps none of them.
+ * Like `AbortSignal.any`, but detachable. The built-in is unsuitable for a signal handed to the application:
+ * its sources retain all its listeners forever, and Deno before 2.8 retains none.
  */
-function joined(sources: readonly (AbortSignal | undefined)[]): { signal: AbortSignal; part: () => void } {
+function combineSignals(
+  sources: readonly (AbortSignal | undefined)[],
+): { signal: AbortSignal; detach: () => void } {
   const all = new AbortController();
-  const forgets = sources.map((source) => {
+  const removers = sources.map((source) => {
     if (source?.aborted === true) all.abort(source.reason);
     return onAbort(source, () => all.abort(source?.reason));
   });
-  return { signal: all.signal, part: () => forgets.forEach((forget) => forget()) };
+  return { signal: all.signal, detach: () => removers.forEach((removeListener) => removeListener()) };
 }
 
-/** Whether the signal has caused the error. The functions of Node wrap the reason in an `AbortError`. */
-function isFrom({ aborted, reason }: AbortSignal, error: unknown): boolean {
+/** Node's APIs wrap the abort reason in an `AbortError`. */
+function isAbortReason({ aborted, reason }: AbortSignal, error: unknown): boolean {
   return aborted && (error === reason || (error instanceof Error && error.cause === reason));
 }
 
-/** Whether waiting can help. It cannot if a token was taken back, say. */
-function mayPass(error: unknown): boolean {
-  if (error instanceof SessionLostError) return error.isRetry; // else the client cannot take a new id
+function isTransient(error: unknown): boolean {
+  if (error instanceof SessionLostError) return error.isRetry; // otherwise the client id is fixed
   return error instanceof ClientError && (error.fault === "cluster" || error.fault === "machine");
 }
 
-/** Whether an error says that the lease has ended. */
-function isOver(error: unknown): boolean {
+function isLeaseMissing(error: unknown): boolean {
   return error instanceof RejectedError && error.reason === "noSuchLease";
 }
 
-/** The prefix of all keys in a queue. */
-function queueOf(name: string): Uint8Array {
-  if (typeof name !== "string") throw new RequestError(`lock name must be a string, got ${kindOf(name)}`);
+function queuePrefix(name: string): Uint8Array {
+  if (typeof name !== "string") {
+    throw new RequestError(`lock name must be a string, got ${describeKind(name)}`);
+  }
   const key = encodeTupleKey([name]);
   const bytes = key.length - encodeTupleKey([""]).length;
   if (bytes >= 1 && bytes <= MAX_NAME_BYTES) return key;
-  throw new RequestError(`the name of a lock has ${bytes} B; give 1 to ${MAX_NAME_BYTES}`);
+  throw new RequestError(`lock name must be 1 to ${MAX_NAME_BYTES} bytes, got ${bytes}`);
 }
 
-/** The key in the queue that a write of this version has set. */
-function keyIn(queue: Uint8Array, version: string): Uint8Array {
-  const place = encodeTupleKey([version]);
-  const key = new Uint8Array(queue.length + place.length);
+/** The queue key created by the write with this version. */
+function queueKey(queue: Uint8Array, version: string): Uint8Array {
+  const position = encodeTupleKey([version]);
+  const key = new Uint8Array(queue.length + position.length);
   key.set(queue);
-  key.set(place, queue.length);
+  key.set(position, queue.length);
   return key;
 }

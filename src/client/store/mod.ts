@@ -1,5 +1,5 @@
 /**
- * The key-value store as a program uses it.
+ * The public key-value API.
  *
  * @module
  */

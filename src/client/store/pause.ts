@@ -1,5 +1,5 @@
 /**
- * A wait that a signal can end early.
+ * An abortable sleep.
  *
  * @module
  */
@@ -12,10 +12,10 @@ export function pause(platform: ClientPlatform, ms: number, signal?: AbortSignal
     if (signal?.aborted === true) return resolve();
     const end = () => {
       cancel();
-      forget();
+      removeListener();
       resolve();
     };
     const cancel = platform.after(ms, end);
-    const forget = onAbort(signal, end);
+    const removeListener = onAbort(signal, end);
   });
 }

@@ -1,28 +1,31 @@
 /**
- * Explains in sentences why the store has refused a write.
+ * Error messages for writes that the store rejects.
  *
  * @module
  */
 import type { AtomicResult } from "../../../packraft/mod.ts";
 import { RejectedError } from "../errors.ts";
 
-const REFUSALS: Readonly<Record<AtomicResult["refusal"], string>> = {
-  none: "the store refused it",
-  notUnderstood: "the nodes do not understand this write; are they of an older version?",
-  notU64: "the value that is there is no 64-bit number",
-  operandNotU64: "the operand is no 64-bit number",
-  mixedNumbers: "a BigInt and a Number cannot be added",
-  unsupportedValue: "the value that is there is no number",
-  outOfRange: "the sum would pass its bounds",
-  noSuchLease: "the lease has ended",
-  keyTooLong: "the key is too long with its version behind it",
-  tooManyPairs: "it would delete too many entries at once; client.deleteRange() does it bit by bit",
-  tooManyRanges: "it deletes too many ranges; give ten at most",
-  tooManySpaces: "there are too many databases",
-  tooManyLeases: "there are too many leases",
+const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], string>> = {
+  none: "the store rejected the write",
+  invalidCommand: "unsupported write; the nodes may be running an older version",
+  notU64: "the stored value is not a 64-bit integer",
+  operandNotU64: "the operand is not a 64-bit integer",
+  mixedNumbers: "cannot add a bigint and a number",
+  unsupportedValue: "the stored value is not numeric",
+  outOfRange: "the sum is out of range",
+  noSuchLease: "the lease has expired or was revoked",
+  keyTooLong: "the key is too long with the versionstamp appended",
+  tooManyKeys: "too many keys to delete in one transaction; client.deleteRange() deletes in batches",
+  tooManyRanges: "a transaction can delete at most 10 ranges",
+  tooManyDatabases: "too many databases",
+  tooManyLeases: "too many leases",
   notLeaseOwner: "the lease belongs to another identity; use a lease created under the same token name",
 };
 
-export function refusedBy({ refusal, mutation }: AtomicResult): RejectedError {
-  return new RejectedError(`${REFUSALS[refusal]} (mutation ${mutation + 1}); nothing was written`, refusal);
+export function toRejectedError({ rejection, mutation }: AtomicResult): RejectedError {
+  return new RejectedError(
+    `${REJECTION_MESSAGES[rejection]} (mutation ${mutation + 1}); nothing was written`,
+    rejection,
+  );
 }

@@ -1,19 +1,24 @@
 /**
- * The key-value store as a program uses it: entries with versions, atomic operations, ranges, watches, leases, locks.
+ * The public `Client`: reads, writes, transactions, watches, leases and locks.
  *
  * @module
  */
-import { DEFAULT_DATABASE, versionstampOf } from "../../../packraft/mod.ts";
+import { DEFAULT_DATABASE, formatVersionstamp, LOCK_DATABASE } from "../../../packraft/mod.ts";
 import { Cluster } from "../cluster.ts";
 import type { StateMachineClient } from "../state_machine.ts";
 import { ClientError, OutcomeUnknownError, ProtocolError, RequestError } from "../errors.ts";
-import { CALL_OPTIONS, type CallOptions, kindOf, pickCallOptions, type ReadOptions } from "../options.ts";
+import {
+  CALL_OPTIONS,
+  type CallOptions,
+  describeKind,
+  pickCallOptions,
+  type ReadOptions,
+} from "../options.ts";
 import { type OptionSchema, validateOptions } from "../validation.ts";
-import { AtomicOperation, type ExpiryOptions, LIFETIME_OPTIONS } from "./atomic_operation.ts";
+import { AtomicOperation, EXPIRY_OPTIONS, type ExpiryOptions } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
 import { Entry } from "./entry.ts";
 import {
-  boundsOf,
   boundsToDelete,
   checkedDatabase,
   encodedValue,
@@ -22,16 +27,17 @@ import {
   nextKey,
   type Selector,
   SELECTOR_OPTIONS,
+  selectorBounds,
   type Value,
 } from "./keys.ts";
 import { Lease, type LeaseOptions } from "./lease.ts";
 import { EntryList, type ListOptions } from "./list.ts";
-import { type Lock, LOCK_SPACE, type LockHolder, type LockOptions, Locks } from "./lock.ts";
-import { refusedBy } from "./rejections.ts";
-import { afterVersionOf, NewsWalk, Watcher, type WatchOptions } from "./watch.ts";
+import { type Lock, type LockHolder, type LockOptions, Locks } from "./lock.ts";
+import { toRejectedError } from "./rejections.ts";
+import { parseAfterVersion, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
 
 const GET_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", ...CALL_OPTIONS };
-const PUT_OPTIONS: OptionSchema<ExpiryOptions & CallOptions> = { ...LIFETIME_OPTIONS, ...CALL_OPTIONS };
+const PUT_OPTIONS: OptionSchema<ExpiryOptions & CallOptions> = { ...EXPIRY_OPTIONS, ...CALL_OPTIONS };
 const LIST_OPTIONS: OptionSchema<ListOptions> = {
   limit: "any",
   reverse: "boolean",
@@ -49,11 +55,11 @@ const WATCH_OPTIONS: OptionSchema<WatchOptions> = {
 const LEASE_OPTIONS: OptionSchema<LeaseOptions> = { ttlMs: "any", ...CALL_OPTIONS };
 const LOCK_OPTIONS: OptionSchema<LockOptions> = { value: "string", ...LEASE_OPTIONS };
 
-/** Several ranges as they were at one moment. */
+/** Several ranges read at a single point in time. */
 export interface RangesResult {
-  /** The version of the store at that moment. A watch after it misses nothing. */
+  /** The store version of the read. A watch from this version misses nothing. */
   readonly version: string;
-  /** The entries of each range. The ranges are in the order of the selectors. */
+  /** The entries of each range, in selector order. */
   readonly ranges: readonly (readonly Entry[])[];
 }
 
@@ -74,15 +80,23 @@ export interface WatchSelector extends Selector {
 }
 
 /**
- * A client of the store. All methods reject with a `ClientError`; its `mayHaveTakenEffect` says whether a failed write
- * may have been done. A call that its `signal` ends rejects with the reason of the signal.
+ * A cluster client, returned by {@linkcode connect}. It finds the leader, retries until `timeoutMs` (default
+ * 5,000) and deduplicates retried writes. Do not modify a `Uint8Array` argument until the call settles.
  *
+ * An aborted call rejects with its signal's reason. Other failures are a {@linkcode ClientError}, commonly:
+ *
+ * - `RequestError`: an argument is invalid.
+ * - `UnreachableError`, `NoLeaderError`, `TimeoutError`: the call timed out and had no effect.
+ * - `OutcomeUnknownError`: the write may have been applied.
+ * - `UnauthenticatedError`, `ForbiddenError`: the token is invalid or lacks permission.
+ *
+ * @example
  * ```ts ignore
  * import { connect } from "@drafty/drafty/client";
  *
  * await using client = await connect("127.0.0.1:9001");
- * await client.put("colour", "green");
- * console.log((await client.get("colour"))?.text);
+ * await client.put("color", "green");
+ * console.log((await client.get("color"))?.text); // green
  * ```
  */
 export class Client implements AsyncDisposable {
@@ -109,48 +123,104 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * The database of this name in the same cluster. Its keys are tuples; `openKv` and `Deno.openKv` see the same data.
+   * Returns a handle to a database, sharing this client's connections. Its keys are tuples, and `openKv` and
+   * `Deno.openKv` see the same data.
+   *
+   * @example
+   * ```ts ignore
+   * const shop = client.database("shop");
+   * await shop.put(["products", 1], "chair");
+   * console.log((await shop.get(["products", 1]))?.text); // chair
+   * ```
    */
   database(name: string = DEFAULT_DATABASE, options?: never): Client {
     validateOptions("database()", options, {});
     return new Client(this.#calls, checkedDatabase(name));
   }
 
-  /** The databases that exist. */
+  /**
+   * Lists the databases and their sizes.
+   *
+   * @example
+   * ```ts ignore
+   * await client.database("shop").put(["products", 1], "chair");
+   * for (const { name, keyCount } of await client.databases()) console.log(name, keyCount); // shop 1
+   * ```
+   */
   async databases(options?: CallOptions): Promise<DatabaseInfo[]> {
     validateOptions("databases()", options, CALL_OPTIONS);
-    const spaces = await this.#calls.spaces(options);
-    return spaces.filter(({ space }) => space !== "" && space !== LOCK_SPACE)
-      .map(({ space, pairCount, sizeBytes }) => ({ name: space, keyCount: pairCount, sizeBytes }));
+    const databases = await this.#calls.databases(options);
+    return databases.filter(({ database }) => database !== "" && database !== LOCK_DATABASE)
+      .map(({ database, keyCount, sizeBytes }) => ({ name: database, keyCount, sizeBytes }));
   }
 
-  /** Removes a database and all its entries. That of the locks is refused. */
+  /**
+   * Deletes a database and all its keys.
+   *
+   * @throws {RequestError} for the internal lock database
+   *
+   * @example
+   * ```ts ignore
+   * await client.database("scratch").put(["a"], "1");
+   * await client.dropDatabase("scratch");
+   * console.log(await client.database("scratch").count()); // 0
+   * ```
+   */
   async dropDatabase(name: string, options?: CallOptions): Promise<void> {
     validateOptions("dropDatabase()", options, CALL_OPTIONS);
-    // A holder watches only its lease, which would stay. It would go on beside the next holder.
-    if (name === LOCK_SPACE) {
+    // Holders monitor only their leases, which would survive, so a lock could end up with two holders.
+    if (name === LOCK_DATABASE) {
       throw new RequestError(
-        `database ${name} has the queues of all locks, and no holder would learn of its loss; ` +
-          "end the holder of a lock, and the lock goes with its lease",
+        `cannot drop database ${name}: it stores all locks, and their holders would not be notified; ` +
+          "to free a lock, stop its holder",
       );
     }
-    const { result } = await this.#calls.command("dropSpace", { space: checkedDatabase(name) }, options);
-    if (result.status !== "done") throw refusedBy(result);
+    const { result } = await this.#calls.command(
+      "dropDatabase",
+      { database: checkedDatabase(name) },
+      options,
+    );
+    if (result.status !== "done") throw toRejectedError(result);
   }
 
   /**
    * Returns the entry, or undefined if the key does not exist. Linearizable unless `stale` is set.
+   *
+   * @example
+   * ```ts ignore
+   * const entry = await client.get("theme");
+   * console.log(entry?.text ?? "not set"); // not set
+   * ```
    */
   async get(key: Key, options?: ReadOptions): Promise<Entry | undefined> {
     validateOptions("get()", options, GET_OPTIONS);
     const bytes = keyBytes(this.databaseName, key);
-    const range = { from: bytes, before: nextKey(bytes), limit: 1, reverse: false, select: "pairs" } as const;
-    const { ranges } = await this.#calls.read({ space: this.databaseName, ranges: [range] }, options);
-    const pair = ranges[0]?.pairs[0];
-    return pair && new Entry(pair);
+    const range = {
+      from: bytes,
+      before: nextKey(bytes),
+      limit: 1,
+      reverse: false,
+      select: "entries",
+    } as const;
+    const { ranges } = await this.#calls.read({ database: this.databaseName, ranges: [range] }, options);
+    const entry = ranges[0]?.entries[0];
+    return entry && new Entry(entry);
   }
 
-  /** Sets a key, whatever its value was. To check the old value first, use `atomic()`. */
+  /**
+   * Sets a key unconditionally, and resolves to the write's version once it is committed. For
+   * compare-and-swap, use `atomic()`.
+   *
+   * @throws {RequestError} if the key is empty, or the key or value is too large
+   * @throws {RejectedError} if `lease` has expired or was revoked
+   * @throws {NoSpaceError} if the leader's disk is full
+   *
+   * @example
+   * ```ts ignore
+   * await client.put("color", "green");
+   * await client.put("sessions/abc", new Uint8Array([1, 2, 3]), { ttlMs: 60_000 });
+   * ```
+   */
   async put(
     key: Key,
     value: Value,
@@ -167,128 +237,232 @@ export class Client implements AsyncDisposable {
         bytes,
         options && pickCallOptions(options),
       );
-      return { version: versionstampOf(index) };
+      return { version: formatVersionstamp(index) };
     }
     const { ttlMs, expiresAt, lease } = options ?? {};
-    const lifetime = { ttlMs, expiresAt, lease };
-    return await this.#done(this.atomic().set(key, { value: bytes, encoding }, lifetime), options);
-  }
-
-  /** Removes a key if it exists. */
-  async delete(key: Key, options?: CallOptions): Promise<{ readonly version: string }> {
-    validateOptions("delete()", options, CALL_OPTIONS);
-    return await this.#done(this.atomic().delete(key), options);
+    const expiry = { ttlMs, expiresAt, lease };
+    return await this.#commit(this.atomic().set(key, { value: bytes, encoding }, expiry), options);
   }
 
   /**
-   * Removes all entries of a range, some thousand at a time: others can see a part of them gone. Resolves to the number
-   * of entries removed. If it fails after a part, the error is an `OutcomeUnknownError`.
+   * Deletes a key, and resolves to the write's version. Succeeds even if the key does not exist.
+   *
+   * @example
+   * ```ts ignore
+   * await client.put("color", "green");
+   * await client.delete("color");
+   * console.log(await client.get("color")); // undefined
+   * ```
+   */
+  async delete(key: Key, options?: CallOptions): Promise<{ readonly version: string }> {
+    validateOptions("delete()", options, CALL_OPTIONS);
+    return await this.#commit(this.atomic().delete(key), options);
+  }
+
+  /**
+   * Deletes a range in batches, so readers may see it partly deleted. Resolves to the number of deleted keys.
+   * `timeoutMs` applies per batch.
+   *
+   * @throws {OutcomeUnknownError} if it fails after deleting some keys
+   *
+   * @example
+   * ```ts ignore
+   * for (const key of ["cache/a", "cache/b", "config"]) await client.put(key, "x");
+   * console.log(await client.deleteRange({ prefix: "cache/" })); // 2
+   * ```
    */
   async deleteRange(selector: Selector, options?: CallOptions): Promise<number> {
     validateOptions("deleteRange()", options, CALL_OPTIONS);
-    const range = { space: this.databaseName, ...boundsToDelete(this.databaseName, selector) };
+    const range = { database: this.databaseName, ...boundsToDelete(this.databaseName, selector) };
     let count = 0;
     try {
       for (;;) {
         const { result } = await this.#calls.command("deleteSome", range, options);
-        if (result.status !== "done") throw refusedBy(result);
+        if (result.status !== "done") throw toRejectedError(result);
         count += result.deletedCount;
         if (!result.hasMore) return count;
       }
     } catch (error) {
       if (count === 0 || !(error instanceof ClientError)) throw error;
       throw new OutcomeUnknownError(
-        `${count} entries are removed, and the rest may not be: ${error.message}`,
+        `deleteRange() failed after deleting ${count} keys, and others may remain: ${error.message}`,
       );
     }
   }
 
-  /** Begins an atomic operation: checks and writes of which all are done, or none. */
+  /**
+   * Starts a transaction.
+   *
+   * @example Compare-and-swap
+   * ```ts ignore
+   * const stock = await client.get("stock");
+   * const result = await client.atomic()
+   *   .check("stock", stock?.version ?? null)
+   *   .set("stock", String(Number(stock?.text ?? 0) + 1))
+   *   .commit();
+   * console.log(result.ok); // true
+   * ```
+   */
   atomic(options?: never): AtomicOperation {
     validateOptions("atomic()", options, {});
     return new AtomicOperation(this.#calls, this.databaseName);
   }
 
-  /** The entries of a range, in the order of their keys' bytes: walk them with `for await`. */
+  /**
+   * Lists a range in bytewise key order. Requests are sent, and errors thrown, during iteration.
+   *
+   * @example
+   * ```ts ignore
+   * await client.put("users/1", "Ada");
+   * for await (const entry of client.list({ prefix: "users/" }, { limit: 10 })) {
+   *   console.log(entry.keyText, entry.text); // users/1 Ada
+   * }
+   * ```
+   */
   list(selector: Selector = {}, options: ListOptions = {}): EntryList {
     validateOptions("list()", options, LIST_OPTIONS);
     return new EntryList(this.#calls, this.databaseName, selector, options);
   }
 
-  /** The number of entries in a range. */
+  /**
+   * Counts the keys in a range. Linearizable.
+   *
+   * @example
+   * ```ts ignore
+   * for (const key of ["a", "b", "c"]) await client.put(key, "x");
+   * console.log(await client.count({ start: "a", end: "c" })); // 2
+   * ```
+   */
   async count(selector: Selector = {}, options?: CallOptions): Promise<number> {
     validateOptions("count()", options, CALL_OPTIONS);
     const range = {
-      ...boundsOf(this.databaseName, selector),
+      ...selectorBounds(this.databaseName, selector),
       limit: 0,
       reverse: false,
       select: "count",
     } as const;
-    const { ranges } = await this.#calls.read({ space: this.databaseName, ranges: [range] }, options);
+    const { ranges } = await this.#calls.read({ database: this.databaseName, ranges: [range] }, options);
     return ranges[0]?.count ?? 0;
   }
 
-  /** Reads up to ten ranges as they are at one moment. Memory holds all their entries. */
+  /**
+   * Reads up to ten ranges into memory, at a single point in time.
+   *
+   * @example
+   * ```ts ignore
+   * await client.put("users/1", "Ada");
+   * const { ranges: [users, groups] } = await client.getRanges([{ prefix: "users/" }, { prefix: "groups/" }]);
+   * console.log(users?.length, groups?.length); // 1 0
+   * ```
+   */
   async getRanges(selectors: readonly Selector[], options?: CallOptions): Promise<RangesResult> {
     validateOptions("getRanges()", options, CALL_OPTIONS);
     const ranges = selectors.map((selector) => {
-      return { ...boundsOf(this.databaseName, selector), limit: 0, reverse: false, select: "pairs" } as const;
+      return {
+        ...selectorBounds(this.databaseName, selector),
+        limit: 0,
+        reverse: false,
+        select: "entries",
+      } as const;
     });
-    const read = await this.#calls.read({ space: this.databaseName, ranges }, options);
+    const read = await this.#calls.read({ database: this.databaseName, ranges }, options);
     return {
-      version: versionstampOf(read.version),
-      ranges: read.ranges.map(({ pairs }) => pairs.map((pair) => new Entry(pair))),
+      version: formatVersionstamp(read.version),
+      ranges: read.ranges.map(({ entries }) => entries.map((entry) => new Entry(entry))),
     };
   }
 
   /**
-   * Every change after a version, or from this call on. The changes come in order and each comes
-   * once, even when nodes fail. Fails with a `CompactedError` if the nodes no longer keep the next change.
+   * Streams changes from now on, or after the version `after`. Events arrive in order and exactly once, even
+   * across node failures.
+   *
+   * @throws {CompactedError} during iteration, if the next event is no longer in any node's history
+   *
+   * @example
+   * ```ts ignore
+   * using watcher = client.watch({ prefix: "config/" });
+   * await client.put("config/theme", "dark");
+   * for await (const event of watcher) {
+   *   console.log(event.kind, event.keyText, event.text); // set config/theme dark
+   *   break;
+   * }
+   * ```
    */
   watch(watched: WatchSelector = {}, options: WatchOptions = {}): Watcher {
-    const kind = kindOf(watched);
+    const kind = describeKind(watched);
     if (kind !== "an object") {
-      throw new RequestError(`what to watch is ${kind}; give { keys }, { prefix }, or { start, end }`);
+      throw new RequestError(`watch(): selector must be { keys }, { prefix } or { start, end }, got ${kind}`);
     }
     validateOptions("watch()", watched, WATCHED_OPTIONS);
     validateOptions("watch()", options, WATCH_OPTIONS);
     const { after, signal, onStatus } = options;
     const { keys = [], ...selector } = watched;
     if (!Array.isArray(keys)) {
-      throw new RequestError(`watch(): keys must be an array, got ${kindOf(keys)}`, "invalidOption");
+      throw new RequestError(`watch(): keys must be an array, got ${describeKind(keys)}`, "invalidOption");
     }
     const isRange = Object.values(selector).some((bound) => bound !== undefined);
     // A list that happens to be empty must not turn into all keys.
     if (watched.keys?.length === 0 && !isRange) {
-      throw new RequestError("keys is empty; give some, or leave it out to watch all");
+      throw new RequestError("watch(): keys must not be empty; omit it to watch all keys");
     }
     const watch = {
-      space: this.databaseName,
+      database: this.databaseName,
       keys: keys.map((key) => keyBytes(this.databaseName, key)),
-      ranges: isRange ? [boundsOf(this.databaseName, selector)] : [],
-      afterVersion: afterVersionOf(after),
+      ranges: isRange ? [selectorBounds(this.databaseName, selector)] : [],
+      afterVersion: parseAfterVersion(after),
     };
-    return new Watcher(new NewsWalk(this.#calls, watch, signal, onStatus));
+    return new Watcher(new ResumableWatch(this.#calls, watch, signal, onStatus));
   }
 
   /**
-   * Asks for a lease, which renews itself. Entries that are set with it go when it ends, or some time after this
-   * program has died.
+   * Creates a lease that renews automatically. Attached keys are deleted when it is revoked, or `ttlMs`
+   * (default 10,000) after renewals stop.
+   *
+   * @throws {RejectedError} if the cluster has too many leases
+   *
+   * @example Service registration
+   * ```ts ignore
+   * await using lease = await client.lease({ ttlMs: 5_000 });
+   * await client.put("services/web-1", "10.0.0.7:8080", { lease });
+   * ```
    */
   async lease(options?: LeaseOptions): Promise<Lease> {
     validateOptions("lease()", options, LEASE_OPTIONS);
     return await Lease.grant(this.#calls, options);
   }
 
-  /** Waits for the lock of this name. The lock is held until it is released or lost. */
+  /**
+   * Acquires a distributed lock, waiting in FIFO order and through outages. It is held until released or
+   * lost.
+   *
+   * @throws {LockBusyError} if `timeoutMs` elapses first; by default there is no timeout
+   *
+   * @example
+   * ```ts ignore
+   * await using lock = await client.lock("migration", { timeoutMs: 30_000 });
+   * await client.put("schema", "2", { signal: lock.signal });
+   * ```
+   */
   async lock(name: string, options?: LockOptions): Promise<Lock> {
     validateOptions("lock()", options, LOCK_OPTIONS);
-    return await this.#locks.take(name, options);
+    return await this.#locks.acquire(name, options);
   }
 
   /**
-   * Calls `lead` each time this program becomes the leader, that is, when it gets the lock of this name. If it loses
-   * the lock, it waits for it again. Resolves to what `lead` returns while it still has the lock.
+   * Leader election: acquires the lock `name` and calls `lead`. If the lock is lost, `lock.signal` is
+   * aborted, and `lead` runs again after reacquiring it. Resolves to the result of the first run that
+   * finishes with the lock held. Other errors from `lead` are rethrown.
+   *
+   * @throws {LockBusyError} if a wait for the lock exceeds `timeoutMs`
+   *
+   * @example
+   * ```ts ignore
+   * const result = await client.elect("scheduler", async ({ signal }) => {
+   *   await client.put("jobs/1", "scheduled", { signal });
+   *   return "done";
+   * });
+   * console.log(result); // done
+   * ```
    */
   async elect<Result>(
     name: string,
@@ -299,7 +473,15 @@ export class Client implements AsyncDisposable {
     return await this.#locks.elect(name, lead, options);
   }
 
-  /** Who holds the lock of this name, or leads by it; undefined if nobody does. */
+  /**
+   * Returns the current holder of a lock or election, or undefined if there is none.
+   *
+   * @example
+   * ```ts ignore
+   * await using lock = await client.lock("scheduler", { value: "web-1" });
+   * console.log((await client.lockHolder(lock.name))?.value); // web-1
+   * ```
+   */
   async lockHolder(name: string, options?: CallOptions): Promise<LockHolder | undefined> {
     validateOptions("lockHolder()", options, CALL_OPTIONS);
     return await this.#locks.holder(name, options);
@@ -322,9 +504,9 @@ export class Client implements AsyncDisposable {
     return new Locks(this.#calls);
   }
 
-  async #done(operation: AtomicOperation, options?: CallOptions): Promise<{ readonly version: string }> {
+  async #commit(operation: AtomicOperation, options?: CallOptions): Promise<{ readonly version: string }> {
     const committed = await operation.commit(pickCallOptions(options));
-    if (!committed.ok) throw new ProtocolError("the node says that a check failed, but the write had none");
+    if (!committed.ok) throw new ProtocolError("the node reported a failed check for a write without checks");
     return { version: committed.version };
   }
 }

@@ -1,10 +1,15 @@
 /**
- * Tells the changes of keys in order, each once, even when connections break and leaders change. It remembers the
- * version up to which it has handed out everything, and the next connection goes on there.
+ * Watches that deliver events in order and exactly once across reconnections and leader changes, by resuming
+ * from the last fully delivered version.
  *
  * @module
  */
-import { type News, versionOf, versionstampOf, type Watch } from "../../../packraft/mod.ts";
+import {
+  formatVersionstamp,
+  parseVersionstamp,
+  type Watch,
+  type WatchEvents,
+} from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import {
   ClientError,
@@ -39,14 +44,14 @@ export interface WatchStatus {
   readonly error?: ClientError;
 }
 
-/** Where a watch begins, and what ends it. */
+/** Options for `client.watch()`. */
 export interface WatchOptions {
   /**
-   * Deliver the changes after this version: that of an entry, a list or a commit. By default the watch starts at the
-   * current version, and sees every write that this client issues after creating it.
+   * Delivers changes after this version, taken from an entry, list or commit. By default the watch starts at
+   * the current version, and sees every write that this client issues after creating it.
    */
   readonly after?: string | undefined;
-  /** Ends the watch without an error. */
+  /** Stops the watch without an error. */
   readonly signal?: AbortSignal | undefined;
   /** Called when the watch connects, and when it is disconnected. If it throws, the watch fails. */
   readonly onStatus?: ((status: WatchStatus) => void) | undefined;
@@ -60,39 +65,41 @@ const STABLE_MS = 1_000;
  */
 const SUBSCRIBE_GRACE_MS = 100;
 
-/** Where the news comes from. */
-export type NewsSource = Pick<StoreCalls, "platform" | "serverCount" | "version" | "news"> & {
+export type WatchSource = Pick<StoreCalls, "platform" | "serverCount" | "version" | "subscribe"> & {
   readonly client: Pick<StoreCalls["client"], "holdWrites">;
 };
 
 /** One per client, shared by its watches and lock waiters in all databases. */
-const reconnectors = new WeakMap<NewsSource["client"], Reconnector>();
+const reconnectors = new WeakMap<WatchSource["client"], Reconnector>();
 
 /**
  * Delivers each watch response once, across reconnections.
  *
  * @internal
  */
-export class NewsWalk {
-  readonly #calls: NewsSource;
+export class ResumableWatch {
+  readonly #calls: WatchSource;
   readonly #watch: Omit<Watch, "afterVersion">;
   readonly #reconnector: Reconnector;
   readonly #onStatus: WatchOptions["onStatus"];
   readonly signal: AbortSignal | undefined;
   /** Called whenever a node accepts the subscription. */
   onConnected: (() => void) | undefined;
-  /** Undefined before the first attempt has ended, and between walks. */
+  /** Undefined before the first attempt completes, and while not iterating. */
   #connected: boolean | undefined;
-  /** The reader has had everything up to this version, and has asked for more. */
+  /** The consumer has processed everything up to this version. */
   #version: number;
-  /** The entry after that, of which a part has been handed out. */
-  #handedOut = { version: 0, count: 0 };
-  /** How many nodes in a row had nothing new, the leader first; and how many of them no longer keep the next change. */
-  #fruitless = 0;
-  #forgetful = 0;
+  /** How many changes of the next version have been delivered. */
+  #delivered = { version: 0, count: 0 };
+  /**
+   * Consecutive attempts without progress (the first goes to the leader), and how many of them hit
+   * compaction.
+   */
+  #failedAttempts = 0;
+  #compactedAttempts = 0;
 
   constructor(
-    calls: NewsSource,
+    calls: WatchSource,
     { afterVersion, ...watch }: Watch,
     signal?: AbortSignal,
     onStatus?: WatchOptions["onStatus"],
@@ -114,23 +121,22 @@ export class NewsWalk {
     return this.#version;
   }
 
-  /** Whether the signal has ended the walk. */
-  get isOver(): boolean {
+  get isAborted(): boolean {
     return this.signal?.aborted === true;
   }
 
   /**
-   * Yields the changes of one entry at a time; a version without changes yields nothing. Ends with the signal.
+   * Yields the changes of one version at a time, until the signal is aborted.
    *
-   * @param maxFruitless also ends after so many attempts in a row that brought nothing
-   * @param signal replaces the constructor's signal for this walk
+   * @param maxFailedAttempts also stops after this many consecutive attempts without progress
+   * @param signal overrides the constructor's signal
    * @param holdWrites whether the client's subsequent writes wait for the watch to start
    */
-  async *walk(
-    maxFruitless = Infinity,
+  async *iterate(
+    maxFailedAttempts = Infinity,
     signal: AbortSignal | undefined = this.signal,
     holdWrites = false,
-  ): AsyncGenerator<Pick<News, "version" | "changes" | "more">, void> {
+  ): AsyncGenerator<Pick<WatchEvents, "version" | "changes" | "more">, void> {
     const releaseWrites = holdWrites ? this.#calls.client.holdWrites() : undefined;
     let cancelGrace: (() => void) | undefined;
     const onStarted = () => {
@@ -141,11 +147,11 @@ export class NewsWalk {
     try {
       if (this.#version === 0) await this.#readStartVersion(signal);
       if (holdWrites) cancelGrace = this.#calls.platform.after(SUBSCRIBE_GRACE_MS, onStarted);
-      while (!signal?.aborted && this.#fruitless < maxFruitless) {
+      while (!signal?.aborted && this.#failedAttempts < maxFailedAttempts) {
         const madeProgress = yield* this.#attempt(signal, onStarted);
-        this.#fruitless = madeProgress ? 0 : this.#fruitless + 1;
-        if (madeProgress) this.#forgetful = 0;
-        await backOff(this.#calls.platform, this.#fruitless, signal);
+        this.#failedAttempts = madeProgress ? 0 : this.#failedAttempts + 1;
+        if (madeProgress) this.#compactedAttempts = 0;
+        await backOff(this.#calls.platform, this.#failedAttempts, signal);
       }
     } finally {
       onStarted();
@@ -171,14 +177,14 @@ export class NewsWalk {
   async *#attempt(
     signal: AbortSignal | undefined,
     onSent: () => void,
-  ): AsyncGenerator<Pick<News, "version" | "changes" | "more">, boolean> {
+  ): AsyncGenerator<Pick<WatchEvents, "version" | "changes" | "more">, boolean> {
     const { platform } = this.#calls;
     const startVersion = this.#version;
     let connectedAtMs = Infinity;
     const report = await this.#reconnector.acquire(signal);
     queueMicrotask(onSent); // the request below is issued synchronously
     try {
-      yield* this.#connection(signal, (isAccepted) => {
+      yield* this.#streamFromNode(signal, (isAccepted) => {
         report("responded");
         if (!isAccepted) return;
         connectedAtMs = platform.now();
@@ -207,54 +213,60 @@ export class NewsWalk {
     this.#onStatus?.(status);
   }
 
-  /** One node may have started with an empty history lately, while others still have theirs. */
-  #forgotten(goneUpTo: number): void {
-    this.#forgetful++;
-    if (this.#forgetful > this.#calls.serverCount) throw new CompactedError(versionstampOf(goneUpTo));
+  /** Tries every server before failing: a recently restarted node may have less history than the others. */
+  #onCompacted(compactedVersion: number): void {
+    this.#compactedAttempts++;
+    if (this.#compactedAttempts > this.#calls.serverCount) {
+      throw new CompactedError(formatVersionstamp(compactedVersion));
+    }
   }
 
-  /** The news of one node, for as long as it answers and keeps up with the others. */
-  async *#connection(
+  /** Streams from one node for as long as it is responsive and up to date. */
+  async *#streamFromNode(
     signal: AbortSignal | undefined,
     onFirstResponse: (isAccepted: boolean) => void,
-  ): AsyncGenerator<Pick<News, "version" | "changes" | "more">, void> {
+  ): AsyncGenerator<Pick<WatchEvents, "version" | "changes" | "more">, void> {
     const watch: Watch = { ...this.#watch, afterVersion: this.#version };
-    let inEntry = 0;
+    let receivedCount = 0;
     let isReached = false;
     let isFirst = true;
-    const serverNumber = this.#fruitless === 0 ? undefined : (this.#fruitless - 1) % this.#calls.serverCount;
-    for await (const { news, toldUpTo } of this.#calls.news(watch, { signal, serverNumber })) {
-      if (isFirst) onFirstResponse((news[0]?.goneUpTo ?? 0) === 0);
+    const serverIndex = this.#failedAttempts === 0
+      ? undefined
+      : (this.#failedAttempts - 1) % this.#calls.serverCount;
+    for await (const { events, progressVersion } of this.#calls.subscribe(watch, { signal, serverIndex })) {
+      if (isFirst) onFirstResponse((events[0]?.compactedVersion ?? 0) === 0);
       isFirst = false;
-      for (const { version, changes, more, goneUpTo } of news) {
-        if (goneUpTo > 0) return this.#forgotten(goneUpTo);
-        if (version <= this.#version) continue; // a node that lags tells what others have told
-        const known = version === this.#handedOut.version ? Math.max(0, this.#handedOut.count - inEntry) : 0;
+      for (const { version, changes, more, compactedVersion } of events) {
+        if (compactedVersion > 0) return this.#onCompacted(compactedVersion);
+        if (version <= this.#version) continue; // a duplicate from a lagging node
+        const known = version === this.#delivered.version
+          ? Math.max(0, this.#delivered.count - receivedCount)
+          : 0;
         const fresh = known === 0 ? changes : changes.slice(known);
-        inEntry += changes.length;
+        receivedCount += changes.length;
         if (fresh.length > 0) {
-          this.#handedOut = { version, count: inEntry };
+          this.#delivered = { version, count: receivedCount };
           yield { version, changes: fresh, more };
         }
         if (more) continue;
         this.#version = version;
-        inEntry = 0;
+        receivedCount = 0;
       }
-      if (toldUpTo > this.#version) this.#version = toldUpTo;
-      if (isReached || toldUpTo === 0 || toldUpTo === this.#version) continue;
+      if (progressVersion > this.#version) this.#version = progressVersion;
+      if (isReached || progressVersion === 0 || progressVersion === this.#version) continue;
       await this.#requireReached(signal);
       isReached = true;
     }
   }
 
   /**
-   * A node is behind the watch. Mostly it only lags. But after a backup was put back, the whole cluster is behind, and
-   * the watch would be silent about all changes until the versions have grown again.
+   * A node that is behind the watch is usually just lagging. After a restore from backup, however, the whole
+   * cluster is behind, and the watch would silently skip changes until the versions caught up.
    */
   async #requireReached(signal: AbortSignal | undefined): Promise<void> {
-    const present = await this.#calls.version({ signal });
-    if (present >= this.#version) return;
-    throw new CompactedError(versionstampOf(this.#version), versionstampOf(present));
+    const current = await this.#calls.version({ signal });
+    if (current >= this.#version) return;
+    throw new CompactedError(formatVersionstamp(this.#version), formatVersionstamp(current));
   }
 }
 
@@ -264,14 +276,26 @@ export function isRetryable(error: unknown): error is ClientError {
     (error instanceof ClientError && (error.fault === "cluster" || error.fault === "machine"));
 }
 
-/** A stream of changes for `for await`. It subscribes when it is created, so iterate it or close it. */
+/**
+ * A stream of changes for `for await`. It subscribes when it is created, so iterate it or close it.
+ *
+ * @example
+ * ```ts ignore
+ * using watcher = client.watch({ keys: ["session"] });
+ * await watcher.ready;
+ * await client.put("session", "abc", { ttlMs: 100 });
+ * for await (const { kind } of watcher) {
+ *   if (kind === "expired") break;
+ * }
+ * ```
+ */
 export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
   /**
    * Resolves when the watch first connects, or is stopped before that; rejects if it fails before that. From then on the
    * watch is certain to see the writes of other clients too.
    */
   readonly ready: Promise<void>;
-  readonly #news: NewsWalk;
+  readonly #source: ResumableWatch;
   #resolveReady: () => void = () => {};
   #rejectReady: (error: unknown) => void = () => {};
   /** Changes that no iterator has taken yet, in reverse order. */
@@ -279,7 +303,9 @@ export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
   /** Thrown by the next iterator that needs a change. */
   #failure: { readonly error: unknown } | undefined;
   /** Shared by all iterators, so that each change is delivered once. */
-  #subscription: { readonly parts: ReturnType<NewsWalk["walk"]>; readonly abort: () => void } | undefined;
+  #subscription:
+    | { readonly parts: ReturnType<ResumableWatch["iterate"]>; readonly abort: () => void }
+    | undefined;
   #isFetching = false;
   /** The resume version while the application processes a change; prefetching has already moved past it. */
   #resumeVersion: number | undefined;
@@ -287,37 +313,38 @@ export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
   readonly #iterators = new Set<{ wake?: () => void }>();
   #isClosed = false;
 
-  /** Use `store.watch()`. */
-  constructor(news: NewsWalk) {
-    this.#news = news;
+  /** Use `client.watch()`. */
+  constructor(events: ResumableWatch) {
+    this.#source = events;
     this.ready = new Promise((resolve, reject) => {
-      news.onConnected = this.#resolveReady = resolve;
+      events.onConnected = this.#resolveReady = resolve;
       this.#rejectReady = reject;
     });
     this.ready.catch(() => {}); // awaiting it is optional: the iterator throws the same error
-    if (news.isOver) this.close();
+    if (events.isAborted) this.close();
     else void this.#fetch();
   }
 
   /** Whether a node is serving the watch. A disconnection shows once the changes received before it are consumed. */
   get connected(): boolean {
-    return this.#subscription !== undefined && this.#news.connected;
+    return this.#subscription !== undefined && this.#source.connected;
   }
 
   /**
-   * The version up to which the loop has taken every change and asked for the next. A program that stores it, and
-   * watches after it when it starts again, misses nothing. That holds for one loop at a time: of several, one may ask
-   * for more while another still works on its change.
+   * The version up to which the loop has processed every event. Persist it and pass it as `after` to resume
+   * without gaps. Reliable only with a single loop: with several, one may advance while another is still
+   * processing.
    */
   get resumeAfter(): string {
-    return versionstampOf(this.#resumeVersion ?? this.#news.version);
+    return formatVersionstamp(this.#resumeVersion ?? this.#source.version);
   }
 
   /**
-   * The changes in the order in which they happened. A second loop goes on after the last that the first one got. Loops
-   * that run at the same time share the changes: each goes to one of them.
+   * Yields events in order. A later loop continues where the previous one stopped. Concurrent loops share the
+   * stream, and each event goes to one of them.
    *
-   * `return()` takes effect immediately, even while a `next()` is pending. The last iterator to finish unsubscribes.
+   * `return()` takes effect immediately, even while a `next()` is pending. The last iterator to finish
+   * unsubscribes.
    */
   [Symbol.asyncIterator](): AsyncGenerator<WatchEvent, void> {
     const iterator: { wake?: () => void } = {};
@@ -329,7 +356,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
     return interruptible(this.#iterate(iterator, finish), finish);
   }
 
-  /** Ends the watch and all loops over it, without an error. */
+  /** Stops the watch and all loops over it, without an error. */
   close(): void {
     this.#isClosed = true;
     this.#unsubscribe();
@@ -343,9 +370,9 @@ export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
 
   async *#iterate(iterator: { wake?: () => void }, finish: () => void): AsyncGenerator<WatchEvent, void> {
     try {
-      while (this.#iterators.has(iterator) && !this.#isClosed && !this.#news.isOver) {
+      while (this.#iterators.has(iterator) && !this.#isClosed && !this.#source.isAborted) {
         const change = this.#buffered.pop();
-        this.#resumeVersion = change && this.#news.version;
+        this.#resumeVersion = change && this.#source.version;
         const failure = this.#failure;
         this.#failure = undefined;
         if (failure !== undefined) throw failure.error;
@@ -383,12 +410,12 @@ export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
 
   #subscribe() {
     const controller = new AbortController();
-    const removeListener = onAbort(this.#news.signal, () => this.close());
+    const removeListener = onAbort(this.#source.signal, () => this.close());
     const abort = () => {
       removeListener();
       controller.abort();
     };
-    return { parts: this.#news.walk(Infinity, controller.signal, true), abort };
+    return { parts: this.#source.iterate(Infinity, controller.signal, true), abort };
   }
 
   #unsubscribe(): void {
@@ -399,12 +426,12 @@ export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
   }
 }
 
-/** @param after a version in the form that people see; undefined for the present */
-export function afterVersionOf(after: string | undefined): number {
+/** Converts the `after` option to its wire value. */
+export function parseAfterVersion(after: string | undefined): number {
   if (after === undefined) return 0;
-  // To a node, 0 means "from now on". The first entry of a log changes no pair, so 1 is before all changes too.
-  if (/^[0-9a-f]{16}0000$/.test(after)) return Math.max(1, versionOf(after));
-  throw new RequestError(`after is ${JSON.stringify(after)}; give a version: 20 hex digits`);
+  // On the wire, 0 means "from now on". The first log entry changes no key, so 1 also precedes all changes.
+  if (/^[0-9a-f]{16}0000$/.test(after)) return Math.max(1, parseVersionstamp(after));
+  throw new RequestError(`watch(): after must be a version (20 hex digits), got ${JSON.stringify(after)}`);
 }
 
 /** How a connection attempt ended. A rejection by a working node counts as "responded". */

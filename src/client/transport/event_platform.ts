@@ -1,81 +1,78 @@
 /**
- * The platform as the inside of the client sees it: with calls where a {@linkcode ClientPlatform} has promises.
+ * The callback-based counterpart of {@linkcode ClientPlatform}, used inside the client.
  *
- * Nothing inside the client waits, as nothing in a node does. So the order of the calls decides all that happens, and
- * the simulator can run the client in the same loop as the nodes. Promises exist at the two edges only: here, and in
- * the methods of `RpcClient`.
+ * Like a node, the client core never awaits, so it is deterministic and can run in the simulator's event
+ * loop. Promises appear only at the edges: here and in `RpcClient`.
  *
  * @module
  */
 import type { ByteStream, ClientPlatform } from "./platform.ts";
 
-/** Receives the events of a connection. None comes after `ended` or `close`. */
+/** Connection callbacks. None fires after the stream has failed or been closed. */
 export interface StreamEvents {
-  /** This many bytes have come into the offered buffer. Null: the other side will send no more. */
-  came(byteCount: number | null): void;
-  /** The other side has taken a part of the present write. At 0 the write is over. */
-  taken(bytesLeft: number): void;
-  /** The connection has broken. */
-  ended(reason: unknown): void;
+  /** Bytes were read into the supplied buffer. Null means end of stream. */
+  onRead(byteCount: number | null): void;
+  /** The current write made progress. It is complete when `bytesLeft` is 0. */
+  onWritten(bytesLeft: number): void;
+  /** The connection failed. */
+  onError(reason: unknown): void;
 }
 
-/** An open connection. One read and one write may be under way. */
+/** An open connection, with at most one read and one write in flight. */
 export interface EventStream {
-  begin(events: StreamEvents): void;
+  start(events: StreamEvents): void;
   read(buffer: Uint8Array): void;
   write(bytes: Uint8Array): void;
   close(): void;
 }
 
-/** Hears how an attempt to connect has ended. */
-export interface Connecting {
-  readonly opened: (stream: EventStream) => void;
-  readonly failed: (reason: unknown) => void;
+export interface ConnectCallbacks {
+  readonly onConnect: (stream: EventStream) => void;
+  readonly onError: (reason: unknown) => void;
 }
 
-/** No function calls back before it has returned. The platform of a node has all of this. */
+/** Callbacks are never invoked synchronously. A node's platform satisfies this interface. */
 export interface EventPlatform extends Pick<ClientPlatform, "now" | "random" | "after" | "expectMany"> {
-  /** Calls `run` at the end of this turn. */
+  /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void;
   randomBytes(count: number): Uint8Array;
   /** The returned function cancels the attempt. */
-  connect(host: string, port: number, on: Connecting): () => void;
+  connect(host: string, port: number, on: ConnectCallbacks): () => void;
 }
 
 const SETTLED = Promise.resolve();
 
-export function eventPlatformOf(platform: ClientPlatform): EventPlatform {
+export function toEventPlatform(platform: ClientPlatform): EventPlatform {
   return {
     now: () => platform.now(),
     random: () => platform.random(),
     after: (delayMs, run) => platform.after(delayMs, run),
     expectMany: () => platform.expectMany?.(),
-    soon: (run) => void SETTLED.then(run), // `queueMicrotask` does the same by a call into the runtime
+    soon: (run) => void SETTLED.then(run), // unlike `queueMicrotask`, avoids a call into the runtime
     randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
-    connect(host, port, { opened, failed }) {
+    connect(host, port, { onConnect, onError }) {
       const attempt = new AbortController();
       const { signal } = attempt;
       new Promise<ByteStream>((resolve) => resolve(platform.connect({ host, port }, signal))).then(
-        (stream) => signal.aborted ? closeQuietly(stream) : opened(new CallingStream(stream)),
-        (error) => signal.aborted || failed(error),
+        (stream) => signal.aborted ? closeQuietly(stream) : onConnect(new CallbackStream(stream)),
+        (error) => signal.aborted || onError(error),
       );
       return () => attempt.abort();
     },
   };
 }
 
-/** Turns the promises of a stream into calls. */
-class CallingStream implements EventStream {
+/** Adapts a promise-based stream to callbacks. */
+class CallbackStream implements EventStream {
   readonly #stream: ByteStream;
   #events: StreamEvents | undefined;
-  /** The part of the present write that the other side has not taken. */
   #unwritten: Uint8Array | undefined;
 
   constructor(stream: ByteStream) {
     this.#stream = stream;
   }
 
-  begin(events: StreamEvents): void {
+  start(events: StreamEvents): void {
     this.#events = events;
   }
 
@@ -101,20 +98,20 @@ class CallingStream implements EventStream {
     closeQuietly(this.#stream);
   }
 
-  readonly #onRead = (byteCount: number | null): void => this.#events?.came(byteCount);
+  readonly #onRead = (byteCount: number | null): void => this.#events?.onRead(byteCount);
 
   readonly #onWritten = (byteCount: number): void => {
     const bytes = this.#unwritten;
     if (this.#events === undefined || bytes === undefined) return;
     this.#unwritten = undefined;
     if (byteCount < bytes.length) this.write(bytes.subarray(byteCount));
-    this.#events.taken(bytes.length - byteCount);
+    this.#events.onWritten(bytes.length - byteCount);
   };
 
   readonly #onError = (error: unknown): void => {
     const events = this.#events;
     this.#events = undefined;
-    events?.ended(error);
+    events?.onError(error);
   };
 }
 
@@ -122,6 +119,6 @@ function closeQuietly(stream: ByteStream): void {
   try {
     stream.close();
   } catch {
-    // The other side closed it first.
+    // Already closed by the peer.
   }
 }

@@ -1,41 +1,42 @@
 /**
- * Tells the node at one connection which cluster the client means, so that no request goes to another.
+ * Sends the token and the expected cluster identity on a connection, so that no other cluster executes a
+ * request.
  *
- * A cluster has no uid before its first leader. So the client may learn it later, from this node or from another, and
- * then greets again.
+ * A cluster has no uid before its first election. The handshake is repeated if the client learns the uid
+ * later.
  *
  * @module
  */
 import { appendPacket, type ByteWriter, type ClientResponse, FEATURE_LEVELS } from "../../../packraft/mod.ts";
 
-/** The transaction id of the greeting. Requests count from 1. */
+/** The handshake's transaction id. Requests start at 1. */
 export const HELLO_ID = "0";
 
-/** The cluster that a client wants; an empty part accepts any. The client keeps the uid that it sees first. */
-export interface MeantCluster {
+/** An empty field matches any cluster. The client pins the first uid that it sees. */
+export interface ExpectedCluster {
   readonly id: string;
   uid: string;
 }
 
-export class Greeting {
-  readonly #cluster: MeantCluster;
+export class Handshake {
+  readonly #cluster: ExpectedCluster;
   readonly #token: string | undefined;
-  /** The uid that the node was told, or has told. */
+  /** The uid last sent to or received from this node. */
   #sharedUid = "";
   /** Whether the node did not know the uid of its cluster yet. */
   #isUidDue = false;
 
-  constructor(cluster: MeantCluster, token: string | undefined) {
+  constructor(cluster: ExpectedCluster, token: string | undefined) {
     this.#cluster = cluster;
     this.#token = token;
   }
 
-  /** Whether the client has learnt a uid elsewhere. This node has to hear it before the next request. */
+  /** Whether a uid learned on another connection must be sent before the next request. */
   get isOutdated(): boolean {
     return this.#sharedUid !== this.#cluster.uid;
   }
 
-  /** Whether to ask for the uid now: a node that has served a request has one. */
+  /** Whether to request the uid again: a node that has served a request has one. */
   isDueAfter({ type }: ClientResponse): boolean {
     return this.#isUidDue && type !== "ErrorResponse" && type !== "RedirectResponse";
   }
@@ -57,8 +58,8 @@ export class Greeting {
     });
   }
 
-  /** A refusal needs nothing here: it comes once more, as the answer to each request. */
-  handleAnswer(response: ClientResponse): void {
+  /** Rejections are ignored here, because the node repeats them for every request. */
+  handleResponse(response: ClientResponse): void {
     if (response.type !== "HelloResponse" || this.#cluster.uid !== "") return;
     this.#sharedUid = this.#cluster.uid = response.clusterUid;
     this.#isUidDue = response.clusterUid === "";

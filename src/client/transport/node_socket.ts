@@ -1,41 +1,41 @@
 /**
- * A TCP connection through `node:net`, in the form that the client library needs.
+ * A `ByteStream` over `node:net` or `node:tls`.
  *
  * @module
  */
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { genuineCertificate } from "../../../packraft/mod.ts";
+import { verifyCertificate } from "../../../packraft/mod.ts";
 import {
   hideTlsChain,
   keepNetPermission,
   limitTlsIntake,
 } from "../../platform/deno/workarounds/node_sockets.ts";
 import { PermissionError, RequestError } from "../errors.ts";
-import { type ByteStream, nameOf, type ServerAddress, type ServerCheck } from "./platform.ts";
+import { type ByteStream, formatServerAddress, type ServerAddress, type ServerCheck } from "./platform.ts";
 
-const NOT_VALID = "its certificate has ended, or no authority in tls.ca has signed it";
+const INVALID_CERTIFICATE = "server certificate has expired or is not signed by a CA in tls.ca";
 
-/** Error messages in Deno's words, so that people read the same in every runtime. */
+/** Follows Deno's wording, for consistent messages across runtimes. */
 const REASONS: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connection refused",
   ECONNRESET: "connection reset by peer",
   EHOSTUNREACH: "no route to host",
   ENETUNREACH: "network is unreachable",
-  ENOTFOUND: "no address is known for this name",
+  ENOTFOUND: "host not found",
   ETIMEDOUT: "connection timed out",
 };
 
-/** The codes of errors about certificates, such as SELF_SIGNED_CERT_IN_CHAIN. */
+/** Matches certificate error codes, such as SELF_SIGNED_CERT_IN_CHAIN. */
 const CERTIFICATE_CODE = /CERT|ISSUER|SIGNATURE/;
 const CLOSED = "the connection was closed";
 
-/** The server has ended the handshake. Most likely it does not use TLS. */
+/** The server reset the connection during the handshake, most likely because it does not use TLS. */
 export class HandshakeError extends Error {
   override readonly name = "HandshakeError";
 }
 
-/** Opens a connection. Rejects with the reason in plain words, or when `signal` says that nobody waits any longer. */
+/** Opens a connection. Rejects with a normalized error on failure or abort. */
 export async function connectSocket(
   address: ServerAddress,
   signal: AbortSignal,
@@ -45,35 +45,36 @@ export async function connectSocket(
   const socket = tls === undefined ? await openSocket(address) : await openTlsSocket(address, tls);
   const abort = () => socket.destroy();
   signal.addEventListener("abort", abort);
-  if (signal.aborted) abort(); // while the modules were loaded
+  if (signal.aborted) abort(); // aborted during the imports
   let isOpen = false;
   socket.once("connect", () => isOpen = true);
   try {
     await new Promise<void>((resolve, reject) => {
       socket.once(tls === undefined ? "connect" : "secureConnect", resolve);
-      // This listener stays, because an error without a listener ends the process. Reads and writes learn of errors by
-      // themselves.
+      // Keep this listener: an unhandled "error" event kills the process. Reads and writes detect errors
+      // separately.
       socket.on("error", reject);
       socket.once("close", () => reject(new Error(CLOSED)));
     });
     if (tls !== undefined) {
-      if (socket.destroyed) throw new Error(CLOSED); // it shows no certificate any more
+      if (socket.destroyed) throw new Error(CLOSED); // the certificate is no longer available
       await requireClusterNode(socket as TLSSocket, tls);
     }
     return new SocketStream(socket);
   } catch (error) {
     socket.destroy();
-    if (tls !== undefined && isOpen && codeOf(error) === "ECONNRESET") {
-      throw new HandshakeError("it ended the TLS handshake: does it use TLS?", { cause: error });
+    if (tls !== undefined && isOpen && errorCode(error) === "ECONNRESET") {
+      throw new HandshakeError("connection reset during the TLS handshake; does the server use TLS?", {
+        cause: error,
+      });
     }
-    throw plainErrorOf(error, address);
+    throw normalizeError(error, address);
   } finally {
     signal.removeEventListener("abort", abort);
   }
 }
 
-// The modules are imported here and not at the top: a program without connections, or in Deno, would load them at its
-// start.
+// Imported lazily, so that programs that never use these modules don't pay for them at startup.
 
 async function openSocket({ host, port }: ServerAddress): Promise<Socket> {
   const { connect } = await import("node:net");
@@ -84,7 +85,7 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
   const { connect } = await import("node:tls");
   const { ca, cert, key } = check.options;
   await requireCertificateChecks(ca);
-  if (cert !== undefined && key !== undefined) await requirePair(cert, key);
+  if (cert !== undefined && key !== undefined) await requireMatchingKey(cert, key);
   const socket = connect({
     host,
     port,
@@ -92,9 +93,9 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
     cert,
     key,
     minVersion: "TLSv1.3",
-    // Said, because NODE_TLS_REJECT_UNAUTHORIZED=0, set for some proxy, would switch it off.
+    // Explicit, so that NODE_TLS_REJECT_UNAUTHORIZED=0 cannot disable verification.
     rejectUnauthorized: true,
-    // The name in the certificate counts, and not the address: nodes move.
+    // Nodes can move, so they are identified by the certificate's name rather than by address.
     checkServerIdentity: () => undefined,
   });
   hideTlsChain(socket);
@@ -127,7 +128,7 @@ class SocketStream implements ByteStream {
 
   write(bytes: Uint8Array): Promise<number> {
     return new Promise((resolve, reject) => {
-      this.#socket.write(bytes, (error) => error ? reject(plainErrorOf(error)) : resolve(bytes.length));
+      this.#socket.write(bytes, (error) => error ? reject(normalizeError(error)) : resolve(bytes.length));
     });
   }
 
@@ -136,48 +137,48 @@ class SocketStream implements ByteStream {
   }
 }
 
-function plainErrorOf(error: unknown, address?: ServerAddress): unknown {
-  const code = codeOf(error);
-  // The second is Deno's.
+function normalizeError(error: unknown, address?: ServerAddress): unknown {
+  const code = errorCode(error);
+  // Node's and Deno's permission errors, respectively.
   const isForbidden = code === "ERR_ACCESS_DENIED" || (error instanceof Error && error.name === "NotCapable");
   if (isForbidden && address !== undefined) {
     return new PermissionError(
-      `this program may not connect to ${nameOf(address)}; run it with --allow-net`,
+      `no permission to connect to ${formatServerAddress(address)}; run with --allow-net`,
     );
   }
   const reason = REASONS[code] ??
     (CERTIFICATE_CODE.test(code)
-      ? `its certificate is not valid for this client (${code}): has it ended, and is tls.ca that of the cluster?`
+      ? `server certificate rejected (${code}); check its expiry, and that tls.ca is the cluster's CA`
       : undefined);
   return reason === undefined ? error : new Error(reason, { cause: error });
 }
 
-function codeOf(error: unknown): string {
+function errorCode(error: unknown): string {
   return error instanceof Error && "code" in error ? String(error.code) : "";
 }
 
-// What a client checks of certificates: its own before it connects, and the server's before it says anything.
-//
-// Each function imports `node:crypto` itself, so that a program without TLS does not load it.
+// The certificate checks import `node:crypto` lazily, so that clients without TLS don't load it.
 
 /**
- * Throws unless the server is a node of the cluster. This cannot be left to `checkServerIdentity`: Bun 1.3.0 and
- * Deno 2.6 go on whatever that says, and the token would reach anybody who has a certificate of the same authority.
+ * Throws unless the server is a node of the cluster. Bun 1.3.0 and Deno 2.6 ignore the result of
+ * `checkServerIdentity`, which would leak the token to any holder of a certificate from the same CA.
  */
 async function requireClusterNode(socket: TLSSocket, check: ServerCheck): Promise<void> {
   const { raw, subjectaltname, valid_from, valid_to } = socket.getPeerCertificate() ?? {};
   const { X509Certificate } = await import("node:crypto");
-  // The runtime has checked the certificate already, but Deno lets forged ones through.
-  const genuine = genuineCertificate((from) => new X509Certificate(from), raw, check.options.ca);
-  if (genuine?.issuers.every(({ validTo }) => Date.parse(validTo) < Date.now())) {
-    throw new Error("the authority of its certificate has ended; give tls.ca and the nodes a new one");
+  // Verify the signature again, because Deno accepts forged certificates.
+  const verified = verifyCertificate((from) => new X509Certificate(from), raw, check.options.ca);
+  if (verified?.issuers.every(({ validTo }) => Date.parse(validTo) < Date.now())) {
+    throw new Error("the CA certificate has expired; install a new one in tls.ca and on the nodes");
   }
-  const isInTime = Date.parse(valid_from) <= Date.now() && Date.now() <= Date.parse(valid_to);
-  const problem = genuine !== undefined && isInTime ? check.problemOf(subjectaltname) : NOT_VALID;
+  const isCurrent = Date.parse(valid_from) <= Date.now() && Date.now() <= Date.parse(valid_to);
+  const problem = verified !== undefined && isCurrent
+    ? check.checkIdentity(subjectaltname)
+    : INVALID_CERTIFICATE;
   if (problem !== undefined) throw new Error(problem);
 }
 
-/** Tries what the check of a server needs. Else an old runtime would call every certificate forged. */
+/** Detects runtimes without X.509 support, where every certificate would appear forged. */
 async function requireCertificateChecks(ca: string): Promise<void> {
   const { X509Certificate } = await import("node:crypto");
   try {
@@ -185,20 +186,20 @@ async function requireCertificateChecks(ca: string): Promise<void> {
   } catch (error) {
     if (X509Certificate !== undefined && (error as { code?: unknown }).code !== "ERR_NOT_IMPLEMENTED") return;
     throw new RequestError(
-      "tls is set, and this runtime cannot check certificates; use Deno 2.8, Bun 1.3, Node 20 or later ones",
+      "this runtime cannot verify TLS certificates; use at least Deno 2.8, Bun 1.3 or Node 20",
     );
   }
 }
 
-/** Else each handshake would fail, and the error would send people to look at nodes that are well. */
-async function requirePair(cert: string, key: string): Promise<void> {
+/** A mismatch would otherwise fail every handshake with an error that blames the nodes. */
+async function requireMatchingKey(cert: string, key: string): Promise<void> {
   const { createPrivateKey, X509Certificate } = await import("node:crypto");
   try {
     if (new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) return;
   } catch {
-    // One of them is not what it should be: the two may have changed places.
+    // Unparseable; the two may be swapped.
   }
   throw new RequestError(
-    "the client's key (tls.key) does not belong to its certificate (tls.cert); give the two that were made together",
+    "the client key (tls.key) does not match the client certificate (tls.cert)",
   );
 }

@@ -1,14 +1,12 @@
 /**
- * Holds the pages of a long answer until the reader takes them. The node does not wait for a slow reader, because it
- * would have to keep old data meanwhile. News never ends, so the queue holds only a limited amount: beyond that the
- * subscription fails, and the reader can begin another.
+ * Buffers the pages of a streamed response. There is no backpressure, which would force the node to retain
+ * old data. Subscriptions are endless, so their queue is bounded and overflow fails the subscription.
  *
  * @module
  */
 import type { ClientResponse, ClientResponseOf } from "../../../packraft/mod.ts";
 import { SlowConsumerError } from "../errors.ts";
 
-/** One page of an answer. */
 export type Page = ClientResponseOf<"DataResponse" | "QueryResponse" | "SubscribeResponse">;
 
 export function isPage(response: ClientResponse): response is Page {
@@ -16,63 +14,66 @@ export function isPage(response: ClientResponse): response is Page {
     response.type === "SubscribeResponse";
 }
 
-/** Whether another page of the same answer follows. */
 export function hasMore(page: Page): boolean {
-  return page.type === "SubscribeResponse" ? !page.isOver : page.more;
+  return page.type === "SubscribeResponse" ? !page.done : page.more;
 }
 
-type NewsPage = ClientResponseOf<"SubscribeResponse">;
+type EventPage = ClientResponseOf<"SubscribeResponse">;
 
-/** A node ends a response at this size, or earlier if it has taken long. */
+/** A node splits responses at this size, or earlier if its time budget runs out. */
 const RESPONSE_BYTES = 64 * 1024;
 
 /**
- * One page for two that wait, if the first is only the beginning of a response or one of them has no news. A node may
- * send hundreds of such pages at once, and no loop could take them faster.
+ * Merges two queued pages if the first is a small partial response or either has no events. A node can send
+ * hundreds of these in a burst, which would overflow the queue however fast the consumer is.
  */
-function joined(last: NewsPage, page: NewsPage): NewsPage | undefined {
-  if (page.isOver) return undefined;
-  if (page.news.length === 0) return { ...last, toldUpTo: Math.max(last.toldUpTo, page.toldUpTo) };
-  if (last.news.length === 0) return page;
-  if (last.toldUpTo > 0 || last.news.reduce((sum, { length }) => sum + length, 0) >= RESPONSE_BYTES) {
+function mergePages(last: EventPage, page: EventPage): EventPage | undefined {
+  if (page.done) return undefined;
+  if (page.events.length === 0) {
+    return { ...last, progressVersion: Math.max(last.progressVersion, page.progressVersion) };
+  }
+  if (last.events.length === 0) return page;
+  if (
+    last.progressVersion > 0 || last.events.reduce((sum, { length }) => sum + length, 0) >= RESPONSE_BYTES
+  ) {
     return undefined;
   }
-  return { ...page, news: last.news.concat(page.news) };
+  return { ...page, events: last.events.concat(page.events) };
 }
 
 export class PageQueue {
   readonly #maxPages: number;
   #pages: Page[] = [];
   #end: { readonly error?: unknown } | undefined;
-  #isBegun = false;
+  #hasStarted = false;
   #wake: (() => void) | undefined;
-  /** Called when the reader wants no more pages. */
+  /** Called when the consumer stops. */
   cancel: (() => void) | undefined;
   /** Called with the first page. */
-  onBegun: ((page: Page) => void) | undefined;
+  onFirstPage: ((page: Page) => void) | undefined;
 
-  /** @param maxPages the answer is given up when more pages than this wait */
+  /** @param maxPages the stream fails when more pages than this are buffered */
   constructor(maxPages = Infinity) {
     this.#maxPages = maxPages;
   }
 
-  /** Whether a page has been handed out. No other answer can replace this one then. */
-  get isBegun(): boolean {
-    return this.#isBegun;
+  /** Once a page has been delivered, the request can no longer be retried. */
+  get hasStarted(): boolean {
+    return this.#hasStarted;
   }
 
   push(page: Page): void {
-    if (!this.#isBegun) this.onBegun?.(page);
-    this.#isBegun = true;
-    if (this.#end !== undefined) return this.cancel?.(); // a retry succeeded after the reader had left
+    if (!this.#hasStarted) this.onFirstPage?.(page);
+    this.#hasStarted = true;
+    if (this.#end !== undefined) return this.cancel?.(); // a retry succeeded after the consumer stopped
     const last = this.#pages.at(-1);
-    const both = last?.type === "SubscribeResponse" && page.type === last.type
-      ? joined(last, page)
+    const merged = last?.type === "SubscribeResponse" && page.type === last.type
+      ? mergePages(last, page)
       : undefined;
-    if (both !== undefined) return void this.#pages.splice(-1, 1, both);
+    if (merged !== undefined) return void this.#pages.splice(-1, 1, merged);
     if (this.#pages.length >= this.#maxPages) {
-      const message = `the subscription has ended: ${this.#maxPages} responses wait for its loop; ` +
-        "take them faster, or subscribe again from where the loop has got to";
+      const message = `subscription cancelled: ${this.#maxPages} responses are unconsumed; ` +
+        "consume them faster, or resubscribe from the last processed event";
       this.end({ error: new SlowConsumerError(message) });
       return this.cancel?.();
     }
@@ -80,13 +81,13 @@ export class PageQueue {
     this.#wake?.();
   }
 
-  /** Ends the queue: there are no more pages, or an error came. */
+  /** Ends the stream, optionally with an error. Buffered pages are still delivered. */
   end(end: { readonly error?: unknown }): void {
     this.#end ??= end;
     this.#wake?.();
   }
 
-  async *walk(): AsyncGenerator<Page, void> {
+  async *iterate(): AsyncGenerator<Page, void> {
     try {
       for (;;) {
         const pages = this.#pages;

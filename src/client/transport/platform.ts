@@ -1,67 +1,65 @@
 /**
- * What the client library needs from outside: time, chance and connections. `runtimes.ts` has those of the runtimes;
- * tests bring their own.
+ * The client's runtime dependencies: clock, randomness and sockets. Implemented in `runtimes.ts` and by
+ * tests.
  *
  * @module
  */
 
-/** Where a node serves clients. */
+/** A node's client address. */
 export interface ServerAddress {
-  /** A name or an IP address, without brackets. */
+  /** A host name or IP address, without brackets. */
   readonly host: string;
-  /** The port for clients. */
+  /** The client port. */
   readonly port: number;
 }
 
-/** A connection: `Deno.Conn` is one. */
+/** A bidirectional byte stream, such as a `Deno.Conn`. */
 export interface ByteStream {
   /** Fills the start of `buffer`. Resolves to the number of bytes read, or to null at the end of the stream. */
   read(buffer: Uint8Array): Promise<number | null>;
-  /**
-   * Writes the start of `bytes`. Resolves to the number of bytes written; the caller may change `bytes` from then on.
-   */
+  /** Writes a prefix of `bytes` and resolves to its length, after which `bytes` may be reused. */
   write(bytes: Uint8Array): Promise<number>;
   /** Closes both directions. */
   close(): void;
 }
 
-/** Certificates and keys, as text in PEM. `drafty cert` makes them. */
+/** PEM-encoded certificates and keys, as created by `drafty cert`. */
 export interface TlsOptions {
-  /** The certificates of the authorities that the cluster trusts. */
+  /** The cluster's CA certificates. */
   readonly ca: string;
-  /** The certificate of this client. It can stand for a token. */
+  /** A client certificate, which can authenticate instead of a token. */
   readonly cert?: string | undefined;
   /** The private key for that certificate. */
   readonly key?: string | undefined;
   /**
-   * Whether to connect without TLS to servers that do not use it. That is for the time in which a cluster changes over:
-   * whoever controls the network can then read all, tokens too.
+   * Falls back to cleartext if a server does not use TLS. Use it only while migrating a cluster: a network
+   * attacker can force the fallback and read everything, including tokens.
    */
   readonly optional?: boolean | undefined;
 }
 
-/** What a client demands of a server with TLS. */
+/** How to verify a TLS server. */
 export interface ServerCheck {
-  /** The files with the certificates. */
+  /** The certificates and key to use. */
   readonly options: TlsOptions;
-  /** What is wrong with a certificate that the authority has signed; undefined if the client may talk to its owner. */
-  problemOf(alternativeNames: string | undefined): string | undefined;
+  /** Checks the names in a CA-signed certificate. Returns an error message, or undefined to accept it. */
+  checkIdentity(alternativeNames: string | undefined): string | undefined;
 }
 
-/** What a client needs from the machine that it runs on. */
+/** The clock, randomness and sockets that a client uses. */
 export interface ClientPlatform {
-  /** A time in milliseconds that never goes back. */
+  /** Monotonic time in milliseconds. */
   now(): number;
-  /** A random number, evenly distributed in [0, 1). */
+  /** A uniformly distributed number in [0, 1). */
   random(): number;
   /** Calls `run` once after `delayMs`. The returned function cancels that. */
   after(delayMs: number, run: () => void): () => void;
   /**
-   * Rejects with a `ClientError` only if a retry cannot help: a `PermissionError` if the program may not connect there.
-   * With `tls`, the connection uses TLS, and the certificate of the server has to pass that check.
+   * Opens a connection, verifying the server if `tls` is set. Rejects with a `ClientError`, such as
+   * `PermissionError`, only if retrying cannot help.
    */
   connect(address: ServerAddress, signal: AbortSignal, tls?: ServerCheck): Promise<ByteStream>;
-  /** Called after many requests. The platform can now load what is slow to load and makes each request cheaper. */
+  /** A hint that the client is busy, so that optimizations with a high startup cost are worth loading. */
   expectMany?(): void;
   /** True if every connection is encrypted, so that a token may be sent to any host. `tlsPlatform()` sets it. */
   readonly encrypted?: boolean;
@@ -78,12 +76,12 @@ export function withConnect(platform: ClientPlatform, connect: ClientPlatform["c
   };
 }
 
-/** `host:port`, an IPv6 address in brackets: names a server in messages and in maps. */
-export function nameOf({ host, port }: ServerAddress): string {
+/** Returns `host:port`, with IPv6 addresses in brackets. */
+export function formatServerAddress({ host, port }: ServerAddress): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** Whether two addresses have the same name. It makes no strings: each attempt compares a dozen addresses. */
+/** Avoids building strings, because each attempt compares a dozen addresses. */
 export function isSameServer(one: ServerAddress, other: ServerAddress | undefined): boolean {
   return one.port === other?.port && one.host === other.host;
 }

@@ -1,13 +1,12 @@
 /**
- * Deno, Node and Bun as platforms of the client library.
+ * `ClientPlatform` implementations for Deno, Node and Bun.
  *
  * @module
  */
-import { offerNativeCrc32 } from "../../../packraft/mod.ts";
+import { registerNativeCrc32 } from "../../../packraft/mod.ts";
 import { PermissionError } from "../errors.ts";
-import { type ClientPlatform, nameOf } from "./platform.ts";
+import { type ClientPlatform, formatServerAddress } from "./platform.ts";
 
-/** What all runtimes share. */
 const COMMON = {
   now: () => performance.now(),
   random: Math.random,
@@ -15,23 +14,21 @@ const COMMON = {
     const timer = setTimeout(run, delayMs);
     return () => clearTimeout(timer);
   },
-  // Deno takes 40 ms to load this. That is too long for a command with one request, and nothing for a program that
-  // sends thousands.
+  // Loading `node:zlib` takes 40 ms in Deno, which only pays off over many requests.
   expectMany(): void {
-    const offer = async () => {
+    const load = async () => {
       const { crc32 } = await import("node:zlib");
-      if (crc32 !== undefined) offerNativeCrc32(crc32); // Node has it since 20.15
+      if (crc32 !== undefined) registerNativeCrc32(crc32); // added in Node 20.15
     };
-    offer().catch(() => {}); // all works without it
+    load().catch(() => {}); // only an optimization
   },
 } satisfies Partial<ClientPlatform>;
 
-/** The platform of the runtime that this program runs in. */
+/** Returns the platform for the current runtime. */
 export function runtimePlatform(): ClientPlatform {
   return typeof Deno === "undefined" ? nodePlatform() : denoPlatform();
 }
 
-/** The clock, the chance and the TCP sockets of Deno. */
 export function denoPlatform(): ClientPlatform {
   return {
     ...COMMON,
@@ -42,14 +39,14 @@ export function denoPlatform(): ClientPlatform {
       } catch (error) {
         if (!(error instanceof Deno.errors.NotCapable)) throw error;
         throw new PermissionError(
-          `this program may not connect to ${nameOf(address)}; run deno with --allow-net`,
+          `no permission to connect to ${formatServerAddress(address)}; run deno with --allow-net`,
         );
       }
     },
   };
 }
 
-/** The same for Node, and for Bun, which has Node's modules. */
+/** Also used for Bun. */
 export function nodePlatform(): ClientPlatform {
   return {
     ...COMMON,
@@ -57,25 +54,21 @@ export function nodePlatform(): ClientPlatform {
   };
 }
 
-/** Deno uses this for TLS only: its own connections do not show the certificate of the other side. */
+/** Deno uses this for TLS only, because its native connections don't expose the peer certificate. */
 const connectWithNode: ClientPlatform["connect"] = async (...args) => {
   // Imported here, because Deno loads it slowly.
   const { connectSocket } = await import("./node_socket.ts");
   return await connectSocket(...args);
 };
 
-/**
- * Opens a client's TCP connection with Deno.
- *
- * Rejects with Deno's error if that fails, and with the reason of the signal if that comes first.
- */
+/** Opens a TCP connection. Rejects with Deno's error, or with the signal's reason if aborted first. */
 export async function openConnection(
   hostname: string,
   port: number,
   signal: AbortSignal,
 ): Promise<Deno.TcpConn> {
   signal.throwIfAborted();
-  // Deno looks at its signal once more when the connection stands, and then throws without closing the socket.
+  // Deno rechecks its signal after connecting, and then throws without closing the socket.
   const attempt = new AbortController();
   const unchecked = Object.assign(attempt.signal, { throwIfAborted() {} });
   const abort = () => attempt.abort();
@@ -84,8 +77,8 @@ export async function openConnection(
   try {
     connection = await Deno.connect({ hostname, port, signal: unchecked });
     signal.throwIfAborted();
-    if (isToItself(connection)) {
-      throw new Deno.errors.ConnectionRefused("nobody listens there: the connection came back to itself");
+    if (isSelfConnection(connection)) {
+      throw new Deno.errors.ConnectionRefused("nothing is listening (TCP self-connection)");
     }
     connection.setNoDelay(true);
     return connection;
@@ -98,9 +91,8 @@ export async function openConnection(
 }
 
 /**
- * Whether a connection leads to itself. This happens when the system gives an outgoing connection the very port that it
- * connects to, because nobody listens there. Whatever is sent then comes back.
+ * If nothing listens on a local port, the OS may pick it as the source port and connect the socket to itself.
  */
-function isToItself({ localAddr, remoteAddr }: Deno.TcpConn): boolean {
+function isSelfConnection({ localAddr, remoteAddr }: Deno.TcpConn): boolean {
   return localAddr.port === remoteAddr.port && localAddr.hostname === remoteAddr.hostname;
 }

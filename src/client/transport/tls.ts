@@ -1,19 +1,19 @@
 /**
- * What a client expects of the certificates of servers.
+ * TLS options and server identity checks.
  *
  * @module
  */
-import { nameInCertificate, wordsOfName } from "../../../packraft/mod.ts";
+import { formatCertificateIdentity, parseCertificateIdentity } from "../../../packraft/mod.ts";
 import { RequestError } from "../errors.ts";
 import { type ClientPlatform, type ServerCheck, type TlsOptions, withConnect } from "./platform.ts";
 import { HandshakeError } from "./node_socket.ts";
 import { runtimePlatform } from "./runtimes.ts";
 import { validateOptions } from "../validation.ts";
 
-/** Checks that all servers are nodes of one cluster: else a redirect could lead a token to another one. */
+/** Requires all servers to be nodes of one cluster, so that a redirect cannot leak the token to another. */
 class ClusterCheck implements ServerCheck {
   readonly options: TlsOptions;
-  /** The name of the cluster. Without one, that of the first server counts. */
+  /** If empty, the first server's cluster name is pinned. */
   #cluster: string;
 
   constructor(options: TlsOptions, cluster: string) {
@@ -21,22 +21,21 @@ class ClusterCheck implements ServerCheck {
     this.#cluster = cluster;
   }
 
-  /** What is wrong with a certificate that the authority has signed; undefined if the client may talk to its owner. */
-  problemOf(alternativeNames: string | undefined): string | undefined {
-    const name = nameInCertificate(alternativeNames);
-    if (name?.node === undefined) return "its certificate is not that of a node";
+  checkIdentity(alternativeNames: string | undefined): string | undefined {
+    const name = parseCertificateIdentity(alternativeNames);
+    if (name?.node === undefined) return "the server's certificate is not a node certificate";
     if (this.#cluster === "") this.#cluster = name.cluster;
     if (name.cluster === this.#cluster) return undefined;
-    return `its certificate is that of ${wordsOfName(name)}, and this client talks to cluster ${
+    return `server certificate belongs to ${formatCertificateIdentity(name)}, expected cluster ${
       JSON.stringify(this.#cluster)
     }`;
   }
 }
 
 /**
- * The platform of a client with TLS on all connections, to nodes of one cluster.
+ * Wraps a platform so that it connects with TLS, and only to nodes of one cluster.
  *
- * @param cluster its name; without one, that of the first node counts
+ * @param cluster the cluster name; defaults to the first node's
  */
 export function tlsPlatform(
   tls: TlsOptions,
@@ -62,8 +61,8 @@ export function checkedTls(tls: TlsOptions | undefined): TlsOptions | undefined 
   for (const [name, text] of Object.entries({ ca: tls.ca, cert: tls.cert, key: tls.key })) {
     if (text === undefined && name !== "ca") continue;
     if (typeof text === "string" && text.includes("-----BEGIN ")) continue;
-    throw new RequestError(`tls.${name} is no text in PEM; give what the file holds, and not its path`);
+    throw new RequestError(`tls.${name} must be a PEM string; pass the file's contents, not its path`);
   }
   if ((tls.cert === undefined) === (tls.key === undefined)) return tls;
-  throw new RequestError("tls has only one of cert and key; give both, or none");
+  throw new RequestError("tls.cert and tls.key must be specified together");
 }

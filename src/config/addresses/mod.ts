@@ -1,7 +1,7 @@
 /**
- * Where members are found: what an address may be, and which two are the same.
+ * Validation and comparison of member addresses.
  *
  * @module
  */
-export { isAnyAddress } from "./wildcard_address.ts";
-export { ADDRESS_BOOK, isHeardAt, isSameAddress, shownAddress } from "./member_addresses.ts";
+export { isWildcardAddress } from "./wildcard_address.ts";
+export { ADDRESS_BOOK, formatMemberAddress, isReachableAt, isSameAddress } from "./member_addresses.ts";

@@ -1,14 +1,11 @@
 /**
- * The address that stands for all interfaces of a machine. A node may listen there, but a node that connects there
- * finds itself.
+ * Detects wildcard addresses. A node can bind to one but must not advertise it, because peers would connect
+ * to themselves.
  *
  * @module
  */
 
-/**
- * Whether a host, without brackets, is such an address: `0.0.0.0`, `::`, or another spelling that systems accept for
- * it.
- */
-export function isAnyAddress(host: string): boolean {
+/** Matches `0.0.0.0`, `::` and their alternative spellings. `host` has no brackets. */
+export function isWildcardAddress(host: string): boolean {
   return host.includes(":") ? /^[0:]+(ffff:)?[0:.]*$/i.test(host) : /^0+(\.0+){0,3}$/.test(host);
 }

@@ -1,55 +1,59 @@
 /**
- * What an explanation advises people to do. The words here name no command, because a program that embeds a node has
- * none of drafty's. A program that has commands gives its own words, by the code of the notice.
+ * Default advice for explanations. It mentions no CLI commands, because an application that embeds a node has
+ * none. The CLI substitutes its own advice by notice code.
  *
  * @module
  */
-import { forCount, nodeList } from "./phrases.ts";
+import { nodeList, pluralize } from "./phrases.ts";
 
-/** Something in a cluster that people can act on. */
+/** A condition that an operator can act on. */
 export type ClusterNotice =
   /**
-   * A learner was registered, and has never run. It can join at `joinAt`, which is HOST:CLIENT. `machine` is the state
-   * machine that it needs; undefined for the key-value store.
+   * A learner was added but has never started. `joinAt` is a HOST:CLIENT address. `machine` is the required
+   * state machine; undefined for the key-value store.
    */
   | {
-    readonly code: "learnerNotBegun";
+    readonly code: "learnerNotStarted";
     readonly node: number;
     readonly joinAt: string;
     readonly machine: string | undefined;
   }
-  /** A node runs, but is no member. */
+  /** A node is running but is not a member. */
   | { readonly code: "notMember"; readonly node: number }
-  /** Members answer at other addresses than those where the others look for them, and nobody leads. */
+  /** There is no leader, and members respond at addresses other than their registered ones. */
   | { readonly code: "membersMoved" }
-  /** Nodes whose files were copied wait for others, which may be gone for good. */
-  | { readonly code: "copiesWait"; readonly copied: readonly number[]; readonly away: readonly number[] }
+  /** Restored nodes are waiting for members that may be permanently lost. */
+  | {
+    readonly code: "restoredNodesWaiting";
+    readonly restored: readonly number[];
+    readonly unreachable: readonly number[];
+  }
   /** The quorum depends on a voter whose data directory was superseded. `intact` are the voters that still count. */
   | { readonly code: "voterSuperseded"; readonly intact: readonly number[] }
-  /** Nobody leads, so only stale reads are served. */
+  /** There is no leader, so only stale reads are served. */
   | { readonly code: "onlyStaleReads" };
 
-/** Returns the words that end the sentence about a notice, without a full stop. Undefined leaves the plain ones. */
+/** Returns the closing clause of a notice's sentence, without a period, or undefined for the default. */
 export type ClusterAdviser = (notice: ClusterNotice) => string | undefined;
 
-export function plainAdviceOf(notice: ClusterNotice): string {
+export function defaultClusterAdvice(notice: ClusterNotice): string {
   switch (notice.code) {
-    case "learnerNotBegun": {
+    case "learnerNotStarted": {
       const how = notice.machine === undefined ? "" : ` with the state machine "${notice.machine}"`;
-      return `start it${how}, and let it join at ${notice.joinAt}`;
+      return `start it${how} and have it join through ${notice.joinAt}`;
     }
     case "notMember":
-      return "register it to make it one";
+      return "add it as a member";
     case "membersMoved":
-      return "start enough nodes where the members have them, then tell the others of one move after the other";
-    case "copiesWait":
-      return `${nodeList(notice.copied)} can be adopted, to go on without ${
-        forCount(notice.away.length, "it", "them")
+      return "start a quorum of nodes at their registered addresses, then update the addresses one at a time";
+    case "restoredNodesWaiting":
+      return `adopt ${nodeList(notice.restored)} to continue without ${
+        pluralize(notice.unreachable.length, "it", "them")
       }`;
     case "voterSuperseded":
       return `recover the cluster from ${formatBestDirectory(notice.intact)}`;
     case "onlyStaleReads":
-      return "stale reads are served";
+      return "stale reads still work";
   }
 }
 

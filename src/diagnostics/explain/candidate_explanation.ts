@@ -1,94 +1,98 @@
 /**
- * Explains nodes that stand for election: who answers them, who refuses, and who cannot be reached.
+ * Explains a candidate's election: which votes were granted, rejected or are still missing.
  *
  * @module
  */
 import type { VoteReport } from "../../../packraft/mod.ts";
 import { parseRoleReason } from "../../raft/role_reasons.ts";
-import { nameOf } from "../../client/mod.ts";
+import { formatServerAddress } from "../../client/mod.ts";
 import type { NodeReport } from "./cluster_reports.ts";
-import { type ClusterView, isLong, peerAddressOf } from "./cluster_view.ts";
-import { counted, duration, forCount, listOf, nodeList, REFUSALS } from "./phrases.ts";
+import { type ClusterView, formatPeerAddress, isOverdue } from "./cluster_view.ts";
+import {
+  formatCount,
+  formatDuration,
+  joinWithAnd,
+  nodeList,
+  pluralize,
+  VOTE_REJECTION_REASONS,
+} from "./phrases.ts";
 
-/** Explains a node's attempt to become the leader. */
-export function explainStanding(view: ClusterView, report: NodeReport): string {
+export function explainCandidate(view: ClusterView, report: NodeReport): string {
   const { node, role, roleReason, term, roleMs } = report;
-  const isAsking = role === "preCandidate";
-  // Nodes usually stand because they hear no leader. Only another reason is worth a mention.
-  const why = parseRoleReason(roleReason) === "transfer" ? `, as ${roleReason}` : "";
-  const what = isAsking
-    ? `asks who would vote for it in term ${term + 1}`
-    : `stands for election in term ${term}`;
-  const answers = answersTo(
+  const isPreVote = role === "preCandidate";
+  // An election timeout is the usual reason and not worth mentioning.
+  const why = parseRoleReason(roleReason) === "transfer" ? ` (${roleReason})` : "";
+  const what = isPreVote
+    ? `has been requesting pre-votes for term ${term + 1}`
+    : `has been a candidate in term ${term}`;
+  const clauses = describeVotes(
     view,
     report,
-    isAsking ? ["would vote", "would vote"] : ["has voted", "have voted"],
+    isPreVote ? ["would vote", "would vote"] : ["has voted", "have voted"],
   );
-  return `node ${node} ${what}, for ${duration(roleMs)}${why}; it needs ${view.quorum} of ` +
-    `${counted(view.voters.length, "vote")}, and has its own${
-      answers.map((answer) => `; ${answer}`).join("")
+  return `node ${node} ${what} for ${formatDuration(roleMs)}${why}; it needs ${view.quorum} of ` +
+    `${formatCount(view.voters.length, "vote")} and has its own${
+      clauses.map((clause) => `; ${clause}`).join("")
     }`;
 }
 
-function answersTo(
+function describeVotes(
   view: ClusterView,
   report: NodeReport,
   [votesForIt, voteForIt]: readonly [string, string],
 ): string[] {
   const { votes } = report;
-  const idsOf = (wanted: VoteReport["answer"]) =>
-    votes.filter(({ answer }) => answer === wanted).map(({ id }) => id);
-  const [granted, unanswered] = [idsOf("granted"), idsOf("none")];
-  const here = unheardBy(view, report);
-  const who = here.length === unanswered.length
-    ? forCount(here.length, "it answers", "they answer")
-    : `${nodeList(here)} ${forCount(here.length, "answers", "answer")}`;
-  const them = forCount(here.length, "it", "them");
-  const addresses = listOf(here.map((id) => peerAddressOf(report, id)));
+  const votersWith = (wanted: VoteReport["result"]) =>
+    votes.filter(({ result }) => result === wanted).map(({ id }) => id);
+  const [granted, pending] = [votersWith("granted"), votersWith("none")];
+  const reachable = findOverdueVoters(view, report);
+  const who = reachable.length === pending.length
+    ? pluralize(reachable.length, "it is", "they are")
+    : `${nodeList(reachable)} ${pluralize(reachable.length, "is", "are")}`;
+  const them = pluralize(reachable.length, "it", "them");
+  const addresses = joinWithAnd(reachable.map((id) => formatPeerAddress(report, id)));
   // Another sentence covers the nodes that have moved.
-  const advice = here.some((id) => view.strayedTo(id) !== undefined)
-    ? `: it looks for ${them} at ${addresses}`
-    : `: look at the network between the nodes (it looks for ${them} at ${addresses})`;
-  const though = here.length > 0 ? `, though ${who} here${advice}` : "";
+  const advice = reachable.some((id) => view.movedTo(id) !== undefined)
+    ? `: the candidate contacts ${them} at ${addresses}`
+    : `: check the network between the nodes (the candidate contacts ${them} at ${addresses})`;
+  const though = reachable.length > 0 ? `, although ${who} reachable from here${advice}` : "";
   return [
     ...granted.length === 0
       ? []
-      : [`${nodeList(granted)} ${forCount(granted.length, votesForIt, voteForIt)} for it`],
-    ...votes.filter(({ answer }) => answer === "refused").map(({ id, refusal }) =>
-      `node ${id} refuses, as ${REFUSALS[refusal]}`
+      : [`${nodeList(granted)} ${pluralize(granted.length, votesForIt, voteForIt)} for it`],
+    ...votes.filter(({ result }) => result === "rejected").map(({ id, rejection }) =>
+      `node ${id} rejected the request because ${VOTE_REJECTION_REASONS[rejection]}`
     ),
-    ...unanswered.length === 0
+    ...pending.length === 0
       ? []
-      : [`${nodeList(unanswered)} ${forCount(unanswered.length, "has", "have")} not answered it${though}`],
+      : [`${nodeList(pending)} ${pluralize(pending.length, "has", "have")} not responded${though}`],
   ];
 }
 
-/** The nodes that answer here, but have not answered this node's request for votes for long, though they may vote. */
-function unheardBy(view: ClusterView, report: NodeReport): number[] {
-  if (!isLong(report.roleMs, report)) return [];
+/** Eligible voters that are reachable from here, but whose response to this candidate is overdue. */
+function findOverdueVoters(view: ClusterView, report: NodeReport): number[] {
+  if (!isOverdue(report.roleMs, report)) return [];
   const mayVote = (other: NodeReport | undefined) =>
     other !== undefined && other.role !== "rejoining" && !view.isSuperseded(other);
-  return report.votes.filter(({ id, answer }) => answer === "none" && mayVote(view.reportOf(id)))
+  return report.votes.filter(({ id, result }) => result === "none" && mayVote(view.findReport(id)))
     .map(({ id }) => id);
 }
 
-/**
- * Names members that answer at another address than the one where the others look for them, if that can prevent an
- * election.
- */
-export function explainMoved(view: ClusterView, standing: readonly NodeReport[]): string[] {
-  const unheard = new Set(standing.flatMap((report) => unheardBy(view, report)));
+/** Reports members that respond at an unregistered address, if that may be blocking the election. */
+export function explainMoved(view: ClusterView, candidates: readonly NodeReport[]): string[] {
+  const overdue = new Set(candidates.flatMap((report) => findOverdueVoters(view, report)));
   const moved = view.configuration.members.flatMap((member) => {
-    const address = unheard.has(member.id) ? view.strayedTo(member.id) : undefined;
+    const address = overdue.has(member.id) ? view.movedTo(member.id) : undefined;
     return address === undefined ? [] : [{ member, address }];
   });
   if (moved.length === 0) return [];
   const old = moved.map(({ member: { id, host, peerPort, clientPort } }) =>
-    `node ${id} at ${nameOf({ host, port: peerPort })}:${clientPort}`
+    `node ${id} at ${formatServerAddress({ host, port: peerPort })}:${clientPort}`
   );
   return [
-    `the members have ${listOf(old)}, and ${forCount(moved.length, "it answers", "they answer")} here at ${
-      listOf(moved.map(({ address }) => address))
-    }: if ${forCount(moved.length, "it has", "they have")} moved, ${view.adviceOn({ code: "membersMoved" })}`,
+    `the membership lists ${joinWithAnd(old)}, but ${
+      pluralize(moved.length, "it responds", "they respond")
+    } at ` + `${joinWithAnd(moved.map(({ address }) => address))}: ` +
+    `if ${pluralize(moved.length, "it has", "they have")} moved, ${view.advise({ code: "membersMoved" })}`,
   ];
 }

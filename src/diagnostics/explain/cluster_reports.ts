@@ -1,45 +1,49 @@
 /**
- * Asks every node of a cluster what it knows: the nodes that are known from the start, and the members that they name.
- * A configuration file may be older than the present members.
+ * Polls the configured nodes and every member that they report, since the configuration file may be outdated.
  *
  * @module
  */
 import type { ClientResponseOf, Configuration, Member } from "../../../packraft/mod.ts";
-import { type ClientError, nameOf, type ServerAddress, UnauthenticatedError } from "../../client/mod.ts";
-import { type Asking, type NodeResult, PolledNode, type PollOptions } from "./polled_node.ts";
-import type { Silence } from "./unreachable_reason.ts";
+import {
+  type ClientError,
+  formatServerAddress,
+  type ServerAddress,
+  UnauthenticatedError,
+} from "../../client/mod.ts";
+import { type NodeResult, PolledNode, type PollOptions, type StatusOptions } from "./polled_node.ts";
+import type { UnreachableReason } from "./unreachable_reason.ts";
 
-/** A node to ask. Its id is unknown if only an address was given. */
+/** A node to poll. `node` is undefined if only an address was specified. */
 export interface Target {
   readonly node: number | undefined;
   readonly address: ServerAddress;
 }
 
-/** What a node reports about itself and the others. */
+/** A node's status report. */
 export type NodeReport = ClientResponseOf<"StatusResponse">;
 
-/** A node that does not answer, with the last address that was tried and the result. */
+/** A node without a report, with the last address tried. */
 export interface MissingNode extends Target {
-  readonly silence: Silence;
+  readonly cause: UnreachableReason;
 }
 
-/** The result of asking all nodes. */
+/** The result of polling all nodes. */
 export interface ClusterReports {
-  /** The reports of the nodes that answered, in the order of their ids. */
+  /** Sorted by node id. */
   readonly reports: readonly NodeReport[];
-  /** Their reports from a moment before; empty if they were asked only once. */
+  /** The reports of the previous poll, if any. */
   readonly earlier: readonly NodeReport[];
-  /** The address at which each of them answered. */
-  readonly answeredAt: ReadonlyMap<number, ServerAddress>;
-  /** The nodes that did not answer. */
+  /** The address at which each node responded. */
+  readonly respondedAt: ReadonlyMap<number, ServerAddress>;
+  /** The nodes that returned no report. */
   readonly unreachable: readonly MissingNode[];
-  /** The ids of the nodes that were known from the start. */
+  /** The ids of the initial targets. */
   readonly configured: readonly number[];
 }
 
-/** After this time, a healthy follower has the entries that its leader had before. */
+/** A healthy follower replicates its leader's entries within this time. */
 export const CATCH_UP_MS = 200;
-/** How long to wait for a node. A silent one is not worth the whole timeout of a request. */
+/** The timeout per node. An unresponsive node is not worth a full request timeout. */
 export const MAX_WAIT_MS = 1_000;
 
 /** Collects the status reports of a cluster, discovering its members from the reports. */
@@ -63,7 +67,7 @@ export class ClusterPoller implements Disposable {
     for (let next; (next = unknownMembers(results, results)).length > 0;) {
       results.push(...await this.#pollEach(next));
     }
-    const members = newestConfiguration(reportsOf(results))?.members;
+    const members = newestConfiguration(uniqueReports(results))?.members;
     const isRemoved = (target: Target) =>
       remembered.includes(target) && members?.every(({ id }) => id !== target.node);
     return this.#record(results.filter(({ target }) => !isRemoved(target)));
@@ -92,16 +96,16 @@ export class ClusterPoller implements Disposable {
   }
 
   async #pollOne(target: Target): Promise<PollResult> {
-    const name = nameOf(target.address);
+    const name = formatServerAddress(target.address);
     const node = this.#nodes.get(name) ?? new PolledNode(target.address, this.#options);
     this.#nodes.set(name, node);
     return { target, ...await node.poll() };
   }
 
   #record(results: readonly PollResult[]): ClusterReports {
-    const earlier = reportsOf(this.#previous);
+    const earlier = uniqueReports(this.#previous);
     this.#previous = results;
-    this.#closeExcept(results.map(({ target }) => nameOf(target.address)));
+    this.#closeExcept(results.map(({ target }) => formatServerAddress(target.address)));
     return { ...summarize(results), earlier, configured: this.#targets.flatMap(({ node }) => node ?? []) };
   }
 
@@ -119,10 +123,13 @@ export class ClusterPoller implements Disposable {
  *
  * @throws {UnauthenticatedError} if no node accepts the token
  */
-export async function clusterReports(targets: readonly Target[], asking: Asking): Promise<ClusterReports> {
-  using poller = new ClusterPoller(targets, asking);
+export async function fetchClusterReports(
+  targets: readonly Target[],
+  options: StatusOptions,
+): Promise<ClusterReports> {
+  using poller = new ClusterPoller(targets, options);
   let cluster = await poller.poll();
-  const areLagging = cluster.reports.some(hasLaggards);
+  const areLagging = cluster.reports.some(hasLaggingFollowers);
   if (areLagging) await new Promise((resolve) => setTimeout(resolve, CATCH_UP_MS));
   // An election may have happened while waiting for unreachable nodes.
   if (areLagging || poller.errors.length > 0) cluster = await poller.refresh();
@@ -132,31 +139,27 @@ export async function clusterReports(targets: readonly Target[], asking: Asking)
 }
 
 export function summarize(results: readonly PollResult[]): Omit<ClusterReports, "earlier" | "configured"> {
-  const reports = reportsOf(results);
+  const reports = uniqueReports(results);
   return {
     reports,
-    answeredAt: new Map(
+    respondedAt: new Map(
       results.flatMap(({ target, report }) => report ? [[report.node, target.address]] : []),
     ),
-    unreachable: unreachableOf(results, reports),
+    unreachable: findUnreachable(results, reports),
   };
 }
 
-/**
- * Whether a follower lacks entries. During writes this is normal, so a second report shows whether the follower gets
- * them.
- */
-function hasLaggards({ followers, lastLogIndex }: NodeReport): boolean {
+/** Lag is normal under write load, so it takes a second poll to see whether a follower is catching up. */
+function hasLaggingFollowers({ followers, lastLogIndex }: NodeReport): boolean {
   return followers.some(({ matchIndex }) => matchIndex < lastLogIndex);
 }
 
-/** Requests the report of one node. The result has either the report or the error. */
-export async function fetchReport({ address }: Target, asking: Asking): Promise<NodeResult> {
-  using node = new PolledNode(address, asking);
+/** Fetches one node's report, or the error that prevented it. */
+export async function fetchReport({ address }: Target, options: StatusOptions): Promise<NodeResult> {
+  using node = new PolledNode(address, options);
   return await node.fetch();
 }
 
-/** The newest configuration in these reports; undefined if there are no reports. */
 export function newestConfiguration(reports: readonly NodeReport[]): Configuration | undefined {
   return reports.map(({ configuration }) => configuration)
     .toSorted((a, b) => b.term - a.term || b.index - a.index)[0];
@@ -168,39 +171,41 @@ interface PollResult extends NodeResult {
 
 /** The members named in `results` that `polled` covers neither by a report nor by address. */
 function unknownMembers(results: readonly PollResult[], polled: readonly PollResult[]): Target[] {
-  const reports = reportsOf(polled);
-  const names = new Set(polled.map(({ target }) => nameOf(target.address)));
-  return (newestConfiguration(reportsOf(results))?.members ?? [])
+  const reports = uniqueReports(polled);
+  const names = new Set(polled.map(({ target }) => formatServerAddress(target.address)));
+  return (newestConfiguration(uniqueReports(results))?.members ?? [])
     .filter(({ id }) => !reports.some(({ node }) => node === id))
-    .map(targetOf)
-    .filter(({ address }) => !names.has(nameOf(address)));
+    .map(toTarget)
+    .filter(({ address }) => !names.has(formatServerAddress(address)));
 }
 
-/** The reports, with only one for a node that answered at two addresses. */
-function reportsOf(answers: readonly PollResult[]): NodeReport[] {
+/** Deduplicates nodes that responded at two addresses. */
+function uniqueReports(results: readonly PollResult[]): NodeReport[] {
   const byNode = new Map(
-    answers.flatMap(({ report }) => report === undefined ? [] : [[report.node, report]]),
+    results.flatMap(({ report }) => report === undefined ? [] : [[report.node, report]]),
   );
   return [...byNode.values()].sort((a, b) => a.node - b.node);
 }
 
-function unreachableOf(answers: readonly PollResult[], reports: readonly NodeReport[]): MissingNode[] {
-  const silences = new Map(answers.map(({ target, silence }) => [nameOf(target.address), silence]));
+function findUnreachable(results: readonly PollResult[], reports: readonly NodeReport[]): MissingNode[] {
+  const causes = new Map(results.map(({ target, cause }) => [formatServerAddress(target.address), cause]));
   const missing = (target: Target) => ({
     ...target,
-    silence: silences.get(nameOf(target.address)) ?? "silent",
+    cause: causes.get(formatServerAddress(target.address)) ?? "timeout",
   });
-  const asked = [...new Set(answers.map(({ target }) => target))];
-  const members = newestConfiguration(reports)?.members.map(targetOf) ?? [];
-  const answered = new Set(reports.map(({ node }) => node));
-  // The addresses of the members come last and win, because they are newer than those of a file.
-  const silent = [...asked, ...members].filter(({ node }) => node !== undefined && !answered.has(node));
-  const byNode = new Map(silent.map((target) => [target.node, target]));
+  const polled = [...new Set(results.map(({ target }) => target))];
+  const members = newestConfiguration(reports)?.members.map(toTarget) ?? [];
+  const responded = new Set(reports.map(({ node }) => node));
+  // Membership addresses come last and win, because they are newer than the configuration file's.
+  const unresponsive = [...polled, ...members].filter(({ node }) =>
+    node !== undefined && !responded.has(node)
+  );
+  const byNode = new Map(unresponsive.map((target) => [target.node, target]));
   const sorted = [...byNode.values()].sort((a, b) => (a.node ?? 0) - (b.node ?? 0));
-  const nameless = asked.filter(({ node }) => node === undefined && reports.length === 0);
-  return [...nameless, ...sorted].map(missing);
+  const unidentified = polled.filter(({ node }) => node === undefined && reports.length === 0);
+  return [...unidentified, ...sorted].map(missing);
 }
 
-function targetOf({ id, host, clientPort }: Member): Target {
+function toTarget({ id, host, clientPort }: Member): Target {
   return { node: id, address: { host, port: clientPort } };
 }

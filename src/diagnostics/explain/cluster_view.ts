@@ -1,5 +1,5 @@
 /**
- * Combines the reports of several nodes: who the members are, and who leads.
+ * Derives the membership and the leader from the reports of several nodes.
  *
  * @module
  */
@@ -10,25 +10,25 @@ import {
   NO_CONFIGURATION,
 } from "../../../packraft/mod.ts";
 import { parseRoleReason } from "../../raft/role_reasons.ts";
-import { nameOf, type ServerAddress } from "../../client/mod.ts";
-import { type ClusterAdviser, type ClusterNotice, plainAdviceOf } from "./advice.ts";
+import { formatServerAddress, type ServerAddress } from "../../client/mod.ts";
+import { type ClusterAdviser, type ClusterNotice, defaultClusterAdvice } from "./advice.ts";
 import {
   type ClusterReports,
   type MissingNode,
   newestConfiguration,
   type NodeReport,
 } from "./cluster_reports.ts";
-import { isRejection, SILENCES } from "./unreachable_reason.ts";
+import { isRejection, UNREACHABLE_MESSAGES } from "./unreachable_reason.ts";
 
-/** Some nodes say that a node leads a term. They can be that node itself, or its followers. */
-export interface Claim {
+/** The leader of a term according to the nodes in `by`, which may include the leader itself. */
+export interface LeaderClaim {
   readonly leader: number;
   readonly term: number;
   readonly by: readonly NodeReport[];
 }
 
-/** A shorter silence is not worth a word, however short the election timeout is. */
-const LONG_MS = 1_000;
+/** Shorter gaps in contact are never reported, however low the election timeout. */
+const MIN_OVERDUE_MS = 1_000;
 
 export class ClusterView {
   readonly reports: readonly NodeReport[];
@@ -36,19 +36,19 @@ export class ClusterView {
   readonly configuration: Configuration;
   readonly voters: readonly number[];
   readonly quorum: number;
-  /** The claim for the highest term, however old the reports of the nodes are. */
-  readonly claim: Claim | undefined;
-  /** The report of the leader, if that node itself claims the highest term for which anybody names a leader. */
+  /** The claim with the highest term, regardless of the reports' age. */
+  readonly claim: LeaderClaim | undefined;
+  /** The leader's report, if the node named by `claim` confirms it. */
   readonly leader: NodeReport | undefined;
   /** The nodes that are running, but rejected the status request. */
   readonly rejecting: readonly number[];
   readonly #missing: ReadonlyMap<number, string>;
   readonly #earlier: readonly NodeReport[];
-  readonly #answeredAt: ReadonlyMap<number, ServerAddress>;
+  readonly #respondedAt: ReadonlyMap<number, ServerAddress>;
   readonly #advise: ClusterAdviser | undefined;
 
   constructor(
-    { reports, earlier, answeredAt, unreachable, configured }: ClusterReports,
+    { reports, earlier, respondedAt, unreachable, configured }: ClusterReports,
     advise?: ClusterAdviser,
   ) {
     this.reports = reports;
@@ -58,27 +58,27 @@ export class ClusterView {
     this.quorum = Math.floor(this.voters.length / 2) + 1;
     this.claim = newestClaim(reports);
     this.leader = this.claim?.by.find(({ node, role }) => role === "leader" && node === this.claim?.leader);
-    this.#missing = new Map(unreachable.map((missing) => [missing.node ?? 0, shownMissing(missing)]));
-    this.rejecting = unreachable.flatMap(({ node, silence }) => isRejection(silence) ? node ?? [] : []);
+    this.#missing = new Map(unreachable.map((missing) => [missing.node ?? 0, formatMissingNode(missing)]));
+    this.rejecting = unreachable.flatMap(({ node, cause }) => isRejection(cause) ? node ?? [] : []);
     this.#earlier = earlier;
-    this.#answeredAt = answeredAt;
+    this.#respondedAt = respondedAt;
     this.#advise = advise;
   }
 
-  adviceOn(notice: ClusterNotice): string {
-    return this.#advise?.(notice) ?? plainAdviceOf(notice);
+  advise(notice: ClusterNotice): string {
+    return this.#advise?.(notice) ?? defaultClusterAdvice(notice);
   }
 
-  reportOf(node: number): NodeReport | undefined {
+  findReport(node: number): NodeReport | undefined {
     return this.reports.find((report) => report.node === node);
   }
 
-  memberOf(node: number): Member | undefined {
+  findMember(node: number): Member | undefined {
     return this.configuration.members.find(({ id }) => id === node);
   }
 
   isMember(node: number): boolean {
-    return this.memberOf(node) !== undefined;
+    return this.findMember(node) !== undefined;
   }
 
   isVoter(node: number): boolean {
@@ -92,10 +92,11 @@ export class ClusterView {
   isSuperseded({ node, role, roleReason, configuration }: NodeReport): boolean {
     const code = parseRoleReason(roleReason);
     if (role === "rejoining") return code === "supersededByPeer" || code === "supersededByLog";
-    const incarnation = ({ members }: Configuration) => members.find(({ id }) => id === node)?.life ?? 0;
+    const incarnation = ({ members }: Configuration) =>
+      members.find(({ id }) => id === node)?.incarnation ?? 0;
     return this.reports.some((other) =>
-      incarnation(other.configuration) > incarnation(configuration) && isLong(other.roleMs, other) &&
-      other.votes.some(({ id, answer }) => id === node && answer === "none")
+      incarnation(other.configuration) > incarnation(configuration) && isOverdue(other.roleMs, other) &&
+      other.votes.some(({ id, result }) => id === node && result === "none")
     );
   }
 
@@ -107,71 +108,77 @@ export class ClusterView {
       .map(({ node }) => node);
   }
 
-  /** The address where a silent node was looked for, and the result. Undefined if the node answers. */
+  /** The address tried and why it failed. Undefined if the node responded. */
   missingAt(node: number): string | undefined {
     return this.#missing.get(node);
   }
 
   /** Why a node has no report, as a phrase that follows its name. */
   describeMissing(node: number): string {
-    const verb = this.rejecting.includes(node) ? "rejects the status request" : "does not answer";
-    return `${verb} at ${this.missingAt(node) ?? "any address that is known"}`;
+    const verb = this.rejecting.includes(node) ? "rejects the status request" : "is unreachable";
+    return `${verb} at ${this.missingAt(node) ?? "every known address"}`;
   }
 
-  /** The address where a node has answered, if the members look for it elsewhere. */
-  strayedTo(node: number): string | undefined {
-    const [answeredAt, member] = [this.#answeredAt.get(node), this.memberOf(node)];
-    if (answeredAt === undefined || member === undefined) return undefined;
-    const isThere = answeredAt.host === member.host && answeredAt.port === member.clientPort;
-    return isThere ? undefined : nameOf(answeredAt);
+  /** The address at which a node responded, if it differs from the registered one. */
+  movedTo(node: number): string | undefined {
+    const [respondedAt, member] = [this.#respondedAt.get(node), this.findMember(node)];
+    if (respondedAt === undefined || member === undefined) return undefined;
+    const matches = respondedAt.host === member.host && respondedAt.port === member.clientPort;
+    return matches ? undefined : formatServerAddress(respondedAt);
   }
 
-  /** The last entry that a healthy follower of this leader has. Newer ones may still be on their way. */
-  expectedOf({ node, term, lastLogIndex }: NodeReport): number {
+  /** The index that a healthy follower should have reached. Newer entries may still be in flight. */
+  expectedIndex({ node, term, lastLogIndex }: NodeReport): number {
     const earlier = this.#earlier.find((report) => report.node === node);
     return earlier?.role === "leader" && earlier.term === term ? earlier.lastLogIndex : lastLogIndex;
   }
 
-  /** The members that do not answer. */
+  /** The members that returned no report. */
   get missing(): number[] {
     return this.configuration.members.map(({ id }) => id).filter((id) => this.#missing.has(id));
   }
 }
 
-/** The address of a node, and what happened there. */
-export function shownMissing({ address, silence }: MissingNode): string {
-  return `${nameOf(address)} (${SILENCES[silence]})`;
+export function formatMissingNode({ address, cause }: MissingNode): string {
+  return `${formatServerAddress(address)} (${UNREACHABLE_MESSAGES[cause]})`;
 }
 
-/** The address to which a node sends messages for another, according to its own configuration. */
-export function peerAddressOf({ configuration }: NodeReport, node: number): string {
+/** The peer address of `node` in the reporting node's configuration. */
+export function formatPeerAddress({ configuration }: NodeReport, node: number): string {
   const member = configuration.members.find(({ id }) => id === node);
-  return member === undefined ? "no address" : nameOf({ host: member.host, port: member.peerPort });
+  return member === undefined
+    ? "an unknown address"
+    : formatServerAddress({ host: member.host, port: member.peerPort });
 }
 
-/** Whether a node has not heard from another for so long that something is wrong. */
-export function isSilent({ silentMs }: Pick<FollowerReport, "silentMs">, to: NodeReport): boolean {
-  return isLong(silentMs, to);
+/** Whether a peer has been out of contact for abnormally long. */
+export function isUnresponsive(
+  { sinceContactMs }: Pick<FollowerReport, "sinceContactMs">,
+  to: NodeReport,
+): boolean {
+  return isOverdue(sinceContactMs, to);
 }
 
-/** Whether this node should have exchanged several messages in this time. An idle follower answers only twice in it. */
-export function isLong(ms: number, { electionTimeoutMs }: NodeReport): boolean {
-  return ms >= Math.max(LONG_MS, electionTimeoutMs);
+/**
+ * Whether several messages should have arrived within `ms`. An idle follower responds only twice per election
+ * timeout.
+ */
+export function isOverdue(ms: number, { electionTimeoutMs }: NodeReport): boolean {
+  return ms >= Math.max(MIN_OVERDUE_MS, electionTimeoutMs);
 }
 
-/** The followers from which a node, if it leads, has not heard for long. */
-export function silentFollowersOf(report: NodeReport): FollowerReport[] {
-  return report.followers.filter((follower) => isSilent(follower, report));
+export function findUnresponsiveFollowers(report: NodeReport): FollowerReport[] {
+  return report.followers.filter((follower) => isUnresponsive(follower, report));
 }
 
-function newestClaim(reports: readonly NodeReport[]): Claim | undefined {
+function newestClaim(reports: readonly NodeReport[]): LeaderClaim | undefined {
   const claiming = reports.filter(({ leader, role }) => leader !== 0 || role === "leader");
   const term = Math.max(...claiming.map((report) => report.term));
   const by = claiming.filter((report) => report.term === term);
   const [first] = by;
-  return first && { leader: leaderOf(first), term, by };
+  return first && { leader: claimedLeader(first), term, by };
 }
 
-function leaderOf({ role, node, leader }: NodeReport): number {
+function claimedLeader({ role, node, leader }: NodeReport): number {
   return role === "leader" ? node : leader;
 }

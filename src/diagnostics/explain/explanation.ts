@@ -1,29 +1,34 @@
 /**
- * Explains a cluster. It turns the reports of the nodes into sentences for people, the most important first. It asks
- * nobody and does not wait, so equal reports give equal sentences.
+ * Turns status reports into sentences, most important first. These functions are pure.
  *
- * The reports come from slightly different moments, and a node may be wrong about the others: a node that was cut off
- * still names a leader that is gone. So each sentence about the leader says who claims it. If nodes disagree, the
- * higher term counts, as it does among them.
+ * Reports are taken at slightly different times, and a partitioned node may still report a former leader. So
+ * statements about the leader cite their source, and as in Raft the higher term wins.
  *
  * @module
  */
 import type { ClusterAdviser } from "./advice.ts";
 import type { ClusterReports, NodeReport } from "./cluster_reports.ts";
-import { ClusterView, shownMissing } from "./cluster_view.ts";
+import { ClusterView, formatMissingNode } from "./cluster_view.ts";
 import { explainNoLeader, explainOther } from "./leaderless_explanation.ts";
 import { explainFollower, explainFollowers, explainMembership } from "./member_explanation.ts";
 import { explainReads, explainWrites } from "./pending_explanation.ts";
-import { capital, duration, forCount, listOf, nodeList, reasonText } from "./phrases.ts";
-import { isRejection, remedyOf } from "./unreachable_reason.ts";
-import { obstacleSentence } from "./write_blocks.ts";
+import {
+  capitalize,
+  describeRoleReason,
+  formatDuration,
+  joinWithAnd,
+  nodeList,
+  pluralize,
+} from "./phrases.ts";
+import { adviseUnreachable, isRejection } from "./unreachable_reason.ts";
+import { formatWriteBlock } from "./write_blocks.ts";
 
-/** Explains who leads and why, or why nobody does; what waits, and for what; and which nodes are behind. */
+/** Explains the leadership or its absence, pending requests and replication lag. */
 export function explainCluster(cluster: ClusterReports, advise?: ClusterAdviser): string[] {
   const view = new ClusterView(cluster, advise);
-  if (view.reports.length === 0) return [noAnswer(cluster)];
-  const mixed = explainMixed(view.reports);
-  if (mixed.length > 0) return asText(mixed);
+  if (view.reports.length === 0) return [explainNoReports(cluster)];
+  const mixed = explainMixedClusters(view.reports);
+  if (mixed.length > 0) return formatSentences(mixed);
   const { leader } = view;
   const sentences = leader === undefined
     ? [...explainNoLeader(view), ...explainDisks(view.reports), ...explainMembership(view)]
@@ -31,85 +36,92 @@ export function explainCluster(cluster: ClusterReports, advise?: ClusterAdviser)
       ...explainLeader(view, leader),
       ...explainOthers(view, leader),
       ...explainMembership(view),
-      ...explainQuiet(view, leader),
+      ...explainIdle(view, leader),
     ];
-  return asText([...sentences, ...explainWarnings(view.reports)]);
+  return formatSentences([...sentences, ...explainWarnings(view.reports)]);
 }
 
-/** Explains what one node does and why: first by its own report, then by that of the leader. */
+/** Explains one node's state, from its own report and then from the leader's. */
 export function explainNode(cluster: ClusterReports, node: number, advise?: ClusterAdviser): string[] {
   const view = new ClusterView(cluster, advise);
-  if (view.reports.length === 0) return [noAnswer(cluster)];
-  const mixed = explainMixed(view.reports);
-  if (mixed.length > 0) return asText(mixed);
+  if (view.reports.length === 0) return [explainNoReports(cluster)];
+  const mixed = explainMixedClusters(view.reports);
+  if (mixed.length > 0) return formatSentences(mixed);
   const { leader } = view;
-  const report = view.reportOf(node);
+  const report = view.findReport(node);
   if (leader !== undefined && leader === report) {
-    return asText([
+    return formatSentences([
       ...explainLeader(view, leader),
-      ...explainQuiet(view, leader),
+      ...explainIdle(view, leader),
       ...explainWarnings([leader]),
     ]);
   }
   const own = report === undefined
     ? explainMissing(view, node)
     : [...explainOwn(view, report), ...explainWarnings([report])];
-  if (!view.isMember(node)) return asText([...own, ...explainMembership(view)]);
-  return asText([...own, ...leader === undefined ? explainNoLeader(view) : ofLeader(view, leader, report)]);
+  if (!view.isMember(node)) return formatSentences([...own, ...explainMembership(view)]);
+  return formatSentences([
+    ...own,
+    ...leader === undefined ? explainNoLeader(view) : explainLeaderView(view, leader, report),
+  ]);
 }
 
-function noAnswer({ unreachable }: ClusterReports): string {
-  const addresses = listOf(unreachable.map(shownMissing));
-  const causes = unreachable.map(({ silence }) => silence);
-  const verb = causes.some(isRejection) ? "reports its status" : "answers";
-  return `No node ${verb} at ${addresses}: ${remedyOf(causes)}.`;
+function explainNoReports({ unreachable }: ClusterReports): string {
+  const addresses = joinWithAnd(unreachable.map(formatMissingNode));
+  const causes = unreachable.map(({ cause }) => cause);
+  const verb = causes.some(isRejection) ? "reports its status" : "is reachable";
+  return `No node ${verb} at ${addresses}: ${adviseUnreachable(causes)}.`;
 }
 
-/** Removes repeated sentences. */
-function asText(sentences: readonly string[]): string[] {
-  return [...new Set(sentences.map((sentence) => `${capital(sentence)}.`))];
+/** Capitalizes, punctuates and deduplicates. */
+function formatSentences(sentences: readonly string[]): string[] {
+  return [...new Set(sentences.map((sentence) => `${capitalize(sentence)}.`))];
 }
 
 function explainLeader(view: ClusterView, leader: NodeReport): string[] {
   return [
-    leads(leader),
+    describeLeadership(leader),
     ...explainTransfer(leader),
     ...explainDisks(view.reports),
-    ...explainWaiting(view, leader),
+    ...explainPending(view, leader),
     ...explainFollowers(view, leader),
   ];
 }
 
-function explainWaiting(view: ClusterView, leader: NodeReport): string[] {
+function explainPending(view: ClusterView, leader: NodeReport): string[] {
   return [...explainWrites(view, leader), ...view.reports.flatMap(explainReads)];
 }
 
-function explainQuiet(view: ClusterView, leader: NodeReport): string[] {
-  const isQuiet = explainWaiting(view, leader).length === 0 &&
+function explainIdle(view: ClusterView, leader: NodeReport): string[] {
+  const isIdle = explainPending(view, leader).length === 0 &&
     view.reports.every(({ waitingWrites }) => waitingWrites === 0);
-  return isQuiet ? ["nothing waits"] : [];
+  return isIdle ? ["no requests are pending"] : [];
 }
 
-function leads(leader: NodeReport): string {
+function describeLeadership(leader: NodeReport): string {
   const { node, term, roleMs } = leader;
-  return `node ${node} leads term ${term}, for ${duration(roleMs)}: ${reasonText(leader)}`;
+  return `node ${node} has been the leader of term ${term} for ${formatDuration(roleMs)}: ${
+    describeRoleReason(leader)
+  }`;
 }
 
 function explainTransfer({ node, transferTo }: NodeReport): string[] {
   if (transferTo === 0) return [];
-  return [`node ${node} is handing over to node ${transferTo}, and takes no writes until that is done`];
+  return [
+    `node ${node} is transferring leadership to node ${transferTo} and accepts no writes until that completes`,
+  ];
 }
 
 function explainDisks(reports: readonly NodeReport[]): string[] {
-  return reports.flatMap(({ node, role, writeObstacle }) => {
-    if (writeObstacle === "none") return [];
+  return reports.flatMap(({ node, role, writeBlock }) => {
+    if (writeBlock === "none") return [];
     return role === "leader"
-      ? `${obstacleSentence(node, writeObstacle, "refuses writes")}, and serves reads`
-      : obstacleSentence(node, writeObstacle, "takes no new entries");
+      ? `${formatWriteBlock(node, writeBlock, "rejects writes")}, but still serves reads`
+      : formatWriteBlock(node, writeBlock, "accepts no new entries");
   });
 }
 
-/** What people should see to: each warning once, with the nodes that it is about. */
+/** Lists each warning once, with the affected nodes. */
 function explainWarnings(reports: readonly NodeReport[]): string[] {
   const texts = new Set(reports.flatMap(({ warnings = [] }) => warnings));
   return [...texts].map((text) => {
@@ -134,17 +146,19 @@ function explainOwn(view: ClusterView, report: NodeReport): string[] {
 }
 
 function explainRole(view: ClusterView, report: NodeReport): string[] {
-  const { node, role, leader, leaderSilentMs, term, roleMs } = report;
+  const { node, role, leader, sinceLeaderContactMs, term, roleMs } = report;
   if (role !== "follower" || leader === 0) return explainOther(view, report);
   return [
-    `node ${node} follows node ${leader} in term ${term}, and heard from it ${duration(leaderSilentMs)} ago`,
-    `it has been a follower for ${duration(roleMs)}: ${reasonText(report)}`,
+    `node ${node} follows node ${leader} in term ${term}; last contact was ${
+      formatDuration(sinceLeaderContactMs)
+    } ago`,
+    `it has been a follower for ${formatDuration(roleMs)}: ${describeRoleReason(report)}`,
   ];
 }
 
 function explainLog({ lastLogIndex, durableIndex, commitIndex, lastApplied }: NodeReport): string {
-  const disk = durableIndex >= lastLogIndex ? "all of it on its disk" : `on its disk up to ${durableIndex}`;
-  return `its log ends at entry ${lastLogIndex}, ${disk}; it is committed up to ${commitIndex} and ` +
+  const disk = durableIndex >= lastLogIndex ? "fully persisted" : `persisted up to ${durableIndex}`;
+  return `its log ends at entry ${lastLogIndex} and is ${disk}, committed up to ${commitIndex} and ` +
     `applied up to ${lastApplied}`;
 }
 
@@ -156,35 +170,36 @@ function explainMissing(view: ClusterView, node: number): string[] {
     : [`node ${node} ${view.describeMissing(node)}`];
 }
 
-/** Names the leader, and adds what it says about a node that has reported itself. */
-function ofLeader(view: ClusterView, leader: NodeReport, report: NodeReport | undefined): string[] {
+/** Names the leader and adds its view of the reporting node. */
+function explainLeaderView(view: ClusterView, leader: NodeReport, report: NodeReport | undefined): string[] {
   const follower = leader.followers.find(({ id }) => id === report?.node);
-  return [leads(leader), ...follower === undefined ? [] : [explainFollower(view, leader, follower)]];
+  return [
+    describeLeadership(leader),
+    ...follower === undefined ? [] : [explainFollower(view, leader, follower)],
+  ];
 }
 
 /**
- * Explains nodes that belong to different clusters. Their terms and members cannot be compared, so all other sentences
- * about them would be wrong, and so would their advice.
- *
- * Nothing if all nodes that know the uid of their cluster have the same.
+ * Explains nodes with different cluster uids, if any. Their terms and memberships are not comparable, so any
+ * other explanation or advice would be wrong.
  */
-function explainMixed(reports: readonly NodeReport[]): string[] {
-  // When a cluster begins, each leader draws a uid until one is committed.
+function explainMixedClusters(reports: readonly NodeReport[]): string[] {
+  // During bootstrap, each leader generates a new uid until one is committed.
   const certain = reports.filter(({ isConfigurationCommitted }) => isConfigurationCommitted);
   const clusters = Map.groupBy(certain, ({ configuration }) => configuration.clusterUid);
   clusters.delete("");
   if (clusters.size < 2) return [];
   return [
-    `the nodes that answer belong to ${clusters.size} different clusters, which refuse each other`,
-    ...[...clusters].map(([uid, own]) => explainOne(uid, own)),
-    "an address or a data directory is in the wrong place: correct the addresses, or stop the nodes of the cluster " +
-    "that you do not mean; keep all directories, since each cluster may have writes of its own",
+    `the responding nodes belong to ${clusters.size} different clusters, which reject each other`,
+    ...[...clusters].map(([uid, own]) => describeCluster(uid, own)),
+    "an address or data directory is misconfigured: correct the addresses, or stop the nodes of the unintended " +
+    "cluster; keep all data directories, since each cluster may have its own writes",
   ];
 }
 
-function explainOne(uid: string, reports: readonly NodeReport[]): string {
+function describeCluster(uid: string, reports: readonly NodeReport[]): string {
   const [leader] = reports.filter(({ role }) => role === "leader").toSorted((a, b) => b.term - a.term);
-  const leading = leader === undefined ? "" : `, where node ${leader.node} leads term ${leader.term}`;
-  const verb = forCount(reports.length, "belongs", "belong");
-  return `${nodeList(reports.map(({ node }) => node))} ${verb} to the cluster with the uid ${uid}${leading}`;
+  const leading = leader === undefined ? "" : `, led by node ${leader.node} in term ${leader.term}`;
+  const verb = pluralize(reports.length, "belongs", "belong");
+  return `${nodeList(reports.map(({ node }) => node))} ${verb} to the cluster with uid ${uid}${leading}`;
 }

@@ -1,13 +1,13 @@
 /**
- * How a node or the command line writes what it knows as JSON: names and words in snake_case, null for missing or unknown
- * values, and one name for one thing.
+ * The JSON conventions of the HTTP API and the CLI: snake_case keys and enum values, null for missing or
+ * unknown values, and consistent field names.
  *
  * @module
  */
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** The text of these bytes; undefined if they are no UTF-8. */
-export function textOf(bytes: Uint8Array): string | undefined {
+/** Returns undefined for invalid UTF-8. */
+export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
   try {
     return decoder.decode(bytes);
   } catch {
@@ -15,9 +15,9 @@ export function textOf(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** Bytes as JSON: text if they are text, else their hex digits. */
-export function jsonOf(bytes: Uint8Array): string | { readonly hex: string } {
-  return textOf(bytes) ?? { hex: bytes.toHex() };
+/** Returns a string for valid UTF-8, otherwise `{ hex }`. */
+export function bytesToJson(bytes: Uint8Array): string | { readonly hex: string } {
+  return tryDecodeUtf8(bytes) ?? { hex: bytes.toHex() };
 }
 
 /** "lastApplied" → "last_applied". */
@@ -25,32 +25,32 @@ export function snakeCase(name: string): string {
   return name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }
 
-/** Members whose values are words of this program, and not chosen by people. */
-const WORDS: ReadonlySet<string> = new Set([
+/** Fields that hold enum values rather than user data. */
+const ENUM_FIELDS: ReadonlySet<string> = new Set([
   "kind",
   "use",
-  "recall",
+  "diskState",
   "role",
   "mode",
-  "answer",
-  "refusal",
+  "result",
+  "rejection",
 ]);
 
-/** Ids of nodes and indexes of entries in which 0 means none. */
+/** Node ids and log indexes for which 0 means none. */
 const NONE_AT_ZERO: ReadonlySet<string> = new Set(["leader", "votedFor", "transferTo", "oldestWriteIndex"]);
 
-/** Converts a value of the core to the JSON of this program. */
-export function jsonFrom(value: unknown): unknown {
-  if (value instanceof Uint8Array) return jsonOf(value);
-  if (Array.isArray(value)) return value.map(jsonFrom);
+/** Applies the conventions recursively to an internal value. */
+export function toJsonValue(value: unknown): unknown {
+  if (value instanceof Uint8Array) return bytesToJson(value);
+  if (Array.isArray(value)) return value.map(toJsonValue);
   if (typeof value !== "object" || value === null) return value;
   return Object.fromEntries(
     Object.entries(value).map(([name, member]) => {
-      // The core has an `id` for each member. Everywhere else it is called the number of a node.
-      const spelled = name === "id" ? "node" : snakeCase(name);
-      if (member === 0 && NONE_AT_ZERO.has(name)) return [spelled, null];
-      const isWord = WORDS.has(name) && typeof member === "string";
-      return [spelled, isWord ? snakeCase(member) : jsonFrom(member)];
+      // A member's `id` is called `node` in all output.
+      const key = name === "id" ? "node" : snakeCase(name);
+      if (member === 0 && NONE_AT_ZERO.has(name)) return [key, null];
+      const isEnum = ENUM_FIELDS.has(name) && typeof member === "string";
+      return [key, isEnum ? snakeCase(member) : toJsonValue(member)];
     }),
   );
 }

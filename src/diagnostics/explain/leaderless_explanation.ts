@@ -1,43 +1,52 @@
 /**
- * Explains why there is no leader, and what the nodes without a leader do.
+ * Explains why there is no leader, and the state of nodes that are not following one.
  *
  * @module
  */
 import { parseRoleReason } from "../../raft/role_reasons.ts";
 import type { NodeReport } from "./cluster_reports.ts";
-import { type Claim, type ClusterView } from "./cluster_view.ts";
-import { counted, duration, forCount, listOf, nodeList, reasonText } from "./phrases.ts";
-import { explainMoved, explainStanding } from "./candidate_explanation.ts";
+import { type ClusterView, type LeaderClaim } from "./cluster_view.ts";
+import {
+  describeRoleReason,
+  formatCount,
+  formatDuration,
+  joinWithAnd,
+  nodeList,
+  pluralize,
+} from "./phrases.ts";
+import { explainCandidate, explainMoved } from "./candidate_explanation.ts";
 
-/** Explains a cluster in which no node says that it leads. */
+/** Explains a cluster in which no node reports itself as the current leader. */
 export function explainNoLeader(view: ClusterView): string[] {
   const { claim, missing } = view;
   if (view.rejecting.some((node) => view.isVoter(node))) return explainPartialView(view);
   const members = view.reports.filter(({ node }) => view.isMember(node));
-  const standing = members.filter(isStanding);
-  const notBegun = whyNotBegun(view);
-  const tooFew = notBegun ?? whyTooFew(view);
-  // Other nodes name a leader that does not answer here. It may be running, or be gone without their knowledge.
-  const isUncertain = claim !== undefined && view.reportOf(claim.leader) === undefined;
-  const headline = claim === undefined ? [`nobody leads: ${tooFew ?? whyNobodyWon(standing)}`] : [
-    ...isUncertain ? explainLost(view, claim) : explainDeposed(view, claim),
-    ...tooFew === undefined ? [] : [tooFew],
-  ];
-  const away = missing.filter((node) => !isUncertain || node !== claim.leader);
+  const candidates = members.filter(isCandidate);
+  const pendingBootstrap = explainPendingBootstrap(view);
+  const noQuorum = pendingBootstrap ?? explainNoQuorum(view);
+  // The reported leader is unreachable from here. It may be running, or have failed unnoticed.
+  const isUncertain = claim !== undefined && view.findReport(claim.leader) === undefined;
+  const headline = claim === undefined
+    ? [`there is no leader: ${noQuorum ?? describeElection(candidates)}`]
+    : [
+      ...isUncertain ? explainUnreachableLeader(view, claim) : explainDeposed(view, claim),
+      ...noQuorum === undefined ? [] : [noQuorum],
+    ];
+  const unreachable = missing.filter((node) => !isUncertain || node !== claim.leader);
   return [
     ...headline,
-    ...explainMissing(view, away),
-    ...standing.map((report) => explainStanding(view, report)),
-    ...explainMoved(view, standing),
-    // For nodes that wait for the cluster to begin, the first sentence has explained it already.
-    ...members.filter((report) => !isStanding(report) && !claim?.by.includes(report))
-      .filter((report) => notBegun === undefined || !hasEmptyDisk(report))
+    ...explainMissing(view, unreachable),
+    ...candidates.map((report) => explainCandidate(view, report)),
+    ...explainMoved(view, candidates),
+    // The headline already covers nodes that are waiting to bootstrap.
+    ...members.filter((report) => !isCandidate(report) && !claim?.by.includes(report))
+      .filter((report) => pendingBootstrap === undefined || !hasEmptyDisk(report))
       .flatMap((report) => explainOther(view, report)),
-    ...adviseCopied(view),
+    ...adviseRestored(view),
     ...isUncertain ? [] : adviseSuperseded(view),
     ...isUncertain
       ? []
-      : [`writes and linearizable reads wait for a leader; ${view.adviceOn({ code: "onlyStaleReads" })}`],
+      : [`writes and linearizable reads wait for a leader; ${view.advise({ code: "onlyStaleReads" })}`],
   ];
 }
 
@@ -47,7 +56,7 @@ function explainPartialView(view: ClusterView): string[] {
   return [
     claim === undefined
       ? "none of the nodes that report their status knows a leader"
-      : `node ${claim.leader} leads term ${claim.term} according to ${
+      : `node ${claim.leader} is the leader of term ${claim.term} according to ${
         nodeList(claim.by.map(({ node }) => node))
       }`,
     ...view.missing.map((node) => `node ${node} ${view.describeMissing(node)}`),
@@ -58,67 +67,72 @@ function explainPartialView(view: ClusterView): string[] {
 
 function explainMissing(view: ClusterView, missing: readonly number[]): string[] {
   if (missing.length === 0) return [];
-  const addresses = listOf(missing.map((node) => view.missingAt(node) ?? ""));
-  return [`${nodeList(missing)} ${forCount(missing.length, "does", "do")} not answer at ${addresses}`];
+  const addresses = joinWithAnd(missing.map((node) => view.missingAt(node) ?? ""));
+  return [`${nodeList(missing)} ${pluralize(missing.length, "is", "are")} unreachable at ${addresses}`];
 }
 
-/** Explains nodes that name a leader which does not answer. */
-function explainLost(view: ClusterView, { leader, term, by }: Claim): string[] {
-  const silentMs = Math.min(...by.map(({ leaderSilentMs }) => leaderSilentMs));
+function explainUnreachableLeader(view: ClusterView, { leader, term, by }: LeaderClaim): string[] {
+  const sinceContactMs = Math.min(...by.map(({ sinceLeaderContactMs }) => sinceLeaderContactMs));
   return [
-    `node ${leader} led term ${term} when ${nodeList(by.map(({ node }) => node))} last heard from it, ` +
-    `${duration(silentMs)} ago, but does not answer at ${
-      view.missingAt(leader) ?? "any address that is known"
-    }`,
-    `if node ${leader} is gone, there is an election when it has been silent for an election timeout`,
+    `node ${leader} was the leader of term ${term} at its last contact with ` +
+    `${nodeList(by.map(({ node }) => node))}, ${formatDuration(sinceContactMs)} ago, ` +
+    `but is unreachable at ${view.missingAt(leader) ?? "every known address"}`,
+    `if node ${leader} is down, an election will start after the election timeout`,
   ];
 }
 
-/** Explains nodes that name a leader which has stopped leading: they have not noticed yet. */
-function explainDeposed(view: ClusterView, { leader, term, by }: Claim): string[] {
-  const named = view.reportOf(leader);
-  const reason = named === undefined ? "" : ` (${reasonText(named)})`;
+/** Explains followers that have not yet noticed that their leader stepped down. */
+function explainDeposed(view: ClusterView, { leader, term, by }: LeaderClaim): string[] {
+  const named = view.findReport(leader);
+  const reason = named === undefined ? "" : ` (${describeRoleReason(named)})`;
   return [
-    `nobody leads: ${nodeList(by.map(({ node }) => node))} still ${forCount(by.length, "names", "name")} ` +
-    `node ${leader}, which does not lead term ${term} any more${reason}`,
+    `there is no leader: ${nodeList(by.map(({ node }) => node))} still ` +
+    `${pluralize(by.length, "follows", "follow")} node ${leader}, ` +
+    `which is no longer the leader of term ${term}${reason}`,
   ];
 }
 
 /**
- * Nodes with empty disks begin only when every other voter has answered. They then know whether the cluster is new or
- * they have lost their data. A majority is not enough, which surprises people who start the last node later.
+ * Nodes with empty disks need a response from every voter to distinguish a new cluster from data loss.
+ * Operators often expect a majority to be enough.
  */
-export function whyNotBegun(view: ClusterView): string | undefined {
-  const here = view.reports.filter(({ node }) => view.isVoter(node));
-  const away = view.voters.filter((voter) => !here.some(({ node }) => node === voter));
-  if (here.length === 0 || away.length === 0 || !here.every(hasEmptyDisk)) return undefined;
-  const nodes = nodeList(here.map(({ node }) => node));
-  return forCount(
-    here.length,
-    `${nodes} is there, has an empty disk, and begins when every voter is there: start ${nodeList(away)}`,
-    `${nodes} are there, have empty disks, and begin when every voter is there: start ${nodeList(away)}`,
+export function explainPendingBootstrap(view: ClusterView): string | undefined {
+  const reachable = view.reports.filter(({ node }) => view.isVoter(node));
+  const unreachable = view.voters.filter((voter) => !reachable.some(({ node }) => node === voter));
+  if (reachable.length === 0 || unreachable.length === 0 || !reachable.every(hasEmptyDisk)) return undefined;
+  const nodes = nodeList(reachable.map(({ node }) => node));
+  return pluralize(
+    reachable.length,
+    `${nodes} has an empty disk, and bootstrapping requires every voter: start ${nodeList(unreachable)}`,
+    `${nodes} have empty disks, and bootstrapping requires every voter: start ${nodeList(unreachable)}`,
   );
 }
 
-/** Advice for nodes whose files were copied. They wait for all others, and one of those may never come back. */
-function adviseCopied(view: ClusterView): string[] {
-  const copied = view.reports.filter(({ node, role, roleReason }) =>
+/** Restored nodes wait for all other members, one of which may never return. */
+function adviseRestored(view: ClusterView): string[] {
+  const restored = view.reports.filter(({ node, role, roleReason }) =>
     view.isVoter(node) && role === "rejoining" && parseRoleReason(roleReason) === "diskRestored"
   );
-  if (copied.length === 0) return [];
-  const away = view.configuration.members
+  if (restored.length === 0) return [];
+  const unreachable = view.configuration.members
     .filter(({ id, role, admission }) =>
-      (role === "voter" || admission > 0) && view.reportOf(id) === undefined
+      (role === "voter" || admission > 0) && view.findReport(id) === undefined
     )
     .map(({ id }) => id);
-  if (away.length === 0) return adviseRemoved(view);
-  const advice = view.adviceOn({ code: "copiesWait", copied: copied.map(({ node }) => node), away });
+  if (unreachable.length === 0) return adviseRemoved(view);
+  const advice = view.advise({
+    code: "restoredNodesWaiting",
+    restored: restored.map(({ node }) => node),
+    unreachable,
+  });
   return [
-    `start ${nodeList(away)}; if ${forCount(away.length, "it is", "they are")} gone for good, ${advice}`,
+    `start ${nodeList(unreachable)}; if ${
+      pluralize(unreachable.length, "it is", "they are")
+    } permanently lost, ${advice}`,
   ];
 }
 
-/** See "Exception: a superseded data directory" in docs/correctness.md. */
+/** See "Exception: a superseded data directory" in docs/concepts/guarantees.md. */
 function adviseSuperseded(view: ClusterView): string[] {
   const intact = view.eligibleVoters;
   if (intact.length >= view.quorum) return [];
@@ -133,17 +147,20 @@ function adviseSuperseded(view: ClusterView): string[] {
   return [
     ...causes,
     `start ${nodeList(down)} to resume without data loss; only if that is impossible, ${
-      view.adviceOn({ code: "voterSuperseded", intact })
+      view.advise({ code: "voterSuperseded", intact })
     }, which loses any writes that only other nodes have`,
   ];
 }
 
-/** A report has only the newest members. The nodes also wait for those before, until the change is committed. */
+/**
+ * Reports contain only the latest membership, but until it is committed, nodes also wait for the previous
+ * members.
+ */
 function adviseRemoved({ configuration: { index }, reports }: ClusterView): string[] {
   if (reports.some(({ commitIndex }) => commitIndex >= index)) return [];
   return [
-    `nobody knows that the change of members in entry ${index} is committed; if it removed a node, the others wait ` +
-    "for that one too, and their logs name it: start it with its directory until they have a leader",
+    `the membership change in entry ${index} is not known to be committed; if it removed a node, the others are ` +
+    "also waiting for that node (see their logs): run it with its data directory until a leader is elected",
   ];
 }
 
@@ -151,101 +168,104 @@ function hasEmptyDisk({ role, roleReason }: NodeReport): boolean {
   return role === "rejoining" && parseRoleReason(roleReason) === "diskEmpty";
 }
 
-/** Why the voters that answer cannot elect a leader; undefined if they can. */
-function whyTooFew(view: ClusterView): string | undefined {
+/** Why the reachable voters cannot form a quorum; undefined if they can. */
+function explainNoQuorum(view: ClusterView): string | undefined {
   const { voters, quorum } = view;
-  const answering = voters.filter((voter) => view.reportOf(voter) !== undefined);
-  const able = view.eligibleVoters;
+  const reachable = voters.filter((voter) => view.findReport(voter) !== undefined);
+  const eligible = view.eligibleVoters;
   const only = (nodes: readonly number[]) => nodes.length === 0 ? "none" : `only ${nodeList(nodes)}`;
-  if (answering.length < quorum) {
-    const verb = forCount(answering.length, "answers", "answer");
-    return `${quorum} of ${counted(voters.length, "voter")} have to reach each other, and ${
-      only(answering)
-    } ${answering.length === 0 ? "answers" : verb}`;
+  if (reachable.length < quorum) {
+    const verb = pluralize(reachable.length, "is", "are");
+    return `a quorum requires ${quorum} of ${formatCount(voters.length, "voter")}, but ${only(reachable)} ` +
+      `${reachable.length === 0 ? "is" : verb} reachable`;
   }
-  if (able.length >= quorum) return undefined;
+  if (eligible.length >= quorum) return undefined;
   const empty = view.reports.filter((report) => view.isVoter(report.node) && hasEmptyDisk(report));
-  const cause = empty.length === 0 ? "" : forCount(
+  const cause = empty.length === 0 ? "" : pluralize(
     empty.length,
-    `, for the disk of ${nodeList(empty.map(({ node }) => node))} is empty`,
-    `, for the disks of ${nodeList(empty.map(({ node }) => node))} are empty`,
+    `, because the disk of ${nodeList(empty.map(({ node }) => node))} is empty`,
+    `, because the disks of ${nodeList(empty.map(({ node }) => node))} are empty`,
   );
-  if (voters.length === 1) return `the only voter that is known here may not vote${cause}`;
-  return `${quorum} of ${counted(voters.length, "voter")} have to vote, and ${only(able)} may${cause}`;
+  if (voters.length === 1) return `the only known voter cannot vote${cause}`;
+  return `a quorum requires ${quorum} of ${formatCount(voters.length, "voter")}, but ${
+    only(eligible)
+  } can vote${cause}`;
 }
 
-function whyNobodyWon(standing: readonly NodeReport[]): string {
-  return standing.length > 0
-    ? "an election is under way"
-    : "no node stands for election yet; one does when it has heard from no leader for an election timeout";
+function describeElection(candidates: readonly NodeReport[]): string {
+  return candidates.length > 0
+    ? "an election is in progress"
+    : "an election will start when a node's election timeout expires";
 }
 
-function isStanding({ role }: NodeReport): boolean {
+function isCandidate({ role }: NodeReport): boolean {
   return role === "candidate" || role === "preCandidate";
 }
 
-/** Explains a node that is not the present leader. Nothing if it follows the leader and may vote. */
+/** Explains a node other than the current leader. Returns nothing for a normal follower. */
 export function explainOther(view: ClusterView, report: NodeReport): string[] {
   switch (report.role) {
     case "preCandidate":
     case "candidate":
-      return [explainStanding(view, report)];
+      return [explainCandidate(view, report)];
     case "rejoining":
       return [explainRejoining(view, report)];
     case "leader":
-      return explainOldLeader(view, report);
+      return explainStaleLeader(view, report);
     case "follower":
       return explainFollowing(view, report);
   }
 }
 
-function explainFollowing({ leader: inForce }: ClusterView, report: NodeReport): string[] {
-  const { node, leader, leaderSilentMs, term, roleMs } = report;
-  if (inForce !== undefined && leader === inForce.node && term === inForce.term) return [];
+function explainFollowing({ leader: currentLeader }: ClusterView, report: NodeReport): string[] {
+  const { node, leader, sinceLeaderContactMs, term, roleMs } = report;
+  if (currentLeader !== undefined && leader === currentLeader.node && term === currentLeader.term) return [];
   return leader === 0
-    ? [`node ${node} follows nobody in term ${term}, for ${duration(roleMs)}: ${reasonText(report)}`]
+    ? [
+      `node ${node} has been a follower for ${formatDuration(roleMs)} and has no leader in term ${term}: ${
+        describeRoleReason(report)
+      }`,
+    ]
     : [
-      `node ${node} still follows node ${leader} in term ${term}, and heard from it ${
-        duration(leaderSilentMs)
-      } ago`,
+      `node ${node} still follows node ${leader} in term ${term}; ` +
+      `last contact was ${formatDuration(sinceLeaderContactMs)} ago`,
     ];
 }
 
 /**
- * A node whose recall is lost begins a new life as soon as the others have a leader. If they are too few to elect one,
- * the cluster may be new or may have been moved: the node knows that only when every voter has answered.
+ * A node that lost state rejoins as a new incarnation once the others have a leader. If they cannot elect
+ * one, the cluster may be new or restored, which takes a response from every voter to establish.
  */
 function explainRejoining(view: ClusterView, report: NodeReport): string {
   const { node } = report;
-  return `node ${node} takes no part yet, since ${reasonText(report)}; ${whatRejoiningAwaits(view, node)}`;
+  return `node ${node} is not participating yet because ${describeRoleReason(report)}; ${
+    describeRejoinWait(view, node)
+  }`;
 }
 
-function whatRejoiningAwaits(view: ClusterView, node: number): string {
+function describeRejoinWait(view: ClusterView, node: number): string {
   const others = view.voters.filter((voter) => voter !== node);
-  const able = view.reports.filter((other) => others.includes(other.node) && other.role !== "rejoining");
-  if (!view.isVoter(node) || able.length >= view.quorum) {
-    return "it waits for a leader that lets it begin anew";
+  const eligible = view.reports.filter((other) => others.includes(other.node) && other.role !== "rejoining");
+  if (!view.isVoter(node) || eligible.length >= view.quorum) {
+    return "it is waiting for a leader to let it rejoin";
   }
   if (others.length === 0) {
-    return "its own files name no other voter, but there may be more: its log says whom it waits for";
+    return "its data directory lists no other voter, but there may be more: see its log for the nodes it is waiting for";
   }
-  const silent = others.filter((voter) =>
-    view.reportOf(voter) === undefined && !view.rejecting.includes(voter)
+  const unresponsive = others.filter((voter) =>
+    view.findReport(voter) === undefined && !view.rejecting.includes(voter)
   );
-  if (silent.length === 0) return "it asks all other voters what they remember";
-  return `it needs an answer of every other voter, and ${nodeList(silent)} ${
-    forCount(silent.length, "does", "do")
-  } not answer here`;
+  if (unresponsive.length === 0) return "it is querying the state of all other voters";
+  return `it needs a response from every other voter, but ${nodeList(unresponsive)} ` +
+    `${pluralize(unresponsive.length, "is", "are")} unreachable from here`;
 }
 
-function explainOldLeader({ claim }: ClusterView, { node, term, waitingWrites }: NodeReport): string[] {
+function explainStaleLeader({ claim }: ClusterView, { node, term, waitingWrites }: NodeReport): string[] {
   const waiting = waitingWrites === 0
     ? ""
-    : `; ${counted(waitingWrites, "write")} ${forCount(waitingWrites, "waits", "wait")} there in vain`;
+    : `; ${formatCount(waitingWrites, "write")} ${pluralize(waitingWrites, "is", "are")} stuck there`;
   return [
-    `node ${node} believes that it still leads term ${term}, but has not heard of term ${
-      claim?.term ?? term
-    } and ` +
-    `can commit nothing${waiting}`,
+    `node ${node} is a stale leader of term ${term}: it has not seen term ${claim?.term ?? term} and ` +
+    `cannot commit anything${waiting}`,
   ];
 }

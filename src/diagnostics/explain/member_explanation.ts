@@ -1,151 +1,165 @@
 /**
- * Explains how far the followers of a leader are, and who is a member.
+ * Explains replication progress and membership.
  *
  * @module
  */
 import type { FollowerReport } from "../../../packraft/mod.ts";
-import { nameOf } from "../../client/mod.ts";
+import { formatServerAddress } from "../../client/mod.ts";
 import type { NodeReport } from "./cluster_reports.ts";
-import { type ClusterView, isSilent, peerAddressOf } from "./cluster_view.ts";
-import { counted, duration, forCount, nodeList, reasonText } from "./phrases.ts";
+import { type ClusterView, formatPeerAddress, isUnresponsive } from "./cluster_view.ts";
+import { describeRoleReason, formatCount, formatDuration, nodeList, pluralize } from "./phrases.ts";
 
-/** Two times that are equal to a node can differ by this much, because each is rounded to whole milliseconds. */
+/** Reported durations are rounded separately, so equal ones can differ by this much. */
 const ROUNDING_MS = 1;
 
 /** One sentence for each follower with a problem, and one for all others. */
 export function explainFollowers(view: ClusterView, leader: NodeReport): string[] {
   const { followers } = leader;
   if (followers.length === 0) return [`node ${leader.node} is the only member`];
-  const isWell = (follower: FollowerReport) =>
-    follower.role === "voter" && !isSilent(follower, leader) && lackOf(view, leader, follower) === 0 &&
+  const isHealthy = (follower: FollowerReport) =>
+    follower.role === "voter" && !isUnresponsive(follower, leader) &&
+    countLag(view, leader, follower) === 0 &&
     follower.mode !== "snapshot" && view.missingAt(follower.id) === undefined;
-  const healthy = followers.filter(isWell);
-  const well = healthy.map(({ id }) => id);
+  const healthy = followers.filter(isHealthy);
+  const healthyIds = healthy.map(({ id }) => id);
   const upTo = Math.min(...healthy.map(({ matchIndex }) => matchIndex));
-  const others = followers.filter((follower) => !isWell(follower));
-  const verbs = forCount(well.length, "follows and has", "follow and have");
+  const others = followers.filter((follower) => !isHealthy(follower));
+  const verbs = pluralize(healthyIds.length, "is following and has", "are following and have");
   return [
     ...explainQuorum(view, leader),
     ...others.map((follower) => explainFollower(view, leader, follower)),
-    ...well.length === 0 ? [] : [`${nodeList(well)} ${verbs} everything up to entry ${upTo}`],
+    ...healthyIds.length === 0 ? [] : [`${nodeList(healthyIds)} ${verbs} replicated up to entry ${upTo}`],
   ];
 }
 
-/** A sentence if the leader hears from too few voters. */
+/** Warns if the leader has lost contact with a quorum. */
 function explainQuorum(view: ClusterView, leader: NodeReport): string[] {
-  const heard = view.voters.filter((voter) =>
+  const inContact = view.voters.filter((voter) =>
     voter === leader.node ||
-    leader.followers.some((follower) => follower.id === voter && !isSilent(follower, leader))
+    leader.followers.some((follower) => follower.id === voter && !isUnresponsive(follower, leader))
   );
-  if (heard.length >= view.quorum) return [];
+  if (inContact.length >= view.quorum) return [];
   return [
-    `node ${leader.node} hears from ${heard.length} of ${view.voters.length} voters, itself included, and needs ` +
-    `${view.quorum}: it is about to step down`,
+    `node ${leader.node} is in contact with ${inContact.length} of ${view.voters.length} voters, including itself, ` +
+    `but needs ${view.quorum}: it is about to step down`,
   ];
 }
 
-/** What the leader knows of a follower, and whether that follower answers. */
+/** Combines the leader's view of a follower with its reachability from here. */
 export function explainFollower(view: ClusterView, leader: NodeReport, follower: FollowerReport): string {
   const { id, role } = follower;
-  if (role === "voter") return `node ${id} ${stateOf(view, leader, follower)}`;
+  if (role === "voter") return `node ${id} ${describeFollower(view, leader, follower)}`;
   if (
-    view.memberOf(id)?.admission === 0 && view.missingAt(id) !== undefined && !view.rejecting.includes(id)
+    view.findMember(id)?.admission === 0 && view.missingAt(id) !== undefined && !view.rejecting.includes(id)
   ) {
-    const advice = view.adviceOn({
-      code: "learnerNotBegun",
+    const advice = view.advise({
+      code: "learnerNotStarted",
       node: id,
-      joinAt: clientAddressOf(view, leader.node),
+      joinAt: formatClientAddress(view, leader.node),
       machine: leader.machine,
     });
-    // It may have been started, and have ended because it is too old.
+    // It may have started and then exited because its version is too old.
     const version = leader.configuration.levels?.at(-1);
-    const needs = version === undefined ? "" : `, and needs version ${version} or later`;
-    return `node ${id} is a learner that has not begun yet${needs}: ${advice}`;
+    const needs = version === undefined ? "" : ` and requires version ${version} or later`;
+    return `node ${id} is a learner that has not started yet${needs}: ${advice}`;
   }
-  return `node ${id} is a learner and ${stateOf(view, leader, follower)}; ` +
-    "it becomes a voter by itself when it has caught up";
+  return `node ${id} is a learner and ${describeFollower(view, leader, follower)}; ` +
+    "it will be promoted to voter once it has caught up";
 }
 
-function stateOf(view: ClusterView, leader: NodeReport, follower: FollowerReport): string {
+function describeFollower(view: ClusterView, leader: NodeReport, follower: FollowerReport): string {
   const address = view.missingAt(follower.id);
-  const log = logOf(view, leader, follower, "has");
-  const silence = duration(follower.silentMs);
-  if (isUnheard(leader, follower)) {
-    const here = address === undefined ? "answers here, but" : `${view.describeMissing(follower.id)}, and`;
-    return `${here} node ${leader.node}, the leader, has not heard from it yet`;
+  const log = describeProgress(view, leader, follower, "has");
+  const sinceContact = formatDuration(follower.sinceContactMs);
+  if (hasNeverResponded(leader, follower)) {
+    const reachability = address === undefined
+      ? "is reachable from here, but"
+      : `${view.describeMissing(follower.id)}, and`;
+    return `${reachability} has not yet responded to the leader, node ${leader.node}`;
   }
-  if (isSilent(follower, leader)) {
+  if (isUnresponsive(follower, leader)) {
     return address === undefined
-      ? `answers here, but node ${leader.node} has heard nothing from it for ${silence}, and looks for it at ${
-        peerAddressOf(leader, follower.id)
-      }; it ${log}`
-      : `has been silent for ${silence} and ${view.describeMissing(follower.id)}; it ${log}`;
+      ? `is reachable from here, but has not responded for ${sinceContact} to node ${leader.node}, ` +
+        `which contacts it at ${formatPeerAddress(leader, follower.id)}; it ${log}`
+      : `has not responded for ${sinceContact} and ${view.describeMissing(follower.id)}; it ${log}`;
   }
   if (address === undefined) {
-    return logOf(view, leader, follower, follower.role === "voter" ? "follows and has" : "has");
+    return describeProgress(
+      view,
+      leader,
+      follower,
+      follower.role === "voter" ? "is following and has" : "has",
+    );
   }
   return `${
     view.describeMissing(follower.id)
-  }, but node ${leader.node} heard from it ${silence} ago; it ${log}`;
+  }, but responded to node ${leader.node} ${sinceContact} ago; it ${log}`;
 }
 
 /**
- * Whether a new leader has not heard from a follower yet. The follower then seems to be silent since the leadership
- * began.
+ * Until a follower first responds to a new leader, its last contact is reported as the start of the
+ * leadership.
  */
-function isUnheard({ roleMs }: NodeReport, { matchIndex, silentMs }: FollowerReport): boolean {
-  return matchIndex === 0 && silentMs + ROUNDING_MS >= roleMs;
+function hasNeverResponded({ roleMs }: NodeReport, { matchIndex, sinceContactMs }: FollowerReport): boolean {
+  return matchIndex === 0 && sinceContactMs + ROUNDING_MS >= roleMs;
 }
 
 /** The address of a member as HOST:CLIENT. */
-function clientAddressOf(view: ClusterView, node: number): string {
-  const member = view.memberOf(node);
-  return member === undefined ? "HOST:CLIENT" : nameOf({ host: member.host, port: member.clientPort });
+function formatClientAddress(view: ClusterView, node: number): string {
+  const member = view.findMember(node);
+  return member === undefined
+    ? "HOST:CLIENT"
+    : formatServerAddress({ host: member.host, port: member.clientPort });
 }
 
-/** How far the log of a follower is. The text follows its name; `has` is the text for a complete log. */
-function logOf(view: ClusterView, leader: NodeReport, follower: FollowerReport, has: string): string {
+/** A predicate that describes a follower's progress. `has` is the verb to use if it is up to date. */
+function describeProgress(
+  view: ClusterView,
+  leader: NodeReport,
+  follower: FollowerReport,
+  has: string,
+): string {
   const { matchIndex, mode } = follower;
   if (mode === "snapshot") {
-    return "is being sent a snapshot, since the leader's log does not go back to what it lacks";
+    return "is receiving a snapshot because the entries it needs have been compacted";
   }
-  const lack = lackOf(view, leader, follower);
-  if (lack === 0) return `${has} everything up to entry ${matchIndex}`;
+  const lag = countLag(view, leader, follower);
+  if (lag === 0) return `${has} replicated up to entry ${matchIndex}`;
   return matchIndex === 0
-    ? "has not told yet how far its log goes"
-    : `lags by ${counted(lack, "entry", "entries")}: it has everything up to entry ${matchIndex}`;
+    ? "has not reported its log position yet"
+    : `lags by ${formatCount(lag, "entry", "entries")}: it has replicated up to entry ${matchIndex}`;
 }
 
-/** How many entries a follower lacks, as far as the leader knows, although it should have them by now. */
-function lackOf(view: ClusterView, leader: NodeReport, { matchIndex }: FollowerReport): number {
-  return matchIndex >= view.expectedOf(leader) ? 0 : leader.lastLogIndex - matchIndex;
+/** Returns 0 if the follower is missing only entries that may still be in flight. */
+function countLag(view: ClusterView, leader: NodeReport, { matchIndex }: FollowerReport): number {
+  return matchIndex >= view.expectedIndex(leader) ? 0 : leader.lastLogIndex - matchIndex;
 }
 
-/** Explains a change of the members that is not committed, and nodes that are no members. */
+/** Explains uncommitted membership changes and nodes that are not members. */
 export function explainMembership(view: ClusterView): string[] {
   const { configuration: { index, members }, reports } = view;
   const learners = members.filter(({ role }) => role === "learner").map(({ id }) => id);
   const learning = learners.length === 0
     ? ""
-    : ` and ${nodeList(learners)} ${forCount(learners.length, "learns", "learn")}`;
-  const voting = `${nodeList(view.voters)} ${forCount(view.voters.length, "votes", "vote")}`;
-  const isOpen = reports.some((report) => report.configuration.index === index) &&
+    : ` and ${nodeList(learners)} ${pluralize(learners.length, "is a learner", "are learners")}`;
+  const voting = `${nodeList(view.voters)} ${pluralize(view.voters.length, "is a voter", "are voters")}`;
+  const isUncommitted = reports.some((report) => report.configuration.index === index) &&
     !reports.some((report) => report.configuration.index === index && report.isConfigurationCommitted);
-  const strangers = [...new Set([...view.configured, ...reports.map(({ node }) => node)])]
+  const nonMembers = [...new Set([...view.configured, ...reports.map(({ node }) => node)])]
     .filter((node) => !view.isMember(node));
   return [
-    ...isOpen
-      ? [`the members are being changed by entry ${index}, which is not committed yet: ${voting}${learning}`]
+    ...isUncommitted
+      ? [`the membership change in entry ${index} is not committed yet: ${voting}${learning}`]
       : [],
-    ...strangers.map((node) => explainStranger(view, node)),
+    ...nonMembers.map((node) => explainNonMember(view, node)),
   ];
 }
 
-function explainStranger(view: ClusterView, node: number): string {
-  const report = view.reportOf(node);
+function explainNonMember(view: ClusterView, node: number): string {
+  const report = view.findReport(node);
   if (report === undefined) {
-    return `node ${node} is in the configuration file, but is no member of the cluster`;
+    return `node ${node} is in the configuration file but is not a cluster member`;
   }
-  return `node ${node} runs (${reasonText(report)}), but is no member of the cluster: ` +
-    view.adviceOn({ code: "notMember", node });
+  return `node ${node} is running (${describeRoleReason(report)}) but is not a cluster member: ` +
+    view.advise({ code: "notMember", node });
 }

@@ -1,24 +1,24 @@
 /**
- * The status of nodes. Every node is asked separately, because each knows only its own state.
+ * The rows of the status table. Each node is polled separately, because it knows only its own state.
  *
  * @module
  */
-import type { ClientResponseOf, Configuration, WriteObstacle } from "../../../packraft/mod.ts";
+import type { ClientResponseOf, Configuration, WriteBlock } from "../../../packraft/mod.ts";
 import { UnauthenticatedError } from "../../client/mod.ts";
 import {
   type ClusterReports,
-  clusterReports,
+  fetchClusterReports,
   fetchReport,
   MAX_WAIT_MS,
   newestConfiguration,
   type NodeReport,
   type Target,
 } from "./cluster_reports.ts";
-import { silentFollowersOf } from "./cluster_view.ts";
-import type { Asking } from "./polled_node.ts";
-import { findRejection, isRejection, type Rejection, type Silence } from "./unreachable_reason.ts";
+import { findUnresponsiveFollowers } from "./cluster_view.ts";
+import type { StatusOptions } from "./polled_node.ts";
+import { findRejection, isRejection, type Rejection, type UnreachableReason } from "./unreachable_reason.ts";
 
-/** The row of a node in the table. Unknown values are null; for an unreachable node these are all. */
+/** One row of the status table. Unknown values are null. */
 export interface NodeStatus {
   readonly node: number | null;
   readonly reachable: boolean;
@@ -27,7 +27,7 @@ export interface NodeStatus {
   /** The name of the node's cluster, and its uid. */
   readonly cluster: string | null;
   readonly clusterUid: string | null;
-  /** The node's part in the cluster. Null if it is no member, or if nobody has named the members. */
+  /** Null if the node is not a member, or the membership is unknown. */
   readonly member: "voter" | "learner" | null;
   readonly role: string | null;
   readonly term: number | null;
@@ -35,13 +35,13 @@ export interface NodeStatus {
   readonly commitIndex: number | null;
   readonly lastApplied: number | null;
   readonly leader: number | null;
-  /** The members from which it has not heard for long, if it leads. */
-  readonly silentFollowers: readonly number[] | null;
+  /** For a leader, the followers that are out of contact. */
+  readonly unresponsiveFollowers: readonly number[] | null;
   readonly version: string | null;
-  /** The name of its state machine, unless that is the key-value store, and the last level that it knows of it. */
+  /** The name and highest supported feature level of a custom state machine. */
   readonly machine: string | null;
   readonly machineVersion: string | null;
-  /** The oldest version that can run with its log, once the feature level was raised. */
+  /** The minimum version that can use this log, once the feature level has been raised. */
   readonly needsVersion: string | null;
   readonly uptimeMs: number | null;
   /** The number of keys, and the size of all keys and values in bytes. */
@@ -49,46 +49,52 @@ export interface NodeStatus {
   readonly bytes: number | null;
   /** The free space on the disk of the data directory, in bytes. */
   readonly freeBytes: number | null;
-  /** What keeps it from writing, or "none". A quota can cause "noSpace" on a disk with free space. */
-  readonly writeObstacle: WriteObstacle | null;
+  /** Why writes are blocked, or "none". A quota can cause "noSpace" on a disk with free space. */
+  readonly writeBlock: WriteBlock | null;
 }
 
-/** The status of one node. Waits at most a second for it by default. */
-export async function statusOf(
+/** Fetches one node's status. The default timeout is one second. */
+export async function fetchNodeStatus(
   target: Target,
-  asking: Asking = { timeoutMs: MAX_WAIT_MS },
+  options: StatusOptions = { timeoutMs: MAX_WAIT_MS },
 ): Promise<NodeStatus> {
-  const { report, error } = await fetchReport(target, asking);
+  const { report, error } = await fetchReport(target, options);
   if (error instanceof UnauthenticatedError) throw error;
   return report === undefined
     ? statusWithoutReport(target.node, error && findRejection(error))
-    : statusFrom(report, report.configuration);
+    : toNodeStatus(report, report.configuration);
 }
 
-/** The status of all members, and of the other given nodes that answer. */
-export async function clusterStatuses(targets: readonly Target[], asking: Asking): Promise<NodeStatus[]> {
-  return statusesOf(await clusterReports(targets, asking));
+/** Fetches the status of all members, and of any other targets that respond. */
+export async function fetchClusterStatuses(
+  targets: readonly Target[],
+  options: StatusOptions,
+): Promise<NodeStatus[]> {
+  return toNodeStatuses(await fetchClusterReports(targets, options));
 }
 
 /** One row per node, sorted by id. */
-export function statusesOf({ reports, unreachable }: ClusterReports): NodeStatus[] {
+export function toNodeStatuses({ reports, unreachable }: ClusterReports): NodeStatus[] {
   const configuration = newestConfiguration(reports);
-  const here = reports.map((report) =>
-    statusFrom(report, newestConfiguration(reports.filter((other) => !areStrangers(report, other))))
+  const reachable = reports.map((report) =>
+    toNodeStatus(
+      report,
+      newestConfiguration(reports.filter((other) => !areInDifferentClusters(report, other))),
+    )
   );
-  const away = unreachable.map(({ node, silence }) => (
-    { ...statusWithoutReport(node, silence), member: membership(configuration, node) }
+  const missing = unreachable.map(({ node, cause }) => (
+    { ...statusWithoutReport(node, cause), member: membership(configuration, node) }
   )).filter(({ member }) => configuration === undefined || member !== null);
-  return [...here, ...away].sort((a, b) => (a.node ?? 0) - (b.node ?? 0));
+  return [...reachable, ...missing].sort((a, b) => (a.node ?? 0) - (b.node ?? 0));
 }
 
-/** Only a committed uid counts: when a cluster begins, each leader draws one. */
-function areStrangers(a: NodeReport, b: NodeReport): boolean {
+/** Only committed uids count, because during bootstrap each leader generates its own. */
+function areInDifferentClusters(a: NodeReport, b: NodeReport): boolean {
   const uids = [a, b].map((one) => one.isConfigurationCommitted ? one.configuration.clusterUid : "");
   return !uids.includes("") && uids[0] !== uids[1];
 }
 
-function statusWithoutReport(node: number | undefined, cause: Silence | undefined): NodeStatus {
+function statusWithoutReport(node: number | undefined, cause: UnreachableReason | undefined): NodeStatus {
   return {
     node: node ?? null,
     ...UNREACHABLE,
@@ -96,11 +102,11 @@ function statusWithoutReport(node: number | undefined, cause: Silence | undefine
   };
 }
 
-function statusFrom(
+function toNodeStatus(
   report: NodeReport,
   configuration: Configuration | undefined,
 ): NodeStatus {
-  const { node, role, term, lastLogIndex, commitIndex, lastApplied, leader, writeObstacle } = report;
+  const { node, role, term, lastLogIndex, commitIndex, lastApplied, leader, writeBlock } = report;
   return {
     node,
     reachable: true,
@@ -114,21 +120,21 @@ function statusFrom(
     commitIndex,
     lastApplied,
     leader: leader === 0 ? null : leader,
-    silentFollowers: role === "leader" ? silentFollowersOf(report).map(({ id }) => id) : null,
+    unresponsiveFollowers: role === "leader" ? findUnresponsiveFollowers(report).map(({ id }) => id) : null,
     version: report.version,
     machine: report.machine ?? null,
     machineVersion: report.machineVersion ?? null,
     needsVersion: report.configuration.levels?.at(-1) ?? null,
     uptimeMs: report.uptimeMs,
-    keys: keyCountOf(report),
+    keys: knownKeyCount(report),
     bytes: report.dataBytes,
-    freeBytes: freeBytesOf(report, writeObstacle),
-    writeObstacle,
+    freeBytes: knownFreeBytes(report, writeBlock),
+    writeBlock,
   };
 }
 
-/** Another machine need not count anything. "0 keys" would say that its state is empty. */
-export function keyCountOf({ machine, keyCount }: ClientResponseOf<"StatusResponse">): number | null {
+/** A custom state machine need not count keys, and "0 keys" would suggest that it is empty. */
+export function knownKeyCount({ machine, keyCount }: ClientResponseOf<"StatusResponse">): number | null {
   return machine !== undefined && keyCount === 0 ? null : keyCount;
 }
 
@@ -151,7 +157,7 @@ const UNREACHABLE: Omit<NodeStatus, "node"> = {
   commitIndex: null,
   lastApplied: null,
   leader: null,
-  silentFollowers: null,
+  unresponsiveFollowers: null,
   version: null,
   machine: null,
   machineVersion: null,
@@ -160,13 +166,13 @@ const UNREACHABLE: Omit<NodeStatus, "node"> = {
   keys: null,
   bytes: null,
   freeBytes: null,
-  writeObstacle: null,
+  writeBlock: null,
 };
 
-/** The room on a node's disk; null if it cannot be known. A node says 0 for that too, so 0 counts only on a full disk. */
-export function freeBytesOf(
+/** Null if unknown. Nodes report unknown as 0, so 0 is trusted only when the disk is full. */
+export function knownFreeBytes(
   { freeBytes }: { readonly freeBytes: number },
-  obstacle: WriteObstacle,
+  writeBlock: WriteBlock,
 ): number | null {
-  return freeBytes === 0 && obstacle !== "noSpace" ? null : freeBytes;
+  return freeBytes === 0 && writeBlock !== "noSpace" ? null : freeBytes;
 }

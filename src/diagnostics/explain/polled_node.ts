@@ -11,21 +11,21 @@ import {
   runtimePlatform,
   type ServerAddress,
 } from "../../client/mod.ts";
-import { findRejection, type Silence, silenceAt } from "./unreachable_reason.ts";
+import { diagnoseUnreachable, findRejection, type UnreachableReason } from "./unreachable_reason.ts";
 
-/** How nodes are asked. */
-export interface Asking {
-  /** How long each node has to answer. */
+/** Connection options for status requests. */
+export interface StatusOptions {
+  /** The timeout per node. */
   readonly timeoutMs: number;
-  /** How nodes are reached; by default as any client does. */
+  /** Defaults to the runtime's platform. */
   readonly platform?: ClientPlatform;
-  /** Who asks, for a cluster that wants to know. */
+  /** The access token, if authentication is enabled. */
   readonly token?: string | undefined;
   /** Allows sending the token without TLS. */
   readonly insecure?: boolean | undefined;
 }
 
-export interface PollOptions extends Asking {
+export interface PollOptions extends StatusOptions {
   /** For a display that refreshes: keeps connections open, includes activity, and does not wait for slow nodes. */
   readonly live?: boolean;
 }
@@ -34,7 +34,7 @@ export interface PollOptions extends Asking {
 export interface NodeResult {
   readonly report?: StatusResponse;
   readonly error?: ClientError;
-  readonly silence?: Silence;
+  readonly cause?: UnreachableReason;
 }
 
 /** One slow node must not delay a live display of all the others. */
@@ -49,7 +49,7 @@ export class PolledNode implements Disposable {
   #inFlight: Promise<void> | undefined;
   #latest: NodeResult = {};
   #latestMs = -Infinity;
-  #probed: Silence = "silent";
+  #probed: UnreachableReason = "timeout";
 
   constructor(
     address: ServerAddress,
@@ -76,7 +76,7 @@ export class PolledNode implements Disposable {
     const result = await (this.#isLive ? this.#fetchOrReuse() : this.fetch());
     if (result.report !== undefined) return result;
     const rejection = result.error && findRejection(result.error);
-    return { ...result, silence: rejection ?? (this.#isLive ? this.#probed : await this.#probe()) };
+    return { ...result, cause: rejection ?? (this.#isLive ? this.#probed : await this.#probe()) };
   }
 
   [Symbol.dispose](): void {
@@ -105,7 +105,7 @@ export class PolledNode implements Disposable {
     return isExpired ? {} : this.#latest;
   }
 
-  async #probe(): Promise<Silence> {
-    return this.#probed = await silenceAt(this.#address, this.#platform);
+  async #probe(): Promise<UnreachableReason> {
+    return this.#probed = await diagnoseUnreachable(this.#address, this.#platform);
   }
 }

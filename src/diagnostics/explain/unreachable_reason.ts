@@ -1,21 +1,21 @@
 /**
- * Finds out why a node does not answer, as far as this machine can tell. Each reason needs another remedy.
+ * Diagnoses why a node is unreachable from this host, since each cause has a different fix.
  *
  * @module
  */
 import { type ClientError, denoPlatform, type ServerAddress } from "../../client/mod.ts";
 
-/** The result of a connection to a node that has not answered in time. */
-export type Silence =
-  /** The machine answers that nothing listens on the port. */
+/** Why a node returned no status report. */
+export type UnreachableReason =
+  /** Nothing is listening on the port. */
   | "refused"
-  /** The name of the host is unknown here. */
+  /** The DNS lookup failed. */
   | "unresolvable"
-  /** The machine itself does not answer. */
-  | "silent"
-  /** Something accepts connections, but sends no answer. */
+  /** The host does not respond at all. */
+  | "timeout"
+  /** The port accepts connections, but requests time out. */
   | "slow"
-  /** The node answers, but the TLS handshake fails. */
+  /** The TLS handshake fails. */
   | "untrusted"
   | Rejection;
 
@@ -37,42 +37,45 @@ export function findRejection({ code, reason }: ClientError): Rejection | undefi
   return [code, reason].find(isRejection);
 }
 
-/** Texts that follow the address. */
-export const SILENCES: Readonly<Record<Silence, string>> = {
-  refused: "nothing listens there",
-  unresolvable: "that name is not known here",
-  silent: "not even the machine answers: it is down, or cut off from here",
+/** Shown after the address. */
+export const UNREACHABLE_MESSAGES: Readonly<Record<UnreachableReason, string>> = {
+  refused: "connection refused",
+  unresolvable: "host not found",
+  timeout: "no response from the host: it is down or partitioned",
   untrusted:
-    "it runs, but TLS fails: its certificate has ended, is not from the authority in tls.ca, or it has none",
+    "it is running, but TLS failed: its certificate is missing, expired or not signed by the CA in tls.ca",
   unauthenticated: "it is running, but rejects the token: check the token and the node's token file",
   tooManyConnections:
     "it is running, but has too many connections: see limits.client_connections and limits.connections_per_address",
   noTls: "it is running, but requires TLS",
-  slow: "it takes connections and says nothing: it is paused, or very busy",
+  slow: "it accepts connections but does not respond: it is paused or overloaded",
 };
 
-/** What to do if no node answers. */
-export function remedyOf(silences: readonly Silence[]): string {
-  if (silences.includes("unauthenticated")) return "use a token of this cluster";
-  if (silences.includes("tooManyConnections")) return "close some clients, or raise the connection limit";
-  return silences.includes("untrusted") || silences.includes("noTls")
-    ? "check tls.ca, and the certificates of the nodes"
+/** Advice for when no node returns a report. */
+export function adviseUnreachable(causes: readonly UnreachableReason[]): string {
+  if (causes.includes("unauthenticated")) return "use a valid token for this cluster";
+  if (causes.includes("tooManyConnections")) return "close some clients, or raise the connection limit";
+  return causes.includes("untrusted") || causes.includes("noTls")
+    ? "check tls.ca and the node certificates"
     : "start the nodes, or check the addresses";
 }
 
-/** Longer than a packet needs to go around the world. */
-const LIMIT_MS = 400;
+/** Exceeds an intercontinental round trip. */
+const PROBE_TIMEOUT_MS = 400;
 
-export async function silenceAt(address: ServerAddress, platform = denoPlatform()): Promise<Silence> {
+export async function diagnoseUnreachable(
+  address: ServerAddress,
+  platform = denoPlatform(),
+): Promise<UnreachableReason> {
   const limit = new AbortController();
-  const cancelLimit = platform.after(LIMIT_MS, () => limit.abort());
+  const cancelLimit = platform.after(PROBE_TIMEOUT_MS, () => limit.abort());
   try {
     (await platform.connect(address, limit.signal)).close();
     return "slow";
   } catch (error) {
     if (/refused/i.test(String(error))) return "refused";
     if (/certificate|TLS/.test(String(error))) return "untrusted";
-    return /lookup|resolve/i.test(String(error)) ? "unresolvable" : "silent";
+    return /lookup|resolve/i.test(String(error)) ? "unresolvable" : "timeout";
   } finally {
     cancelLimit();
   }

@@ -1,38 +1,38 @@
 /**
- * Words for what keeps a node from writing. Each cause has its own, because each has another remedy: to free space
- * does not bring files back, and a restart would throw away what only the node's memory has.
+ * Messages for blocked writes. Each cause has its own fix: freeing space does not bring back missing files,
+ * and a restart would discard data that exists only in memory.
  *
  * @module
  */
-import type { WriteObstacle } from "../../../packraft/mod.ts";
+import type { WriteBlock } from "../../../packraft/mod.ts";
 
-type Obstacle = Exclude<WriteObstacle, "none">;
+type ActiveWriteBlock = Exclude<WriteBlock, "none">;
 
-interface Words {
-  /** What is the matter with `who`, which is "node 2" or "nodes 2 and 3". */
-  readonly trouble: (who: string) => string;
-  /** When writes go on. */
+interface WriteBlockMessage {
+  /** `who` is, for example, "node 2" or "nodes 2 and 3". */
+  readonly describe: (who: string) => string;
+  /** When writes resume. */
   readonly until: string;
 }
 
-export const OBSTACLE_WORDS: Readonly<Record<Obstacle, Words>> = {
-  noSpace: { trouble: (who) => `the disk of ${who} is full`, until: "until there is room" },
+export const WRITE_BLOCK_MESSAGES: Readonly<Record<ActiveWriteBlock, WriteBlockMessage>> = {
+  noSpace: { describe: (who) => `the disk of ${who} is full`, until: "until space is freed" },
   noDescriptor: {
-    trouble: (who) => `${who} may open no more files`,
+    describe: (who) => `${who} ran out of file descriptors`,
     until: "until files are closed or the limit is raised (ulimit -n)",
   },
   fileTooLarge: {
-    trouble: (who) => `the files of ${who} may not grow`,
+    describe: (who) => `${who} reached the file size limit`,
     until: "until the limit is raised (ulimit -f)",
   },
   displacedFiles: {
-    trouble: (who) => `files of ${who} were removed, moved or replaced`,
-    until: "until they are back (read its log before a restart)",
+    describe: (who) => `files of ${who} were removed, moved or replaced`,
+    until: "until they are back in place (read its log before restarting it)",
   },
 };
 
-/** "the disk of node 2 is full: it takes no new entries until there is room". */
-export function obstacleSentence(node: number, obstacle: Obstacle, effect: string): string {
-  const { trouble, until } = OBSTACLE_WORDS[obstacle];
-  return `${trouble(`node ${node}`)}: it ${effect} ${until}`;
+/** "the disk of node 2 is full: it accepts no new entries until space is freed". */
+export function formatWriteBlock(node: number, writeBlock: ActiveWriteBlock, effect: string): string {
+  const { describe, until } = WRITE_BLOCK_MESSAGES[writeBlock];
+  return `${describe(`node ${node}`)}: it ${effect} ${until}`;
 }

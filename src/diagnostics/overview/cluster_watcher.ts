@@ -12,17 +12,17 @@ import {
   type NodeReport,
   type Target,
 } from "../explain/cluster_reports.ts";
-import type { Asking } from "../explain/polled_node.ts";
-import { pictureOf } from "./overview_builder.ts";
-import type { Picture } from "./overview.ts";
+import type { StatusOptions } from "../explain/polled_node.ts";
+import { buildOverview } from "./overview_builder.ts";
+import type { Overview } from "./overview.ts";
 
-export interface ClusterWatcherOptions extends Pick<Asking, "token" | "insecure"> {
+export interface ClusterWatcherOptions extends Pick<StatusOptions, "token" | "insecure"> {
   readonly platform: ClientPlatform;
-  /** The nodes to begin with. */
+  /** The nodes from which discovery starts. */
   readonly targets: readonly Target[];
-  /** The time of day, in ms since 1970. */
+  /** Unix time in ms. */
   readonly wallNow: () => number;
-  /** The words for advice in the sentences of a picture. By default they name no command. */
+  /** Overrides the default advice, which mentions no CLI commands. */
   readonly advise?: ClusterAdviser | undefined;
 }
 
@@ -30,10 +30,10 @@ export class ClusterWatcher {
   readonly #options: ClusterWatcherOptions;
   readonly #poller: ClusterPoller;
   #isClosed = false;
-  #last: Picture | undefined;
-  /** What the nodes reported for the last picture. */
+  #last: Overview | undefined;
+  /** The reports behind the latest overview. */
   #reports: readonly NodeReport[] = [];
-  #next: Promise<Picture> | undefined;
+  #next: Promise<Overview> | undefined;
 
   constructor(options: ClusterWatcherOptions) {
     this.#options = options;
@@ -47,19 +47,19 @@ export class ClusterWatcher {
     });
   }
 
-  /** A picture that is at most so old; all who ask meanwhile get the same. */
-  look(maxAgeMs = 0): Promise<Picture> {
+  /** Returns an overview at most `maxAgeMs` old. Concurrent callers share one poll. */
+  getOverview(maxAgeMs = 0): Promise<Overview> {
     const last = this.#last;
     if (last !== undefined && this.#options.platform.now() - last.atMs < maxAgeMs) {
       return Promise.resolve(last);
     }
-    return this.#next ??= this.#look().finally(() => {
+    return this.#next ??= this.#refresh().finally(() => {
       this.#next = undefined;
-      if (this.#isClosed) this.close(); // a look that was under way has connected again
+      if (this.#isClosed) this.close(); // the poll in flight may have reconnected
     });
   }
 
-  /** What the nodes that answer say of their clusters. A picture names only one. */
+  /** The cluster identity of each responding node. An overview shows only one. */
   get clusters(): { readonly node: number; readonly cluster: string; readonly clusterUid: string }[] {
     return this.#reports.map(({ node, clusterId, clusterUid }) => ({ node, cluster: clusterId, clusterUid }));
   }
@@ -70,7 +70,7 @@ export class ClusterWatcher {
     this.#poller[Symbol.dispose]();
   }
 
-  async #look(): Promise<Picture> {
+  async #refresh(): Promise<Overview> {
     const { platform, wallNow, advise } = this.#options;
     if (this.#reports.length === 0) {
       // Under write load every follower lacks the newest entries. Only a second poll shows which ones lag.
@@ -79,6 +79,6 @@ export class ClusterWatcher {
     }
     const cluster = await this.#poller.poll();
     this.#reports = cluster.reports;
-    return this.#last = pictureOf(cluster, { atMs: platform.now(), wallMs: wallNow() }, advise);
+    return this.#last = buildOverview(cluster, { atMs: platform.now(), wallMs: wallNow() }, advise);
   }
 }

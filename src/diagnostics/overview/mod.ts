@@ -1,16 +1,16 @@
 /**
- * Pictures of a cluster for people who look at it: on a page, or in a terminal.
+ * Cluster overviews for the dashboard and `status --watch`.
  *
  * @module
  */
 export { ClusterWatcher, type ClusterWatcherOptions } from "./cluster_watcher.ts";
 export type {
-  Deafness,
-  Happening,
-  LogPicture,
+  BrokenLink,
+  Health,
+  LoadSample,
+  LogOverview,
   NodeDetails,
-  NodePicture,
-  Pace,
-  Picture,
-  Verdict,
+  NodeOverview,
+  Overview,
+  TimelineEvent,
 } from "./overview.ts";

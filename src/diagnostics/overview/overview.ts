@@ -1,91 +1,90 @@
 /**
- * The cluster at one moment, as all that is needed to draw it: on the page of a node, or in a terminal.
+ * The view model of the dashboard and `status --watch`: the cluster at one point in time.
  *
  * @module
  */
-import type { FollowerReport, RoleName, TrafficReport, WriteObstacle } from "../../../packraft/mod.ts";
+import type { FollowerReport, RoleName, TrafficReport, WriteBlock } from "../../../packraft/mod.ts";
 import type { Rejection } from "../explain/unreachable_reason.ts";
 
-export interface Picture {
-  /** When it was made, in ms of a clock that never goes back; and the time of day. */
+export interface Overview {
+  /** The creation time, on the monotonic clock and as Unix time. */
   readonly atMs: number;
   readonly wallMs: number;
-  /** The name of the cluster, and its uid; empty if no node could say. */
+  /** The cluster's name and uid; empty if unknown. */
   readonly clusterId: string;
   readonly clusterUid: string;
-  readonly verdict: Verdict;
-  /** The leader of the highest term, if that node itself says so; 0 if nobody does. */
+  readonly health: Health;
+  /** The leader of the highest term, or 0 if there is none. */
   readonly leader: number;
   readonly term: number;
-  /** What the cluster does and what waits for what, in sentences; the most important first. */
-  readonly sentences: readonly string[];
-  /** All members, and the others that were asked, in the order of their ids. */
-  readonly nodes: readonly NodePicture[];
-  /** Who has not heard from whom though it should have. */
-  readonly deafness: readonly Deafness[];
-  /** What clients got in the last ten minutes, the oldest first. */
-  readonly paces: readonly Pace[];
-  /** The newest first. */
-  readonly timeline: readonly Happening[];
+  /** The output of `explain`, most important sentence first. */
+  readonly explanation: readonly string[];
+  /** All members and other polled nodes, sorted by id. */
+  readonly nodes: readonly NodeOverview[];
+  readonly brokenLinks: readonly BrokenLink[];
+  /** The last ten minutes, oldest first. */
+  readonly load: readonly LoadSample[];
+  /** Newest first. */
+  readonly timeline: readonly TimelineEvent[];
 }
 
-/** How the cluster is, in a few words. */
-export interface Verdict {
-  /** Whether all is well; it serves, but somebody should look; or it does not take writes. */
-  readonly mood: "well" | "uneasy" | "down";
+/** A short summary of the cluster's health. */
+export interface Health {
+  /** "degraded" is available but needs attention; "down" does not accept writes. */
+  readonly status: "healthy" | "degraded" | "down";
   readonly text: string;
 }
 
-export interface NodePicture {
+export interface NodeOverview {
   readonly node: number;
-  /** The host, and its ports for nodes, for clients and for HTTP; 0 if it has none. */
+  /** The node's address. A port is 0 if absent or unknown. */
   readonly host: string;
   readonly peerPort: number;
   readonly clientPort: number;
   readonly httpPort: number;
-  /** Its part in the cluster; null if it is no member. */
+  /** Null if the node is not a member. */
   readonly member: "voter" | "learner" | null;
   /** Set if the node is running, but rejected the status request. */
   readonly rejection: Rejection | null;
-  /** Why it does not answer; empty if it does. All that follows is then null. */
-  readonly silence: string;
+  /** Why `report` is null; empty otherwise. */
+  readonly unreachableReason: string;
   readonly report: NodeDetails | null;
 }
 
-/** What a node says of itself. */
+/** A node's self-reported state. */
 export interface NodeDetails {
   readonly role: RoleName;
-  /** Why it has this role, to be put after a comma; and for how long. */
+  /** Why the node has this role, as a clause, and for how long. */
   readonly roleReason: string;
   readonly roleMs: number;
   readonly term: number;
   readonly leader: number;
   readonly version: string;
   readonly uptimeMs: number;
-  readonly log: LogPicture;
-  /** How many entries it lacks of those that its leader had a moment ago. */
+  readonly log: LogOverview;
+  /** How far it is behind the leader's log as of the previous poll. */
   readonly lagEntries: number;
-  /** How old its state may be; null if nobody can tell. */
+  /** An upper bound on the staleness of its state; null if unknown. */
   readonly ageMs: number | null;
-  /** Whether that is more than in a healthy cluster. */
-  readonly isOld: boolean;
-  /** Null for a state machine that counts nothing. */
+  /** Whether `ageMs` is abnormally high. */
+  readonly isStale: boolean;
+  /** Null if the state machine does not count keys. */
   readonly keyCount: number | null;
   readonly dataBytes: number;
-  /** The room on its disk; null if unknown. */
+  /** Free disk space; null if unknown. */
   readonly freeBytes: number | null;
-  readonly writeObstacle: WriteObstacle;
+  readonly writeBlock: WriteBlock;
   readonly waitingWrites: number;
   readonly waitingReads: number;
-  /** What it has sent to the others since it started. */
+  /** Traffic to each peer since startup. */
   readonly traffic: readonly TrafficReport[];
-  /** What it knows of them if it leads. */
+  /** Replication progress, if it is the leader. */
   readonly followers: readonly FollowerReport[];
 }
 
-/** The marks on a log, each the index of an entry. */
-export interface LogPicture {
-  /** The first entry that the log still has. */
+/** Log positions, as entry indexes. */
+export interface LogOverview {
+  /** The first entry that has not been compacted. */
   readonly first: number;
   readonly snapshot: number;
   readonly applied: number;
@@ -94,34 +93,33 @@ export interface LogPicture {
   readonly last: number;
 }
 
-export interface Deafness {
+export interface BrokenLink {
   readonly node: number;
-  /** The node that it does not hear. */
+  /** The peer from which `node` receives nothing. */
   readonly to: number;
   readonly forMs: number;
 }
 
-/** What all nodes did for clients in some seconds. */
-export interface Pace {
-  /** When they ended, in ms since 1970. */
+/** Cluster-wide throughput and latency over one interval. */
+export interface LoadSample {
+  /** The end of the interval, as Unix time. */
   readonly wallMs: number;
   readonly readsPerSecond: number;
   readonly writesPerSecond: number;
-  /** Half of the writes were answered within this time, and 99 of 100; 0 if there were none. So for reads. */
+  /** Latency percentiles; 0 if there were no requests. */
   readonly writeP50Ms: number;
   readonly writeP99Ms: number;
   readonly readP50Ms: number;
   readonly readP99Ms: number;
 }
 
-/** Something that happened. */
-export interface Happening {
+export interface TimelineEvent {
   readonly wallMs: number;
   readonly node: number;
-  /** As in the EventReport of packraft. */
+  /** See packraft's `EventReport`. */
   readonly kind: string;
-  /** A whole sentence. */
+  /** A full sentence. */
   readonly text: string;
-  /** For how long nobody had led, if this ended it. */
+  /** The length of the leaderless period that this event ended, or 0. */
   readonly leaderlessMs: number;
 }

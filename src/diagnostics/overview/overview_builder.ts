@@ -1,100 +1,109 @@
 /**
- * Makes a picture of what the nodes have said. It asks nobody, so equal answers give equal pictures.
+ * Builds an overview as a pure function of the status reports.
  *
  * @module
  */
-import type {
-  ClientResponseOf,
-  EventReport,
-  Member,
-  PaceReport,
-  WriteObstacle,
-} from "../../../packraft/mod.ts";
+import type { ClientResponseOf, EventReport, Member, RateReport, WriteBlock } from "../../../packraft/mod.ts";
 import type { ClusterAdviser } from "../explain/advice.ts";
 import type { ClusterReports, NodeReport, Target } from "../explain/cluster_reports.ts";
-import { ClusterView, isLong, isSilent, silentFollowersOf } from "../explain/cluster_view.ts";
+import {
+  ClusterView,
+  findUnresponsiveFollowers,
+  isOverdue,
+  isUnresponsive,
+} from "../explain/cluster_view.ts";
 import { explainCluster } from "../explain/explanation.ts";
-import { whyNotBegun } from "../explain/leaderless_explanation.ts";
-import { freeBytesOf, keyCountOf } from "../explain/node_status.ts";
-import { capital, counted, duration, nodeList, reasonText } from "../explain/phrases.ts";
-import { isRejection, REJECTION_LABELS, SILENCES } from "../explain/unreachable_reason.ts";
-import { OBSTACLE_WORDS } from "../explain/write_blocks.ts";
-import type { Deafness, Happening, NodeDetails, NodePicture, Pace, Picture, Verdict } from "./overview.ts";
+import { explainPendingBootstrap } from "../explain/leaderless_explanation.ts";
+import { knownFreeBytes, knownKeyCount } from "../explain/node_status.ts";
+import { capitalize, describeRoleReason, formatCount, formatDuration, nodeList } from "../explain/phrases.ts";
+import { isRejection, REJECTION_LABELS, UNREACHABLE_MESSAGES } from "../explain/unreachable_reason.ts";
+import { WRITE_BLOCK_MESSAGES } from "../explain/write_blocks.ts";
+import type {
+  BrokenLink,
+  Health,
+  LoadSample,
+  NodeDetails,
+  NodeOverview,
+  Overview,
+  TimelineEvent,
+} from "./overview.ts";
 
-const MAX_HAPPENINGS = 60;
+const MAX_TIMELINE_EVENTS = 60;
 
 const STEP_MS = 10_000;
 const STEPS = 60;
 
-/** An idle follower learns that it is current only from answers that go round, and is asked for few. */
+/** An idle follower confirms its freshness only through round trips, which are infrequent. */
 const USUAL_AGE_TIMEOUTS = 3;
 
-export interface Moment {
+export interface Timestamps {
   readonly atMs: number;
   readonly wallMs: number;
 }
 
-export function pictureOf(
+export function buildOverview(
   cluster: ClusterReports,
-  { atMs, wallMs }: Moment,
+  { atMs, wallMs }: Timestamps,
   advise?: ClusterAdviser,
-): Picture {
+): Overview {
   const reports = new Map(cluster.reports.map((report) => [report.node, report]));
   const view = new ClusterView(cluster);
-  const expected = view.leader === undefined ? 0 : view.expectedOf(view.leader);
+  const expected = view.leader === undefined ? 0 : view.expectedIndex(view.leader);
   const missing = new Map(cluster.unreachable.map((one) => [one.node ?? 0, one]));
   const ids = new Set([
     ...view.configuration.members.map(({ id }) => id),
     ...reports.keys(),
     ...missing.keys(),
   ]);
-  const nodes = [...ids].sort((a, b) => a - b).map((node): NodePicture => {
+  const nodes = [...ids].sort((a, b) => a - b).map((node): NodeOverview => {
     const report = reports.get(node);
-    const silent = missing.get(node);
-    const member = view.memberOf(node);
+    const unresponsive = missing.get(node);
+    const member = view.findMember(node);
     return {
       node,
-      ...addressOf(member, silent),
+      ...resolveAddress(member, unresponsive),
       member: member?.role ?? null,
-      rejection: isRejection(silent?.silence) ? silent.silence : null,
-      silence: report === undefined ? SILENCES[silent?.silence ?? "silent"] : "",
-      report: report === undefined ? null : detailsOf(report, Math.max(0, expected - report.lastLogIndex)),
+      rejection: isRejection(unresponsive?.cause) ? unresponsive.cause : null,
+      unreachableReason: report === undefined ? UNREACHABLE_MESSAGES[unresponsive?.cause ?? "timeout"] : "",
+      report: report === undefined
+        ? null
+        : toNodeDetails(report, Math.max(0, expected - report.lastLogIndex)),
     };
   });
   // A leader that rejects the status request is known only through its followers.
   const leader = view.leader?.node ?? view.rejecting.find((node) => node === view.claim?.leader) ?? 0;
   const [first] = reports.values();
-  const deafness = cluster.reports.flatMap(deafnessOf);
+  const brokenLinks = cluster.reports.flatMap(findBrokenLinks);
   return {
     atMs,
     wallMs,
     clusterId: first?.clusterId ?? "",
     clusterUid: first?.clusterUid ?? "",
-    verdict: whyNotBegun(view) === undefined
-      ? verdictOn(nodes, leader, deafness)
-      : { mood: "down", text: "Waiting for all members to start" },
+    health: explainPendingBootstrap(view) === undefined
+      ? assessHealth(nodes, leader, brokenLinks)
+      : { status: "down", text: "Waiting for all members to start" },
     leader,
     term: Math.max(0, ...cluster.reports.map(({ term }) => term)),
-    sentences: explainCluster(cluster, advise),
+    explanation: explainCluster(cluster, advise),
     nodes,
-    deafness,
-    paces: pacesOf(cluster.reports.map(({ paces }) => paces), wallMs),
-    timeline: timelineOf(cluster.reports),
+    brokenLinks,
+    load: buildLoadSamples(cluster.reports.map(({ rates }) => rates), wallMs),
+    timeline: buildTimeline(cluster.reports),
   };
 }
 
-function addressOf(member: Member | undefined, target: Target | undefined) {
+function resolveAddress(member: Member | undefined, target: Target | undefined) {
   const { host = target?.address.host ?? "", peerPort = 0, clientPort = target?.address.port ?? 0 } =
     member ?? {};
   const httpPort = member?.endpoints?.find(({ name }) => name === "http")?.port ?? 0;
   return { host, peerPort, clientPort, httpPort };
 }
 
-function detailsOf(report: NodeReport, lagEntries: number): NodeDetails {
-  const { writeObstacle, readsUnconfirmed, readsUnapplied } = report;
+function toNodeDetails(report: NodeReport, lagEntries: number): NodeDetails {
+  const { writeBlock, readsUnconfirmed, readsUnapplied } = report;
   return {
     role: report.role,
-    roleReason: reasonText(report),
+    roleReason: describeRoleReason(report),
     roleMs: report.roleMs,
     term: report.term,
     leader: report.leader,
@@ -110,11 +119,11 @@ function detailsOf(report: NodeReport, lagEntries: number): NodeDetails {
     },
     lagEntries,
     ageMs: report.isAgeKnown ? report.ageMs : null,
-    isOld: isLong(report.ageMs, report) && report.ageMs >= USUAL_AGE_TIMEOUTS * report.electionTimeoutMs,
-    keyCount: keyCountOf(report),
+    isStale: isOverdue(report.ageMs, report) && report.ageMs >= USUAL_AGE_TIMEOUTS * report.electionTimeoutMs,
+    keyCount: knownKeyCount(report),
     dataBytes: report.dataBytes,
-    freeBytes: freeBytesOf(report, writeObstacle),
-    writeObstacle,
+    freeBytes: knownFreeBytes(report, writeBlock),
+    writeBlock,
     waitingWrites: report.waitingWrites,
     waitingReads: readsUnconfirmed + readsUnapplied,
     traffic: report.traffic,
@@ -122,55 +131,61 @@ function detailsOf(report: NodeReport, lagEntries: number): NodeDetails {
   };
 }
 
-/** The nodes that this one should have heard by now: its leader, its followers, or those whose votes it wants. */
-function deafnessOf(report: NodeReport): Deafness[] {
-  const { node, role, leader, leaderSilentMs, votes } = report;
+/**
+ * The peers whose messages are overdue: the node's leader, its followers, or the voters it is waiting for.
+ */
+function findBrokenLinks(report: NodeReport): BrokenLink[] {
+  const { node, role, leader, sinceLeaderContactMs, votes } = report;
   if (role === "leader") {
-    return silentFollowersOf(report).map(({ id, silentMs }) => ({ node, to: id, forMs: silentMs }));
+    return findUnresponsiveFollowers(report).map(({ id, sinceContactMs }) => ({
+      node,
+      to: id,
+      forMs: sinceContactMs,
+    }));
   }
   if (role === "follower") {
-    return leader !== 0 && isLong(leaderSilentMs, report)
-      ? [{ node, to: leader, forMs: leaderSilentMs }]
+    return leader !== 0 && isOverdue(sinceLeaderContactMs, report)
+      ? [{ node, to: leader, forMs: sinceLeaderContactMs }]
       : [];
   }
-  const unheard = votes.filter(({ answer }) => answer === "none").map(({ id }) => id);
-  return report.traffic.filter((traffic) => unheard.includes(traffic.id) && isSilent(traffic, report))
-    .map(({ id, silentMs }) => ({ node, to: id, forMs: silentMs }));
+  const pendingVoters = votes.filter(({ result }) => result === "none").map(({ id }) => id);
+  return report.traffic.filter((traffic) =>
+    pendingVoters.includes(traffic.id) && isUnresponsive(traffic, report)
+  )
+    .map(({ id, sinceContactMs }) => ({ node, to: id, forMs: sinceContactMs }));
 }
 
 /**
- * What clients got in the last ten minutes: the intervals of all nodes, put together into equal steps.
- *
- * The steps up to now, the oldest first. The last one that is over stands at the end: one that has just begun would look as
- * if the load had gone.
+ * Resamples all nodes' intervals of the last ten minutes into equal steps, oldest first. The current, partial
+ * step is omitted, because it would look like a drop in load.
  */
-export function pacesOf(nodes: readonly (readonly PaceReport[])[], wallMs: number): Pace[] {
+export function buildLoadSamples(nodes: readonly (readonly RateReport[])[], wallMs: number): LoadSample[] {
   const end = Math.floor(wallMs / STEP_MS) * STEP_MS;
   const all = nodes.flat();
   return Array.from({ length: STEPS }, (_, at) => {
     const upTo = end - (STEPS - 1 - at) * STEP_MS;
-    return paceOf(all.flatMap((report) => within(report, upTo - STEP_MS, upTo)), upTo);
+    return toLoadSample(all.flatMap((report) => findOverlap(report, upTo - STEP_MS, upTo)), upTo);
   });
 }
 
-/** An interval, and how much of it is in the step. */
-interface Part {
-  readonly report: PaceReport;
-  readonly share: number;
+/** An interval, and the fraction of it that falls within the step. */
+interface Overlap {
+  readonly report: RateReport;
+  readonly fraction: number;
 }
 
-function within(report: PaceReport, after: number, upTo: number): Part[] {
-  const { wallMs, lastedMs } = report;
-  const commonMs = Math.min(wallMs, upTo) - Math.max(wallMs - lastedMs, after);
-  return commonMs > 0 ? [{ report, share: commonMs / lastedMs }] : [];
+function findOverlap(report: RateReport, after: number, upTo: number): Overlap[] {
+  const { wallMs, durationMs } = report;
+  const commonMs = Math.min(wallMs, upTo) - Math.max(wallMs - durationMs, after);
+  return commonMs > 0 ? [{ report, fraction: commonMs / durationMs }] : [];
 }
 
-function paceOf(parts: readonly Part[], wallMs: number): Pace {
-  const perSecond = (countOf: (report: PaceReport) => number) =>
-    parts.reduce((sum, { report, share }) => sum + countOf(report) * share, 0) / (STEP_MS / 1_000);
-  // Percentiles cannot be added. Those of the node that did most say what most clients saw.
-  const busiest = (countOf: (report: PaceReport) => number) =>
-    parts.toSorted((a, b) => countOf(b.report) - countOf(a.report))[0]?.report;
+function toLoadSample(overlaps: readonly Overlap[], wallMs: number): LoadSample {
+  const perSecond = (getCount: (report: RateReport) => number) =>
+    overlaps.reduce((sum, { report, fraction }) => sum + getCount(report) * fraction, 0) / (STEP_MS / 1_000);
+  // Percentiles cannot be merged, so use the busiest node's.
+  const busiest = (getCount: (report: RateReport) => number) =>
+    overlaps.toSorted((a, b) => getCount(b.report) - getCount(a.report))[0]?.report;
   const [writer, reader] = [busiest(({ writes }) => writes), busiest(({ reads }) => reads)];
   return {
     wallMs,
@@ -183,81 +198,83 @@ function paceOf(parts: readonly Part[], wallMs: number): Pace {
   };
 }
 
-/**
- * What happened in all nodes, as one list of sentences.
- *
- * The newest first. What all nodes say, as that other members count from now on, is there once.
- */
-function timelineOf(reports: readonly ClientResponseOf<"StatusResponse">[]): Happening[] {
-  const all = reports.flatMap(({ node, events }) => events.map((event) => happeningOf(node, event)));
+/** Merges all nodes' events, newest first. Membership changes, which every node reports, appear once. */
+function buildTimeline(reports: readonly ClientResponseOf<"StatusResponse">[]): TimelineEvent[] {
+  const all = reports.flatMap(({ node, events }) => events.map((event) => toTimelineEvent(node, event)));
   all.sort((a, b) => b.wallMs - a.wallMs || a.node - b.node);
-  const told = new Set<string>();
+  const seen = new Set<string>();
   return all.filter(({ kind, text }) => {
     if (kind !== "configuration") return true;
-    const isNew = !told.has(text);
-    told.add(text);
+    const isNew = !seen.has(text);
+    seen.add(text);
     return isNew;
-  }).slice(0, MAX_HAPPENINGS);
+  }).slice(0, MAX_TIMELINE_EVENTS);
 }
 
-function happeningOf(node: number, { wallMs, kind, text, leaderlessMs }: EventReport): Happening {
-  const gap = leaderlessMs === 0 ? "" : ` (nobody led for ${duration(leaderlessMs)})`;
+function toTimelineEvent(node: number, { wallMs, kind, text, leaderlessMs }: EventReport): TimelineEvent {
+  const gap = leaderlessMs === 0 ? "" : ` (no leader for ${formatDuration(leaderlessMs)})`;
   const sentence = kind === "configuration" ? `the cluster ${text}` : `node ${node} ${text}`;
-  return { wallMs, node, kind, text: `${capital(sentence)}${gap}.`, leaderlessMs };
+  return { wallMs, node, kind, text: `${capitalize(sentence)}${gap}.`, leaderlessMs };
 }
 
-/** How a cluster is, in a few words: what somebody reads who has only a moment. */
-function verdictOn(
-  nodes: readonly NodePicture[],
+function assessHealth(
+  nodes: readonly NodeOverview[],
   leader: number,
-  deafness: readonly Deafness[],
-): Verdict {
+  brokenLinks: readonly BrokenLink[],
+): Health {
   const members = nodes.filter(({ member }) => member !== null);
-  const ids = (those: readonly NodePicture[]) => nodeList(those.map(({ node }) => node));
-  const rejected = rejectionVerdict(nodes);
+  const ids = (those: readonly NodeOverview[]) => nodeList(those.map(({ node }) => node));
+  const rejected = assessRejections(nodes);
   if (nodes.every(({ report }) => report === null)) {
-    return rejected ?? { mood: "down", text: "No node answers" };
+    return rejected ?? { status: "down", text: "No node is reachable" };
   }
-  if (leader === 0) return { mood: "down", text: "Nobody leads" };
-  const atLeader = obstacleOf(members.find(({ node }) => node === leader));
+  if (leader === 0) return { status: "down", text: "No leader" };
+  const atLeader = getWriteBlock(members.find(({ node }) => node === leader));
   if (atLeader !== "none") {
-    return { mood: "down", text: capital(OBSTACLE_WORDS[atLeader].trouble(`the leader, node ${leader},`)) };
-  }
-  const silent = members.filter(({ report, rejection }) => report === null && rejection === null);
-  if (silent.length > 0) {
     return {
-      mood: "uneasy",
-      text: `${capital(ids(silent))} ${silent.length === 1 ? "does" : "do"} not answer`,
+      status: "down",
+      text: capitalize(WRITE_BLOCK_MESSAGES[atLeader].describe(`the leader, node ${leader},`)),
     };
   }
-  const obstacle = members.map(obstacleOf).find((one) => one !== "none");
-  if (obstacle !== undefined) {
-    const blocked = members.filter((member) => obstacleOf(member) === obstacle);
-    return { mood: "uneasy", text: capital(OBSTACLE_WORDS[obstacle].trouble(ids(blocked))) };
+  const unresponsive = members.filter(({ report, rejection }) => report === null && rejection === null);
+  if (unresponsive.length > 0) {
+    return {
+      status: "degraded",
+      text: `${capitalize(ids(unresponsive))} ${unresponsive.length === 1 ? "is" : "are"} unreachable`,
+    };
+  }
+  const writeBlock = members.map(getWriteBlock).find((one) => one !== "none");
+  if (writeBlock !== undefined) {
+    const blocked = members.filter((member) => getWriteBlock(member) === writeBlock);
+    return { status: "degraded", text: capitalize(WRITE_BLOCK_MESSAGES[writeBlock].describe(ids(blocked))) };
   }
   if (rejected !== undefined) return rejected;
-  const lost = members.filter(({ report }) => report?.leader !== leader);
-  if (lost.length > 0) {
+  const notFollowing = members.filter(({ report }) => report?.leader !== leader);
+  if (notFollowing.length > 0) {
     return {
-      mood: "uneasy",
-      text: `${capital(ids(lost))} ${lost.length === 1 ? "does" : "do"} not follow the leader`,
+      status: "degraded",
+      text: `${capitalize(ids(notFollowing))} ${
+        notFollowing.length === 1 ? "is" : "are"
+      } not following the leader`,
     };
   }
   const lagging = members.filter(({ report }) => (report?.lagEntries ?? 0) > 0);
-  const most = Math.max(0, ...lagging.map(({ report }) => report?.lagEntries ?? 0));
+  const maxLag = Math.max(0, ...lagging.map(({ report }) => report?.lagEntries ?? 0));
   if (lagging.length > 0) {
-    const entries = counted(most, "entry", "entries");
+    const entries = formatCount(maxLag, "entry", "entries");
     return {
-      mood: "uneasy",
-      text: `${capital(ids(lagging))} ${lagging.length === 1 ? "lags" : "lag"} by ${entries}`,
+      status: "degraded",
+      text: `${capitalize(ids(lagging))} ${lagging.length === 1 ? "lags" : "lag"} by ${entries}`,
     };
   }
-  const [deaf] = deafness;
-  if (deaf !== undefined) return { mood: "uneasy", text: `Node ${deaf.node} does not hear node ${deaf.to}` };
-  return { mood: "well", text: "All is well" };
+  const [link] = brokenLinks;
+  if (link !== undefined) {
+    return { status: "degraded", text: `Node ${link.node} receives no messages from node ${link.to}` };
+  }
+  return { status: "healthy", text: "Healthy" };
 }
 
-function rejectionVerdict(nodes: readonly NodePicture[]): Verdict | undefined {
+function assessRejections(nodes: readonly NodeOverview[]): Health | undefined {
   const cause = nodes.find(({ rejection }) => rejection !== null)?.rejection;
   if (!cause) return undefined;
   // A node known only by its address has id 0.
@@ -265,9 +282,9 @@ function rejectionVerdict(nodes: readonly NodePicture[]): Verdict | undefined {
     node
   );
   const source = ids.length === 0 ? "" : ` from ${nodeList(ids)}`;
-  return { mood: "uneasy", text: `No status${source}: ${REJECTION_LABELS[cause]}` };
+  return { status: "degraded", text: `No status${source}: ${REJECTION_LABELS[cause]}` };
 }
 
-function obstacleOf(node: NodePicture | undefined): WriteObstacle {
-  return node?.report?.writeObstacle ?? "none";
+function getWriteBlock(node: NodeOverview | undefined): WriteBlock {
+  return node?.report?.writeBlock ?? "none";
 }

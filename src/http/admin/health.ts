@@ -1,50 +1,54 @@
 /**
- * `/healthz` says that the process of the node runs and answers. Use it to decide when to restart a node: a restart
- * does not bring back a majority.
- *
- * `/readyz` says whether the node can serve reads and writes now, and if not, why. Use it to decide which nodes get
- * clients.
+ * Health checks. `/healthz` is the liveness probe: the process is running and responsive. It ignores quorum,
+ * which a restart would not restore. `/readyz` is the readiness probe: the node can serve reads and writes,
+ * or else the body gives the reason.
  *
  * @module
  */
-import { type NodeReport, unreadinessOf } from "../../diagnostics/mod.ts";
-import { type Route, sentence } from "../route.ts";
-
-/** So long all who ask get the same report. Anybody may ask, and a thousand reports at once cost a leader its place. */
-const SHARED_MS = 50;
+import { explainNotReady, type NodeReport } from "../../diagnostics/mod.ts";
+import { type Route, textResponse } from "../route.ts";
 
 /**
- * @param ownReport asks the node itself; undefined if it does not answer in time
- * @param ping resolves when the loop of the node has turned. A port with its own thread would else call a hung node healthy
+ * How long a report is cached. Probes are unauthenticated, and a thousand concurrent reports would depose a
+ * leader.
+ */
+const REPORT_CACHE_MS = 50;
+
+/**
+ * @param ownReport fetches the local node's report; undefined on timeout
+ * @param ping resolves after one iteration of the node's event loop, so that an HTTP worker notices a hung
+ * node
  */
 export function healthRoutes(
   ownReport: () => Promise<NodeReport | undefined>,
   now: () => number,
   ping: () => Promise<void>,
 ): readonly Route[] {
-  let last: { readonly report: Promise<NodeReport | undefined>; readonly endsMs: number } | undefined;
-  const sharedReport = () => {
+  let last: { readonly report: Promise<NodeReport | undefined>; readonly expiresAtMs: number } | undefined;
+  const cachedReport = () => {
     const nowMs = now();
-    if (last === undefined || last.endsMs <= nowMs) last = { report: ownReport(), endsMs: nowMs + SHARED_MS };
+    if (last === undefined || last.expiresAtMs <= nowMs) {
+      last = { report: ownReport(), expiresAtMs: nowMs + REPORT_CACHE_MS };
+    }
     return last.report;
   };
   return [
     {
       path: "/healthz",
       method: "GET",
-      audience: "anybody",
-      answer: () => ping().then(() => sentence(200, "ok")),
+      role: "none",
+      handle: () => ping().then(() => textResponse(200, "ok")),
     },
     {
       path: "/readyz",
       method: "GET",
-      audience: "anybody",
-      async answer() {
-        const report = await sharedReport();
-        const obstacle = report === undefined
-          ? "the node is too busy to say how it is, or ends"
-          : unreadinessOf(report);
-        return obstacle === undefined ? sentence(200, "ok") : sentence(503, obstacle);
+      role: "none",
+      async handle() {
+        const report = await cachedReport();
+        const reason = report === undefined
+          ? "the node is overloaded or shutting down"
+          : explainNotReady(report);
+        return reason === undefined ? textResponse(200, "ok") : textResponse(503, reason);
       },
     },
   ];

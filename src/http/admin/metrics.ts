@@ -1,47 +1,47 @@
 /**
- * `/metrics` gives all figures of a node as Prometheus reads them, and `/recent` the last ten minutes as JSON.
+ * `/metrics` serves the node's metrics in Prometheus format. `/recent` serves the last ten minutes as JSON.
  *
  * @module
  */
-import { jsonFrom } from "../../diagnostics/mod.ts";
+import { toJsonValue } from "../../diagnostics/mod.ts";
 import {
   counter,
-  type DoorCounts,
-  familiesOfDoors,
-  familiesOfMemory,
+  counterByLabel,
   type Family,
+  formatMetrics,
   gauge,
   Histogram,
   histogram,
-  type NodeFigures,
-  type ShareReport,
-  Tally,
-  tally,
-  TEXT_FORMAT,
-  textOfFamilies,
+  LabeledCounter,
+  type ListenerCounts,
+  listenerFamilies,
+  memoryFamilies,
+  METRICS_CONTENT_TYPE,
+  type MetricsProvider,
+  type PoolReport,
 } from "../../observability/metrics/mod.ts";
 import type { Route } from "../route.ts";
 
-/** The figures of a node, which may run in another thread. */
-export interface FigureSource {
-  /** The families come as text: a histogram is no plain data, and would lose its buckets on the way. */
-  figures(): Promise<
+/** Metrics of a node that may run in another thread. */
+export interface MetricsSource {
+  /** Families are preformatted as text because a histogram would lose its buckets in a structured clone. */
+  metrics(): Promise<
     {
       readonly text: string;
-      readonly doors: ReturnType<NodeFigures["doors"]>;
-      readonly memory: readonly ShareReport[];
+      readonly ports: ReturnType<MetricsProvider["listeners"]>;
+      readonly memory: readonly PoolReport[];
     }
   >;
-  recent(): Promise<NodeFigures["recent"]>;
+  recent(): Promise<MetricsProvider["recent"]>;
 }
 
-/** Counts the answers to clients of Deno KV. */
+/** Latency and status codes of KV Connect responses. */
 export class DatabaseMetrics {
   readonly #durations = new Histogram();
-  readonly #statuses = new Tally();
+  readonly #statuses = new LabeledCounter();
 
-  note(tookMs: number, status: number): void {
-    this.#durations.add(tookMs);
+  record(durationMs: number, status: number): void {
+    this.#durations.add(durationMs);
     this.#statuses.add(`${status}`);
   }
 
@@ -52,7 +52,7 @@ export class DatabaseMetrics {
         "KV Connect request latency, up to the start of the response.",
         this.#durations,
       ),
-      tally(
+      counterByLabel(
         "drafty_http_responses_total",
         "KV Connect responses by HTTP status code.",
         "code",
@@ -63,48 +63,48 @@ export class DatabaseMetrics {
 }
 
 /**
- * @param http what goes on at the port itself
- * @param memory the shares of memory that the port and its databases have
+ * @param http connection counts of the HTTP port
+ * @param memory memory pools of the HTTP port and the KV Connect gateway
  */
 export function metricsRoutes(
-  node: FigureSource,
+  node: MetricsSource,
   databases: DatabaseMetrics,
-  http: () => DoorCounts | undefined,
-  memory: () => readonly ShareReport[],
+  http: () => ListenerCounts | undefined,
+  memory: () => readonly PoolReport[],
 ): readonly Route[] {
   return [
     {
       path: "/metrics",
       method: "GET",
-      audience: "read",
-      async answer() {
-        const figures = await node.figures();
+      role: "read",
+      async handle() {
+        const metrics = await node.metrics();
         const own = http();
         const families = [
-          ...familiesOfDoors({ ...figures.doors, ...(own && { http: own }) }),
-          ...familiesOfMemory([...figures.memory, ...memory()]),
+          ...listenerFamilies({ ...metrics.ports, ...(own && { http: own }) }),
+          ...memoryFamilies([...metrics.memory, ...memory()]),
           ...databases.families(),
-          ...await familiesOfProcess(),
+          ...await processFamilies(),
         ];
-        return new Response(figures.text + textOfFamilies(families), {
-          headers: { "content-type": TEXT_FORMAT, "cache-control": "no-store" },
+        return new Response(metrics.text + formatMetrics(families), {
+          headers: { "content-type": METRICS_CONTENT_TYPE, "cache-control": "no-store" },
         });
       },
     },
     {
       path: "/recent",
       method: "GET",
-      audience: "read",
-      async answer() {
-        return Response.json(jsonFrom(await node.recent()), { headers: { "cache-control": "no-store" } });
+      role: "read",
+      async handle() {
+        return Response.json(toJsonValue(await node.recent()), { headers: { "cache-control": "no-store" } });
       },
     },
   ];
 }
 
-/** The figures that every program with metrics has, by the names that ready-made dashboards know. */
-async function familiesOfProcess(): Promise<Family[]> {
-  // Loaded when somebody asks: it would make every command start later.
+/** The standard Prometheus process metrics. */
+async function processFamilies(): Promise<Family[]> {
+  // Imported lazily to keep CLI startup fast.
   const { default: process } = await import("node:process");
   const { user, system } = process.cpuUsage();
   return [

@@ -1,20 +1,20 @@
 /**
- * `/status` says how all nodes are, as one of them sees it: the same JSON as that of the command line.
+ * `/status` serves the status of all nodes, in the same JSON format as the CLI.
  *
  * @module
  */
-import { bearerTokenIn } from "../../auth/mod.ts";
-import { jsonFrom, type NodeStatus } from "../../diagnostics/mod.ts";
+import { parseBearerToken } from "../../auth/mod.ts";
+import { type NodeStatus, toJsonValue } from "../../diagnostics/mod.ts";
 import type { Route } from "../route.ts";
 
-/** @param statuses asks all nodes, with the token of the visitor */
+/** @param statuses queries all nodes with the caller's token */
 export function statusRoute(statuses: (token: string | undefined) => Promise<readonly NodeStatus[]>): Route {
   return {
     path: "/status",
     method: "GET",
-    audience: "read",
-    answer: async ({ request }) =>
-      Response.json(jsonFrom(await statuses(bearerTokenIn(request.headers.get("authorization")))), {
+    role: "read",
+    handle: async ({ request }) =>
+      Response.json(toJsonValue(await statuses(parseBearerToken(request.headers.get("authorization")))), {
         headers: { "cache-control": "no-store" },
       }),
   };

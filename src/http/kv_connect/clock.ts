@@ -1,14 +1,14 @@
 /**
- * The clock and the timers that the gateway needs.
+ * Injectable clock and timers for the gateway.
  *
  * @module
  */
 export interface Clock {
-  /** Milliseconds since 1970. */
+  /** Milliseconds since the Unix epoch. */
   wallMs(): number;
-  /** Milliseconds since some moment. Nobody can set it. */
+  /** Monotonic milliseconds. */
   nowMs(): number;
-  /** Calls `run` once after `delayMs`. The returned function cancels that. */
+  /** Calls `run` once after `delayMs`. Returns a cancel function. */
   after(delayMs: number, run: () => void): () => void;
 }
 

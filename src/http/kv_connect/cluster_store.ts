@@ -1,12 +1,13 @@
 /**
- * The store of a cluster, seen from one of its nodes. That node serves the reads, after it has asked the leader how
- * current they must be. Writes go to the leader; they take effect once, however many attempts they need.
+ * A `ConnectStore` backed by the cluster. The local node serves reads using ReadIndex. Writes go to the
+ * leader and are deduplicated across retries.
  *
- * While there is no leader, requests wait up to a limit. The error after that says whether a write may have been done.
+ * Without a leader, requests wait until they time out. The error then indicates whether a write may have been
+ * applied.
  *
  * @module
  */
-import { type Atomic, MAX_RANGES, type Range, type Read, type StoredPair } from "../../../packraft/mod.ts";
+import { type Atomic, MAX_RANGES, type Range, type Read, type StoredEntry } from "../../../packraft/mod.ts";
 import {
   ClientError,
   type ClientPlatform,
@@ -20,25 +21,28 @@ import {
 } from "../../client/mod.ts";
 import { DEFAULT_LIMITS, type Limits } from "../../config/mod.ts";
 import { Semaphore } from "../../node/mod.ts";
-import { Refusal } from "../http_error.ts";
+import { HttpError } from "../http_error.ts";
 import { badRequest } from "./rejections.ts";
-import { type ConnectStore, NotDoneError, PATIENCE_MS, UnknownOutcomeError } from "./store.ts";
+import { type ConnectStore, NotDoneError, REQUEST_TIMEOUT_MS, UnknownOutcomeError } from "./store.ts";
 
-/** After a batch of this many requests, the next one begins at least a millisecond later. */
-const MANY = 4;
-const SHORTEST_MS = 1;
-/** Nobody waits longer than this for the answers of others: their nodes may have no majority. */
-const LONGEST_MS = 20;
+/** After a batch of at least this size, the next one waits for `MIN_BATCH_INTERVAL_MS`. */
+const LARGE_BATCH_SIZE = 4;
+const MIN_BATCH_INTERVAL_MS = 1;
+/** Maximum wait for the previous batch, which may be stuck without a quorum. */
+const MAX_BATCH_WAIT_MS = 20;
 
 /**
- * How many entries the node is asked for at once, by short reads and by lists. An entry can have 67 KB. With more, the
- * answers would queue up until this client takes the node for stalled and asks again, and writes would wait behind them.
- * A list may ask for a thousand.
+ * Limits on entries in flight, for short reads and for lists. An entry can be 67 KB. With higher limits,
+ * responses would queue up until this client considers the node stalled and retries, and writes would wait
+ * behind them. A single list may request 1,000 entries.
  */
 const SHORT_READ_ENTRIES = 500;
 const LIST_ENTRIES = 1_000;
-/** A read that began later would run out of time. In a long line all would, and the node would work for nobody. */
-const MAX_IN_LINE_MS = 15_000;
+/**
+ * Reads queued for longer are shed. They would probably time out, and under overload all work would be
+ * wasted.
+ */
+const MAX_QUEUE_MS = 15_000;
 
 /** A connection for watches, and the number of watches on it. */
 interface WatchConnection {
@@ -51,118 +55,127 @@ export class ClusterStore implements ConnectStore {
   readonly #platform: ClientPlatform;
   readonly #token: string | undefined;
   readonly #calls: StoreCalls;
-  readonly #forWatches: WatchConnection[] = [];
+  readonly #watchConnections: WatchConnection[] = [];
   readonly #watchesPerConnection: number;
-  readonly #further: { count: number };
-  readonly #maxFurther: number;
+  readonly #extraConnections: { count: number };
+  readonly #maxExtraConnections: number;
   readonly #shortReads = new Semaphore(SHORT_READ_ENTRIES);
   readonly #lists = new Semaphore(LIST_ENTRIES);
-  readonly #reads: Gathering;
-  readonly #writes: Gathering;
-  readonly #joinedReads: JoinedReads;
+  readonly #reads: RequestBatcher;
+  readonly #writes: RequestBatcher;
+  readonly #coalescer: ReadCoalescer;
 
   /**
-   * @param node the node that serves the reads and knows the leader
-   * @param token whose store it is, if the cluster wants to know
-   * @param limits those of the node
-   * @param further counts the connections that carry watches, beyond the first of a store; all stores of a node share it
+   * @param node the local node, which serves reads and redirects writes
+   * @param token undefined if authentication is off
+   * @param limits the node's limits
+   * @param extraConnections counts watch connections beyond each store's first; shared by all stores of a
+   * node
    */
   constructor(
     node: ServerAddress,
     platform: ClientPlatform,
     token?: string,
     limits: Limits = DEFAULT_LIMITS,
-    further = { count: 0 },
+    extraConnections = { count: 0 },
   ) {
-    // A watch is a request in flight for as long as it lasts. The request that ends one needs room too.
+    // A watch counts as an in-flight request for its lifetime. Leave one slot for the request that cancels
+    // it.
     this.#watchesPerConnection = Math.min(limits.subscriptions, limits.requestsInFlight - 1) || 1;
-    this.#further = further;
-    // The node never closes a connection with a watch. If watches took all, it would turn away every read and write.
-    this.#maxFurther = Math.floor(Math.min(limits.clientConnections, limits.connectionsPerAddress) / 2);
+    this.#extraConnections = extraConnections;
+    // The node never evicts a connection with a watch, so leave half of the connections for reads and writes.
+    this.#maxExtraConnections = Math.floor(
+      Math.min(limits.clientConnections, limits.connectionsPerAddress) / 2,
+    );
     this.#token = token;
     this.#node = node;
     this.#platform = platform;
     this.#calls = this.#newCalls();
     const after = (delayMs: number, run: () => void) => platform.after(delayMs, run);
-    this.#reads = new Gathering(after);
-    this.#writes = new Gathering(after);
-    this.#joinedReads = new JoinedReads((read) => this.#readQueued(this.#shortReads, read));
+    this.#reads = new RequestBatcher(after);
+    this.#writes = new RequestBatcher(after);
+    this.#coalescer = new ReadCoalescer((read) => this.#readQueued(this.#shortReads, read));
   }
 
-  read(read: Read, isAgain = false) {
-    if (entriesOf(read) > MAX_RANGES) return this.#readQueued(this.#lists, read, isAgain);
-    return this.#reads.run(() => this.#joinedReads.read(read));
+  read(read: Read, isRetry = false) {
+    if (countEntries(read) > MAX_RANGES) return this.#readQueued(this.#lists, read, isRetry);
+    return this.#reads.run(() => this.#coalescer.read(read));
   }
 
   write(atomic: Atomic) {
-    return this.#writes.run(() => told(this.#calls.write(atomic)));
+    return this.#writes.run(() => mapErrors(this.#calls.write(atomic)));
   }
 
   async *watch(
-    space: string,
+    database: string,
     keys: readonly Uint8Array[],
     signal: AbortSignal,
   ): AsyncGenerator<void, void> {
     const connection = this.#connectionForWatch();
-    const isFurther = connection !== this.#forWatches[0];
-    if (isFurther && connection.count === 0) this.#countFurther();
+    const isExtra = connection !== this.#watchConnections[0];
+    if (isExtra && connection.count === 0) this.#reserveExtraConnection();
     connection.count++;
     try {
-      const watch = { space, keys, ranges: [], afterVersion: 0 };
-      let isBegun = false;
-      for await (const { news } of connection.calls.news(watch, { signal, serverNumber: 0 })) {
-        // The first message says that the watch has begun. Later ones without news only say that it is still alive.
-        if (isBegun && news.length === 0) continue;
-        isBegun = true;
+      const watch = { database, keys, ranges: [], afterVersion: 0 };
+      let isStarted = false;
+      for await (const { events } of connection.calls.subscribe(watch, { signal, serverIndex: 0 })) {
+        // The first response confirms that the watch has started. Later empty ones are keepalives.
+        if (isStarted && events.length === 0) continue;
+        isStarted = true;
         yield;
       }
     } catch (error) {
-      // That is the node's word for too many subscriptions.
+      // The node reports too many subscriptions as a failed precondition.
       throw error instanceof FailedPreconditionError
-        ? new Refusal("overloaded", error.message)
-        : failureOf(error);
+        ? new HttpError("overloaded", error.message)
+        : toGatewayError(error);
     } finally {
       connection.count--;
-      if (isFurther && connection.count === 0) this.#further.count--;
+      if (isExtra && connection.count === 0) this.#extraConnections.count--;
     }
   }
 
   close(): void {
-    for (const { calls } of [{ calls: this.#calls }, ...this.#forWatches]) calls.close();
+    for (const { calls } of [{ calls: this.#calls }, ...this.#watchConnections]) calls.close();
   }
 
-  /** The time in line counts. Those in front have less left, so none waits there beyond its own time. */
-  async #readQueued(queue: Semaphore, read: Read, isAgain = false) {
-    const deadlineMs = this.#platform.now() + PATIENCE_MS;
-    const { ranges } = await queue.run(entriesOf(read), () => {
+  /**
+   * Queue time counts towards the timeout. Earlier reads expire first, so no read waits past its deadline.
+   */
+  async #readQueued(queue: Semaphore, read: Read, isRetry = false) {
+    const deadlineMs = this.#platform.now() + REQUEST_TIMEOUT_MS;
+    const { ranges } = await queue.run(countEntries(read), () => {
       const timeoutMs = Math.ceil(deadlineMs - this.#platform.now());
-      if (timeoutMs >= PATIENCE_MS - MAX_IN_LINE_MS) return told(this.#calls.read(read, { timeoutMs }));
-      throw new NotDoneError(`waited ${MAX_IN_LINE_MS / 1_000} s behind other reads; nothing was done`);
-    }, isAgain);
+      if (timeoutMs >= REQUEST_TIMEOUT_MS - MAX_QUEUE_MS) {
+        return mapErrors(this.#calls.read(read, { timeoutMs }));
+      }
+      throw new NotDoneError(`read timed out after ${MAX_QUEUE_MS / 1_000} s in the queue`);
+    }, isRetry);
     return ranges;
   }
 
   #connectionForWatch(): WatchConnection {
-    const known = this.#forWatches.find(({ count }) => count < this.#watchesPerConnection);
-    if (known !== undefined) return known;
+    const existing = this.#watchConnections.find(({ count }) => count < this.#watchesPerConnection);
+    if (existing !== undefined) return existing;
     const connection = { calls: this.#newCalls(), count: 0 };
-    this.#forWatches.push(connection);
+    this.#watchConnections.push(connection);
     return connection;
   }
 
-  #countFurther(): void {
-    if (this.#further.count >= this.#maxFurther) {
-      throw new Refusal(
+  #reserveExtraConnection(): void {
+    if (this.#extraConnections.count >= this.#maxExtraConnections) {
+      throw new HttpError(
         "overloaded",
-        `watches fill ${this.#maxFurther} more connections of this node, ${this.#watchesPerConnection} on each; ` +
-          "watch less, or raise limits.subscriptions and limits.requests_in_flight",
+        `too many watches: all ${this.#maxExtraConnections} extra connections are full ` +
+          `(${this.#watchesPerConnection} each); ` +
+          "use fewer watches, or raise limits.subscriptions and limits.requests_in_flight",
       );
     }
-    this.#further.count++;
+    this.#extraConnections.count++;
   }
 
   #newCalls(): StoreCalls {
-    const options = { servers: [this.#node], readFrom: "any", timeoutMs: PATIENCE_MS } as const;
+    const options = { servers: [this.#node], readFrom: "any", timeoutMs: REQUEST_TIMEOUT_MS } as const;
     const more = {
       platform: this.#platform,
       token: this.#token,
@@ -172,147 +185,147 @@ export class ClusterStore implements ConnectStore {
   }
 }
 
-function entriesOf({ ranges }: Read): number {
+function countEntries({ ranges }: Read): number {
   return ranges.reduce((sum, { limit }) => sum + limit, 0);
 }
 
-async function told<Answer>(call: Promise<Answer>): Promise<Answer> {
+async function mapErrors<Result>(call: Promise<Result>): Promise<Result> {
   try {
     return await call;
   } catch (error) {
-    throw failureOf(error);
+    throw toGatewayError(error);
   }
 }
 
-/** An error of the client, as the gateway knows failures. */
-function failureOf(error: unknown): unknown {
+function toGatewayError(error: unknown): unknown {
   if (!(error instanceof ClientError)) return error;
-  if (error instanceof UnauthenticatedError) return new Refusal("unauthenticated", error.message);
-  if (error instanceof ForbiddenError) return new Refusal("forbidden", error.message);
+  if (error instanceof UnauthenticatedError) return new HttpError("unauthenticated", error.message);
+  if (error instanceof ForbiddenError) return new HttpError("forbidden", error.message);
   if (error.mayHaveTakenEffect) return new UnknownOutcomeError(error.message);
   return error instanceof RequestError ? badRequest(error.message) : new NotDoneError(error.message);
 }
 
-/** Requests that began together. */
+/** Requests that started together. */
 interface Batch {
-  /** Whether the next batch may begin: this one has an answer, and its shortest time is over. */
-  isAnswered: boolean;
-  isLongEnough: boolean;
+  /** The next batch may start once both flags are set. */
+  hasResponse: boolean;
+  hasIntervalElapsed: boolean;
 }
 
 /**
- * Lets requests gather while others are under way. The nodes exchange messages, and for a write sync their disks, once
- * for all requests that come together. But the requests of an HTTP connection come one by one.
+ * Batches requests that arrive while others are in flight. Simultaneous requests share one round of Raft
+ * messages and one fsync, but an HTTP connection delivers them one at a time.
  */
-export class Gathering {
+export class RequestBatcher {
   readonly #after: (delayMs: number, run: () => void) => unknown;
   #waiting: ((batch: Batch) => void)[] = [];
-  #last: Batch = { isAnswered: true, isLongEnough: true };
-  /** Whether a timer will end the batch that is the last one then. */
-  #isTimed = false;
+  #last: Batch = { hasResponse: true, hasIntervalElapsed: true };
+  /**
+   * Whether the `MAX_BATCH_WAIT_MS` timer is set. It releases whichever batch is the latest when it fires.
+   */
+  #isTimerSet = false;
 
-  /** @param after calls a function once after some milliseconds */
   constructor(after: (delayMs: number, run: () => void) => unknown) {
     this.#after = after;
   }
 
-  /** Runs a request: at once if no other is under way, else together with those that come meanwhile. */
+  /** Runs a request immediately if none is in flight, otherwise with the next batch. */
   async run<Result>(request: () => Promise<Result>): Promise<Result> {
-    const batch = await new Promise<Batch>((begin) => {
-      if (this.#waiting.push(begin) === 1) queueMicrotask(() => this.#beginSoon());
+    const batch = await new Promise<Batch>((start) => {
+      if (this.#waiting.push(start) === 1) queueMicrotask(() => this.#schedule());
     });
     try {
       return await request();
     } finally {
-      // One answer is enough: usually the others come with it, and if not, nobody has to wait for a slow one.
-      this.#end(batch);
+      // The first response releases the next batch, so one slow request cannot delay it.
+      this.#release(batch);
     }
   }
 
-  #beginSoon(): void {
-    this.#maybeBegin();
-    if (this.#waiting.length === 0 || this.#isTimed) return;
-    this.#isTimed = true;
-    this.#after(LONGEST_MS, () => {
-      this.#isTimed = false;
-      this.#end(this.#last);
+  #schedule(): void {
+    this.#maybeStart();
+    if (this.#waiting.length === 0 || this.#isTimerSet) return;
+    this.#isTimerSet = true;
+    this.#after(MAX_BATCH_WAIT_MS, () => {
+      this.#isTimerSet = false;
+      this.#release(this.#last);
     });
   }
 
-  #end(batch: Batch): void {
-    batch.isAnswered = true;
-    if (batch === this.#last) this.#maybeBegin();
+  #release(batch: Batch): void {
+    batch.hasResponse = true;
+    if (batch === this.#last) this.#maybeStart();
   }
 
-  #maybeBegin(): void {
-    const { isAnswered, isLongEnough } = this.#last;
-    if (!isAnswered || !isLongEnough || this.#waiting.length === 0) return;
+  #maybeStart(): void {
+    const { hasResponse, hasIntervalElapsed } = this.#last;
+    if (!hasResponse || !hasIntervalElapsed || this.#waiting.length === 0) return;
     const waiting = this.#waiting;
-    const batch = { isAnswered: false, isLongEnough: waiting.length < MANY };
+    const batch = { hasResponse: false, hasIntervalElapsed: waiting.length < LARGE_BATCH_SIZE };
     this.#waiting = [];
     this.#last = batch;
-    for (const begin of waiting) begin(batch);
-    if (batch.isLongEnough) return;
-    this.#after(SHORTEST_MS, () => {
-      batch.isLongEnough = true;
-      this.#maybeBegin();
+    for (const start of waiting) start(batch);
+    if (batch.hasIntervalElapsed) return;
+    this.#after(MIN_BATCH_INTERVAL_MS, () => {
+      batch.hasIntervalElapsed = true;
+      this.#maybeStart();
     });
   }
 }
 
-type Found = readonly { readonly pairs: readonly StoredPair[] }[];
+type RangeResults = readonly { readonly entries: readonly StoredEntry[] }[];
 
-interface Waiting {
+interface PendingRead {
   readonly read: Read;
-  readonly resolve: (found: Found) => void;
+  readonly resolve: (results: RangeResults) => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** Joins short reads that begin at the same time: the store gets one question for up to ten of them. */
-export class JoinedReads {
-  readonly #ask: (read: Read) => Promise<Found>;
-  #waiting: Waiting[] = [];
+/** Coalesces short reads issued in the same microtask into queries of up to ten ranges. */
+export class ReadCoalescer {
+  readonly #query: (read: Read) => Promise<RangeResults>;
+  #waiting: PendingRead[] = [];
 
-  /** @param ask reads up to {@linkcode MAX_RANGES} ranges of one space */
-  constructor(ask: (read: Read) => Promise<Found>) {
-    this.#ask = ask;
+  /** @param query reads up to {@linkcode MAX_RANGES} ranges of one database */
+  constructor(query: (read: Read) => Promise<RangeResults>) {
+    this.#query = query;
   }
 
-  read(read: Read): Promise<Found> {
+  read(read: Read): Promise<RangeResults> {
     return new Promise((resolve, reject) => {
-      if (this.#waiting.push({ read, resolve, reject }) === 1) queueMicrotask(() => this.#askAll());
+      if (this.#waiting.push({ read, resolve, reject }) === 1) queueMicrotask(() => this.#flush());
     });
   }
 
-  #askAll(): void {
+  #flush(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
-    let group: Waiting[] = [];
+    let group: PendingRead[] = [];
     let ranges: Range[] = [];
-    let space = "";
-    for (const one of waiting) {
-      const isFull = ranges.length + one.read.ranges.length > MAX_RANGES;
-      if (group.length > 0 && (isFull || space !== one.read.space)) {
-        this.#askFor(group, { space, ranges });
+    let database = "";
+    for (const pending of waiting) {
+      const isFull = ranges.length + pending.read.ranges.length > MAX_RANGES;
+      if (group.length > 0 && (isFull || database !== pending.read.database)) {
+        this.#send(group, { database, ranges });
         [group, ranges] = [[], []];
       }
-      space = one.read.space;
-      group.push(one);
-      ranges.push(...one.read.ranges);
+      database = pending.read.database;
+      group.push(pending);
+      ranges.push(...pending.read.ranges);
     }
-    this.#askFor(group, { space, ranges });
+    this.#send(group, { database, ranges });
   }
 
-  #askFor(group: readonly Waiting[], read: Read): void {
-    this.#ask(read).then((found) => {
-      let at = 0;
-      for (const { read, resolve } of group) resolve(found.slice(at, at += read.ranges.length));
+  #send(group: readonly PendingRead[], read: Read): void {
+    this.#query(read).then((results) => {
+      let offset = 0;
+      for (const { read, resolve } of group) resolve(results.slice(offset, offset += read.ranges.length));
     }, (error) => {
-      // One of them may not be allowed, and the others must not suffer from that.
-      const isForOne = error instanceof Refusal && group.length > 1;
-      for (const one of group) {
-        if (isForOne) this.#askFor([one], one.read);
-        else one.reject(error);
+      // One forbidden read must not fail the others, so retry them individually.
+      const shouldSplit = error instanceof HttpError && group.length > 1;
+      for (const pending of group) {
+        if (shouldSplit) this.#send([pending], pending.read);
+        else pending.reject(error);
       }
     });
   }

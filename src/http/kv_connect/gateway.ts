@@ -1,30 +1,30 @@
 /**
- * KV Connect, the protocol of `Deno.openKv("http://…")` and of npm's `@deno/kv`: a request in, a response out.
+ * Request handler for KV Connect, the protocol of `Deno.openKv("http://…")` and npm's `@deno/kv`.
  *
- * Clients repeat every request that gets a 5xx status, for ever, and the protocol does not mark a repeated write. So
- * the gateway answers 5xx only if nothing was done and nothing will be, and it finds the leader by itself.
+ * Clients retry 5xx responses indefinitely, and the protocol has no idempotency key. The gateway therefore
+ * finds the leader itself, and returns 5xx only if the request was not applied and never will be.
  *
  * @module
  */
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
-import { bearerTokenIn } from "../../auth/mod.ts";
+import { parseBearerToken } from "../../auth/mod.ts";
 import type { Limits } from "../../config/mod.ts";
-import { type MemoryShares, Semaphore } from "../../node/mod.ts";
-import type { ShareReport } from "../../observability/metrics/mod.ts";
+import { type MemoryPools, Semaphore } from "../../node/mod.ts";
+import type { PoolReport } from "../../observability/metrics/mod.ts";
 import { isFromProxy } from "../authenticator.ts";
-import { BodyReader, type CountMore, REQUEST_BYTES } from "../limits/bodies.ts";
-import { FrameRoom } from "../limits/frame_budget.ts";
-import { OwedAnswer, OwedAnswers } from "../limits/pending_responses.ts";
+import { BodyReader, type ChargeBytes, REQUEST_BYTES } from "../limits/bodies.ts";
+import { FrameBudget } from "../limits/frame_budget.ts";
+import { PendingResponse, PendingResponses } from "../limits/pending_responses.ts";
 import { Writers } from "../limits/writers.ts";
-import type { AnswerCounter, Exchange } from "../exchange.ts";
+import type { Exchange, ResponseLimiter } from "../exchange.ts";
 import type { DatabaseMetrics } from "../admin/metrics.ts";
-import { type Databases, pathOf } from "../router.ts";
-import { Refusal } from "../http_error.ts";
-import { metadataFor } from "./metadata.ts";
-import { type Visitor, Visitors, type VisitorsOptions } from "./principals.ts";
-import { answerRead } from "./reads.ts";
-import { badRequest, refusalOf } from "./rejections.ts";
-import { answerWrite } from "./writes.ts";
+import { type Databases, parsePath } from "../router.ts";
+import { HttpError } from "../http_error.ts";
+import { createMetadata } from "./metadata.ts";
+import { type Principal, Principals, type PrincipalsOptions } from "./principals.ts";
+import { handleRead } from "./reads.ts";
+import { badRequest, toHttpError } from "./rejections.ts";
+import { handleWrite } from "./writes.ts";
 
 const NAME = "[A-Za-z0-9._-]{1,64}";
 const ROUTE = new RegExp(`^(?:/|/db/(${NAME}))$`);
@@ -32,211 +32,212 @@ const DATA_ROUTE = new RegExp(`^(?:/db/(${NAME}))?/kv/(snapshot_read|atomic_writ
 
 const DATA_VERSIONS = ["2", "3"];
 /**
- * A longer answer to a read leaves as a stream, so that it can be counted until it has gone. A stream makes a short get a
- * quarter dearer, and Deno itself keeps almost this much for each answer that is not taken.
+ * Larger read responses are streamed so that they can be accounted for until sent. Streaming adds 25% to the
+ * cost of a small get, and Deno's own overhead per unread response is almost this size.
  */
-const SHORT_ANSWER_BYTES = 16 * 1024;
-/**
- * What a watch takes, even of a key without a value. Three quarters of it are in Deno's server
- * (docs/internals/design/http.md).
- */
+const SMALL_RESPONSE_BYTES = 16 * 1024;
+/** Fixed memory cost of a watch, 75% of it in Deno's server (docs/internals/design/http.md). */
 const WATCH_BYTES = 64 * 1024;
-/** The room for watches, in shares. One share would hold only 512 of them. */
-const WATCH_SHARES = 8;
-/** A token may have so many watches in any case. */
-const OWN_WATCHES = 64;
+/** Size of the watch pool relative to the response pool. A factor of 1 would allow only 512 watches. */
+const WATCH_POOL_FACTOR = 8;
+/** Watches that each token may open even when the pool is full. */
+const RESERVED_WATCHES_PER_TOKEN = 64;
 /**
- * Reads may have this part of the share for requests, and one on each connection. Those with long answers wait for
- * seconds, so clients that never read would else leave no room for a write.
+ * Fraction of the request pool available to reads, plus one read per connection. Reads with large responses
+ * can wait for seconds, so clients that never read could otherwise starve writes.
  */
-const READS_PART = 1 / 2;
+const READ_POOL_FRACTION = 1 / 2;
 const MESSAGE_HEADERS = { "content-type": "application/x-protobuf" };
 const WATCH_HEADERS = { "content-type": "application/octet-stream" };
 
-export interface KvConnectOptions extends VisitorsOptions {
-  /** A UUID that is the same on every node of a cluster, for its whole life. */
+export interface KvConnectOptions extends PrincipalsOptions {
+  /** A UUID that is the same on every node and never changes. */
   readonly databaseId: string;
-  readonly shares: Pick<MemoryShares, "httpRequestBytes" | "httpAnswerBytes">;
+  readonly pools: Pick<MemoryPools, "httpRequestBytes" | "httpResponseBytes">;
   readonly limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">;
   readonly metrics?: DatabaseMetrics;
-  /** Hears of each request for which there was no room. Deno's client asks again for ever, so no call fails. */
-  readonly onOverload?: (why: string) => void;
+  /**
+   * Called for each request rejected as overloaded. Deno's client retries silently, so users see no error.
+   */
+  readonly onOverload?: (reason: string) => void;
 }
 
-export class KvConnectGateway implements Databases, AnswerCounter {
+export class KvConnectGateway implements Databases, ResponseLimiter {
   readonly #options: KvConnectOptions;
-  readonly #visitors: Visitors;
+  readonly #principals: Principals;
   readonly #bodies: BodyReader;
   readonly #writers: Writers;
-  readonly #answers: OwedAnswers;
+  readonly #responses: PendingResponses;
   readonly #reads: Semaphore;
   readonly #watches: Semaphore;
-  readonly #frames: FrameRoom;
-  /** Kept because most requests have the same path as the one before. */
+  readonly #frames: FrameBudget;
+  /** One-entry cache: consecutive requests usually have the same path. */
   #lastPath = "";
   #lastRoute: Route | undefined;
 
   constructor(options: KvConnectOptions) {
-    const { clock, shares, limits } = options;
+    const { clock, pools, limits } = options;
     this.#options = options;
-    this.#bodies = new BodyReader(clock, shares.httpRequestBytes);
+    this.#bodies = new BodyReader(clock, pools.httpRequestBytes);
     this.#writers = new Writers(clock, limits.idleTimeoutMs);
-    this.#answers = new OwedAnswers(clock, shares.httpAnswerBytes, limits, this.#writers);
-    this.#reads = new Semaphore(READS_PART * shares.httpRequestBytes / REQUEST_BYTES, {
+    this.#responses = new PendingResponses(clock, pools.httpResponseBytes, limits, this.#writers);
+    this.#reads = new Semaphore(READ_POOL_FRACTION * pools.httpRequestBytes / REQUEST_BYTES, {
       reservePerHolder: 1,
     });
-    this.#watches = new Semaphore(WATCH_SHARES * shares.httpAnswerBytes / WATCH_BYTES, {
-      reservePerHolder: OWN_WATCHES,
+    this.#watches = new Semaphore(WATCH_POOL_FACTOR * pools.httpResponseBytes / WATCH_BYTES, {
+      reservePerHolder: RESERVED_WATCHES_PER_TOKEN,
     });
-    this.#frames = new FrameRoom({
-      limitBytes: shares.httpAnswerBytes,
+    this.#frames = new FrameBudget({
+      limitBytes: pools.httpResponseBytes,
       clock,
       frameTimeoutMs: limits.frameTimeoutMs,
-      mayClose: (line) => this.#writers.mayClose(line),
+      mayClose: (connection) => this.#writers.mayClose(connection),
     });
-    this.#visitors = new Visitors(options, {
-      answers: this.#answers,
+    this.#principals = new Principals(options, {
+      responses: this.#responses,
       frames: this.#frames,
-      places: this.#watches,
+      permits: this.#watches,
       writers: this.#writers,
     });
   }
 
-  /** The memory that clients make this gateway hold. */
-  get memory(): readonly ShareReport[] {
-    const { httpRequestBytes, httpAnswerBytes } = this.#options.shares;
+  /** Usage of the gateway's memory pools. */
+  get memory(): readonly PoolReport[] {
+    const { httpRequestBytes, httpResponseBytes } = this.#options.pools;
     return [
-      { share: "http_requests", bytes: this.#bodies.bytes, limitBytes: httpRequestBytes },
-      { share: "http_responses", bytes: this.#answers.bytes, limitBytes: httpAnswerBytes },
+      { pool: "http_requests", bytes: this.#bodies.bytes, limitBytes: httpRequestBytes },
+      { pool: "http_responses", bytes: this.#responses.bytes, limitBytes: httpResponseBytes },
       {
-        share: "http_watches",
+        pool: "http_watches",
         bytes: this.#watches.used * WATCH_BYTES,
         limitBytes: this.#watches.capacity * WATCH_BYTES,
       },
-      { share: "http_frames", bytes: this.#frames.bytes, limitBytes: this.#frames.limitBytes },
+      { pool: "http_frames", bytes: this.#frames.bytes, limitBytes: this.#frames.limitBytes },
     ];
   }
 
   hasPath(path: string): boolean {
-    return this.#routeOf(path) !== undefined;
+    return this.#findRoute(path) !== undefined;
   }
 
-  async answer(request: Request, exchange: Exchange): Promise<Response> {
-    const beganMs = performance.now();
+  async handle(request: Request, exchange: Exchange): Promise<Response> {
+    const startMs = performance.now();
     let response: Response;
     try {
-      response = await this.#answer(request, exchange);
+      response = await this.#handle(request, exchange);
     } catch (error) {
-      const { code, status, message, headers } = refusalOf(error);
+      const { code, status, message, headers } = toHttpError(error);
       if (code === "overloaded") this.#options.onOverload?.(message);
       response = new Response(message, { status, headers });
     }
-    this.#options.metrics?.note(performance.now() - beganMs, response.status);
+    this.#options.metrics?.record(performance.now() - startMs, response.status);
     return response;
   }
 
-  async countedAnswer(
-    { line, whenSent }: Exchange,
+  async limitResponse(
+    { connection, whenSent }: Exchange,
     headers: HeadersInit,
-    make: (isAgain: boolean) => Promise<Uint8Array<ArrayBuffer>>,
+    build: (isRetry: boolean) => Promise<Uint8Array<ArrayBuffer>>,
   ): Promise<Response> {
-    const answer = await this.#answers.make(line, SHORT_ANSWER_BYTES, make);
-    if (!(answer instanceof OwedAnswer)) return new Response(answer, { headers });
-    void whenSent().then(answer.settle);
-    return new Response(answer.stream(), { headers });
+    const response = await this.#responses.build(connection, SMALL_RESPONSE_BYTES, build);
+    if (!(response instanceof PendingResponse)) return new Response(response, { headers });
+    void whenSent().then(response.release);
+    return new Response(response.stream(), { headers });
   }
 
-  /** Ends all watches in the normal way, and accepts no more. */
+  /** Closes all watches gracefully and rejects new ones. */
   close(): void {
-    this.#visitors.close();
+    this.#principals.close();
     this.#bodies.close();
-    this.#answers.close();
+    this.#responses.close();
     this.#frames.close();
   }
 
-  /** Ends the requests that are still under way. */
-  giveUp(): void {
-    this.#visitors.giveUp();
+  /** Aborts in-flight requests. */
+  abort(): void {
+    this.#principals.abort();
   }
 
-  #answer(request: Request, exchange: Exchange): Promise<Response> {
-    const path = pathOf(request.url);
-    const route = this.#routeOf(path);
+  #handle(request: Request, exchange: Exchange): Promise<Response> {
+    const path = parsePath(request.url);
+    const route = this.#findRoute(path);
     if (route === undefined) {
-      throw new Refusal("noSuchPath", 'there is nothing here; a database is at "/" or at "/db/NAME"');
+      throw new HttpError("noSuchPath", 'not found; databases are served at "/" and "/db/NAME"');
     }
     if (request.method !== "POST") {
-      throw new Refusal(
+      throw new HttpError(
         "badMethod",
-        "this is a database of drafty: open it with Deno.openKv and this address",
+        "this is a drafty KV Connect endpoint; pass its URL to Deno.openKv()",
         {
           allow: "POST",
         },
       );
     }
-    const visitor = this.#visitors.visitorOf(request, exchange.peerHost);
+    const principal = this.#principals.authenticate(request, exchange.peerHost);
     if (route.call !== "metadata") this.#checkDatabase(request.headers);
     return this.#bodies.withBody(
       request,
-      (body, countMore) => this.#answerCall(route, visitor, request, body, countMore, exchange),
+      (body, chargeBytes) => this.#dispatch(route, principal, request, body, chargeBytes, exchange),
     );
   }
 
-  async #answerCall(
-    { call, space }: Route,
-    { identity, store, watches }: Visitor,
+  async #dispatch(
+    { call, database }: Route,
+    { identity, store, watches }: Principal,
     request: Request,
     body: Uint8Array,
-    countMore: CountMore,
+    chargeBytes: ChargeBytes,
     exchange: Exchange,
   ): Promise<Response> {
-    const { line } = exchange;
-    exchange.bodyCame?.();
+    const { connection } = exchange;
+    exchange.onBodyRead?.();
     switch (call) {
       case "metadata": {
         const { databaseId, clock } = this.#options;
-        const endpoint = endpointFrom(pathOf(request.url));
-        return Response.json(metadataFor(body, { databaseId, endpoint, token: ownTokenIn(request), clock }));
+        const endpoint = dataPathUrl(parsePath(request.url));
+        return Response.json(
+          createMetadata(body, { databaseId, endpoint, token: requestToken(request), clock }),
+        );
       }
       case "snapshot_read":
-        return await this.#answerToRead(
+        return await this.#handleRead(
           exchange,
-          (isAgain) => answerRead(store, identity, space, body, isAgain),
+          (isRetry) => handleRead(store, identity, database, body, isRetry),
         );
       case "atomic_write": {
-        const answer = await this.#writers.whileWriting(
-          line,
-          () => answerWrite(store, space, body, countMore),
+        const response = await this.#writers.whileWriting(
+          connection,
+          () => handleWrite(store, database, body, chargeBytes),
         );
-        return new Response(answer, { headers: MESSAGE_HEADERS });
+        return new Response(response, { headers: MESSAGE_HEADERS });
       }
       case "watch": {
-        const stream = await watches.open(space, body, exchange, isFromProxy(request.headers));
+        const stream = await watches.open(database, body, exchange, isFromProxy(request.headers));
         return new Response(stream, { headers: WATCH_HEADERS });
       }
     }
   }
 
-  #answerToRead(
+  #handleRead(
     exchange: Exchange,
-    make: (isAgain: boolean) => Promise<Uint8Array<ArrayBuffer>>,
+    build: (isRetry: boolean) => Promise<Uint8Array<ArrayBuffer>>,
   ): Promise<Response> {
-    const giveBack = this.#reads.tryAcquire(1, exchange.line);
-    if (giveBack === undefined) {
-      throw new Refusal(
+    const releasePermit = this.#reads.tryAcquire(1, exchange.connection);
+    if (releasePermit === undefined) {
+      throw new HttpError(
         "overloaded",
-        `more than ${this.#reads.capacity} reads wait at this node (limits.memory_bytes)`,
+        `too many pending reads on this node: the limit is ${this.#reads.capacity} (limits.memory_bytes)`,
       );
     }
-    const answer = this.countedAnswer(exchange, MESSAGE_HEADERS, make);
-    answer.then(giveBack, giveBack);
-    return answer;
+    const response = this.limitResponse(exchange, MESSAGE_HEADERS, build);
+    response.then(releasePermit, releasePermit);
+    return response;
   }
 
-  #routeOf(path: string): Route | undefined {
+  #findRoute(path: string): Route | undefined {
     if (path !== this.#lastPath) {
       this.#lastPath = path;
-      this.#lastRoute = routeOf(path);
+      this.#lastRoute = parseRoute(path);
     }
     return this.#lastRoute;
   }
@@ -244,44 +245,43 @@ export class KvConnectGateway implements Databases, AnswerCounter {
   #checkDatabase(headers: Headers): void {
     const version = headers.get("x-denokv-version") ?? "";
     if (!DATA_VERSIONS.includes(version)) {
-      throw badRequest(`x-denokv-version is ${JSON.stringify(version.slice(0, 20))}; give 2 or 3`);
+      throw badRequest(`x-denokv-version must be 2 or 3, got ${JSON.stringify(version.slice(0, 20))}`);
     }
-    // This answer makes Deno fetch the metadata again and then retry once.
+    // A 401 makes Deno refetch the metadata and retry once.
     if (headers.get("x-denokv-database-id") !== this.#options.databaseId) {
-      throw new Refusal(
+      throw new HttpError(
         "unauthenticated",
-        "x-denokv-database-id is not that of this cluster; open the database again",
+        "x-denokv-database-id does not match this cluster; reopen the database",
       );
     }
   }
 }
 
-/** Where any token will do, each client keeps its own: it may be that of another cluster, and is nobody else's business. */
-function ownTokenIn({ headers }: Request): string {
-  return bearerTokenIn(headers.get("authorization")) ?? "";
+/**
+ * Never share tokens between clients: with authentication off, a token may be a secret for another cluster.
+ */
+function requestToken({ headers }: Request): string {
+  return parseBearerToken(headers.get("authorization")) ?? "";
 }
 
-/** The purpose of a request. */
 interface Route {
-  readonly space: string;
+  readonly database: string;
   readonly call: "metadata" | "snapshot_read" | "atomic_write" | "watch";
 }
 
-// The URLs of databases: `/` is the default one, and `/db/NAME` any other. Clients send their requests to `kv/…` beside
-// that URL.
-
-/** The route of a URL's path; undefined if there is none. */
-function routeOf(path: string): Route | undefined {
+/**
+ * `/` is the default database and `/db/NAME` a named one. Data path requests go to `kv/…` under those URLs.
+ */
+function parseRoute(path: string): Route | undefined {
   const data = DATA_ROUTE.exec(path);
-  if (data !== null) return { space: data[1] ?? DEFAULT_DATABASE, call: data[2] as Route["call"] };
+  if (data !== null) return { database: data[1] ?? DEFAULT_DATABASE, call: data[2] as Route["call"] };
   const database = ROUTE.exec(path);
-  return database === null ? undefined : { space: database[1] ?? DEFAULT_DATABASE, call: "metadata" };
+  return database === null ? undefined : { database: database[1] ?? DEFAULT_DATABASE, call: "metadata" };
 }
 
 /**
- * The URL for the requests to a database, relative to the URL that the client asked for. So it also works behind a
- * proxy that adds a prefix.
+ * The data path URL. It is relative to the requested URL so that it works behind a proxy that adds a prefix.
  */
-function endpointFrom(path: string): string {
+function dataPathUrl(path: string): string {
   return path === "/" ? "./kv" : `./${path.slice(path.lastIndexOf("/") + 1)}/kv`;
 }

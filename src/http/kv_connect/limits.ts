@@ -1,6 +1,6 @@
 /**
- * The limits of Deno KV. Deno checks them before it sends anything, and reports them in these sentences. npm's
- * `@deno/kv` checks none of them, so the gateway does, in the same words.
+ * Deno KV's request limits. Deno enforces them client-side but npm's `@deno/kv` does not, so the gateway
+ * enforces them with Deno's error messages.
  *
  * @module
  */
@@ -23,7 +23,7 @@ export interface WatchMessage {
   readonly keys: readonly WatchKey[];
 }
 
-/** A range may end with the key right after the longest one. */
+/** A range bound may be the immediate successor of a maximum-length key. */
 const MAX_BOUND_BYTES = MAX_USER_KEY_BYTES + 1;
 const MAX_VALUE_BYTES = 65_536;
 const MAX_ENTRIES = 1_000;
@@ -56,7 +56,9 @@ export function checkWatch(watch: WatchMessage): WatchMessage {
 export function checkWrite(write: WriteMessage): WriteMessage {
   const { checks, mutations, enqueues } = write;
   if (enqueues.length > 0) {
-    throw badRequest("Enqueue operations are not supported in KV Connect; nothing of this atomic was done");
+    throw badRequest(
+      "Enqueue operations are not supported in KV Connect; the atomic operation was not applied",
+    );
   }
   if (checks.length > MAX_CHECKS) throw badRequest(`Too many checks (max ${MAX_CHECKS})`);
   if (mutations.length > MAX_MUTATIONS) throw badRequest(`Too many mutations (max ${MAX_MUTATIONS})`);

@@ -17,11 +17,11 @@ import {
 } from "@bufbuild/protobuf";
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import {
+  formatVersionstamp,
   MAX_CHECKS,
   MAX_MUTATIONS,
   MAX_RANGES,
-  type StoredPair,
-  versionstampOf,
+  type StoredEntry,
 } from "../../../packraft/mod.ts";
 import {
   AtomicWriteOutputSchema,
@@ -41,36 +41,40 @@ import { WIRE_ENCODINGS } from "./values.ts";
 /** Size of a watch frame's little-endian length prefix. */
 export const FRAME_LENGTH_BYTES = 4;
 
-/** Fields of later versions are skipped. */
+/** Skip fields from newer protocol versions. */
 const READ_OPTIONS = { readUnknownFields: false };
 
-export function decodedRead(body: Uint8Array): ReadMessage {
-  return asMessage("SnapshotRead", () => {
-    const [ranges] = listsIn(body, [MAX_RANGES]);
-    return { ranges: decoded(ReadRangeSchema, ranges) };
+export function decodeRead(body: Uint8Array): ReadMessage {
+  return decodeOrReject("SnapshotRead", () => {
+    const [ranges] = splitRepeatedFields(body, [MAX_RANGES]);
+    return { ranges: decodeList(ReadRangeSchema, ranges) };
   });
 }
 
-export function decodedWrite(body: Uint8Array): WriteMessage {
-  return asMessage("AtomicWrite", () => {
-    const [checks, mutations, enqueues = []] = listsIn(body, [MAX_CHECKS, MAX_MUTATIONS, 0]);
-    // An enqueue stays as it is: it will be refused, and it has lists of its own.
-    return { checks: decoded(CheckSchema, checks), mutations: decoded(MutationSchema, mutations), enqueues };
+export function decodeWrite(body: Uint8Array): WriteMessage {
+  return decodeOrReject("AtomicWrite", () => {
+    const [checks, mutations, enqueues = []] = splitRepeatedFields(body, [MAX_CHECKS, MAX_MUTATIONS, 0]);
+    // Enqueues stay undecoded: they will be rejected, and they contain unbounded lists of their own.
+    return {
+      checks: decodeList(CheckSchema, checks),
+      mutations: decodeList(MutationSchema, mutations),
+      enqueues,
+    };
   });
 }
 
-export function decodedWatch(body: Uint8Array): WatchMessage {
-  return asMessage("Watch", () => {
-    const [keys] = listsIn(body, [MAX_WATCHED_KEYS]);
-    return { keys: decoded(WatchKeySchema, keys) };
+export function decodeWatch(body: Uint8Array): WatchMessage {
+  return decodeOrReject("Watch", () => {
+    const [keys] = splitRepeatedFields(body, [MAX_WATCHED_KEYS]);
+    return { keys: decodeList(WatchKeySchema, keys) };
   });
 }
 
 export function encodeReadOutput(
-  ranges: readonly { readonly pairs: readonly StoredPair[] }[],
+  ranges: readonly { readonly entries: readonly StoredEntry[] }[],
 ): Uint8Array<ArrayBuffer> {
   return encode(SnapshotReadOutputSchema, {
-    ranges: ranges.map(({ pairs }) => ({ values: pairs.map(toWireEntry) })),
+    ranges: ranges.map(({ entries }) => ({ values: entries.map(toWireEntry) })),
     readIsStronglyConsistent: true,
     status: SnapshotReadStatus.SR_SUCCESS,
   });
@@ -88,7 +92,7 @@ export function encodeCheckFailure(failedChecks: number[]): Uint8Array<ArrayBuff
 }
 
 /** A length-prefixed `WatchOutput` that marks every key as changed. */
-export function encodeWatchFrame(entries: readonly (StoredPair | undefined)[]): Uint8Array<ArrayBuffer> {
+export function encodeWatchFrame(entries: readonly (StoredEntry | undefined)[]): Uint8Array<ArrayBuffer> {
   const body = encode(WatchOutputSchema, {
     status: SnapshotReadStatus.SR_SUCCESS,
     keys: entries.map((entry) => ({ changed: true, entryIfChanged: entry && toWireEntry(entry) })),
@@ -103,39 +107,41 @@ function encode<Schema extends DescMessage>(schema: Schema, fields: MessageInitS
   return toBinary(schema, create(schema, fields));
 }
 
-function toWireEntry({ key, value, encoding, version }: StoredPair) {
+function toWireEntry({ key, value, encoding, version }: StoredEntry) {
   return { key, value, encoding: WIRE_ENCODINGS[encoding], versionstamp: encodeVersionstamp(version) };
 }
 
 function encodeVersionstamp(version: number): Uint8Array {
-  return Uint8Array.fromHex(versionstampOf(version));
+  return Uint8Array.fromHex(formatVersionstamp(version));
 }
 
-function asMessage<Message>(name: string, decode: () => Message): Message {
+function decodeOrReject<Message>(name: string, decode: () => Message): Message {
   try {
     return decode();
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw badRequest(`the body is no ${name} of KV Connect: ${why}`);
+    const reason = error instanceof Error ? error.message : String(error);
+    throw badRequest(`request body is not a valid KV Connect ${name} message: ${reason}`);
   }
 }
 
-function decoded<Schema extends DescMessage>(
+function decodeList<Schema extends DescMessage>(
   schema: Schema,
   list: readonly Uint8Array[] = [],
 ): MessageShape<Schema>[] {
   return list.map((bytes) => fromBinary(schema, bytes, READ_OPTIONS));
 }
 
-/** The bytes of the messages in the fields 1, 2 and so on. It stops when a list is longer than allowed. */
-function listsIn(body: Uint8Array, maxCounts: readonly number[]): Uint8Array[][] {
+/**
+ * Splits out the encoded elements of repeated fields 1, 2, and so on. Stops once a list exceeds its limit.
+ */
+function splitRepeatedFields(body: Uint8Array, maxCounts: readonly number[]): Uint8Array[][] {
   const lists = maxCounts.map((): Uint8Array[] => []);
   for (const reader = new BinaryReader(body); reader.pos < reader.len;) {
-    const [field, form] = reader.tag();
+    const [field, wireType] = reader.tag();
     const list = lists[field - 1];
-    if (list === undefined) reader.skip(form, field);
-    else if (form !== WireType.LengthDelimited) {
-      throw new Error(`field ${field} cannot have wire type ${form}`);
+    if (list === undefined) reader.skip(wireType, field);
+    else if (wireType !== WireType.LengthDelimited) {
+      throw new Error(`field ${field} cannot have wire type ${wireType}`);
     } else if (list.push(reader.bytes()) > (maxCounts[field - 1] ?? 0)) break;
   }
   return lists;

@@ -1,32 +1,34 @@
 /**
- * The exchange of metadata, with which every client begins. It tells the client where to send its requests, and with
- * which token.
+ * The metadata exchange, a client's first request. It returns the data path URL and the token to use there.
  *
  * @module
  */
 import type { Clock } from "./clock.ts";
 import { badRequest } from "./rejections.ts";
 
-/** The supported versions of the protocol, the best first. Version 1 has no relative URLs, and no client needs it. */
+/** Supported protocol versions, preferred first. Version 1 lacks relative URLs, and no client needs it. */
 const VERSIONS = [3, 2];
 /**
- * Clients ask again before this time is over: Deno once a minute in any case, and npm's client before each request if
- * less than five minutes are left.
+ * Clients refresh before expiry: Deno once a minute, and the npm client before each request if less than five
+ * minutes remain.
  */
-const VALID_MS = 24 * 60 * 60 * 1_000;
-/** Clients send some 30 bytes. JSON of 2 MB can be a million objects, and a refusal would name them all. */
+const METADATA_TTL_MS = 24 * 60 * 60 * 1_000;
+/**
+ * Clients send about 30 bytes. 2 MB of JSON could hold a million elements, which the error message would
+ * list.
+ */
 const MAX_BODY_BYTES = 1_024;
 
 export interface MetadataOptions {
   readonly databaseId: string;
-  /** The URL for all other requests, relative to the one that was asked for. */
+  /** The data path URL, relative to the metadata URL. */
   readonly endpoint: string;
   readonly token: string;
   readonly clock: Clock;
 }
 
-/** Answers an exchange with JSON. It has exactly these fields, because npm's client refuses any other. */
-export function metadataFor(
+/** Builds the JSON response. Do not add fields: the npm client rejects unknown ones. */
+export function createMetadata(
   body: Uint8Array,
   { databaseId, endpoint, token, clock }: MetadataOptions,
 ): object {
@@ -34,7 +36,7 @@ export function metadataFor(
   const version = VERSIONS.find((known) => offered.includes(known));
   if (version === undefined) {
     throw badRequest(
-      `this node speaks versions 2 and 3 of KV Connect; the client offers ${offered.join(", ")}`,
+      `this node supports KV Connect versions 2 and 3, but the client offered ${offered.join(", ")}`,
     );
   }
   return {
@@ -42,14 +44,14 @@ export function metadataFor(
     databaseId,
     endpoints: [{ url: endpoint, consistency: "strong" }],
     token,
-    expiresAt: new Date(clock.wallMs() + VALID_MS).toISOString(),
+    expiresAt: new Date(clock.wallMs() + METADATA_TTL_MS).toISOString(),
   };
 }
 
-/** A client that names no versions speaks version 1. */
+/** An empty body implies version 1. */
 function offeredVersions(body: Uint8Array): readonly number[] {
   if (body.length === 0) return [1];
-  const expected = 'the body is not what KV Connect begins with; send {"supportedVersions":[2,3]}';
+  const expected = 'invalid KV Connect metadata request; send {"supportedVersions":[2,3]}';
   if (body.length > MAX_BODY_BYTES) throw badRequest(`${expected}, in at most ${MAX_BODY_BYTES} bytes`);
   try {
     const { supportedVersions } = JSON.parse(new TextDecoder().decode(body)) as {
@@ -64,8 +66,8 @@ function offeredVersions(body: Uint8Array): readonly number[] {
   throw badRequest(expected);
 }
 
-/** The id of a cluster's databases. It is the same on each node, and never changes. */
-export async function databaseIdOf(clusterId: string): Promise<string> {
+/** Derives the KV Connect database id. It is the same on every node and must never change. */
+export async function deriveDatabaseId(clusterId: string): Promise<string> {
   const name = new TextEncoder().encode(`drafty KV Connect ${clusterId}`);
   const digits = new Uint8Array(await crypto.subtle.digest("SHA-256", name)).toHex();
   return [[0, 8], [8, 12], [12, 16], [16, 20], [20, 32]].map(([from, to]) => digits.slice(from, to)).join(

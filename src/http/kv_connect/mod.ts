@@ -1,9 +1,9 @@
 /**
- * KV Connect: a node as a database for `Deno.openKv`.
+ * The KV Connect gateway, which lets `Deno.openKv` use a cluster.
  *
  * @module
  */
 export { type Clock, systemClock } from "./clock.ts";
 export { KvConnectGateway, type KvConnectOptions } from "./gateway.ts";
-export { databaseIdOf } from "./metadata.ts";
+export { deriveDatabaseId } from "./metadata.ts";
 export { type ConnectStore, NotDoneError, UnknownOutcomeError } from "./store.ts";

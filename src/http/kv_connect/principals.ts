@@ -1,90 +1,90 @@
 /**
- * Who uses the databases, and through which store. Each token has a store of its own, which shows that token to the
- * cluster: so the nodes decide what it may do, here as at every other door.
+ * Per-token state of the gateway. Each token has its own store client, which authenticates with that token,
+ * so nodes apply the same authorization as on the client port.
  *
  * @module
  */
 import { MAX_TOKEN_BYTES } from "../../../packraft/mod.ts";
-import { bearerTokenIn, type Identity } from "../../auth/mod.ts";
-import type { CallerRequest, Callers } from "../authenticator.ts";
-import { Refusal } from "../http_error.ts";
+import { type Identity, parseBearerToken } from "../../auth/mod.ts";
+import type { AuthRequest, HttpAuthenticator } from "../authenticator.ts";
+import { HttpError } from "../http_error.ts";
 import type { Clock } from "./clock.ts";
 import type { ConnectStore } from "./store.ts";
 import { Watches, type WatchLimits } from "./watches.ts";
 
-export interface Visitor {
+export interface Principal {
   readonly identity: Identity;
   readonly store: ConnectStore;
   readonly watches: Watches;
 }
 
-export interface VisitorsOptions {
-  readonly callers: Callers;
+export interface PrincipalsOptions {
+  readonly authenticator: HttpAuthenticator;
   readonly clock: Clock;
-  /** Makes the store for a token; undefined where the cluster has none. */
-  readonly storeFor: (token: string | undefined) => ConnectStore;
+  /** `token` is undefined if authentication is off. */
+  readonly createStore: (token: string | undefined) => ConnectStore;
 }
 
-export class Visitors {
-  readonly #options: VisitorsOptions;
+export class Principals {
+  readonly #options: PrincipalsOptions;
   readonly #watchLimits: WatchLimits;
-  readonly #known = new Map<Identity, Visitor>();
-  readonly #forget: () => void;
+  readonly #byIdentity = new Map<Identity, Principal>();
+  readonly #unsubscribe: () => void;
 
-  constructor(options: VisitorsOptions, watchLimits: WatchLimits) {
+  constructor(options: PrincipalsOptions, watchLimits: WatchLimits) {
     this.#options = options;
     this.#watchLimits = watchLimits;
-    this.#forget = options.callers.access.onChange(() => this.#endUnknown());
+    this.#unsubscribe = options.authenticator.access.onChange(() => this.#closeRevoked());
   }
 
-  /** @throws {Refusal} if the request may not be served */
-  visitorOf(request: CallerRequest, peerHost: string): Visitor {
-    const { callers } = this.#options;
-    const identity = callers.identityOf(request, peerHost);
-    // Also where any token will do: a web page cannot send this header to another origin without permission.
-    const token = bearerTokenIn(request.headers.get("authorization"));
+  /** @throws {HttpError} if authentication fails */
+  authenticate(request: AuthRequest, peerHost: string): Principal {
+    const { authenticator } = this.#options;
+    const identity = authenticator.authenticate(request, peerHost);
+    // Required even with authentication off, as CSRF protection: the header forces a CORS preflight.
+    const token = parseBearerToken(request.headers.get("authorization"));
     if (identity !== undefined && token !== undefined) {
-      return this.#known.get(identity) ?? this.#welcome(identity, token);
+      return this.#byIdentity.get(identity) ?? this.#register(identity, token);
     }
-    if (!callers.access.isOpen) {
-      throw new Refusal(
+    if (!authenticator.access.isOpen) {
+      throw new HttpError(
         "unauthenticated",
-        "the access token is not known here; set DENO_KV_ACCESS_TOKEN to one of this cluster",
+        "authentication failed: missing or invalid access token; set DENO_KV_ACCESS_TOKEN to a valid one",
       );
     }
-    throw new Refusal(
+    throw new HttpError(
       "unauthenticated",
       identity === undefined
-        ? "this cluster has no tokens, and so the node serves its own machine only; give it some, and one to this client"
+        ? "remote access is disabled because this cluster has no tokens; create one and set DENO_KV_ACCESS_TOKEN"
         : `missing or malformed access token; set DENO_KV_ACCESS_TOKEN to any 1 to ${MAX_TOKEN_BYTES} ASCII characters without spaces`,
     );
   }
 
-  /** Ends all watches in the normal way, and accepts no more. */
+  /** Closes all watches gracefully and rejects new ones. */
   close(): void {
-    this.#forget();
-    for (const { watches } of this.#known.values()) watches.close();
+    this.#unsubscribe();
+    for (const { watches } of this.#byIdentity.values()) watches.close();
   }
 
-  /** Ends the requests that are still under way. */
-  giveUp(): void {
-    for (const { store } of this.#known.values()) store.close();
+  /** Aborts in-flight requests. */
+  abort(): void {
+    for (const { store } of this.#byIdentity.values()) store.close();
   }
 
-  #welcome(identity: Identity, token: string): Visitor {
-    const { callers, clock, storeFor } = this.#options;
-    const store = storeFor(callers.access.isOpen ? undefined : token);
-    const visitor = { identity, store, watches: new Watches(store, this.#watchLimits, clock) };
-    this.#known.set(identity, visitor);
-    return visitor;
+  #register(identity: Identity, token: string): Principal {
+    const { authenticator, clock, createStore } = this.#options;
+    const store = createStore(authenticator.access.isOpen ? undefined : token);
+    const principal = { identity, store, watches: new Watches(store, this.#watchLimits, clock) };
+    this.#byIdentity.set(identity, principal);
+    return principal;
   }
 
-  /** Ends what was begun with tokens that were taken back or changed. */
-  #endUnknown(): void {
-    for (const [identity, { store, watches }] of this.#known) {
-      if (this.#options.callers.access.isCurrent(identity)) continue;
-      this.#known.delete(identity);
-      watches.dismiss();
+  /** Closes the watches and stores of tokens that were revoked or changed. */
+  #closeRevoked(): void {
+    for (const [identity, { store, watches }] of this.#byIdentity) {
+      if (this.#options.authenticator.access.isCurrent(identity)) continue;
+      this.#byIdentity.delete(identity);
+      watches.revoke();
       store.close();
     }
   }

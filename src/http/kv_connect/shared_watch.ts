@@ -1,7 +1,6 @@
 /**
- * A watch that several clients share because they watch the same keys. It hears of changes for all of them, and clients
- * that ask for the state at the same moment get the same answer. So a thousand clients of one key cost one read for
- * each change.
+ * One store watch shared by all clients that watch the same keys. Concurrent reads of the state are
+ * coalesced, so a thousand watchers of a key cost one read per change.
  *
  * @module
  */
@@ -9,60 +8,58 @@ import type { Range } from "../../../packraft/mod.ts";
 import { encodeWatchFrame, FRAME_LENGTH_BYTES } from "./messages.ts";
 import type { ConnectStore } from "./store.ts";
 
-/** A frame of 0 bytes. */
+/** An empty frame, used as a keepalive. */
 export const PING = new Uint8Array(FRAME_LENGTH_BYTES);
 
-/** The state of all keys at one moment. */
+/** The watched keys at a single point in time. */
 export interface WatchedState {
   /** The versions of all keys. Two states with equal versions are equal. */
   readonly versions: string;
-  /** The frame that clients get. */
   readonly frame: Uint8Array<ArrayBuffer>;
 }
 
 export class SharedWatch {
   readonly #store: ConnectStore;
-  readonly #space: string;
+  readonly #database: string;
   readonly #keys: readonly Uint8Array[];
-  readonly #over = new AbortController();
-  /** Resolves when the watch will hear of every later change. Rejects if it cannot. */
-  readonly begun: Promise<void>;
+  readonly #controller = new AbortController();
+  /** Resolves once the watch is guaranteed to see every later change. Rejects if it cannot start. */
+  readonly ready: Promise<void>;
   readonly #watchers = new Set<() => void>();
-  /** The present read. Its result is not kept, because it may have 650 KB. */
+  /** The read in flight. Its result is not cached because it can be 650 KB. */
   #reading: Promise<WatchedState> | undefined;
   #changeCount = 0;
 
-  /** @param ended called when the watch has ended: it has no clients left, or the store has given up */
-  constructor(store: ConnectStore, space: string, keys: readonly Uint8Array[], ended: () => void) {
+  /** @param onClose called when the last client unsubscribes or the store watch stops */
+  constructor(store: ConnectStore, database: string, keys: readonly Uint8Array[], onClose: () => void) {
     this.#store = store;
-    this.#space = space;
+    this.#database = database;
     this.#keys = keys;
-    this.#over.signal.addEventListener("abort", ended);
-    this.begun = this.#begin();
+    this.#controller.signal.addEventListener("abort", onClose);
+    this.ready = this.#start();
   }
 
-  /** Grows with each possible change of the keys. */
+  /** Incremented whenever the keys may have changed. */
   get changeCount(): number {
     return this.#changeCount;
   }
 
-  /** Whether the watch has ended. */
-  get isOver(): boolean {
-    return this.#over.signal.aborted;
+  get isClosed(): boolean {
+    return this.#controller.signal.aborted;
   }
 
-  /** Calls `tell` after each change, and at the end of the watch. The returned function stops that. */
-  join(tell: () => void): () => void {
-    // The present read may be older than a write that this client has seen, and whose news has not come yet.
+  /** Calls `notify` after each change and when the watch closes. Returns an unsubscribe function. */
+  subscribe(notify: () => void): () => void {
+    // The read in flight may predate a write that this client has seen but whose event has not arrived yet.
     this.#reading = undefined;
-    this.#watchers.add(tell);
+    this.#watchers.add(notify);
     return () => {
-      this.#watchers.delete(tell);
-      if (this.#watchers.size === 0) this.#over.abort();
+      this.#watchers.delete(notify);
+      if (this.#watchers.size === 0) this.#controller.abort();
     };
   }
 
-  /** Reads the present state of the keys. */
+  /** Reads the current state of the keys. */
   state(): Promise<WatchedState> {
     if (this.#reading !== undefined) return this.#reading;
     const reading = this.#read().finally(() => {
@@ -71,8 +68,9 @@ export class SharedWatch {
     return this.#reading = reading;
   }
 
-  async #begin(): Promise<void> {
-    const changes = this.#store.watch(this.#space, this.#keys, this.#over.signal)[Symbol.asyncIterator]();
+  async #start(): Promise<void> {
+    const changes = this.#store.watch(this.#database, this.#keys, this.#controller.signal)
+      [Symbol.asyncIterator]();
     await changes.next();
     void this.#follow(changes);
   }
@@ -81,30 +79,36 @@ export class SharedWatch {
     try {
       while ((await changes.next()).done !== true) {
         this.#changeCount++;
-        // The present read may show the state before this change.
+        // The read in flight may predate this change.
         this.#reading = undefined;
-        this.#tellAll();
+        this.#notifyAll();
       }
     } catch {
-      // The clients begin a new watch, and get the error then.
+      // Clients reopen the watch and receive the error then.
     }
-    this.#over.abort();
-    this.#tellAll();
+    this.#controller.abort();
+    this.#notifyAll();
   }
 
-  #tellAll(): void {
-    for (const tell of [...this.#watchers]) tell();
+  #notifyAll(): void {
+    for (const notify of [...this.#watchers]) notify();
   }
 
   async #read(): Promise<WatchedState> {
-    const ranges = await this.#store.read({ space: this.#space, ranges: this.#keys.map(rangeOfKey) });
-    const pairs = ranges.map(({ pairs: [pair] }) => pair);
-    return { versions: pairs.map((pair) => pair?.version ?? 0).join(" "), frame: encodeWatchFrame(pairs) };
+    const ranges = await this.#store.read({
+      database: this.#database,
+      ranges: this.#keys.map(singleKeyRange),
+    });
+    const entries = ranges.map(({ entries: [entry] }) => entry);
+    return {
+      versions: entries.map((entry) => entry?.version ?? 0).join(" "),
+      frame: encodeWatchFrame(entries),
+    };
   }
 }
 
-function rangeOfKey(key: Uint8Array): Range {
+function singleKeyRange(key: Uint8Array): Range {
   const before = new Uint8Array(key.length + 1);
   before.set(key);
-  return { from: key, before, limit: 1, reverse: false, select: "pairs" };
+  return { from: key, before, limit: 1, reverse: false, select: "entries" };
 }

@@ -1,43 +1,39 @@
 /**
- * What the gateway needs from the store behind it, and how that can fail. The gateway itself knows no cluster: a node
- * passes it a store, and tests pass one in memory.
+ * The gateway's storage interface and its errors. Nodes use `ClusterStore`; tests use an in-memory
+ * implementation.
  *
  * @module
  */
-import type { Atomic, AtomicResult, Read, StoredPair } from "../../../packraft/mod.ts";
+import type { Atomic, AtomicResult, Read, StoredEntry } from "../../../packraft/mod.ts";
 
-/**
- * Proxies give up after thirty seconds or more, with a 5xx that makes clients send a write again. So the gateway gives
- * up earlier.
- */
-export const PATIENCE_MS = 20_000;
+/** Must be below typical proxy timeouts (30 s or more), whose 5xx would make clients resend a write. */
+export const REQUEST_TIMEOUT_MS = 20_000;
 
 export interface ConnectStore {
   /**
-   * A linearizable read. Resolves to the pairs of each range; all together may take 70 MB.
+   * A linearizable read. Resolves to the entries of each range, up to 70 MB in total.
    *
-   * @param isAgain whether room is held for its answer. It then goes before other lists: their answers would be thrown
-   * away for lack of that room.
+   * @param isRetry whether memory is already reserved for the response. Such a read goes ahead of other
+   * lists, whose responses would be discarded for lack of that memory.
    */
-  read(read: Read, isAgain?: boolean): Promise<readonly { readonly pairs: readonly StoredPair[] }[]>;
-  /** Does the operation once, or not at all. Resolves to its result and its version. */
+  read(read: Read, isRetry?: boolean): Promise<readonly { readonly entries: readonly StoredEntry[] }[]>;
+  /** Applies the operation at most once. */
   write(atomic: Atomic): Promise<{ readonly version: number; readonly result: AtomicResult }>;
   /**
-   * Yields as soon as it will miss no change, and then whenever one of the keys may have changed. Several changes can
-   * lead to one step. Ends when `signal` is aborted, or when the watch cannot go on and the client should begin a new
-   * one.
+   * Yields once the watch is established, and then whenever a key may have changed. Changes can be coalesced.
+   * Finishes when `signal` aborts, or when the watch cannot continue and the client should reopen it.
    */
-  watch(space: string, keys: readonly Uint8Array[], signal: AbortSignal): AsyncIterable<unknown>;
-  /** Ends what is under way, and takes nothing more. */
+  watch(database: string, keys: readonly Uint8Array[], signal: AbortSignal): AsyncIterable<unknown>;
+  /** Aborts in-flight requests and rejects new ones. */
   close(): void;
 }
 
-/** Nothing was done and nothing will be, so it is safe to ask again. */
+/** The request was not applied and never will be, so it is safe to retry. */
 export class NotDoneError extends Error {
   override readonly name = "NotDoneError";
 }
 
-/** A write may have taken effect, may still do so, or never will. A retry may do it twice. */
+/** The write may have been applied, or may be applied later. A retry could apply it twice. */
 export class UnknownOutcomeError extends Error {
   override readonly name = "UnknownOutcomeError";
 }

@@ -1,66 +1,66 @@
 /**
- * `watch`: an endless response body that shows the state of some keys whenever they have changed.
+ * `watch`: a streaming response that sends the state of a set of keys whenever it changes.
  *
- * Each frame shows all keys at one moment, and is made when the client has taken the frame before. So a slow client
- * misses only values that were overwritten meanwhile.
+ * Each frame is a consistent view of all the keys and is built only after the previous one was consumed. A
+ * slow client therefore skips only values that were already overwritten.
  *
  * @module
  */
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
 import type { Semaphore } from "../../node/mod.ts";
-import { type FrameRoom, type Outlet, SHORT_FRAME_BYTES } from "../limits/frame_budget.ts";
-import { OwedAnswer, type OwedAnswers } from "../limits/pending_responses.ts";
+import { type FrameBudget, SMALL_FRAME_BYTES, type WatchBudget } from "../limits/frame_budget.ts";
+import { PendingResponse, type PendingResponses } from "../limits/pending_responses.ts";
 import type { Writers } from "../limits/writers.ts";
-import type { ClientLine, Exchange } from "../exchange.ts";
-import { Refusal } from "../http_error.ts";
+import type { ConnectionHandle, Exchange } from "../exchange.ts";
+import { HttpError } from "../http_error.ts";
 import type { Clock } from "./clock.ts";
 import { checkWatch } from "./limits.ts";
-import { decodedWatch } from "./messages.ts";
+import { decodeWatch } from "./messages.ts";
 import { badRequest } from "./rejections.ts";
 import { PING, SharedWatch } from "./shared_watch.ts";
 import { type ConnectStore, NotDoneError } from "./store.ts";
 
-/** This many frames of the greatest size take some milliseconds to write. */
-const FRAMES_IN_A_ROW = 16;
+/** Writing this many maximum-size frames takes a few milliseconds. */
+const FRAMES_PER_BURST = 16;
 
-/** How often a client gets a sign that its watch is still alive. */
+/** Keepalive interval. */
 const PING_MS = 5_000;
 /**
- * Deno's client has one connection, and Deno's server lets that carry 200 requests. If all were watches, every other
- * call would wait for ever, without a word. A proxy opens another connection instead.
+ * Deno's client uses one connection, which Deno's server limits to 200 concurrent streams. If all were
+ * watches, every other call would hang silently. Proxies are exempt because they open more connections.
  */
-const MAX_WATCHES_PER_LINE = 190;
-/** Deno may hand over a request before it tells of the watches that the client has cancelled earlier. */
-const CANCEL_MS = 250;
+const MAX_WATCHES_PER_CONNECTION = 190;
+/** Deno may deliver a new request before it reports the client's earlier cancellations. */
+const CANCEL_GRACE_MS = 250;
 const NO_FRAME = new Uint8Array();
-/** How often a node with watches checks that it would hear of changes. */
-const CHECK_MS = 5_000;
+/** How often a node with watches verifies that it can still reach a quorum. */
+const QUORUM_CHECK_MS = 5_000;
 
-/** What the watches of all tokens share. */
+/** Limits shared by the watches of all tokens. */
 export interface WatchLimits {
-  readonly answers: OwedAnswers;
-  readonly frames: FrameRoom;
-  /** Each watch has one. */
-  readonly places: Semaphore;
+  readonly responses: PendingResponses;
+  readonly frames: FrameBudget;
+  /** One permit per watch. */
+  readonly permits: Semaphore;
   readonly writers: Writers;
 }
 
-/** The answer of a watch, from its beginning until it has left. */
-interface Unsent {
-  readonly line: ClientLine;
+/** A watch response that has not been fully sent. */
+interface UnsentWatch {
+  readonly connection: ConnectionHandle;
   cancelClosing?: () => void;
 }
 
-/** All watches of one token at one node. */
+/** All watches of one token on this node. */
 export class Watches {
   readonly #store: ConnectStore;
   readonly #limits: WatchLimits;
   readonly #clock: Clock;
   readonly #shared = new Map<string, SharedWatch>();
   readonly #bodies = new Set<WatchBody>();
-  readonly #unsent = new Set<Unsent>();
-  readonly #countsByLine = new WeakMap<ClientLine, number>();
-  readonly #pace: FramePace;
+  readonly #unsent = new Set<UnsentWatch>();
+  readonly #countsByConnection = new WeakMap<ConnectionHandle, number>();
+  readonly #throttle: FrameThrottle;
   #cancelCheck: (() => void) | undefined;
   #isClosed = false;
 
@@ -68,73 +68,74 @@ export class Watches {
     this.#store = store;
     this.#limits = limits;
     this.#clock = clock;
-    this.#pace = new FramePace(clock);
+    this.#throttle = new FrameThrottle(clock);
   }
 
-  /** Begins a watch for a client. Rejects if it cannot; else the first frame follows. */
+  /** Starts a watch and returns its response body, whose first frame is the current state. */
   async open(
-    space: string,
+    database: string,
     request: Uint8Array,
-    { line, whenSent }: Pick<Exchange, "line" | "whenSent">,
+    { connection, whenSent }: Pick<Exchange, "connection" | "whenSent">,
     isFromProxy: boolean,
   ): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
-    // Copies: a view would keep the whole request, which may be padded to 2 MB, for as long as the watch lasts.
-    const keys = checkWatch(decodedWatch(request)).keys.map(({ key }) => key.slice());
-    const isFull = () => !isFromProxy && (this.#countsByLine.get(line) ?? 0) >= MAX_WATCHES_PER_LINE;
-    if (isFull()) await new Promise<void>((resolve) => this.#clock.after(CANCEL_MS, resolve));
+    // Copy the keys: a view would retain the request, which may be padded to 2 MB, for the watch's lifetime.
+    const keys = checkWatch(decodeWatch(request)).keys.map(({ key }) => key.slice());
+    const isFull = () =>
+      !isFromProxy && (this.#countsByConnection.get(connection) ?? 0) >= MAX_WATCHES_PER_CONNECTION;
+    if (isFull()) await new Promise<void>((resolve) => this.#clock.after(CANCEL_GRACE_MS, resolve));
     if (isFull()) {
       throw badRequest(
-        `Too many watches on one connection (max ${MAX_WATCHES_PER_LINE}); open another Kv for more`,
+        `Too many watches on one connection (max ${MAX_WATCHES_PER_CONNECTION}); open another Kv for more`,
       );
     }
-    if (this.#isClosed) throw new Refusal("overloaded", "this node takes no more watches at the moment");
-    const { places } = this.#limits;
-    const giveBack = places.tryAcquire(1, this);
-    if (giveBack === undefined) {
-      throw new Refusal(
+    if (this.#isClosed) throw new HttpError("overloaded", "this node is not accepting new watches");
+    const { permits } = this.#limits;
+    const releasePermit = permits.tryAcquire(1, this);
+    if (releasePermit === undefined) {
+      throw new HttpError(
         "overloaded",
-        `this node has no room for more than ${places.capacity} watches; use another node, or raise limits.memory_bytes`,
+        `too many watches on this node (max ${permits.capacity}); use another node, or raise limits.memory_bytes`,
       );
     }
-    this.#count(line, 1);
-    const shared = this.#sharedBy(space, keys);
+    this.#count(connection, 1);
+    const shared = this.#getSharedWatch(database, keys);
     const body = new WatchBody(shared, {
-      pace: this.#pace,
+      throttle: this.#throttle,
       clock: this.#clock,
       limits: this.#limits,
-      line,
-      ended: () => {
-        if (this.#bodies.delete(body)) this.#count(line, -1);
+      connection,
+      onClose: () => {
+        if (this.#bodies.delete(body)) this.#count(connection, -1);
       },
     });
     this.#bodies.add(body);
-    const unsent: Unsent = { line };
+    const unsent: UnsentWatch = { connection };
     this.#unsent.add(unsent);
     const release = () => {
       this.#unsent.delete(unsent);
       unsent.cancelClosing?.();
-      giveBack();
+      releasePermit();
     };
-    this.#cancelCheck ??= this.#clock.after(CHECK_MS, () => void this.#check());
+    this.#cancelCheck ??= this.#clock.after(QUORUM_CHECK_MS, () => void this.#check());
     try {
-      await shared.begun;
+      await shared.ready;
     } catch (error) {
-      // If this node has ended it meanwhile, the error says only that. Clients do not try again after such a one.
-      const wasEnded = shared.isOver;
+      // If this node closed the watch meanwhile, replace the abort error with one that clients retry.
+      const wasClosed = shared.isClosed;
       body.end();
       release();
-      throw wasEnded ? new NotDoneError("this node cannot begin a watch at the moment") : error;
+      throw wasClosed ? new NotDoneError("this node is temporarily unable to start a watch") : error;
     }
     void whenSent().then(() => {
-      // Deno neither reads nor cancels the body if the connection has gone by now.
+      // Deno neither reads nor cancels the body if the connection is already closed.
       body.cancel();
-      // Not when the watch ends: Deno keeps its answer until the client has taken the rest.
+      // Release only now: Deno buffers a finished watch's response until the client has read it.
       release();
     });
     return body.stream;
   }
 
-  /** Ends all watches, and begins no more. */
+  /** Closes all watches and rejects new ones. */
   close(): void {
     this.#isClosed = true;
     this.#cancelCheck?.();
@@ -142,147 +143,148 @@ export class Watches {
   }
 
   /**
-   * Closes, because the token was taken back. A client that never takes the end of its watches would keep their room for
-   * ever, and only closing its connection makes Deno let go.
+   * Closes all watches because their token was revoked. A client that never drains them would hold its
+   * permits forever, and Deno frees the responses only when the connection closes.
    */
-  dismiss(): void {
+  revoke(): void {
     this.close();
     for (const unsent of this.#unsent) {
       unsent.cancelClosing = this.#limits.writers.closeLater(
-        unsent.line,
-        (limitS) => `has not taken the end of a watch ${limitS} s after its token was taken back`,
+        unsent.connection,
+        (timeoutSeconds) => `watch still unread ${timeoutSeconds} s after its token was revoked`,
       );
     }
   }
 
   /**
-   * A node that is cut off from the others gets no news, and its clients would wait for ever because none of them minds
-   * silence. So the node ends their watches, and they can find another node.
+   * A partitioned node receives no events, and KV Connect clients have no idle timeout. Close their watches
+   * so that they can reconnect to another node.
    */
   async #check(): Promise<void> {
     try {
-      await this.#store.read({ space: DEFAULT_DATABASE, ranges: [] });
+      await this.#store.read({ database: DEFAULT_DATABASE, ranges: [] });
     } catch {
       this.#endAll();
     }
     const isDue = this.#bodies.size > 0 && !this.#isClosed;
-    this.#cancelCheck = isDue ? this.#clock.after(CHECK_MS, () => void this.#check()) : undefined;
+    this.#cancelCheck = isDue ? this.#clock.after(QUORUM_CHECK_MS, () => void this.#check()) : undefined;
   }
 
-  #count(line: ClientLine, more: number): void {
-    this.#countsByLine.set(line, (this.#countsByLine.get(line) ?? 0) + more);
+  #count(connection: ConnectionHandle, delta: number): void {
+    this.#countsByConnection.set(connection, (this.#countsByConnection.get(connection) ?? 0) + delta);
   }
 
   #endAll(): void {
     for (const body of [...this.#bodies]) body.end();
   }
 
-  #sharedBy(space: string, keys: readonly Uint8Array[]): SharedWatch {
-    const name = [space, ...keys.map((key) => key.toHex())].join(" ");
-    const known = this.#shared.get(name);
-    if (known !== undefined) return known;
-    const shared = new SharedWatch(this.#store, space, keys, () => this.#shared.delete(name));
+  #getSharedWatch(database: string, keys: readonly Uint8Array[]): SharedWatch {
+    const name = [database, ...keys.map((key) => key.toHex())].join(" ");
+    const existing = this.#shared.get(name);
+    if (existing !== undefined) return existing;
+    const shared = new SharedWatch(this.#store, database, keys, () => this.#shared.delete(name));
     this.#shared.set(name, shared);
     return shared;
   }
 }
 
-interface WatchBodyParts {
-  readonly pace: FramePace;
+interface WatchBodyOptions {
+  readonly throttle: FrameThrottle;
   readonly clock: Clock;
   readonly limits: WatchLimits;
-  readonly line: ClientLine;
-  readonly ended: () => void;
+  readonly connection: ConnectionHandle;
+  readonly onClose: () => void;
 }
 
 /** The response body of one client. */
 class WatchBody {
   readonly stream: ReadableStream<Uint8Array<ArrayBuffer>>;
   readonly #shared: SharedWatch;
-  readonly #parts: WatchBodyParts;
-  readonly #leave: () => void;
-  readonly #outlet: Outlet;
+  readonly #options: WatchBodyOptions;
+  readonly #unsubscribe: () => void;
+  readonly #budget: WatchBudget;
   /** The versions in the last frame. */
   #versions: string | undefined;
-  /** The count of changes that the last frame includes. */
+  /** The shared watch's change count as of the last frame. */
   #changeCount = -1;
-  /** A long frame that is on its way. It is finished even after the end: half a frame would be an error. */
-  #leaving: OwedAnswer | undefined;
-  #isOver = false;
+  /**
+   * A large frame being sent in chunks. It is completed even after `end()`, since a partial frame is an
+   * error.
+   */
+  #sending: PendingResponse | undefined;
+  #isEnded = false;
   #isCancelled = false;
   #wake: (() => void) | undefined;
 
-  constructor(shared: SharedWatch, parts: WatchBodyParts) {
+  constructor(shared: SharedWatch, options: WatchBodyOptions) {
     this.#shared = shared;
-    this.#parts = parts;
-    this.#leave = shared.join(() => this.#wake?.());
-    this.#outlet = parts.limits.frames.outletOn(parts.line, () => this.#wake?.());
+    this.#options = options;
+    this.#unsubscribe = shared.subscribe(() => this.#wake?.());
+    this.#budget = options.limits.frames.register(options.connection, () => this.#wake?.());
     this.stream = new ReadableStream({
       pull: async (controller) => {
-        const piece = await this.#nextPiece();
-        if (this.#isCancelled) return this.#leaving?.settle();
-        this.#outlet.handOver(piece?.length ?? 0);
-        if (piece === undefined) controller.close();
-        else controller.enqueue(piece);
+        const chunk = await this.#nextChunk();
+        if (this.#isCancelled) return this.#sending?.release();
+        this.#budget.commit(chunk?.length ?? 0);
+        if (chunk === undefined) controller.close();
+        else controller.enqueue(chunk);
       },
       cancel: () => this.cancel(),
     }, { highWaterMark: 0 });
   }
 
-  /** Nobody reads it any more. */
+  /** Called when the reader has disconnected. */
   cancel(): void {
     this.#isCancelled = true;
-    this.#leaving?.settle();
-    this.#outlet.close();
+    this.#sending?.release();
+    this.#budget.close();
     this.end();
   }
 
-  /**
-   * Ends the body in the normal way, so that clients begin a new watch. To some of them a broken body would be an
-   * error.
-   */
+  /** Ends the body cleanly so that clients reopen the watch. Some treat an aborted body as an error. */
   end(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#leave();
-    this.#parts.ended();
+    if (this.#isEnded) return;
+    this.#isEnded = true;
+    this.#unsubscribe();
+    this.#options.onClose();
     this.#wake?.();
   }
 
-  /** Waits for a short frame, or a piece of a long one. Resolves to undefined at the end. */
-  async #nextPiece(): Promise<Uint8Array<ArrayBuffer> | undefined> {
-    const piece = this.#leaving?.nextPiece();
-    if (piece !== undefined) return piece;
-    this.#leaving?.settle();
-    this.#leaving = undefined;
+  /** Waits for a small frame or the next chunk of a large one. Resolves to undefined at end of stream. */
+  async #nextChunk(): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    const chunk = this.#sending?.nextChunk();
+    if (chunk !== undefined) return chunk;
+    this.#sending?.release();
+    this.#sending = undefined;
     const frame = await this.#nextFrame();
-    if (!(frame instanceof OwedAnswer)) return frame;
-    this.#leaving = frame;
-    return frame.nextPiece();
+    if (!(frame instanceof PendingResponse)) return frame;
+    this.#sending = frame;
+    return frame.nextChunk();
   }
 
-  async #nextFrame(): Promise<Uint8Array<ArrayBuffer> | OwedAnswer | undefined> {
+  async #nextFrame(): Promise<Uint8Array<ArrayBuffer> | PendingResponse | undefined> {
     try {
-      while (!this.#isOver && !this.#shared.isOver) {
-        if (this.#changeCount !== this.#shared.changeCount && this.#outlet.mayMake()) {
-          const frame = await this.#frameOfChange();
+      while (!this.#isEnded && !this.#shared.isClosed) {
+        if (this.#changeCount !== this.#shared.changeCount && this.#budget.tryReserve()) {
+          const frame = await this.#buildFrame();
           if (frame !== undefined) return frame;
-          this.#outlet.handOver(0);
+          this.#budget.commit(0);
         } else if (!await this.#isWokenWithin(PING_MS)) return PING;
       }
     } catch {
-      // The store does not answer, or there is no room. The client begins a new watch, and gets the error then.
+      // The store is unavailable or the pool is full. The client reopens the watch and receives the error
+      // then.
     }
     this.end();
     return undefined;
   }
 
-  /** Undefined if the client has seen this state. */
-  async #frameOfChange(): Promise<Uint8Array<ArrayBuffer> | OwedAnswer | undefined> {
-    const { limits: { answers }, line, pace } = this.#parts;
+  /** Resolves to undefined if the client already has this state. */
+  async #buildFrame(): Promise<Uint8Array<ArrayBuffer> | PendingResponse | undefined> {
+    const { limits: { responses }, connection, throttle } = this.#options;
     const before = this.#versions;
-    const frame = await answers.make(line, SHORT_FRAME_BYTES, async () => {
-      await pace.turn();
+    const frame = await responses.build(connection, SMALL_FRAME_BYTES, async () => {
+      await throttle.acquire();
       this.#changeCount = this.#shared.changeCount;
       const { versions, frame } = await this.#shared.state();
       this.#versions = versions;
@@ -294,7 +296,7 @@ class WatchBody {
   async #isWokenWithin(limitMs: number): Promise<boolean> {
     const { promise, resolve } = Promise.withResolvers<boolean>();
     this.#wake = () => resolve(true);
-    const cancel = this.#parts.clock.after(limitMs, () => resolve(false));
+    const cancel = this.#options.clock.after(limitMs, () => resolve(false));
     try {
       return await promise;
     } finally {
@@ -305,27 +307,27 @@ class WatchBody {
 }
 
 /**
- * Makes pauses between frames. A change that ten thousand clients watch needs as many frames. If the node did nothing
- * else meanwhile, the other nodes would take it for dead.
+ * Yields to the event loop between bursts of frames. A change with ten thousand watchers needs as many
+ * frames, which would otherwise block the node long enough for its peers to consider it dead.
  */
-class FramePace {
+class FrameThrottle {
   readonly #clock: Clock;
-  #left = FRAMES_IN_A_ROW;
-  #nextRow: Promise<void> | undefined;
+  #remaining = FRAMES_PER_BURST;
+  #nextBurst: Promise<void> | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   /** Resolves when the next frame may be written. */
-  async turn(): Promise<void> {
-    while (this.#left === 0) await (this.#nextRow ??= this.#begun());
-    this.#left--;
+  async acquire(): Promise<void> {
+    while (this.#remaining === 0) await (this.#nextBurst ??= this.#refill());
+    this.#remaining--;
   }
 
-  async #begun(): Promise<void> {
+  async #refill(): Promise<void> {
     await new Promise<void>((resolve) => this.#clock.after(0, resolve));
-    this.#left = FRAMES_IN_A_ROW;
-    this.#nextRow = undefined;
+    this.#remaining = FRAMES_PER_BURST;
+    this.#nextBurst = undefined;
   }
 }

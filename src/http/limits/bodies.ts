@@ -1,140 +1,144 @@
 /**
- * Reads the request bodies of clients, with limits for their memory and their time. A request counts from its first byte
- * until it is answered: while no leader is there, thousands can come.
+ * Reads request bodies under a memory budget and a timeout. A request is charged from its first byte until
+ * its response is ready, because thousands can pile up while there is no leader.
  *
  * @module
  */
 import { ByteWriter } from "../../../packraft/mod.ts";
-import { Refusal } from "../http_error.ts";
+import { HttpError } from "../http_error.ts";
 import type { Clock } from "../kv_connect/clock.ts";
 
-/** More than an atomic operation may have, so that the answer to a longer one can name the limit that it exceeds. */
+/** Well above the atomic operation limits, so that most oversized writes get the more specific error. */
 const MAX_BODY_BYTES = 2_000_000;
-/** This part of the room is for short bodies only: a few long ones that stall must not stop every get. */
-const RESERVED_PART = 1 / 4;
-const SHORT_BODY_BYTES = 4 * 1024;
-/** What a request takes beside its body: in Deno's server, in this gateway and in its client. */
+/** Fraction of the budget reserved for small bodies, so that a few stalled uploads cannot block every get. */
+const RESERVED_FRACTION = 1 / 4;
+const SMALL_BODY_BYTES = 4 * 1024;
+/** Fixed overhead per request in Deno's server, the gateway and its client. */
 export const REQUEST_BYTES = 8 * 1024;
-/** One timer checks all bodies, at this interval. A timer for each would cost more than a short body does. */
+/**
+ * One timer checks all bodies at this interval. A timer per body would cost more than reading a small one.
+ */
 const SWEEP_MS = 5_000;
 const MAX_SWEEPS = 4;
 
-/** Counts what is made of a body, until the answer. Throws a {@linkcode Refusal} if there is no room for it. */
-export type CountMore = (byteCount: number) => void;
+/** Charges extra memory to the current request. Throws an {@linkcode HttpError} if that exceeds the budget. */
+export type ChargeBytes = (byteCount: number) => void;
 
-/** A body that has not arrived completely. */
-interface Coming {
+/** A partially received body. */
+interface PendingBody {
   sweeps: number;
-  readonly giveUp: (refusal: Refusal) => void;
+  readonly abort: (rejection: HttpError) => void;
 }
 
 export class BodyReader {
   readonly #clock: Clock;
-  readonly #roomBytes: number;
-  readonly #coming = new Set<Coming>();
-  #bytesAtOnce = 0;
+  readonly #budgetBytes: number;
+  readonly #pending = new Set<PendingBody>();
+  #usedBytes = 0;
   #cancelSweep: (() => void) | undefined;
 
-  /** @param roomBytes the limit for all requests together */
-  constructor(clock: Clock, roomBytes: number) {
+  /** @param budgetBytes combined limit for all requests */
+  constructor(clock: Clock, budgetBytes: number) {
     this.#clock = clock;
-    this.#roomBytes = roomBytes;
+    this.#budgetBytes = budgetBytes;
   }
 
-  /** What the requests count now. */
+  /** Bytes currently charged. */
   get bytes(): number {
-    return this.#bytesAtOnce;
+    return this.#usedBytes;
   }
 
-  /** Reads the body, and counts the request until `answer` has its result. */
-  async withBody<Answer>(
+  /** Reads the body and keeps the request charged until `handle` settles. */
+  async withBody<Result>(
     request: Request,
-    answer: (body: Uint8Array, countMore: CountMore) => Promise<Answer>,
-  ): Promise<Answer> {
+    handle: (body: Uint8Array, chargeBytes: ChargeBytes) => Promise<Result>,
+  ): Promise<Result> {
     const body = await this.#read(request);
-    // Without a check: it has counted with at least as much until this moment.
+    // No budget check: at least this much was charged while the body was being read.
     let byteCount = REQUEST_BYTES + body.length;
-    this.#bytesAtOnce += byteCount;
+    this.#usedBytes += byteCount;
     try {
-      return await answer(body, (moreBytes) => {
-        // Twice, so that a short set is still short with its copy and its one mutation.
-        this.#take(moreBytes, moreBytes > 2 * SHORT_BODY_BYTES);
+      return await handle(body, (moreBytes) => {
+        // Doubled so that a small set still counts as small with its copy and its one mutation.
+        this.#charge(moreBytes, moreBytes > 2 * SMALL_BODY_BYTES);
         byteCount += moreBytes;
       });
     } finally {
-      this.#bytesAtOnce -= byteCount;
+      this.#usedBytes -= byteCount;
     }
   }
 
-  #take(byteCount: number, isLong: boolean): void {
-    if (this.#bytesAtOnce + byteCount > this.#roomBytes * (isLong ? 1 - RESERVED_PART : 1)) {
-      throw new Refusal(
+  #charge(byteCount: number, isLarge: boolean): void {
+    if (this.#usedBytes + byteCount > this.#budgetBytes * (isLarge ? 1 - RESERVED_FRACTION : 1)) {
+      throw new HttpError(
         "overloaded",
-        "too much is sent to this node at once (limits.memory_bytes); nothing was done",
+        "too much request data in flight on this node (limits.memory_bytes); request not applied",
       );
     }
-    this.#bytesAtOnce += byteCount;
+    this.#usedBytes += byteCount;
   }
 
   #read(request: Request): Promise<Uint8Array> {
-    // A header that comes twice reads as "5, 5". That is NaN, and with NaN in the sum no limit would ever hold again.
+    // A duplicated header reads as "5, 5", which is NaN. Adding NaN to the total would disable the limit
+    // permanently.
     const length = Number(request.headers.get("content-length") ?? NaN);
     const hasLength = length >= 0;
-    // The size that the client gives, or else the greatest that a body can have.
     const bodyBytes = hasLength ? length : MAX_BODY_BYTES;
     if (bodyBytes > MAX_BODY_BYTES) throw tooLong();
     const byteCount = REQUEST_BYTES + bodyBytes;
-    this.#take(byteCount, bodyBytes > SHORT_BODY_BYTES);
+    this.#charge(byteCount, bodyBytes > SMALL_BODY_BYTES);
     this.#cancelSweep ??= this.#clock.after(SWEEP_MS, () => this.#sweep());
     return new Promise((resolve, reject) => {
-      const coming = { sweeps: 0, giveUp: reject };
-      this.#coming.add(coming);
-      const end = () => {
-        this.#bytesAtOnce -= byteCount;
-        this.#coming.delete(coming);
+      const pending = { sweeps: 0, abort: reject };
+      this.#pending.add(pending);
+      const release = () => {
+        this.#usedBytes -= byteCount;
+        this.#pending.delete(pending);
       };
-      (hasLength ? request.bytes() : bytesOf(request.body)).then((bytes) => {
-        end();
+      (hasLength ? request.bytes() : readAll(request.body)).then((bytes) => {
+        release();
         resolve(bytes);
       }, (error) => {
-        end();
+        release();
         reject(
-          error instanceof Refusal
+          error instanceof HttpError
             ? error
-            : new Refusal("badRequest", "the body broke off; nothing was done"),
+            : new HttpError("badRequest", "incomplete request body; request not applied"),
         );
       });
     });
   }
 
-  /** Stops reading. */
+  /** Stops the timeout timer. */
   close(): void {
     this.#cancelSweep?.();
   }
 
   #sweep(): void {
-    for (const coming of this.#coming) {
-      if (++coming.sweeps < MAX_SWEEPS) continue;
-      const limitS = MAX_SWEEPS * SWEEP_MS / 1_000;
-      coming.giveUp(new Refusal("tooSlow", `the body did not come within ${limitS} s; nothing was done`));
+    for (const pending of this.#pending) {
+      if (++pending.sweeps < MAX_SWEEPS) continue;
+      const timeoutSeconds = MAX_SWEEPS * SWEEP_MS / 1_000;
+      pending.abort(
+        new HttpError("tooSlow", `request body not received within ${timeoutSeconds} s; request not applied`),
+      );
     }
-    this.#cancelSweep = this.#coming.size === 0
+    this.#cancelSweep = this.#pending.size === 0
       ? undefined
       : this.#clock.after(SWEEP_MS, () => this.#sweep());
   }
 }
 
-/** Copies each chunk at once: in Deno even a chunk of one byte keeps a buffer of 64 KiB. */
-async function bytesOf(body: ReadableStream<Uint8Array<ArrayBuffer>> | null): Promise<Uint8Array> {
-  const writer = new ByteWriter(SHORT_BODY_BYTES, MAX_BODY_BYTES);
+/** Copies each chunk immediately: in Deno even a one-byte chunk retains a 64 KiB buffer. */
+async function readAll(body: ReadableStream<Uint8Array<ArrayBuffer>> | null): Promise<Uint8Array> {
+  const writer = new ByteWriter(SMALL_BODY_BYTES, MAX_BODY_BYTES);
   for await (const chunk of body ?? []) {
     if (writer.length + chunk.length > MAX_BODY_BYTES) throw tooLong();
     writer.raw(chunk);
   }
-  // From here on only the length counts, and the buffer may be twice as long.
+  // Trim the buffer, which may be twice the length that is charged from here on.
   return writer.view().slice();
 }
 
-function tooLong(): Refusal {
-  return new Refusal("tooLong", `the body has more than ${MAX_BODY_BYTES} bytes; nothing was done`);
+function tooLong(): HttpError {
+  return new HttpError("tooLong", `request body exceeds ${MAX_BODY_BYTES} bytes; request not applied`);
 }

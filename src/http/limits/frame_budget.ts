@@ -1,112 +1,114 @@
 /**
- * Limits the frames of watches that have not left (docs/internals/design/http.md).
+ * Memory budget for unsent watch frames (docs/internals/design/http.md).
  *
- * Deno takes 64 KiB of each watch whether its client reads or not, and does not tell which watch has stalled. But for a
- * whole connection we know what its watches have handed over, and what has left. The difference counts.
+ * Deno buffers 64 KiB per watch whether or not the client reads, and does not report which watch has stalled.
+ * Accounting is therefore per connection: bytes enqueued minus bytes sent.
  *
- * Nobody knows how long a frame is before it is made, so until then it counts as a long one. When the room is full, each
- * connection makes one frame at a time, after the one before has left. So a client that reads all its watches goes on.
+ * A frame's size is unknown until it is built, so 64 KiB is reserved for it. When the budget is exhausted,
+ * each connection may build one frame at a time, so a client that reads all its watches still makes progress.
+ * One unread watch then blocks the others on its connection, though. If a watch starves, the stalled
+ * connections holding the most memory are closed. Their clients reopen the watches when they resume reading.
  *
- * But one watch that is not read then stops the others on its connection. So if a watch waits in vain, the stalled
- * connections that hold most are closed. Their clients begin their watches anew when they read on.
- *
- * A client also has a limit, the window of its connection. Frames leave a reserve of it free. Else a loop that writes
- * between two frames would wait for ever: its answer would stand behind frames that it reads only afterwards.
+ * Frames also leave a reserve in the client's flow control window. Otherwise a loop that writes between two
+ * frames would deadlock, with the write's response queued behind frames that it reads only afterwards.
  *
  * @module
  */
-import type { ClientLine, Outflow } from "../exchange.ts";
+import type { ConnectionHandle, SendProgress } from "../exchange.ts";
 import type { Clock } from "../kv_connect/clock.ts";
 
-/** Deno takes this much of a stream at once in any case. Longer frames also count among the long answers. */
-export const SHORT_FRAME_BYTES = 64 * 1024;
+/** Deno always buffers this much per stream. Larger frames are also charged to the response pool. */
+export const SMALL_FRAME_BYTES = 64 * 1024;
 
-/** Closing frees this part of the room, so that all who wait get a turn. */
-const FREED_PART = 1 / 4;
+/** Fraction of the budget that an eviction frees, so that all waiters make progress. */
+const EVICTION_FRACTION = 1 / 4;
 
-/** The way out for the frames of one watch. */
-export interface Outlet {
-  /** Whether the next frame may be made. If not, the watch is woken when it may. */
-  mayMake(): boolean;
-  /** Says that so many bytes go to Deno, or none. That ends the leave to make a frame. */
-  handOver(byteCount: number): void;
-  /** Deno has let go of the watch. */
+/** One watch's handle on the budget. */
+export interface WatchBudget {
+  /**
+   * Reserves memory for the next frame. If this returns false, the watch is woken once the reservation is
+   * granted.
+   */
+  tryReserve(): boolean;
+  /** Records the bytes passed to Deno (possibly 0) and releases the reservation. */
+  commit(byteCount: number): void;
+  /** Call when Deno has released the stream. */
   close(): void;
 }
 
-/** HTTP/1.1 has one watch on a connection, so the number of connections is the limit. */
-const FREE_OUTLET: Outlet = { mayMake: () => true, handOver() {}, close() {} };
+/** HTTP/1.1 carries one watch per connection, so the connection limit is sufficient. */
+const UNLIMITED: WatchBudget = { tryReserve: () => true, commit() {}, close() {} };
 
 interface Watch {
   readonly wake: () => void;
-  handedBytes: number;
+  enqueuedBytes: number;
 }
 
 /** The watches of one connection. */
 interface Account {
-  readonly line: ClientLine;
-  readonly outflow: Outflow;
-  readonly making: Set<Watch>;
+  readonly connection: ConnectionHandle;
+  readonly sendProgress: SendProgress;
+  readonly building: Set<Watch>;
   readonly waiting: Set<Watch>;
-  handedBytes: number;
-  countedBytes: number;
-  /** Whether it could make a frame since the last sweep. */
-  hasMoved: boolean;
-  /** What had not left at the last sweep, and what was handed over since. */
+  enqueuedBytes: number;
+  chargedBytes: number;
+  /** Whether a reservation was granted since the last sweep. */
+  hasProgressed: boolean;
+  /** Bytes unsent at the last sweep plus bytes enqueued since. */
   dueBytes: number;
 }
 
-export interface FrameRoomOptions {
+export interface FrameBudgetOptions {
   readonly limitBytes: number;
   readonly clock: Pick<Clock, "after">;
-  /** For how long a connection makes no frame, and takes none, before it counts as stalled. */
+  /** A connection that neither builds nor sends a frame for this long counts as stalled. */
   readonly frameTimeoutMs: number;
-  /** False for a connection whose client may still wait for the answer to a write. */
-  readonly mayClose: (line: ClientLine) => boolean;
+  /** False if the client may still be waiting for a write's response. */
+  readonly mayClose: (connection: ConnectionHandle) => boolean;
 }
 
-export class FrameRoom {
+export class FrameBudget {
   readonly limitBytes: number;
-  readonly #options: FrameRoomOptions;
-  readonly #accounts = new WeakMap<ClientLine, Account>();
-  /** The accounts that count, and those in which a watch waits for room, in the order of their turns. */
+  readonly #options: FrameBudgetOptions;
+  readonly #accounts = new WeakMap<ConnectionHandle, Account>();
+  /** Accounts with charged bytes, and accounts waiting for budget in round-robin order. */
   readonly #holding = new Set<Account>();
   readonly #waiting = new Set<Account>();
   #bytes = 0;
   #cancelSweep: (() => void) | undefined;
 
-  constructor(options: FrameRoomOptions) {
+  constructor(options: FrameBudgetOptions) {
     this.limitBytes = options.limitBytes;
     this.#options = options;
   }
 
-  /** What counts now. */
+  /** Bytes currently charged. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  outletOn(line: ClientLine, wake: () => void): Outlet {
-    if (line.outflow === undefined) return FREE_OUTLET;
-    const account = this.#accountOf(line, line.outflow);
-    const watch = { wake, handedBytes: 0 };
-    const handOver = (byteCount: number) => {
-      watch.handedBytes += byteCount;
-      account.handedBytes += byteCount;
+  register(connection: ConnectionHandle, wake: () => void): WatchBudget {
+    if (connection.sendProgress === undefined) return UNLIMITED;
+    const account = this.#getAccount(connection, connection.sendProgress);
+    const watch = { wake, enqueuedBytes: 0 };
+    const commit = (byteCount: number) => {
+      watch.enqueuedBytes += byteCount;
+      account.enqueuedBytes += byteCount;
       account.dueBytes += Math.max(0, byteCount);
-      account.making.delete(watch);
-      this.#changed(account);
+      account.building.delete(watch);
+      this.#update(account);
     };
     return {
-      mayMake: () => {
-        if (account.making.has(watch)) return true;
+      tryReserve: () => {
+        if (account.building.has(watch)) return true;
         account.waiting.add(watch);
-        this.#changed(account);
-        return account.making.has(watch);
+        this.#update(account);
+        return account.building.has(watch);
       },
-      handOver,
+      commit,
       close() {
         account.waiting.delete(watch);
-        handOver(-watch.handedBytes);
+        commit(-watch.enqueuedBytes);
       },
     };
   }
@@ -116,105 +118,107 @@ export class FrameRoom {
   }
 
   get #isFull(): boolean {
-    return this.#bytes + SHORT_FRAME_BYTES > this.limitBytes;
+    return this.#bytes + SMALL_FRAME_BYTES > this.limitBytes;
   }
 
-  #accountOf(line: ClientLine, outflow: Outflow): Account {
-    const known = this.#accounts.get(line);
-    if (known !== undefined) return known;
-    const [making, waiting] = [new Set<Watch>(), new Set<Watch>()];
+  #getAccount(connection: ConnectionHandle, sendProgress: SendProgress): Account {
+    const existing = this.#accounts.get(connection);
+    if (existing !== undefined) return existing;
+    const [building, waiting] = [new Set<Watch>(), new Set<Watch>()];
     const account = {
-      line,
-      outflow,
-      making,
+      connection,
+      sendProgress,
+      building,
       waiting,
-      handedBytes: 0,
-      countedBytes: 0,
-      hasMoved: true,
+      enqueuedBytes: 0,
+      chargedBytes: 0,
+      hasProgressed: true,
       dueBytes: 0,
     };
-    this.#accounts.set(line, account);
-    outflow.onTaken = () => this.#changed(account);
+    this.#accounts.set(connection, account);
+    sendProgress.onProgress = () => this.#update(account);
     return account;
   }
 
-  #changed(account: Account): void {
+  #update(account: Account): void {
     this.#count(account);
-    this.#lineUp(account);
-    if (this.#waiting.has(account) && account.countedBytes < SHORT_FRAME_BYTES) this.#letOneIn(account);
-    // One of each connection in turn. Else one that never reads would take all room that becomes free.
+    this.#updateQueue(account);
+    if (this.#waiting.has(account) && account.chargedBytes < SMALL_FRAME_BYTES) this.#grantOne(account);
+    // Round-robin, or a connection that never reads would take all the freed budget.
     for (const next of this.#waiting) {
-      if (this.#isFull) return this.#sweepLater();
-      this.#letOneIn(next);
+      if (this.#isFull) return this.#scheduleSweep();
+      this.#grantOne(next);
     }
   }
 
-  /** One that waits for its own client does not wait for room, and nobody is closed for it. */
-  #lineUp(account: Account): void {
-    if (account.waiting.size > 0 && account.countedBytes < account.outflow.spareBytes) {
+  /** An account blocked by its own client's window is not queued, so it cannot trigger evictions. */
+  #updateQueue(account: Account): void {
+    if (account.waiting.size > 0 && account.chargedBytes < account.sendProgress.spareBytes) {
       this.#waiting.add(account);
     } else this.#waiting.delete(account);
   }
 
   #count(account: Account): void {
-    const bytes = unsentBytesOf(account) + account.making.size * SHORT_FRAME_BYTES;
-    this.#bytes += bytes - account.countedBytes;
-    account.countedBytes = bytes;
+    const bytes = countUnsentBytes(account) + account.building.size * SMALL_FRAME_BYTES;
+    this.#bytes += bytes - account.chargedBytes;
+    account.chargedBytes = bytes;
     if (bytes > 0) this.#holding.add(account);
     else this.#holding.delete(account);
   }
 
-  #letOneIn(account: Account): void {
+  #grantOne(account: Account): void {
     const [watch] = account.waiting;
     if (watch === undefined) return;
     account.waiting.delete(watch);
-    account.making.add(watch);
-    account.hasMoved = true;
+    account.building.add(watch);
+    account.hasProgressed = true;
     this.#count(account);
     this.#waiting.delete(account);
-    this.#lineUp(account);
+    this.#updateQueue(account);
     watch.wake();
   }
 
-  #sweepLater(): void {
+  #scheduleSweep(): void {
     this.#cancelSweep ??= this.#options.clock.after(this.#options.frameTimeoutMs, () => {
       this.#cancelSweep = undefined;
-      if (this.#waiting.values().some(({ hasMoved }) => !hasMoved)) this.#closeStalled();
+      if (this.#waiting.values().some(({ hasProgressed }) => !hasProgressed)) this.#closeStalled();
       for (const account of this.#holding) {
-        account.hasMoved = false;
-        account.dueBytes = unsentBytesOf(account);
+        account.hasProgressed = false;
+        account.dueBytes = countUnsentBytes(account);
       }
-      if (this.#waiting.size > 0) this.#sweepLater();
+      if (this.#waiting.size > 0) this.#scheduleSweep();
     });
   }
 
   #closeStalled(): void {
     const { frameTimeoutMs, mayClose } = this.#options;
     const stalled = [...this.#holding]
-      .filter((one) => isStalled(one) && mayClose(one.line))
-      .sort((one, other) => other.countedBytes - one.countedBytes);
-    // Their bytes stop counting a moment later, when Deno has let go of their watches.
-    let wantedBytes = this.limitBytes * FREED_PART;
-    for (const { line, countedBytes } of stalled) {
+      .filter((one) => isStalled(one) && mayClose(one.connection))
+      .sort((one, other) => other.chargedBytes - one.chargedBytes);
+    // Their bytes are released asynchronously, when Deno cancels the streams.
+    let wantedBytes = this.limitBytes * EVICTION_FRACTION;
+    for (const { connection, chargedBytes } of stalled) {
       if (wantedBytes <= 0) return;
-      wantedBytes -= countedBytes;
-      line.closeAsStalled(
-        `has left ${countedBytes} B of its watches unread while a watch waited for ${
-          frameTimeoutMs / 1_000
-        } s (limits.frame_timeout_ms)`,
+      wantedBytes -= chargedBytes;
+      connection.closeAsStalled(
+        `${chargedBytes} B of watch frames unread while a watch was blocked for ` +
+          `${frameTimeoutMs / 1_000} s (limits.frame_timeout_ms)`,
       );
     }
   }
 }
 
-/** A slow client may get no turn while it reads what it has. Less than a frame may be the pings beside a paused watch. */
+/**
+ * A slow client that is draining its backlog is not stalled. Progress of less than a frame may be only
+ * keepalives.
+ */
 function isStalled(account: Account): boolean {
-  const unsentBytes = unsentBytesOf(account);
-  const leftBytes = account.dueBytes - unsentBytes;
-  return !account.hasMoved && unsentBytes >= SHORT_FRAME_BYTES && leftBytes < SHORT_FRAME_BYTES;
+  const unsentBytes = countUnsentBytes(account);
+  const drainedBytes = account.dueBytes - unsentBytes;
+  return !account.hasProgressed && unsentBytes >= SMALL_FRAME_BYTES && drainedBytes < SMALL_FRAME_BYTES;
 }
 
-/** Other answers of the connection may have left in part. They have limits of their own. */
-function unsentBytesOf({ handedBytes, outflow }: Account): number {
-  return Math.max(0, handedBytes - outflow.takenBytes);
+/** Clamped because `sentBytes` includes other partially sent responses, which have their own limits. */
+function countUnsentBytes({ enqueuedBytes, sendProgress }: Account): number {
+  return Math.max(0, enqueuedBytes - sendProgress.sentBytes);
 }

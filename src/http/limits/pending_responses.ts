@@ -1,249 +1,252 @@
 /**
- * Limits the memory of long answers that clients have not taken.
+ * Memory budget for large responses that clients have not read yet.
  *
- * Nobody knows how long an answer is before it is made. So it is made first. If there is no room for it, it is thrown
- * away, and made again when there is room. That is safe, because only reads have long answers. Short answers never
- * wait.
+ * A response's size is unknown until it is built. If it does not fit, it is discarded and rebuilt once there
+ * is capacity. That is safe because only reads have large responses. Small responses never wait.
  *
- * A connection that holds a quarter of the room gets no more. An answer that is longer than that counts as that quarter,
- * and there is only one of these at a time: a read can bring 67 MB, and must not be impossible or stop all others.
+ * Each connection has a quota of a quarter of the budget. A response above the quota is charged as one quota,
+ * and only one is admitted at a time: a 67 MB read must be possible without blocking all others.
  *
- * Only closing a connection makes Deno let go of an answer. That is done if the answer stalls and is in the way of
- * others. A connection that has written gets more time (`writers.ts`).
+ * Deno frees an unread response only when its connection closes, so a connection is closed if its response
+ * stalls while blocking others. Connections that have written get more time (`writers.ts`).
  *
  * @module
  */
 import type { Limits } from "../../config/mod.ts";
-import type { ClientLine } from "../exchange.ts";
-import { Refusal } from "../http_error.ts";
+import type { ConnectionHandle } from "../exchange.ts";
+import { HttpError } from "../http_error.ts";
 import type { Clock } from "../kv_connect/clock.ts";
-import { PATIENCE_MS } from "../kv_connect/store.ts";
+import { REQUEST_TIMEOUT_MS } from "../kv_connect/store.ts";
 import type { Writers } from "./writers.ts";
 
 type Bytes = Uint8Array<ArrayBuffer>;
 
-const LINE_PART = 1 / 4;
-/** Deno takes about this much of a stream ahead of the socket. */
-const PIECE_BYTES = 64 * 1024;
+const CONNECTION_QUOTA_FRACTION = 1 / 4;
+/** Deno reads about this far ahead of the socket. */
+const CHUNK_BYTES = 64 * 1024;
 const SWEEP_MS = 1_000;
 
-/** An answer that counts until it is settled. */
-export class OwedAnswer {
-  readonly line: ClientLine;
-  /** Its whole length. */
+/** A response that is charged to the budget until released. */
+export class PendingResponse {
+  readonly connection: ConnectionHandle;
   readonly byteCount: number;
-  /** False if it only holds the room for an answer that is being made. */
-  readonly isMade: boolean;
-  /** Ends the counting. A second call does nothing. */
-  readonly settle: () => void;
-  /** How long others have waited since the last piece was taken. */
+  /** False for a reservation whose response is still being built. */
+  readonly isBuilt: boolean;
+  /** Returns the bytes to the budget. Idempotent. */
+  readonly release: () => void;
+  /** How long this response has blocked others since its last chunk was read. */
   stalledMs = 0;
   #rest: Bytes | undefined;
 
-  constructor(line: ClientLine, byteCount: number, bytes: Bytes | undefined, settle: () => void) {
-    this.line = line;
+  constructor(
+    connection: ConnectionHandle,
+    byteCount: number,
+    bytes: Bytes | undefined,
+    release: () => void,
+  ) {
+    this.connection = connection;
     this.byteCount = byteCount;
-    this.isMade = bytes !== undefined;
+    this.isBuilt = bytes !== undefined;
     this.#rest = bytes;
-    this.settle = settle;
+    this.release = release;
   }
 
-  /** Undefined after the last one. Each piece is a copy, so that it does not keep the whole in memory. */
-  nextPiece(): Bytes | undefined {
+  /** Returns undefined after the last chunk. Chunks are copies, so they do not retain the whole response. */
+  nextChunk(): Bytes | undefined {
     const rest = this.#rest;
-    this.#rest = rest !== undefined && rest.length > PIECE_BYTES ? rest.subarray(PIECE_BYTES) : undefined;
+    this.#rest = rest !== undefined && rest.length > CHUNK_BYTES ? rest.subarray(CHUNK_BYTES) : undefined;
     this.stalledMs = 0;
-    return rest?.slice(0, PIECE_BYTES);
+    return rest?.slice(0, CHUNK_BYTES);
   }
 
-  /** All pieces, each when it is asked for. */
   stream(): ReadableStream<Bytes> {
     return new ReadableStream({
       pull: (controller) => {
-        const piece = this.nextPiece();
-        if (piece === undefined) controller.close();
-        else controller.enqueue(piece);
+        const chunk = this.nextChunk();
+        if (chunk === undefined) controller.close();
+        else controller.enqueue(chunk);
       },
     }, { highWaterMark: 0 });
   }
 }
 
-/** An answer that was thrown away. */
-interface Waiting {
-  readonly line: ClientLine;
+/** A discarded response waiting for capacity. */
+interface Waiter {
+  readonly connection: ConnectionHandle;
   readonly byteCount: number;
   waitedMs: number;
-  readonly resolve: (reserved: OwedAnswer) => void;
-  readonly reject: (refusal: Refusal) => void;
+  readonly resolve: (reserved: PendingResponse) => void;
+  readonly reject: (rejection: HttpError) => void;
 }
 
-export class OwedAnswers {
+export class PendingResponses {
   readonly #clock: Clock;
-  readonly #roomBytes: number;
-  readonly #lineBytes: number;
+  readonly #budgetBytes: number;
+  readonly #quotaBytes: number;
   readonly #limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">;
   readonly #writers: Writers;
-  readonly #owed = new Set<OwedAnswer>();
-  readonly #waiting = new Set<Waiting>();
-  readonly #bytesByLine = new WeakMap<ClientLine, number>();
+  readonly #pending = new Set<PendingResponse>();
+  readonly #waiters = new Set<Waiter>();
+  readonly #bytesByConnection = new WeakMap<ConnectionHandle, number>();
   #bytes = 0;
-  /** How many answers are longer than the share of a connection. */
+  /** Number of responses larger than the per-connection quota. */
   #oversizedCount = 0;
   #cancelSweep: (() => void) | undefined;
 
   constructor(
     clock: Clock,
-    roomBytes: number,
+    budgetBytes: number,
     limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">,
     writers: Writers,
   ) {
     this.#clock = clock;
     this.#writers = writers;
-    this.#roomBytes = roomBytes;
-    this.#lineBytes = Math.floor(roomBytes * LINE_PART);
+    this.#budgetBytes = budgetBytes;
+    this.#quotaBytes = Math.floor(budgetBytes * CONNECTION_QUOTA_FRACTION);
     this.#limits = limits;
   }
 
-  /** What counts now. */
+  /** Bytes currently charged. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * Makes an answer, once or twice. Resolves to its bytes if it has up to `shortBytes`; else the caller must settle it.
-   * Rejects with a {@linkcode Refusal} if no room comes.
+   * Calls `build`, a second time if the first result does not fit. Resolves to the bytes if there are at most
+   * `smallBytes`, otherwise to a pending response that the caller must release. Rejects with an
+   * {@linkcode HttpError} if the wait for capacity times out.
    */
-  make(
-    line: ClientLine,
-    shortBytes: number,
-    make: (isAgain: boolean) => Promise<Bytes>,
-  ): Promise<Bytes | OwedAnswer> {
-    // Not `await`: a suspended function would keep the bytes that are to be thrown away.
-    return make(false).then((bytes) => {
-      if (bytes.length <= shortBytes) return bytes;
-      if (this.#hasRoom(line, bytes.length)) return this.#add(line, bytes.length, bytes);
-      return this.#makeAgain(line, bytes.length, shortBytes, make);
+  build(
+    connection: ConnectionHandle,
+    smallBytes: number,
+    build: (isRetry: boolean) => Promise<Bytes>,
+  ): Promise<Bytes | PendingResponse> {
+    // Not `await`: a suspended function would retain the discarded bytes.
+    return build(false).then((bytes) => {
+      if (bytes.length <= smallBytes) return bytes;
+      if (this.#hasCapacity(connection, bytes.length)) return this.#add(connection, bytes.length, bytes);
+      return this.#rebuild(connection, bytes.length, smallBytes, build);
     });
   }
 
-  /** Refuses those that wait. */
+  /** Rejects all waiters. */
   close(): void {
     this.#cancelSweep?.();
     this.#cancelSweep = undefined;
-    for (const waiting of this.#waiting) this.#refuse(waiting, "this node is stopping");
+    for (const waiter of this.#waiters) this.#reject(waiter, "this node is shutting down");
   }
 
-  async #makeAgain(
-    line: ClientLine,
+  async #rebuild(
+    connection: ConnectionHandle,
     byteCount: number,
-    shortBytes: number,
-    make: (isAgain: boolean) => Promise<Bytes>,
-  ): Promise<Bytes | OwedAnswer> {
-    const reserved = await new Promise<OwedAnswer>((resolve, reject) => {
-      this.#waiting.add({ line, byteCount, waitedMs: 0, resolve, reject });
+    smallBytes: number,
+    build: (isRetry: boolean) => Promise<Bytes>,
+  ): Promise<Bytes | PendingResponse> {
+    const reserved = await new Promise<PendingResponse>((resolve, reject) => {
+      this.#waiters.add({ connection, byteCount, waitedMs: 0, resolve, reject });
       this.#cancelSweep ??= this.#clock.after(SWEEP_MS, () => this.#sweep());
     });
     try {
-      const bytes = await make(true);
-      return bytes.length <= shortBytes ? bytes : this.#add(line, bytes.length, bytes);
+      const bytes = await build(true);
+      return bytes.length <= smallBytes ? bytes : this.#add(connection, bytes.length, bytes);
     } finally {
-      reserved.settle();
+      reserved.release();
     }
   }
 
-  #hasRoom(line: ClientLine, byteCount: number): boolean {
-    return !this.#isFull && this.#isWithinShare(line) &&
-      (byteCount <= this.#lineBytes || this.#oversizedCount === 0);
+  #hasCapacity(connection: ConnectionHandle, byteCount: number): boolean {
+    return !this.#isFull && this.#isWithinQuota(connection) &&
+      (byteCount <= this.#quotaBytes || this.#oversizedCount === 0);
   }
 
-  /** It does not ask for a length, so that shorter answers do not pass a long one for ever. */
+  /** Ignores the waiter's size, so that smaller responses cannot starve a large one. */
   get #isFull(): boolean {
-    return this.#bytes + this.#lineBytes > this.#roomBytes;
+    return this.#bytes + this.#quotaBytes > this.#budgetBytes;
   }
 
-  /** Nor does this: the frame of a watch that a program has paused must not keep out a long list. */
-  #isWithinShare(line: ClientLine): boolean {
-    return this.#bytesOf(line) < this.#lineBytes;
+  /** Also ignores the waiter's size: a paused watch's frame must not block a large list. */
+  #isWithinQuota(connection: ConnectionHandle): boolean {
+    return this.#usedBytes(connection) < this.#quotaBytes;
   }
 
-  #bytesOf(line: ClientLine): number {
-    return this.#bytesByLine.get(line) ?? 0;
+  #usedBytes(connection: ConnectionHandle): number {
+    return this.#bytesByConnection.get(connection) ?? 0;
   }
 
-  #add(line: ClientLine, byteCount: number, bytes?: Bytes): OwedAnswer {
-    const owed = new OwedAnswer(line, byteCount, bytes, () => {
-      if (!this.#owed.delete(owed)) return;
-      this.#count(owed, -1);
-      this.#letIn();
+  #add(connection: ConnectionHandle, byteCount: number, bytes?: Bytes): PendingResponse {
+    const pending = new PendingResponse(connection, byteCount, bytes, () => {
+      if (!this.#pending.delete(pending)) return;
+      this.#count(pending, -1);
+      this.#admitWaiters();
     });
-    this.#owed.add(owed);
-    this.#count(owed, 1);
-    return owed;
+    this.#pending.add(pending);
+    this.#count(pending, 1);
+    return pending;
   }
 
-  #count({ line, byteCount }: OwedAnswer, sign: 1 | -1): void {
-    const bytes = sign * Math.min(byteCount, this.#lineBytes);
+  #count({ connection, byteCount }: PendingResponse, sign: 1 | -1): void {
+    const bytes = sign * Math.min(byteCount, this.#quotaBytes);
     this.#bytes += bytes;
-    this.#bytesByLine.set(line, this.#bytesOf(line) + bytes);
-    if (byteCount > this.#lineBytes) this.#oversizedCount += sign;
+    this.#bytesByConnection.set(connection, this.#usedBytes(connection) + bytes);
+    if (byteCount > this.#quotaBytes) this.#oversizedCount += sign;
   }
 
-  #letIn(): void {
-    for (const waiting of this.#waiting) {
+  #admitWaiters(): void {
+    for (const waiter of this.#waiters) {
       if (this.#isFull) return;
-      if (!this.#hasRoom(waiting.line, waiting.byteCount)) continue;
-      this.#waiting.delete(waiting);
-      waiting.resolve(this.#add(waiting.line, waiting.byteCount));
+      if (!this.#hasCapacity(waiter.connection, waiter.byteCount)) continue;
+      this.#waiters.delete(waiter);
+      waiter.resolve(this.#add(waiter.connection, waiter.byteCount));
     }
   }
 
   #sweep(): void {
-    const all = [...this.#owed].sort((one, other) => other.byteCount - one.byteCount);
-    let isInTheWay = this.#hindrances();
-    for (const owed of all) {
-      const isStalled = this.#owed.has(owed) && owed.isMade;
-      owed.stalledMs = isStalled && isInTheWay(owed) ? owed.stalledMs + SWEEP_MS : 0;
-      // The longest go first, and that may be enough.
-      if (this.#maybeClose(owed)) isInTheWay = this.#hindrances();
+    const all = [...this.#pending].sort((one, other) => other.byteCount - one.byteCount);
+    let isBlocking = this.#findBlockers();
+    for (const pending of all) {
+      const isStalled = this.#pending.has(pending) && pending.isBuilt;
+      pending.stalledMs = isStalled && isBlocking(pending) ? pending.stalledMs + SWEEP_MS : 0;
+      // Evict the largest first and re-evaluate, since that may be enough.
+      if (this.#maybeClose(pending)) isBlocking = this.#findBlockers();
     }
-    for (const waiting of this.#waiting) {
-      waiting.waitedMs += SWEEP_MS;
-      if (waiting.waitedMs < PATIENCE_MS) continue;
-      this.#refuse(waiting, "clients take their answers too slowly (limits.memory_bytes)");
+    for (const waiter of this.#waiters) {
+      waiter.waitedMs += SWEEP_MS;
+      if (waiter.waitedMs < REQUEST_TIMEOUT_MS) continue;
+      this.#reject(waiter, "clients are reading responses too slowly (limits.memory_bytes)");
     }
-    this.#cancelSweep = this.#waiting.size === 0
+    this.#cancelSweep = this.#waiters.size === 0
       ? undefined
       : this.#clock.after(SWEEP_MS, () => this.#sweep());
   }
 
-  /** Tells of an answer whether somebody waits because of it. */
-  #hindrances(): (owed: OwedAnswer) => boolean {
-    // Whoever waits behind his own answers has nobody to blame.
-    const isWanted = this.#waiting.values().some(({ line }) => this.#isWithinShare(line));
-    // Where the room is not full, they wait for the one place of an oversized answer.
-    const leastBytes = this.#isFull ? 0 : this.#lineBytes + 1;
-    return ({ byteCount }) => isWanted && byteCount >= leastBytes;
+  /** Returns a predicate for responses that currently block a waiter. */
+  #findBlockers(): (pending: PendingResponse) => boolean {
+    // Ignore waiters that are blocked by their own connection's quota.
+    const hasWaiters = this.#waiters.values().some(({ connection }) => this.#isWithinQuota(connection));
+    // If the budget is not exhausted, waiters need the single slot for an oversized response.
+    const minBytes = this.#isFull ? 0 : this.#quotaBytes + 1;
+    return ({ byteCount }) => hasWaiters && byteCount >= minBytes;
   }
 
-  /** Returns whether it has closed the connection. */
-  #maybeClose({ line, stalledMs }: OwedAnswer): boolean {
-    const [limitMs, setting] = this.#writers.hasWritten(line)
+  /** Returns whether the connection was closed. */
+  #maybeClose({ connection, stalledMs }: PendingResponse): boolean {
+    const [limitMs, setting] = this.#writers.hasWritten(connection)
       ? [this.#limits.idleTimeoutMs, "idle_timeout_ms"]
       : [this.#limits.frameTimeoutMs, "frame_timeout_ms"];
-    // The first sweep may have come right after a piece was taken.
-    if (stalledMs <= limitMs || !this.#writers.mayClose(line)) return false;
-    line.closeAsStalled(
-      `took nothing of an answer for ${limitMs / 1_000} s while others waited (limits.${setting})`,
+    // The limit must be exceeded, because the first sweep may have run just after a chunk was read.
+    if (stalledMs <= limitMs || !this.#writers.mayClose(connection)) return false;
+    connection.closeAsStalled(
+      `response unread for ${limitMs / 1_000} s while blocking other clients (limits.${setting})`,
     );
-    for (const waiting of this.#waiting) {
-      if (waiting.line === line) this.#refuse(waiting, "the connection is closed");
+    for (const waiter of this.#waiters) {
+      if (waiter.connection === connection) this.#reject(waiter, "the connection is closed");
     }
-    for (const owed of [...this.#owed]) if (owed.line === line) owed.settle();
+    for (const pending of [...this.#pending]) if (pending.connection === connection) pending.release();
     return true;
   }
 
-  #refuse(waiting: Waiting, why: string): void {
-    this.#waiting.delete(waiting);
-    waiting.reject(new Refusal("overloaded", `no room for an answer of ${waiting.byteCount} B: ${why}`));
+  #reject(waiter: Waiter, reason: string): void {
+    this.#waiters.delete(waiter);
+    waiter.reject(new HttpError("overloaded", `no capacity for a ${waiter.byteCount} B response: ${reason}`));
   }
 }

@@ -1,26 +1,26 @@
 /**
- * Knows which connections write, so that no limit closes them too soon.
+ * Tracks which connections have written, to protect them from early eviction.
  *
- * A client sends again a write whose answer was lost, and the protocol does not mark the repetition. So a connection is
- * not closed while it writes, and then gets `idle_timeout_ms` to take those answers.
+ * Clients resend a write whose response was lost, and the protocol cannot deduplicate it. A connection is
+ * therefore not closed while it has writes in flight, nor for `idle_timeout_ms` afterwards.
  *
  * @module
  */
-import type { ClientLine } from "../exchange.ts";
-import { Refusal } from "../http_error.ts";
+import type { ConnectionHandle } from "../exchange.ts";
+import { HttpError } from "../http_error.ts";
 import type { Clock } from "../kv_connect/clock.ts";
-import { refusalOf } from "../kv_connect/rejections.ts";
+import { toHttpError } from "../kv_connect/rejections.ts";
 
 interface Writer {
-  underWayCount: number;
-  /** When the last write has ended that may have been done. */
-  wroteMs: number;
+  inFlightCount: number;
+  /** Completion time of the last write that may have been applied. */
+  lastWriteMs: number;
 }
 
 export class Writers {
   readonly #clock: Clock;
   readonly #idleTimeoutMs: number;
-  readonly #known = new WeakMap<ClientLine, Writer>();
+  readonly #byConnection = new WeakMap<ConnectionHandle, Writer>();
 
   constructor(clock: Clock, idleTimeoutMs: number) {
     this.#clock = clock;
@@ -28,50 +28,53 @@ export class Writers {
   }
 
   /**
-   * Keeps a connection open while one of its writes is under way.
+   * Protects the connection from eviction while `write` runs.
    *
-   * @throws {Refusal} if it was closed while the body came. Its client will send that write again.
+   * @throws {HttpError} if the connection closed while the body was being read. The client will resend that
+   * write.
    */
-  async whileWriting<Result>(line: ClientLine, write: () => Promise<Result>): Promise<Result> {
-    if (line.isClosed) throw new Refusal("notDone", "the connection is closed; nothing was done");
-    let writer = this.#known.get(line);
-    if (writer === undefined) this.#known.set(line, writer = { underWayCount: 0, wroteMs: -Infinity });
-    writer.underWayCount++;
-    let mayBeDone = true;
+  async whileWriting<Result>(connection: ConnectionHandle, write: () => Promise<Result>): Promise<Result> {
+    if (connection.isClosed) throw new HttpError("notDone", "the connection is closed; request not applied");
+    let writer = this.#byConnection.get(connection);
+    if (writer === undefined) {
+      this.#byConnection.set(connection, writer = { inFlightCount: 0, lastWriteMs: -Infinity });
+    }
+    writer.inFlightCount++;
+    let mayBeApplied = true;
     try {
       return await write();
     } catch (error) {
-      // Else a token that may only read could keep its connection from ever being closed.
-      mayBeDone = refusalOf(error).fault !== "sender";
+      // Rejected writes don't count, or a read-only token could avoid eviction forever.
+      mayBeApplied = toHttpError(error).fault !== "sender";
       throw error;
     } finally {
-      writer.underWayCount--;
-      if (mayBeDone) writer.wroteMs = this.#clock.nowMs();
+      writer.inFlightCount--;
+      if (mayBeApplied) writer.lastWriteMs = this.#clock.nowMs();
     }
   }
 
-  /** Whether a connection has ever sent a write that may have been done. */
-  hasWritten(line: ClientLine): boolean {
-    return (this.#known.get(line)?.wroteMs ?? -Infinity) > -Infinity;
+  /** Whether the connection has ever sent a write that may have been applied. */
+  hasWritten(connection: ConnectionHandle): boolean {
+    return (this.#byConnection.get(connection)?.lastWriteMs ?? -Infinity) > -Infinity;
   }
 
-  /** Whether the client of a connection has had time for the answers to all its writes. */
-  mayClose(line: ClientLine): boolean {
-    const writer = this.#known.get(line);
+  /** Whether the client has had time to read the responses to all its writes. */
+  mayClose(connection: ConnectionHandle): boolean {
+    const writer = this.#byConnection.get(connection);
     if (writer === undefined) return true;
-    return writer.underWayCount === 0 && this.#clock.nowMs() - writer.wroteMs > this.#idleTimeoutMs;
+    return writer.inFlightCount === 0 && this.#clock.nowMs() - writer.lastWriteMs > this.#idleTimeoutMs;
   }
 
   /**
-   * Closes a connection after `idle_timeout_ms`, or later if it writes. The returned function prevents that.
+   * Closes the connection after `idle_timeout_ms`, or later if it keeps writing. Returns a cancel function.
    *
-   * @param why gets that time in seconds
+   * @param reason formats the log message from the timeout in seconds
    */
-  closeLater(line: ClientLine, why: (limitS: number) => string): () => void {
+  closeLater(connection: ConnectionHandle, reason: (timeoutSeconds: number) => string): () => void {
     const wait = (): () => void =>
       this.#clock.after(this.#idleTimeoutMs, () => {
-        if (this.mayClose(line)) {
-          line.closeAsStalled(`${why(this.#idleTimeoutMs / 1_000)} (limits.idle_timeout_ms)`);
+        if (this.mayClose(connection)) {
+          connection.closeAsStalled(`${reason(this.#idleTimeoutMs / 1_000)} (limits.idle_timeout_ms)`);
         } else cancel = wait();
       });
     let cancel = wait();

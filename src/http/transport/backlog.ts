@@ -1,101 +1,111 @@
 /**
- * What Deno's server holds for one connection, as far as the relay and the handler can tell
- * (docs/internals/design/http.md).
+ * Estimates the memory that Deno's server holds for one connection (docs/internals/design/http.md).
  *
- * In HTTP/1.1 that server reads on while it answers, and keeps it all. So the relay stops when a client is too far ahead.
- * In HTTP/2 it must go on, because a client says there how much of its answers it takes. So the streams are counted.
+ * With HTTP/1.1 the server buffers pipelined input without limit, so the relay applies backpressure. With
+ * HTTP/2 the relay must keep reading to pass on window updates, so open streams are counted instead.
  *
  * @module
  */
 import { Http2Streams } from "./http2_streams.ts";
 
-/** How much a client of HTTP/1.1 may send beyond the bodies that are read, until the server has used it up. */
-const AHEAD_BYTES = 64 * 1024;
-/** A server that waits for nothing else, and has done nothing for so many turns of the loop, has used it up. */
-const QUIET_TURNS = 3;
-/** What a stream counts before its answer. It is less than in the gateway, whose refusal can say more and comes first. */
-const ASKED_BYTES = 4 * 1024;
-/** And with the longest answer that the gateway does not count. */
-const ANSWERED_BYTES = 24 * 1024;
+/**
+ * HTTP/1.1 read-ahead allowed in addition to the bodies being read. Refilled once the server has consumed it.
+ */
+const READ_AHEAD_BYTES = 64 * 1024;
+/** An unblocked server that is idle for this many event loop iterations has consumed its input. */
+const IDLE_ITERATIONS = 3;
+/**
+ * Charge per stream without a response. Lower than the gateway's, so that its more detailed rejection comes
+ * first.
+ */
+const REQUEST_STREAM_BYTES = 4 * 1024;
+/** Charge per stream with a response, assuming the largest one that the gateway does not account for. */
+const RESPONSE_STREAM_BYTES = 24 * 1024;
 
 export class HttpBacklog {
   readonly streams = new Http2Streams();
-  /** Is called whenever `bytes` may have changed. */
+  /** Called whenever `bytes` may have changed. */
   onChange = () => {};
-  /** Whether bytes wait for the client to take them. */
+  /** Whether a write to the client is pending. */
   #isWriting = false;
-  /** The answers that are being made, and those that leave as streams. The gateway limits the latter. */
-  #makingCount = 0;
+  /** Responses being built and being streamed. The gateway limits the latter. */
+  #buildingCount = 0;
   #streamingCount = 0;
-  /** Whether the present request of HTTP/1.1 waits for its body. */
+  /** Whether the current HTTP/1.1 request is waiting for its body. */
   #isBodyAwaited = false;
-  /** How many more bytes of HTTP/1.1 may be read. */
-  #roomBytes = AHEAD_BYTES;
+  /** Remaining HTTP/1.1 read allowance. */
+  #allowanceBytes = READ_AHEAD_BYTES;
   #admittedCount = 0;
-  #quietTurns = 0;
+  #idleIterations = 0;
   #wake: (() => void) | undefined;
-  readonly #answered = () => {
-    this.#makingCount--;
+  readonly #onResponse = () => {
+    this.#buildingCount--;
     this.#changed();
   };
 
-  /** What the streams count now. Behind a write that waits, any of them may have its answer. */
+  /** Bytes currently charged. While a write is pending, any stream may have a response buffered behind it. */
   get bytes(): number {
     const held = this.#heldCount;
-    const answered = this.#isWriting ? held : Math.max(0, this.streams.answeredCount - this.#streamingCount);
-    return (held - answered) * ASKED_BYTES + answered * ANSWERED_BYTES;
+    const responded = this.#isWriting
+      ? held
+      : Math.max(0, this.streams.respondedCount - this.#streamingCount);
+    return (held - responded) * REQUEST_STREAM_BYTES + responded * RESPONSE_STREAM_BYTES;
   }
 
-  /** How many of the open streams were served, and not refused; at most. */
+  /** Upper bound on the open streams that were admitted rather than rejected. */
   get admittedCount(): number {
     return this.#admittedCount;
   }
 
   /** How many bytes may be read next. */
-  room(): number | Promise<number> {
-    return this.streams.isHttp2 ? Infinity : this.#roomBytes > 0 ? this.#roomBytes : this.#whenRoom();
+  readAllowance(): number | Promise<number> {
+    return this.streams.isHttp2
+      ? Infinity
+      : this.#allowanceBytes > 0
+      ? this.#allowanceBytes
+      : this.#waitForAllowance();
   }
 
-  /** Returns the offsets at which the server has to read before it gets more. */
-  noteRead(bytes: Uint8Array): readonly number[] | undefined {
-    this.#roomBytes -= bytes.length;
-    const stops = this.streams.came(bytes);
+  /** Returns the offsets at which the relay must wait for the server to catch up. */
+  onRead(bytes: Uint8Array): readonly number[] | undefined {
+    this.#allowanceBytes -= bytes.length;
+    const stops = this.streams.onRead(bytes);
     this.#changed();
     return stops;
   }
 
-  noteWriting(): void {
+  onWriteStart(): void {
     this.#isWriting = true;
     this.#changed();
   }
 
-  noteWritten(bytes: Uint8Array): void {
+  onWritten(bytes: Uint8Array): void {
     this.#isWriting = false;
-    this.streams.left(bytes);
+    this.streams.onWritten(bytes);
     this.#changed();
   }
 
-  /** The handler has been called with this request, and has returned this. */
-  noteServed(request: Request, answer: Response | Promise<Response>): void {
+  /** Records a handler call and its return value. */
+  onServed(request: Request, response: Response | Promise<Response>): void {
     this.#admittedCount++;
     this.#isBodyAwaited = request.bodyUsed;
-    // Whoever reads a body has counted it. With chunks, the length may be a lie.
+    // The body's reader has already charged for it. Content-Length cannot be trusted with chunked encoding.
     if (request.bodyUsed && !request.headers.has("transfer-encoding")) {
-      this.#roomBytes += Number(request.headers.get("content-length")) || 0;
+      this.#allowanceBytes += Number(request.headers.get("content-length")) || 0;
     }
-    if (answer instanceof Promise) {
-      this.#makingCount++;
-      answer.then(this.#answered, this.#answered);
+    if (response instanceof Promise) {
+      this.#buildingCount++;
+      response.then(this.#onResponse, this.#onResponse);
     }
     this.#changed();
   }
 
-  noteBody(): void {
+  onBodyRead(): void {
     this.#isBodyAwaited = false;
   }
 
-  /** An answer leaves as a stream. Resolves when it has left, or never will. */
-  noteStream(completed: Promise<void>): Promise<void> {
+  /** Tracks a streamed response. Resolves when it has been sent or aborted. */
+  trackStream(completed: Promise<void>): Promise<void> {
     this.#streamingCount++;
     return completed.catch(() => {}).then(() => {
       this.#streamingCount--;
@@ -109,19 +119,20 @@ export class HttpBacklog {
 
   #changed(): void {
     this.#admittedCount = Math.min(this.#admittedCount, this.#heldCount);
-    this.#quietTurns = 0;
+    this.#idleIterations = 0;
     this.#wake?.();
     this.onChange();
   }
 
-  async #whenRoom(): Promise<number> {
-    while (this.#roomBytes <= 0) {
+  async #waitForAllowance(): Promise<number> {
+    while (this.#allowanceBytes <= 0) {
       const isBusy = this.#isWriting || this.#streamingCount > 0 ||
-        (this.#makingCount > 0 && !this.#isBodyAwaited);
+        (this.#buildingCount > 0 && !this.#isBodyAwaited);
       if (isBusy) await new Promise<void>((resolve) => this.#wake = resolve);
-      else if (this.#quietTurns++ < QUIET_TURNS) await new Promise((resolve) => setTimeout(resolve, 0));
-      else this.#roomBytes = AHEAD_BYTES;
+      else if (this.#idleIterations++ < IDLE_ITERATIONS) {
+        await new Promise((resolve) => setTimeout(resolve, 0));
+      } else this.#allowanceBytes = READ_AHEAD_BYTES;
     }
-    return this.#roomBytes;
+    return this.#allowanceBytes;
   }
 }

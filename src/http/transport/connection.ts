@@ -1,5 +1,5 @@
 /**
- * One connection of the HTTP port: whether its client is known, what it is owed, and how much it may still send.
+ * State of one HTTP connection: authentication, pending responses and read allowance.
  *
  * @module
  */
@@ -8,95 +8,104 @@ import { HttpBacklog } from "./backlog.ts";
 import type { ConnectionServer } from "../../platform/deno/mod.ts";
 import { type ClientSocket, Relay } from "./relay.ts";
 
-/** Deno does not tell when a short answer has left. So long after it was made, its connection makes room for no other. */
-const LEAVING_MS = 1_000;
-/** A stranger sends so much in one turn of the loop. So the server tells of its request before it has kept much for it. */
+/**
+ * Deno does not report when a small response has been sent, so its connection is exempt from eviction for
+ * this long.
+ */
+const FLUSH_GRACE_MS = 1_000;
+/**
+ * Unauthenticated bytes read per event loop iteration, so that the server delivers a request before buffering
+ * much.
+ */
 const SLICE_BYTES = 2 * 1024;
-/** What a connection may send before its first request. It is more than the longest head that Deno takes. */
-const HEAD_BYTES = 80 * 1024;
+/** Bytes allowed before the first request. Exceeds Deno's maximum header size. */
+const MAX_HEADER_BYTES = 80 * 1024;
 
 export class HttpConnection extends TrackedConnection<Relay> {
   readonly backlog = new HttpBacklog();
-  /** What that counts in the limit for all. */
-  countedBytes = 0;
+  /** The backlog's current charge against the global budget. */
+  chargedBytes = 0;
   server: ConnectionServer | undefined;
-  /** What it has sent before it was known. */
+  /** Bytes that the client sent before authenticating. */
   sentBytes = 0;
   requestCount = 0;
-  #isKnown = false;
-  #isEnding = false;
-  #owedCount = 0;
-  #answeredMs = -Infinity;
-  /** Lets the relay read on. */
-  #release: (() => void) | undefined;
+  #isAuthenticated = false;
+  #isShuttingDown = false;
+  #pendingCount = 0;
+  #lastResponseMs = -Infinity;
+  /** Resumes the relay's reading. */
+  #resume: (() => void) | undefined;
   readonly #closed = Promise.withResolvers<void>();
-  readonly #answered = () => {
-    this.#owedCount--;
-    this.tookAll();
-    this.#answeredMs = this.heardMs;
+  readonly #onResponse = () => {
+    this.#pendingCount--;
+    this.recordWriteComplete();
+    this.#lastResponseMs = this.lastContactMs;
   };
-  /** For an answer that is made: the port may have begun to close since its request came. */
-  readonly #finish = (answer: Response) => this.#isEnding ? asLast(answer) : answer;
+  /** Checked when the response is ready, since shutdown may have started after the request arrived. */
+  readonly #finish = (response: Response) => this.#isShuttingDown ? withConnectionClose(response) : response;
 
   constructor(luid: string, socket: ClientSocket) {
     super(luid, new Relay(socket), () => performance.now());
   }
 
-  /** Whether one of its requests was from somebody whom the cluster knows. */
-  get isKnown(): boolean {
-    return this.#isKnown;
+  /** Whether any request on this connection has authenticated. */
+  get isAuthenticated(): boolean {
+    return this.#isAuthenticated;
   }
 
-  becomeKnown(): void {
-    this.#isKnown = true;
+  markAuthenticated(): void {
+    this.#isAuthenticated = true;
   }
 
-  noteRequest(): void {
-    const isFirst = !this.hasSpoken;
-    this.heard(true, 0);
-    if (isFirst) this.#release?.();
+  onRequest(): void {
+    const isFirst = !this.isEstablished;
+    this.recordRead(true, 0);
+    if (isFirst) this.#resume?.();
   }
 
-  /** How many bytes may be read next. If no request ever comes, the table closes the connection as a silent one. */
-  room(): number | Promise<number> {
+  /**
+   * How many bytes may be read next. If no request arrives, the connection table times the connection out.
+   */
+  readAllowance(): number | Promise<number> {
     if (this.isClosed) return Infinity;
-    if (this.#isKnown) return this.backlog.room();
+    if (this.#isAuthenticated) return this.backlog.readAllowance();
     if (this.sentBytes === 0) return SLICE_BYTES;
     return new Promise((resolve) => {
-      const timer = this.hasSpoken || this.sentBytes < HEAD_BYTES
-        ? setTimeout(() => this.#release?.(), 0)
+      const timer = this.isEstablished || this.sentBytes < MAX_HEADER_BYTES
+        ? setTimeout(() => this.#resume?.(), 0)
         : undefined;
-      this.#release = () => {
-        this.#release = undefined;
+      this.#resume = () => {
+        this.#resume = undefined;
         clearTimeout(timer);
         resolve(SLICE_BYTES);
       };
     });
   }
 
-  /** Keeps the connection until the answer has left. A client sends again a write whose answer was lost. */
-  owe(answer: Response): Response;
-  owe(answer: Response | Promise<Response>): Response | Promise<Response>;
-  owe(answer: Response | Promise<Response>): Response | Promise<Response> {
-    if (!(answer instanceof Promise)) return this.#finish(answer);
-    this.#owedCount++;
-    answer.then(this.#answered, this.#answered);
-    return answer.then(this.#finish);
+  /** Prevents eviction until the response is sent, because clients resend a write whose response was lost. */
+  trackResponse(response: Response): Response;
+  trackResponse(response: Response | Promise<Response>): Response | Promise<Response>;
+  trackResponse(response: Response | Promise<Response>): Response | Promise<Response> {
+    if (!(response instanceof Promise)) return this.#finish(response);
+    this.#pendingCount++;
+    response.then(this.#onResponse, this.#onResponse);
+    return response.then(this.#finish);
   }
 
-  override isOwedAnAnswer(): boolean {
-    return this.#isKnown && (this.#owedCount > 0 || performance.now() < this.#answeredMs + LEAVING_MS);
+  override hasPendingResponses(): boolean {
+    return this.#isAuthenticated &&
+      (this.#pendingCount > 0 || performance.now() < this.#lastResponseMs + FLUSH_GRACE_MS);
   }
 
-  override isStranger(): boolean {
-    return this.hasSpoken && !this.#isKnown;
+  override isUnauthenticated(): boolean {
+    return this.isEstablished && !this.#isAuthenticated;
   }
 
-  /** Takes no more requests. Resolves when the answers of those under way have left. */
+  /** Stops accepting requests. Resolves when the pending responses have been sent. */
   shutdown(): Promise<void> {
-    this.#isEnding = true;
-    // Deno would wait for the rest of a first request, or for its beginning.
-    if (this.hasSpoken) this.server?.shutdown();
+    this.#isShuttingDown = true;
+    // Deno would wait indefinitely for a missing or incomplete first request.
+    if (this.isEstablished) this.server?.shutdown();
     else this.close();
     return this.#closed.promise;
   }
@@ -105,16 +114,16 @@ export class HttpConnection extends TrackedConnection<Relay> {
     if (this.isClosed) return;
     super.close();
     this.server?.close();
-    this.#release?.();
+    this.#resume?.();
     this.#closed.resolve();
   }
 }
 
 /**
- * Deno ends a connection of HTTP/1.1 without a word, and the client would lose the request that it sends next. In HTTP/2
- * Deno leaves this header out, and says goodbye itself.
+ * Deno closes HTTP/1.1 connections without notice, which would lose the client's next request. With HTTP/2 it
+ * strips this header and sends GOAWAY.
  */
-function asLast(answer: Response): Response {
-  answer.headers.set("connection", "close");
-  return answer;
+function withConnectionClose(response: Response): Response {
+  response.headers.set("connection", "close");
+  return response;
 }

@@ -1,9 +1,9 @@
 /**
- * Accepts the connections of the HTTP port one by one, and lets Deno's server speak HTTP on each.
+ * Accepts HTTP connections and runs Deno's server on each one.
  *
- * `Deno.serve` would accept them itself, without any limit: it keeps connections that never send a request, and when
- * they have used up the descriptors of the process, it ends the process. (People have asked for timeouts in Deno since
- * 2019: denoland/deno#3515.) Nor does it limit what it reads, so a relay stands before it (`relay.ts`).
+ * `Deno.serve` has no connection limit or timeout (denoland/deno#3515): it keeps connections that never send
+ * a request, and exits the process when file descriptors run out. It does not limit buffered input either, so
+ * a relay sits in front of it (`relay.ts`).
  *
  * @module
  */
@@ -13,55 +13,59 @@ import {
   type CloseKind,
   type ConnectionCounts,
   ConnectionTable,
-  numbersFrom,
+  getConnectionLimits,
 } from "../../node/mod.ts";
-import type { ShareReport } from "../../observability/metrics/mod.ts";
+import type { PoolReport } from "../../observability/metrics/mod.ts";
 import {
   acceptAll,
   closeQuietly,
   connectionServer,
-  failureOf,
   type SecureSocket,
   type ServerCertificate,
   TlsAcceptor,
+  toAcceptFailure,
 } from "../../platform/deno/mod.ts";
-import type { ClientLine, Exchange } from "../exchange.ts";
-import { Refusal } from "../http_error.ts";
-import { sentence } from "../route.ts";
+import type { ConnectionHandle, Exchange } from "../exchange.ts";
+import { HttpError } from "../http_error.ts";
+import { textResponse } from "../route.ts";
 import { HttpConnection } from "./connection.ts";
 import { type NearEnd, SocketPairs } from "./socket_pairs.ts";
-import { StrangerBytes } from "./unauthenticated_bytes.ts";
-import { Strangers } from "./unauthenticated_connections.ts";
+import { UnauthenticatedBytes } from "./unauthenticated_bytes.ts";
+import { UnauthenticatedConnections } from "./unauthenticated_connections.ts";
 
-/** How many handshakes there may be for each connection that the port may have: each takes descriptors. */
-const PER_CONNECTION = 4;
+/** Pending handshakes per allowed connection. Each uses file descriptors. */
+const HANDSHAKES_PER_CONNECTION = 4;
 
-/** So many requests of a connection are served at once however full the room is: else a few could lock all others out. */
-const OWN_REQUESTS = 4;
-/** So much of needless frames does not count. It is more than a real client has, with all its streams open. */
-const OWN_SURPLUS_BYTES = 128 * 1024;
-const SURPLUS_PART = 1 / 4;
+/**
+ * Concurrent requests allowed per connection even over budget, so that a few clients cannot lock out the
+ * rest.
+ */
+const RESERVED_REQUESTS = 4;
+/**
+ * Allowance for surplus frames per connection. A legitimate client stays below it with all its streams open.
+ */
+const SURPLUS_ALLOWANCE_BYTES = 128 * 1024;
+const SURPLUS_FRACTION = 1 / 4;
 
 const PROTOCOLS = ["h2", "http/1.1"];
-const BACKLOG_REFUSAL = new Refusal(
+const BACKLOG_ERROR = new HttpError(
   "overloaded",
-  "too many requests are open, or their answers are not taken (limits.memory_bytes); nothing was done",
+  "too many open requests or unread responses (limits.memory_bytes); request not applied",
 );
 
 export interface HttpConnectionsOptions {
   readonly hostname: string;
-  /** 0 for any that is free. */
+  /** 0 picks a free port. */
   readonly port: number;
-  /** The certificate and its key, in PEM, as they are at present. With them the port serves HTTPS only. */
+  /** The current certificate and key, in PEM. If set, only HTTPS is accepted. */
   readonly certificate?: ServerCertificate | undefined;
   readonly limits: Limits;
-  /** How much Deno's server may hold for all streams of HTTP/2. */
+  /** Memory budget for all HTTP/2 streams in Deno's server. */
   readonly backlogBytes: number;
   readonly handler: (request: Request, exchange: Exchange) => Response | Promise<Response>;
-  /** Whether a request is from somebody whom the cluster knows. */
-  readonly isKnown: (request: Request, peerHost: string) => boolean;
-  /** Called for each connection that is closed, and each that cannot be accepted. Equal kinds have the same cause. */
-  readonly onTrouble: (kind: string, what: string) => void;
+  readonly isAuthenticated: (request: Request, peerHost: string) => boolean;
+  /** Called when a connection is evicted or cannot be accepted. `kind` groups warnings by cause. */
+  readonly onWarning: (kind: string, message: string) => void;
 }
 
 /** The open connections of the HTTP port. */
@@ -69,18 +73,20 @@ export class HttpConnections {
   readonly #options: HttpConnectionsOptions;
   readonly #serve = connectionServer();
   readonly #pairs: SocketPairs;
-  readonly #echo: Echo;
+  readonly #pollBarrier: PollBarrier;
   readonly #listener: Deno.TcpListener;
   #tls: TlsAcceptor | undefined;
   readonly #table: ConnectionTable<HttpConnection>;
   readonly #handshakes: Handshakes;
-  readonly #strangers = new Strangers((connection, why) => this.#table.closeAs("capacity", connection, why));
+  readonly #unauthenticated = new UnauthenticatedConnections((connection, reason) =>
+    this.#table.closeAs("capacity", connection, reason)
+  );
   readonly #backlogs: HttpBacklogs;
   #count = 0;
 
   /** @throws the error of `Deno.listen` if the port cannot be opened */
   constructor(options: HttpConnectionsOptions) {
-    const { hostname, port, certificate, limits, onTrouble } = options;
+    const { hostname, port, certificate, limits, onWarning } = options;
     this.#options = options;
     this.#tls = certificate && new TlsAcceptor(certificate, PROTOCOLS);
     this.#listener = Deno.listen({ hostname, port });
@@ -90,18 +96,17 @@ export class HttpConnections {
       closeQuietly(this.#listener);
       throw error;
     }
-    this.#echo = new Echo(this.#pairs);
+    this.#pollBarrier = new PollBarrier(this.#pairs);
     this.#backlogs = new HttpBacklogs(options.backlogBytes, (...closing) => this.#table.closeAs(...closing));
     this.#handshakes = new Handshakes(limits);
     this.#table = new ConnectionTable({
-      ...numbersFrom(limits, "http_connections"),
+      ...getConnectionLimits(limits, "http_connections"),
       maxIncompleteBytes: Infinity, // bodies have a limit of their own
-      frameLimitMs: limits.frameTimeoutMs,
-      // A watch may have nothing to say for days. So a connection that has sent a request is closed only when there are
-      // too many.
-      idleLimitMs: Infinity,
+      frameTimeoutMs: limits.frameTimeoutMs,
+      // A watch may be idle for days, so a connection that has sent a request is evicted only at capacity.
+      idleTimeoutMs: Infinity,
       timers: { now: () => performance.now(), after },
-      onClosed: (kind, luid, detail) => onTrouble(kind, `${luid}: closed, ${detail}`),
+      onClosed: (kind, luid, detail) => onWarning(kind, `${luid}: closed, ${detail}`),
     });
     void this.#acceptAll();
   }
@@ -115,24 +120,24 @@ export class HttpConnections {
   }
 
   #acceptFailed({ message, isShortage }: AcceptFailure): void {
-    this.#options.onTrouble("accept", `http port: cannot accept: ${message}`);
+    this.#options.onWarning("accept", `http port: accept failed: ${message}`);
     if (!isShortage) return;
-    this.#table.makeRoom();
-    this.#handshakes.makeRoom();
+    this.#table.shedConnections();
+    this.#handshakes.evictOldest();
   }
 
-  /** Takes the certificate as it is now. Connections that are open stay. */
-  renew(): void {
-    const { certificate, onTrouble } = this.#options;
+  /** Uses the current certificate for new connections. Open connections are unaffected. */
+  reloadCertificate(): void {
+    const { certificate, onWarning } = this.#options;
     try {
       this.#tls = certificate && new TlsAcceptor(certificate, PROTOCOLS);
     } catch (error) {
-      // One renewal reaches all nodes, and must not end them all.
-      onTrouble("certificate", `http port: goes back to the certificate that it had: ${error}`);
+      // A bad certificate is rolled out to every node and must not crash them all.
+      onWarning("certificate", `http port: certificate reload failed, keeping the previous one: ${error}`);
     }
   }
 
-  /** The port that was opened. */
+  /** The bound port. */
   get port(): number {
     return this.#listener.addr.port;
   }
@@ -141,12 +146,12 @@ export class HttpConnections {
     return this.#table.counts;
   }
 
-  /** What Deno's server holds for streams of HTTP/2. */
-  get memory(): ShareReport {
+  /** Estimated memory of the HTTP/2 streams in Deno's server. */
+  get memory(): PoolReport {
     return this.#backlogs.memory;
   }
 
-  /** Accepts no more connections or requests. Resolves when those under way have their answers. */
+  /** Stops accepting connections and requests. Resolves when in-flight requests have drained. */
   async shutdown(): Promise<void> {
     closeQuietly(this.#listener);
     this.#pairs.close();
@@ -154,47 +159,48 @@ export class HttpConnections {
     await Promise.all([...this.#table].map((connection) => connection.shutdown()));
   }
 
-  /** Closes all connections, whatever is under way. */
+  /** Closes all connections immediately. */
   close(): void {
     closeQuietly(this.#listener);
     this.#pairs.close();
-    this.#echo.close();
+    this.#pollBarrier.close();
     this.#table.closeAll();
-    this.#handshakes.close(); // last, for it also ends the goodbyes of those connections
+    this.#handshakes.close(); // last, because it also aborts those connections' TLS shutdowns
   }
 
   #handleConnection(socket: Deno.TcpConn | SecureSocket): void {
     const connection = new HttpConnection(`http-connection-${++this.#count}`, socket);
     this.#table.add(connection);
     connection.onClose = () => {
-      this.#strangers.forget(connection);
-      this.#backlogs.note(connection);
+      this.#unauthenticated.remove(connection);
+      this.#backlogs.update(connection);
     };
-    const begin = (isSound: boolean) => {
-      if (isSound && !connection.isClosed) return this.#relay(connection);
+    const start = (succeeded: boolean) => {
+      if (succeeded && !connection.isClosed) return this.#relay(connection);
       closeQuietly(socket);
       this.#table.delete(connection);
     };
-    if ("handshake" in socket) this.#handshakes.begin(socket, begin);
-    else begin(true);
+    if ("handshake" in socket) this.#handshakes.start(socket, start);
+    else start(true);
   }
 
   #relay(connection: HttpConnection): void {
     const { backlog } = connection;
-    backlog.onChange = () => this.#backlogs.note(connection);
-    connection.stream.begin(this.#pairs, {
-      room: () => connection.room(),
-      came: (bytes) => {
-        this.#strangers.noteBytes(connection, bytes.length);
-        return backlog.noteRead(bytes);
+    backlog.onChange = () => this.#backlogs.update(connection);
+    connection.stream.start(this.#pairs, {
+      readAllowance: () => connection.readAllowance(),
+      onRead: (bytes) => {
+        this.#unauthenticated.recordBytes(connection, bytes.length);
+        return backlog.onRead(bytes);
       },
-      whenServerHasRead: () => this.#echo.heard(),
-      writes: () => backlog.noteWriting(),
-      left: (bytes) => backlog.noteWritten(bytes),
+      whenServerHasRead: () => this.#pollBarrier.wait(),
+      onWriteStart: () => backlog.onWriteStart(),
+      onWritten: (bytes) => backlog.onWritten(bytes),
       serve: (far) => this.#serveOn(connection, far),
-      hangUp: (socket) => "handshake" in socket ? this.#handshakes.end(socket) : closeQuietly(socket),
-      failed: (error) => this.#acceptFailed(failureOf(error)),
-      ended: () => {
+      closeClient: (socket) =>
+        "handshake" in socket ? this.#handshakes.shutdown(socket) : closeQuietly(socket),
+      onError: (error) => this.#acceptFailed(toAcceptFailure(error)),
+      onClose: () => {
         this.#table.delete(connection);
         connection.close();
       },
@@ -202,52 +208,55 @@ export class HttpConnections {
   }
 
   #serveOn(connection: HttpConnection, far: Deno.Conn): void {
-    const { isKnown, handler } = this.#options;
+    const { isAuthenticated, handler } = this.#options;
     const { backlog } = connection;
-    // Not what the server says: to it every client is on this machine.
+    // Deno's server sees only the relay's loopback address.
     const peerHost = connection.stream.remoteHost;
-    const bodyCame = () => backlog.noteBody();
-    const line: ClientLine = {
-      closeAsStalled: (why) => this.#table.closeAs("stalled", connection, why),
+    const onBodyRead = () => backlog.onBodyRead();
+    const handle: ConnectionHandle = {
+      closeAsStalled: (reason) => this.#table.closeAs("stalled", connection, reason),
       get isClosed() {
         return connection.isClosed;
       },
-      get outflow() {
+      get sendProgress() {
         return backlog.streams.isHttp2 ? backlog.streams : undefined;
       },
     };
     connection.server = this.#serve(far, (request, info) => {
-      // Deno still hands over what it had read. No answer would arrive, and the client would send its write again.
+      // Deno still delivers buffered requests. The response would be lost, and the client would repeat its
+      // write.
       if (connection.isClosed) return new Response(null, { status: 503 });
-      connection.noteRequest();
-      if (!connection.isKnown) {
-        if (isKnown(request, peerHost)) this.#welcome(connection);
-        else if (!this.#strangers.admit(connection, request)) return new Response(null, { status: 429 });
+      connection.onRequest();
+      if (!connection.isAuthenticated) {
+        if (isAuthenticated(request, peerHost)) this.#onAuthenticated(connection);
+        else if (!this.#unauthenticated.admit(connection, request)) {
+          return new Response(null, { status: 429 });
+        }
       }
-      if (!this.#backlogs.admits(connection)) return connection.owe(this.#refusalForBacklog());
-      const whenSent = () => backlog.noteStream(info.completed);
-      const answer = handler(request, { peerHost, line, whenSent, bodyCame });
-      backlog.noteServed(request, answer);
-      return connection.owe(answer);
-    }, (error) => connection.owe(this.#answerTo(error)));
+      if (!this.#backlogs.admits(connection)) return connection.trackResponse(this.#rejectForBacklog());
+      const whenSent = () => backlog.trackStream(info.completed);
+      const response = handler(request, { peerHost, connection: handle, whenSent, onBodyRead });
+      backlog.onServed(request, response);
+      return connection.trackResponse(response);
+    }, (error) => connection.trackResponse(this.#errorResponse(error)));
   }
 
-  /** It has no body: a client can hold that back, and Deno would keep the request with it. */
-  #refusalForBacklog(): Response {
-    const { code, status, message, headers } = BACKLOG_REFUSAL;
-    this.#options.onTrouble(code, `http port: answers ${status}: ${message}`);
+  /** Has no body: a client could block it through flow control, and Deno would retain the request. */
+  #rejectForBacklog(): Response {
+    const { code, status, message, headers } = BACKLOG_ERROR;
+    this.#options.onWarning(code, `http port: responding with ${status}: ${message}`);
     return new Response(null, { status, headers });
   }
 
-  #welcome(connection: HttpConnection): void {
-    connection.becomeKnown();
-    this.#strangers.forget(connection);
+  #onAuthenticated(connection: HttpConnection): void {
+    connection.markAuthenticated();
+    this.#unauthenticated.remove(connection);
   }
 
-  #answerTo(error: unknown): Response {
-    if (error instanceof Refusal) return sentence(error.status, error.message, error.headers);
-    this.#options.onTrouble("internal", `http port: answers 500: ${error}`);
-    return sentence(500, "internal error");
+  #errorResponse(error: unknown): Response {
+    if (error instanceof HttpError) return textResponse(error.status, error.message, error.headers);
+    this.#options.onWarning("internal", `http port: responding with 500: ${error}`);
+    return textResponse(500, "internal error");
   }
 }
 
@@ -256,65 +265,68 @@ function after(delayMs: number, run: () => void): () => void {
   return () => clearTimeout(timer);
 }
 
-type Close = (kind: CloseKind, connection: HttpConnection, why: string) => void;
+type Close = (kind: CloseKind, connection: HttpConnection, reason: string) => void;
 
 /**
- * Limits what Deno's server holds for all connections of HTTP/2 together. Strangers do not count: they have a
- * limit of their own, and must not use up the room of clients.
+ * Global budget for the memory that Deno's server holds for HTTP/2 connections. Unauthenticated connections
+ * have a separate limit so that they cannot exhaust this one.
  *
- * Beyond the limit requests are refused. That is better than to close their connection, whose client would send again
- * a write whose answer was lost.
+ * Requests over budget are rejected. Closing the connection instead could lose a write's response and cause a
+ * duplicate write.
  */
 class HttpBacklogs {
-  readonly #roomBytes: number;
-  readonly #surplus: StrangerBytes<HttpConnection>;
+  readonly #budgetBytes: number;
+  readonly #surplus: UnauthenticatedBytes<HttpConnection>;
   #bytes = 0;
 
-  constructor(roomBytes: number, close: Close) {
-    this.#roomBytes = roomBytes;
-    const why = "too many frames that no request needs have come, and most on this one (limits.memory_bytes)";
-    this.#surplus = new StrangerBytes((most) => close("capacity", most, why), roomBytes * SURPLUS_PART);
+  constructor(budgetBytes: number, close: Close) {
+    this.#budgetBytes = budgetBytes;
+    const reason = "too many surplus HTTP/2 frames; this connection sent the most (limits.memory_bytes)";
+    this.#surplus = new UnauthenticatedBytes(
+      (heaviest) => close("capacity", heaviest, reason),
+      budgetBytes * SURPLUS_FRACTION,
+    );
   }
 
-  get memory(): ShareReport {
-    return { share: "http_streams", bytes: this.#bytes, limitBytes: this.#roomBytes };
+  get memory(): PoolReport {
+    return { pool: "http_streams", bytes: this.#bytes, limitBytes: this.#budgetBytes };
   }
 
   /** Whether the next request of a connection may be served. */
   admits({ backlog }: HttpConnection): boolean {
-    return this.#bytes <= this.#roomBytes || backlog.admittedCount < OWN_REQUESTS;
+    return this.#bytes <= this.#budgetBytes || backlog.admittedCount < RESERVED_REQUESTS;
   }
 
-  /** Call it after each change of a backlog, and when its connection is closed. */
-  note(connection: HttpConnection): void {
+  /** Call whenever the backlog changes and when the connection closes. */
+  update(connection: HttpConnection): void {
     const { backlog } = connection;
-    const counts = connection.isKnown && !connection.isClosed;
+    const counts = connection.isAuthenticated && !connection.isClosed;
     const bytes = counts ? backlog.bytes : 0;
-    this.#bytes += bytes - connection.countedBytes;
-    connection.countedBytes = bytes;
-    const surplusBytes = counts ? backlog.streams.surplusBytes - OWN_SURPLUS_BYTES : 0;
-    if (surplusBytes > 0) this.#surplus.note(connection, surplusBytes, 0);
-    else this.#surplus.forget(connection);
+    this.#bytes += bytes - connection.chargedBytes;
+    connection.chargedBytes = bytes;
+    const retainedBytes = counts ? backlog.streams.retainedBytes - SURPLUS_ALLOWANCE_BYTES : 0;
+    if (retainedBytes > 0) this.#surplus.record(connection, retainedBytes, 0);
+    else this.#surplus.remove(connection);
   }
 }
 
 /**
- * Waits until Deno's server has read what was written to it.
+ * Waits until Deno's server has read everything written to it.
  *
- * That server does not tell, and a timer proves nothing: a busy Deno rings many before it looks at its sockets (see
- * docs/internals/design/scheduling.md). But when a byte that was written later has come through another pair, it has
- * looked.
+ * The server gives no such signal, and a timer proves nothing, because under load Deno fires many timers
+ * between socket polls (docs/internals/design/scheduling.md). But once a byte written later has passed
+ * through another socket pair, a poll must have happened.
  */
-export class Echo {
+export class PollBarrier {
   #near: NearEnd | undefined;
   #far: Deno.Conn | undefined;
-  /** The last byte that was asked for. */
+  /** The most recently requested probe. */
   #last = Promise.resolve();
-  /** The same, until it is sent. All who ask meanwhile share it, so a crowd holds nobody up. */
+  /** That probe until it is sent. Concurrent callers share it instead of queueing. */
   #unsent: Promise<void> | undefined;
   #isClosed = false;
 
-  /** Makes its pair at once: when it is needed, a flood may have taken all descriptors. */
+  /** Opens the socket pair eagerly, because a flood may exhaust file descriptors before it is needed. */
   constructor(pairs: Pick<SocketPairs, "open">) {
     pairs.open((far) => this.#far = far).then((near) => {
       this.#near = near;
@@ -323,8 +335,8 @@ export class Echo {
     }).catch(() => {});
   }
 
-  /** Never rejects. Without its pair it does not wait. */
-  heard(): Promise<void> {
+  /** Never rejects. Resolves immediately if the socket pair is unavailable. */
+  wait(): Promise<void> {
     return this.#unsent ??= this.#last = this.#last.then(() => this.#send());
   }
 
@@ -338,7 +350,7 @@ export class Echo {
     this.#unsent = undefined;
     if (this.#near === undefined || this.#far === undefined) return;
     try {
-      // The read begins first, so that it has to wait for the system.
+      // Start the read first so that it has to wait for a poll.
       await Promise.all([this.#far.read(new Uint8Array(1)), this.#near.socket.write(new Uint8Array(1))]);
     } catch {
       // The port is closed.
@@ -349,61 +361,59 @@ export class Echo {
 type Socket = Pick<Deno.Conn, "closeWrite" | "close">;
 
 /**
- * Limits the TLS handshakes that the port for HTTPS has begun and not ended.
+ * Limits pending TLS handshakes on the HTTPS port.
  *
- * Each has a time limit, and where they are too many the oldest is closed, as at the other ports with TLS. A client needs
- * a few round trips, so a flood of silent connections only replaces itself.
- *
- * The same holds at the other end of a connection: a client need not take the last bytes. So the goodbye of TLS counts
- * as a handshake too.
+ * As on the other TLS ports, each has a timeout and the oldest is evicted at capacity. A real client needs
+ * only a few round trips, so a flood of idle connections mostly evicts itself. TLS shutdowns count too,
+ * because a client may never read the final bytes.
  */
 export class Handshakes {
   readonly #maxCount: number;
-  readonly #limitMs: number;
-  /** Each with the timer that closes it, the oldest first. */
+  readonly #timeoutMs: number;
+  /** Sockets and their timeouts, oldest first. */
   readonly #open = new Map<Socket, ReturnType<typeof setTimeout>>();
 
-  constructor(limits: Pick<Limits, "httpConnections" | "newConnections" | "frameTimeoutMs">) {
-    this.#maxCount = Math.min(limits.newConnections, PER_CONNECTION * limits.httpConnections);
-    this.#limitMs = limits.frameTimeoutMs;
+  constructor(limits: Pick<Limits, "httpConnections" | "pendingConnections" | "frameTimeoutMs">) {
+    this.#maxCount = Math.min(limits.pendingConnections, HANDSHAKES_PER_CONNECTION * limits.httpConnections);
+    this.#timeoutMs = limits.frameTimeoutMs;
   }
 
-  begin(socket: Socket & { handshake(): Promise<unknown> }, ended: (isSound: boolean) => void): void {
+  start(socket: Socket & { handshake(): Promise<unknown> }, onDone: (succeeded: boolean) => void): void {
     this.#add(socket);
-    void socket.handshake().then(() => true, () => false).then((isSound) => {
-      const isWanted = this.#forget(socket);
-      ended(isSound && isWanted);
+    void socket.handshake().then(() => true, () => false).then((succeeded) => {
+      const wasPending = this.#remove(socket);
+      onDone(succeeded && wasPending);
     });
   }
 
-  /** Closes a socket whose handshake is done, when its last bytes have left. */
-  end(socket: Socket): void {
+  /** Flushes and closes an established TLS socket. */
+  shutdown(socket: Socket): void {
     this.#add(socket);
     void socket.closeWrite().catch(() => {}).then(() => this.#drop(socket));
   }
 
-  /** Closes the older half, because the system has no descriptor left. */
-  makeRoom(): void {
+  /** Closes the older half. Called when file descriptors run out. */
+  evictOldest(): void {
     for (const socket of [...this.#open.keys()].slice(0, this.#open.size >>> 1)) this.#drop(socket);
   }
 
   #add(socket: Socket): void {
-    this.#open.set(socket, setTimeout(() => this.#drop(socket), this.#limitMs));
+    this.#open.set(socket, setTimeout(() => this.#drop(socket), this.#timeoutMs));
     const [oldest = socket] = this.#open.keys();
     if (this.#open.size > this.#maxCount) this.#drop(oldest);
   }
 
   #drop(socket: Socket): void {
     closeQuietly(socket);
-    this.#forget(socket);
+    this.#remove(socket);
   }
 
-  #forget(socket: Socket): boolean {
+  #remove(socket: Socket): boolean {
     clearTimeout(this.#open.get(socket));
     return this.#open.delete(socket);
   }
 
-  /** Stops waiting for all, so that they do not keep the process alive. */
+  /** Closes all pending sockets so that they do not keep the process alive. */
   close(): void {
     for (const socket of this.#open.keys()) this.#drop(socket);
   }

@@ -1,58 +1,61 @@
 /**
- * Carries the bytes of one connection between its client and Deno's server.
+ * Proxies one connection between the client and Deno's server in order to apply backpressure.
  *
- * That server reads whatever comes, and keeps much of it: all that follows a request of HTTP/1.1, and each empty frame of
- * HTTP/2. Our code sees none of it, and no timer rings meanwhile. So the server never gets the socket of a client. It
- * gets one end of a pair, and a gate says how much may enter the other end (docs/internals/design/http.md).
+ * The server reads without limit and buffers pipelined HTTP/1.1 input and empty HTTP/2 frames. Handlers never
+ * see this data, and timers starve meanwhile. So the server gets one end of a socket pair instead of the
+ * client's socket, and a gate limits what enters the other end (docs/internals/design/http.md).
  *
- *     client ──▶ socket ──▶ gate ──▶ near ══▶ far ──▶ Deno's server
- *     client ◀── socket ◀─────────── near ◀══ far ◀──
+ * ```
+ * client ──▶ socket ──▶ gate ──▶ near ══▶ far ──▶ Deno's server
+ * client ◀── socket ◀─────────── near ◀══ far ◀──
+ * ```
  *
  * @module
  */
 import { closeQuietly } from "../../platform/deno/mod.ts";
 import type { NearEnd, SocketPairs } from "./socket_pairs.ts";
 
-/** The buffer of a direction begins small, for most connections are probes, watches or floods. It grows when it was full. */
-const FIRST_BUFFER_BYTES = 2 * 1024;
+/**
+ * Buffers start small, since most connections are probes, watches or floods, and grow when a read fills them.
+ */
+const INITIAL_BUFFER_BYTES = 2 * 1024;
 const MAX_BUFFER_BYTES = 32 * 1024;
 
-/** The socket of a client, with TLS or without. */
+/** A TCP or TLS socket. */
 export type ClientSocket = Pick<Deno.Conn, "remoteAddr" | "read" | "write" | "closeWrite" | "close">;
 
 /** Decides how much a client may send. */
 export interface Gate {
-  /** How many bytes may be read next, at least one. A promise holds the client back. */
-  room(): number | Promise<number>;
+  /** How many bytes may be read next, at least one. Return a promise to apply backpressure. */
+  readAllowance(): number | Promise<number>;
   /**
-   * These were read, and go to the server unless this call closes the relay. At each offset that is returned, the relay
-   * waits for the server.
+   * Called with bytes from the client, which are forwarded unless this call closes the relay. The relay waits
+   * for the server at each returned offset.
    */
-  came(bytes: Uint8Array): readonly number[] | void;
+  onRead(bytes: Uint8Array): readonly number[] | void;
   whenServerHasRead?(): Promise<unknown>;
-  /** A write to the client begins, and has ended. */
-  writes?(): void;
-  left?(bytes: Uint8Array): void;
+  /** Called before and after each write to the client. */
+  onWriteStart?(): void;
+  onWritten?(bytes: Uint8Array): void;
 }
 
-export interface RelayUser extends Gate {
-  /** Lets the server speak on this socket. */
+export interface RelayHandler extends Gate {
+  /** Runs the HTTP server on this socket. */
   serve(far: Deno.Conn): void;
-  /** Closes the socket of the client. */
-  hangUp(socket: ClientSocket): void;
-  /** No pair could be made, or `serve` has thrown. */
-  failed(error: unknown): void;
-  /** One side has ended the connection, and the relay is closed. */
-  ended(): void;
+  closeClient(socket: ClientSocket): void;
+  /** Creating the socket pair failed, or `serve` threw. */
+  onError(error: unknown): void;
+  /** Either side disconnected, and the relay is closed. */
+  onClose(): void;
 }
 
 export class Relay {
   readonly remoteHost: string;
   readonly #socket: ClientSocket;
   #near: NearEnd | undefined;
-  /** Undefined until the relay has begun. */
-  #user: RelayUser | undefined;
-  /** What the gate has returned for the last read. */
+  /** Undefined until `start()`. */
+  #handler: RelayHandler | undefined;
+  /** The gate's result for the last read. */
   #stops: readonly number[] | void = undefined;
   #isClosed = false;
 
@@ -61,38 +64,38 @@ export class Relay {
     this.remoteHost = "hostname" in socket.remoteAddr ? socket.remoteAddr.hostname : "";
   }
 
-  /** Relays until the server has ended and all its bytes have left, or until a socket breaks. */
-  begin(pairs: SocketPairs, user: RelayUser): void {
-    this.#user = user;
+  /** Relays until the server has closed and its output is flushed, or until a socket fails. */
+  start(pairs: SocketPairs, handler: RelayHandler): void {
+    this.#handler = handler;
     const end = () => {
       this.close();
-      user.ended();
+      handler.onClose();
     };
-    // An error of a socket only says that its other side is gone.
-    this.#run(pairs, user, end).then(end, end);
+    // A socket error only means that the other side disconnected.
+    this.#run(pairs, handler, end).then(end, end);
   }
 
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    // A socket that is still in its handshake is closed by the limits for those (`connections.ts`).
-    this.#user?.hangUp(this.#socket);
+    // A socket that is still in its TLS handshake is closed by `Handshakes` (`connections.ts`).
+    this.#handler?.closeClient(this.#socket);
     this.#near?.close();
   }
 
-  async #run(pairs: SocketPairs, user: RelayUser, end: () => void): Promise<void> {
-    // A silent connection gets no pair: a flood of them takes one descriptor each.
-    const buffer = new Uint8Array(FIRST_BUFFER_BYTES);
-    const first = await this.#read(buffer, user);
+  async #run(pairs: SocketPairs, handler: RelayHandler, end: () => void): Promise<void> {
+    // Create the pair only after the first bytes, so that an idle connection costs one file descriptor.
+    const buffer = new Uint8Array(INITIAL_BUFFER_BYTES);
+    const first = await this.#read(buffer, handler);
     if (first === null || this.#isClosed) return;
     const fail = (error: unknown) => {
-      if (!this.#isClosed) user.failed(error);
+      if (!this.#isClosed) handler.onError(error);
       end();
     };
     const served = Promise.withResolvers<void>();
     const near = await pairs.open((far) => {
       try {
-        user.serve(withoutDelay(far));
+        handler.serve(withoutDelay(far));
         served.resolve();
       } catch (error) {
         closeQuietly(far);
@@ -103,14 +106,15 @@ export class Relay {
     this.#near = near;
     withoutDelay(this.#socket);
     withoutDelay(near.socket);
-    // Not before the server reads: it would take all slices in one go.
-    served.promise.then(() => this.#carryIn(buffer, first, near.socket, user)).catch(end);
-    // The server may close before it has read all. Its last answer must still leave, so only the way out ends the relay.
-    await this.#carryOut(near.socket, user);
+    // Wait until the server is reading, or it would receive all slices in a single read.
+    served.promise.then(() => this.#copyInbound(buffer, first, near.socket, handler)).catch(end);
+    // Only the outbound direction ends the relay: the server may close early, and its last response must be
+    // sent.
+    await this.#copyOutbound(near.socket, handler);
   }
 
-  /** Begins with `count` bytes in `buffer`. Rejects if the socket of the client breaks. */
-  async #carryIn(buffer: Uint8Array, count: number | null, near: Deno.Conn, gate: Gate): Promise<void> {
+  /** Starts with `count` bytes already in `buffer`. Rejects if the client socket fails. */
+  async #copyInbound(buffer: Uint8Array, count: number | null, near: Deno.Conn, gate: Gate): Promise<void> {
     while (count !== null) {
       try {
         let from = 0;
@@ -123,39 +127,40 @@ export class Relay {
       } catch {
         return;
       }
-      buffer = bufferAfter(buffer, count);
+      buffer = growIfFull(buffer, count);
       count = await this.#read(buffer, gate);
     }
-    // A client that has said all still gets the answers that are made. Deno gives up those of HTTP/1.1 that are not.
+    // After a half-close the client still gets finished responses. Deno abandons unfinished HTTP/1.1 ones.
     await near.closeWrite().catch(() => {});
   }
 
-  async #carryOut(near: Deno.Conn, gate: Gate): Promise<void> {
-    let buffer: Uint8Array = new Uint8Array(FIRST_BUFFER_BYTES);
+  async #copyOutbound(near: Deno.Conn, gate: Gate): Promise<void> {
+    let buffer: Uint8Array = new Uint8Array(INITIAL_BUFFER_BYTES);
     for (let count = await near.read(buffer); count !== null; count = await near.read(buffer)) {
       const bytes = buffer.subarray(0, count);
-      gate.writes?.();
+      gate.onWriteStart?.();
       await writeAll(this.#socket, bytes);
-      gate.left?.(bytes);
-      buffer = bufferAfter(buffer, count);
+      gate.onWritten?.(bytes);
+      buffer = growIfFull(buffer, count);
     }
   }
 
-  /** Reads what the gate lets in. Resolves to the number of bytes; to null at their end. */
+  /** Reads up to the gate's allowance. Resolves to the byte count, or null at EOF. */
   async #read(buffer: Uint8Array, gate: Gate): Promise<number | null> {
-    const count = await this.#socket.read(buffer.subarray(0, await gate.room())).catch(asEnd);
-    if (count !== null) this.#stops = gate.came(buffer.subarray(0, count));
+    const count = await this.#socket.read(buffer.subarray(0, await gate.readAllowance())).catch(
+      ignoreUnexpectedEof,
+    );
+    if (count !== null) this.#stops = gate.onRead(buffer.subarray(0, count));
     return count;
   }
 }
 
-/** The buffer for the next read, after one of `count` bytes. */
-function bufferAfter(buffer: Uint8Array, count: number): Uint8Array {
+function growIfFull(buffer: Uint8Array, count: number): Uint8Array {
   return count === buffer.length && count < MAX_BUFFER_BYTES ? new Uint8Array(4 * count) : buffer;
 }
 
-/** A client may end its side without the goodbye of TLS, and still wait for its answer. */
-function asEnd(error: unknown): null {
+/** A client may half-close without a TLS close_notify and still expect its response. */
+function ignoreUnexpectedEof(error: unknown): null {
   if (error instanceof Deno.errors.UnexpectedEof) return null;
   throw error;
 }
@@ -166,7 +171,7 @@ async function writeAll(socket: ClientSocket, bytes: Uint8Array): Promise<void> 
   }
 }
 
-/** Else a short frame would wait 40 ms for the acknowledgement of the one before. */
+/** Disables Nagle's algorithm, which would hold a small frame for 40 ms waiting for a delayed ACK. */
 function withoutDelay<Socket extends ClientSocket>(socket: Socket): Socket {
   if ("setNoDelay" in socket) (socket as Socket & Deno.TcpConn).setNoDelay(true);
   return socket;

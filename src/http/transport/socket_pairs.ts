@@ -1,47 +1,49 @@
 /**
- * Makes pairs of connected sockets for the relay, because Deno's server speaks only on a socket.
+ * Creates connected socket pairs for the relay, because Deno's server needs a real socket.
  *
- * Deno has no `socketpair`. So a port of the loopback address listens, and this process connects to it. Other programs
- * of the machine can reach that port too. They are closed before a byte of theirs is read.
+ * Deno has no `socketpair`, so the process connects to its own loopback listener. Connections from other
+ * local processes are closed without being read.
  *
  * @module
  */
 import type { AcceptFailure } from "../../node/mod.ts";
 import { acceptAll, closeQuietly, ListenError } from "../../platform/deno/mod.ts";
 
-/** The host of both ends. The system chooses the ports, so Deno has to allow all of them. */
+/** Both ends use ephemeral ports, so `--allow-net` must allow every port on this host. */
 export const RELAY_HOST = "127.0.0.1";
 
-/** The end of a pair that stays with whoever asked for it. */
+/** The end of a pair that `open()` returns. */
 export interface NearEnd {
   readonly socket: Deno.TcpConn;
-  /** Closes it. If the other end has not been handed over yet, it never will be. */
+  /** Also cancels delivery of the far end if that is still pending. */
   close(): void;
 }
 
 export class SocketPairs {
   readonly #listener = listen();
   readonly #connecting = new Set<Promise<unknown>>();
-  /** Who gets the other end, by the address of the near one. */
+  /** Callbacks waiting for a far end, keyed by the near end's address. */
   readonly #awaited = new Map<string, (far: Deno.TcpConn) => void>();
 
   /** @throws {ListenError} if the port cannot be opened */
-  constructor(failed: (failure: AcceptFailure) => void) {
-    void acceptAll(this.#listener, (far) => void this.#handOver(far), failed);
+  constructor(onError: (failure: AcceptFailure) => void) {
+    void acceptAll(this.#listener, (far) => void this.#deliver(far), onError);
   }
 
   get port(): number {
     return this.#listener.addr.port;
   }
 
-  /** Makes a pair. `take` gets the other end, a moment later. Rejects if the system has no socket to give. */
-  async open(take: (far: Deno.TcpConn) => void): Promise<NearEnd> {
+  /**
+   * Creates a pair and passes the far end to `onAccept` asynchronously. Rejects if no socket is available.
+   */
+  async open(onAccept: (far: Deno.TcpConn) => void): Promise<NearEnd> {
     const connected = Deno.connect({ hostname: RELAY_HOST, port: this.port }).then((socket) => {
-      const name = nameOf(socket.localAddr);
-      this.#awaited.set(name, take);
+      const name = addressKey(socket.localAddr);
+      this.#awaited.set(name, onAccept);
       const close = () => {
-        // The system may have given the address to a later pair.
-        if (this.#awaited.get(name) === take) this.#awaited.delete(name);
+        // The OS may have reused the address for a later pair.
+        if (this.#awaited.get(name) === onAccept) this.#awaited.delete(name);
         closeQuietly(socket);
       };
       return { socket, close };
@@ -54,19 +56,19 @@ export class SocketPairs {
     }
   }
 
-  /** Makes no more pairs. Those that are there stay. */
+  /** Existing pairs stay open. */
   close(): void {
     closeQuietly(this.#listener);
   }
 
-  async #handOver(far: Deno.TcpConn): Promise<void> {
-    const name = nameOf(far.remoteAddr);
-    // It can be accepted before its near end knows its own address.
+  async #deliver(far: Deno.TcpConn): Promise<void> {
+    const name = addressKey(far.remoteAddr);
+    // The accept can complete before the connect that registers its address.
     if (!this.#awaited.has(name)) await Promise.allSettled(this.#connecting);
-    const take = this.#awaited.get(name);
+    const onAccept = this.#awaited.get(name);
     this.#awaited.delete(name);
-    if (take === undefined) closeQuietly(far);
-    else take(far);
+    if (onAccept === undefined) closeQuietly(far);
+    else onAccept(far);
   }
 }
 
@@ -76,11 +78,11 @@ function listen(): Deno.TcpListener {
   } catch (error) {
     const fix = error instanceof Deno.errors.NotCapable
       ? `add ${RELAY_HOST}, without a port, to --allow-net`
-      : "give this machine that address, or leave out http_port";
-    throw new ListenError(`http_port needs a second port on ${RELAY_HOST}, which cannot be opened: ${fix}`);
+      : "configure that loopback address on this host, or remove http_port";
+    throw new ListenError(`cannot open the internal port on ${RELAY_HOST} that http_port requires: ${fix}`);
   }
 }
 
-function nameOf({ hostname, port }: Deno.NetAddr): string {
+function addressKey({ hostname, port }: Deno.NetAddr): string {
   return `${hostname}:${port}`;
 }

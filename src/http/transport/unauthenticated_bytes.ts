@@ -1,55 +1,55 @@
 /**
- * Limits the bytes that those without a token may send to Deno's server.
+ * Limits the bytes that unauthenticated clients may send to Deno's server.
  *
- * Nobody can tell how much of them that server still holds, or in what form: an empty frame of 9 bytes takes over 150.
- * So all that a connection has ever sent counts, until it shows a token or ends.
+ * The server's buffering is not observable and can amplify input: an empty 9-byte frame takes over 150 bytes.
+ * So everything a connection has sent counts until it authenticates or closes.
  *
  * @module
  */
 
-/** What those who have asked without a token may have sent together. */
-const ALL_BYTES = 1024 * 1024;
-/** A request counts as so many bytes more. It may be three bytes long, and its answer may never be taken. */
+/** Combined limit for all unauthenticated connections. */
+const MAX_TOTAL_BYTES = 1024 * 1024;
+/** Surcharge per request. A request can be three bytes long, and its response may never be read. */
 const REQUEST_BYTES = 128;
 
-/** What a connection counts for in the limit for all. */
-export function weightOf(sentBytes: number, requestCount: number): number {
+/** A connection's charge against the combined limit. */
+export function connectionWeight(sentBytes: number, requestCount: number): number {
   return sentBytes + requestCount * REQUEST_BYTES;
 }
 
-export class StrangerBytes<Connection extends object> {
-  /** Only those that have asked. The server makes nothing bigger of the bytes before the first request. */
+export class UnauthenticatedBytes<Connection extends object> {
+  /** Only connections that have sent a request. The server does not amplify input before that. */
   readonly #counts = new Map<Connection, number>();
   readonly #close: (connection: Connection) => void;
   readonly #maxBytes: number;
-  #allBytes = 0;
+  #totalBytes = 0;
 
-  /** @param close closes a connection to make room */
-  constructor(close: (connection: Connection) => void, maxBytes = ALL_BYTES) {
+  /** @param close evicts a connection */
+  constructor(close: (connection: Connection) => void, maxBytes = MAX_TOTAL_BYTES) {
     this.#maxBytes = maxBytes;
     this.#close = close;
   }
 
   get isHalfFull(): boolean {
-    return this.#allBytes > this.#maxBytes / 2;
+    return this.#totalBytes > this.#maxBytes / 2;
   }
 
-  /** Notes what a stranger has sent so far. If that is too much in all, those go who have sent most. */
-  note(connection: Connection, sentBytes: number, requestCount: number): void {
-    this.forget(connection);
-    const bytes = weightOf(sentBytes, requestCount);
+  /** Records a connection's totals, then evicts the heaviest senders until usage is within the limit. */
+  record(connection: Connection, sentBytes: number, requestCount: number): void {
+    this.remove(connection);
+    const bytes = connectionWeight(sentBytes, requestCount);
     this.#counts.set(connection, bytes);
-    this.#allBytes += bytes;
-    while (this.#allBytes > this.#maxBytes) {
-      const [most] = [...this.#counts].reduce((a, b) => b[1] > a[1] ? b : a);
-      this.forget(most);
-      this.#close(most);
+    this.#totalBytes += bytes;
+    while (this.#totalBytes > this.#maxBytes) {
+      const [heaviest] = [...this.#counts].reduce((a, b) => b[1] > a[1] ? b : a);
+      this.remove(heaviest);
+      this.#close(heaviest);
     }
   }
 
-  /** The connection has shown a token, or has ended. */
-  forget(connection: Connection): void {
-    this.#allBytes -= this.#counts.get(connection) ?? 0;
+  /** Call when the connection authenticates or closes. */
+  remove(connection: Connection): void {
+    this.#totalBytes -= this.#counts.get(connection) ?? 0;
     this.#counts.delete(connection);
   }
 }

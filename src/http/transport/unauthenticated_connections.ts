@@ -1,72 +1,71 @@
 /**
- * Decides what becomes of connections that have shown no token: they are served, sent away, or closed.
+ * Admission control for unauthenticated connections: serve them, shut them down gracefully, or drop them.
  *
  * @module
  */
 import type { HttpConnection } from "./connection.ts";
-import { StrangerBytes, weightOf } from "./unauthenticated_bytes.ts";
+import { connectionWeight, UnauthenticatedBytes } from "./unauthenticated_bytes.ts";
 
-/** How many requests all strangers together may send in a second. */
-const ALL_PER_SECOND = 1_000;
-/** How many each connection may send beyond that, so that probes of health get through a flood. */
-const EACH_PER_SECOND = 4;
+/** Combined request rate limit for all unauthenticated connections. */
+const MAX_TOTAL_PER_SECOND = 1_000;
+/** Rate that each connection is always allowed, so that health probes get through a flood. */
+const RESERVED_PER_SECOND = 4;
 
-/** A stranger keeps its connection until it has sent so much. */
-const KEPT_BYTES = 16 * 1024;
+/** An unauthenticated connection is kept alive until it has sent this much. */
+const KEEP_ALIVE_BYTES = 16 * 1024;
 
-export class Strangers {
-  readonly #close: (connection: HttpConnection, why: string) => void;
-  readonly #requests = new StrangerBudget<HttpConnection>(() => performance.now());
-  readonly #bytes = new StrangerBytes<HttpConnection>((connection) =>
-    this.#close(connection, "those without a token have sent too much, and this one most")
+export class UnauthenticatedConnections {
+  readonly #close: (connection: HttpConnection, reason: string) => void;
+  readonly #requests = new UnauthenticatedRateLimiter<HttpConnection>(() => performance.now());
+  readonly #bytes = new UnauthenticatedBytes<HttpConnection>((connection) =>
+    this.#close(connection, "too much unauthenticated traffic; this connection sent the most")
   );
 
-  constructor(close: (connection: HttpConnection, why: string) => void) {
+  constructor(close: (connection: HttpConnection, reason: string) => void) {
     this.#close = close;
   }
 
-  /** Counts bytes that a connection has sent, unless it is known. */
-  noteBytes(connection: HttpConnection, byteCount: number): void {
-    if (connection.isKnown) return;
+  recordBytes(connection: HttpConnection, byteCount: number): void {
+    if (connection.isAuthenticated) return;
     connection.sentBytes += byteCount;
-    this.#weigh(connection);
+    this.#updateWeight(connection);
   }
 
-  /** Counts a request without a token. Returns false if the connection was closed for it. */
+  /** Counts an unauthenticated request. Returns false if that caused the connection to be closed. */
   admit(connection: HttpConnection, request: Request): boolean {
     connection.requestCount++;
-    this.#weigh(connection);
-    if (!this.#requests.allows(connection)) this.#close(connection, "too many requests without a token");
-    // Who keeps its connection is sent away in the normal way, long before anybody has to be closed.
-    const bytes = weightOf(connection.sentBytes, connection.requestCount) + announcedBytes(request);
-    if (bytes > KEPT_BYTES || this.#bytes.isHalfFull) void connection.shutdown();
+    this.#updateWeight(connection);
+    if (!this.#requests.allows(connection)) this.#close(connection, "too many unauthenticated requests");
+    // Shut down keep-alive connections gracefully, well before evictions become necessary.
+    const bytes = connectionWeight(connection.sentBytes, connection.requestCount) + announcedBytes(request);
+    if (bytes > KEEP_ALIVE_BYTES || this.#bytes.isHalfFull) void connection.shutdown();
     return !connection.isClosed;
   }
 
-  /** The connection has shown a token, or has ended. */
-  forget(connection: HttpConnection): void {
-    this.#bytes.forget(connection);
+  /** Call when the connection authenticates or closes. */
+  remove(connection: HttpConnection): void {
+    this.#bytes.remove(connection);
   }
 
-  #weigh(connection: HttpConnection): void {
-    if (connection.isClosed || !connection.isStranger()) return;
-    this.#bytes.note(connection, connection.sentBytes, connection.requestCount);
+  #updateWeight(connection: HttpConnection): void {
+    if (connection.isClosed || !connection.isUnauthenticated()) return;
+    this.#bytes.record(connection, connection.sentBytes, connection.requestCount);
   }
 }
 
-/** How long the body of a request may be, by what its head says. */
+/** Upper bound on the body size according to the headers. */
 function announcedBytes({ method, headers }: Request): number {
   return Number(headers.get("content-length") ?? (method === "GET" || method === "HEAD" ? 0 : Infinity));
 }
 
 /**
- * Limits the requests of those without a token. Each is cheap, but a connection of HTTP/2 brings two hundred at once,
- * and Deno serves all that have come before it looks at a timer. A leader would send no heartbeats meanwhile.
+ * Rate-limits unauthenticated requests. Each is cheap, but an HTTP/2 connection can deliver 200 at a time,
+ * and Deno serves all pending requests before running timers. That would delay a leader's heartbeats.
  */
-export class StrangerBudget<Connection extends object> {
+export class UnauthenticatedRateLimiter<Connection extends object> {
   readonly #now: () => number;
-  #endsMs = -Infinity;
-  #allCount = 0;
+  #windowEndMs = -Infinity;
+  #totalCount = 0;
   #counts = new WeakMap<Connection, number>();
 
   constructor(now: () => number) {
@@ -75,13 +74,13 @@ export class StrangerBudget<Connection extends object> {
 
   /** Counts a request. Returns whether it may be served. */
   allows(connection: Connection): boolean {
-    if (this.#now() >= this.#endsMs) {
-      this.#endsMs = this.#now() + 1_000;
-      this.#allCount = 0;
+    if (this.#now() >= this.#windowEndMs) {
+      this.#windowEndMs = this.#now() + 1_000;
+      this.#totalCount = 0;
       this.#counts = new WeakMap();
     }
     const count = (this.#counts.get(connection) ?? 0) + 1;
     this.#counts.set(connection, count);
-    return ++this.#allCount <= ALL_PER_SECOND || count <= EACH_PER_SECOND;
+    return ++this.#totalCount <= MAX_TOTAL_PER_SECOND || count <= RESERVED_PER_SECOND;
   }
 }

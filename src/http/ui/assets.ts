@@ -1,11 +1,11 @@
 /**
- * The files of the page, as texts in the program: so they are there in a compiled executable, and without a network.
+ * The dashboard's static files, embedded so that they are available offline and in a compiled executable.
  *
  * @module
  */
 import HTML from "./assets/index.html" with { type: "text" };
 import ICON from "./assets/icon.svg" with { type: "text" };
-import STYLE from "./assets/page.css" with { type: "text" };
+import STYLE from "./assets/style.css" with { type: "text" };
 import DOM from "./assets/dom.js" with { type: "text" };
 import MAIN from "./assets/main.js" with { type: "text" };
 import RING from "./assets/ring.js" with { type: "text" };
@@ -13,8 +13,8 @@ import LOGS from "./assets/logs.js" with { type: "text" };
 import ACTIONS from "./assets/actions.js" with { type: "text" };
 import API from "./assets/api.js" with { type: "text" };
 import STORE from "./assets/store.js" with { type: "text" };
-import PACE from "./assets/charts.js" with { type: "text" };
-import WORDS from "./assets/format.js" with { type: "text" };
+import CHARTS from "./assets/charts.js" with { type: "text" };
+import FORMAT from "./assets/format.js" with { type: "text" };
 import NODE from "./assets/node.js" with { type: "text" };
 
 export interface Asset {
@@ -28,13 +28,13 @@ const TYPES: Readonly<Record<string, string>> = {
   svg: "image/svg+xml",
 };
 
-export const PAGE: Asset = { type: "text/html; charset=utf-8", text: HTML };
+export const INDEX_HTML: Asset = { type: "text/html; charset=utf-8", text: HTML };
 
-/** By their names below `/page/`. */
+/** Keyed by path under `/dashboard/`. */
 export const ASSETS: ReadonlyMap<string, Asset> = new Map(
   Object.entries({
     "icon.svg": ICON,
-    "page.css": STYLE,
+    "style.css": STYLE,
     "dom.js": DOM,
     "main.js": MAIN,
     "ring.js": RING,
@@ -43,7 +43,7 @@ export const ASSETS: ReadonlyMap<string, Asset> = new Map(
     "actions.js": ACTIONS,
     "api.js": API,
     "store.js": STORE,
-    "charts.js": PACE,
-    "format.js": WORDS,
+    "charts.js": CHARTS,
+    "format.js": FORMAT,
   }).map(([name, text]) => [name, { type: TYPES[name.replace(/.*\./, "")] ?? "text/plain", text }]),
 );

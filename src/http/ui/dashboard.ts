@@ -1,29 +1,36 @@
 /**
- * The page of a node: the cluster as a picture that moves.
+ * Routes of the web dashboard.
  *
- * The browser asks this node only, once a second while somebody looks, and this node asks the others. So a page that is
- * closed, hidden or cut off costs nothing, and there is nothing to end.
+ * The browser polls this node once a second while the tab is visible, and this node queries the others. A
+ * closed, hidden or disconnected tab therefore costs nothing and needs no cleanup.
  *
  * @module
  */
-import { bearerTokenIn } from "../../auth/mod.ts";
-import { type ClientPlatform, nameOf, type RpcClient } from "../../client/mod.ts";
+import { parseBearerToken } from "../../auth/mod.ts";
+import { type ClientPlatform, formatServerAddress, type RpcClient } from "../../client/mod.ts";
 import type { ClusterAdviser, Target } from "../../diagnostics/mod.ts";
-import { ClusterWatcher, type Picture } from "../../diagnostics/overview/mod.ts";
-import type { AnswerCounter } from "../exchange.ts";
-import { limitConcurrency, type Route, sentence, type Visit } from "../route.ts";
-import { type Asset, ASSETS, PAGE } from "./assets.ts";
+import { ClusterWatcher, type Overview } from "../../diagnostics/overview/mod.ts";
+import type { ResponseLimiter } from "../exchange.ts";
+import { limitConcurrency, type RequestContext, type Route, textResponse } from "../route.ts";
+import { type Asset, ASSETS, INDEX_HTML } from "./assets.ts";
 import { storeRoutes } from "./store_routes.ts";
-import { BadQuestion, clientFor, type Identify, routeFor, TIMEOUT_MS, type Way } from "./user_client.ts";
+import {
+  type ApiOptions,
+  BadInputError,
+  createApiRoute,
+  createUserClient,
+  type Identify,
+  TIMEOUT_MS,
+} from "./user_client.ts";
 
-/** However many visitors look, the nodes are asked once in this time. */
+/** How long an overview is cached and shared between viewers. */
 const MAX_AGE_MS = 500;
 const IDLE_MS = 10_000;
 const MAX_WATCHERS = 16;
 
-const MAX_BYTES = 4_096;
+const MAX_BODY_BYTES = 4_096;
 
-/** Nothing comes from elsewhere, nothing goes there, and nobody can put the page into a frame. */
+/** Same-origin resources only, and no framing. */
 const HEADERS = {
   "content-security-policy":
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
@@ -33,162 +40,175 @@ const HEADERS = {
   "cache-control": "no-cache",
 };
 
-/** Actions have a limit of their own, so that those who only read cannot keep an admin out. */
+/** Actions have their own concurrency limit so that readers cannot lock out an admin. */
 const MAX_ACTIONS = 4;
-/** Visitors share a picture, and wait for it for a moment only. So a whole class can look. */
-const MAX_LOOKS = 256;
+/** Overview requests are brief and share their result, so the limit can accommodate a whole classroom. */
+const MAX_OVERVIEW_REQUESTS = 256;
 
-export interface Page {
+export interface Dashboard {
   readonly routes: readonly Route[];
   close(): void;
 }
 
 /**
- * @param self the node that has the page
- * @param store undefined on a node whose state machine has no keys to show
+ * @param self the local node
+ * @param store undefined for custom state machines
  */
-export function pageOf(
+export function createDashboard(
   self: Target,
   platform: ClientPlatform,
-  store?: { readonly counter: AnswerCounter; readonly identify: Identify },
+  store?: { readonly limiter: ResponseLimiter; readonly identify: Identify },
   advise?: ClusterAdviser,
-): Page {
+): Dashboard {
   const watchers = new Watchers(self, platform, advise);
-  const way = { self: self.address, platform };
+  const options = { self: self.address, platform };
   const routes: Route[] = [
-    { path: "/", method: "GET", accepts: "text/html", audience: "anybody", answer: () => fileOf(PAGE) },
-    ...limitConcurrency(MAX_LOOKS, [{
-      path: "/page/picture",
+    { path: "/", method: "GET", accepts: "text/html", role: "none", handle: () => assetResponse(INDEX_HTML) },
+    ...limitConcurrency(MAX_OVERVIEW_REQUESTS, [{
+      path: "/dashboard/overview",
       method: "GET",
-      audience: "read",
-      async answer({ request }) {
-        const token = bearerTokenIn(request.headers.get("authorization"));
-        return Response.json(await watchers.look(token), { headers: { "cache-control": "no-store" } });
+      role: "read",
+      async handle({ request }) {
+        const token = parseBearerToken(request.headers.get("authorization"));
+        return Response.json(await watchers.overview(token), { headers: { "cache-control": "no-store" } });
       },
     }]),
-    // The page asks this to know whether to offer the actions of an admin.
+    // Lets the dashboard decide whether to show admin actions.
     {
-      path: "/page/admin",
+      path: "/dashboard/admin",
       method: "GET",
-      audience: "admin",
-      answer: () => new Response(null, { status: 204 }),
+      role: "admin",
+      handle: () => new Response(null, { status: 204 }),
     },
-    ...storeRoutes({ ...way, counter: store?.counter }, store?.identify),
-    ...limitConcurrency(MAX_ACTIONS, actionRoutes(way)),
+    ...storeRoutes({ ...options, limiter: store?.limiter }, store?.identify),
+    ...limitConcurrency(MAX_ACTIONS, actionRoutes(options)),
     {
-      path: "/page/*",
+      path: "/dashboard/*",
       method: "GET",
-      audience: "anybody",
-      answer({ path }) {
-        const asset = ASSETS.get(path.slice("/page/".length));
-        return asset === undefined ? sentence(404, "the page has no such file") : fileOf(asset);
+      role: "none",
+      handle({ path }) {
+        const asset = ASSETS.get(path.slice("/dashboard/".length));
+        return asset === undefined ? textResponse(404, "dashboard asset not found") : assetResponse(asset);
       },
     },
   ];
   return { routes, close: () => watchers.close() };
 }
 
-function fileOf({ type, text }: Asset): Response {
+function assetResponse({ type, text }: Asset): Response {
   return new Response(text, { headers: { ...HEADERS, "content-type": type } });
 }
 
-type Wish = Readonly<Record<string, unknown>>;
+type ActionBody = Readonly<Record<string, unknown>>;
 
-/** What an admin can do from the page. */
-function actionRoutes(way: Way): readonly Route[] {
-  const action = (name: string, act: (client: RpcClient, wish: Wish, visit: Visit) => Promise<string>) =>
-    routeFor(way, { path: `/page/${name}`, method: "POST", audience: "admin" }, async (client, visit) => {
-      return { done: await act(client, await wishOf(visit, way), visit) };
-    });
+function actionRoutes(options: ApiOptions): readonly Route[] {
+  const action = (
+    name: string,
+    act: (client: RpcClient, body: ActionBody, context: RequestContext) => Promise<string>,
+  ) =>
+    createApiRoute(
+      options,
+      { path: `/dashboard/${name}`, method: "POST", role: "admin" },
+      async (client, context) => {
+        return { done: await act(client, await readActionBody(context, options), context) };
+      },
+    );
   return [
-    action("transfer", async (client, wish) => {
-      const { leader } = await client.transfer(numberIn(wish, "node"));
-      return `Node ${leader} leads now`;
+    action("transfer", async (client, body) => {
+      const { leader } = await client.transfer(requireInteger(body, "node"));
+      return `Node ${leader} is now the leader`;
     }),
-    action("snapshot", async (client, wish, visit) => {
-      const node = numberIn(wish, "node");
+    action("snapshot", async (client, body, context) => {
+      const node = requireInteger(body, "node");
       const member = (await client.members()).members.find(({ id }) => id === node);
-      if (member === undefined) throw new BadQuestion(`node ${node} is no member`);
+      if (member === undefined) throw new BadInputError(`node ${node} is not a member`);
       const server = { host: member.host, port: member.clientPort };
-      using there = clientFor(visit, way, nameOf(server) === nameOf(way.self) ? way.self : server);
-      const { index } = await there.snapshot();
+      using target = createUserClient(
+        context,
+        options,
+        formatServerAddress(server) === formatServerAddress(options.self) ? options.self : server,
+      );
+      const { index } = await target.snapshot();
       return `Node ${node} has a snapshot up to entry ${index}`;
     }),
-    action("register", async (client, wish) => {
-      const node = numberIn(wish, "node");
-      const [peerPort, clientPort] = [numberIn(wish, "peerPort"), numberIn(wish, "clientPort")];
-      await client.register(node, { host: textIn(wish, "host"), peerPort, clientPort });
-      return `Node ${node} is a member; now start it`;
+    action("register", async (client, body) => {
+      const node = requireInteger(body, "node");
+      const [peerPort, clientPort] = [requireInteger(body, "peerPort"), requireInteger(body, "clientPort")];
+      await client.register(node, { host: requireString(body, "host"), peerPort, clientPort });
+      return `Node ${node} was added; start it now`;
     }),
-    action("deregister", async (client, wish) => {
-      const node = numberIn(wish, "node");
+    action("deregister", async (client, body) => {
+      const node = requireInteger(body, "node");
       await client.deregister(node);
-      return `Node ${node} is no member any more`;
+      return `Node ${node} was removed`;
     }),
   ];
 }
 
-async function wishOf({ request }: Visit, { platform }: Way): Promise<Wish> {
+async function readActionBody({ request }: RequestContext, { platform }: ApiOptions): Promise<ActionBody> {
   const length = Number(request.headers.get("content-length") ?? Infinity);
-  if (!(length <= MAX_BYTES)) throw new BadQuestion(`a wish has at most ${MAX_BYTES} bytes`);
-  // Few actions run at once. Whoever holds back a body would keep out all others, also after losing the token.
-  const late = Promise.withResolvers<undefined>();
-  const cancel = platform.after(TIMEOUT_MS, () => late.resolve(undefined));
-  const wish = await Promise.race([request.json().catch(() => undefined), late.promise]).finally(cancel);
-  if (typeof wish === "object" && wish !== null) return wish;
-  throw new BadQuestion(`a wish is an object of JSON, and comes within ${TIMEOUT_MS / 1_000} s`);
+  if (!(length <= MAX_BODY_BYTES)) {
+    throw new BadInputError(`request body must have a Content-Length of at most ${MAX_BODY_BYTES} bytes`);
+  }
+  // Without a timeout, a stalled body would hold one of the few action slots, even after its token is
+  // revoked.
+  const timeout = Promise.withResolvers<undefined>();
+  const cancel = platform.after(TIMEOUT_MS, () => timeout.resolve(undefined));
+  const body = await Promise.race([request.json().catch(() => undefined), timeout.promise]).finally(cancel);
+  if (typeof body === "object" && body !== null) return body;
+  throw new BadInputError(`request body must be a JSON object and arrive within ${TIMEOUT_MS / 1_000} s`);
 }
 
-function numberIn(wish: Wish, name: string): number {
-  const value = wish[name];
+function requireInteger(body: ActionBody, name: string): number {
+  const value = body[name];
   if (typeof value === "number" && Number.isSafeInteger(value) && value >= 0) return value;
-  throw new BadQuestion(`${name} is ${JSON.stringify(value)}; give a whole number`);
+  throw new BadInputError(`${name} must be a non-negative integer, got ${JSON.stringify(value)}`);
 }
 
-function textIn(wish: Wish, name: string): string {
-  const value = wish[name];
+function requireString(body: ActionBody, name: string): string {
+  const value = body[name];
   if (typeof value === "string") return value;
-  throw new BadQuestion(`${name} is ${JSON.stringify(value)}; give a text`);
+  throw new BadInputError(`${name} must be a string, got ${JSON.stringify(value)}`);
 }
 
 interface Entry {
   readonly watcher: ClusterWatcher;
-  cancelEnd: () => void;
+  cancelIdleTimer: () => void;
 }
 
 /**
- * Looks at the cluster for those who have the page open. They see with their own tokens, so each token has a watcher; it
- * ends when nobody has asked it for a while.
+ * Keeps one cluster watcher per token, so that each user sees only what the token allows. Idle watchers are
+ * closed.
  */
 class Watchers {
   readonly #self: Target;
   readonly #platform: ClientPlatform;
   readonly #advise: ClusterAdviser | undefined;
-  /** By token; the watchers that were asked last come last. */
+  /** Keyed by token, least recently used first. */
   readonly #entries = new Map<string, Entry>();
 
-  /** @param self the node that has the page */
+  /** @param self the local node */
   constructor(self: Target, platform: ClientPlatform, advise?: ClusterAdviser) {
     this.#self = self;
     this.#platform = platform;
     this.#advise = advise;
   }
 
-  look(token = ""): Promise<Picture> {
-    const entry = this.#entries.get(token) ?? { watcher: this.#begin(token), cancelEnd: () => {} };
-    entry.cancelEnd();
-    entry.cancelEnd = this.#platform.after(IDLE_MS, () => this.#end(token));
+  overview(token = ""): Promise<Overview> {
+    const entry = this.#entries.get(token) ?? { watcher: this.#create(token), cancelIdleTimer: () => {} };
+    entry.cancelIdleTimer();
+    entry.cancelIdleTimer = this.#platform.after(IDLE_MS, () => this.#evict(token));
     this.#entries.delete(token);
     this.#entries.set(token, entry);
-    for (const oldest of this.#entries.keys()) if (this.#entries.size > MAX_WATCHERS) this.#end(oldest);
-    return entry.watcher.look(MAX_AGE_MS);
+    for (const oldest of this.#entries.keys()) if (this.#entries.size > MAX_WATCHERS) this.#evict(oldest);
+    return entry.watcher.getOverview(MAX_AGE_MS);
   }
 
   close(): void {
-    for (const token of this.#entries.keys()) this.#end(token);
+    for (const token of this.#entries.keys()) this.#evict(token);
   }
 
-  #begin(token: string): ClusterWatcher {
+  #create(token: string): ClusterWatcher {
     return new ClusterWatcher({
       targets: [this.#self],
       platform: this.#platform,
@@ -199,9 +219,9 @@ class Watchers {
     });
   }
 
-  #end(token: string): void {
+  #evict(token: string): void {
     const entry = this.#entries.get(token);
-    entry?.cancelEnd();
+    entry?.cancelIdleTimer();
     entry?.watcher.close();
     this.#entries.delete(token);
   }

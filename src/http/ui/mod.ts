@@ -1,6 +1,6 @@
 /**
- * The page of a node, for browsers.
+ * The web dashboard.
  *
  * @module
  */
-export { type Page, pageOf } from "./dashboard.ts";
+export { createDashboard, type Dashboard } from "./dashboard.ts";

@@ -1,9 +1,9 @@
 /**
- * What is in the store, for the page: databases, keys with their values, and changes as they happen.
+ * API routes for the dashboard's key browser: databases, keys and live changes.
  *
  * @module
  */
-import { versionstampOf } from "../../../packraft/mod.ts";
+import { formatVersionstamp } from "../../../packraft/mod.ts";
 import type { Scope } from "../../auth/mod.ts";
 import {
   Client,
@@ -13,96 +13,107 @@ import {
   type Selector,
   StoreCalls,
 } from "../../client/mod.ts";
-import { textOf } from "../../diagnostics/mod.ts";
-import { previewV8, tupleIn } from "../../encodings/mod.ts";
+import { tryDecodeUtf8 } from "../../diagnostics/mod.ts";
+import { previewV8, tryDecodeTupleKey } from "../../encodings/mod.ts";
 import { Semaphore } from "../../node/mod.ts";
-import { limitConcurrency, type Route, type Visit } from "../route.ts";
-import { Refusal } from "../http_error.ts";
-import { BadQuestion, type Identify, routeFor, TIMEOUT_MS, type Way } from "./user_client.ts";
+import { limitConcurrency, type RequestContext, type Route } from "../route.ts";
+import { HttpError } from "../http_error.ts";
+import { type ApiOptions, BadInputError, createApiRoute, type Identify, TIMEOUT_MS } from "./user_client.ts";
 
-/** A longer value is cut: the page is for looking, and a value may have a megabyte. */
+/** Longer values are truncated for display. */
 const MAX_CHARACTERS = 2_000;
 /** In UTF-8. */
 const MAX_CHARACTER_BYTES = 4;
 
-/** For looking, and again for changes: a person who watches those has a visit open all the time. */
-const MAX_VISITS = 16;
+/** Applies separately to browsing and to watching, since each watcher always has a long poll open. */
+const MAX_REQUESTS = 16;
 const PAGE_SIZE = 50;
-/** A value may have a megabyte, and comes whole. So few lists are read at once, and each in small steps. */
-const LISTS_AT_ONCE = 2;
-const ENTRIES_AT_ONCE = 4;
-/** How long a question for changes waits for the first, and then for others that come with it. */
-const PATIENCE_MS = 3_000;
-const GATHER_MS = 250;
-/** The page shows only some changes of a busy store: telling all would cost the node as much as making them. */
+/** Values of up to 1 MB are fetched in full, so limit both the concurrent lists and their batch size. */
+const MAX_CONCURRENT_LISTS = 2;
+const LIST_BATCH_SIZE = 4;
+/** A long poll waits this long for the first change, and then `BATCH_WINDOW_MS` for more. */
+const LONG_POLL_MS = 3_000;
+const BATCH_WINDOW_MS = 250;
+/** A busy store's changes are sampled, because reporting all would cost as much as applying them. */
 const MAX_CHANGES = 30;
 
-type Answer = (calls: StoreCalls, query: URLSearchParams, visit: Visit) => Promise<unknown>;
+type Handler = (calls: StoreCalls, query: URLSearchParams, context: RequestContext) => Promise<unknown>;
 
-export function storeRoutes(way: Way, identify?: Identify): readonly Route[] {
-  const get = (path: string, answer: Answer) =>
-    routeFor(way, { path, method: "GET", audience: "read" }, (client: RpcClient, visit) => {
-      const url = URL.parse(visit.request.url);
-      if (url === null) throw new BadQuestion("malformed request URL or Host header");
-      return answer(new StoreCalls(client, way.platform), url.searchParams, visit);
+export function storeRoutes(options: ApiOptions, identify?: Identify): readonly Route[] {
+  const get = (path: string, handler: Handler) =>
+    createApiRoute(options, { path, method: "GET", role: "read" }, (client: RpcClient, context) => {
+      const url = URL.parse(context.request.url);
+      if (url === null) throw new BadInputError("malformed request URL or Host header");
+      return handler(new StoreCalls(client, options.platform), url.searchParams, context);
     });
-  const lists = new Semaphore(LISTS_AT_ONCE);
-  const looking = [
-    get("/page/databases", async (calls, _query, visit) => {
-      const { scopes = "everywhere" } = identify?.(visit) ?? {};
-      // A token with scopes may not know which other databases there are.
-      return scopes === "everywhere" ? await calls.spaces() : scopes.map(shownScope);
+  const lists = new Semaphore(MAX_CONCURRENT_LISTS);
+  const browsing = [
+    get("/dashboard/databases", async (calls, _query, context) => {
+      const { scopes = "everywhere" } = identify?.(context) ?? {};
+      // A scoped token must not learn which other databases exist.
+      return scopes === "everywhere" ? await calls.databases() : scopes.map(formatScope);
     }),
-    get("/page/keys", (calls, query) => {
-      const space = query.get("database") ?? "";
-      const selector = selectorOf(space, query.get("prefix") ?? "", query.get("from") ?? "");
-      const deadlineMs = way.platform.now() + TIMEOUT_MS;
+    get("/dashboard/keys", (calls, query) => {
+      const database = query.get("database") ?? "";
+      const selector = parseSelector(database, query.get("prefix") ?? "", query.get("from") ?? "");
+      const deadlineMs = options.platform.now() + TIMEOUT_MS;
       return lists.run(1, () => {
-        if (way.platform.now() < deadlineMs) return pairsIn(new Client(calls, space), selector);
-        throw new Refusal("notDone", `waited ${TIMEOUT_MS / 1_000} s behind other lists; try again`);
+        if (options.platform.now() < deadlineMs) return listPage(new Client(calls, database), selector);
+        throw new HttpError(
+          "notDone",
+          `list timed out after ${TIMEOUT_MS / 1_000} s in the queue; try again`,
+        );
       });
     }),
   ];
   const watching = [
-    get("/page/changes", async (calls, query) => {
-      const space = query.get("database") ?? "";
-      const selector = selectorOf(space, query.get("prefix") ?? "", "");
-      const after = query.get("after") || versionstampOf(await calls.version());
-      return await changesIn(new Client(calls, space), selector, after, way);
+    get("/dashboard/changes", async (calls, query) => {
+      const database = query.get("database") ?? "";
+      const selector = parseSelector(database, query.get("prefix") ?? "", "");
+      const after = query.get("after") || formatVersionstamp(await calls.version());
+      return await pollChanges(new Client(calls, database), selector, after, options);
     }),
   ];
-  return [...limitConcurrency(MAX_VISITS, looking), ...limitConcurrency(MAX_VISITS, watching)];
+  return [...limitConcurrency(MAX_REQUESTS, browsing), ...limitConcurrency(MAX_REQUESTS, watching)];
 }
 
-/** A scope, with its prefix as a visitor would type it. */
-function shownScope({ space, prefix }: Scope) {
-  if (prefix.length === 0) return { space, prefix: "" };
-  return { space, prefix: space === "" ? textOf(prefix) : JSON.stringify(tupleIn(prefix)) };
+/** Formats the prefix as a user would type it. */
+function formatScope({ database, prefix }: Scope) {
+  if (prefix.length === 0) return { database, prefix: "" };
+  return {
+    database,
+    prefix: database === "" ? tryDecodeUtf8(prefix) : JSON.stringify(tryDecodeTupleKey(prefix)),
+  };
 }
 
-/** One page of pairs, and the key with which the next begins. Only what is shown of an entry is kept. */
-async function pairsIn(store: Client, selector: Selector) {
-  const pairs: ShownPair[] = [];
-  for await (const entry of store.list(selector, { limit: PAGE_SIZE + 1, pageSize: ENTRIES_AT_ONCE })) {
-    if (pairs.length === PAGE_SIZE) return { pairs, next: entry.key.toHex() };
-    pairs.push(shownPair(store.databaseName, entry));
+/**
+ * Returns one page of entries and the next page's first key. Retains only the displayed part of each value.
+ */
+async function listPage(store: Client, selector: Selector) {
+  const entries: DisplayEntry[] = [];
+  for await (const entry of store.list(selector, { limit: PAGE_SIZE + 1, pageSize: LIST_BATCH_SIZE })) {
+    if (entries.length === PAGE_SIZE) return { entries, next: entry.key.toHex() };
+    entries.push(formatEntry(store.databaseName, entry));
   }
-  return { pairs, next: "" };
+  return { entries, next: "" };
 }
 
-/** The next changes after a version. The page asks again from where they end, or from then on if there were too many. */
-async function changesIn(store: Client, selector: Selector, after: string, { platform }: Way) {
-  const over = new AbortController();
-  let cancel = platform.after(PATIENCE_MS, () => over.abort());
+/**
+ * Long-polls for changes after a version. Returns the version to resume from, or "" to skip ahead if there
+ * were too many.
+ */
+async function pollChanges(store: Client, selector: Selector, after: string, { platform }: ApiOptions) {
+  const controller = new AbortController();
+  let cancel = platform.after(LONG_POLL_MS, () => controller.abort());
   const changes: { kind: string; key: string; value: string }[] = [];
   let last = after;
-  for await (const change of store.watch(selector, { after, signal: over.signal })) {
+  for await (const change of store.watch(selector, { after, signal: controller.signal })) {
     if (changes.length === 0) {
       cancel();
-      cancel = platform.after(GATHER_MS, () => over.abort());
+      cancel = platform.after(BATCH_WINDOW_MS, () => controller.abort());
     }
-    const value = change.kind === "set" ? shownValue(change) : "";
-    changes.push({ kind: change.kind, key: shownKey(store.databaseName, change.key), value });
+    const value = change.kind === "set" ? formatValue(change) : "";
+    changes.push({ kind: change.kind, key: formatKey(store.databaseName, change.key), value });
     last = change.version;
     if (changes.length === MAX_CHANGES) break;
   }
@@ -110,75 +121,75 @@ async function changesIn(store: Client, selector: Selector, after: string, { pla
   return { changes, after: changes.length === MAX_CHANGES ? "" : last };
 }
 
-/** @param from the bytes of the first key, as hex digits */
-function selectorOf(space: string, prefix: string, from: string): Selector {
-  const start = from === "" ? {} : { start: bytesOf(from) };
+/** @param from the first key, hex-encoded */
+function parseSelector(database: string, prefix: string, from: string): Selector {
+  const start = from === "" ? {} : { start: parseHex(from) };
   if (prefix === "") return start;
-  return { prefix: space === "" ? prefix : tupleOf(prefix), ...start };
+  return { prefix: database === "" ? prefix : parseTuple(prefix), ...start };
 }
 
-function bytesOf(hex: string): Uint8Array {
+function parseHex(hex: string): Uint8Array {
   if (/^([0-9a-f]{2})+$/.test(hex)) return Uint8Array.fromHex(hex);
-  throw new BadQuestion("from is no row of hex digits");
+  throw new BadInputError('"from" must be a hex string');
 }
 
-function tupleOf(text: string): (string | number | boolean)[] {
+function parseTuple(text: string): (string | number | boolean)[] {
   try {
     const tuple = JSON.parse(text);
     if (Array.isArray(tuple)) return tuple;
   } catch {
-    // said below
+    // Reported below.
   }
-  throw new BadQuestion('keys in a database are tuples: they begin with one such as ["users"]');
+  throw new BadInputError('a key prefix in a database must be a JSON array, such as ["users"]');
 }
 
-/** A pair for the page. */
-interface ShownPair {
+/** An entry formatted for display: plain keys as text, tuples and V8 values as JavaScript literals. */
+interface DisplayEntry {
   readonly key: string;
   readonly value: string;
-  /** How long it has left; null if it has no such end. */
+  /** Remaining TTL, or null if there is none. */
   readonly ttlMs: number | null;
 }
 
-// Keys and values as a person reads them: plain ones as text, those of a database as a program would write them.
-
-function shownPair(space: string, entry: Entry): ShownPair {
+function formatEntry(database: string, entry: Entry): DisplayEntry {
   return {
-    key: shownKey(space, entry.key),
-    value: shownValue(entry),
+    key: formatKey(database, entry.key),
+    value: formatValue(entry),
     ttlMs: entry.ttlMs ?? null,
   };
 }
 
-function shownKey(space: string, key: Uint8Array): string {
-  const tuple = space === "" ? undefined : tupleIn(key);
-  return tuple === undefined ? shownBytes(key) : shownData(tuple);
+function formatKey(database: string, key: Uint8Array): string {
+  const tuple = database === "" ? undefined : tryDecodeTupleKey(key);
+  return tuple === undefined ? formatBytes(key) : formatLiteral(tuple);
 }
 
-export function shownValue({ value, encoding }: EncodedValue): string {
-  if (encoding === "bytes") return cut(shownBytes(beginningOf(value)));
+export function formatValue({ value, encoding }: EncodedValue): string {
+  if (encoding === "bytes") return truncate(formatBytes(displayPrefix(value)));
   if (encoding === "v8") return previewV8(value, MAX_CHARACTERS);
   return `${new DataView(value.buffer, value.byteOffset).getBigUint64(0, true)}`;
 }
 
-/** Enough bytes for more characters than are shown. They end between two characters, or text would look like bytes. */
-function beginningOf(value: Uint8Array): Uint8Array {
-  const least = MAX_CHARACTER_BYTES * (MAX_CHARACTERS + 1);
-  const goesOn = (at: number) => ((value[at] ?? 0) & 0xc0) === 0x80;
-  let end = least;
-  while (end < least + MAX_CHARACTER_BYTES && goesOn(end)) end++;
+/**
+ * A prefix longer than the display limit. It ends on a UTF-8 boundary, or text would be mistaken for binary.
+ */
+function displayPrefix(value: Uint8Array): Uint8Array {
+  const minBytes = MAX_CHARACTER_BYTES * (MAX_CHARACTERS + 1);
+  const isContinuation = (at: number) => ((value[at] ?? 0) & 0xc0) === 0x80;
+  let end = minBytes;
+  while (end < minBytes + MAX_CHARACTER_BYTES && isContinuation(end)) end++;
   return value.subarray(0, end);
 }
 
-function shownBytes(bytes: Uint8Array): string {
-  return textOf(bytes) ?? `bytes ${bytes.toHex()}`;
+function formatBytes(bytes: Uint8Array): string {
+  return tryDecodeUtf8(bytes) ?? `bytes ${bytes.toHex()}`;
 }
 
-function shownData(data: unknown): string {
+function formatLiteral(data: unknown): string {
   return Deno.inspect(data, { compact: true, breakLength: Infinity, strAbbreviateSize: MAX_CHARACTERS });
 }
 
-/** A copy: in V8 a slice keeps the whole text in memory. */
-function cut(text: string): string {
+/** Clones the result because a V8 string slice retains the whole string. */
+function truncate(text: string): string {
   return text.length > MAX_CHARACTERS ? structuredClone(`${text.slice(0, MAX_CHARACTERS)}…`) : text;
 }

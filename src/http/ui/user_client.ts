@@ -1,32 +1,39 @@
 /**
- * The page asks the node with the visitor's own token, as any other client does. So it shows and does only what that
- * token allows, and needs no rules of its own.
+ * Dashboard routes call the node as an ordinary client with the user's token, so they need no authorization
+ * logic of their own.
  *
  * @module
  */
-import { bearerTokenIn, type Identity } from "../../auth/mod.ts";
+import { type Identity, parseBearerToken } from "../../auth/mod.ts";
 import { ClientError, type ClientPlatform, RpcClient, type ServerAddress } from "../../client/mod.ts";
-import type { AnswerCounter } from "../exchange.ts";
-import { type Audience, type Route, sentence, type Visit } from "../route.ts";
-import { Refusal } from "../http_error.ts";
+import type { ResponseLimiter } from "../exchange.ts";
+import { type RequestContext, type RequiredRole, type Route, textResponse } from "../route.ts";
+import { HttpError } from "../http_error.ts";
 
-const DASHBOARD_HEADER = "x-drafty-page";
+const DASHBOARD_HEADER = "x-drafty-dashboard";
 const JSON_HEADERS = { "content-type": "application/json", "cache-control": "no-store" };
-/** The page gives up after five seconds. */
+/** Below the browser's 5 s timeout (`assets/api.js`). */
 export const TIMEOUT_MS = 4_000;
 
-/** How to reach nodes from this one, and how to answer. */
-export interface Way {
-  /** The node that has the page. */
+/** Dependencies of the dashboard's API routes. */
+export interface ApiOptions {
+  /** The local node. */
   readonly self: ServerAddress;
   readonly platform: ClientPlatform;
-  /** Only for the store: a page of keys can have 800 KB. The answer to an action is short, and must not be made twice. */
-  readonly counter?: AnswerCounter | undefined;
+  /**
+   * Set only for store routes, where a page of keys can be 800 KB. It may rerun a handler, which is unsafe
+   * for actions.
+   */
+  readonly limiter?: ResponseLimiter | undefined;
 }
 
-/** A client for one visit. */
-export function clientFor({ request }: Visit, { self, platform }: Way, server = self): RpcClient {
-  const token = bearerTokenIn(request.headers.get("authorization"));
+/** Creates a client for one request. */
+export function createUserClient(
+  { request }: RequestContext,
+  { self, platform }: ApiOptions,
+  server = self,
+): RpcClient {
+  const token = parseBearerToken(request.headers.get("authorization"));
   return new RpcClient({
     servers: [server],
     timeoutMs: TIMEOUT_MS,
@@ -37,33 +44,35 @@ export function clientFor({ request }: Visit, { self, platform }: Way, server = 
   });
 }
 
-/** Who a visitor is; undefined if nobody knows. */
-export type Identify = (visit: Visit) => Identity | undefined;
+/** Returns undefined for an unauthenticated request. */
+export type Identify = (context: RequestContext) => Identity | undefined;
 
-type Answer = (client: RpcClient, visit: Visit) => Promise<unknown>;
+type Handler = (client: RpcClient, context: RequestContext) => Promise<unknown>;
 
-/** A route that asks the node for a visitor, and answers with JSON. */
-export function routeFor(
-  way: Way,
-  { path, method, audience }: { path: string; method: Route["method"]; audience: Audience },
-  answer: Answer,
+/** Creates a route that calls the node on the user's behalf and responds with JSON. */
+export function createApiRoute(
+  options: ApiOptions,
+  { path, method, role }: { path: string; method: Route["method"]; role: RequiredRole },
+  handler: Handler,
 ): Route {
   return {
     path,
     method,
-    audience,
-    async answer(visit, exchange) {
-      if (!needsPreflight(visit.request)) return sentence(400, `the header ${DASHBOARD_HEADER} is missing`);
-      using client = clientFor(visit, way);
-      const make = async () => new TextEncoder().encode(JSON.stringify(await answer(client, visit)));
+    role,
+    async handle(context, exchange) {
+      if (!needsPreflight(context.request)) {
+        return textResponse(400, `the header ${DASHBOARD_HEADER} is missing`);
+      }
+      using client = createUserClient(context, options);
+      const build = async () => new TextEncoder().encode(JSON.stringify(await handler(client, context)));
       try {
-        return await way.counter?.countedAnswer(exchange, JSON_HEADERS, make) ??
-          new Response(await make(), { headers: JSON_HEADERS });
+        return await options.limiter?.limitResponse(exchange, JSON_HEADERS, build) ??
+          new Response(await build(), { headers: JSON_HEADERS });
       } catch (error) {
-        if (error instanceof BadQuestion) return sentence(400, error.message);
-        if (error instanceof Refusal) return sentence(error.status, error.message);
+        if (error instanceof BadInputError) return textResponse(400, error.message);
+        if (error instanceof HttpError) return textResponse(error.status, error.message);
         if (!(error instanceof ClientError)) throw error;
-        return sentence(error.mayHaveTakenEffect ? 504 : STATUSES[error.code] ?? 503, error.message);
+        return textResponse(error.mayHaveTakenEffect ? 504 : STATUSES[error.code] ?? 503, error.message);
       }
     },
   };
@@ -75,7 +84,8 @@ export function routeFor(
  * `Sec-Fetch-Site` would not do, because browsers omit it on plain HTTP to hosts other than localhost.
  */
 function needsPreflight({ headers }: Request): boolean {
-  return headers.get(DASHBOARD_HEADER) === "yes" || bearerTokenIn(headers.get("authorization")) !== undefined;
+  return headers.get(DASHBOARD_HEADER) === "yes" ||
+    parseBearerToken(headers.get("authorization")) !== undefined;
 }
 
 const STATUSES: Readonly<Record<string, number>> = {
@@ -85,5 +95,5 @@ const STATUSES: Readonly<Record<string, number>> = {
   failedPrecondition: 409,
 };
 
-/** The page asked for something impossible. */
-export class BadQuestion extends Error {}
+/** Invalid input from the dashboard, reported as 400. */
+export class BadInputError extends Error {}

@@ -1,28 +1,28 @@
 /**
- * What the thread of a node and the thread of its HTTP port can ask of each other.
+ * The RPC interface between the node's thread and the HTTP worker.
  *
  * @module
  */
 import type { Grant } from "../../auth/mod.ts";
-import type { DoorPlan, NodeBehindDoor } from "../server.ts";
+import type { HttpBackend, HttpServerOptions } from "../server.ts";
 import type { PipeEvent } from "./pipes.ts";
 
-/** A certificate, its key, and the trusted authorities, in PEM. */
+/** A certificate, its private key and the trusted CAs, in PEM. */
 export interface Pem {
   readonly cert: string;
   readonly key: string;
   readonly ca: string;
 }
 
-export type NodeFunctions = Pick<NodeBehindDoor, "figures" | "recent" | "ping" | "tell"> & {
-  /** Connects a pipe to the client port. Resolves to whether the node takes it. */
+export type NodeFunctions = Pick<HttpBackend, "metrics" | "recent" | "ping" | "log"> & {
+  /** Connects a pipe to the client port. Resolves to whether the node accepted it. */
   connect(pipe: number): Promise<boolean>;
   pipe(pipe: number, event: PipeEvent): void;
 };
 
-export type DoorFunctions = {
+export type WorkerFunctions = {
   open(
-    plan: DoorPlan,
+    options: HttpServerOptions,
     grants: readonly Grant[] | undefined,
     pem: Pem | undefined,
   ): Promise<void>;

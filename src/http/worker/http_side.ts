@@ -1,64 +1,68 @@
 /**
- * The thread of the HTTP port. It opens the port when the node says so, and stands for the node behind it.
+ * The HTTP worker. Starts the server on request and proxies its calls to the node's thread.
  *
  * @module
  */
 import { AccessPolicy, type Grant } from "../../auth/mod.ts";
 import type { ClusterAdviser } from "../../diagnostics/mod.ts";
 import { loadSha256 } from "../../platform/deno/mod.ts";
-import { Refusal } from "../http_error.ts";
-import { type Door, type NodeBehindDoor, openDoor } from "../server.ts";
-import type { DoorFunctions, NodeFunctions, Pem } from "./contract.ts";
+import { HttpError } from "../http_error.ts";
+import { type HttpBackend, type HttpServer, startHttpServer } from "../server.ts";
+import type { NodeFunctions, Pem, WorkerFunctions } from "./contract.ts";
 import { Pipes } from "./pipes.ts";
-import { Calls, type Channel } from "./rpc.ts";
+import { type Channel, ThreadRpc } from "./rpc.ts";
 
-/** While a node hangs, those who wait for it must not pile up. Anybody may ask for its health. */
-const LIMIT_MS = 5_000;
+/** Health checks are unauthenticated and must not pile up while the node hangs. */
+const TIMEOUT_MS = 5_000;
 
-/** @param channel leads to the thread that calls `openDoorIn` */
-export function serveDoor(channel: Channel, advise: ClusterAdviser | undefined): void {
-  // A promise, so that a token that is taken back while the port opens does not count for ever.
+/** @param channel connected to the thread that calls `startHttpServerInWorker` */
+export function runHttpWorker(channel: Channel, advise: ClusterAdviser | undefined): void {
+  // A promise, so that a token revocation that arrives during startup is not lost.
   let access: Promise<AccessPolicy> | undefined;
   let certificate: CopiedCertificate | undefined;
-  let door: Door | undefined;
-  const pipes: Pipes = new Pipes((pipe, event) => calls.send("pipe", pipe, event));
-  const calls = new Calls<DoorFunctions, NodeFunctions>(channel, {
-    async open(plan, grants, pem) {
-      access = policyOf(grants);
+  let server: HttpServer | undefined;
+  const pipes: Pipes = new Pipes((pipe, event) => rpc.send("pipe", pipe, event));
+  const rpc = new ThreadRpc<WorkerFunctions, NodeFunctions>(channel, {
+    async open(options, grants, pem) {
+      access = createPolicy(grants);
       certificate = pem && new CopiedCertificate(pem);
-      door = await openDoor(plan, { ...nodeBehind(calls, pipes), certificate, access: await access }, advise);
+      server = await startHttpServer(options, {
+        ...createBackendProxy(rpc, pipes),
+        certificate,
+        access: await access,
+      }, advise);
     },
     replaceGrants: async (grants) => (await access)?.replace(grants),
     renew: (pem) => certificate?.renew(pem),
     pipe: pipes.handle,
-    close: async () => await door?.close(),
+    close: async () => await server?.close(),
   });
 }
 
-async function policyOf(grants: readonly Grant[] | undefined): Promise<AccessPolicy> {
+async function createPolicy(grants: readonly Grant[] | undefined): Promise<AccessPolicy> {
   return new AccessPolicy(grants && { grants, sha256: await loadSha256() });
 }
 
-function nodeBehind(
-  calls: Calls<DoorFunctions, NodeFunctions>,
+function createBackendProxy(
+  rpc: ThreadRpc<WorkerFunctions, NodeFunctions>,
   pipes: Pipes,
-): Omit<NodeBehindDoor, "access" | "certificate"> {
+): Omit<HttpBackend, "access" | "certificate"> {
   let pipeCount = 0;
   return {
-    tell: (sentence, details) => calls.send("tell", sentence, details),
-    ping: sharedQuestion(() => calls.ask("ping")),
-    figures: sharedQuestion(() => calls.ask("figures")),
-    recent: sharedQuestion(() => calls.ask("recent")),
+    log: (message, details) => rpc.send("log", message, details),
+    ping: singleFlight(() => rpc.call("ping")),
+    metrics: singleFlight(() => rpc.call("metrics")),
+    recent: singleFlight(() => rpc.call("recent")),
     async connect() {
       const pipe = ++pipeCount;
       const end = pipes.open(pipe);
-      if (await calls.ask("connect", pipe)) return end;
+      if (await rpc.call("connect", pipe)) return end;
       end.close();
     },
   };
 }
 
-/** The certificate of the node, as its thread has last told it. */
+/** The worker's copy of the node's current certificate. */
 class CopiedCertificate implements Pem {
   cert: string;
   key: string;
@@ -81,26 +85,27 @@ class CopiedCertificate implements Pem {
 }
 
 /**
- * A question to the node's thread that all share who ask while it is under way. So a flood does not reach the node.
+ * Makes concurrent callers share one in-flight call, so that a request flood does not reach the node's
+ * thread.
  *
- * After `limitMs` without an answer, the returned function rejects with a {@linkcode Refusal} until that comes.
+ * After `limitMs`, the returned function rejects with an {@linkcode HttpError} until that call settles.
  */
-export function sharedQuestion<Answer>(
-  ask: () => Promise<Answer>,
-  limitMs = LIMIT_MS,
-): () => Promise<Answer> {
-  let shared: Promise<Answer> | undefined;
+export function singleFlight<Result>(
+  call: () => Promise<Result>,
+  timeoutMs = TIMEOUT_MS,
+): () => Promise<Result> {
+  let shared: Promise<Result> | undefined;
   return () =>
     shared ??= new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
         reject(
-          new Refusal(
+          new HttpError(
             "overloaded",
-            `the node has not answered for ${limitMs / 1_000} s; does its disk hang?`,
+            `the node has not responded for ${timeoutMs / 1_000} s; check for a stalled disk`,
           ),
         );
-      }, limitMs);
-      void ask().finally(() => {
+      }, timeoutMs);
+      void call().finally(() => {
         clearTimeout(timer);
         shared = undefined;
       }).then(resolve, reject);

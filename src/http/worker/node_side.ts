@@ -1,48 +1,49 @@
 /**
- * Has another thread open the HTTP port, and serves that thread.
+ * Starts the HTTP server in a worker thread and handles the worker's calls.
  *
- * Deno's server works off all that has come on all connections before a timer rings. Some of that, like the pings of
- * HTTP/2, never reaches our code, so no budget can bound it. In the node's own thread, 200 strangers kept a leader from
- * its heartbeats for most of a second (docs/internals/design/http.md).
+ * Deno's server drains all pending input before running timers. Some input, such as HTTP/2 pings, never
+ * reaches our code, so no budget can bound it. On the node's own thread, 200 unauthenticated clients delayed
+ * a leader's heartbeats by almost a second (docs/internals/design/http.md).
  *
  * @module
  */
-import type { Door, DoorPlan, NodeBehindDoor } from "../server.ts";
-import { Calls, type Channel } from "./rpc.ts";
-import type { DoorFunctions, NodeFunctions, Pem } from "./contract.ts";
+import type { HttpBackend, HttpServer, HttpServerOptions } from "../server.ts";
+import { type Channel, ThreadRpc } from "./rpc.ts";
+import type { NodeFunctions, Pem, WorkerFunctions } from "./contract.ts";
 import { Pipes } from "./pipes.ts";
 
 /**
  * Rejects if the port cannot be opened.
  *
- * @param thread leads to a thread that has called `serveDoor`
+ * @param thread connected to a worker that has called `runHttpWorker`
  */
-export async function openDoorIn(
+export async function startHttpServerInWorker(
   thread: Channel,
-  plan: DoorPlan,
-  node: NodeBehindDoor,
-): Promise<Door> {
+  options: HttpServerOptions,
+  node: HttpBackend,
+): Promise<HttpServer> {
   const { access, certificate } = node;
-  const pipes: Pipes = new Pipes((pipe, event) => calls.send("pipe", pipe, event));
-  const calls = new Calls<NodeFunctions, DoorFunctions>(thread, {
-    tell: node.tell,
+  const pipes: Pipes = new Pipes((pipe, event) => rpc.send("pipe", pipe, event));
+  const rpc = new ThreadRpc<NodeFunctions, WorkerFunctions>(thread, {
+    log: node.log,
     ping: () => node.ping(),
-    figures: () => node.figures(),
+    metrics: () => node.metrics(),
     recent: () => node.recent(),
     pipe: pipes.handle,
     async connect(pipe) {
       const connection = await node.connect();
-      if (connection !== undefined) pipes.lend(pipe, connection);
+      if (connection !== undefined) pipes.expose(pipe, connection);
       return connection !== undefined;
     },
   });
-  access.onChange(() => calls.send("replaceGrants", access.grants ?? []));
-  certificate?.onChange(() => calls.send("renew", pemOf(certificate)));
-  await calls.ask("open", plan, access.grants, certificate && pemOf(certificate));
-  // Only the port limits this time. A flooded one may still hold answers, and their clients would write again.
-  return { close: () => calls.ask("close") };
+  access.onChange(() => rpc.send("replaceGrants", access.grants ?? []));
+  certificate?.onChange(() => rpc.send("renew", toPem(certificate)));
+  await rpc.call("open", options, access.grants, certificate && toPem(certificate));
+  // No timeout beyond the worker's own: under load it may still hold responses, and losing them duplicates
+  // writes.
+  return { close: () => rpc.call("close") };
 }
 
-function pemOf({ cert, key, ca }: Pem): Pem {
+function toPem({ cert, key, ca }: Pem): Pem {
   return { cert, key, ca };
 }

@@ -1,25 +1,25 @@
 /**
- * Connections between two threads. Each thread has one end of each, under the same number.
+ * Byte streams between two threads. Both ends of a pipe have the same id.
  *
- * Messages between threads queue without a limit. So a writer waits when the other end has a window full of unread
- * bytes, as at a socket. Else the node could not slow down its HTTP port, nor the port its node.
+ * `postMessage` queues without limit, so pipes use window-based flow control for backpressure in both
+ * directions.
  *
  * @module
  */
-import { ConnectionClosedError, type LocalConnection, UnreadBytes } from "../../node/mod.ts";
+import { ConnectionClosedError, type LocalConnection, ReceiveBuffer } from "../../node/mod.ts";
 
 export const WINDOW_BYTES = 256 * 1024;
 const COPY_BYTES = 64 * 1024;
 
-/** What one end tells the other: bytes, how many bytes it has read, or with null that it is closed. */
+/** Data, a window update (the number of bytes read), or null for close. */
 export type PipeEvent = Uint8Array | number | null;
 
-/** The ends in one thread. */
+/** The pipe ends of one thread. */
 export class Pipes {
   readonly #send: (pipe: number, event: PipeEvent) => void;
   readonly #ends = new Map<number, PipeEnd>();
 
-  /** @param send has `handle` called in the other thread */
+  /** @param send delivers an event to `handle` in the other thread */
   constructor(send: (pipe: number, event: PipeEvent) => void) {
     this.#send = send;
   }
@@ -35,11 +35,11 @@ export class Pipes {
     return end;
   }
 
-  /** Lets the other thread use a connection of this one. */
-  lend(pipe: number, connection: LocalConnection): void {
+  /** Exposes a local connection to the other thread. */
+  expose(pipe: number, connection: LocalConnection): void {
     const end = this.open(pipe, () => connection.close());
     void copy(end, connection);
-    // Only this direction closes the pipe: the last answers must still get through.
+    // Only this direction closes the pipe, so that the final responses are delivered.
     void copy(connection, end).then(() => end.close());
   }
 }
@@ -47,11 +47,11 @@ export class Pipes {
 class PipeEnd implements LocalConnection {
   readonly #send: (event: PipeEvent) => void;
   readonly #onClosed: () => void;
-  readonly #unread = new UnreadBytes();
-  /** How much this end may still write. */
-  #roomBytes = WINDOW_BYTES;
-  /** How much it has read without telling. A message for each read would double their number. */
-  #untoldBytes = 0;
+  readonly #unread = new ReceiveBuffer();
+  /** Remaining send window. */
+  #windowBytes = WINDOW_BYTES;
+  /** Bytes read since the last window update. An update per read would double the number of messages. */
+  #unacknowledgedBytes = 0;
   #isClosed = false;
   #wakeReader: (() => void) | undefined;
   #wakeWriter: (() => void) | undefined;
@@ -67,22 +67,24 @@ class PipeEnd implements LocalConnection {
       await new Promise<void>((wake) => this.#wakeReader = wake);
     }
     const byteCount = this.#unread.readInto(buffer);
-    this.#untoldBytes += byteCount;
-    if (this.#untoldBytes >= WINDOW_BYTES / 2) {
-      this.#send(this.#untoldBytes);
-      this.#untoldBytes = 0;
+    this.#unacknowledgedBytes += byteCount;
+    if (this.#unacknowledgedBytes >= WINDOW_BYTES / 2) {
+      this.#send(this.#unacknowledgedBytes);
+      this.#unacknowledgedBytes = 0;
     }
     return byteCount;
   }
 
   async write(bytes: Uint8Array): Promise<number> {
-    if (this.#roomBytes === 0 && !this.#isClosed) await new Promise<void>((wake) => this.#wakeWriter = wake);
+    if (this.#windowBytes === 0 && !this.#isClosed) {
+      await new Promise<void>((wake) => this.#wakeWriter = wake);
+    }
     if (this.#isClosed) throw new ConnectionClosedError("the connection is closed");
-    // A copy, because a view would take its whole buffer along.
-    const piece = bytes.slice(0, this.#roomBytes);
-    this.#roomBytes -= piece.length;
-    this.#send(piece);
-    return piece.length;
+    // Copy, because posting a view clones its whole buffer.
+    const chunk = bytes.slice(0, this.#windowBytes);
+    this.#windowBytes -= chunk.length;
+    this.#send(chunk);
+    return chunk.length;
   }
 
   close(): void {
@@ -99,7 +101,7 @@ class PipeEnd implements LocalConnection {
       this.#wakeWriter?.();
       this.#onClosed();
     } else if (typeof event === "number") {
-      this.#roomBytes += event;
+      this.#windowBytes += event;
       this.#wakeWriter?.();
     } else {
       this.#unread.push(event);
@@ -108,7 +110,7 @@ class PipeEnd implements LocalConnection {
   }
 }
 
-/** Resolves when one of the two is closed. */
+/** Resolves when either connection closes. */
 async function copy(from: LocalConnection, to: LocalConnection): Promise<void> {
   const buffer = new Uint8Array(COPY_BYTES);
   try {

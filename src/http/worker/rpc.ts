@@ -1,11 +1,11 @@
 /**
- * Calls the functions of another thread, and lets it call those of this one. Calls begin in the order in which they
- * were made. Arguments and results are copied, so they must be plain data.
+ * Bidirectional RPC between two threads. Calls start in order. Arguments and results are structured-cloned,
+ * so they must be plain data.
  *
  * @module
  */
 
-/** A worker, or the global object in it. */
+/** A worker, or the global scope inside one. */
 export interface Channel {
   postMessage(message: unknown): void;
   onmessage: ((event: MessageEvent) => void) | null;
@@ -13,52 +13,52 @@ export interface Channel {
 
 type Functions = Record<string, (...args: never[]) => unknown>;
 
-/** A call with the number 0 wants no outcome. */
+/** A call with id 0 expects no response. */
 type Message =
-  | readonly [kind: "call", number: number, name: string, ...args: never[]]
-  | readonly [kind: "resolve" | "reject", number: number, outcome: never];
+  | readonly [kind: "call", id: number, name: string, ...args: never[]]
+  | readonly [kind: "resolve" | "reject", id: number, outcome: never];
 
-export class Calls<Own extends Functions, Other extends Functions> {
+export class ThreadRpc<Local extends Functions, Remote extends Functions> {
   readonly #channel: Channel;
-  readonly #waiting = new Map<number, Record<"resolve" | "reject", (outcome: never) => void>>();
+  readonly #pending = new Map<number, Record<"resolve" | "reject", (outcome: never) => void>>();
   #count = 0;
 
-  constructor(channel: Channel, own: Own) {
+  constructor(channel: Channel, local: Local) {
     this.#channel = channel;
     channel.onmessage = ({ data }: MessageEvent<Message>) => {
       if (data[0] === "call") {
-        const [, number, name, ...args] = data;
-        if (number === 0) own[name]?.(...args);
-        else void this.#answer(number, () => own[name]?.(...args));
+        const [, id, name, ...args] = data;
+        if (id === 0) local[name]?.(...args);
+        else void this.#respond(id, () => local[name]?.(...args));
       } else {
-        const [kind, number, outcome] = data;
-        this.#waiting.get(number)?.[kind](outcome);
-        this.#waiting.delete(number);
+        const [kind, id, outcome] = data;
+        this.#pending.get(id)?.[kind](outcome);
+        this.#pending.delete(id);
       }
     };
   }
 
-  /** Calls without waiting. Nobody catches an error of that call, so it ends the process. */
-  send<Name extends keyof Other>(name: Name, ...args: Parameters<Other[Name]>): void {
+  /** Fire and forget. An error in the remote function is uncaught and terminates the process. */
+  send<Name extends keyof Remote>(name: Name, ...args: Parameters<Remote[Name]>): void {
     this.#channel.postMessage(["call", 0, name, ...args]);
   }
 
-  /** Rejects with a copy of what the call throws. The copy has its message, and not its class. */
-  ask<Name extends keyof Other>(
+  /** Rejects with a clone of the remote error, which keeps the message but not the class. */
+  call<Name extends keyof Remote>(
     name: Name,
-    ...args: Parameters<Other[Name]>
-  ): Promise<Awaited<ReturnType<Other[Name]>>> {
+    ...args: Parameters<Remote[Name]>
+  ): Promise<Awaited<ReturnType<Remote[Name]>>> {
     return new Promise((resolve, reject) => {
-      this.#waiting.set(++this.#count, { resolve, reject });
+      this.#pending.set(++this.#count, { resolve, reject });
       this.#channel.postMessage(["call", this.#count, name, ...args]);
     });
   }
 
-  async #answer(number: number, call: () => unknown): Promise<void> {
+  async #respond(id: number, call: () => unknown): Promise<void> {
     try {
-      this.#channel.postMessage(["resolve", number, await call()]);
+      this.#channel.postMessage(["resolve", id, await call()]);
     } catch (error) {
-      this.#channel.postMessage(["reject", number, error]);
+      this.#channel.postMessage(["reject", id, error]);
     }
   }
 }

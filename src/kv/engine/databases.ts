@@ -1,188 +1,187 @@
 /**
- * The spaces of the store: the native one, which has no name, and any number of named ones. Each is a store of its own,
- * so that to drop one means to release an object. A space exists as long as it has pairs.
+ * The store's databases: the unnamed native one and the named ones. Each has its own `EntryStore`, so
+ * dropping a database just releases an object. A database exists as long as it has keys.
  *
  * @module
  */
-import { MAX_SPACES } from "../../../packraft/mod.ts";
-import { digestOf } from "../../state_machine/mod.ts";
-import { copyBytesOf } from "./read_views.ts";
+import { MAX_DATABASES } from "../../../packraft/mod.ts";
+import { hashBytes } from "../../state_machine/mod.ts";
+import { estimateCopyBytes } from "./read_views.ts";
 import type { ExpiryCutoff, Lease } from "../expiry/leases.ts";
-import type { OldData } from "./retained_data.ts";
-import { PairStore } from "./entry_store.ts";
+import type { RetainedData } from "./retained_data.ts";
+import { EntryStore } from "./entry_store.ts";
 import type { Watches } from "../watch/watches.ts";
 
-/** The tables of a store never shrink, so an empty one goes. A small one stays: else each lock would make a new one. */
+/**
+ * Record tables never shrink, so large empty stores are discarded. Small ones stay, or each lock would
+ * recreate one.
+ */
 const MAX_EMPTY_BYTES = 64 * 1024;
 
-export interface Space {
+export interface Database {
   readonly name: string;
-  readonly pairs: PairStore;
+  readonly entries: EntryStore;
 }
 
-/** The earliest end of a pair by the wall clock, and by elapsed time. */
-interface Due {
+/** The earliest key expiry on each clock. */
+interface Deadlines {
   dueTimeMs: number;
   dueElapsedMs: number;
 }
 
-const NEVER: Readonly<Due> = { dueTimeMs: Infinity, dueElapsedMs: Infinity };
+const NEVER: Readonly<Deadlines> = { dueTimeMs: Infinity, dueElapsedMs: Infinity };
 
-/** A named space, and its share of the sums, which are needed after every entry. */
-interface NamedSpace extends Space, Due {
-  /** A factor from the name: equal pairs in two spaces must give different digests. */
+/** A named database and its contribution to the running totals, which are read after every log entry. */
+interface NamedDatabase extends Database, Deadlines {
+  /** Derived from the name, so that equal entries in different databases have different digests. */
   readonly factor: number;
   digest: number;
   contentBytes: number;
   size: number;
 }
 
-export class Spaces {
-  readonly native: Space;
+export class Databases {
+  readonly native: Database;
   readonly #hashSeed: number;
   readonly #watches: Watches;
-  readonly #named = new Map<string, NamedSpace>();
-  /** All spaces by name; undefined if one has come or gone since. */
-  #sorted: Space[] | undefined;
-  readonly #oldData: OldData<PairStore>;
+  readonly #named = new Map<string, NamedDatabase>();
+  /** Cache of all databases sorted by name; undefined if invalidated. */
+  #sorted: Database[] | undefined;
+  readonly #retainedData: RetainedData<EntryStore>;
   #digest = 0;
   #contentBytes = 0;
   #size = 0;
-  /** The earliest ends in the named spaces; undefined if they must be looked up again. */
-  #due: Due | undefined = NEVER;
+  /** Cache of the earliest expiries in the named databases; undefined if invalidated. */
+  #deadlines: Deadlines | undefined = NEVER;
 
-  /**
-   * @param hashSeed a number that clients do not know
-   * @param watches hears of all changes
-   */
-  constructor(hashSeed: number, watches: Watches, oldData: OldData<PairStore>) {
-    this.#oldData = oldData;
+  constructor(hashSeed: number, watches: Watches, retainedData: RetainedData<EntryStore>) {
+    this.#retainedData = retainedData;
     this.#hashSeed = hashSeed;
     this.#watches = watches;
-    this.native = { name: "", pairs: new PairStore(hashSeed, watches.changesOf(""), this.#oldData) };
+    this.native = { name: "", entries: new EntryStore(hashSeed, watches.changesOf(""), this.#retainedData) };
   }
 
   get digest(): number {
-    return (this.native.pairs.digest + this.#digest) | 0;
+    return (this.native.entries.digest + this.#digest) | 0;
   }
 
   get contentBytes(): number {
-    return this.native.pairs.contentBytes + this.#contentBytes;
+    return this.native.entries.contentBytes + this.#contentBytes;
   }
 
-  get surplusBytes(): number {
-    return this.#oldData.surplusBytes(copyBytesOf(this.size, this.contentBytes));
+  get retainedBytes(): number {
+    return this.#retainedData.retainedBytes(estimateCopyBytes(this.size, this.contentBytes));
   }
 
   get size(): number {
-    return this.native.pairs.size + this.#size;
+    return this.native.entries.size + this.#size;
   }
 
-  /** The earliest end of a pair by the wall clock, and by elapsed time; Infinity if there is none. */
+  /** The earliest wall-clock expiry; Infinity if there is none. */
   get dueTimeMs(): number {
-    return Math.min(this.native.pairs.ends.dueTimeMs, this.#namedDue.dueTimeMs);
+    return Math.min(this.native.entries.expiries.dueTimeMs, this.#namedDeadlines.dueTimeMs);
   }
 
   get dueElapsedMs(): number {
-    return Math.min(this.native.pairs.ends.dueElapsedMs, this.#namedDue.dueElapsedMs);
+    return Math.min(this.native.entries.expiries.dueElapsedMs, this.#namedDeadlines.dueElapsedMs);
   }
 
-  /** The spaces that have pairs, in the order of their names. */
-  inUse(): Space[] {
+  /** The non-empty databases, sorted by name. */
+  inUse(): Database[] {
     this.#sorted ??= [this.native, ...this.#named.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
-    return this.#sorted.filter(({ pairs }) => pairs.size > 0);
+    return this.#sorted.filter(({ entries }) => entries.size > 0);
   }
 
-  /** Those that have pairs with this lease, in the same order. */
-  *of(lease: Lease): Generator<Space> {
-    for (const name of lease.spaceNames) yield this.get(name) as Space;
+  /** The databases with keys attached to this lease, sorted by name. */
+  *attachedTo(lease: Lease): Generator<Database> {
+    for (const name of lease.databaseNames) yield this.get(name) as Database;
   }
 
-  get(name: string): Space | undefined {
+  get(name: string): Database | undefined {
     return name === "" ? this.native : this.#named.get(name);
   }
 
-  /** The space of this name. Creates it if necessary; undefined if there are too many. */
-  open(name: string): Space | undefined {
+  /** Gets or creates a database. Returns undefined if the database limit has been reached. */
+  open(name: string): Database | undefined {
     const known = this.get(name);
     if (known !== undefined) return known;
-    if (this.#named.size >= MAX_SPACES) {
-      for (const space of this.#named.values()) if (space.pairs.size === 0) this.#discard(space);
-      if (this.#named.size >= MAX_SPACES) return undefined;
+    if (this.#named.size >= MAX_DATABASES) {
+      for (const database of this.#named.values()) if (database.entries.size === 0) this.#discard(database);
+      if (this.#named.size >= MAX_DATABASES) return undefined;
     }
-    const space = {
+    const database = {
       name,
-      pairs: new PairStore(this.#hashSeed, this.#watches.changesOf(name), this.#oldData),
-      factor: digestOf(encoder.encode(name)) | 1,
+      entries: new EntryStore(this.#hashSeed, this.#watches.changesOf(name), this.#retainedData),
+      factor: hashBytes(encoder.encode(name)) | 1,
       digest: 0,
       contentBytes: 0,
       size: 0,
       ...NEVER,
     };
-    this.#named.set(name, space);
+    this.#named.set(name, database);
     this.#sorted = undefined;
-    return space;
+    return database;
   }
 
-  /** Drops a named space, with the entry at `index`. Returns how many pairs it had. */
+  /** Drops a named database at version `index` and returns its key count. */
   drop(name: string, index: number): number {
-    const space = this.#named.get(name);
-    if (space === undefined) return 0;
-    if (space.pairs.size > 0) this.#watches.changesOf(name).drop(index);
-    space.pairs.ends.leaveLeases();
-    this.#discard(space);
-    this.#digest = (this.#digest - space.digest) | 0;
-    this.#contentBytes -= space.contentBytes;
-    this.#size -= space.size;
-    this.#due = undefined;
-    return space.pairs.size;
+    const database = this.#named.get(name);
+    if (database === undefined) return 0;
+    if (database.entries.size > 0) this.#watches.changesOf(name).drop(index);
+    database.entries.expiries.detachLeases();
+    this.#discard(database);
+    this.#digest = (this.#digest - database.digest) | 0;
+    this.#contentBytes -= database.contentBytes;
+    this.#size -= database.size;
+    this.#deadlines = undefined;
+    return database.entries.size;
   }
 
   /** Databases created later don't need the cutoffs: all their keys are newer. */
   setCutoffs(cutoffs: readonly ExpiryCutoff[]): void {
-    for (const space of [this.native, ...this.#named.values()]) {
-      space.pairs.ends.cutoffs = cutoffs;
-      this.recount(space);
+    for (const database of [this.native, ...this.#named.values()]) {
+      database.entries.expiries.cutoffs = cutoffs;
+      this.updateTotals(database);
     }
   }
 
-  /** A snapshot takes the place of all spaces. */
+  /** Called when a snapshot replaces the state. */
   discardAll(): void {
-    for (const { pairs } of [this.native, ...this.#named.values()]) pairs.discard();
+    for (const { entries } of [this.native, ...this.#named.values()]) entries.discard();
   }
 
-  #discard({ name, pairs }: Space): void {
-    pairs.discard();
+  #discard({ name, entries }: Database): void {
+    entries.discard();
     this.#named.delete(name);
     this.#sorted = undefined;
   }
 
-  /** Call this after each write to a space. */
-  recount({ name }: Space): void {
-    const space = this.#named.get(name);
-    if (space === undefined) return;
-    const digest = Math.imul(space.pairs.digest, space.factor);
-    const { contentBytes, size } = space.pairs;
-    this.#digest = (this.#digest + digest - space.digest) | 0;
-    this.#contentBytes += contentBytes - space.contentBytes;
-    this.#size += size - space.size;
-    Object.assign(space, { digest, contentBytes, size });
-    if (size === 0 && space.pairs.heldBytes > MAX_EMPTY_BYTES) this.#discard(space);
-    const { dueTimeMs, dueElapsedMs } = space.pairs.ends;
-    if (dueTimeMs === space.dueTimeMs && dueElapsedMs === space.dueElapsedMs) return;
-    Object.assign(space, { dueTimeMs, dueElapsedMs });
-    this.#due = undefined;
+  /** Must be called after each write to a database. */
+  updateTotals({ name }: Database): void {
+    const database = this.#named.get(name);
+    if (database === undefined) return;
+    const digest = Math.imul(database.entries.digest, database.factor);
+    const { contentBytes, size } = database.entries;
+    this.#digest = (this.#digest + digest - database.digest) | 0;
+    this.#contentBytes += contentBytes - database.contentBytes;
+    this.#size += size - database.size;
+    Object.assign(database, { digest, contentBytes, size });
+    if (size === 0 && database.entries.heldBytes > MAX_EMPTY_BYTES) this.#discard(database);
+    const { dueTimeMs, dueElapsedMs } = database.entries.expiries;
+    if (dueTimeMs === database.dueTimeMs && dueElapsedMs === database.dueElapsedMs) return;
+    Object.assign(database, { dueTimeMs, dueElapsedMs });
+    this.#deadlines = undefined;
   }
 
-  /** Looked up on demand, because the passing time changes hundreds of spaces at once. */
-  get #namedDue(): Due {
-    if (this.#due !== undefined) return this.#due;
+  /** Computed lazily, because one expiry pass can change hundreds of databases. */
+  get #namedDeadlines(): Deadlines {
+    if (this.#deadlines !== undefined) return this.#deadlines;
     const first = { ...NEVER };
     for (const { dueTimeMs, dueElapsedMs } of this.#named.values()) {
       if (dueTimeMs < first.dueTimeMs) first.dueTimeMs = dueTimeMs;
       if (dueElapsedMs < first.dueElapsedMs) first.dueElapsedMs = dueElapsedMs;
     }
-    return this.#due = first;
+    return this.#deadlines = first;
   }
 }
 

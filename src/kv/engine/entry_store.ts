@@ -1,76 +1,87 @@
 /**
- * Stores pairs. It finds them by key and walks them in key order. A walk can show one moment while writes go on.
+ * The in-memory storage engine for one database: point lookups and ordered scans.
  *
- * Such a moment is a capture. It takes the order of the records (`key_order.ts`), which is copied piece by piece when
- * it changes, and keeps the pairs that are overwritten or removed (`read_views.ts`). It ends when its walk reaches the end
- * or is returned from. If a walk is abandoned, the garbage collector ends its capture at some time.
+ * A scan opens a read view, which stays consistent while writes continue. The view holds a copy-on-write key
+ * order (`key_order.ts`) and retains overwritten and deleted entries (`read_views.ts`). It closes when the
+ * scan finishes or its `return` is called. A finalizer closes abandoned views.
  *
  * @module
  */
-import { type Capture, type CapturedBytes, Captures } from "./read_views.ts";
+import { type ReadView, type ReadViewMemory, ReadViews } from "./read_views.ts";
 import { DELETED, EXPIRED, SET } from "../watch/change_log.ts";
 import { KeyIndex } from "./key_index.ts";
-import { KeyOrder, runsIn } from "./key_order.ts";
-import type { Moment } from "../expiry/leases.ts";
-import { OldData } from "./retained_data.ts";
-import { type EndSpec, PairEnd, PairEnds } from "../expiry/key_expiry.ts";
-import { keyLengthAt, PairRecords, type PairStamp, stampedDigest, startOfKey } from "./entry_records.ts";
-import type { SpaceChanges } from "../watch/watches.ts";
+import { KeyOrder, sliceRuns } from "./key_order.ts";
+import type { StoreTime } from "../expiry/leases.ts";
+import { RetainedData } from "./retained_data.ts";
+import { ExpiryIndex, type ExpirySpec, KeyExpiry } from "../expiry/key_expiry.ts";
+import {
+  entryDigest,
+  type EntryMetadata,
+  EntryRecords,
+  keyLengthAt,
+  keyPrefixBytes,
+} from "./entry_records.ts";
+import type { DatabaseChanges } from "../watch/watches.ts";
 
-/** How many kept pairs a write frees at least, after a capture has ended. */
-const TIDIED_AT_ONCE = 16;
-/** A loaded pair gets its digest when it goes. Longer ones get it at once, or one delete might have to read gigabytes. */
+/** The number of retained entries that a write reclaims per step after a read view closes. */
+const RECLAIM_BATCH_SIZE = 16;
+/**
+ * Restored entries are hashed lazily. Larger ones are hashed on load, or one range delete might have to read
+ * gigabytes.
+ */
 const MAX_UNDIGESTED_BYTES = 8 * 1024;
 
-/** A pair during a walk. */
-export interface SeenPair extends PairStamp {
-  /** A PAIR of packraft. Valid until the next pair is taken, or the next write. */
+export interface EntryView extends EntryMetadata {
+  /** The encoded key and value. Valid until the scan advances or the next write. */
   readonly bytes: Uint8Array;
 }
 
-/** The range of a walk: all keys from `from` on and before `before`. An empty bound is none. */
-export interface Part {
+/** A half-open key range. An empty bound means unbounded. */
+export interface ScanRange {
   readonly from: Uint8Array;
   readonly before: Uint8Array;
-  /** Whether the last key comes first. */
   readonly isReverse?: boolean;
 }
 
-const ABANDONED = new FinalizationRegistry<() => void>((end) => end());
+const ABANDONED = new FinalizationRegistry<() => void>((close) => close());
 
-export class PairStore {
-  readonly #records = new PairRecords();
+export class EntryStore {
+  readonly #records = new EntryRecords();
   readonly #index: KeyIndex;
-  readonly #changes: SpaceChanges | undefined;
+  readonly #changes: DatabaseChanges | undefined;
   readonly #order = new KeyOrder(this.#records);
-  readonly #ends: PairEnds;
-  readonly #captures = new Captures(this.#records);
-  readonly #oldData: OldData<PairStore>;
+  readonly #expiries: ExpiryIndex;
+  readonly #views = new ReadViews(this.#records);
+  readonly #retainedData: RetainedData<EntryStore>;
   #isDiscarded = false;
   #orderChanges = 0;
   #size = 0;
   #digest = 0;
   #contentBytes = 0;
-  /** During the loading of a snapshot: the position of the next pair, and the last record. */
+  /** Snapshot loading state: the current page, the next record and the previous record. */
   #loading = { page: 0, next: 0, last: -1 };
 
   /**
-   * @param hashSeed a number that clients do not know
-   * @param changes hears of all changes
-   * @param oldData shared by all stores of a machine
+   * @param hashSeed must be secret from clients
+   * @param changes notified of every change
+   * @param retainedData shared by all stores of a state machine
    */
-  constructor(hashSeed = 0, changes?: SpaceChanges, oldData: OldData<PairStore> = new OldData()) {
-    this.#oldData = oldData;
+  constructor(
+    hashSeed = 0,
+    changes?: DatabaseChanges,
+    retainedData: RetainedData<EntryStore> = new RetainedData(),
+  ) {
+    this.#retainedData = retainedData;
     this.#index = new KeyIndex(this.#records, hashSeed);
     this.#changes = changes;
-    this.#ends = new PairEnds(this.#records, changes?.name ?? "");
+    this.#expiries = new ExpiryIndex(this.#records, changes?.name ?? "");
   }
 
   get size(): number {
     return this.#size;
   }
 
-  /** The sum of the digests of all pairs, to 32 bits. */
+  /** The sum of all entry digests, modulo 2^32. */
   get digest(): number {
     return this.#digest >>> 0;
   }
@@ -80,185 +91,196 @@ export class PairStore {
     return this.#contentBytes;
   }
 
-  /** The memory that the store holds, without the objects of captures. */
+  /** Allocated memory, excluding read view bookkeeping. */
   get heldBytes(): number {
     return this.#records.heldBytes + this.#index.heldBytes + this.#order.heldBytes;
   }
 
-  get capturedBytes(): CapturedBytes {
-    const { heldBytes, copyBytes } = this.#captures.bytesAt(this.#orderChanges);
+  get readViewMemory(): ReadViewMemory {
+    const { heldBytes, copyBytes } = this.#views.bytesAt(this.#orderChanges);
     if (!this.#isDiscarded) return { heldBytes, copyBytes };
     return { heldBytes: Math.max(heldBytes, this.heldBytes), copyBytes: Math.max(copyBytes, this.heldBytes) };
   }
 
-  /** The store is no part of the state any more. All its memory now counts for its captures, and goes with them. */
+  /**
+   * Detaches the store from the state. All its memory is now charged to its read views and freed with them.
+   */
   discard(): void {
     this.#isDiscarded = true;
-    this.#oldData.untidy.delete(this);
+    this.#retainedData.reclaimable.delete(this);
   }
 
-  get captureCount(): number {
-    return this.#captures.openCount;
+  get openViewCount(): number {
+    return this.#views.openCount;
   }
 
-  /** The pairs that expire, and their ends. */
-  get ends(): PairEnds {
-    return this.#ends;
+  get expiries(): ExpiryIndex {
+    return this.#expiries;
   }
 
-  /** The value of a key without a copy. Valid until the next write. */
-  get(key: Uint8Array, now: Moment): Uint8Array | undefined {
+  /** A view of the value, valid until the next write. */
+  get(key: Uint8Array, now: StoreTime): Uint8Array | undefined {
     const record = this.#find(key, now);
-    return record < 0 ? undefined : valueIn(this.#records.bytesOf(record), key.length);
+    return record < 0 ? undefined : entryValue(this.#records.bytesOf(record), key.length);
   }
 
-  /** The pair of a key. Valid until the next write. */
-  seen(key: Uint8Array, now: Moment): SeenPair | undefined {
+  /** The entry with its metadata, valid until the next write. */
+  getEntry(key: Uint8Array, now: StoreTime): EntryView | undefined {
     const record = this.#find(key, now);
-    return record < 0 ? undefined : this.#seen(record);
+    return record < 0 ? undefined : this.#currentEntry(record);
   }
 
   /** The version of a key; 0 if the key does not exist. */
-  versionOf(key: Uint8Array, now: Moment): number {
+  versionOf(key: Uint8Array, now: StoreTime): number {
     const record = this.#find(key, now);
     return record < 0 ? 0 : this.#records.versionOf(record);
   }
 
-  prepare(pairs: readonly Uint8Array[]): void {
-    this.#index.prepare(pairs);
+  prefetch(entries: readonly Uint8Array[]): void {
+    this.#index.prefetch(entries);
   }
 
-  prepareKeys(keys: readonly Uint8Array[]): void {
-    this.#index.prepareKeys(keys);
+  prefetchKeys(keys: readonly Uint8Array[]): void {
+    this.#index.prefetchKeys(keys);
   }
 
-  #find(key: Uint8Array, now: Moment): number {
+  #find(key: Uint8Array, now: StoreTime): number {
     const record = this.#index.find(this.#index.hashOf(key, 0, key.length), key, 0, key.length);
-    return record >= 0 && this.#records.endOf(record)?.isPast(now) === true ? -1 : record;
+    return record >= 0 && this.#records.expiryOf(record)?.isExpired(now) === true ? -1 : record;
   }
 
-  #seen(record: number): SeenPair {
+  #currentEntry(record: number): EntryView {
     const records = this.#records;
     return {
       bytes: records.bytesOf(record),
       version: records.versionOf(record),
       encoding: records.encodingOf(record),
-      end: records.endOf(record),
+      expiry: records.expiryOf(record),
     };
   }
 
-  /** Sets a pair, given as a PAIR of packraft. `bytesDigest` is the digest of its bytes. */
-  put(pair: Uint8Array, bytesDigest: number, version: number, encoding = 0, end?: EndSpec): void {
-    if (this.#oldData.untidy.size > 0) this.#tidy(pair.length);
-    const { epoch } = this.#captures;
-    const keyLength = keyLengthAt(pair, 0);
-    const keyStart = startOfKey(keyLength);
-    const hash = this.#index.hashOf(pair, keyStart, keyLength);
-    const digest = stampedDigest(bytesDigest, version, encoding, end);
-    let record = this.#index.find(hash, pair, keyStart, keyLength);
+  /** Stores an encoded key and value. `bytesDigest` is the hash of those bytes. */
+  put(entry: Uint8Array, bytesDigest: number, version: number, encoding = 0, expiry?: ExpirySpec): void {
+    if (this.#retainedData.reclaimable.size > 0) this.#reclaim(entry.length);
+    const { epoch } = this.#views;
+    const keyLength = keyLengthAt(entry, 0);
+    const keyStart = keyPrefixBytes(keyLength);
+    const hash = this.#index.hashOf(entry, keyStart, keyLength);
+    const digest = entryDigest(bytesDigest, version, encoding, expiry);
+    let record = this.#index.find(hash, entry, keyStart, keyLength);
     if (record < 0) {
-      record = this.#records.add(pair, digest, epoch);
+      record = this.#records.add(entry, digest, epoch);
       this.#index.add(hash, record);
-      this.#order.add(record, pair, keyStart, keyLength);
+      this.#order.add(record, entry, keyStart, keyLength);
       this.#orderChanges++;
       this.#size++;
     } else {
-      const ending = this.#records.endOf(record);
-      if (ending) this.#changes?.replace(ending, version, hash, pair.subarray(0, keyStart + keyLength));
-      this.#uncount(record, keyLength);
-      const keeper = this.#captures.keeperOf(record);
-      if (keeper === undefined) this.#records.overwrite(record, pair, digest, epoch);
-      else this.#captures.keep(keeper, record, this.#records.keepAndWrite(record, pair, digest, epoch));
+      const oldExpiry = this.#records.expiryOf(record);
+      if (oldExpiry) {
+        this.#changes?.replace(oldExpiry, version, hash, entry.subarray(0, keyStart + keyLength));
+      }
+      this.#untrack(record, keyLength);
+      const retainer = this.#views.findRetainer(record);
+      if (retainer === undefined) this.#records.overwrite(record, entry, digest, epoch);
+      else {this.#views.retain(
+          retainer,
+          record,
+          this.#records.retainAndOverwrite(record, entry, digest, epoch),
+        );}
     }
-    this.#stamp(record, version, encoding, end);
+    this.#setMetadata(record, version, encoding, expiry);
     this.#digest = (this.#digest + digest) | 0;
-    this.#contentBytes += contentBytesOf(pair.length, keyLength);
-    this.#changes?.add(SET, encoding, version, hash, pair);
+    this.#contentBytes += contentBytesOf(entry.length, keyLength);
+    this.#changes?.add(SET, encoding, version, hash, entry);
   }
 
-  #stamp(record: number, version: number, encoding: number, spec: EndSpec | undefined): void {
-    const end = spec === undefined ? undefined : new PairEnd(record, version, spec);
-    this.#records.stamp(record, version, encoding, end);
-    if (end !== undefined) this.#ends.add(end);
+  #setMetadata(record: number, version: number, encoding: number, spec: ExpirySpec | undefined): void {
+    const expiry = spec === undefined ? undefined : new KeyExpiry(record, version, spec);
+    this.#records.setMetadata(record, version, encoding, expiry);
+    if (expiry !== undefined) this.#expiries.add(expiry);
   }
 
-  /** Removes a key. Returns whether it existed; a pair that had ended did not. */
-  delete(key: Uint8Array, now: Moment): boolean {
-    if (this.#oldData.untidy.size > 0) this.#tidy(key.length);
+  /** Returns whether the key existed and had not expired. */
+  delete(key: Uint8Array, now: StoreTime): boolean {
+    if (this.#retainedData.reclaimable.size > 0) this.#reclaim(key.length);
     const record = this.#index.find(this.#index.hashOf(key, 0, key.length), key, 0, key.length);
     return record >= 0 && this.#remove(record, now);
   }
 
   /**
-   * Removes the first pairs of a range, at most `limit`. Returns how many there were without those that had ended.
+   * Deletes up to `limit` keys from the start of a range. Returns how many of them had not expired.
    *
-   * @param stays whether a key is left out
+   * @param shouldKeep exempts a key from deletion
    */
-  deletePart(part: Part, limit: number, now: Moment, stays?: (key: Uint8Array) => boolean): number {
-    const records = this.#order.firstIn(this.#order.spanOf(part.from, part.before), limit);
+  deleteRange(
+    range: ScanRange,
+    limit: number,
+    now: StoreTime,
+    shouldKeep?: (key: Uint8Array) => boolean,
+  ): number {
+    const records = this.#order.firstIn(this.#order.spanOf(range.from, range.before), limit);
     let count = 0;
     for (const record of records) {
-      if (stays?.(this.#records.keyOf(record)) !== true && this.#remove(record, now)) count++;
+      if (shouldKeep?.(this.#records.keyOf(record)) !== true && this.#remove(record, now)) count++;
     }
     return count;
   }
 
-  /** Removes a pair whose end has come. */
-  deleteEnded({ record }: PairEnd, now: Moment): void {
+  deleteExpired({ record }: KeyExpiry, now: StoreTime): void {
     this.#remove(record, now);
   }
 
-  /** Removes a pair. Returns false if it had ended before. */
-  #remove(record: number, now: Moment): boolean {
-    const isPast = this.#records.endOf(record)?.isPast(now) === true;
-    const pair = this.#records.bytesOf(record);
-    const keyLength = keyLengthAt(pair, 0);
-    const keyStart = startOfKey(keyLength);
-    const hash = this.#index.hashOf(pair, keyStart, keyLength);
+  /** Returns false if the entry had already expired. */
+  #remove(record: number, now: StoreTime): boolean {
+    const isExpired = this.#records.expiryOf(record)?.isExpired(now) === true;
+    const entry = this.#records.bytesOf(record);
+    const keyLength = keyLengthAt(entry, 0);
+    const keyStart = keyPrefixBytes(keyLength);
+    const hash = this.#index.hashOf(entry, keyStart, keyLength);
     this.#changes?.add(
-      isPast ? EXPIRED : DELETED,
+      isExpired ? EXPIRED : DELETED,
       0,
       now.index,
       hash,
-      pair.subarray(0, keyStart + keyLength),
+      entry.subarray(0, keyStart + keyLength),
     );
-    this.#uncount(record, keyLength);
+    this.#untrack(record, keyLength);
     this.#index.remove(hash, record);
-    this.#order.remove(record, pair, keyStart, keyLength);
+    this.#order.remove(record, entry, keyStart, keyLength);
     this.#orderChanges++;
     this.#size--;
-    const keeper = this.#captures.keeperOf(record);
-    if (keeper === undefined) this.#records.remove(record);
-    else this.#captures.keep(keeper, record, "removed");
-    return !isPast;
+    const retainer = this.#views.findRetainer(record);
+    if (retainer === undefined) this.#records.remove(record);
+    else this.#views.retain(retainer, record, "removed");
+    return !isExpired;
   }
 
-  /** Begins a page of pairs from a snapshot. The store may keep its memory. */
+  /** Starts loading a snapshot page, taking ownership of its buffer. */
   beginPage(bytes: Uint8Array, count: number): void {
     const { page, first } = this.#records.addPage(bytes, count);
     this.#loading = { page, next: first, last: this.#loading.last };
   }
 
-  /** Loads the next pair of the page. Returns false if its key does not come after the one before. */
+  /** Loads the page's next entry. Returns false if its key is out of order. */
   load(
     bytes: Uint8Array,
     offset: number,
     sizeBytes: number,
     version: number,
     encoding = 0,
-    end?: EndSpec,
+    expiry?: ExpirySpec,
   ): boolean {
     const loading = this.#loading;
     const keyLength = keyLengthAt(bytes, offset);
-    const keyStart = offset + startOfKey(keyLength);
+    const keyStart = offset + keyPrefixBytes(keyLength);
     if (loading.last >= 0 && this.#records.compareKey(loading.last, bytes, keyStart, keyLength) >= 0) {
       return false;
     }
     const record = loading.next++;
-    this.#records.place(record, loading.page, offset, sizeBytes);
+    this.#records.setLocation(record, loading.page, offset, sizeBytes);
     this.#index.add(this.#index.hashOf(bytes, keyStart, keyLength), record);
     this.#order.append(record);
-    this.#stamp(record, version, encoding, end);
+    this.#setMetadata(record, version, encoding, expiry);
     if (sizeBytes > MAX_UNDIGESTED_BYTES) this.#records.digestOf(record);
     loading.last = record;
     this.#size++;
@@ -266,110 +288,112 @@ export class PairStore {
     return true;
   }
 
-  /** Ends the loading. `digest` is the sum of the digests of all pairs. */
+  /** `digest` is the sum of all entry digests, as recorded in the snapshot. */
   endLoading(digest: number): void {
     this.#digest = digest | 0;
   }
 
-  /** The number of pairs in a range, with those that have ended and are not removed yet. */
-  countIn({ from, before }: Part): number {
+  /** Includes expired keys that have not been removed yet. */
+  countIn({ from, before }: ScanRange): number {
     return this.#order.countIn(this.#order.spanOf(from, before));
   }
 
-  /** The first pairs of a range; undefined if they have more than `maxBytes`. Valid until the next write. */
-  firstIn({ from, before, isReverse }: Part, limit: number, maxBytes: number): SeenPair[] | undefined {
+  /** The first entries of a range, valid until the next write; undefined if they exceed `maxBytes`. */
+  firstIn({ from, before, isReverse }: ScanRange, limit: number, maxBytes: number): EntryView[] | undefined {
     const records = this.#order.firstIn(this.#order.spanOf(from, before), limit, isReverse);
     const sizeBytes = records.reduce((sum, record) => sum + this.#records.sizeBytesOf(record), 0);
-    return sizeBytes > maxBytes ? undefined : records.map((record) => this.#seen(record));
+    return sizeBytes > maxBytes ? undefined : records.map((record) => this.#currentEntry(record));
   }
 
-  /** The pairs of a range as they are now, whatever is written during the walk. By default all pairs. */
-  capture(part: Part = ALL): Generator<SeenPair> {
-    const capture = this.#captures.begin({
-      pairCount: this.#size,
+  /** Scans a range as of this call, unaffected by later writes. */
+  scan(range: ScanRange = ALL): Generator<EntryView> {
+    const view = this.#views.open({
+      keyCount: this.#size,
       contentBytes: this.#contentBytes,
       orderChanges: this.#orderChanges,
     });
-    this.#oldData.captured.add(this);
-    const walk = this.#walk(capture, part);
-    walk.next(); // now it has the order, and ends the capture should it be given up before its first pair
-    ABANDONED.register(walk, this.#end.bind(this, capture), capture); // a closure might hold on to the walk
-    return walk;
+    this.#retainedData.withOpenViews.add(this);
+    const scan = this.#scan(view, range);
+    scan.next(); // pins the key order and enters the try block, so that an early return closes the view
+    ABANDONED.register(scan, this.#closeView.bind(this, view), view); // a closure could pin the generator
+    return scan;
   }
 
-  *#walk(capture: Capture, { from, before, isReverse = false }: Part): Generator<SeenPair> {
+  *#scan(view: ReadView, { from, before, isReverse = false }: ScanRange): Generator<EntryView> {
     try {
       const span = this.#order.spanOf(from, before);
-      const runs = this.#order.capture();
-      yield NO_PAIR;
-      for (const { records, start, end } of runsIn(runs, span, isReverse)) {
+      const runs = this.#order.freeze();
+      yield NO_ENTRY;
+      for (const { records, start, end } of sliceRuns(runs, span, isReverse)) {
         for (let i = start; i < end; i++) {
           const record = records[isReverse ? start + end - 1 - i : i] ?? 0;
-          yield this.#seenBy(capture, record);
-          this.#captures.pass(capture, record);
+          yield this.#visibleEntry(view, record);
+          this.#views.pass(view, record);
         }
       }
     } finally {
-      this.#end(capture);
+      this.#closeView(view);
     }
   }
 
-  #seenBy(capture: Capture, record: number): SeenPair {
-    const old = this.#captures.oldPairOf(capture, record);
-    if (old === undefined) return this.#seen(record);
-    const { version, encoding, end } = old;
-    return { bytes: this.#records.keptBytes(old), version, encoding, end };
+  #visibleEntry(view: ReadView, record: number): EntryView {
+    const old = this.#views.findOldEntry(view, record);
+    if (old === undefined) return this.#currentEntry(record);
+    const { version, encoding, expiry } = old;
+    return { bytes: this.#records.retainedBytes(old), version, encoding, expiry };
   }
 
-  #end(capture: Capture): void {
-    ABANDONED.unregister(capture);
-    this.#captures.end(capture);
-    if (this.#captures.openCount === 0) this.#oldData.captured.delete(this);
-    if (!this.#isDiscarded && !this.#captures.isTidy) this.#oldData.untidy.add(this);
+  #closeView(view: ReadView): void {
+    ABANDONED.unregister(view);
+    this.#views.close(view);
+    if (this.#views.openCount === 0) this.#retainedData.withOpenViews.delete(this);
+    if (!this.#isDiscarded && !this.#views.isReclaimed) this.#retainedData.reclaimable.add(this);
   }
 
-  /** No limit counts what ended captures keep. So a write tidies at least as much as it brings, and that cannot pile up. */
-  #tidy(writtenBytes: number): void {
-    const { untidy } = this.#oldData;
-    for (let leftBytes = writtenBytes; leftBytes >= 0 && untidy.size > 0;) {
-      const [store = this] = untidy;
-      leftBytes -= store.#captures.tidy(TIDIED_AT_ONCE);
-      if (store.#captures.isTidy) untidy.delete(store);
+  /** Closed views count against no limit, so each write reclaims at least as many bytes as it adds. */
+  #reclaim(writtenBytes: number): void {
+    const { reclaimable } = this.#retainedData;
+    for (let leftBytes = writtenBytes; leftBytes >= 0 && reclaimable.size > 0;) {
+      const [store = this] = reclaimable;
+      leftBytes -= store.#views.reclaim(RECLAIM_BATCH_SIZE);
+      if (store.#views.isReclaimed) reclaimable.delete(store);
     }
   }
 
-  /** Subtracts a pair that is about to be removed from the sums. */
-  #uncount(record: number, keyLength: number): void {
-    const end = this.#records.endOf(record);
-    if (end !== undefined) this.#ends.remove(end);
+  /** Removes an entry from the running totals and the expiry index. */
+  #untrack(record: number, keyLength: number): void {
+    const expiry = this.#records.expiryOf(record);
+    if (expiry !== undefined) this.#expiries.remove(expiry);
     this.#digest = (this.#digest - this.#records.digestOf(record)) | 0;
     this.#contentBytes -= contentBytesOf(this.#records.sizeBytesOf(record), keyLength);
   }
 }
 
 const NO_BYTES = new Uint8Array();
-const NO_PAIR: SeenPair = { bytes: NO_BYTES, version: 0, encoding: 0, end: undefined };
-const ALL: Part = { from: NO_BYTES, before: NO_BYTES };
+const NO_ENTRY: EntryView = { bytes: NO_BYTES, version: 0, encoding: 0, expiry: undefined };
+const ALL: ScanRange = { from: NO_BYTES, before: NO_BYTES };
 
-/** The length of key and value together, without their length fields. */
-function contentBytesOf(pairBytes: number, keyLength: number): number {
-  const valueWithLength = pairBytes - keyLength - startOfKey(keyLength);
-  return keyLength + valueWithLength - lengthBytesOf(valueWithLength);
+/** The combined key and value length, without length prefixes. */
+function contentBytesOf(entryBytes: number, keyLength: number): number {
+  const valueWithLength = entryBytes - keyLength - keyPrefixBytes(keyLength);
+  return keyLength + valueWithLength - valuePrefixBytes(valueWithLength);
 }
 
-/** The length of the varint before a value, computed from the length of both together. A value has at most 1 MiB. */
-function lengthBytesOf(valueWithLength: number): number {
+/**
+ * The size of a value's varint prefix, given the size of prefix and value together. Values are at most 1 MiB.
+ */
+function valuePrefixBytes(valueWithLength: number): number {
   return valueWithLength <= 0x80 ? 1 : valueWithLength <= 0x4001 ? 2 : 3;
 }
 
-function valueIn(pair: Uint8Array, keyLength: number): Uint8Array {
-  const lengthStart = startOfKey(keyLength) + keyLength;
-  return pair.subarray(lengthStart + lengthBytesOf(pair.length - lengthStart));
+function entryValue(entry: Uint8Array, keyLength: number): Uint8Array {
+  const lengthStart = keyPrefixBytes(keyLength) + keyLength;
+  return entry.subarray(lengthStart + valuePrefixBytes(entry.length - lengthStart));
 }
 
-/** The key and the value of a pair. They share its memory. */
-export function partsOfPair(pair: Uint8Array): { key: Uint8Array; value: Uint8Array } {
-  const keyLength = keyLengthAt(pair, 0);
-  const keyStart = startOfKey(keyLength);
-  return { key: pair.subarray(keyStart, keyStart + keyLength), value: valueIn(pair, keyLength) };
+/** Returns views, not copies. */
+export function splitEntry(entry: Uint8Array): { key: Uint8Array; value: Uint8Array } {
+  const keyLength = keyLengthAt(entry, 0);
+  const keyStart = keyPrefixBytes(keyLength);
+  return { key: entry.subarray(keyStart, keyStart + keyLength), value: entryValue(entry, keyLength) };
 }

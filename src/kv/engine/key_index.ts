@@ -1,21 +1,19 @@
 /**
- * Finds records by their keys. It is a hash table of hashes and record numbers, and stores no keys.
+ * A hash index from keys to records. It stores only hashes and record numbers, using linear probing with
+ * backward-shift deletion.
  *
- * It consists of {@linkcode SHARD_COUNT} tables, chosen by the highest bits of the hash. A full table is copied into
- * one of twice the size, and no entry can be applied meanwhile, so each table must be small. Within a table, a key
- * takes the first free place from its hash on. When a key is removed, those after it move up.
+ * Resizing blocks the apply loop, so the index is split into {@linkcode SHARD_COUNT} small tables, selected
+ * by the top bits of the hash.
  *
  * @module
  */
-import { keyLengthAt, type PairRecords, startOfKey } from "./entry_records.ts";
+import { type EntryRecords, keyLengthAt, keyPrefixBytes } from "./entry_records.ts";
 
 const SHARD_BITS = 8;
 const SHARD_COUNT = 1 << SHARD_BITS;
-const FIRST_CAPACITY = 8;
+const INITIAL_CAPACITY = 8;
 
-/**
- * Each place has two words: the hash, and the number of the record plus 1. A 0 as the second word marks a free place.
- */
+/** Each slot has two words: the hash, and the record number plus 1 (0 marks a free slot). */
 interface Shard {
   words: Uint32Array;
   mask: number;
@@ -23,15 +21,15 @@ interface Shard {
 }
 
 export class KeyIndex {
-  readonly #records: PairRecords;
+  readonly #records: EntryRecords;
   readonly #seed: number;
   readonly #shards: (Shard | undefined)[] = new Array(SHARD_COUNT).fill(undefined);
   #heldBytes = 0;
-  /** Kept only so that no compiler leaves out what {@linkcode KeyIndex.prepare} reads. */
-  #prepared = 0;
+  /** Keeps the compiler from eliminating the prefetch loads as dead code. */
+  #prefetchSink = 0;
 
-  /** @param seed a number that clients do not know */
-  constructor(records: PairRecords, seed: number) {
+  /** @param seed must be secret from clients */
+  constructor(records: EntryRecords, seed: number) {
     this.#records = records;
     this.#seed = seed;
   }
@@ -44,63 +42,63 @@ export class KeyIndex {
     return this.#heldBytes;
   }
 
-  /** The record with this key, whose hash is `hash`; -1 if there is none. */
+  /** Returns the key's record, or -1. */
   find(hash: number, bytes: Uint8Array, start: number, length: number): number {
     const shard = this.#shards[hash >>> (32 - SHARD_BITS)];
     if (shard === undefined) return -1;
     const { words, mask } = shard;
-    for (let place = hash & mask;; place = (place + 1) & mask) {
-      const entry = words[2 * place + 1] ?? 0;
+    for (let slot = hash & mask;; slot = (slot + 1) & mask) {
+      const entry = words[2 * slot + 1] ?? 0;
       if (entry === 0) return -1;
-      if (words[2 * place] === hash && this.#records.hasKey(entry - 1, bytes, start, length)) {
+      if (words[2 * slot] === hash && this.#records.hasKey(entry - 1, bytes, start, length)) {
         return entry - 1;
       }
     }
   }
 
   /**
-   * Reads what the next writes of these keys will need: first the index for all of them, then the records, then the
-   * pairs. The processor then fetches many from memory at the same time. Without this it waits for one after the other.
+   * Warms the CPU cache for upcoming writes in three passes (slots, records, data), so that cache misses
+   * overlap.
    *
-   * @param pairs each begins with a key and its length
+   * @param entries each starts with a length-prefixed key
    */
-  prepare(pairs: readonly Uint8Array[]): void {
-    this.#prepareHashes(pairs.map((bytes) => {
-      const length = Math.min(keyLengthAt(bytes, 0), bytes.length); // it may also be no pair at all
-      return this.hashOf(bytes, startOfKey(length), length) | 0;
+  prefetch(entries: readonly Uint8Array[]): void {
+    this.#prefetchHashes(entries.map((bytes) => {
+      const length = Math.min(keyLengthAt(bytes, 0), bytes.length); // the command is not validated yet
+      return this.hashOf(bytes, keyPrefixBytes(length), length) | 0;
     }));
   }
 
-  /** The same for keys that will be read. */
-  prepareKeys(keys: readonly Uint8Array[]): void {
-    this.#prepareHashes(keys.map((key) => this.hashOf(key, 0, key.length) | 0));
+  /** Like `prefetch`, for keys without a length prefix. */
+  prefetchKeys(keys: readonly Uint8Array[]): void {
+    this.#prefetchHashes(keys.map((key) => this.hashOf(key, 0, key.length) | 0));
   }
 
-  #prepareHashes(hashes: readonly number[]): void {
-    // No decision in this loop depends on what it reads. So the processor does not wait before it reads the next.
+  #prefetchHashes(hashes: readonly number[]): void {
+    // No branch depends on the loaded words, so the CPU can issue the loads in parallel.
     let sum = 0;
     for (const hash of hashes) {
       const shard = this.#shards[hash >>> (32 - SHARD_BITS)];
       if (shard !== undefined) sum ^= shard.words[2 * (hash & shard.mask)] ?? 0;
     }
-    this.#prepared = sum;
-    this.#records.prepare(hashes.map((hash) => this.#firstRecordWith(hash >>> 0)));
+    this.#prefetchSink = sum;
+    this.#records.prefetch(hashes.map((hash) => this.#firstRecordWith(hash >>> 0)));
   }
 
-  /** The first record with this hash, which nearly always has the key too; -1 if there is none. */
+  /** The first record with this hash, or -1. Does not compare keys. */
   #firstRecordWith(hash: number): number {
     const shard = this.#shards[hash >>> (32 - SHARD_BITS)];
     if (shard === undefined) return -1;
     const { words, mask } = shard;
-    for (let place = hash & mask;; place = (place + 1) & mask) {
-      const entry = words[2 * place + 1] ?? 0;
-      if (entry === 0 || words[2 * place] === hash) return entry - 1;
+    for (let slot = hash & mask;; slot = (slot + 1) & mask) {
+      const entry = words[2 * slot + 1] ?? 0;
+      if (entry === 0 || words[2 * slot] === hash) return entry - 1;
     }
   }
 
   /** Adds a record whose key is not in the index yet. */
   add(hash: number, record: number): void {
-    const shard = this.#shards[hash >>> (32 - SHARD_BITS)] ??= this.#newShard(FIRST_CAPACITY);
+    const shard = this.#shards[hash >>> (32 - SHARD_BITS)] ??= this.#newShard(INITIAL_CAPACITY);
     if (4 * (shard.count + 1) > 3 * (shard.mask + 1)) this.#grow(shard);
     insert(shard, hash, record + 1);
     shard.count++;
@@ -115,20 +113,20 @@ export class KeyIndex {
       if (words[2 * hole + 1] === 0) return;
       hole = (hole + 1) & mask;
     }
-    for (let place = (hole + 1) & mask;; place = (place + 1) & mask) {
-      const entry = words[2 * place + 1] ?? 0;
+    for (let slot = (hole + 1) & mask;; slot = (slot + 1) & mask) {
+      const entry = words[2 * slot + 1] ?? 0;
       if (entry === 0) break;
-      const home = (words[2 * place] ?? 0) & mask;
-      // A record may move up only if the hole does not lie before its first possible place.
-      if (((place - home) & mask) < ((place - hole) & mask)) continue;
-      words[2 * hole] = words[2 * place] ?? 0;
+      const home = (words[2 * slot] ?? 0) & mask;
+      // A record must not move before its home slot.
+      if (((slot - home) & mask) < ((slot - hole) & mask)) continue;
+      words[2 * hole] = words[2 * slot] ?? 0;
       words[2 * hole + 1] = entry;
-      hole = place;
+      hole = slot;
     }
     words[2 * hole + 1] = 0;
     shard.count--;
-    // The table shrinks much later than it grows, so that a store near a limit does not do both in turn.
-    if (shard.mask >= FIRST_CAPACITY && 8 * shard.count < shard.mask) this.#resize(shard, (mask + 1) / 2);
+    // Shrink at a much lower load factor than the one for growing, to avoid thrashing.
+    if (shard.mask >= INITIAL_CAPACITY && 8 * shard.count < shard.mask) this.#resize(shard, (mask + 1) / 2);
   }
 
   #newShard(capacity: number): Shard {
@@ -153,15 +151,15 @@ export class KeyIndex {
 }
 
 function insert({ words, mask }: Shard, hash: number, entry: number): void {
-  let place = hash & mask;
-  while (words[2 * place + 1] !== 0) place = (place + 1) & mask;
-  words[2 * place] = hash;
-  words[2 * place + 1] = entry;
+  let slot = hash & mask;
+  while (words[2 * slot + 1] !== 0) slot = (slot + 1) & mask;
+  words[2 * slot] = hash;
+  words[2 * slot + 1] = entry;
 }
 
 /**
- * FNV-1a with a secret start and an additional step: keys that collide for one start do not collide for another. The
- * last step is that of MurmurHash3, so that every bit of the hash depends on every byte.
+ * FNV-1a with a secret seed and an extra xorshift, so that collisions for one seed do not carry over to
+ * another. MurmurHash3's finalizer makes every output bit depend on every input byte.
  */
 export function keyHash(seed: number, bytes: Uint8Array, start: number, length: number): number {
   let hash = (0x811c9dc5 ^ seed) >>> 0;

@@ -1,57 +1,56 @@
 /**
- * The order of the keys: a B+ tree of two levels. A leaf is an array of record numbers in the order of their keys, and
- * all leaves stand in one list. Only keys that are added or removed are searched for here.
+ * The ordered index: a two-level B+ tree whose leaves hold record numbers in key order. Overwrites and point
+ * lookups bypass it.
  *
- * A capture takes the list of leaves, and each leaf is copied before its next change. Captures have no other effect
- * here.
+ * A read view copies the list of leaves; the leaves themselves are copy-on-write.
  *
  * @module
  */
-import type { PairRecords } from "./entry_records.ts";
+import type { EntryRecords } from "./entry_records.ts";
 
 export const LEAF_RECORDS = 512;
-/** Two neighbouring leaves with fewer records together become one. */
+/** Adjacent leaves can merge if they hold at most this many records together. */
 const MERGED_RECORDS = 256;
 
 interface Leaf {
   /**
-   * The keys of earlier leaves come before this, and no key of this leaf does, unless it is the first leaf. A copy: the
-   * way to the key of a record leads through three places in memory, and among a million none is in a cache.
+   * The separator key: greater than all keys in earlier leaves, and a lower bound for this leaf unless it is
+   * the first. It is a copy because reading a record's key costs three cache misses.
    */
   readonly bound: Uint8Array;
   records: Uint32Array;
   count: number;
-  /** How many captures had been made when `records` was created. */
+  /** The epoch in which `records` was allocated. */
   epoch: number;
 }
 
-/** A piece of the order: record numbers in the order of their keys. */
+/** The record numbers of one leaf, in key order. */
 export type RecordRun = Pick<Leaf, "records" | "count">;
 
-/** A part of the order. It begins at a position in one run, and ends before a position in another. */
+/** A half-open range of positions, each given as a run and an offset within it. */
 export interface Span {
   readonly firstRun: number;
-  readonly firstPlace: number;
+  readonly firstOffset: number;
   readonly lastRun: number;
-  readonly lastPlace: number;
+  readonly lastOffset: number;
 }
 
-/** A part of a run: from `start` on, and before `end`. */
-interface RunPart {
+/** The slice `[start, end)` of a run. */
+interface RunSlice {
   readonly records: Uint32Array;
   readonly start: number;
   readonly end: number;
 }
 
-/** The parts of these runs within a span; in reverse order if asked for. */
-export function* runsIn(runs: readonly RecordRun[], span: Span, isReverse = false): Generator<RunPart> {
-  const { firstRun, firstPlace, lastRun, lastPlace } = span;
+/** Yields the slices of `runs` that lie within `span`. */
+export function* sliceRuns(runs: readonly RecordRun[], span: Span, isReverse = false): Generator<RunSlice> {
+  const { firstRun, firstOffset, lastRun, lastOffset } = span;
   const runCount = Math.min(lastRun, runs.length - 1) - firstRun + 1;
   for (let i = 0; i < runCount; i++) {
     const number = isReverse ? firstRun + runCount - 1 - i : firstRun + i;
     const { records, count } = runs[number] ?? NO_RUN;
-    const start = number === firstRun ? firstPlace : 0;
-    const end = number === lastRun ? lastPlace : count;
+    const start = number === firstRun ? firstOffset : 0;
+    const end = number === lastRun ? lastOffset : count;
     yield { records, start, end };
   }
 }
@@ -59,13 +58,13 @@ export function* runsIn(runs: readonly RecordRun[], span: Span, isReverse = fals
 const NO_RUN: RecordRun = { records: new Uint32Array(), count: 0 };
 
 export class KeyOrder {
-  readonly #records: PairRecords;
+  readonly #records: EntryRecords;
   #leaves: Leaf[] = [];
   #epoch = 0;
-  /** The last capture, until the next change. A copy for each of 5,000 ranges that were read took 480 MB. */
-  #captured: readonly RecordRun[] | undefined;
+  /** Shared by read views until the next change. Separate copies for 5,000 range reads took 480 MB. */
+  #frozen: readonly RecordRun[] | undefined;
 
-  constructor(records: PairRecords) {
+  constructor(records: EntryRecords) {
     this.#records = records;
   }
 
@@ -73,16 +72,16 @@ export class KeyOrder {
     return this.#leaves.length * LEAF_RECORDS * 4;
   }
 
-  /** All present records. Later changes do not affect the result. */
-  capture(): readonly RecordRun[] {
+  /** Returns the current order, unaffected by later changes. */
+  freeze(): readonly RecordRun[] {
     this.#epoch++;
-    return this.#captured ??= this.#leaves.map(({ records, count }) => ({ records, count }));
+    return this.#frozen ??= this.#leaves.map(({ records, count }) => ({ records, count }));
   }
 
-  /** The first records of a span, or the last in reverse order: at most `limit`. */
+  /** Up to `limit` records from the start of a span, or from its end if `isReverse`. */
   firstIn(span: Span, limit: number, isReverse = false): number[] {
     const found: number[] = [];
-    for (const { records, start, end } of runsIn(this.#leaves, span, isReverse)) {
+    for (const { records, start, end } of sliceRuns(this.#leaves, span, isReverse)) {
       const count = Math.min(end - start, limit - found.length);
       for (let i = 0; i < count; i++) found.push(records[isReverse ? end - 1 - i : start + i] ?? 0);
       if (found.length === limit) break;
@@ -90,28 +89,25 @@ export class KeyOrder {
     return found;
   }
 
-  /**
-   * The span of the keys from `from` on and before `before`; an empty bound is none. Valid until a key is added or
-   * removed.
-   */
+  /** Locates a half-open key range; an empty bound means unbounded. Valid until a key is added or removed. */
   spanOf(from: Uint8Array, before: Uint8Array): Span {
-    const firstRun = this.#leafOf(from, 0, from.length);
-    const firstPlace = this.#placeAt(firstRun, from);
-    if (before.length === 0) return { firstRun, firstPlace, lastRun: this.#leaves.length, lastPlace: 0 };
-    const lastRun = this.#leafOf(before, 0, before.length);
-    return { firstRun, firstPlace, lastRun, lastPlace: this.#placeAt(lastRun, before) };
+    const firstRun = this.#findLeaf(from, 0, from.length);
+    const firstOffset = this.#offsetInRun(firstRun, from);
+    if (before.length === 0) return { firstRun, firstOffset, lastRun: this.#leaves.length, lastOffset: 0 };
+    const lastRun = this.#findLeaf(before, 0, before.length);
+    return { firstRun, firstOffset, lastRun, lastOffset: this.#offsetInRun(lastRun, before) };
   }
 
-  countIn({ firstRun, firstPlace, lastRun, lastPlace }: Span): number {
+  countIn({ firstRun, firstOffset, lastRun, lastOffset }: Span): number {
     if (lastRun < firstRun) return 0;
-    let count = lastPlace - firstPlace;
+    let count = lastOffset - firstOffset;
     for (let number = firstRun; number < lastRun; number++) count += this.#leaves[number]?.count ?? 0;
     return Math.max(0, count);
   }
 
-  #placeAt(number: number, key: Uint8Array): number {
+  #offsetInRun(number: number, key: Uint8Array): number {
     const leaf = this.#leaves[number];
-    return leaf === undefined ? 0 : this.#placeIn(leaf, key, 0, key.length);
+    return leaf === undefined ? 0 : this.#lowerBound(leaf, key, 0, key.length);
   }
 
   /** Adds a record whose key comes after all others. */
@@ -120,50 +116,49 @@ export class KeyOrder {
     const leaf = last !== undefined && last.count < LEAF_RECORDS
       ? last
       : this.#addLeaf(this.#leaves.length, record);
-    this.#own(leaf)[leaf.count++] = record;
+    this.#mutableRecords(leaf)[leaf.count++] = record;
   }
 
-  /** Adds a record with this key. */
   add(record: number, bytes: Uint8Array, start: number, length: number): void {
-    const number = this.#leafOf(bytes, start, length);
+    const number = this.#findLeaf(bytes, start, length);
     let leaf = this.#leaves[number];
     if (leaf === undefined) return this.append(record);
-    let place = this.#placeIn(leaf, bytes, start, length);
+    let offset = this.#lowerBound(leaf, bytes, start, length);
     if (leaf.count === LEAF_RECORDS) {
-      // When keys arrive in order, a full leaf stays full and a new one begins. If it were cut in half, both halves
-      // would stay half empty.
-      if (number === this.#leaves.length - 1 && place === leaf.count) return this.append(record);
+      // For sequential inserts, start a new leaf. Splitting would leave every leaf half empty.
+      if (number === this.#leaves.length - 1 && offset === leaf.count) return this.append(record);
       const next = this.#split(number, leaf, LEAF_RECORDS / 2);
-      if (place > leaf.count) {
-        place -= leaf.count;
+      if (offset > leaf.count) {
+        offset -= leaf.count;
         leaf = next;
       }
     }
-    const records = this.#own(leaf);
-    records.copyWithin(place + 1, place, leaf.count);
-    records[place] = record;
+    const records = this.#mutableRecords(leaf);
+    records.copyWithin(offset + 1, offset, leaf.count);
+    records[offset] = record;
     leaf.count++;
   }
 
-  /** Removes the record with this key. */
   remove(record: number, bytes: Uint8Array, start: number, length: number): void {
-    const number = this.#leafOf(bytes, start, length);
+    const number = this.#findLeaf(bytes, start, length);
     const leaf = this.#leaves[number];
     if (leaf === undefined) return;
-    const place = this.#placeIn(leaf, bytes, start, length);
-    if (leaf.records[place] !== record) throw new RangeError(`record ${record} is not where its key is`);
-    this.#own(leaf).copyWithin(place, place + 1, leaf.count);
+    const offset = this.#lowerBound(leaf, bytes, start, length);
+    if (leaf.records[offset] !== record) {
+      throw new RangeError(`corrupt key order: record ${record} is not at its key's position`);
+    }
+    this.#mutableRecords(leaf).copyWithin(offset, offset + 1, leaf.count);
     leaf.count--;
     if (leaf.count === 0) this.#leaves.splice(number, 1);
     else if (leaf.count < MERGED_RECORDS / 2) this.#merge(number) || this.#merge(number - 1);
   }
 
-  /** Joins a leaf with the next one, if both are small. */
+  /** Merges a leaf with the next one if both are small. */
   #merge(number: number): boolean {
     const leaf = this.#leaves[number];
     const next = this.#leaves[number + 1];
     if (leaf === undefined || next === undefined || leaf.count + next.count > MERGED_RECORDS) return false;
-    this.#own(leaf).set(next.records.subarray(0, next.count), leaf.count);
+    this.#mutableRecords(leaf).set(next.records.subarray(0, next.count), leaf.count);
     leaf.count += next.count;
     this.#leaves.splice(number + 1, 1);
     return true;
@@ -178,7 +173,7 @@ export class KeyOrder {
     return next;
   }
 
-  /** Adds an empty leaf that is to begin with the record `first`. */
+  /** Adds an empty leaf whose separator is the key of record `first`. */
   #addLeaf(number: number, first: number): Leaf {
     const bound = this.#records.keyOf(first).slice();
     const leaf = { bound, records: new Uint32Array(LEAF_RECORDS), count: 0, epoch: this.#epoch };
@@ -187,9 +182,9 @@ export class KeyOrder {
     return leaf;
   }
 
-  /** The array of a leaf for a change. It is copied first if a capture may see it. */
-  #own(leaf: Leaf): Uint32Array {
-    this.#captured = undefined;
+  /** Copies the leaf's array first if a read view may reference it. */
+  #mutableRecords(leaf: Leaf): Uint32Array {
+    this.#frozen = undefined;
     if (leaf.epoch !== this.#epoch) {
       leaf.records = leaf.records.slice();
       leaf.epoch = this.#epoch;
@@ -197,21 +192,21 @@ export class KeyOrder {
     return leaf.records;
   }
 
-  /** The number of the last leaf that begins at or before a key; 0 if there is none. */
-  #leafOf(bytes: Uint8Array, start: number, length: number): number {
+  /** The index of the last leaf whose separator is at most the key; 0 if there is none. */
+  #findLeaf(bytes: Uint8Array, start: number, length: number): number {
     let low = 0;
     let high = this.#leaves.length;
     while (high - low > 1) {
       const middle = (low + high) >>> 1;
       const bound = this.#leaves[middle]?.bound;
-      if (bound !== undefined && isUpTo(bound, bytes, start, length)) low = middle;
+      if (bound !== undefined && isAtOrBefore(bound, bytes, start, length)) low = middle;
       else high = middle;
     }
     return low;
   }
 
-  /** The position of the first record in a leaf whose key is not before the given one. */
-  #placeIn({ records, count }: Leaf, bytes: Uint8Array, start: number, length: number): number {
+  /** The offset of the first record whose key is at least the given key. */
+  #lowerBound({ records, count }: Leaf, bytes: Uint8Array, start: number, length: number): number {
     let low = 0;
     let high = count;
     while (low < high) {
@@ -223,8 +218,7 @@ export class KeyOrder {
   }
 }
 
-/** Whether `bound` is the key that `bytes` have at `start`, or comes before it. */
-function isUpTo(bound: Uint8Array, bytes: Uint8Array, start: number, length: number): boolean {
+function isAtOrBefore(bound: Uint8Array, bytes: Uint8Array, start: number, length: number): boolean {
   for (let i = 0; i < bound.length && i < length; i++) {
     const difference = (bound[i] ?? 0) - (bytes[start + i] ?? 0);
     if (difference !== 0) return difference < 0;

@@ -1,41 +1,42 @@
 /**
- * Leaves out the pairs of a walk that have ended and are not removed yet. There can be a million of them in a row.
+ * Filters expired entries that have not been removed yet out of scans. There may be a million in a row, so
+ * skipping them yields periodically.
  *
  * @module
  */
 import { isBetween } from "../../../packraft/mod.ts";
-import type { Moment } from "../expiry/leases.ts";
-import type { PairStore, Part, SeenPair } from "./entry_store.ts";
+import type { StoreTime } from "../expiry/leases.ts";
+import type { EntryStore, EntryView, ScanRange } from "./entry_store.ts";
 
-/** How many pairs are passed in one step: about a millisecond of work. */
-const MAX_PASSED = 4_096;
+/** About a millisecond of work. */
+const MAX_SKIPPED = 4_096;
 
-/** The number of pairs in a range that have not ended; undefined if so many have that a walk is better. */
-export function quickCount(pairs: PairStore, part: Part, now: Moment): number | undefined {
-  let count = pairs.countIn(part);
-  let left = Math.min(count, MAX_PASSED);
-  for (const key of pairs.ends.pastKeys(now)) {
+/** Counts the live keys in a range; undefined if so many have expired that a scan is preferable. */
+export function quickCount(entries: EntryStore, range: ScanRange, now: StoreTime): number | undefined {
+  let count = entries.countIn(range);
+  let left = Math.min(count, MAX_SKIPPED);
+  for (const key of entries.expiries.expiredKeys(now)) {
     if (left-- === 0) return undefined;
-    if (isBetween(key, part.from, part.before)) count--;
+    if (isBetween(key, range.from, range.before)) count--;
   }
   return count;
 }
 
-/** Counts pairs one by one. Yields undefined after each step, and in the end the number. */
-export function* slowCount(walk: Iterable<SeenPair>, now: Moment): Generator<number | undefined> {
-  let [count, passed] = [0, 0];
-  for (const { end } of walk) {
-    if (end?.isPast(now) !== true) count++;
-    if (++passed % MAX_PASSED === 0) yield undefined;
+/** Counts live keys by scanning. Yields undefined after each step, and finally the count. */
+export function* slowCount(scan: Iterable<EntryView>, now: StoreTime): Generator<number | undefined> {
+  let [count, scanned] = [0, 0];
+  for (const { expiry } of scan) {
+    if (expiry?.isExpired(now) !== true) count++;
+    if (++scanned % MAX_SKIPPED === 0) yield undefined;
   }
   yield count;
 }
 
-/** The pairs that have not ended, and undefined after each {@linkcode MAX_PASSED} that have. */
-export function* withPauses(walk: Iterable<SeenPair>, now: Moment): Generator<SeenPair | undefined> {
-  let passed = 0;
-  for (const pair of walk) {
-    if (pair.end?.isPast(now) !== true) yield pair;
-    else if (++passed % MAX_PASSED === 0) yield undefined;
+/** Yields live entries, and undefined after every {@linkcode MAX_SKIPPED} expired ones. */
+export function* withPauses(scan: Iterable<EntryView>, now: StoreTime): Generator<EntryView | undefined> {
+  let scanned = 0;
+  for (const entry of scan) {
+    if (entry.expiry?.isExpired(now) !== true) yield entry;
+    else if (++scanned % MAX_SKIPPED === 0) yield undefined;
   }
 }

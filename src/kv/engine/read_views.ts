@@ -1,72 +1,72 @@
 /**
- * Keeps the old pairs that walks of a store still have to show.
+ * Multi-version concurrency control: retains the old entries that open scans still need.
  *
- * A capture is one moment of a store. Each begins a new epoch, so it sees exactly what was written in earlier epochs.
- * When a record that a capture may see is written to, it gets new bytes, and the newest capture keeps the old ones;
- * older captures find them there. A removed pair leaves its whole record to the newest capture. So a capture costs at
- * most a second copy of what existed when it began. While there is only one, it frees what it has passed.
+ * Each read view starts a new epoch and sees exactly the writes of earlier epochs. When a visible record is
+ * overwritten, the newest view retains the old bytes, and older views look them up there. On a delete, it
+ * retains the whole record. A view therefore costs at most one copy of the data that existed when it opened.
+ * If only one view is open, it frees entries as it passes them.
  *
- * When a capture has ended, each pair that it kept goes to the open capture before it, if that one may see it, or is
- * freed. Later writes do that, a few pairs each: for a million at once, a node would stand still until it is deposed.
- * Until then, older captures still find the pairs at the one that has ended.
+ * When a view closes, each retained entry is either transferred to the next older open view, if visible
+ * there, or freed. Later writes do this incrementally, because processing a million entries in one go would
+ * stall a leader until it is deposed. In the meantime, older views still find the entries in the closed view.
  *
  * @module
  */
-import type { KeptPair, PairRecords } from "./entry_records.ts";
+import type { EntryRecords, RetainedEntry } from "./entry_records.ts";
 import { LEAF_RECORDS } from "./key_order.ts";
 
-const PART_BITS = 12;
+const SHARD_BITS = 12;
 
-/** What a kept pair takes beside its bytes, as measured. */
-const PAIR_OVERHEAD_BYTES = 140;
-/** What the order of the keys takes for each, and how much of it is copied when a key comes or goes. */
+/** Measured memory overhead per retained entry. */
+const ENTRY_OVERHEAD_BYTES = 140;
+/** The key order's memory per key, and the amount copied by one insert or delete. */
 const ORDER_BYTES_PER_KEY = 8;
-const ORDER_PIECE_BYTES = LEAF_RECORDS * Uint32Array.BYTES_PER_ELEMENT;
-/** What the list of those pieces takes for each key. Captures share it until a key comes or goes. */
+const LEAF_BYTES = LEAF_RECORDS * Uint32Array.BYTES_PER_ELEMENT;
+/** The leaf list's memory per key. Views share the list until a key is added or removed. */
 const LIST_BYTES_PER_KEY = 1 / 4;
-/** The end of a capture hands over so many pairs itself. Most have fewer, and so count for the older one at once. */
-const HANDED_AT_END = 256;
+/** Entries transferred eagerly on close. Most views have fewer, so the older view is charged immediately. */
+const MAX_TRANSFERS_ON_CLOSE = 256;
 
-/** The old bytes of a record, or that its pair was removed: then the record itself still has them. */
-type Kept = KeptPair | "removed";
+/** A record's old bytes, or "removed" if the key was deleted and the record itself still holds them. */
+type Retained = RetainedEntry | "removed";
 
-/** A store when a capture began: its pairs, their size, and how often a key had come or gone. */
+/** A store's counters when a view opened. `orderChanges` counts key insertions and removals. */
 export interface StoreCounts {
-  readonly pairCount: number;
+  readonly keyCount: number;
   readonly contentBytes: number;
   readonly orderChanges: number;
 }
 
-export interface Capture {
+export interface ReadView {
   readonly epoch: number;
   readonly counts: StoreCounts;
-  readonly kept: RecordMap<Kept>;
-  /** About how much memory `kept` stands for; 0 only if it is empty. */
-  keptBytes: number;
+  readonly retained: RecordMap<Retained>;
+  /** Approximate memory held by `retained`; 0 only if it is empty. */
+  retainedBytes: number;
 }
 
-export interface CapturedBytes {
-  /** About how much memory the captures of a store hold. */
+export interface ReadViewMemory {
+  /** Approximate memory held by a store's read views. */
   readonly heldBytes: number;
-  /** The most that one of them can come to hold. */
+  /** The most that any one of them could come to hold. */
   readonly copyBytes: number;
 }
 
-export class Captures {
-  readonly #records: PairRecords;
-  /** Those that have not ended, the oldest first. */
-  readonly #open: Capture[] = [];
-  /** Those that have ended and still keep something, and how far tidying has got in each. */
-  readonly #ended: { readonly capture: Capture; readonly left: Iterator<[number, Kept]> }[] = [];
-  /** Those of both kinds that keep something. Of thousands of captures, most do not. */
-  readonly #keepers = new Set<Capture>();
+export class ReadViews {
+  readonly #records: EntryRecords;
+  /** Oldest first. */
+  readonly #open: ReadView[] = [];
+  /** Closed views that still retain entries, each with its cleanup cursor. */
+  readonly #closed: { readonly view: ReadView; readonly left: Iterator<[number, Retained]> }[] = [];
+  /** The views, open or closed, that retain any entries. Usually few, even among thousands. */
+  readonly #retainers = new Set<ReadView>();
   #epoch = 0;
 
-  constructor(records: PairRecords) {
+  constructor(records: EntryRecords) {
     this.#records = records;
   }
 
-  /** The epoch of what is written now. */
+  /** The epoch assigned to new writes. */
   get epoch(): number {
     return this.#epoch;
   }
@@ -75,99 +75,99 @@ export class Captures {
     return this.#open.length;
   }
 
-  /** Whether those that have ended keep nothing more. */
-  get isTidy(): boolean {
-    return this.#ended.length === 0;
+  /** Whether all closed views have been reclaimed. */
+  get isReclaimed(): boolean {
+    return this.#closed.length === 0;
   }
 
-  begin(counts: StoreCounts): Capture {
-    const capture = { epoch: ++this.#epoch, counts, kept: new RecordMap<Kept>(), keptBytes: 0 };
-    this.#open.push(capture);
-    return capture;
+  open(counts: StoreCounts): ReadView {
+    const view = { epoch: ++this.#epoch, counts, retained: new RecordMap<Retained>(), retainedBytes: 0 };
+    this.#open.push(view);
+    return view;
   }
 
-  /** The capture that must keep the pair of a record before it changes; undefined if none sees it. */
-  keeperOf(record: number): Capture | undefined {
+  /** The view that must retain a record's entry before it changes; undefined if no view sees it. */
+  findRetainer(record: number): ReadView | undefined {
     const newest = this.#open.at(-1);
     return newest !== undefined && this.#records.epochOf(record) < newest.epoch ? newest : undefined;
   }
 
-  keep(capture: Capture, record: number, kept: Kept): void {
-    if (capture.keptBytes === 0) this.#keepers.add(capture);
-    capture.kept.set(record, kept);
-    capture.keptBytes += this.#memoryOf(record, kept);
+  retain(view: ReadView, record: number, retained: Retained): void {
+    if (view.retainedBytes === 0) this.#retainers.add(view);
+    view.retained.set(record, retained);
+    view.retainedBytes += this.#estimateBufferMemory(record, retained);
   }
 
-  /** What a capture sees in a record; undefined if the record still has that. */
-  oldPairOf({ epoch }: Capture, record: number): KeptPair | undefined {
+  /** The old entry that a view sees; undefined if it sees the record's current contents. */
+  findOldEntry({ epoch }: ReadView, record: number): RetainedEntry | undefined {
     if (this.#records.epochOf(record) < epoch) return undefined;
-    for (const keeper of this.#keepers) {
-      // It was replaced after this epoch began, and written before.
-      const kept = keeper.epoch < epoch ? undefined : keeper.kept.get(record);
-      if (typeof kept === "object" && kept.epoch < epoch) return kept;
+    for (const retainer of this.#retainers) {
+      // Find the entry that was written before this epoch and replaced during or after it.
+      const retained = retainer.epoch < epoch ? undefined : retainer.retained.get(record);
+      if (typeof retained === "object" && retained.epoch < epoch) return retained;
     }
-    throw new Error(`no capture keeps what record ${record} had before epoch ${epoch}`);
+    throw new Error(`no read view retains the contents of record ${record} before epoch ${epoch}`);
   }
 
-  /** A capture will not look at this record again. If it is the only one, nobody needs the old pair. */
-  pass(capture: Capture, record: number): void {
+  /** The view has moved past this record. If no other view is open, the old entry is no longer needed. */
+  pass(view: ReadView, record: number): void {
     if (this.#open.length > 1) return;
-    const kept = capture.kept.get(record);
-    if (kept !== undefined) this.#free(capture, record, kept);
-    else if (this.#records.epochOf(record) < capture.epoch) this.#records.setEpoch(record, capture.epoch);
+    const retained = view.retained.get(record);
+    if (retained !== undefined) this.#free(view, record, retained);
+    else if (this.#records.epochOf(record) < view.epoch) this.#records.setEpoch(record, view.epoch);
   }
 
-  /** Ends an open capture. This frees no bytes: its reader may still hold the last pair. */
-  end(capture: Capture): void {
-    this.#open.splice(this.#openBefore(capture), 1);
-    if (capture.keptBytes === 0) return;
-    const heir = this.#heirOf(capture);
-    if (heir !== undefined) {
-      for (const [record, kept] of capture.kept.entries().take(HANDED_AT_END)) {
-        this.#maybeHandOver(capture, heir, record, kept);
+  /** Frees nothing yet, because the reader may still be using the last entry. */
+  close(view: ReadView): void {
+    this.#open.splice(this.#openBefore(view), 1);
+    if (view.retainedBytes === 0) return;
+    const older = this.#findOlderView(view);
+    if (older !== undefined) {
+      for (const [record, retained] of view.retained.entries().take(MAX_TRANSFERS_ON_CLOSE)) {
+        this.#tryTransfer(view, older, record, retained);
       }
     }
-    if (capture.keptBytes > 0) this.#ended.push({ capture, left: capture.kept.entries() });
+    if (view.retainedBytes > 0) this.#closed.push({ view, left: view.retained.entries() });
   }
 
-  /** Hands over or frees up to `count` pairs of a capture that has ended. Returns their memory in bytes. */
-  tidy(count: number): number {
-    const last = this.#ended.at(-1);
+  /** Transfers or frees up to `count` entries of a closed view. Returns their size in bytes. */
+  reclaim(count: number): number {
+    const last = this.#closed.at(-1);
     if (last === undefined) return 0;
-    const { capture, left } = last;
-    const heir = this.#heirOf(capture);
-    const bytesBefore = capture.keptBytes;
-    for (let i = 0; i < count && capture.keptBytes > 0; i++) {
-      const [record, kept] = left.next().value;
-      const isHandedOver = heir !== undefined && this.#maybeHandOver(capture, heir, record, kept);
-      if (!isHandedOver) this.#free(capture, record, kept);
+    const { view, left } = last;
+    const older = this.#findOlderView(view);
+    const bytesBefore = view.retainedBytes;
+    for (let i = 0; i < count && view.retainedBytes > 0; i++) {
+      const [record, retained] = left.next().value;
+      const isTransferred = older !== undefined && this.#tryTransfer(view, older, record, retained);
+      if (!isTransferred) this.#free(view, record, retained);
     }
-    if (capture.keptBytes === 0) this.#ended.pop();
-    return bytesBefore - capture.keptBytes;
+    if (view.retainedBytes === 0) this.#closed.pop();
+    return bytesBefore - view.retainedBytes;
   }
 
   /**
-   * Of the open captures. To close one of their readers would not free what ended ones keep.
+   * Counts only open views, because aborting a reader would not free what closed views retain.
    *
-   * @param orderChanges how often the order of the store has changed by now
+   * @param orderChanges the store's current count of key insertions and removals
    */
-  bytesAt(orderChanges: number): CapturedBytes {
+  bytesAt(orderChanges: number): ReadViewMemory {
     let heldBytes = 0;
     let copyBytes = 0;
-    for (const [place, { keptBytes, counts }] of this.#open.entries()) {
-      const changes = (this.#open[place + 1]?.counts.orderChanges ?? orderChanges) - counts.orderChanges;
-      heldBytes += keptBytes + orderBytesOf(counts.pairCount, changes);
-      copyBytes = Math.max(copyBytes, copyBytesOf(counts.pairCount, counts.contentBytes));
+    for (const [index, { retainedBytes, counts }] of this.#open.entries()) {
+      const changes = (this.#open[index + 1]?.counts.orderChanges ?? orderChanges) - counts.orderChanges;
+      heldBytes += retainedBytes + estimateOrderBytes(counts.keyCount, changes);
+      copyBytes = Math.max(copyBytes, estimateCopyBytes(counts.keyCount, counts.contentBytes));
     }
     return { heldBytes, copyBytes };
   }
 
-  #heirOf(ended: Capture): Capture | undefined {
-    return this.#open[this.#openBefore(ended) - 1];
+  #findOlderView(closed: ReadView): ReadView | undefined {
+    return this.#open[this.#openBefore(closed) - 1];
   }
 
-  /** How many open captures are older than this one. */
-  #openBefore({ epoch }: Capture): number {
+  /** The number of open views older than this one. */
+  #openBefore({ epoch }: ReadView): number {
     let [low, high] = [0, this.#open.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
@@ -177,68 +177,70 @@ export class Captures {
     return low;
   }
 
-  /** Returns whether the heir may see the pair, and so keeps it now. */
-  #maybeHandOver(ended: Capture, heir: Capture, record: number, kept: Kept): boolean {
-    const epoch = kept === "removed" ? this.#records.epochOf(record) : kept.epoch;
-    if (epoch >= heir.epoch) return false;
-    this.#forget(ended, record, kept);
-    this.keep(heir, record, kept);
+  /** Transfers the entry if the older view can see it. Returns whether it did. */
+  #tryTransfer(closed: ReadView, older: ReadView, record: number, retained: Retained): boolean {
+    const epoch = retained === "removed" ? this.#records.epochOf(record) : retained.epoch;
+    if (epoch >= older.epoch) return false;
+    this.#untrack(closed, record, retained);
+    this.retain(older, record, retained);
     return true;
   }
 
-  #free(capture: Capture, record: number, kept: Kept): void {
-    this.#forget(capture, record, kept);
-    if (kept === "removed") this.#records.remove(record);
-    else this.#records.release(kept);
+  #free(view: ReadView, record: number, retained: Retained): void {
+    this.#untrack(view, record, retained);
+    if (retained === "removed") this.#records.remove(record);
+    else this.#records.release(retained);
   }
 
-  #forget(capture: Capture, record: number, kept: Kept): void {
-    capture.kept.delete(record);
-    capture.keptBytes -= this.#memoryOf(record, kept);
-    if (capture.keptBytes === 0) this.#keepers.delete(capture);
+  #untrack(view: ReadView, record: number, retained: Retained): void {
+    view.retained.delete(record);
+    view.retainedBytes -= this.#estimateBufferMemory(record, retained);
+    if (view.retainedBytes === 0) this.#retainers.delete(view);
   }
 
-  #memoryOf(record: number, kept: Kept): number {
-    return PAIR_OVERHEAD_BYTES + (kept === "removed" ? this.#records.sizeBytesOf(record) : kept.sizeBytes);
+  #estimateBufferMemory(record: number, retained: Retained): number {
+    return ENTRY_OVERHEAD_BYTES +
+      (retained === "removed" ? this.#records.sizeBytesOf(record) : retained.sizeBytes);
   }
 }
 
-/** What a capture alone has of the order, after so many keys have come or gone. */
-function orderBytesOf(pairCount: number, changes: number): number {
+/** The key order memory that only a view holds after `changes` insertions and removals. */
+function estimateOrderBytes(keyCount: number, changes: number): number {
   if (changes === 0) return 0;
-  const listBytes = Math.ceil(pairCount * LIST_BYTES_PER_KEY);
-  return Math.min(pairCount * ORDER_BYTES_PER_KEY, listBytes + changes * ORDER_PIECE_BYTES);
+  const listBytes = Math.ceil(keyCount * LIST_BYTES_PER_KEY);
+  return Math.min(keyCount * ORDER_BYTES_PER_KEY, listBytes + changes * LEAF_BYTES);
 }
 
-/** About how much memory a capture of these pairs holds after all have been replaced. */
-export function copyBytesOf(pairCount: number, contentBytes: number): number {
-  return contentBytes + pairCount * (PAIR_OVERHEAD_BYTES + ORDER_BYTES_PER_KEY);
+/** Approximate memory that a view holds once every entry has been replaced. */
+export function estimateCopyBytes(keyCount: number, contentBytes: number): number {
+  return contentBytes + keyCount * (ENTRY_OVERHEAD_BYTES + ORDER_BYTES_PER_KEY);
 }
 
 /**
- * A map by the number of a record, in parts. A `Map` copies all it has when it grows or shrinks: with a million items
- * that stopped a node for 58 ms.
+ * A sharded map keyed by record number. Rehashing a single `Map` of a million items stalled a node for 58 ms.
  */
 class RecordMap<Item> {
-  readonly #parts = new Map<number, Map<number, Item>>();
+  readonly #shards = new Map<number, Map<number, Item>>();
 
   get(record: number): Item | undefined {
-    return this.#parts.get(record >>> PART_BITS)?.get(record);
+    return this.#shards.get(record >>> SHARD_BITS)?.get(record);
   }
 
   set(record: number, item: Item): void {
-    const part = this.#parts.get(record >>> PART_BITS) ?? new Map<number, Item>();
-    if (part.size === 0) this.#parts.set(record >>> PART_BITS, part);
-    part.set(record, item);
+    const shard = this.#shards.get(record >>> SHARD_BITS) ?? new Map<number, Item>();
+    if (shard.size === 0) this.#shards.set(record >>> SHARD_BITS, shard);
+    shard.set(record, item);
   }
 
   delete(record: number): void {
-    const part = this.#parts.get(record >>> PART_BITS);
-    if (part?.delete(record) === true && part.size === 0) this.#parts.delete(record >>> PART_BITS);
+    const shard = this.#shards.get(record >>> SHARD_BITS);
+    if (shard?.delete(record) === true && shard.size === 0) this.#shards.delete(record >>> SHARD_BITS);
   }
 
-  /** Items may be deleted meanwhile. Keep it to go on later: a new one must skip the places of all deleted items. */
+  /**
+   * Tolerates concurrent deletes. Reuse the iterator to resume, because a new one must skip all tombstones.
+   */
   *entries(): Generator<[record: number, item: Item], undefined> {
-    for (const part of this.#parts.values()) yield* part;
+    for (const shard of this.#shards.values()) yield* shard;
   }
 }

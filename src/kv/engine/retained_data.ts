@@ -1,21 +1,23 @@
 /**
- * What captures keep, in all stores of a machine together. A store that was dropped, or replaced by a snapshot, lives on
- * as long as somebody reads it. So this outlasts both: else each slow reader could keep a database that nobody counts.
+ * Tracks the memory retained by read views across all databases. Readers keep a store alive after it is
+ * dropped or replaced by a snapshot, so this tracker outlives both. Otherwise each slow reader could pin an
+ * unaccounted database.
  *
  * @module
  */
-import type { CapturedBytes } from "./read_views.ts";
+import type { ReadViewMemory } from "./read_views.ts";
 
-export class OldData<Store extends { readonly capturedBytes: CapturedBytes }> {
-  /** The stores that have captures. */
-  readonly captured = new Set<Store>();
-  /** Those that have something left to free. Any write frees some of it, because they may get no more writes. */
-  readonly untidy = new Set<Store>();
+export class RetainedData<Store extends { readonly readViewMemory: ReadViewMemory }> {
+  readonly withOpenViews = new Set<Store>();
+  /** Stores with entries left to reclaim. Writes to any store do that work, because these may be idle. */
+  readonly reclaimable = new Set<Store>();
 
-  /** About how much captures hold beyond one copy: of all present data, or of the largest store that they show. */
-  surplusBytes(presentCopyBytes = 0): number {
-    let [sumBytes, allowedBytes] = [0, presentCopyBytes];
-    for (const { capturedBytes: { heldBytes, copyBytes } } of this.captured) {
+  /**
+   * Approximate memory that views hold beyond one copy of the current data or of the largest viewed store.
+   */
+  retainedBytes(currentCopyBytes = 0): number {
+    let [sumBytes, allowedBytes] = [0, currentCopyBytes];
+    for (const { readViewMemory: { heldBytes, copyBytes } } of this.withOpenViews) {
       sumBytes += heldBytes;
       allowedBytes = Math.max(allowedBytes, copyBytes);
     }

@@ -1,62 +1,58 @@
 /**
- * Memory for many small pieces of bytes, in large pages. An array for each piece would cost a microsecond and some 200
- * B. A view into the buffer in which a piece arrived would keep that whole buffer.
+ * A slab allocator for small byte strings. A separate array for each would cost a microsecond and about 200
+ * B, and a view would pin the whole buffer it arrived in.
  *
- * The size of a piece is rounded up to a size class. There are eight classes for each doubling, and all blocks of a
- * page have one class. A piece over {@linkcode MAX_SHARED_BYTES} has a page of its own. The slab can adopt a page from
- * elsewhere, such as a snapshot: the pieces stay where they are, and are never overwritten. A page is freed with its
- * last piece.
+ * Sizes are rounded up to a size class, eight per power of two, and each page holds blocks of one class. The
+ * slab can also adopt external pages, such as a snapshot's, whose contents are never overwritten. A page is
+ * freed with its last block.
  *
- * Each piece has an owner, which is a number. Owners can move their pieces: {@linkcode Slab.sparsePage} names a page
- * that is mostly empty and should be cleared. So the memory stays close to what is used, whatever is written.
+ * Each block has a numeric owner. To bound fragmentation, {@linkcode Slab.sparsePage} picks underused pages
+ * for the owners to evacuate.
  *
  * @module
  */
 
-/** Longer pieces get a page of their own. */
+/** Larger allocations get a dedicated page. */
 export const MAX_SHARED_BYTES = 32 * 1024;
 /** The usual size of a page. The first pages of a class are smaller, so that a small store needs little memory. */
 const PAGE_BYTES = 256 * 1024;
 const FIRST_PAGE_BYTES = 4 * 1024;
-/** Pieces up to 2 to the power of this belong to the smallest class. */
+/** Sizes up to 2^SMALLEST_BITS use the smallest class. */
 const SMALLEST_BITS = 4;
-/** In place of an owner: the block is free, and the other bits name the next free block. */
+/** Marks a free block in `owners`. The remaining bits link to the next free block. */
 const FREE = 0x80000000;
 const NO_BLOCK = 0x7fffffff;
-/** A class clears pages when more than this part of its blocks is free. */
-const FREE_PART = 1 / 8;
-/** An adopted page is cleared when less than this part of it is in use. */
-const ADOPTED_PART = 3 / 4;
+/** A size class evacuates pages when more than this fraction of its blocks is free. */
+const MAX_FREE_RATIO = 1 / 8;
+/** An adopted page is evacuated when less than this fraction of it is in use. */
+const MIN_ADOPTED_USAGE = 3 / 4;
 
 interface Page {
   readonly bytes: Uint8Array;
-  /** Undefined for an adopted page, and for a page with a single long piece. */
+  /** Undefined for adopted and dedicated pages. */
   readonly sizeClass: SizeClass | undefined;
-  /**
-   * For each block its owner, or {@linkcode FREE} and the next free block. For an adopted page, the first owners of all
-   * pieces.
-   */
+  /** Each block's owner or free-list link. An adopted page keeps its original owners. */
   readonly owners: Uint32Array;
   readonly isAdopted: boolean;
   usedCount: number;
-  /** The bytes in use, for an adopted page. */
+  /** Meaningful only for adopted pages. */
   usedBytes: number;
   firstFree: number;
-  /** The position in the list of its class; -1 if the page is full or retired. */
-  listed: number;
-  /** A retired page takes no new pieces, and its free blocks do not count. */
+  /** The index in its class's `availablePages`; -1 if the page is full or retired. */
+  listIndex: number;
+  /** A retired page accepts no allocations and is excluded from its class's counts. */
   isRetired: boolean;
 }
 
 interface SizeClass {
   readonly blockBytes: number;
   /** The pages that have free blocks. */
-  readonly withRoom: number[];
+  readonly availablePages: number[];
   blockCount: number;
   freeCount: number;
 }
 
-/** Pages of blocks. A piece stays at its `page` and `offset` until it is released. */
+/** A block keeps its page and offset until it is released. */
 export class Slab {
   readonly #pages: (Page | undefined)[] = [];
   readonly #unusedNumbers: number[] = [];
@@ -69,7 +65,7 @@ export class Slab {
     return this.#heldBytes;
   }
 
-  /** The offset in its page of the piece that was allocated last. */
+  /** The page offset of the most recent allocation. */
   get offset(): number {
     return this.#offset;
   }
@@ -78,14 +74,14 @@ export class Slab {
     return this.#pages[page]?.bytes ?? NO_BYTES;
   }
 
-  /** Allocates a piece. Returns the number of its page; {@linkcode Slab.offset} is its position there. */
+  /** Returns the page number. Read {@linkcode Slab.offset} for the offset. */
   allocate(sizeBytes: number, owner: number): number {
     if (sizeBytes > MAX_SHARED_BYTES) {
       this.#offset = 0;
       return this.#add(new Uint8Array(sizeBytes), undefined, Uint32Array.of(owner), false, 1);
     }
     const sizeClass = this.#classOf(sizeBytes);
-    const number = sizeClass.withRoom.at(-1) ?? this.#addBlocks(sizeClass);
+    const number = sizeClass.availablePages.at(-1) ?? this.#addBlocks(sizeClass);
     const page = this.#pageAt(number);
     const block = page.firstFree;
     const next = (page.owners[block] ?? 0) & NO_BLOCK;
@@ -98,7 +94,7 @@ export class Slab {
     return number;
   }
 
-  /** Whether a piece of this size can replace one in this page. */
+  /** Whether data of this size can overwrite a block of this page in place. */
   fits(page: number, sizeBytes: number): boolean {
     const { sizeClass, isAdopted, bytes } = this.#pageAt(page);
     if (isAdopted) return false;
@@ -106,7 +102,6 @@ export class Slab {
     return sizeBytes <= MAX_SHARED_BYTES && sizeClass.blockBytes === blockBytesOf(classNumberOf(sizeBytes));
   }
 
-  /** Frees the piece at this position. */
   release(number: number, offset: number, sizeBytes: number): void {
     const page = this.#pageAt(number);
     const { sizeClass } = page;
@@ -120,33 +115,33 @@ export class Slab {
       sizeClass.freeCount++;
       if (wasFull) list(page, number, sizeClass);
     }
-    if (page.usedCount === 0) this.#giveBack(number, page);
+    if (page.usedCount === 0) this.#freePage(number, page);
   }
 
-  /** Adopts a page that consists of `owners.length` pieces, all in use. Its memory belongs to the slab from now on. */
+  /** Takes ownership of a page that holds `owners.length` live blocks. */
   adopt(bytes: Uint8Array, owners: Uint32Array): number {
     return this.#add(bytes, undefined, owners, true, owners.length);
   }
 
   /**
-   * Call this after a release in page `number`. If it returns a page, that page is mostly empty and takes no new
-   * pieces. The owners of its pieces ({@linkcode Slab.ownersOf}) should move them.
+   * Call after releasing a block of page `number`. May return an underused page, which accepts no more
+   * allocations and which its owners should evacuate.
    */
   sparsePage(number: number): number | undefined {
     const page = this.#pages[number];
     if (page === undefined) return undefined;
     const { sizeClass } = page;
     if (sizeClass === undefined) {
-      if (!page.isAdopted || page.usedBytes >= page.bytes.length * ADOPTED_PART) return undefined;
-      // One request is enough: whatever stays in the page after it cannot be moved.
+      if (!page.isAdopted || page.usedBytes >= page.bytes.length * MIN_ADOPTED_USAGE) return undefined;
+      // Report the page only once: blocks that survive an evacuation cannot be moved.
       page.usedBytes = Infinity;
       return number;
     }
-    const slack = sizeClass.blockCount * FREE_PART + PAGE_BYTES / sizeClass.blockBytes;
+    const slack = sizeClass.blockCount * MAX_FREE_RATIO + PAGE_BYTES / sizeClass.blockBytes;
     if (sizeClass.freeCount <= slack) return undefined;
     let emptiest: number | undefined;
     let least = Infinity;
-    for (const candidate of sizeClass.withRoom) {
+    for (const candidate of sizeClass.availablePages) {
       const { usedCount, owners } = this.#pageAt(candidate);
       if (usedCount / owners.length >= least) continue;
       least = usedCount / owners.length;
@@ -157,8 +152,8 @@ export class Slab {
   }
 
   /**
-   * Captures may keep pieces of the page for long. If its free blocks still counted meanwhile, the class would clear
-   * one page after another.
+   * Read views can pin the page for a long time. If its free blocks still counted, the class would keep
+   * evacuating other pages.
    */
   #retire(page: Page, sizeClass: SizeClass): void {
     this.#unlist(page, sizeClass);
@@ -167,7 +162,7 @@ export class Slab {
     sizeClass.freeCount -= page.owners.length - page.usedCount;
   }
 
-  /** The possible owners of pieces in a page. Some may have moved theirs already. */
+  /** May include owners that have already moved their blocks. */
   ownersOf(number: number): number[] {
     const { owners } = this.#pageAt(number);
     return Array.from(owners).filter((owner) => owner < FREE);
@@ -175,7 +170,7 @@ export class Slab {
 
   #pageAt(number: number): Page {
     const page = this.#pages[number];
-    if (page === undefined) throw new RangeError(`there is no page ${number}`);
+    if (page === undefined) throw new RangeError(`slab page ${number} does not exist`);
     return page;
   }
 
@@ -183,7 +178,7 @@ export class Slab {
     const number = classNumberOf(sizeBytes);
     return this.#classes[number] ??= {
       blockBytes: blockBytesOf(number),
-      withRoom: [],
+      availablePages: [],
       blockCount: 0,
       freeCount: 0,
     };
@@ -220,14 +215,14 @@ export class Slab {
       usedCount,
       usedBytes,
       firstFree: 0,
-      listed: -1,
+      listIndex: -1,
       isRetired: false,
     };
     this.#heldBytes += bytes.length;
     return number;
   }
 
-  #giveBack(number: number, page: Page): void {
+  #freePage(number: number, page: Page): void {
     const { sizeClass, owners, bytes } = page;
     if (sizeClass !== undefined && !page.isRetired) {
       this.#unlist(page, sizeClass);
@@ -239,19 +234,19 @@ export class Slab {
     this.#heldBytes -= bytes.length;
   }
 
-  #unlist(page: Page, { withRoom }: SizeClass): void {
-    const last = withRoom.at(-1);
-    if (page.listed < 0 || last === undefined) return;
-    withRoom[page.listed] = last;
-    this.#pageAt(last).listed = page.listed;
-    withRoom.pop();
-    page.listed = -1;
+  #unlist(page: Page, { availablePages }: SizeClass): void {
+    const last = availablePages.at(-1);
+    if (page.listIndex < 0 || last === undefined) return;
+    availablePages[page.listIndex] = last;
+    this.#pageAt(last).listIndex = page.listIndex;
+    availablePages.pop();
+    page.listIndex = -1;
   }
 }
 
-function list(page: Page, number: number, { withRoom }: SizeClass): void {
-  page.listed = withRoom.length;
-  withRoom.push(number);
+function list(page: Page, number: number, { availablePages }: SizeClass): void {
+  page.listIndex = availablePages.length;
+  availablePages.push(number);
 }
 
 /** The class for a size of up to {@linkcode MAX_SHARED_BYTES}. */
@@ -261,7 +256,6 @@ function classNumberOf(sizeBytes: number): number {
   return (bits - SMALLEST_BITS) * 8 + (last >>> (bits - 3)) - 8;
 }
 
-/** The block size of a class in bytes. */
 function blockBytesOf(classNumber: number): number {
   return (9 + classNumber % 8) << ((classNumber >>> 3) + SMALLEST_BITS - 3);
 }

@@ -1,13 +1,12 @@
 /**
- * Finds the least of many items, any of which can be removed at any time. It is a binary heap whose items know their
- * positions.
+ * An intrusive binary min-heap. Items store their own index, so any item can be removed in O(log n).
  *
  * @module
  */
 
 export interface HeapItem {
-  /** The position in the heap. Only the heap may change it. */
-  place: number;
+  /** Maintained by the heap. */
+  heapIndex: number;
 }
 
 export class Heap<Item extends HeapItem> {
@@ -15,7 +14,7 @@ export class Heap<Item extends HeapItem> {
   readonly #compare: (a: Item, b: Item) => number;
 
   /**
-   * @param compare below 0 if `a` comes before `b`; never 0 for two different items, or chance would decide their order
+   * @param compare must never return 0 for distinct items, or their order would depend on the heap's history
    */
   constructor(compare: (a: Item, b: Item) => number) {
     this.#compare = compare;
@@ -29,73 +28,73 @@ export class Heap<Item extends HeapItem> {
     return this.#items[0];
   }
 
-  /** All items, in no order. */
+  /** All items, unordered. */
   items(): readonly Item[] {
     return this.#items;
   }
 
-  /** The items that are wanted, in no order. No item may be wanted that comes after an unwanted one. */
-  *firstWhile(isWanted: (item: Item) => boolean): Generator<Item> {
-    const places = [0];
-    for (let place = places.pop(); place !== undefined; place = places.pop()) {
-      const item = this.#items[place];
-      if (item === undefined || !isWanted(item)) continue;
+  /** Yields matching items, unordered. The predicate must hold for a prefix of the sorted order. */
+  *firstWhile(matches: (item: Item) => boolean): Generator<Item> {
+    const pending = [0];
+    for (let index = pending.pop(); index !== undefined; index = pending.pop()) {
+      const item = this.#items[index];
+      if (item === undefined || !matches(item)) continue;
       yield item;
-      places.push(2 * place + 1, 2 * place + 2);
+      pending.push(2 * index + 1, 2 * index + 2);
     }
   }
 
   add(item: Item): void {
     this.#items.push(item);
-    this.#rise(item, this.#items.length - 1);
+    this.#siftUp(item, this.#items.length - 1);
   }
 
   remove(item: Item): void {
-    const { place } = item;
-    if (this.#items[place] !== item) throw new RangeError("what is not in a heap cannot be removed from it");
+    const { heapIndex: index } = item;
+    if (this.#items[index] !== item) throw new RangeError("item is not in the heap");
     const last = this.#items.pop();
-    if (last !== undefined && last !== item) this.#settle(last, place);
+    if (last !== undefined && last !== item) this.#settle(last, index);
   }
 
-  /** Call this when the position of the item in the order has changed. */
-  moved(item: Item): void {
-    this.#settle(item, item.place);
+  /** Restores the heap order after an item's priority has changed. */
+  update(item: Item): void {
+    this.#settle(item, item.heapIndex);
   }
 
-  /** An item that fills a gap mostly belongs near the bottom. To begin there saves half of the comparisons. */
+  /** A replacement item usually belongs near the bottom, so starting there halves the comparisons. */
   #settle(item: Item, gap: number): void {
-    this.#rise(item, this.#sinkGap(gap));
+    this.#siftUp(item, this.#sinkGap(gap));
   }
 
-  #rise(item: Item, place: number): void {
-    while (place > 0) {
-      const parentPlace = (place - 1) >>> 1;
-      const parent = this.#items[parentPlace];
+  #siftUp(item: Item, index: number): void {
+    while (index > 0) {
+      const parentIndex = (index - 1) >>> 1;
+      const parent = this.#items[parentIndex];
       if (parent === undefined || this.#compare(parent, item) < 0) break;
-      this.#put(parent, place);
-      place = parentPlace;
+      this.#put(parent, index);
+      index = parentIndex;
     }
-    this.#put(item, place);
+    this.#put(item, index);
   }
 
-  /** Moves a gap down to the bottom, and returns where it is then. */
-  #sinkGap(place: number): number {
+  /** Moves a gap down to a leaf and returns its new index. */
+  #sinkGap(index: number): number {
     while (true) {
-      let childPlace = 2 * place + 1;
-      let child = this.#items[childPlace];
-      if (child === undefined) return place;
-      const sibling = this.#items[childPlace + 1];
+      let childIndex = 2 * index + 1;
+      let child = this.#items[childIndex];
+      if (child === undefined) return index;
+      const sibling = this.#items[childIndex + 1];
       if (sibling !== undefined && this.#compare(sibling, child) < 0) {
         child = sibling;
-        childPlace++;
+        childIndex++;
       }
-      this.#put(child, place);
-      place = childPlace;
+      this.#put(child, index);
+      index = childIndex;
     }
   }
 
-  #put(item: Item, place: number): void {
-    this.#items[place] = item;
-    item.place = place;
+  #put(item: Item, index: number): void {
+    this.#items[index] = item;
+    item.heapIndex = index;
   }
 }

@@ -1,35 +1,33 @@
 /**
- * The pairs that expire, and which of them is next. They are few compared with all pairs, so each end is an object.
+ * Indexes keys by expiry. Relatively few keys expire, so an object for each is affordable.
  *
- * Pairs expire in the same order on every node, even on one that has its state from a snapshot: by time, then by
- * version, then by key. Keys that expired before the wall clock moved back come first.
+ * The order is deterministic, even after a snapshot restore: by time, then version, then key. Keys that
+ * expired before the wall clock moved back come first.
  *
  * @module
  */
 import { Heap, type HeapItem } from "./heap.ts";
-import type { ExpiryCutoff, Lease, Moment } from "./leases.ts";
+import type { ExpiryCutoff, Lease, StoreTime } from "./leases.ts";
 
-/** What ends a pair: `atMs` of the wall clock, `atMs` of elapsed time, or the end of a lease. */
+/** Expiry kinds: at a wall-clock time, at an elapsed time, or with a lease. */
 export const WALL_CLOCK = 1, ELAPSED = 2, LEASE = 3;
 
-/** When a pair ends. */
-export interface EndSpec {
+export interface ExpirySpec {
   readonly kind: number;
-  /** 0 for a pair with a lease. */
+  /** 0 for a key attached to a lease. */
   readonly atMs: number;
   readonly lease: Lease | undefined;
 }
 
-/** The end of the pair in one record. */
-export class PairEnd implements EndSpec, HeapItem {
-  place = 0;
+export class KeyExpiry implements ExpirySpec, HeapItem {
+  heapIndex = 0;
   readonly record: number;
   readonly version: number;
   readonly kind: number;
   readonly atMs: number;
   readonly lease: Lease | undefined;
 
-  constructor(record: number, version: number, { kind, atMs, lease }: EndSpec) {
+  constructor(record: number, version: number, { kind, atMs, lease }: ExpirySpec) {
     this.record = record;
     this.version = version;
     this.kind = kind;
@@ -51,41 +49,40 @@ export class PairEnd implements EndSpec, HeapItem {
     return this.cutoffRank(cutoffs) < cutoffs.length;
   }
 
-  isPast(now: Moment): boolean {
+  isExpired(now: StoreTime): boolean {
     switch (this.kind) {
       case WALL_CLOCK:
         return this.atMs <= now.timeMs || this.isCutOff(now.cutoffs);
       case ELAPSED:
         return this.atMs <= now.elapsedMs;
       default:
-        return this.lease?.isOver(now) ?? true;
+        return this.lease?.isExpired(now) ?? true;
     }
   }
 }
 
-/** What the ends have to know of the pairs themselves. */
 interface Records {
   compareRecords(a: number, b: number): number;
   keyOf(record: number): Uint8Array;
 }
 
-/** The ends of all pairs of a space. */
-export class PairEnds {
+/** The expiring keys of one database. */
+export class ExpiryIndex {
   /**
    * Part of the wall-clock heap's order. Appending a cutoff needs no reordering, because it covers exactly the earliest
    * of the keys not covered yet. The list may be cleared only when it covers no key.
    */
   cutoffs: readonly ExpiryCutoff[] = [];
-  readonly #compare: (a: PairEnd, b: PairEnd) => number;
-  readonly #byWallClock: Heap<PairEnd>;
-  readonly #byElapsed: Heap<PairEnd>;
-  readonly #byLease = new Map<Lease, Heap<PairEnd>>();
+  readonly #compare: (a: KeyExpiry, b: KeyExpiry) => number;
+  readonly #byWallClock: Heap<KeyExpiry>;
+  readonly #byElapsed: Heap<KeyExpiry>;
+  readonly #byLease = new Map<Lease, Heap<KeyExpiry>>();
 
   readonly #records: Records;
-  readonly #spaceName: string;
+  readonly #databaseName: string;
 
-  constructor(records: Records, spaceName: string) {
-    this.#spaceName = spaceName;
+  constructor(records: Records, databaseName: string) {
+    this.#databaseName = databaseName;
     this.#records = records;
     this.#compare = (a, b) =>
       a.atMs - b.atMs || a.version - b.version || records.compareRecords(a.record, b.record);
@@ -95,7 +92,7 @@ export class PairEnds {
     this.#byElapsed = new Heap(this.#compare);
   }
 
-  /** The earliest end by the wall clock, and the earliest by elapsed time; Infinity if there is none. */
+  /** The earliest wall-clock expiry; Infinity if there is none. */
   get dueTimeMs(): number {
     const { first } = this.#byWallClock;
     return first?.isCutOff(this.cutoffs) ? 0 : first?.atMs ?? Infinity;
@@ -105,49 +102,50 @@ export class PairEnds {
     return this.#byElapsed.first?.atMs ?? Infinity;
   }
 
-  add(end: PairEnd): void {
-    this.#heapOf(end).add(end);
+  add(expiry: KeyExpiry): void {
+    this.#heapOf(expiry).add(expiry);
   }
 
-  remove(end: PairEnd): void {
-    const heap = this.#heapOf(end);
-    heap.remove(end);
-    if (end.lease === undefined || heap.size > 0) return;
-    this.#byLease.delete(end.lease);
-    end.lease.leave(this.#spaceName);
+  remove(expiry: KeyExpiry): void {
+    const heap = this.#heapOf(expiry);
+    heap.remove(expiry);
+    if (expiry.lease === undefined || heap.size > 0) return;
+    this.#byLease.delete(expiry.lease);
+    expiry.lease.detach(this.#databaseName);
   }
 
-  /** The space was dropped. */
-  leaveLeases(): void {
-    for (const lease of this.#byLease.keys()) lease.leave(this.#spaceName);
+  /** Called when the database is dropped. */
+  detachLeases(): void {
+    for (const lease of this.#byLease.keys()) lease.detach(this.#databaseName);
   }
 
-  /** The next pair whose end has passed. */
-  firstPast(now: Moment): PairEnd | undefined {
-    for (const { first } of [this.#byWallClock, this.#byElapsed]) if (first?.isPast(now)) return first;
+  /** The next expired key, ignoring leases. */
+  firstExpired(now: StoreTime): KeyExpiry | undefined {
+    for (const { first } of [this.#byWallClock, this.#byElapsed]) if (first?.isExpired(now)) return first;
   }
 
-  /** The keys of all pairs whose ends have passed, in no order. Valid until the next write. */
-  *pastKeys(now: Moment): Generator<Uint8Array> {
-    for (const { record } of this.#past(now)) yield this.#records.keyOf(record);
+  /** All expired keys, unordered. Valid until the next write. */
+  *expiredKeys(now: StoreTime): Generator<Uint8Array> {
+    for (const { record } of this.#expired(now)) yield this.#records.keyOf(record);
   }
 
-  *#past(now: Moment): Generator<PairEnd> {
-    for (const heap of [this.#byWallClock, this.#byElapsed]) yield* heap.firstWhile((end) => end.isPast(now));
-    for (const [lease, heap] of this.#byLease) if (lease.isOver(now)) yield* heap.items();
+  *#expired(now: StoreTime): Generator<KeyExpiry> {
+    for (const heap of [this.#byWallClock, this.#byElapsed]) {
+      yield* heap.firstWhile((expiry) => expiry.isExpired(now));
+    }
+    for (const [lease, heap] of this.#byLease) if (lease.isExpired(now)) yield* heap.items();
   }
 
-  /** The next pair that ends with this lease. */
-  firstOf(lease: Lease): PairEnd | undefined {
+  firstAttachedTo(lease: Lease): KeyExpiry | undefined {
     return this.#byLease.get(lease)?.first;
   }
 
-  #heapOf({ kind, lease }: PairEnd): Heap<PairEnd> {
+  #heapOf({ kind, lease }: KeyExpiry): Heap<KeyExpiry> {
     if (lease === undefined) return kind === WALL_CLOCK ? this.#byWallClock : this.#byElapsed;
     let heap = this.#byLease.get(lease);
     if (heap === undefined) {
       this.#byLease.set(lease, heap = new Heap(this.#compare));
-      lease.enter(this.#spaceName);
+      lease.attach(this.#databaseName);
     }
     return heap;
   }

@@ -1,12 +1,13 @@
 /**
- * Leases. All pairs that were set with a lease go when its time is over; leaders log the time. The holder renews the
- * lease while it is alive.
+ * Leases. Unless its holder renews it, a lease expires after its TTL in replicated time, along with all
+ * attached keys.
  *
- * A lease that has ended stays until its pairs are removed, some at a time. Nobody can see them any more.
+ * The keys of an expired or revoked lease become invisible immediately and are removed in batches. The lease
+ * itself is removed last.
  *
  * @module
  */
-import { mixed, mixText, scrambled } from "../../state_machine/mod.ts";
+import { finalizeHash, mixNumber, mixText } from "../../state_machine/mod.ts";
 import { Heap, type HeapItem } from "./heap.ts";
 
 /**
@@ -18,59 +19,59 @@ export interface ExpiryCutoff {
   readonly timeMs: number;
 }
 
-/** A moment in the life of a store. Whatever ended before it is gone. */
-export interface Moment {
+/** The store's time and version, against which expiry is evaluated. */
+export interface StoreTime {
   readonly timeMs: number;
   readonly elapsedMs: number;
   /** Oldest first. Almost always empty. */
   readonly cutoffs: readonly ExpiryCutoff[];
-  /** The version of the entry that led to this moment: its log index plus the version offset. */
+  /** The version of the last applied entry: its log index plus the version offset. */
   readonly index: number;
 }
 
 export class Lease implements HeapItem {
-  place = 0;
-  /** The index of the entry that granted the lease. */
+  heapIndex = 0;
+  /** The version at which the lease was granted. */
   readonly id: number;
   /** The name of the identity that created the lease; "" if it needed no credentials. */
   readonly owner: string;
   readonly ttlMs: number;
-  /** The end of the lease in elapsed time. */
-  endsAtMs: number;
-  /** The index of the entry that ended the lease early. */
-  endedBy = Infinity;
-  /** The spaces that have pairs with it, sorted. There may be a thousand others. */
-  spaceNames: readonly string[] = [];
+  /** In elapsed time. */
+  expiresAtMs: number;
+  /** The version at which the lease was revoked. */
+  revokedVersion = Infinity;
+  /** The databases with attached keys, sorted. Avoids scanning up to a thousand databases on expiry. */
+  databaseNames: readonly string[] = [];
 
-  constructor(id: number, owner: string, ttlMs: number, endsAtMs: number) {
+  constructor(id: number, owner: string, ttlMs: number, expiresAtMs: number) {
     this.id = id;
     this.owner = owner;
     this.ttlMs = ttlMs;
-    this.endsAtMs = endsAtMs;
+    this.expiresAtMs = expiresAtMs;
   }
 
-  enter(space: string): void {
-    const place = this.spaceNames.findLastIndex((name) => name < space) + 1;
-    this.spaceNames = this.spaceNames.toSpliced(place, 0, space);
+  attach(database: string): void {
+    const index = this.databaseNames.findLastIndex((name) => name < database) + 1;
+    this.databaseNames = this.databaseNames.toSpliced(index, 0, database);
   }
 
-  leave(space: string): void {
-    this.spaceNames = this.spaceNames.toSpliced(this.spaceNames.indexOf(space), 1);
+  detach(database: string): void {
+    this.databaseNames = this.databaseNames.toSpliced(this.databaseNames.indexOf(database), 1);
   }
 
-  isOver({ elapsedMs, index }: Moment): boolean {
-    return this.endsAtMs <= elapsedMs || this.endedBy <= index;
+  isExpired({ elapsedMs, index }: StoreTime): boolean {
+    return this.expiresAtMs <= elapsedMs || this.revokedVersion <= index;
   }
 
-  /** When the store has to act on the lease; 0 for one that was ended early. */
+  /** When the lease is due for removal; 0 if it was revoked. */
   get dueMs(): number {
-    return this.endedBy === Infinity ? this.endsAtMs : 0;
+    return this.revokedVersion === Infinity ? this.expiresAtMs : 0;
   }
 }
 
 export class Leases {
   readonly #byId = new Map<number, Lease>();
-  readonly #byEnd = new Heap<Lease>((a, b) => a.dueMs - b.dueMs || a.id - b.id);
+  readonly #byDeadline = new Heap<Lease>((a, b) => a.dueMs - b.dueMs || a.id - b.id);
   #digest = 0;
 
   get count(): number {
@@ -82,9 +83,9 @@ export class Leases {
     return this.#digest;
   }
 
-  /** The lease that ends first or has ended. */
+  /** The lease with the earliest deadline. */
   get first(): Lease | undefined {
-    return this.#byEnd.first;
+    return this.#byDeadline.first;
   }
 
   /** All leases in the order in which they were granted. */
@@ -98,37 +99,37 @@ export class Leases {
 
   add(lease: Lease): void {
     this.#byId.set(lease.id, lease);
-    this.#byEnd.add(lease);
-    this.#digest = (this.#digest + digestOfLease(lease)) | 0;
+    this.#byDeadline.add(lease);
+    this.#digest = (this.#digest + hashLease(lease)) | 0;
   }
 
   renew(lease: Lease, elapsedMs: number): void {
-    this.#change(lease, () => lease.endsAtMs = endAfter(elapsedMs, lease.ttlMs));
+    this.#change(lease, () => lease.expiresAtMs = expiryAfter(elapsedMs, lease.ttlMs));
   }
 
-  end(lease: Lease, index: number): void {
-    this.#change(lease, () => lease.endedBy = index);
+  revoke(lease: Lease, index: number): void {
+    this.#change(lease, () => lease.revokedVersion = index);
   }
 
   remove(lease: Lease): void {
     this.#byId.delete(lease.id);
-    this.#byEnd.remove(lease);
-    this.#digest = (this.#digest - digestOfLease(lease)) | 0;
+    this.#byDeadline.remove(lease);
+    this.#digest = (this.#digest - hashLease(lease)) | 0;
   }
 
   #change(lease: Lease, change: () => void): void {
-    this.#digest = (this.#digest - digestOfLease(lease)) | 0;
+    this.#digest = (this.#digest - hashLease(lease)) | 0;
     change();
-    this.#byEnd.moved(lease);
-    this.#digest = (this.#digest + digestOfLease(lease)) | 0;
+    this.#byDeadline.update(lease);
+    this.#digest = (this.#digest + hashLease(lease)) | 0;
   }
 }
 
-/** A time beyond the greatest safe number never comes. */
-export function endAfter(elapsedMs: number, ttlMs: number): number {
+/** Saturates at `MAX_SAFE_INTEGER`, which in practice means never. */
+export function expiryAfter(elapsedMs: number, ttlMs: number): number {
   return Math.min(elapsedMs + ttlMs, Number.MAX_SAFE_INTEGER);
 }
 
-function digestOfLease({ id, owner, ttlMs, dueMs }: Lease): number {
-  return scrambled(mixText(mixed(mixed(mixed(0, id), ttlMs), dueMs), owner));
+function hashLease({ id, owner, ttlMs, dueMs }: Lease): number {
+  return finalizeHash(mixText(mixNumber(mixNumber(mixNumber(0, id), ttlMs), dueMs), owner));
 }

@@ -1,32 +1,30 @@
 /**
- * Ranges of keys, found by a key that lies in them: an interval tree.
+ * An interval tree that finds the ranges containing a key.
  *
- * It is an AVL tree in the order of the ranges' first keys. Each node also knows how far the ranges beneath it reach, so
- * a search leaves out every subtree that ends before the key. And it knows how far all of them reach, so a thousand
- * ranges that lie within each other are found without a comparison for each. A range takes one node, however the ranges overlap. Strangers
- * choose them, so neither memory nor depth may depend on their luck.
+ * It is an AVL tree ordered by range start. Each node stores its subtree's maximum end, to prune searches,
+ * and its minimum end, to report nested ranges without comparing each one. Untrusted clients choose the
+ * ranges, so the bounds hold in the worst case: one node per range and logarithmic depth.
  *
  * @module
  */
 import { compareBytes, isBeforeEnd } from "../../../packraft/bytes/byte_order.ts";
 
-/** All keys from `from` to the one before `before`. An empty bound is none. */
+/** A half-open key range. An empty bound means unbounded. */
 export interface KeyRange {
   readonly from: Uint8Array;
   readonly before: Uint8Array;
 }
 
-/** A range in a tree. */
 export interface RangeNode<Value> extends KeyRange {
   readonly value: Value;
-  /** Orders equal ranges. */
+  /** Tie-breaker for equal ranges. */
   readonly number: number;
   left: Subtree<Value>;
   right: Subtree<Value>;
   height: number;
-  /** The greatest and the least `before` of this node and of all beneath it. */
-  lastEnd: Uint8Array;
-  firstEnd: Uint8Array;
+  /** The greatest and least range end in this subtree. */
+  maxEnd: Uint8Array;
+  minEnd: Uint8Array;
 }
 
 type Subtree<Value> = RangeNode<Value> | undefined;
@@ -49,10 +47,10 @@ export class RangeTree<Value> {
       left: undefined,
       right: undefined,
       height: 1,
-      lastEnd: before,
-      firstEnd: before,
+      maxEnd: before,
+      minEnd: before,
     };
-    this.#root = withNode(this.#root, node);
+    this.#root = insertNode(this.#root, node);
     return node;
   }
 
@@ -66,10 +64,10 @@ export class RangeTree<Value> {
   }
 
   remove(node: RangeNode<Value>): void {
-    this.#root = withoutNode(this.#root, node);
+    this.#root = removeNode(this.#root, node);
   }
 
-  /** Visits the value of each range that has this key. `visit` must not change the tree. */
+  /** Visits the value of each range that contains `key`. `visit` must not change the tree. */
   forEachAt(key: Uint8Array, visit: (value: Value) => void): void {
     visitAt(this.#root, key, false, visit);
   }
@@ -80,20 +78,20 @@ export class RangeTree<Value> {
   }
 }
 
-/** @param haveAllBegun whether it is known that no range of the subtree begins after the key */
+/** @param allStarted whether every range in the subtree is known to start at or before `key` */
 function visitAt<Value>(
   node: Subtree<Value>,
   key: Uint8Array,
-  haveAllBegun: boolean,
+  allStarted: boolean,
   visit: (value: Value) => void,
 ): void {
-  if (node === undefined || !isBeforeEnd(key, node.lastEnd)) return;
-  if (haveAllBegun && isBeforeEnd(key, node.firstEnd)) return visitAll(node, visit);
-  const hasBegun = haveAllBegun || compareBytes(node.from, key) <= 0;
-  visitAt(node.left, key, hasBegun, visit);
-  if (!hasBegun) return;
+  if (node === undefined || !isBeforeEnd(key, node.maxEnd)) return;
+  if (allStarted && isBeforeEnd(key, node.minEnd)) return visitAll(node, visit);
+  const hasStarted = allStarted || compareBytes(node.from, key) <= 0;
+  visitAt(node.left, key, hasStarted, visit);
+  if (!hasStarted) return;
   if (isBeforeEnd(key, node.before)) visit(node.value);
-  visitAt(node.right, key, haveAllBegun, visit);
+  visitAt(node.right, key, allStarted, visit);
 }
 
 function visitAll<Value>(node: Subtree<Value>, visit: (value: Value) => void): void {
@@ -103,31 +101,31 @@ function visitAll<Value>(node: Subtree<Value>, visit: (value: Value) => void): v
   visitAll(node.right, visit);
 }
 
-// ---------------------------------------------------------------------- changes: each returns the new root
+// The tree operations below return the subtree's new root.
 
-function withNode<Value>(root: Subtree<Value>, node: RangeNode<Value>): RangeNode<Value> {
+function insertNode<Value>(root: Subtree<Value>, node: RangeNode<Value>): RangeNode<Value> {
   if (root === undefined) return node;
-  if (isBefore(node, root)) root.left = withNode(root.left, node);
-  else root.right = withNode(root.right, node);
-  return balanced(root);
+  if (isBefore(node, root)) root.left = insertNode(root.left, node);
+  else root.right = insertNode(root.right, node);
+  return rebalance(root);
 }
 
-function withoutNode<Value>(root: Subtree<Value>, node: RangeNode<Value>): Subtree<Value> {
+function removeNode<Value>(root: Subtree<Value>, node: RangeNode<Value>): Subtree<Value> {
   if (root === undefined) return undefined;
-  if (root === node) return joined(node.left, node.right);
-  if (isBefore(node, root)) root.left = withoutNode(root.left, node);
-  else root.right = withoutNode(root.right, node);
-  return balanced(root);
+  if (root === node) return join(node.left, node.right);
+  if (isBefore(node, root)) root.left = removeNode(root.left, node);
+  else root.right = removeNode(root.right, node);
+  return rebalance(root);
 }
 
-/** The two subtrees of a removed node, beneath the node that followed it. */
-function joined<Value>(left: Subtree<Value>, right: Subtree<Value>): Subtree<Value> {
+/** Joins a removed node's subtrees under its in-order successor. */
+function join<Value>(left: Subtree<Value>, right: Subtree<Value>): Subtree<Value> {
   if (right === undefined) return left;
   let next = right;
   while (next.left !== undefined) next = next.left;
-  next.right = withoutNode(right, next);
+  next.right = removeNode(right, next);
   next.left = left;
-  return balanced(next);
+  return rebalance(next);
 }
 
 function isBefore<Value>(a: RangeNode<Value>, b: RangeNode<Value>): boolean {
@@ -138,42 +136,42 @@ function compareRanges(a: KeyRange, b: KeyRange): number {
   return compareBytes(a.from, b.from) || compareBytes(a.before, b.before);
 }
 
-function balanced<Value>(node: RangeNode<Value>): RangeNode<Value> {
+function rebalance<Value>(node: RangeNode<Value>): RangeNode<Value> {
   const { left, right } = node;
   if (left !== undefined && left.height > heightOf(right) + 1) {
     const inner = left.right;
     const isInnerHigher = inner !== undefined && inner.height > heightOf(left.left);
-    return rotatedRight(node, isInnerHigher ? rotatedLeft(left, inner) : left);
+    return rotateRight(node, isInnerHigher ? rotateLeft(left, inner) : left);
   }
   if (right !== undefined && right.height > heightOf(left) + 1) {
     const inner = right.left;
     const isInnerHigher = inner !== undefined && inner.height > heightOf(right.right);
-    return rotatedLeft(node, isInnerHigher ? rotatedRight(right, inner) : right);
+    return rotateLeft(node, isInnerHigher ? rotateRight(right, inner) : right);
   }
-  return measured(node);
+  return updateNode(node);
 }
 
-function rotatedRight<Value>(node: RangeNode<Value>, left: RangeNode<Value>): RangeNode<Value> {
+function rotateRight<Value>(node: RangeNode<Value>, left: RangeNode<Value>): RangeNode<Value> {
   node.left = left.right;
-  left.right = measured(node);
-  return measured(left);
+  left.right = updateNode(node);
+  return updateNode(left);
 }
 
-function rotatedLeft<Value>(node: RangeNode<Value>, right: RangeNode<Value>): RangeNode<Value> {
+function rotateLeft<Value>(node: RangeNode<Value>, right: RangeNode<Value>): RangeNode<Value> {
   node.right = right.left;
-  right.left = measured(node);
-  return measured(right);
+  right.left = updateNode(node);
+  return updateNode(right);
 }
 
-/** Works out the height and the ends of a node whose subtrees have changed. */
-function measured<Value>(node: RangeNode<Value>): RangeNode<Value> {
+/** Recomputes a node's height and end bounds after its children change. */
+function updateNode<Value>(node: RangeNode<Value>): RangeNode<Value> {
   const { left, right } = node;
   node.height = 1 + Math.max(heightOf(left), heightOf(right));
-  node.lastEnd = node.firstEnd = node.before;
+  node.maxEnd = node.minEnd = node.before;
   for (const child of [left, right]) {
     if (child === undefined) continue;
-    if (endsEarlier(node.lastEnd, child.lastEnd)) node.lastEnd = child.lastEnd;
-    if (endsEarlier(child.firstEnd, node.firstEnd)) node.firstEnd = child.firstEnd;
+    if (endsEarlier(node.maxEnd, child.maxEnd)) node.maxEnd = child.maxEnd;
+    if (endsEarlier(child.minEnd, node.minEnd)) node.minEnd = child.minEnd;
   }
   return node;
 }
@@ -186,15 +184,15 @@ function endsEarlier(end: Uint8Array, other: Uint8Array): boolean {
   return end.length > 0 && isBeforeEnd(end, other);
 }
 
-/** The same keys in ranges that do not overlap, so that a tree finds their value once for a key. */
+/** Merges overlapping ranges, so that a key matches at most one. */
 export function disjoint(ranges: readonly KeyRange[]): KeyRange[] {
-  const apart: KeyRange[] = [];
+  const merged: KeyRange[] = [];
   for (const range of ranges.toSorted((a, b) => compareBytes(a.from, b.from))) {
-    const last = apart.at(-1);
-    if (last === undefined || !isBeforeEnd(range.from, last.before)) apart.push(range);
+    const last = merged.at(-1);
+    if (last === undefined || !isBeforeEnd(range.from, last.before)) merged.push(range);
     else if (endsEarlier(last.before, range.before)) {
-      apart[apart.length - 1] = { ...last, before: range.before };
+      merged[merged.length - 1] = { ...last, before: range.before };
     }
   }
-  return apart;
+  return merged;
 }

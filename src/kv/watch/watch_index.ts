@@ -1,47 +1,46 @@
 /**
- * Finds the watchers of a key, so that a write costs nothing for the others. Single keys are found by their hashes,
- * and ranges in a tree.
+ * Finds the watchers of a key, so that unrelated watchers add no cost to a write. Single keys are indexed by
+ * hash and ranges by an interval tree.
  *
  * @module
  */
 import { removeWatcher, type Watcher, withWatcher } from "./watcher_set.ts";
-import { keyIn } from "../engine/entry_records.ts";
+import { entryKey } from "../engine/entry_records.ts";
 import { type KeyRange, RangeTree } from "./range_tree.ts";
 
-/** How many bits of a hash are compared before any lookup. For most writes this is enough. */
-const MARK_BITS = 16;
+const FILTER_BITS = 16;
 const FULL = 0xffff;
 
-/** Counts the watched keys for each value of the lowest bits of their hashes. */
-export class KeyMarks {
-  readonly #counts = new Uint16Array(1 << MARK_BITS);
+/** A counting filter over the low bits of watched keys' hashes. It lets most writes skip the map lookup. */
+export class KeyFilter {
+  readonly #counts = new Uint16Array(1 << FILTER_BITS);
 
   add(hash: number): void {
-    const at = hash & ((1 << MARK_BITS) - 1);
+    const at = hash & ((1 << FILTER_BITS) - 1);
     const count = this.#counts[at] ?? 0;
-    // A full counter stays full. It may then report a key that nobody watches, but never misses one.
+    // Counters saturate, which can cause false positives but never false negatives.
     if (count < FULL) this.#counts[at] = count + 1;
   }
 
   remove(hash: number): void {
-    const at = hash & ((1 << MARK_BITS) - 1);
+    const at = hash & ((1 << FILTER_BITS) - 1);
     const count = this.#counts[at] ?? 0;
     if (count < FULL) this.#counts[at] = count - 1;
   }
 
   has(hash: number): boolean {
-    return this.#counts[hash & ((1 << MARK_BITS) - 1)] !== 0;
+    return this.#counts[hash & ((1 << FILTER_BITS) - 1)] !== 0;
   }
 }
 
 export class WatchIndex {
   readonly #ranges = new RangeTree<Watcher>();
-  readonly #marks: KeyMarks;
+  readonly #filter: KeyFilter;
   readonly #byHash = new Map<number, Watcher>();
 
-  /** @param marks the counts for all spaces */
-  constructor(marks: KeyMarks) {
-    this.#marks = marks;
+  /** @param filter shared by all databases */
+  constructor(filter: KeyFilter) {
+    this.#filter = filter;
   }
 
   get isEmpty(): boolean {
@@ -50,23 +49,23 @@ export class WatchIndex {
 
   addKey(watcher: Watcher, hash: number): void {
     this.#byHash.set(hash, withWatcher(this.#byHash.get(hash), watcher));
-    this.#marks.add(hash);
+    this.#filter.add(hash);
   }
 
   removeKey(watcher: Watcher, hash: number): void {
     if (!removeWatcher(this.#byHash.get(hash), watcher)) this.#byHash.delete(hash);
-    this.#marks.remove(hash);
+    this.#filter.remove(hash);
   }
 
   /** Equal ranges share a node. */
   addRange(watcher: Watcher, range: KeyRange): void {
     const known = this.#ranges.find(range);
     if (known === undefined) return void this.#ranges.add(range, watcher);
-    const audience = withWatcher(known.value, watcher);
-    if (audience === known.value) return;
-    // With bounds of its own. Those of the first watcher would keep its whole request, also after it has gone.
+    const watcherSet = withWatcher(known.value, watcher);
+    if (watcherSet === known.value) return;
+    // Copy the bounds, or they would pin the first watcher's whole request after it closes.
     this.#ranges.remove(known);
-    this.#ranges.add({ from: range.from.slice(), before: range.before.slice() }, audience);
+    this.#ranges.add({ from: range.from.slice(), before: range.before.slice() }, watcherSet);
   }
 
   removeRange(watcher: Watcher, range: KeyRange): void {
@@ -74,15 +73,17 @@ export class WatchIndex {
     if (known !== undefined && !removeWatcher(known.value, watcher)) this.#ranges.remove(known);
   }
 
-  /** A key was written to. `pair` begins with the key, and `hash` is its hash. */
-  touch(hash: number, pair: Uint8Array, place: number): void {
-    if (this.#marks.has(hash)) this.#byHash.get(hash)?.touched(place);
-    if (!this.#ranges.isEmpty) this.#ranges.forEachAt(keyIn(pair), (watcher) => watcher.touched(place));
+  /** Notifies the watchers of a changed key. `entry` starts with the length-prefixed key. */
+  notify(hash: number, entry: Uint8Array, position: number): void {
+    if (this.#filter.has(hash)) this.#byHash.get(hash)?.onChange(position);
+    if (!this.#ranges.isEmpty) {
+      this.#ranges.forEachAt(entryKey(entry), (watcher) => watcher.onChange(position));
+    }
   }
 
-  /** Something happened to the whole space. */
-  touchAll(place: number): void {
-    for (const watcher of this.#byHash.values()) watcher.touched(place);
-    this.#ranges.forEach((watcher) => watcher.touched(place));
+  /** Notifies all watchers of a change to the whole database. */
+  notifyAll(position: number): void {
+    for (const watcher of this.#byHash.values()) watcher.onChange(position);
+    this.#ranges.forEach((watcher) => watcher.onChange(position));
   }
 }

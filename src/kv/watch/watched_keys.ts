@@ -1,46 +1,46 @@
 /**
- * Which changes one watch wants. After a change of leaders, a thousand watches each look through the same recent
- * changes. So this looks at the bytes where they lie, and makes no object.
+ * The change filter of one watch. After a failover, a thousand watches may rescan the same history, so it
+ * matches bytes in place without allocating.
  *
  * @module
  */
 import type { Watch } from "../../../packraft/mod.ts";
 import { compareBytes, isBeforeEnd } from "../../../packraft/bytes/byte_order.ts";
-import type { WantedChanges } from "./change_log.ts";
+import type { ChangeFilter } from "./change_log.ts";
 import { keyHash } from "../engine/key_index.ts";
-import { keyLengthAt, startOfKey } from "../engine/entry_records.ts";
+import { keyLengthAt, keyPrefixBytes } from "../engine/entry_records.ts";
 import { disjoint, type KeyRange } from "./range_tree.ts";
 
 const ALL: KeyRange = { from: new Uint8Array(), before: new Uint8Array() };
 const encoder = new TextEncoder();
 
-export class WatchedKeys implements WantedChanges {
-  /** Of its single keys. */
+export class WatchedKeys implements ChangeFilter {
+  /** The hashes of the individually watched keys. */
   readonly hashes: readonly number[];
-  /** In order, and without overlap. */
+  /** Sorted and disjoint. */
   readonly ranges: readonly KeyRange[];
   afterVersion: number;
   readonly #keys: readonly Uint8Array[];
-  readonly #space: Uint8Array;
+  readonly #database: Uint8Array;
 
-  /** A watch that names nothing is for all keys. */
-  constructor({ space, keys, ranges, afterVersion }: Watch, hashSeed: number) {
+  /** A watch without keys or ranges matches all keys. */
+  constructor({ database, keys, ranges, afterVersion }: Watch, hashSeed: number) {
     this.hashes = keys.map((key) => keyHash(hashSeed, key, 0, key.length));
     this.ranges = keys.length + ranges.length === 0
       ? [ALL]
       : disjoint(ranges.filter(({ from, before }) => isBeforeEnd(from, before)));
     this.afterVersion = afterVersion;
     this.#keys = keys;
-    this.#space = encoder.encode(space);
+    this.#database = encoder.encode(database);
   }
 
-  hasSpace(bytes: Uint8Array, start: number, length: number): boolean {
-    return compareBytes(bytes, this.#space, start, length) === 0;
+  hasDatabase(bytes: Uint8Array, start: number, length: number): boolean {
+    return compareBytes(bytes, this.#database, start, length) === 0;
   }
 
-  hasKey(hash: number, bytes: Uint8Array, pairStart: number): boolean {
-    const length = keyLengthAt(bytes, pairStart);
-    const start = pairStart + startOfKey(length);
+  hasKey(hash: number, bytes: Uint8Array, entryStart: number): boolean {
+    const length = keyLengthAt(bytes, entryStart);
+    const start = entryStart + keyPrefixBytes(length);
     for (let i = 0; i < this.hashes.length; i++) {
       if (this.hashes[i] === hash && compareBytes(bytes, this.#keys[i] as Uint8Array, start, length) === 0) {
         return true;

@@ -1,26 +1,26 @@
 /**
- * The watchers of one key, or of one range. Each is told of the first change since it last looked, and learns of the
- * others when it looks again. To tell 10,000 watchers of each of 2,000 deleted keys would cost a leader its leadership.
+ * The watchers of one key or range. Notifications are coalesced: each watcher gets one for the first change
+ * since it last polled. Notifying 10,000 watchers of each of 2,000 deleted keys would stall a leader until it
+ * is deposed.
  *
  * @module
  */
 
-/** A watcher that hears of changes to keys that it may watch. */
 export interface Watcher {
   /**
-   * The change at this position may concern the watcher. It must check, because two keys can have the same hash.
+   * Signals that the change at `position` may match. The watcher must check, because hashes can collide.
    *
-   * @param audience if there is one, it tells nothing more before {@linkcode Audience.catchUp}
+   * @param watcherSet if given, it sends no more notifications until {@linkcode WatcherSet.catchUp} is called
    */
-  touched(place: number, audience?: Audience): void;
+  onChange(position: number, watcherSet?: WatcherSet): void;
 }
 
-export class Audience implements Watcher {
-  /** Those that are told of the next change. */
+export class WatcherSet implements Watcher {
+  /** The watchers to notify of the next change. */
   #waiting = new Set<Watcher>();
-  /** A watcher that names a key twice counts twice. */
+  /** A watcher that lists a key twice counts twice. */
   #count = 0;
-  #lastPlace = -1;
+  #lastPosition = -1;
 
   add(watcher: Watcher): this {
     this.#waiting.add(watcher);
@@ -28,34 +28,36 @@ export class Audience implements Watcher {
     return this;
   }
 
-  /** Returns whether anybody is left. */
+  /** Returns whether any watchers remain. */
   remove(watcher: Watcher): boolean {
     this.#waiting.delete(watcher);
     return --this.#count > 0;
   }
 
-  touched(place: number): void {
-    this.#lastPlace = place;
+  onChange(position: number): void {
+    this.#lastPosition = position;
     const waiting = this.#waiting;
     if (waiting.size === 0) return;
     this.#waiting = new Set();
-    for (const watcher of waiting) watcher.touched(place, this);
+    for (const watcher of waiting) watcher.onChange(position, this);
   }
 
-  /** Returns the position of the last change. The watcher will be told of the next one. */
+  /** Re-arms the watcher's notification and returns the position of the last change. */
   catchUp(watcher: Watcher): number {
     this.#waiting.add(watcher);
-    return this.#lastPlace;
+    return this.#lastPosition;
   }
 }
 
-/** Most keys have one watcher, which stands for itself. An audience would double the memory that a watched key takes. */
+/**
+ * Most keys have a single watcher, which is stored directly: a set would double the memory per watched key.
+ */
 export function withWatcher(known: Watcher | undefined, watcher: Watcher): Watcher {
   if (known === undefined) return watcher;
-  return (known instanceof Audience ? known : new Audience().add(known)).add(watcher);
+  return (known instanceof WatcherSet ? known : new WatcherSet().add(known)).add(watcher);
 }
 
-/** Undoes {@linkcode withWatcher}. Returns whether anybody is left. */
+/** Undoes {@linkcode withWatcher}. Returns whether any watchers remain. */
 export function removeWatcher(known: Watcher | undefined, watcher: Watcher): boolean {
-  return known instanceof Audience && known.remove(watcher);
+  return known instanceof WatcherSet && known.remove(watcher);
 }

@@ -1,42 +1,39 @@
 /**
- * Watches of a store. Each watcher has a position in the recent changes, and hears what happened after it.
+ * Watches. Each watcher holds a position in the change log and streams the matching changes after it.
  *
  * @module
  */
 import { ByteArena, ByteWriter, type Watch } from "../../../packraft/mod.ts";
 import type { Subscription } from "../../state_machine/mod.ts";
-import type { PairEnd } from "../expiry/key_expiry.ts";
-import type { Moment } from "../expiry/leases.ts";
+import type { KeyExpiry } from "../expiry/key_expiry.ts";
+import type { StoreTime } from "../expiry/leases.ts";
 import { type Change, ChangeLog, DROPPED, EXPIRED, SET } from "./change_log.ts";
-import { KeyMarks, WatchIndex } from "./watch_index.ts";
+import { KeyFilter, WatchIndex } from "./watch_index.ts";
 import { WatchedKeys } from "./watched_keys.ts";
-import type { Audience, Watcher } from "./watcher_set.ts";
+import type { Watcher, WatcherSet } from "./watcher_set.ts";
 
-/** About how many bytes of changes one message of news has. */
-const NEWS_BYTES = 64 * 1024;
-/** Most news is short. Buffers of its own would cost more than all the rest. */
+/** Target size of one event message. */
+const MESSAGE_BYTES = 64 * 1024;
+/** Shared buffers. Most events are small, so allocation would dominate their cost. */
 const changes = new ByteWriter(1_024);
-const whole = new ByteWriter(1_024);
+const message = new ByteWriter(1_024);
 const arena = new ByteArena();
 
-/** How many changes that do not concern a watcher are skipped in one step. */
-const MAX_PASSED = 2_000;
-/** About how much memory a watcher takes for each key and for each range, besides their bytes. Measured with V8. */
+/** The number of non-matching changes skipped before yielding. */
+const MAX_SKIPPED = 2_000;
+/** Approximate memory overhead per watched key, measured with V8. */
 const KEY_BYTES = 192;
-/** With an audience, which stays when the other watchers go. It also has a copy of the bounds. */
+/** Overhead per range. Includes a watcher set, which outlives the other watchers and copies the bounds. */
 const RANGE_BYTES = 1_024;
-/** With more watchers than this, all are woken twice while the log of changes is filled, and else four times. */
+/** Above this count, progress notifications drop from four to two per turnover of the change log. */
 const MANY_WATCHERS = 1_000;
 
-/** Receives the changes of one space. */
-export class SpaceChanges {
+/** Records the changes of one database and notifies its watchers. */
+export class DatabaseChanges {
   readonly #watches: Watches;
   readonly name: string;
   readonly #nameBytes: Uint8Array;
-  /**
-   * The watchers of the space, valid for one generation. To look them up for each write would cost more than all the
-   * rest.
-   */
+  /** Cached per generation, because a lookup on every write would dominate the cost. */
   #index: WatchIndex | undefined;
   #generation = 0;
 
@@ -46,17 +43,20 @@ export class SpaceChanges {
     this.#nameBytes = encoder.encode(name);
   }
 
-  /** @param pair a PAIR of packraft, or only its key */
-  add(kind: number, encoding: number, version: number, hash: number, pair: Uint8Array): void {
-    const place = this.#watches.log.add(kind, encoding, this.#nameBytes, hash, version, pair);
+  /** @param entry the encoded key and, for `SET`, the value */
+  add(kind: number, encoding: number, version: number, hash: number, entry: Uint8Array): void {
+    const position = this.#watches.log.add(kind, encoding, this.#nameBytes, hash, version, entry);
     if (this.#generation !== this.#watches.generation) this.#findIndex();
-    if (this.#index !== undefined) this.#index.touch(hash, pair, place);
+    if (this.#index !== undefined) this.#index.notify(hash, entry, position);
     this.#watches.maybeWakeAll();
   }
 
-  /** A pair with an end is written over. If it has ended and was not removed yet, nobody has been told so. */
-  replace(end: PairEnd, version: number, hash: number, key: Uint8Array): void {
-    if (end.isPast(this.#watches.now())) this.add(EXPIRED, 0, version, hash, key);
+  /**
+   * Called before an expiring key is overwritten. Emits the missing event if it expired but was not yet
+   * removed.
+   */
+  replace(expiry: KeyExpiry, version: number, hash: number, key: Uint8Array): void {
+    if (expiry.isExpired(this.#watches.now())) this.add(EXPIRED, 0, version, hash, key);
   }
 
   #findIndex(): void {
@@ -64,35 +64,33 @@ export class SpaceChanges {
     this.#index = this.#watches.indexOf(this.name);
   }
 
-  /** The whole space was dropped. */
   drop(version: number): void {
-    const place = this.#watches.log.add(DROPPED, 0, this.#nameBytes, 0, version, NO_BYTES);
-    this.#watches.indexOf(this.name)?.touchAll(place);
+    const position = this.#watches.log.add(DROPPED, 0, this.#nameBytes, 0, version, NO_BYTES);
+    this.#watches.indexOf(this.name)?.notifyAll(position);
   }
 }
 
 export class Watches {
-  /** The present moment of the store. */
-  readonly now: () => Moment;
+  readonly now: () => StoreTime;
   readonly #maxBytes: number;
   readonly #hashSeed: number;
-  /** The watchers of each space that is watched. */
+  /** By database name. */
   readonly #indexes = new Map<string, WatchIndex>();
   readonly #watchers = new Set<StoreWatcher>();
-  readonly #marks = new KeyMarks();
+  readonly #filter = new KeyFilter();
   #log: ChangeLog;
   /** Versions that imports skipped, within the watch history. Both bounds are exclusive. */
   #gaps: { readonly after: number; readonly before: number }[] = [];
-  /** Counts how often a space got its first watcher or lost its last one. */
+  /** Incremented when a database gains its first watcher or loses its last. */
   #generation = 0;
-  /** How many bytes the log had taken in all when the watchers were last woken. */
+  /** The value of `log.addedBytes` at the last progress notification. */
   #wokenAtBytes = 0;
 
   /**
-   * @param maxBytes how many bytes of changes are kept
-   * @param hashSeed the seed of the store whose changes are watched
+   * @param maxBytes the size of the watch history
+   * @param hashSeed must equal the store's seed
    */
-  constructor(maxBytes: number, hashSeed: number, now: () => Moment) {
+  constructor(maxBytes: number, hashSeed: number, now: () => StoreTime) {
     this.now = now;
     this.#maxBytes = maxBytes;
     this.#hashSeed = hashSeed;
@@ -107,12 +105,12 @@ export class Watches {
     return this.#generation;
   }
 
-  indexOf(space: string): WatchIndex | undefined {
-    return this.#indexes.get(space);
+  indexOf(database: string): WatchIndex | undefined {
+    return this.#indexes.get(database);
   }
 
   addGap(after: number, before: number): void {
-    this.#gaps = [...this.#gaps.filter((gap) => gap.before > this.#log.goneUpTo), { after, before }];
+    this.#gaps = [...this.#gaps.filter((gap) => gap.before > this.#log.compactedVersion), { after, before }];
   }
 
   /** The first version after the gap that contains `version`, if there is one. */
@@ -120,13 +118,13 @@ export class Watches {
     return this.#gaps.find(({ after, before }) => after < version && version < before)?.before;
   }
 
-  changesOf(space: string): SpaceChanges {
-    return new SpaceChanges(this, space);
+  changesOf(database: string): DatabaseChanges {
+    return new DatabaseChanges(this, database);
   }
 
   /**
-   * A watcher without news must still hear how far the store has got. Else writes to other keys would push its version
-   * out of the log, and it could not go on at another node.
+   * Triggers progress notifications. Without them, writes to other keys would compact an idle watcher's
+   * version, and it could not resume on another node.
    */
   maybeWakeAll(): void {
     const everyBytes = this.#maxBytes / (this.#watchers.size > MANY_WATCHERS ? 2 : 4);
@@ -135,32 +133,32 @@ export class Watches {
     for (const watcher of this.#watchers) watcher.wake();
   }
 
-  /** The state comes from a snapshot, so the changes up to this version are unknown here. */
-  restart(goneUpTo: number): void {
-    this.#log = new ChangeLog(this.#maxBytes, goneUpTo, this.#firstUnsent);
+  /** Resets the history after a snapshot restore. */
+  restart(compactedVersion: number): void {
+    this.#log = new ChangeLog(this.#maxBytes, compactedVersion, this.#firstUnsent);
     this.#wokenAtBytes = 0;
-    for (const watcher of this.#watchers) watcher.restart(goneUpTo);
+    for (const watcher of this.#watchers) watcher.restart(compactedVersion);
   }
 
   subscribe(watch: Watch, changed: () => void): Subscription {
     const keys = new WatchedKeys(watch, this.#hashSeed);
     const watcher = new StoreWatcher(this, watch, keys, changed);
-    const index = this.#indexes.get(watch.space) ?? this.#addIndex(watch.space);
+    const index = this.#indexes.get(watch.database) ?? this.#addIndex(watch.database);
     for (const hash of keys.hashes) index.addKey(watcher, hash);
     for (const range of keys.ranges) index.addRange(watcher, range);
     this.#watchers.add(watcher);
     return watcher;
   }
 
-  end(watcher: StoreWatcher): void {
-    const { space } = watcher.watch;
-    const index = this.#indexes.get(space);
-    // One that watches only empty ranges is in no index, and its space may have none by now.
+  unsubscribe(watcher: StoreWatcher): void {
+    const { database } = watcher.watch;
+    const index = this.#indexes.get(database);
+    // A watcher of only empty ranges is not indexed, so its database's index may already be gone.
     if (!this.#watchers.delete(watcher) || index === undefined) return;
     for (const hash of watcher.keys.hashes) index.removeKey(watcher, hash);
     for (const range of watcher.keys.ranges) index.removeRange(watcher, range);
     if (!index.isEmpty) return;
-    this.#indexes.delete(space);
+    this.#indexes.delete(database);
     this.#generation++;
   }
 
@@ -171,9 +169,9 @@ export class Watches {
     return first;
   };
 
-  #addIndex(space: string): WatchIndex {
-    const index = new WatchIndex(this.#marks);
-    this.#indexes.set(space, index);
+  #addIndex(database: string): WatchIndex {
+    const index = new WatchIndex(this.#filter);
+    this.#indexes.set(database, index);
     this.#generation++;
     return index;
   }
@@ -184,15 +182,18 @@ class StoreWatcher implements Watcher, Subscription {
   readonly keys: WatchedKeys;
   readonly #watches: Watches;
   readonly #changed: () => void;
-  /** The first and the last change that may be news; -1 if there is none. */
+  /** The positions of the first and last pending change. `#from` is -1 if there is none. */
   #from = -1;
   #upTo = -1;
-  /** Those that have told it of a change since it last looked. They may know of later ones. */
-  #audiences: Audience[] | undefined;
-  /** Since the last pause. News in between does not count as one: the node takes many at once. */
-  #passedCount = 0;
-  #isGone = false;
-  #isOver = false;
+  /** The sets that have notified this watcher since it last polled. They may have seen later changes. */
+  #watcherSets: WatcherSet[] | undefined;
+  /**
+   * Changes skipped since the last pause. Events don't reset it, because the node pulls many without
+   * yielding.
+   */
+  #skippedCount = 0;
+  #isCompacted = false;
+  #done = false;
 
   constructor(watches: Watches, watch: Watch, keys: WatchedKeys, changed: () => void) {
     const { afterVersion } = watch;
@@ -202,13 +203,13 @@ class StoreWatcher implements Watcher, Subscription {
     this.#changed = changed;
     const { log } = watches;
     if (afterVersion === 0) return;
-    this.#isGone = afterVersion < log.goneUpTo;
-    const place = log.placeAfter(afterVersion);
-    if (place < log.end) [this.#from, this.#upTo] = [place, log.end - 1];
+    this.#isCompacted = afterVersion < log.compactedVersion;
+    const position = log.positionAfter(afterVersion);
+    if (position < log.end) [this.#from, this.#upTo] = [position, log.end - 1];
   }
 
-  get isOver(): boolean {
-    return this.#isOver;
+  get done(): boolean {
+    return this.#done;
   }
 
   /** Where its pending changes start in the log; -1 if it has none. */
@@ -222,11 +223,11 @@ class StoreWatcher implements Watcher, Subscription {
     return KEY_BYTES * keys.length + RANGE_BYTES * ranges.length + boundBytes;
   }
 
-  touched(place: number, audience?: Audience): void {
-    if (audience !== undefined) (this.#audiences ??= []).push(audience);
-    this.#upTo = place;
-    if (this.#from >= 0 || this.#isOver) return;
-    this.#from = place;
+  onChange(position: number, watcherSet?: WatcherSet): void {
+    if (watcherSet !== undefined) (this.#watcherSets ??= []).push(watcherSet);
+    this.#upTo = position;
+    if (this.#from >= 0 || this.#done) return;
+    this.#from = position;
     this.#changed();
   }
 
@@ -234,75 +235,77 @@ class StoreWatcher implements Watcher, Subscription {
     this.#changed();
   }
 
-  restart(goneUpTo: number): void {
+  restart(compactedVersion: number): void {
     this.#catchUp();
     this.#from = -1;
-    if (this.#isOver || this.keys.afterVersion >= goneUpTo) return;
-    this.#isGone = true;
+    if (this.#done || this.keys.afterVersion >= compactedVersion) return;
+    this.#isCompacted = true;
     this.#changed();
   }
 
   next(): Uint8Array | undefined {
-    if (this.#isOver) return undefined;
+    if (this.#done) return undefined;
     const { log } = this.#watches;
-    if (this.#isGone) return this.#last(log.goneUpTo);
+    if (this.#isCompacted) return this.#closeCompacted(log.compactedVersion);
     // A skipped version comes from the exported cluster: the watcher may have seen writes that the backup lacks.
     const gapEnd = this.#watches.findGapEnd(this.watch.afterVersion);
-    if (gapEnd !== undefined) return this.#last(gapEnd);
+    if (gapEnd !== undefined) return this.#closeCompacted(gapEnd);
     this.#catchUp();
     while (this.#from >= 0 && this.#from <= this.#upTo) {
-      if (this.#passedCount >= MAX_PASSED) {
-        this.#passedCount = 0;
+      if (this.#skippedCount >= MAX_SKIPPED) {
+        this.#skippedCount = 0;
         return NO_BYTES;
       }
       if (this.#skip()) continue;
       const change = log.at(this.#from);
-      if (change === undefined) return this.#last(log.goneUpTo);
-      return change.kind === DROPPED ? this.#last(change.version) : this.#newsFrom(change);
+      if (change === undefined) return this.#closeCompacted(log.compactedVersion);
+      return change.kind === DROPPED ? this.#closeCompacted(change.version) : this.#encodeEvents(change);
     }
     this.#from = -1;
-    this.#passedCount = 0;
+    this.#skippedCount = 0;
     return undefined;
   }
 
-  end(): void {
-    this.#isOver = true;
-    this.#watches.end(this);
+  close(): void {
+    this.#done = true;
+    this.#watches.unsubscribe(this);
   }
 
   #catchUp(): void {
-    for (const audience of this.#audiences ?? []) this.#upTo = Math.max(this.#upTo, audience.catchUp(this));
-    this.#audiences = undefined;
+    for (const watcherSet of this.#watcherSets ?? []) {
+      this.#upTo = Math.max(this.#upTo, watcherSet.catchUp(this));
+    }
+    this.#watcherSets = undefined;
   }
 
-  /** The news of one entry, or as much of it as fits into one message. */
-  #newsFrom(first: Change): Uint8Array {
-    const news = new NewsWriter(first.version);
+  /** Encodes the changes of one version, or as many as fit in one message. */
+  #encodeEvents(first: Change): Uint8Array {
+    const events = new EventWriter(first.version);
     let change: Change | undefined = first;
     while (change !== undefined && change.version === first.version) {
       if (!this.#skip()) {
-        if (!news.hasRoomFor(change) || change.kind === DROPPED) return news.finish(true);
-        news.add(change);
+        if (!events.fits(change) || change.kind === DROPPED) return events.finish(true);
+        events.add(change);
         this.#from = change.next;
       }
       change = this.#from <= this.#upTo ? this.#watches.log.at(this.#from) : undefined;
     }
     this.keys.afterVersion = first.version;
-    return news.finish(false);
+    return events.finish(false);
   }
 
-  /** The last message: the changes up to a version are not kept here. */
-  #last(goneUpTo: number): Uint8Array {
-    this.end();
-    return new NewsWriter(goneUpTo).finish(false, goneUpTo);
+  /** Closes the watch and returns its final message, which reports that the history was compacted. */
+  #closeCompacted(compactedVersion: number): Uint8Array {
+    this.close();
+    return new EventWriter(compactedVersion).finish(false, compactedVersion);
   }
 
-  /** Returns whether there was anything to skip. If not, the next change is news. */
+  /** Skips non-matching changes. Returns whether there were any. */
   #skip(): boolean {
-    const most = Math.max(1, MAX_PASSED - this.#passedCount); // there is no pause within the news of an entry
-    const { count, next } = this.#watches.log.skip(this.#from, this.#upTo, most, this.keys);
+    const limit = Math.max(1, MAX_SKIPPED - this.#skippedCount); // never pause within one version's changes
+    const { count, next } = this.#watches.log.skip(this.#from, this.#upTo, limit, this.keys);
     this.#from = next;
-    this.#passedCount += count;
+    this.#skippedCount += count;
     return count > 0;
   }
 }
@@ -311,11 +314,10 @@ const NO_BYTES = new Uint8Array();
 const encoder = new TextEncoder();
 
 /**
- * Writes NEWS of packraft, change by change. Keys and values are copied in the form that the store has.
- *
- * Finish one before you make the next: all share their memory.
+ * Encodes a packraft watch event incrementally, copying keys and values in their stored format. Instances
+ * share buffers, so finish one before creating the next.
  */
-class NewsWriter {
+class EventWriter {
   readonly #version: number;
   #count = 0;
 
@@ -324,26 +326,26 @@ class NewsWriter {
     changes.reset();
   }
 
-  /** A long change goes alone: behind others, the longest one would make more than the wire takes. */
-  hasRoomFor({ pair }: Change): boolean {
-    return this.#count === 0 || changes.length + pair.length <= NEWS_BYTES;
+  /** A large change gets its own message, to stay within the protocol's limit. */
+  fits({ entry }: Change): boolean {
+    return this.#count === 0 || changes.length + entry.length <= MESSAGE_BYTES;
   }
 
-  add({ kind, encoding, pair }: Change): void {
+  add({ kind, encoding, entry }: Change): void {
     changes.u8(kind);
-    changes.raw(pair);
+    changes.raw(entry);
     if (kind !== SET) changes.varint(0); // no value
     changes.u8(encoding);
     this.#count++;
   }
 
-  finish(isMore: boolean, goneUpTo = 0): Uint8Array {
-    whole.reset();
-    whole.varint(this.#version);
-    whole.varint(this.#count);
-    whole.raw(changes.view());
-    whole.u8(isMore ? 1 : 0);
-    whole.varint(goneUpTo);
-    return arena.copy(whole.view());
+  finish(isMore: boolean, compactedVersion = 0): Uint8Array {
+    message.reset();
+    message.varint(this.#version);
+    message.varint(this.#count);
+    message.raw(changes.view());
+    message.u8(isMore ? 1 : 0);
+    message.varint(compactedVersion);
+    return arena.copy(message.view());
   }
 }

@@ -1,95 +1,94 @@
 /**
- * The connection of one client: the answers that it waits for, and those on their way. A client that reads slowly slows
- * down itself and not the node: the node reads no more of its requests while too many answers wait.
+ * The write side of a client connection. It applies backpressure: the node stops reading a client's requests
+ * while too many of its responses are unsent.
  *
- * Answers gather in one buffer and leave with one write. While that write is under way, the next answers gather in a
- * second buffer. A connection needs no more than these two, and none while it is idle.
+ * Responses are double-buffered: they accumulate in one buffer while the other is being written. An idle
+ * connection holds no buffers.
  *
  * @module
  */
 import { appendPacket, type ByteWriter, type ClientResponse } from "../../../packraft/mod.ts";
-import { ANYBODY, type Credentials, type Identity, OWN_PROCESS } from "../../auth/mod.ts";
-import { type AnswerBuffers, free } from "./response_buffers.ts";
+import { ANONYMOUS, type Credentials, type Identity, IN_PROCESS } from "../../auth/mod.ts";
+import { free, type ResponseBuffers } from "./response_buffers.ts";
 import type { Semaphore } from "../net/semaphore.ts";
 import type { Limits } from "../../config/mod.ts";
 import type { Principal } from "../../state_machine/mod.ts";
-import type { Cluster, NewsStream } from "../../replica/mod.ts";
-import type { LongReaders } from "./slow_readers.ts";
+import type { Cluster, WatchStream } from "../../replica/mod.ts";
+import type { SlowReaders } from "./slow_readers.ts";
 import type { ByteStream, Timers } from "../platform.ts";
 import { Subscriptions } from "./subscriptions.ts";
 import { TrackedConnection } from "../net/tracked_connection.ts";
-import type { TurnBudget } from "../loop/loop_budget.ts";
-import type { TurnWatch } from "../loop/stall_detector.ts";
+import type { LoopBudget } from "../loop/loop_budget.ts";
+import type { StallDetector } from "../loop/stall_detector.ts";
 
-/** While more bytes of answers than this wait, no more requests are read. */
-const MAX_OWED_BYTES = 1024 * 1024;
-/** About how much of a long answer is made at once. */
+/** Reading pauses once this many response bytes are buffered. */
+const MAX_BUFFERED_BYTES = 1024 * 1024;
+/** Target size of one write of a streaming response. */
 const WRITE_BYTES = 256 * 1024;
-/** What a part of an answer counts for that took time and has nothing in it. */
-const PAUSE_BYTES = 64 * 1024;
-/** A buffer grows by doubling, and those that it has outgrown stay until garbage is collected. */
+/** Budget charge for an empty page, which costs CPU time but almost no bytes. */
+const EMPTY_PAGE_COST_BYTES = 64 * 1024;
+/** Buffers grow by doubling, and the outgrown ones occupy memory until the next GC. */
 export const MEMORY_PER_BYTE = 2;
 
-/** What the connections of a node share for writing. */
-export interface SharedWriting {
-  /** Limits how much of long answers is made in one turn. */
-  readonly budget: TurnBudget;
-  /** Counts the memory of answers that exist and that clients have not taken. */
-  readonly unread: Semaphore;
-  readonly buffers: AnswerBuffers;
-  readonly limits: Pick<Limits, "requestsInFlight" | "longAnswers">;
-  /** Is told who is in the middle of a long answer. */
-  readonly readers?: Pick<LongReaders<ClientConnection>, "add" | "delete">;
-  /** Measures how long it takes to make a piece. */
-  readonly watch: Pick<TurnWatch, "during">;
+/** Write resources shared by all of a node's client connections. */
+export interface WriteResources {
+  /** Limits how much streaming output is encoded per event loop iteration. */
+  readonly budget: LoopBudget;
+  /** Accounts for the memory of encoded but unsent responses. */
+  readonly unsent: Semaphore;
+  readonly buffers: ResponseBuffers;
+  readonly limits: Pick<Limits, "requestsInFlight" | "largeResponses">;
+  /** Tracks the connections that are partway through a streaming response. */
+  readonly readers?: Pick<SlowReaders<ClientConnection>, "add" | "delete">;
+  readonly stallDetector: Pick<StallDetector, "measure">;
 }
 
-/** An answer of several responses. They are made one at a time, when there is room. */
-interface LongAnswer {
+/** A multi-page response. Pages are generated lazily, as the budget allows. */
+interface StreamingResponse {
   readonly transactionId: string;
   readonly responses: Iterator<ClientResponse>;
-  readonly ended: (() => void) | undefined;
+  readonly onDone: (() => void) | undefined;
 }
 
 export class ClientConnection extends TrackedConnection<ByteStream> {
-  /** The answers that wait for the next write. */
-  #filling: ByteWriter | undefined;
-  /** The present write. */
-  #leaving: ByteWriter | undefined;
-  readonly #longAnswers: LongAnswer[] = [];
+  /** Responses for the next write. */
+  #nextWrite: ByteWriter | undefined;
+  /** The write in flight. */
+  #currentWrite: ByteWriter | undefined;
+  readonly #streamingResponses: StreamingResponse[] = [];
   readonly #timers: Pick<Timers, "soon">;
   readonly #subscriptions: Subscriptions;
-  readonly #shared: SharedWriting;
-  /** The part of `unread` that belongs to this connection. */
-  #unreadBytes = 0;
-  /** The answer to every request after the client has asked for another cluster. */
-  refusal: ClientResponse | undefined;
-  /** The cluster that the client means, for as long as this node does not know its own uid to compare. */
-  unprovenCluster: Cluster | undefined;
-  /** What the client has shown last. It may count later, when the node has other tokens. */
+  readonly #shared: WriteResources;
+  /** This connection's contribution to the shared `unsent` total. */
+  #unsentBytes = 0;
+  /** If set, the response to every request: the client expects another cluster or lacks the required TLS. */
+  rejection: ClientResponse | undefined;
+  /** The cluster the client expects, kept until this node learns its own UID and can compare. */
+  unverifiedCluster: Cluster | undefined;
+  /** The latest credentials presented. Invalid ones may become valid after a token reload. */
   credentials: Credentials = {};
-  /** Who the client is; undefined while that is not known. */
+  /** Undefined while unauthenticated. */
   #identity: Identity | undefined;
   #principal: Principal | undefined;
-  /** All that it has been: what it began then may still go on. */
+  /** Every identity used on this connection. Requests started under an earlier one may still be active. */
   readonly identities = new Set<Identity>();
   #inFlight = 0;
-  /** How many answers end in `#filling`. */
-  #filled = 0;
-  /** Whether bytes wait for a write, or are being written. */
+  /** Number of responses whose last packet is in `#nextWrite`. */
+  #bufferedResponses = 0;
+  /** Whether a write is scheduled or in flight. */
   #isWriting = false;
-  /** Whether this connection waits for room to make more of a long answer. */
-  #isWaitingForRoom = false;
-  #isGone = false;
-  #onRoom: (() => void)[] = [];
-  #onAnswered: (() => void)[] = [];
-  #onDrained: (() => void)[] = [];
+  /** Whether streaming output is blocked on the loop budget or the memory pool. */
+  #isThrottled = false;
+  #isClosed = false;
+  #readWaiters: (() => void)[] = [];
+  #idleWaiters: (() => void)[] = [];
+  #drainWaiters: (() => void)[] = [];
 
   constructor(
     luid: string,
     stream: ByteStream,
     timers: Pick<Timers, "now" | "after" | "soon">,
-    shared: SharedWriting,
+    shared: WriteResources,
   ) {
     super(luid, stream, () => timers.now());
     this.#timers = timers;
@@ -112,253 +111,253 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     return this.#principal;
   }
 
-  /** A refusal is not owed. Else strangers who never read theirs would keep their places, and every newcomer out. */
-  override isOwedAnAnswer(): boolean {
-    return this.#inFlight > 0 && this.isWelcome();
+  /**
+   * Rejections don't count as pending responses; otherwise unauthenticated clients could hold every
+   * connection slot by never reading.
+   */
+  override hasPendingResponses(): boolean {
+    return this.#inFlight > 0 && this.isAccepted();
   }
 
   get hasRequestsInFlight(): boolean {
     return this.#inFlight > 0;
   }
 
-  override isWelcome(): boolean {
-    return this.refusal === undefined && this.#identity !== undefined;
+  override isAccepted(): boolean {
+    return this.rejection === undefined && this.#identity !== undefined;
   }
 
-  /** Notes that a request was taken. */
-  expectAnswer(): void {
+  startRequest(): void {
     this.#inFlight++;
   }
 
   /**
-   * Takes the answer to a request; responses in an array are encoded before this returns. If it returns true, call
-   * `write` before the end of this turn: all answers until then share one write.
+   * Queues a response. An array is encoded immediately; any other iterable is streamed.
    *
-   * @param ended for responses that are no array: called once, when the last is made or the connection has gone
+   * @param onDone for streaming responses: called once, after the last page is encoded or the connection
+   * closes
+   * @returns true if the caller must call `write` by the end of this event loop iteration
    */
-  enqueue(transactionId: string, responses: Iterable<ClientResponse>, ended?: () => void): boolean {
-    if (this.#isGone) {
-      ended?.();
+  enqueue(transactionId: string, responses: Iterable<ClientResponse>, onDone?: () => void): boolean {
+    if (this.#isClosed) {
+      onDone?.();
       return false;
     }
     if (Array.isArray(responses)) {
       for (const message of responses) {
         appendPacket(this.#buffer(), { family: "response", envelope: { transactionId }, message });
       }
-      this.#filled++;
-      this.#countUnread();
+      this.#bufferedResponses++;
+      this.#updateUnsentBytes();
     } else {
-      this.#longAnswers.push({ transactionId, responses: responses[Symbol.iterator](), ended });
+      this.#streamingResponses.push({ transactionId, responses: responses[Symbol.iterator](), onDone });
     }
-    return this.#isToWrite();
+    return this.#claimWrite();
   }
 
-  /** The size of the answers that wait for the next write. */
-  get owedBytes(): number {
-    return this.#filling?.length ?? 0;
+  /** Bytes queued for the next write. */
+  get bufferedBytes(): number {
+    return this.#nextWrite?.length ?? 0;
   }
 
-  /** The number of subscriptions. */
   get subscriptionCount(): number {
     return this.#subscriptions.size;
   }
 
   /**
-   * Takes a source of news for a request. Call `write`, as after an answer, each time `wanted` is called. `ended` is
-   * called once, when the subscription is over.
+   * Starts a subscription. `scheduleWrite` must arrange a call to `write`. `onDone` is called once, when the
+   * subscription ends.
    */
-  tell(transactionId: string, news: NewsStream, wanted: () => void, ended: () => void): void {
-    if (this.#isGone) {
-      news.end();
-      return ended();
+  subscribe(transactionId: string, events: WatchStream, scheduleWrite: () => void, onDone: () => void): void {
+    if (this.#isClosed) {
+      events.close();
+      return onDone();
     }
-    this.tellNoMore(transactionId); // of what had the same id
-    const onNews = () => {
-      if (this.#isToWrite()) wanted();
+    this.unsubscribe(transactionId); // replaces any subscription with the same id
+    const onEvents = () => {
+      if (this.#claimWrite()) scheduleWrite();
     };
-    this.#subscriptions.add(transactionId, news, onNews, ended);
-    onNews();
+    this.#subscriptions.add(transactionId, events, onEvents, onDone);
+    onEvents();
   }
 
-  /** Ends the news for a request. What the client still gets needs a `write`. */
-  tellNoMore(transactionId: string): void {
-    if (this.#subscriptions.end(transactionId, () => this.#buffer())) this.#filled++;
+  /** Cancels a subscription and buffers its final message, which needs a subsequent `write`. */
+  unsubscribe(transactionId: string): void {
+    if (this.#subscriptions.cancel(transactionId, () => this.#buffer())) this.#bufferedResponses++;
   }
 
-  /** Ends all subscriptions, because the client sends nothing more and could not end them itself. */
-  endSubscriptions(): void {
+  /** Called on EOF, after which the client can no longer unsubscribe. */
+  unsubscribeAll(): void {
     const all = this.#subscriptions.transactionIds();
-    for (const transactionId of all) this.tellNoMore(transactionId);
-    if (all.length > 0 && this.#isToWrite()) this.write();
+    for (const transactionId of all) this.unsubscribe(transactionId);
+    if (all.length > 0 && this.#claimWrite()) this.write();
   }
 
-  /** The buffer for the next answer. */
   #buffer(): ByteWriter {
-    return this.#filling ??= this.#shared.buffers.take();
+    return this.#nextWrite ??= this.#shared.buffers.acquire();
   }
 
-  #isToWrite(): boolean {
-    // A short answer need not wait until there is room for more of a long one.
-    const isToWrite = !this.#isWriting || this.#isWaitingForRoom;
+  #claimWrite(): boolean {
+    // A single response must not wait behind throttled streaming output.
+    const mustSchedule = !this.#isWriting || this.#isThrottled;
     this.#isWriting = true;
-    return isToWrite;
+    return mustSchedule;
   }
 
-  /** Whether more requests may be read. */
-  get hasRoomForMore(): boolean {
-    return this.#isGone || this.#hasRoom();
+  get canRead(): boolean {
+    return this.#isClosed || this.#hasCapacity();
   }
 
-  /** Calls `run` when more requests may be read. */
-  whenRoomForMore(run: () => void): void {
-    if (this.hasRoomForMore) run();
-    else this.#onRoom.push(run);
+  whenCanRead(run: () => void): void {
+    if (this.canRead) run();
+    else this.#readWaiters.push(run);
   }
 
-  /** Calls `run` when every request has its answer and all answers are written. */
-  whenAnswered(run: () => void): void {
-    if (this.#isGone || (this.#inFlight <= 0 && !this.#isWriting)) run();
-    else this.#onAnswered.push(run);
+  /** Calls `run` once every request has completed and its response has been written. */
+  whenIdle(run: () => void): void {
+    if (this.#isClosed || (this.#inFlight <= 0 && !this.#isWriting)) run();
+    else this.#idleWaiters.push(run);
   }
 
-  /** Calls `run` when nothing waits to be written. */
+  /** Calls `run` once the buffered output has been written. */
   whenDrained(run: () => void): void {
-    if (this.#isGone || !this.#isWriting) run();
-    else this.#onDrained.push(run);
+    if (this.#isClosed || !this.#isWriting) run();
+    else this.#drainWaiters.push(run);
   }
 
-  /** Closes the connection. Nothing more is written. */
+  /** Closes the connection and discards unsent responses. */
   override close(): void {
     super.close();
-    if (this.#isGone) return;
-    this.#isGone = true;
-    this.#countUnread();
-    for (const { responses, ended } of this.#longAnswers.splice(0)) {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#updateUnsentBytes();
+    for (const { responses, onDone } of this.#streamingResponses.splice(0)) {
       responses.return?.();
-      ended?.();
+      onDone?.();
     }
     this.#shared.readers?.delete(this);
     this.#subscriptions.close();
-    // Not for others to use: the system may still read from the present write.
-    for (const writer of [this.#filling, this.#leaving]) if (writer !== undefined) free(writer);
-    this.#filling = this.#leaving = undefined;
-    for (const waiting of [this.#onRoom, this.#onAnswered, this.#onDrained]) wake(waiting);
+    // Don't return these to the pool: the OS may still be reading the write in flight.
+    for (const writer of [this.#nextWrite, this.#currentWrite]) if (writer !== undefined) free(writer);
+    this.#nextWrite = this.#currentWrite = undefined;
+    for (const waiters of [this.#readWaiters, this.#idleWaiters, this.#drainWaiters]) wake(waiters);
   }
 
   /**
-   * Where others leave no room for answers, a client still gets one at a time, beside its long ones and subscriptions:
-   * those may have nothing to write for seconds, and only a write lets this connection look for room again.
+   * Even when the response pool is full, a client may have one request in flight on top of its streaming
+   * responses and subscriptions. Those can be idle for seconds, and capacity is rechecked only on a write.
    */
-  #hasRoom(): boolean {
-    const { requestsInFlight, longAnswers } = this.#shared.limits;
-    return this.#inFlight < requestsInFlight && this.#longAnswers.length < longAnswers &&
-      this.owedBytes < MAX_OWED_BYTES &&
-      (this.#inFlight <= this.#longAnswers.length + this.#subscriptions.size ||
-        this.#shared.unread.hasCapacity);
+  #hasCapacity(): boolean {
+    const { requestsInFlight, largeResponses } = this.#shared.limits;
+    return this.#inFlight < requestsInFlight && this.#streamingResponses.length < largeResponses &&
+      this.bufferedBytes < MAX_BUFFERED_BYTES &&
+      (this.#inFlight <= this.#streamingResponses.length + this.#subscriptions.size ||
+        this.#shared.unsent.hasCapacity);
   }
 
-  #countUnread(): void {
-    const bytes = this.#isGone ? 0 : memoryOf(this.#filling) + memoryOf(this.#leaving);
-    const more = bytes - this.#unreadBytes;
-    this.#unreadBytes = bytes;
-    this.#shared.unread.adjust(more);
+  #updateUnsentBytes(): void {
+    const bytes = this.#isClosed
+      ? 0
+      : estimateBufferMemory(this.#nextWrite) + estimateBufferMemory(this.#currentWrite);
+    const delta = bytes - this.#unsentBytes;
+    this.#unsentBytes = bytes;
+    this.#shared.unsent.adjust(delta);
   }
 
-  /** Writes the answers, and continues with those that come meanwhile. */
+  /** Writes until no responses are left, including those queued in the meantime. */
   write(): void {
-    if (this.#isGone || this.#leaving !== undefined) return;
-    if (!this.#fillMore()) return this.#waitForRoom();
-    if (this.#isGone) return;
-    const leaving = this.#filling;
-    this.#filling = undefined;
-    if (leaving === undefined || leaving.length === 0) return this.#rest(leaving);
-    this.#leaving = leaving;
-    this.#countAnswers();
-    this.offered();
-    this.stream.write(leaving.view());
+    if (this.#isClosed || this.#currentWrite !== undefined) return;
+    if (!this.#encodeWithinBudget()) return this.#waitForCapacity();
+    if (this.#isClosed) return;
+    const writer = this.#nextWrite;
+    this.#nextWrite = undefined;
+    if (writer === undefined || writer.length === 0) return this.#finishWriting(writer);
+    this.#currentWrite = writer;
+    this.#markResponsesSent();
+    this.recordWriteStart();
+    this.stream.write(writer.view());
   }
 
-  /** The client has taken a part of the present write. */
-  taken(bytesLeft: number): void {
-    if (bytesLeft > 0) return this.tookSome();
-    this.tookAll(); // the next write may have to wait for room, and that is not this client's fault
-    if (this.#leaving !== undefined) this.#shared.buffers.giveBack(this.#leaving);
-    this.#leaving = undefined;
-    this.#countUnread();
+  onWritten(bytesLeft: number): void {
+    if (bytesLeft > 0) return this.recordWriteProgress();
+    this.recordWriteComplete(); // don't blame the client if the next write is throttled
+    if (this.#currentWrite !== undefined) this.#shared.buffers.release(this.#currentWrite);
+    this.#currentWrite = undefined;
+    this.#updateUnsentBytes();
     this.write();
   }
 
-  /** All answers have been written. */
-  #rest(unused: ByteWriter | undefined): void {
+  #finishWriting(unused: ByteWriter | undefined): void {
     if (unused !== undefined) {
-      this.#shared.buffers.giveBack(unused);
-      this.#countUnread();
+      this.#shared.buffers.release(unused);
+      this.#updateUnsentBytes();
     }
-    this.#countAnswers(); // the end of a long one, which has no bytes of its own
+    this.#markResponsesSent(); // a streaming response can complete without producing bytes
     this.#isWriting = false;
-    this.tookAll();
-    wake(this.#onDrained);
-    if (this.#inFlight <= 0) wake(this.#onAnswered);
+    this.recordWriteComplete();
+    wake(this.#drainWaiters);
+    if (this.#inFlight <= 0) wake(this.#idleWaiters);
   }
 
   /**
-   * Makes more news and more of the long answers, in turn, as far as there is room. Returns false if there is nothing
-   * to write before there is more room.
+   * Encodes subscription events and then streaming pages, as the budget allows. Returns false if throttled
+   * with nothing to write.
    */
-  #fillMore(): boolean {
-    if (this.#longAnswers.length === 0 && !this.#subscriptions.hasNews) return true;
-    const { budget, unread, watch } = this.#shared;
-    // Checked only here: of all connections that waited for this room, the first may have taken it.
-    if (!budget.hasRoom || !unread.hasCapacity) return this.owedBytes > 0;
-    const before = this.owedBytes;
-    budget.during(() => watch.during(this.luid, "a piece of a long answer", () => this.#makePieces()));
-    budget.spend(this.owedBytes - before);
-    this.#countUnread();
+  #encodeWithinBudget(): boolean {
+    if (this.#streamingResponses.length === 0 && !this.#subscriptions.hasEvents) return true;
+    const { budget, unsent, stallDetector } = this.#shared;
+    // Recheck after waiting: another connection may have used up the capacity first.
+    if (!budget.hasCapacity || !unsent.hasCapacity) return this.bufferedBytes > 0;
+    const before = this.bufferedBytes;
+    budget.measure(() =>
+      stallDetector.measure(this.luid, "a streaming response chunk", () => this.#encodeChunks())
+    );
+    budget.spend(this.bufferedBytes - before);
+    this.#updateUnsentBytes();
     return true;
   }
 
-  #makePieces(): void {
+  #encodeChunks(): void {
     const buffer = this.#buffer();
     const { budget } = this.#shared;
-    this.#filled += this.#subscriptions.fill(buffer, WRITE_BYTES, budget.hasRoomNow);
-    for (const { transactionId, responses, ended } of [...this.#longAnswers]) {
+    this.#bufferedResponses += this.#subscriptions.fill(buffer, WRITE_BYTES, budget.checkCapacity);
+    for (const { transactionId, responses, onDone } of [...this.#streamingResponses]) {
       while (buffer.length < WRITE_BYTES) {
         const { done, value } = responses.next();
         if (done === true) {
-          this.#longAnswers.shift();
-          ended?.();
+          this.#streamingResponses.shift();
+          onDone?.();
           this.#shared.readers?.delete(this);
-          this.#filled++;
+          this.#bufferedResponses++;
           break;
         }
         appendPacket(buffer, { family: "response", envelope: { transactionId }, message: value });
         if (!("more" in value && value.more)) continue;
         this.#shared.readers?.add(this);
-        if (isPause(value)) return budget.spend(PAUSE_BYTES);
-        if (!budget.hasRoomNow()) return; // a page of short answers takes time, and fills no buffer
+        if (isEmptyPage(value)) return budget.spend(EMPTY_PAGE_COST_BYTES);
+        if (!budget.checkCapacity()) return; // a page of small results costs time without filling the buffer
       }
-      // Not with nothing to write: only the end of a write brings this connection back here.
-      if (buffer.length >= WRITE_BYTES || (buffer.length > 0 && !budget.hasRoomNow())) return;
+      // Never yield with an empty buffer: only a completed write resumes this loop.
+      if (buffer.length >= WRITE_BYTES || (buffer.length > 0 && !budget.checkCapacity())) return;
     }
   }
 
-  #waitForRoom(): void {
-    if (this.#isWaitingForRoom) return;
-    this.#isWaitingForRoom = true;
-    const { budget, unread } = this.#shared;
+  #waitForCapacity(): void {
+    if (this.#isThrottled) return;
+    this.#isThrottled = true;
+    const { budget, unsent } = this.#shared;
     const resume = () => {
-      this.#isWaitingForRoom = false;
+      this.#isThrottled = false;
       this.write();
     };
-    if (unread.hasCapacity) budget.whenRoom(resume);
-    else unread.whenAvailable(() => this.#timers.soon(resume));
+    if (unsent.hasCapacity) budget.whenAvailable(resume);
+    else unsent.whenAvailable(() => this.#timers.soon(resume));
   }
 
-  /** Counts the answers of the last write as sent. */
-  #countAnswers(): void {
-    this.#inFlight -= this.#filled;
-    this.#filled = 0;
-    if (this.#hasRoom()) wake(this.#onRoom);
+  #markResponsesSent(): void {
+    this.#inFlight -= this.#bufferedResponses;
+    this.#bufferedResponses = 0;
+    if (this.#hasCapacity()) wake(this.#readWaiters);
   }
 }
 
@@ -367,22 +366,21 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
  * and an embedded client must keep its session when it follows the leader from its own node to another.
  */
 function toPrincipal(identity: Identity): Principal | undefined {
-  if (identity === ANYBODY || identity === OWN_PROCESS) return undefined;
+  if (identity === ANONYMOUS || identity === IN_PROCESS) return undefined;
   return { name: identity.name, isAdmin: identity.role === "admin" };
 }
 
-/** Whether the state machine has looked for long and found nothing. */
-function isPause(response: ClientResponse): boolean {
-  if (response.type === "QueryResponse") return response.more && response.answers.length === 0;
-  return response.type === "DataResponse" && response.more && response.pairs.length === 0;
+/** An empty page means that the state machine yielded after a long scan without results. */
+function isEmptyPage(response: ClientResponse): boolean {
+  if (response.type === "QueryResponse") return response.more && response.results.length === 0;
+  return response.type === "DataResponse" && response.more && response.entries.length === 0;
 }
 
-/** The memory that a buffer of answers stands for. */
-function memoryOf(writer: ByteWriter | undefined): number {
+function estimateBufferMemory(writer: ByteWriter | undefined): number {
   return writer === undefined ? 0 : Math.max(writer.capacity, MEMORY_PER_BYTE * writer.length);
 }
 
-function wake(waiting: (() => void)[]): void {
-  if (waiting.length === 0) return;
-  for (const run of waiting.splice(0)) run();
+function wake(waiters: (() => void)[]): void {
+  if (waiters.length === 0) return;
+  for (const run of waiters.splice(0)) run();
 }

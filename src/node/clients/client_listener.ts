@@ -1,6 +1,6 @@
 /**
- * The port for clients. A client can send one request and close, or have many requests under way on one connection: the
- * answers come as they are ready, and transaction ids match them.
+ * The client port listener. A client can send one request and disconnect, or pipeline many on one connection.
+ * Responses are sent as they become ready and are matched by transaction id.
  *
  * @module
  */
@@ -8,70 +8,70 @@ import {
   type ClientRequest,
   type ClientRequestOf,
   type ClientResponse,
-  pairBytesOf,
+  countPutBytes,
 } from "../../../packraft/mod.ts";
-import { type AccessPolicy, OWN_PROCESS } from "../../auth/mod.ts";
+import { type AccessPolicy, IN_PROCESS } from "../../auth/mod.ts";
 import type { Limits } from "../../config/mod.ts";
-import { estimateOf, MAX_SHORT_ANSWER_BYTES, type Principal } from "../../state_machine/mod.ts";
-import { type ShareReport, Tally, type Timed } from "../../observability/metrics/mod.ts";
-import type { Cluster, NewsStream } from "../../replica/mod.ts";
-import { AnswerBuffers } from "./response_buffers.ts";
+import { MAX_SMALL_RESPONSE_BYTES, type Principal, readEstimate } from "../../state_machine/mod.ts";
+import { LabeledCounter, type PoolReport, type RequestTiming } from "../../observability/metrics/mod.ts";
+import type { Cluster, WatchStream } from "../../replica/mod.ts";
+import { ResponseBuffers } from "./response_buffers.ts";
 import { Semaphore } from "../net/semaphore.ts";
-import { ClientConnection, MEMORY_PER_BYTE, type SharedWriting } from "./client_connection.ts";
+import { ClientConnection, MEMORY_PER_BYTE, type WriteResources } from "./client_connection.ts";
 import {
-  clusterRefusalOf,
-  encryptionRefusalOf,
-  noRoomFor,
-  notAllowed,
-  refusalWithoutUid,
+  accessDenied,
+  checkExpectedCluster,
+  memoryLimitReached,
+  rejectIfPlaintext,
+  rejectUntilUidKnown,
   tooManyConnections,
   tooManySubscriptions,
 } from "./client_rejections.ts";
-import { type ConnectionCounts, ConnectionTable, numbersFrom } from "../net/connection_table.ts";
-import { Conversation } from "./request_reader.ts";
-import type { TroubleLog } from "../throttled_log.ts";
-import { LongReaders, type LongReadersOptions } from "./slow_readers.ts";
-import { luidOf, type LuidSource } from "../luids.ts";
-import type { MemoryShares } from "../net/memory_pools.ts";
-import { READ_BYTES_PER_TURN, SharedReading } from "../net/packet_receiver.ts";
+import { type ConnectionCounts, ConnectionTable, getConnectionLimits } from "../net/connection_table.ts";
+import { RequestReader } from "./request_reader.ts";
+import type { ThrottledLog } from "../throttled_log.ts";
+import { SlowReaders, type SlowReadersOptions } from "./slow_readers.ts";
+import { formatLuid, type LuidSource } from "../luids.ts";
+import type { MemoryPools } from "../net/memory_pools.ts";
+import { READ_BYTES_PER_ITERATION, ReadResources } from "../net/packet_receiver.ts";
 import type { ByteStream, Port, Timers } from "../platform.ts";
-import { clientNameIn, type Trust } from "../net/certificate_policy.ts";
-import { TurnBudget } from "../loop/loop_budget.ts";
+import { getClientCertificateName, type TrustConfig } from "../net/certificate_policy.ts";
+import { LoopBudget } from "../loop/loop_budget.ts";
 
 /**
- * This is a millisecond or two of work, and a pause of at least the same length follows: a leader has other things to
- * do.
+ * About 1-2 ms of work. The pause that follows is at least as long, which leaves a leader time to replicate.
  */
-const LONG_ANSWER_BYTES_PER_TURN = 256 * 1024;
-export const LONG_ANSWER_PAUSE_MS = 4;
-/** Thousands of reads may wait for the same round. To copy their values and write them to sockets takes tens of ms. */
-const SHORT_ANSWER_BYTES_PER_TURN = 512 * 1024;
+const STREAMING_BYTES_PER_ITERATION = 256 * 1024;
+export const STREAMING_PAUSE_MS = 4;
+/** Thousands of reads can wait on one read round. Copying and writing all their values takes tens of ms. */
+const RESPONSE_BYTES_PER_ITERATION = 512 * 1024;
 
-/** About how much memory a request takes besides its key and its value. */
+/** Estimated memory per request, excluding its key and value. */
 const REQUEST_OVERHEAD_BYTES = 256;
 /**
- * A read counts with this many bytes of answer, because it may bring as much at once. Longer answers are made when
- * there is room. Without this, two hundred clients that each sent some thousand reads made a node build hundreds of
- * megabytes of answers before it could send the first.
+ * Memory reserved for each read: enough for the largest response that is not streamed. Without the
+ * reservation, 200 clients pipelining thousands of reads each made a node buffer hundreds of megabytes before
+ * its first write.
  */
-const ANSWER_BYTES = MEMORY_PER_BYTE * MAX_SHORT_ANSWER_BYTES;
+const READ_RESERVATION_BYTES = MEMORY_PER_BYTE * MAX_SMALL_RESPONSE_BYTES;
 
-/** About how much memory a subscription takes besides its request, and besides what its machine counts. */
-const SUBSCRIPTION_BYTES = 1024;
-/** The same for a long answer that waits for room. */
-const LONG_ANSWER_BYTES = 1536;
-/** The parts of the memory for requests that those two can take. The rest is always there for requests. */
-const SUBSCRIBED_PART = 1 / 2;
-const LONG_ANSWERS_PART = 1 / 4;
-/** What each connection may keep outside those parts: the longest question or seventy gets, and some ten watches. */
-const OWN_LONG_ANSWER_BYTES = 128 * 1024;
-const OWN_SUBSCRIBED_BYTES = 16 * 1024;
+/** Estimated memory per subscription, excluding its request and the size reported by the state machine. */
+const SUBSCRIPTION_OVERHEAD_BYTES = 1024;
+/** Estimated memory per queued streaming response, excluding its request. */
+const STREAMING_OVERHEAD_BYTES = 1536;
+/** Caps within the request pool, so that some of it is always left for ordinary requests. */
+const SUBSCRIPTION_FRACTION = 1 / 2;
+const STREAMING_FRACTION = 1 / 4;
+/** Per-connection reserves outside those caps: the largest query or 70 gets, and about 10 watches. */
+const STREAMING_RESERVE_BYTES = 128 * 1024;
+const SUBSCRIPTION_RESERVE_BYTES = 16 * 1024;
 /**
- * When the memory for requests is full, every connection still finishes the request that it is reading, and every new
- * one its first. Beyond this much of the share, long ones are refused. Short ones are bounded by the connections.
+ * The request pool can be overdrawn: each connection finishes the request it is reading, and each new
+ * connection reads one. Beyond this multiple of the pool size, large requests are rejected. Small ones are
+ * bounded by the connection limit.
  */
-const OVERDRAWN_PART = 3 / 2;
-const SHORT_REQUEST_BYTES = 4 * 1024;
+const MAX_OVERDRAFT_RATIO = 3 / 2;
+const SMALL_REQUEST_BYTES = 4 * 1024;
 
 /**
  * A rejected connection stays open until the client closes it, or for this long. Closing a socket with unread input
@@ -82,39 +82,37 @@ const MAX_REJECTED_CONNECTIONS = 16;
 
 export interface ClientListenerOptions {
   readonly luids: LuidSource;
-  readonly trouble: TroubleLog;
-  readonly watch: SharedWriting["watch"];
-  /** Called when the system has no descriptor for another connection. */
+  readonly warnings: ThrottledLog;
+  readonly stallDetector: WriteResources["stallDetector"];
+  /** Called when accept fails for lack of file descriptors or memory. */
   readonly onShortage: () => void;
   readonly timers: Timers;
-  /** For the budgets, which have to see time pass within a turn; by default `timers`. */
+  /** An uncached clock, so that budgets can measure time within an iteration. Defaults to `timers`. */
   readonly budgetTimers?: Timers;
-  readonly shares: MemoryShares;
+  readonly pools: MemoryPools;
   readonly limits: Limits;
-  readonly machine: LongReadersOptions<unknown>["machine"];
-  /** The cluster of this node, as far as it is known. */
+  readonly machine: SlowReadersOptions<unknown>["machine"];
+  /** This node's cluster. The UID is empty until known. */
   readonly cluster: () => Cluster;
-  /** Says who may do what. */
   readonly access: AccessPolicy;
   /** Scopes apply only to the key-value store, not to custom state machines. */
   readonly isKeyValueStore?: boolean;
-  /** Whether connections without TLS are served. */
-  readonly trust: Trust;
-  readonly request: (asker: ClientAsker, request: ClientRequest) => void;
+  readonly trust: TrustConfig;
+  readonly request: (requester: ClientRequester, request: ClientRequest) => void;
 }
 
-/** A request that waits for an answer. */
-export class ClientAsker {
+/** The context of a pending client request. */
+export class ClientRequester {
   readonly client: ClientConnection;
   /** The identity that the request was authorized for. A later HelloRequest may change that of the connection. */
   readonly principal: Principal | undefined;
   readonly transactionId: string;
   readonly bytes: number;
-  /** How much of the share for answers is set aside for it. */
-  answerBytes = 0;
-  isAnswered = false;
-  /** For one request of each turn: when it came. */
-  timed: Timed | undefined;
+  /** Bytes reserved in the response pool. */
+  reservedBytes = 0;
+  isCompleted = false;
+  /** Latency sample. Set for one request per event loop iteration. */
+  timed: RequestTiming | undefined;
   readonly #number: number;
 
   constructor(client: ClientConnection, transactionId: string, bytes: number, number: number) {
@@ -125,80 +123,79 @@ export class ClientAsker {
     this.#number = number;
   }
 
-  /** Made on demand: most requests are never named. */
+  /** Formatted lazily, since most requests are never logged. */
   get luid(): string {
-    return luidOf("client-request", this.#number);
+    return formatLuid("client-request", this.#number);
   }
 }
 
 export class ClientListener {
-  /** Of the requests that never got to the replica. */
-  readonly refusals = new Tally();
+  /** Counts requests rejected before they reach the replica. */
+  readonly rejections = new LabeledCounter();
   readonly #options: ClientListenerOptions;
   readonly #table: ConnectionTable<ClientConnection>;
   /** Rejected connections that are still open, oldest first, each with the function that cancels its timer. */
   readonly #rejected = new Map<ClientConnection, () => void>();
-  /** The memory of all requests that have no answer yet. */
-  readonly #pending: Semaphore;
-  /** The parts of it that requests keep for as long as their clients like. */
-  readonly #subscribed: Semaphore;
-  readonly #answering: Semaphore;
-  readonly #writing: SharedWriting;
-  readonly #reading: SharedReading;
-  readonly #shortAnswers: TurnBudget;
-  /** The size of the last answer to a read. The next ones are likely to be as long. */
+  /** Memory of all pending requests. */
+  readonly #requestMemory: Semaphore;
+  /** Sub-pools for requests whose lifetime the client controls. */
+  readonly #subscriptionMemory: Semaphore;
+  readonly #streamingMemory: Semaphore;
+  readonly #writeResources: WriteResources;
+  readonly #readResources: ReadResources;
+  readonly #responseBudget: LoopBudget;
+  /** Size of the last read response, used to predict the next ones. */
   #lastReadBytes = 0;
-  /** The connections with answers of this turn that have not been written. */
+  /** Connections to flush at the end of this iteration. */
   #toWrite: ClientConnection[] = [];
-  readonly #forgetAccess: () => void;
+  readonly #stopWatchingAccess: () => void;
   #port: Port | undefined;
 
   constructor(options: ClientListenerOptions) {
-    const { timers, budgetTimers = timers, watch, limits, shares: memory } = options;
+    const { timers, budgetTimers = timers, stallDetector, limits, pools } = options;
     this.#options = options;
-    // When requests arrive faster than the disks can store them, they wait at the clients.
-    this.#pending = new Semaphore(memory.requestBytes);
-    this.#subscribed = new Semaphore(memory.requestBytes * SUBSCRIBED_PART, {
-      parent: this.#pending,
-      reservePerHolder: OWN_SUBSCRIBED_BYTES,
+    // Provides backpressure when requests arrive faster than they can be persisted.
+    this.#requestMemory = new Semaphore(pools.requestBytes);
+    this.#subscriptionMemory = new Semaphore(pools.requestBytes * SUBSCRIPTION_FRACTION, {
+      parent: this.#requestMemory,
+      reservePerHolder: SUBSCRIPTION_RESERVE_BYTES,
     });
-    this.#answering = new Semaphore(memory.requestBytes * LONG_ANSWERS_PART, {
-      parent: this.#pending,
-      reservePerHolder: OWN_LONG_ANSWER_BYTES,
+    this.#streamingMemory = new Semaphore(pools.requestBytes * STREAMING_FRACTION, {
+      parent: this.#requestMemory,
+      reservePerHolder: STREAMING_RESERVE_BYTES,
     });
-    const unread = new Semaphore(memory.answerBytes);
-    const budget = new TurnBudget(LONG_ANSWER_BYTES_PER_TURN, budgetTimers, LONG_ANSWER_PAUSE_MS);
-    const readers = new LongReaders<ClientConnection>({
+    const unsent = new Semaphore(pools.responseBytes);
+    const budget = new LoopBudget(STREAMING_BYTES_PER_ITERATION, budgetTimers, STREAMING_PAUSE_MS);
+    const readers = new SlowReaders<ClientConnection>({
       machine: options.machine,
-      shareBytes: memory.oldDataBytes,
+      limitBytes: pools.readViewBytes,
       timers,
-      close(client, why) {
-        options.trouble.say("client slow", `${client.luid}: closed, ${why}`);
+      close(client, reason) {
+        options.warnings.warn("client slow", `${client.luid}: closed, ${reason}`);
         client.close();
       },
     });
-    this.#writing = { budget, unread, buffers: new AnswerBuffers(), limits, watch, readers };
-    this.#reading = new SharedReading(new TurnBudget(READ_BYTES_PER_TURN, budgetTimers));
-    this.#shortAnswers = new TurnBudget(SHORT_ANSWER_BYTES_PER_TURN, budgetTimers);
+    this.#writeResources = { budget, unsent, buffers: new ResponseBuffers(), limits, stallDetector, readers };
+    this.#readResources = new ReadResources(new LoopBudget(READ_BYTES_PER_ITERATION, budgetTimers));
+    this.#responseBudget = new LoopBudget(RESPONSE_BYTES_PER_ITERATION, budgetTimers);
     this.#table = new ConnectionTable({
-      ...numbersFrom(limits, "client_connections"),
-      maxIncompleteBytes: memory.clientFrameBytes,
-      frameLimitMs: limits.frameTimeoutMs,
-      idleLimitMs: limits.idleTimeoutMs,
-      isCrowded: () => unread.hasWaiters || this.#answering.available < OWN_LONG_ANSWER_BYTES,
+      ...getConnectionLimits(limits, "client_connections"),
+      maxIncompleteBytes: pools.clientFrameBytes,
+      frameTimeoutMs: limits.frameTimeoutMs,
+      idleTimeoutMs: limits.idleTimeoutMs,
+      hasMemoryPressure: () => unsent.hasWaiters || this.#streamingMemory.available < STREAMING_RESERVE_BYTES,
       timers,
       reject: (client, detail) => this.#rejectConnection(client, detail),
-      onClosed: (kind, luid, detail) => options.trouble.say(`client ${kind}`, `${luid}: closed, ${detail}`),
+      onClosed: (kind, luid, detail) => options.warnings.warn(`client ${kind}`, `${luid}: closed, ${detail}`),
     });
-    this.#forgetAccess = options.access.onChange(() => this.#closeUnknown());
+    this.#stopWatchingAccess = options.access.onChange(() => this.#closeOnAccessChange());
   }
 
-  /** Begins to take connections. */
-  listenAt(port: Port): void {
-    const { trouble, onShortage } = this.#options;
+  listen(port: Port): void {
+    const { warnings, onShortage } = this.#options;
     this.#port = port;
-    port.begin((stream) => this.#serve(stream), ({ message, isShortage }) => {
-      trouble.say("client accept", `client port: cannot accept: ${message}`);
+    port.start((stream) => this.#serve(stream), ({ message, isShortage }) => {
+      warnings.warn("client accept", `client port: accept failed: ${message}`);
       if (isShortage) onShortage();
     });
   }
@@ -207,67 +204,68 @@ export class ClientListener {
     return this.#table.counts;
   }
 
-  /** The memory that clients make this node hold. */
-  get memory(): readonly ShareReport[] {
-    const { shares: { clientFrameBytes, requestBytes, answerBytes, oldDataBytes }, machine } = this.#options;
+  /** Usage of the client memory pools. */
+  get memory(): readonly PoolReport[] {
+    const { pools: { clientFrameBytes, requestBytes, responseBytes, readViewBytes }, machine } =
+      this.#options;
     return [
-      { share: "client_frames", bytes: this.#table.counts.incompleteBytes, limitBytes: clientFrameBytes },
-      { share: "requests", bytes: this.#pending.used, limitBytes: requestBytes },
-      { share: "responses", bytes: this.#writing.unread.used, limitBytes: answerBytes },
-      { share: "read_views", bytes: estimateOf(machine, "surplusBytes"), limitBytes: oldDataBytes },
+      { pool: "client_frames", bytes: this.#table.counts.incompleteBytes, limitBytes: clientFrameBytes },
+      { pool: "requests", bytes: this.#requestMemory.used, limitBytes: requestBytes },
+      { pool: "responses", bytes: this.#writeResources.unsent.used, limitBytes: responseBytes },
+      { pool: "read_views", bytes: readEstimate(machine, "retainedBytes"), limitBytes: readViewBytes },
     ];
   }
 
-  /** Closes idle connections, because the system has no descriptor left. */
-  makeRoom(): void {
-    this.#table.makeRoom();
+  /** Closes idle connections to free file descriptors. */
+  shedConnections(): void {
+    this.#table.shedConnections();
   }
 
-  /** Whether this turn may answer more reads. */
-  get hasRoomForAnswers(): boolean {
-    return this.#shortAnswers.hasRoom;
+  /** Whether this iteration has budget left for read responses. */
+  get hasResponseBudget(): boolean {
+    return this.#responseBudget.hasCapacity;
   }
 
   /** Sends the response, unless the client has disconnected, and releases the request's memory budget. */
-  completeRequest(asker: ClientAsker, responses: Iterable<ClientResponse>): void {
-    const { client, transactionId, bytes, isAnswered } = asker;
-    if (isAnswered) return;
-    asker.isAnswered = true;
-    const answerBytes = Array.isArray(responses)
+  completeRequest(requester: ClientRequester, responses: Iterable<ClientResponse>): void {
+    const { client, transactionId, bytes, isCompleted } = requester;
+    if (isCompleted) return;
+    requester.isCompleted = true;
+    const responseBytes = Array.isArray(responses)
       ? this.#send(client, transactionId, responses)
-      : this.#sendPages(asker, responses);
-    if (asker.answerBytes > 0) this.#lastReadBytes = answerBytes;
-    this.#writing.unread.adjust(-asker.answerBytes);
-    this.#pending.adjust(-bytes);
+      : this.#sendPages(requester, responses);
+    if (requester.reservedBytes > 0) this.#lastReadBytes = responseBytes;
+    this.#writeResources.unsent.adjust(-requester.reservedBytes);
+    this.#requestMemory.adjust(-bytes);
   }
 
-  /** A long answer keeps its request until the client has taken the answers before it. */
-  #sendPages({ client, transactionId, bytes }: ClientAsker, responses: Iterable<ClientResponse>): number {
-    const release = this.#answering.tryAcquire(bytes + LONG_ANSWER_BYTES, client);
+  /** A streaming response keeps its request in memory while the client reads the responses ahead of it. */
+  #sendPages({ client, transactionId, bytes }: ClientRequester, responses: Iterable<ClientResponse>): number {
+    const release = this.#streamingMemory.tryAcquire(bytes + STREAMING_OVERHEAD_BYTES, client);
     if (release !== undefined) return this.#send(client, transactionId, responses, release);
-    this.refusals.add("busy");
-    return this.#send(client, transactionId, [noRoomFor("the reads that wait for slow readers")]);
+    this.rejections.add("busy");
+    return this.#send(client, transactionId, [memoryLimitReached("streaming responses")]);
   }
 
-  /** Sends news to the client of a request from now on. */
-  tell(asker: ClientAsker, news: NewsStream): void {
-    const { client, transactionId, bytes } = asker;
+  /** Turns a request into a subscription, or rejects it if a subscription limit is reached. */
+  subscribe(requester: ClientRequester, events: WatchStream): void {
+    const { client, transactionId, bytes } = requester;
     const isAtLimit = client.subscriptionCount >= this.#options.limits.subscriptions;
     const release = isAtLimit
       ? undefined
-      : this.#subscribed.tryAcquire(bytes + SUBSCRIPTION_BYTES + news.sizeBytes, client);
+      : this.#subscriptionMemory.tryAcquire(bytes + SUBSCRIPTION_OVERHEAD_BYTES + events.sizeBytes, client);
     if (release === undefined) {
-      news.end();
-      return this.completeRequest(asker, [
+      events.close();
+      return this.completeRequest(requester, [
         tooManySubscriptions(isAtLimit ? client.subscriptionCount : undefined),
       ]);
     }
-    asker.isAnswered = true;
-    client.tell(transactionId, news, () => this.#writeSoon(client), release);
-    this.#pending.adjust(-bytes);
+    requester.isCompleted = true;
+    client.subscribe(transactionId, events, () => this.#writeSoon(client), release);
+    this.#requestMemory.adjust(-bytes);
   }
 
-  /** Writes the answers of this turn. */
+  /** Writes the responses queued in this iteration. */
   flush(): void {
     const clients = this.#toWrite;
     if (clients.length === 0) return;
@@ -280,12 +278,12 @@ export class ClientListener {
     client: ClientConnection,
     transactionId: string,
     responses: Iterable<ClientResponse>,
-    ended?: () => void,
+    onDone?: () => void,
   ): number {
-    const bytesBefore = client.owedBytes;
-    if (client.enqueue(transactionId, responses, ended)) this.#writeSoon(client);
-    const bytes = client.owedBytes - bytesBefore;
-    this.#shortAnswers.spend(bytes);
+    const bytesBefore = client.bufferedBytes;
+    if (client.enqueue(transactionId, responses, onDone)) this.#writeSoon(client);
+    const bytes = client.bufferedBytes - bytesBefore;
+    this.#responseBudget.spend(bytes);
     return bytes;
   }
 
@@ -294,67 +292,68 @@ export class ClientListener {
   }
 
   /**
-   * Stops listening, and closes the connections when their answers have left or `graceMs` has passed. Calls `closed`
-   * when the port is free.
+   * Stops listening and closes the connections once they have drained, or after `graceMs`. Calls back when
+   * the port has also been released.
    */
-  close(graceMs: number, closed: () => void): void {
-    let left = 2;
-    const oneLess = () => {
-      if (--left === 0) closed();
+  close(graceMs: number, onClosed: () => void): void {
+    let remaining = 2;
+    const countDown = () => {
+      if (--remaining === 0) onClosed();
     };
-    this.#forgetAccess();
-    if (this.#port === undefined) oneLess();
-    else this.#port.close(oneLess);
+    this.#stopWatchingAccess();
+    if (this.#port === undefined) countDown();
+    else this.#port.close(countDown);
     this.#whenDrained(graceMs, () => {
       this.#table.closeAll();
       for (const client of this.#rejected.keys()) client.close();
-      oneLess();
+      countDown();
     });
   }
 
-  /** Calls `run` once: when all answers have been written, or after `graceMs`. */
+  /** Calls `run` once, when all connections have drained or `graceMs` has elapsed. */
   #whenDrained(graceMs: number, run: () => void): void {
-    let isOver = false;
-    const end = () => {
-      if (isOver) return;
-      isOver = true;
+    let isDone = false;
+    const finish = () => {
+      if (isDone) return;
+      isDone = true;
       cancelGrace();
       run();
     };
-    const cancelGrace = this.#options.timers.after(graceMs, end);
+    const cancelGrace = this.#options.timers.after(graceMs, finish);
     const clients = graceMs > 0 ? [...this.#table] : [];
-    let left = clients.length;
-    if (left === 0) return end();
+    let remaining = clients.length;
+    if (remaining === 0) return finish();
     for (const client of clients) {
       client.whenDrained(() => {
-        if (--left === 0) end();
+        if (--remaining === 0) finish();
       });
     }
   }
 
   #serve(stream: ByteStream): void {
-    const { luids, timers, limits, access, trouble } = this.#options;
+    const { luids, timers, limits, access, warnings } = this.#options;
     const client = new ClientConnection(
       luids.next("client-connection"),
       stream,
       timers,
-      this.#writing,
+      this.#writeResources,
     );
-    client.refusal = encryptionRefusalOf(stream, this.#options.trust);
-    client.credentials = { certificateName: clientNameIn(stream, this.#options.trust) };
-    client.identity = stream.isOwnProcess === true ? OWN_PROCESS : access.identify(client.credentials);
-    new Conversation(client, this.#reading, limits.frameBytes, {
+    client.rejection = rejectIfPlaintext(stream, this.#options.trust);
+    client.credentials = { certificateName: getClientCertificateName(stream, this.#options.trust) };
+    client.identity = stream.isInProcess === true ? IN_PROCESS : access.identify(client.credentials);
+    new RequestReader(client, this.#readResources, limits.frameBytes, {
       handle: (message, transactionId) => this.#handle(client, message, transactionId),
-      // In a later step: the caller that makes room is in the middle of a turn.
-      whenRoom: (run) => this.#whenRoomForMore(client, () => timers.soon(run)),
-      refuse: (transactionId, refusal) => this.#refuse(client, transactionId, refusal),
-      broken: ({ code, message }) => trouble.say(`client ${code}`, `${client.luid}: closed, ${message}`),
-      ended: () => {
+      // Deferred to avoid reentering the caller that released the capacity.
+      whenCanRead: (run) => this.#whenCanRead(client, () => timers.soon(run)),
+      reject: (transactionId, rejection) => this.#reject(client, transactionId, rejection),
+      onProtocolError: ({ code, message }) =>
+        warnings.warn(`client ${code}`, `${client.luid}: closed, ${message}`),
+      onClose: () => {
         this.#table.delete(client);
         this.#rejected.get(client)?.();
         this.#rejected.delete(client);
       },
-    }).begin();
+    }).start();
     this.#table.add(client);
   }
 
@@ -363,54 +362,57 @@ export class ClientListener {
     if (client.hasRequestsInFlight) return client.close();
     if (this.#rejected.size >= MAX_REJECTED_CONNECTIONS) this.#rejected.keys().next().value?.close();
     this.#rejected.set(client, this.#options.timers.after(REJECTED_GRACE_MS, () => client.close()));
-    this.#refuse(client, "", tooManyConnections(detail));
+    this.#reject(client, "", tooManyConnections(detail));
   }
 
-  /** Handles a request. Returns whether the next one may follow at once. */
+  /** Returns false if reading must pause. */
   #handle(client: ClientConnection, message: ClientRequest, transactionId: string): boolean {
     if (this.#rejected.has(client)) return true;
-    const bytes = bytesOf(message);
+    const bytes = estimateRequestBytes(message);
     const number = this.#options.luids.nextNumber("client-request");
-    client.expectAnswer();
+    client.startRequest();
     const { access, isKeyValueStore } = this.#options;
-    if (message.type === "HelloRequest") this.#greet(client, message);
-    const refusal = client.refusal ?? this.#doubtOf(client, message) ??
-      access.refusalOf(client.identity, message, isKeyValueStore) ?? this.#overdraftOf(bytes);
-    if (refusal !== undefined) {
-      const answer = "type" in refusal ? refusal : notAllowed(refusal, client.stream);
-      if (answer.type === "ErrorResponse") this.refusals.add(answer.code);
-      this.#send(client, transactionId, [answer]);
-      return client.hasRoomForMore;
+    if (message.type === "HelloRequest") this.#handleHello(client, message);
+    const rejection = client.rejection ?? this.#verifyCluster(client, message) ??
+      access.authorize(client.identity, message, isKeyValueStore) ?? this.#checkOverdraft(bytes);
+    if (rejection !== undefined) {
+      const response = "type" in rejection ? rejection : accessDenied(rejection, client.stream);
+      if (response.type === "ErrorResponse") this.rejections.add(response.code);
+      this.#send(client, transactionId, [response]);
+      return client.canRead;
     }
-    if (message.type === "UnsubscribeRequest") client.tellNoMore(message.subscription);
-    const asker = new ClientAsker(client, transactionId, bytes, number);
-    if (message.type === "GetRequest" || message.type === "QueryRequest") this.#expectRead(asker);
-    this.#pending.adjust(bytes);
-    this.#writing.unread.adjust(asker.answerBytes);
-    this.#options.request(asker, message);
-    return this.#pending.hasCapacity && client.hasRoomForMore;
+    if (message.type === "UnsubscribeRequest") client.unsubscribe(message.subscription);
+    const requester = new ClientRequester(client, transactionId, bytes, number);
+    if (message.type === "GetRequest" || message.type === "QueryRequest") this.#reserveForRead(requester);
+    this.#requestMemory.adjust(bytes);
+    this.#writeResources.unsent.adjust(requester.reservedBytes);
+    this.#options.request(requester, message);
+    return this.#requestMemory.hasCapacity && client.canRead;
   }
 
-  #overdraftOf(bytes: number): ClientResponse | undefined {
-    const isOverdrawn = this.#pending.used > this.#options.shares.requestBytes * OVERDRAWN_PART;
-    return isOverdrawn && bytes > SHORT_REQUEST_BYTES ? noRoomFor("the requests that wait") : undefined;
+  #checkOverdraft(bytes: number): ClientResponse | undefined {
+    const isOverdrawn = this.#requestMemory.used > this.#options.pools.requestBytes * MAX_OVERDRAFT_RATIO;
+    return isOverdrawn && bytes > SMALL_REQUEST_BYTES ? memoryLimitReached("pending requests") : undefined;
   }
 
   /**
-   * Sets room aside for the answer to a read, and lets a turn read no more of them than one can answer. Thousands that
-   * wait for their turn outlive the young garbage, and each collection then stops the node for ten milliseconds.
+   * Reserves memory for a read's response and throttles incoming reads to what one iteration can serve.
+   * Thousands of queued reads would survive young-generation GC and cause 10 ms pauses.
    */
-  #expectRead(asker: ClientAsker): void {
-    asker.answerBytes = ANSWER_BYTES;
-    this.#reading.budget.spend(this.#lastReadBytes * READ_BYTES_PER_TURN / SHORT_ANSWER_BYTES_PER_TURN);
+  #reserveForRead(requester: ClientRequester): void {
+    requester.reservedBytes = READ_RESERVATION_BYTES;
+    this.#readResources.budget.spend(
+      this.#lastReadBytes * READ_BYTES_PER_ITERATION / RESPONSE_BYTES_PER_ITERATION,
+    );
   }
 
-  /** Notes which cluster the client means, and who it is. */
-  #greet(client: ClientConnection, hello: ClientRequestOf<"HelloRequest">): void {
+  /** Checks the cluster that the client expects and authenticates its token. */
+  #handleHello(client: ClientConnection, hello: ClientRequestOf<"HelloRequest">): void {
     const own = this.#options.cluster();
-    client.refusal = encryptionRefusalOf(client.stream, this.#options.trust) ?? clusterRefusalOf(hello, own);
+    client.rejection = rejectIfPlaintext(client.stream, this.#options.trust) ??
+      checkExpectedCluster(hello, own);
     const { token, clusterId, clusterUid } = hello;
-    client.unprovenCluster = clusterUid !== "" && own.clusterUid === ""
+    client.unverifiedCluster = clusterUid !== "" && own.clusterUid === ""
       ? { clusterId, clusterUid }
       : undefined;
     if (token === undefined) return;
@@ -418,51 +420,54 @@ export class ClientListener {
     client.identity = this.#options.access.identify(client.credentials);
   }
 
-  /** A node with an empty disk may become a part of any cluster, and the connection of a client outlasts that. */
-  #doubtOf(client: ClientConnection, message: ClientRequest): ClientResponse | undefined {
-    if (client.unprovenCluster === undefined) return undefined;
+  /**
+   * Completes a deferred cluster check. A node with an empty disk can join any cluster while a client is
+   * connected.
+   */
+  #verifyCluster(client: ClientConnection, message: ClientRequest): ClientResponse | undefined {
+    if (client.unverifiedCluster === undefined) return undefined;
     const own = this.#options.cluster();
-    if (own.clusterUid === "") return refusalWithoutUid(message);
-    client.refusal = clusterRefusalOf(client.unprovenCluster, own);
-    client.unprovenCluster = undefined;
-    return client.refusal;
+    if (own.clusterUid === "") return rejectUntilUidKnown(message);
+    client.rejection = checkExpectedCluster(client.unverifiedCluster, own);
+    client.unverifiedCluster = undefined;
+    return client.rejection;
   }
 
-  /** Closes the connections of clients whose rights were taken back or changed, and with them what they watch. */
-  #closeUnknown(): void {
-    const { access, trouble } = this.#options;
+  /** Closes the connections, and thus the watches, of clients whose permissions were revoked or changed. */
+  #closeOnAccessChange(): void {
+    const { access, warnings } = this.#options;
     for (const client of [...this.#table]) {
-      // A client greets once for each connection. If its token came later, it would be refused for ever.
+      // Clients authenticate once per connection, so one whose token was just added must reconnect.
       const gained = client.identity === undefined ? access.identify(client.credentials) : undefined;
       const changed = gained ?? [...client.identities].find((identity) => !access.isCurrent(identity));
       if (changed === undefined) continue;
-      trouble.say(
+      warnings.warn(
         "client access",
-        `${client.luid}: closed, the rights of ${changed.name} have changed`,
+        `${client.luid}: closed, permissions changed for ${changed.name}`,
       );
       client.close();
     }
   }
 
-  /** Calls `run` when there is room. Until then, nothing more is read from this client. */
-  #whenRoomForMore(client: ClientConnection, run: () => void): void {
-    if (this.#pending.hasCapacity) return client.whenRoomForMore(run);
-    this.#pending.whenAvailable(() => this.#options.timers.soon(() => this.#whenRoomForMore(client, run)));
+  /** Calls `run` when both the request pool and the connection can take another request. */
+  #whenCanRead(client: ClientConnection, run: () => void): void {
+    if (this.#requestMemory.hasCapacity) return client.whenCanRead(run);
+    this.#requestMemory.whenAvailable(() => this.#options.timers.soon(() => this.#whenCanRead(client, run)));
   }
 
-  #refuse(client: ClientConnection, transactionId: string, refusal: ClientResponse): void {
-    client.expectAnswer();
-    this.#send(client, transactionId, [refusal]);
+  #reject(client: ClientConnection, transactionId: string, rejection: ClientResponse): void {
+    client.startRequest();
+    this.#send(client, transactionId, [rejection]);
   }
 }
 
-/** The memory that a request takes until it is answered. */
-function bytesOf(request: ClientRequest): number {
+/** Estimates the memory held by a pending request. */
+function estimateRequestBytes(request: ClientRequest): number {
   if (request.type === "PutManyRequest") {
-    return REQUEST_OVERHEAD_BYTES * request.pairs.length + pairBytesOf(request);
+    return REQUEST_OVERHEAD_BYTES * request.entries.length + countPutBytes(request);
   }
   if (request.type === "SubmitRequest") return REQUEST_OVERHEAD_BYTES + request.command.length;
-  if ("question" in request) return REQUEST_OVERHEAD_BYTES + request.question.length;
+  if ("query" in request) return REQUEST_OVERHEAD_BYTES + request.query.length;
   const keyBytes = "key" in request ? request.key.length : 0;
   const valueBytes = "value" in request ? request.value.length : 0;
   return REQUEST_OVERHEAD_BYTES + keyBytes + valueBytes;

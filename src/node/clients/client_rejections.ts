@@ -1,25 +1,26 @@
 /**
- * The answers of the client port to requests that never reach the replica.
+ * Error responses for requests that are rejected before they reach the replica.
  *
  * @module
  */
 import type { ClientRequest, ClientResponse, ErrorResponse, PackraftError } from "../../../packraft/mod.ts";
-import type { AccessRefusal } from "../../auth/mod.ts";
-import { type Cluster, isSameCluster, nameOfCluster } from "../../replica/mod.ts";
+import type { AccessRejection } from "../../auth/mod.ts";
+import { type Cluster, formatClusterName, isSameCluster } from "../../replica/mod.ts";
 import type { ByteStream } from "../platform.ts";
-import { encryptionProblemOf, type Trust, wordsOfProof } from "../net/certificate_policy.ts";
+import { checkEncryption, describePeerCertificate, type TrustConfig } from "../net/certificate_policy.ts";
 
-/** The answer for a client that asks for another cluster, by a name that people chose or by a uid that it has seen. */
-export function clusterRefusalOf(wanted: Cluster, own: Cluster): ClientResponse | undefined {
+/** Returns a rejection if the client expects a different cluster name or UID. */
+export function checkExpectedCluster(expected: Cluster, own: Cluster): ClientResponse | undefined {
   const { clusterId } = own;
-  if (isSameCluster({ clusterId, ...withoutEmpty(wanted) }, own)) return undefined;
-  const message = `this node belongs to ${nameOfCluster(own)}, and ${nameOfCluster(wanted)} is asked for: ` +
-    "correct the client's configuration, or start a program anew that has held on to what was here before";
-  return refused("clusterMismatch", message);
+  if (isSameCluster({ clusterId, ...withoutEmpty(expected) }, own)) return undefined;
+  const message = `cluster mismatch: this node belongs to ${formatClusterName(own)}, ` +
+    `but the client expects ${formatClusterName(expected)}; ` +
+    "fix the client's configuration, or restart the client if the cluster was replaced";
+  return createRejection("clusterMismatch", message);
 }
 
-/** The requests that are about a node itself, and not about its cluster. */
-const ABOUT_THE_NODE: readonly ClientRequest["type"][] = [
+/** Requests that do not depend on which cluster the node belongs to. */
+const NODE_LOCAL_REQUESTS: readonly ClientRequest["type"][] = [
   "ConsoleRequest",
   "HelloRequest",
   "PingRequest",
@@ -27,72 +28,72 @@ const ABOUT_THE_NODE: readonly ClientRequest["type"][] = [
 ];
 const UID_RETRY_MS = 50;
 
-/** The answer for a client that means a certain cluster, while this node cannot tell whether that is its own. */
-export function refusalWithoutUid({ type }: ClientRequest): ClientResponse | undefined {
-  if (ABOUT_THE_NODE.includes(type)) return undefined;
+/** Returns the rejection, if any, for a client that expects a cluster UID while this node's is unknown. */
+export function rejectUntilUidKnown({ type }: ClientRequest): ClientResponse | undefined {
+  if (NODE_LOCAL_REQUESTS.includes(type)) return undefined;
   return {
-    ...refused("noLeader", "this node does not know yet which cluster it belongs to"),
+    ...createRejection("noLeader", "this node does not know its cluster UID yet"),
     retryAfterMs: UID_RETRY_MS,
   };
 }
 
-/** The answer to every request on a connection without TLS, if the cluster demands it. */
-export function encryptionRefusalOf(stream: ByteStream, trust: Trust): ClientResponse | undefined {
-  const problem = encryptionProblemOf(stream, trust);
+/** Returns a rejection for a plaintext connection if the cluster requires TLS. */
+export function rejectIfPlaintext(stream: ByteStream, trust: TrustConfig): ClientResponse | undefined {
+  const problem = checkEncryption(stream, trust);
   if (problem === undefined) return undefined;
-  const message =
-    `this node refuses the connection: ${problem}; give the client the certificate of its authority`;
-  return refused("badRequest", message, "noTls");
+  const message = `connection rejected: ${problem}; configure the client with the cluster's CA certificate`;
+  return createRejection("badRequest", message, "noTls");
 }
 
 function withoutEmpty({ clusterId, clusterUid }: Cluster): { clusterId?: string; clusterUid: string } {
   return clusterId === "" ? { clusterUid } : { clusterId, clusterUid };
 }
 
-/** A client that relies on its certificate would else look for a token that it never had. */
-export function notAllowed({ code, message }: AccessRefusal, stream: ByteStream): ClientResponse {
-  const proved = code === "unauthenticated" ? wordsOfProof(stream) : undefined;
-  return refused(code, proved === undefined ? message : `${message}; as for the client, ${proved}`);
+/** Mentions the client certificate, if any, so that its user does not go looking for a missing token. */
+export function accessDenied({ code, message }: AccessRejection, stream: ByteStream): ClientResponse {
+  const certificate = code === "unauthenticated" ? describePeerCertificate(stream) : undefined;
+  return createRejection(code, certificate === undefined ? message : `${message}; client ${certificate}`);
 }
 
-/** `count` is how many the connection has, if it is at its own limit. Else all connections together have too much. */
+/**
+ * @param count the connection's subscription count if it hit its own limit; undefined if the node's pool is
+ * full
+ */
 export function tooManySubscriptions(count: number | undefined): ClientResponse {
-  return refused(
+  return createRejection(
     "failedPrecondition",
     count === undefined
-      ? "the subscriptions of all clients take as much memory as this node has for them (limits.memory_bytes); " +
-        "ask another node"
-      : `this connection has ${count} subscriptions (limits.subscriptions); end some, or open another connection`,
+      ? "memory limit reached for subscriptions (limits.memory_bytes); try another node"
+      : `connection has reached its limit of ${count} subscriptions (limits.subscriptions); ` +
+        "cancel some or open another connection",
   );
 }
 
-/** About how long others need to make some room. */
-const ROOM_RETRY_MS = 100;
+const BUSY_RETRY_MS = 100;
 
-export function noRoomFor(what: string): ClientResponse {
-  const message = `${what} take as much memory as this node has for them ` +
-    `(limits.memory_bytes); retry after ${ROOM_RETRY_MS} ms`;
-  return { ...refused("busy", message), retryAfterMs: ROOM_RETRY_MS };
+export function memoryLimitReached(what: string): ClientResponse {
+  const message = `memory limit reached for ${what} (limits.memory_bytes); retry after ${BUSY_RETRY_MS} ms`;
+  return { ...createRejection("busy", message), retryAfterMs: BUSY_RETRY_MS };
 }
 
 /** A connection-level error. It guarantees that no request still without a response was or will be executed. */
 export function tooManyConnections(detail: string): ClientResponse {
-  return { ...refused("busy", detail, "tooManyConnections"), retryAfterMs: ROOM_RETRY_MS };
+  return { ...createRejection("busy", detail, "tooManyConnections"), retryAfterMs: BUSY_RETRY_MS };
 }
 
-/** Says what is wrong with the bytes. The error concerns the whole connection, so it names no transaction. */
+/** A connection-level decoding error, sent without a transaction id. */
 export function badRequest(error: PackraftError): ClientResponse {
   const message = `${error.code}: ${error.message}`;
-  return refused("badRequest", message);
+  return createRejection("badRequest", message);
 }
 
 export function frameTooLong(frameBytes: number, maxFrameBytes: number): ClientResponse {
   const message =
-    `the request has ${frameBytes} B, and limits.frame_bytes of this node is ${maxFrameBytes}; ` +
-    "send less at once, or raise that";
-  return refused("badRequest", message, "frameTooLong");
+    `request size ${frameBytes} B exceeds this node's limit of ${maxFrameBytes} B (limits.frame_bytes); ` +
+    "send smaller requests or raise the limit";
+  return createRejection("badRequest", message, "frameTooLong");
 }
 
-function refused(code: ErrorResponse["code"], message: string, reason = ""): ErrorResponse {
+function createRejection(code: ErrorResponse["code"], message: string, reason = ""): ErrorResponse {
   return { type: "ErrorResponse", code, outcome: "notDone", retryAfterMs: 0, message, reason };
 }

@@ -1,26 +1,29 @@
 /**
- * The client port, which the process of the node can also reach without a socket. Requests and answers are the same,
- * byte for byte. For a gateway in this process, a socket would be two thirds of the cost of a request.
+ * In-process connections to the client port. They carry the same bytes as a socket, which would account for
+ * two thirds of the cost of a request from an in-process gateway.
  *
  * @module
  */
 import { ConnectionClosedError } from "../errors.ts";
-import type { AcceptFailure, ByteStream, Port, StreamUser, Timers } from "../platform.ts";
+import type { AcceptFailure, ByteStream, Port, StreamHandler, Timers } from "../platform.ts";
 
-/** Connections from this process count as connections from this machine. */
+/** In-process connections are treated as loopback connections. */
 const LOCAL_HOST = "127.0.0.1";
 
-/** The client's end of a connection. It is like a `Deno.Conn`. */
+/** The client side of an in-process connection, modelled on `Deno.Conn`. */
 export interface LocalConnection {
-  /** Fills the start of `buffer`. Resolves to the number of bytes read, or to null at the end of the stream. */
+  /** Reads into `buffer`. Resolves to the number of bytes read, or null at EOF. */
   read(buffer: Uint8Array): Promise<number | null>;
-  /** Resolves to the number of bytes taken from `bytes`; the caller may change them from then on. */
+  /**
+   * Resolves to the number of bytes written, which may be fewer than `bytes.length`. The buffer can then be
+   * reused. Rejects with code `connectionClosed` if the connection is closed.
+   */
   write(bytes: Uint8Array): Promise<number>;
   /** Closes both directions. */
   close(): void;
 }
 
-/** A port that this process can reach without a socket. */
+/** Wraps a port so that it also accepts in-process connections. */
 export class LocalPort implements Port {
   readonly #port: Port;
   readonly #timers: Pick<Timers, "soon">;
@@ -31,39 +34,39 @@ export class LocalPort implements Port {
     this.#timers = timers;
   }
 
-  begin(serve: (stream: ByteStream) => void, failed: (failure: AcceptFailure) => void): void {
+  start(serve: (stream: ByteStream) => void, onError: (failure: AcceptFailure) => void): void {
     this.#serve = serve;
-    this.#port.begin(serve, failed);
+    this.#port.start(serve, onError);
   }
 
-  close(freed: () => void): void {
+  close(onClosed: () => void): void {
     this.#serve = undefined;
-    this.#port.close(freed);
+    this.#port.close(onClosed);
   }
 
-  /** Opens a connection from this process. Undefined while the port takes none. */
+  /** Opens an in-process connection. Returns undefined if the port is not listening. */
   connect(): LocalConnection | undefined {
     if (this.#serve === undefined) return undefined;
-    const link = new LocalLink(this.#timers);
-    this.#serve(link);
-    return link.clientEnd;
+    const pipe = new LocalPipe(this.#timers);
+    this.#serve(pipe);
+    return pipe.clientEnd;
   }
 }
 
-/** Both ends of a connection. What one end writes waits until the other offers a buffer for it. */
-class LocalLink implements ByteStream {
-  readonly isOwnProcess = true;
+/** An unbuffered duplex pipe: a write waits until the other side reads. */
+class LocalPipe implements ByteStream {
+  readonly isInProcess = true;
   readonly remoteHost = LOCAL_HOST;
   readonly localHost = LOCAL_HOST;
   readonly #timers: Pick<Timers, "soon">;
-  #user: StreamUser | undefined;
+  #handler: StreamHandler | undefined;
   #isClosed = false;
-  /** The buffer for the node's next read, and the bytes of its present write. */
+  /** The node's pending read and write. */
   #nodeBuffer: Uint8Array | undefined;
   #nodeBytes: Uint8Array | undefined;
-  /** The same for the client. */
-  #clientRead: Waiting<number | null> | undefined;
-  #clientWrite: Waiting<number> | undefined;
+  /** The client's pending read and write. */
+  #clientRead: PendingIo<number | null> | undefined;
+  #clientWrite: PendingIo<number> | undefined;
 
   constructor(timers: Pick<Timers, "soon">) {
     this.#timers = timers;
@@ -79,7 +82,7 @@ class LocalLink implements ByteStream {
     },
     write: (bytes) => {
       if (this.#isClosed) {
-        return Promise.reject(new ConnectionClosedError("the node has closed the connection"));
+        return Promise.reject(new ConnectionClosedError("connection closed by the node"));
       }
       return new Promise((resolve) => {
         this.#clientWrite = { bytes, resolve };
@@ -87,16 +90,18 @@ class LocalLink implements ByteStream {
       });
     },
     close: () => {
-      const user = this.#user;
+      const handler = this.#handler;
       this.close();
-      if (user !== undefined) {
-        this.#timers.soon(() => user.ended(new ConnectionClosedError("the client has gone")));
+      if (handler !== undefined) {
+        this.#timers.soon(() =>
+          handler.onError(new ConnectionClosedError("connection closed by the client"))
+        );
       }
     },
   };
 
-  begin(user: StreamUser): void {
-    this.#user = user;
+  start(handler: StreamHandler): void {
+    this.#handler = handler;
   }
 
   read(buffer: Uint8Array): void {
@@ -111,9 +116,9 @@ class LocalLink implements ByteStream {
 
   close(): void {
     this.#isClosed = true;
-    this.#user = undefined;
+    this.#handler = undefined;
     this.#clientRead?.resolve(null);
-    // Nobody will read these bytes. The client learns that from its next call.
+    // Discard the pending write. The client sees the close on its next call.
     this.#clientWrite?.resolve(this.#clientWrite.bytes.length);
     this.#clientRead =
       this.#clientWrite =
@@ -126,30 +131,30 @@ class LocalLink implements ByteStream {
     const [buffer, write] = [this.#nodeBuffer, this.#clientWrite];
     if (buffer === undefined || write === undefined) return;
     this.#nodeBuffer = this.#clientWrite = undefined;
-    const count = copied(write.bytes, buffer);
+    const count = copyBytes(write.bytes, buffer);
     write.resolve(count);
-    this.#timers.soon(() => this.#user?.came(count));
+    this.#timers.soon(() => this.#handler?.onRead(count));
   }
 
   #toClient(): void {
     const [bytes, read] = [this.#nodeBytes, this.#clientRead];
     if (bytes === undefined || read === undefined) return;
     this.#clientRead = undefined;
-    const count = copied(bytes, read.bytes);
+    const count = copyBytes(bytes, read.bytes);
     const bytesLeft = bytes.length - count;
     this.#nodeBytes = bytesLeft === 0 ? undefined : bytes.subarray(count);
     read.resolve(count);
-    this.#timers.soon(() => this.#user?.taken(bytesLeft));
+    this.#timers.soon(() => this.#handler?.onWritten(bytesLeft));
   }
 }
 
-interface Waiting<Result> {
+interface PendingIo<Result> {
   readonly bytes: Uint8Array;
   readonly resolve: (result: Result) => void;
 }
 
-/** Copies as many bytes as fit. Returns how many. */
-function copied(from: Uint8Array, to: Uint8Array): number {
+/** Copies as many bytes as fit and returns the count. */
+function copyBytes(from: Uint8Array, to: Uint8Array): number {
   const count = Math.min(from.length, to.length);
   to.set(count === from.length ? from : from.subarray(0, count));
   return count;

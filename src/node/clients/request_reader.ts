@@ -1,5 +1,5 @@
 /**
- * The reading side of a client's connection.
+ * The read side of a client connection.
  *
  * @module
  */
@@ -12,90 +12,89 @@ import {
 } from "../../../packraft/mod.ts";
 import type { ClientConnection } from "./client_connection.ts";
 import { badRequest, frameTooLong } from "./client_rejections.ts";
-import { PacketIntake, type PacketUser, type SharedReading } from "../net/packet_receiver.ts";
-import type { StreamUser } from "../platform.ts";
+import { type PacketHandler, PacketReceiver, type ReadResources } from "../net/packet_receiver.ts";
+import type { StreamHandler } from "../platform.ts";
 
-interface ConversationUser {
-  /** Takes a request. Returns whether the next one may follow at once. */
+interface RequestReaderHandler {
+  /** Returns false if reading must pause. */
   handle(request: ClientRequest, transactionId: string): boolean;
-  whenRoom(run: () => void): void;
-  /** Answers bytes that became no request. */
-  refuse(transactionId: string, refusal: ClientResponse): void;
-  /** Hears why the connection is closed. */
-  broken(error: PackraftError): void;
-  ended(): void;
+  whenCanRead(run: () => void): void;
+  /** Sends an error response for a malformed or oversized frame. */
+  reject(transactionId: string, rejection: ClientResponse): void;
+  onProtocolError(error: PackraftError): void;
+  onClose(): void;
 }
 
-/** Reads the requests of one client while there is room for answers. Ends when the client has all its answers. */
-export class Conversation implements StreamUser, PacketUser {
+/** Reads one client's requests, with backpressure. After EOF, closes once all responses have been sent. */
+export class RequestReader implements StreamHandler, PacketHandler {
   readonly #client: ClientConnection;
-  readonly #intake: PacketIntake;
-  readonly #user: ConversationUser;
+  readonly #receiver: PacketReceiver;
+  readonly #handler: RequestReaderHandler;
 
   constructor(
     client: ClientConnection,
-    reading: SharedReading,
+    resources: ReadResources,
     maxFrameBytes: number,
-    user: ConversationUser,
+    handler: RequestReaderHandler,
   ) {
     this.#client = client;
-    this.#user = user;
+    this.#handler = handler;
     const onTooLong = (transactionId: string, frameBytes: number) => {
-      user.refuse(transactionId, frameTooLong(frameBytes, maxFrameBytes));
-      this.#intake.noteSkipped();
+      handler.reject(transactionId, frameTooLong(frameBytes, maxFrameBytes));
+      this.#receiver.recordSkippedFrame();
     };
-    // The replica copies what it keeps of a request. So the next read may overwrite the request.
+    // Zero-copy: the replica copies whatever it retains, so the next read may overwrite the request.
     const reader = new PacketReader({ families: ["request"], maxFrameBytes, onTooLong });
-    this.#intake = new PacketIntake(client.stream, reader, this, reading);
+    this.#receiver = new PacketReceiver(client.stream, reader, this, resources);
   }
 
-  begin(): void {
-    this.#client.stream.begin(this);
+  start(): void {
+    this.#client.stream.start(this);
     this.#client.onClose = () => {
-      this.#intake.close();
-      this.#user.ended();
+      this.#receiver.close();
+      this.#handler.onClose();
     };
-    this.#intake.readOn();
+    this.#receiver.readNext();
   }
 
-  came(byteCount: number | null): void {
-    this.#intake.came(byteCount);
+  onRead(byteCount: number | null): void {
+    this.#receiver.onRead(byteCount);
   }
 
-  taken(bytesLeft: number): void {
-    this.#client.taken(bytesLeft);
+  onWritten(bytesLeft: number): void {
+    this.#client.onWritten(bytesLeft);
   }
 
-  ended(): void {
+  onError(): void {
     this.#client.close();
   }
 
   handle({ family, envelope, message }: Packet): boolean {
-    if (family !== "request") return true; // the reader accepts no other
-    if (this.#user.handle(message, envelope.transactionId)) return true;
-    this.#user.whenRoom(this.#intake.resume);
+    if (family !== "request") return true; // unreachable: the reader filters by family
+    if (this.#handler.handle(message, envelope.transactionId)) return true;
+    this.#handler.whenCanRead(this.#receiver.resume);
     return false;
   }
 
-  /** Without a break, refusals that nobody reads would pile up. */
-  goesOnAfterSkip(): boolean {
-    if (this.#client.hasRoomForMore) return true;
-    this.#user.whenRoom(this.#intake.resume);
+  /** Skipped frames need backpressure too, or unread rejections would pile up. */
+  onFrameSkipped(): boolean {
+    if (this.#client.canRead) return true;
+    this.#handler.whenCanRead(this.#receiver.resume);
     return false;
   }
 
-  heard(isWhole: boolean, pendingBytes: number): void {
-    this.#client.heard(isWhole, pendingBytes);
+  recordRead(completedFrame: boolean, pendingBytes: number): void {
+    this.#client.recordRead(completedFrame, pendingBytes);
   }
 
-  finished(error: PackraftError | undefined): void {
+  onEnd(error: PackraftError | undefined): void {
     const close = () => this.#client.close();
-    this.#client.endSubscriptions();
-    // A client that sends one request may close its sending side before the answer comes.
-    if (error === undefined) return this.#client.whenAnswered(close);
-    this.#user.broken(error);
-    // A client that speaks packraft is told why.
-    if (error.code !== "badMagic") this.#user.refuse("", badRequest(error));
+    this.#client.unsubscribeAll();
+    // A one-shot client may half-close before its response is ready.
+    if (error === undefined) return this.#client.whenIdle(close);
+    this.#handler.onProtocolError(error);
+    // Send the error only to clients that speak packraft.
+    if (error.code !== "badMagic") this.#handler.reject("", badRequest(error));
     this.#client.whenDrained(close);
   }
 }

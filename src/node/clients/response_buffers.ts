@@ -1,39 +1,38 @@
 /**
- * The buffers in which answers wait for their clients. A connection has one only while it has answers. If each kept its
- * own, a thousand idle connections that once read much would hold a quarter of a gigabyte, which no limit counts.
+ * A pool of response buffers. A connection holds one only while it has unsent responses. With per-connection
+ * buffers, 1,000 idle connections could retain 250 MB that no limit accounts for.
  *
  * @module
  */
 import { ByteWriter } from "../../../packraft/mod.ts";
 
-const FIRST_BYTES = 4 * 1024;
-/** The size of all buffers that wait to be used again. */
+const INITIAL_BYTES = 4 * 1024;
+/** Maximum total size of the free list. */
 const MAX_FREE_BYTES = 4 * 1024 * 1024;
-/** A buffer that has grown by doubling to hold all answers of a turn is still kept. */
-const MAX_KEPT_BYTES = 1280 * 1024;
+/** Largest pooled buffer. Fits one iteration's responses, allowing for growth by doubling. */
+const MAX_POOLED_BYTES = 1280 * 1024;
 
-export class AnswerBuffers {
+export class ResponseBuffers {
   readonly #free: ByteWriter[] = [];
   #freeBytes = 0;
 
-  /** An empty buffer. */
-  take(): ByteWriter {
-    const writer = this.#free.pop() ?? new ByteWriter(FIRST_BYTES);
+  acquire(): ByteWriter {
+    const writer = this.#free.pop() ?? new ByteWriter(INITIAL_BYTES);
     this.#freeBytes -= writer.capacity;
     return writer;
   }
 
-  /** Returns a buffer. Nobody may read it any more. */
-  giveBack(writer: ByteWriter): void {
+  /** Returns a buffer to the pool. It must no longer be in use. */
+  release(writer: ByteWriter): void {
     const { capacity } = writer;
-    if (capacity > MAX_KEPT_BYTES || this.#freeBytes + capacity > MAX_FREE_BYTES) return free(writer);
+    if (capacity > MAX_POOLED_BYTES || this.#freeBytes + capacity > MAX_FREE_BYTES) return free(writer);
     writer.reset();
     this.#free.push(writer);
     this.#freeBytes += capacity;
   }
 }
 
-/** Frees a long buffer at once: if the garbage collector frees it late, the process keeps its memory. */
+/** Frees a large buffer eagerly. If left to the GC, the memory is not returned to the OS. */
 export function free(writer: ByteWriter): void {
-  if (writer.capacity > FIRST_BYTES) writer.take().buffer.transfer(0);
+  if (writer.capacity > INITIAL_BYTES) writer.take().buffer.transfer(0);
 }

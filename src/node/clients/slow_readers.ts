@@ -1,43 +1,41 @@
 /**
- * Limits the old data that slow readers make a node keep. A long answer shows one moment, so what is overwritten while
- * it is read has to stay. Fifty readers that began at fifty moments would keep fifty copies of the data.
+ * Limits the old data pinned by slow readers. A streaming response reads from a point-in-time view, so values
+ * overwritten in the meantime must be retained. Fifty readers could pin fifty copies of the data.
  *
- * Together they may keep one copy, as a snapshot does, and a share of the memory limit. Beyond that the oldest is
- * closed. The last one never is: else a large and busy store could not be exported.
+ * Together, readers may pin one full copy (as a snapshot does) plus one memory pool. Beyond that, the oldest
+ * is disconnected. The last reader is exempt, so that a large, busy store can still be exported.
  *
  * @module
  */
-import { estimateOf, type StateMachine } from "../../state_machine/mod.ts";
+import { readEstimate, type StateMachine } from "../../state_machine/mod.ts";
 import type { Timers } from "../platform.ts";
 
-/** Writes add a few megabytes at most in this time. */
-const CHECK_MS = 50;
+/** Writes add at most a few megabytes per interval. */
+const CHECK_INTERVAL_MS = 50;
 
-export interface LongReadersOptions<Reader> {
-  readonly machine: Pick<StateMachine, "surplusBytes">;
-  readonly shareBytes: number;
+export interface SlowReadersOptions<Reader> {
+  readonly machine: Pick<StateMachine, "retainedBytes">;
+  readonly limitBytes: number;
   readonly timers: Pick<Timers, "after">;
-  /** Ends the answers of a reader. */
-  readonly close: (reader: Reader, why: string) => void;
+  readonly close: (reader: Reader, reason: string) => void;
 }
 
-export class LongReaders<Reader> {
-  readonly #options: LongReadersOptions<Reader>;
-  /** Those in the middle of an answer, the one that began first at the front. */
+export class SlowReaders<Reader> {
+  readonly #options: SlowReadersOptions<Reader>;
+  /** Active readers, oldest first. */
   readonly #readers = new Set<Reader>();
   #cancelCheck: (() => void) | undefined;
 
-  constructor(options: LongReadersOptions<Reader>) {
+  constructor(options: SlowReadersOptions<Reader>) {
     this.#options = options;
   }
 
-  /** A reader has got a part of an answer. If it has got one before, it keeps its place. */
+  /** Registers a reader. One that is already registered keeps its position. */
   add(reader: Reader): void {
     this.#readers.add(reader);
     this.#scheduleCheck();
   }
 
-  /** Its answer is over. */
   delete(reader: Reader): void {
     this.#readers.delete(reader);
     if (this.#readers.size > 1) return;
@@ -47,20 +45,21 @@ export class LongReaders<Reader> {
 
   #scheduleCheck(): void {
     if (this.#readers.size > 1) {
-      this.#cancelCheck ??= this.#options.timers.after(CHECK_MS, () => this.#check());
+      this.#cancelCheck ??= this.#options.timers.after(CHECK_INTERVAL_MS, () => this.#check());
     }
   }
 
   #check(): void {
     this.#cancelCheck = undefined;
-    const { machine, shareBytes, close } = this.#options;
+    const { machine, limitBytes, close } = this.#options;
     for (const reader of this.#readers) {
-      const surplusBytes = estimateOf(machine, "surplusBytes");
-      if (surplusBytes <= shareBytes || this.#readers.size === 1) break;
+      const retainedBytes = readEstimate(machine, "retainedBytes");
+      if (retainedBytes <= limitBytes || this.#readers.size === 1) break;
       this.#readers.delete(reader);
       close(
         reader,
-        `slow readers kept ${surplusBytes} B of old data beyond one copy, and may keep ${shareBytes} (limits.memory_bytes)`,
+        `slow readers pinned ${retainedBytes} B of old data beyond one full copy, ` +
+          `limit is ${limitBytes} B (limits.memory_bytes)`,
       );
     }
     this.#scheduleCheck();

@@ -1,31 +1,31 @@
 /**
- * The subscriptions of one connection, by the transaction ids of their requests. News is made only when the connection
- * has room for it. Until then, a subscription is only a position in the history of the state machine.
+ * A connection's subscriptions, keyed by transaction id. Events are encoded only when the connection can send
+ * them; until then a subscription is just a position in the state machine's history.
  *
  * @module
  */
 import { appendPacket, type ByteWriter } from "../../../packraft/mod.ts";
-import type { NewsStream } from "../../replica/mod.ts";
+import type { WatchStream } from "../../replica/mod.ts";
 import type { Timers } from "../platform.ts";
 
-/** A subscription without news for one to two of these intervals gets a message that nothing has happened. */
-const SILENCE_MS = 2_500;
+/** A subscription that is idle for one to two intervals gets a progress notification. */
+const PROGRESS_INTERVAL_MS = 2_500;
 
-interface Subscribed {
+interface ActiveSubscription {
   readonly transactionId: string;
-  readonly news: NewsStream;
-  readonly ended: () => void;
+  readonly events: WatchStream;
+  readonly onDone: () => void;
   /** Whether nothing was sent since the last check. */
-  isSilent: boolean;
+  isIdle: boolean;
 }
 
 export class Subscriptions {
   readonly #timers: Pick<Timers, "after">;
-  readonly #all = new Map<string, Subscribed>();
-  /** The subscriptions with news, in the order of their turns. */
-  readonly #ready = new Set<Subscribed>();
-  #onNews: () => void = () => {};
-  #cancelLook: (() => void) | undefined;
+  readonly #all = new Map<string, ActiveSubscription>();
+  /** Subscriptions with something to send, in round-robin order. */
+  readonly #ready = new Set<ActiveSubscription>();
+  #onEvents: () => void = () => {};
+  #cancelProgressTimer: (() => void) | undefined;
 
   constructor(timers: Pick<Timers, "after">) {
     this.#timers = timers;
@@ -40,84 +40,87 @@ export class Subscriptions {
   }
 
   /** Whether {@linkcode Subscriptions.fill} has something to write. */
-  get hasNews(): boolean {
+  get hasEvents(): boolean {
     return this.#ready.size > 0;
   }
 
-  /** @param onNews called when there is news to send; `ended` once, when the subscription is over */
-  add(transactionId: string, news: NewsStream, onNews: () => void, ended: () => void = () => {}): void {
-    const subscribed = { transactionId, news, ended, isSilent: false };
-    this.#onNews = onNews;
-    this.#all.set(transactionId, subscribed);
-    this.#ready.add(subscribed);
-    news.onNews = () => this.#tell(subscribed);
-    this.#cancelLook ??= this.#timers.after(SILENCE_MS, () => this.#look());
+  /**
+   * @param onEvents called when there are events to send
+   * @param onDone called once, when the subscription ends
+   */
+  add(transactionId: string, events: WatchStream, onEvents: () => void, onDone: () => void = () => {}): void {
+    const subscription = { transactionId, events, onDone, isIdle: false };
+    this.#onEvents = onEvents;
+    this.#all.set(transactionId, subscription);
+    this.#ready.add(subscription);
+    events.onEvents = () => this.#markReady(subscription);
+    this.#cancelProgressTimer ??= this.#timers.after(PROGRESS_INTERVAL_MS, () => this.#notifyIdle());
   }
 
-  /** Ends a subscription and writes its last message into the writer. Returns whether it existed. */
-  end(transactionId: string, writer: () => ByteWriter): boolean {
-    const subscribed = this.#all.get(transactionId);
-    if (subscribed === undefined) return false;
-    this.#forget(subscribed);
+  /** Cancels a subscription and encodes its final message. Returns whether it existed. */
+  cancel(transactionId: string, writer: () => ByteWriter): boolean {
+    const subscription = this.#all.get(transactionId);
+    if (subscription === undefined) return false;
+    this.#remove(subscription);
     appendPacket(writer(), {
       family: "response",
       envelope: { transactionId },
-      message: subscribed.news.end(),
+      message: subscription.events.close(),
     });
     return true;
   }
 
   /**
-   * Writes news, up to about `maxBytes` in the writer, and after the first only while there is time. Returns how many
-   * subscriptions have ended with it.
+   * Encodes events until the writer holds about `maxBytes` or `hasTime`, checked after each message, returns
+   * false. Returns the number of subscriptions that finished.
    */
   fill(writer: ByteWriter, maxBytes: number, hasTime: () => boolean): number {
-    let overCount = 0;
-    // Each subscription gets one turn; one with more news gets another turn later.
-    for (const subscribed of [...this.#ready]) {
+    let finishedCount = 0;
+    // At most one message per subscription, for fairness.
+    for (const subscription of [...this.#ready]) {
       if (writer.length >= maxBytes) break;
-      const { transactionId, news } = subscribed;
-      const message = news.take();
+      const { transactionId, events } = subscription;
+      const message = events.take();
       appendPacket(writer, { family: "response", envelope: { transactionId }, message });
-      subscribed.isSilent = false;
-      this.#ready.delete(subscribed);
-      if (news.hasNews) this.#ready.add(subscribed); // behind the others
-      if (news.isOver) {
-        this.#forget(subscribed);
-        overCount++;
+      subscription.isIdle = false;
+      this.#ready.delete(subscription);
+      if (events.hasEvents) this.#ready.add(subscription); // requeue at the back
+      if (events.isClosed) {
+        this.#remove(subscription);
+        finishedCount++;
       }
       if (!hasTime()) break;
     }
-    return overCount;
+    return finishedCount;
   }
 
-  /** Ends all subscriptions, because the connection has gone. */
+  /** Cancels all subscriptions without sending final messages. */
   close(): void {
-    for (const subscribed of [...this.#all.values()]) {
-      this.#forget(subscribed);
-      subscribed.news.end();
+    for (const subscription of [...this.#all.values()]) {
+      this.#remove(subscription);
+      subscription.events.close();
     }
   }
 
-  #tell(subscribed: Subscribed): void {
-    this.#ready.add(subscribed);
-    this.#onNews();
+  #markReady(subscription: ActiveSubscription): void {
+    this.#ready.add(subscription);
+    this.#onEvents();
   }
 
-  #forget(subscribed: Subscribed): void {
-    this.#all.delete(subscribed.transactionId);
-    this.#ready.delete(subscribed);
-    subscribed.ended();
+  #remove(subscription: ActiveSubscription): void {
+    this.#all.delete(subscription.transactionId);
+    this.#ready.delete(subscription);
+    subscription.onDone();
     if (this.#all.size > 0) return;
-    this.#cancelLook?.();
-    this.#cancelLook = undefined;
+    this.#cancelProgressTimer?.();
+    this.#cancelProgressTimer = undefined;
   }
 
-  #look(): void {
-    this.#cancelLook = this.#timers.after(SILENCE_MS, () => this.#look());
-    const silent = [...this.#all.values()].filter(({ isSilent }) => isSilent);
-    for (const subscribed of this.#all.values()) subscribed.isSilent = true;
-    for (const subscribed of silent) this.#ready.add(subscribed);
-    if (silent.length > 0) this.#onNews();
+  #notifyIdle(): void {
+    this.#cancelProgressTimer = this.#timers.after(PROGRESS_INTERVAL_MS, () => this.#notifyIdle());
+    const idle = [...this.#all.values()].filter(({ isIdle }) => isIdle);
+    for (const subscription of this.#all.values()) subscription.isIdle = true;
+    for (const subscription of idle) this.#ready.add(subscription);
+    if (idle.length > 0) this.#onEvents();
   }
 }

@@ -1,5 +1,5 @@
 /**
- * What a node starts with: its members, its state machine and its directory.
+ * Node startup: the initial membership, the state machine and the data directory.
  *
  * @module
  */
@@ -14,23 +14,25 @@ import { Store } from "../../kv/mod.ts";
 import { ReplicatedState, Sessions } from "../../state_machine/mod.ts";
 import { isReplacing } from "../../replica/mod.ts";
 import {
-  committedUidOf,
   DataDirectory,
   DataDirectoryError,
   type FileSystem,
+  findCommittedUid,
   inspectDirectory,
-  surveyDirectory,
+  scanDirectory,
 } from "../../storage/mod.ts";
-import { joinsAnother } from "./fatal_errors.ts";
+import { joinMismatchError } from "./fatal_errors.ts";
 import type { NodeOptions } from "../node_options.ts";
 import type { Platform } from "../platform.ts";
 
-/** The first members: those that a running cluster has told, else those of the configuration file. */
-export function beginningOf({ config, members }: NodeOptions): Configuration {
+/**
+ * The membership fetched from a running cluster if there is one, otherwise that of the configuration file.
+ */
+export function createInitialConfiguration({ config, members }: NodeOptions): Configuration {
   if (members !== undefined) return members;
-  const beginning = config.nodes.map(({ id, host, peerPort, clientPort, httpPort }) => (
+  const voters = config.nodes.map(({ id, host, peerPort, clientPort, httpPort }) => (
     {
-      ...{ id, host, peerPort, clientPort, role: "voter", life: 0, admission: 0 } as const,
+      ...{ id, host, peerPort, clientPort, role: "voter", incarnation: 0, admission: 0 } as const,
       ...(httpPort === undefined ? {} : { endpoints: [{ name: "http", port: httpPort }] }),
     }
   ));
@@ -39,57 +41,59 @@ export function beginningOf({ config, members }: NodeOptions): Configuration {
     term: 0,
     clusterUid: "",
     hasAddresses: false,
-    members: beginning.sort((a, b) => a.id - b.id),
+    members: voters.sort((a, b) => a.id - b.id),
   };
 }
 
-/** Whether a node has written anything into this data directory. False for a new directory and for an empty disk. */
-export function hasPast(files: FileSystem, dataDirectory: string): boolean {
+/** Whether the directory contains any log segment or snapshot. */
+export function hasExistingData(files: FileSystem, dataDirectory: string): boolean {
   if (files.kindOf(dataDirectory) !== "directory") return false;
-  const { segments, snapshots } = surveyDirectory(files, dataDirectory);
+  const { segments, snapshots } = scanDirectory(files, dataDirectory);
   return segments.length + snapshots.length > 0;
 }
 
-/** The uid that `requireOwnMembers` needs, for a directory with a past that is not open. This reads all its files. */
-export function uidOfDirectory(files: FileSystem, dataDirectory: string): string {
+/** Reads the cluster UID from a non-empty data directory that is not open. Scans all of its files. */
+export function readClusterUid(files: FileSystem, dataDirectory: string): string {
   const { entries, commitIndex } = inspectDirectory(files, dataDirectory);
-  return committedUidOf(surveyDirectory(files, dataDirectory), entries, commitIndex);
+  return findCommittedUid(scanDirectory(files, dataDirectory), entries, commitIndex);
 }
 
 /**
- * Throws if the members that a node was told are not those of the cluster of its directory. The node would take their
- * uid. Then nobody could tell its log from theirs: either could overwrite the other.
+ * Throws if `options.members` comes from a different cluster than the data directory. The node would
+ * otherwise adopt that cluster's UID, and either log could then overwrite the other.
  */
-export function requireOwnMembers(options: NodeOptions, ownUid: string): void {
+export function requireSameCluster(options: NodeOptions, ownUid: string): void {
   const theirs = options.members?.clusterUid ?? "";
-  if (ownUid !== "" && theirs !== "" && theirs !== ownUid) throw joinsAnother(options, ownUid, theirs);
+  if (ownUid !== "" && theirs !== "" && theirs !== ownUid) throw joinMismatchError(options, ownUid, theirs);
 }
 
-/** The replicated state machine before the log has changed it. */
-export function storeOf(
-  { machine, config, levels: given }: Partial<NodeOptions>,
+/** Creates the initial replicated state, with no entries applied. */
+export function createReplicatedState(
+  { machine, config, levels: configuredLevels }: Partial<NodeOptions>,
   platform: Pick<Platform, "random">,
 ): ReplicatedState {
   const store = machine === undefined
     ? new Store(new Sessions(), Math.floor(platform.random() * 2 ** 32), config?.watchHistoryBytes)
     : new ReplicatedState(machine);
-  const levels = given ?? store.levels;
+  const levels = configuredLevels ?? store.levels;
   requireName("machine.name", store.machineName, MAX_MACHINE_NAME_BYTES);
-  for (const [at, version] of levels.entries()) requireName(`levels[${at}]`, version, MAX_VERSION_BYTES);
+  for (const [index, version] of levels.entries()) {
+    requireName(`levels[${index}]`, version, MAX_VERSION_BYTES);
+  }
   if (levels.length > MAX_LEVELS) {
     const problem =
-      `levels has ${levels.length} versions, and ${MAX_LEVELS} are allowed; name only those that brought commands`;
+      `levels has ${levels.length} versions, limit is ${MAX_LEVELS}; list only versions that added commands`;
     throw new ConfigError("startNode", problem, { field: "levels" });
   }
   store.levels = levels;
   return store;
 }
 
-/** These names go into files and into the log. One that does not fit there would end the node much later. */
+/** These names are persisted. Validate them now, or an oversized one would crash the node much later. */
 function requireName(field: string, name: string, maxBytes: number): void {
   const bytes = typeof name === "string" && name.isWellFormed() ? new TextEncoder().encode(name).length : 0;
   if (bytes >= 1 && bytes <= maxBytes) return;
-  const problem = `${field} is ${JSON.stringify(name)}; give a text of 1 to ${maxBytes} B`;
+  const problem = `${field} must be a string of 1 to ${maxBytes} B, got ${JSON.stringify(name)}`;
   throw new ConfigError("startNode", problem, { field });
 }
 
@@ -98,27 +102,27 @@ export function openDirectory(
   platform: Pick<Platform, "files" | "randomBytes">,
   store: ReplicatedState,
 ): DataDirectory {
-  const { config: { clusterId, segmentBytes }, node, isRejoining = false } = options;
-  requireWhole(platform.files, options.dataDirectory);
-  const drawId = () => platform.randomBytes(16);
+  const { config: { clusterId, segmentBytes }, node, rejoin = false } = options;
+  requireNoInterruptedRecovery(platform.files, options.dataDirectory);
+  const generateId = () => platform.randomBytes(16);
   return DataDirectory.open(
     platform.files,
     options.dataDirectory,
     { clusterId, node },
-    { drawId, segmentBytes, isRejoining },
+    { generateId, segmentBytes, isRejoining: rejoin },
     store,
   );
 }
 
 /**
- * Throws if a recovery was stopped before it had put the directory in place. With a new, empty one the node would look
- * as if it had lost everything.
+ * Throws if a recovery was interrupted before its final rename. Creating an empty directory at that point
+ * would look like total data loss.
  */
-function requireWhole(files: FileSystem, dataDirectory: string): void {
+function requireNoInterruptedRecovery(files: FileSystem, dataDirectory: string): void {
   if (!isReplacing(files, dataDirectory)) return;
   throw new DataDirectoryError(
     dataDirectory,
-    `data directory ${dataDirectory} is not there: its recovery was stopped before the last step; finish that`,
+    `data directory ${dataDirectory} is missing because a recovery was interrupted; run the recovery again`,
     "unfinishedRecovery",
   );
 }

@@ -1,10 +1,10 @@
 /**
- * The errors that end a node. No advice in them may destroy the last copy of the data.
+ * Errors that stop a node. Their advice must never risk destroying the last copy of the data.
  *
  * @module
  */
 import { DraftyError } from "../../../packraft/mod.ts";
-import { type Cluster, nameOfCluster } from "../../replica/mod.ts";
+import { type Cluster, formatClusterName } from "../../replica/mod.ts";
 import {
   CorruptLogError,
   DataDirectoryError,
@@ -12,92 +12,86 @@ import {
   type RecoveryReport,
 } from "../../storage/mod.ts";
 import { InternalError } from "../errors.ts";
-import type { NodeEnd, NodeOptions } from "../node_options.ts";
+import type { NodeExit, NodeOptions } from "../node_options.ts";
 
-export function endOf(cause: unknown): NodeEnd {
+export function toNodeExit(cause: unknown): NodeExit {
   const error = cause instanceof DraftyError ? cause : new InternalError(cause);
   return { reason: error.message, error };
 }
 
-/** The error of a node that cannot rejoin. `without` are the other voters that cannot help. */
-export function hopeless(
+/** @param unusableVoters the other voters, if any, that cannot help this node rejoin */
+export function cannotRejoinError(
   { node, dataDirectory }: NodeOptions,
   { damage, missingSegment }: RecoveryReport,
-  without: readonly number[],
+  unusableVoters: readonly number[],
 ): Error {
   if (damage !== undefined) return new CorruptLogError(damage, dataDirectory, node);
-  if (missingSegment !== undefined && without.length === 0) {
+  if (missingSegment !== undefined && unusableVoters.length === 0) {
     return new DataDirectoryError(
       dataDirectory,
-      `data directory ${dataDirectory} lacks its last segment, ${missingSegment}, and node ${node} knows of ` +
-        `no other voter that has the writes which it answered from it; put it back, with any other that was taken away`,
+      `data directory ${dataDirectory} is missing its last segment, ${missingSegment}, and node ${node} ` +
+        "knows no other voter with the acknowledged writes it held; restore all missing segments",
       "missingSegment",
     );
   }
   const missing = missingSegment === undefined
     ? ""
-    : ` (its last segment, ${missingSegment}, is missing: put it back)`;
+    : ` (restore its missing last segment, ${missingSegment})`;
   return new DataDirectoryError(
     dataDirectory,
-    `data directory ${dataDirectory} does not hold what node ${node} once promised${missing}, and too few of the other nodes ` +
-      "remember enough to tell. Nothing was changed, and any directory may have the only copy of a write",
-    "forgottenPromises",
+    `data directory ${dataDirectory} has lost state that node ${node} acknowledged${missing}, ` +
+      "and too few nodes are intact to recover it; nothing was modified, " +
+      "and any data directory may hold the only copy of a write",
+    "lostDurableState",
   );
 }
 
-/** The error of a node that also runs in another place. */
-export function runsElsewhere({ node, dataDirectory }: NodeOptions): IdentityError {
+export function duplicateNodeIdError({ node, dataDirectory }: NodeOptions): IdentityError {
   return new IdentityError(
-    `node ${node} runs elsewhere too, with another data directory than ${dataDirectory}`,
-    "runsElsewhere",
+    `duplicate node id: node ${node} is also running with a data directory other than ${dataDirectory}`,
+    "duplicateNodeId",
   );
 }
 
-/** The error of a node that finds another cluster at the addresses of its members. */
-export function inAnotherCluster(
+/** The nodes at the members' addresses belong to a different cluster than the data directory. */
+export function foreignClusterError(
   { config, dataDirectory }: NodeOptions,
   own: Cluster,
   theirs: Cluster,
 ): Error {
   return new IdentityError(
-    `data directory ${dataDirectory} belongs to ${
-      nameOfCluster(own)
-    }, and the nodes of ${config.source} to ` +
-      `${
-        nameOfCluster(theirs)
-      }; start it with the configuration of its own cluster, or keep it, as what it holds may be nowhere else, and use ` +
-      "another data directory",
+    `data directory ${dataDirectory} belongs to ${formatClusterName(own)}, ` +
+      `but the nodes in ${config.source} belong to ${formatClusterName(theirs)}; ` +
+      "use the matching configuration, or use another data directory and keep this one (it may be the only copy)",
     "foreignCluster",
   );
 }
 
-/** The same, for a node that knows its cluster only by the pin. */
-export function amongOthersThanPinned({ config }: NodeOptions, theirs: Cluster): Error {
+/** The nodes at the members' addresses do not match `expected_uid`, and the data directory has no UID yet. */
+export function peerUidMismatchError({ config }: NodeOptions, theirs: Cluster): Error {
   return new IdentityError(
-    `expected_uid of ${config.source} is ${config.idPin}, and its nodes belong to ${
-      nameOfCluster(theirs)
-    }; ` +
-      "correct their addresses, or expected_uid",
+    `expected_uid in ${config.source} is ${config.expectedUid}, ` +
+      `but the listed nodes belong to ${formatClusterName(theirs)}; fix their addresses or expected_uid`,
     "foreignCluster",
   );
 }
 
-/** The error of a node that has data of one cluster, and is to join another. */
-export function joinsAnother(
+/** The data directory belongs to a different cluster than the join target. */
+export function joinMismatchError(
   { config, dataDirectory }: NodeOptions,
   ownUid: string,
   theirUid: string,
 ): Error {
-  const own = nameOfCluster({ clusterId: config.clusterId, clusterUid: ownUid });
+  const own = formatClusterName({ clusterId: config.clusterId, clusterUid: ownUid });
   return new IdentityError(
-    `data directory ${dataDirectory} belongs to ${own}, and the node to join to the cluster with uid ${theirUid}; ` +
-      "join a node of its own cluster, or keep it, as what it holds may be nowhere else, and use another data directory",
+    `data directory ${dataDirectory} belongs to ${own}, but the join target has cluster uid ${theirUid}; ` +
+      "join the matching cluster, or use another data directory and keep this one (it may be the only copy)",
     "foreignCluster",
   );
 }
 
-/** The error of a node whose members run another state machine. */
-export function withAnotherMachine(
+/** A majority of the voters run a different state machine. */
+export function stateMachineMismatchError(
   { node, dataDirectory }: NodeOptions,
   { own, theirs, hasEntries }: {
     readonly own: string;
@@ -106,22 +100,20 @@ export function withAnotherMachine(
   },
 ): Error {
   const advice = hasEntries
-    ? "keep it, as what it holds may be nowhere else"
-    : "it holds no entry, so move it out of the way first";
+    ? "keep it, since it may be the only copy"
+    : "it has no entries, so move it aside first";
   return new IdentityError(
-    `node ${node} runs the state machine "${own}", and most voters ${JSON.stringify(theirs)}; ` +
-      `start all nodes with the cluster's program. ${dataDirectory} is only for "${own}": ${advice}`,
+    `node ${node} runs state machine "${own}", but a majority of voters run ${JSON.stringify(theirs)}; ` +
+      `start all nodes with the cluster's program. ${dataDirectory} is tied to "${own}": ${advice}`,
     "foreignCluster",
   );
 }
 
-/** The error of a node whose configuration asks for another cluster. */
-export function pinnedToAnother({ config, dataDirectory }: NodeOptions, own: Cluster): Error {
+/** The data directory does not match `expected_uid`. */
+export function directoryUidMismatchError({ config, dataDirectory }: NodeOptions, own: Cluster): Error {
   return new IdentityError(
-    `data directory ${dataDirectory} belongs to ${
-      nameOfCluster(own)
-    }, and expected_uid of ${config.source} is ` +
-      `${config.idPin}; use that cluster's directory, or correct expected_uid`,
+    `data directory ${dataDirectory} belongs to ${formatClusterName(own)}, ` +
+      `but expected_uid in ${config.source} is ${config.expectedUid}; use that cluster's directory or fix expected_uid`,
     "foreignCluster",
   );
 }

@@ -1,79 +1,82 @@
 /**
- * Options of the wrong type, as a program without types may give them. Unchecked, they would fail much later, with an
- * error that names neither the option nor the fix.
+ * Runtime type checks of node options, for JavaScript callers. Without them, a wrong type would fail much
+ * later with an error that does not name the option.
  *
  * @module
  */
 import { ConfigError } from "../../config/mod.ts";
-import { shownKind } from "../../state_machine/mod.ts";
+import { describeType } from "../../state_machine/mod.ts";
 
-/** Else `isRejoining: "true"` would count as no, and a node with an old directory would vote. */
-const SWITCH = {
-  isRight: (isOn: unknown) => isOn === undefined || typeof isOn === "boolean",
-  wanted: "true or false",
+/** Without this check, `rejoin: "true"` would be treated as false and a node with stale data would vote. */
+const OPTIONAL_BOOLEAN = {
+  isValid: (value: unknown) => value === undefined || typeof value === "boolean",
+  expected: "a boolean",
 };
 
-const ADVISER = {
-  isRight: (advise: unknown) => advise === undefined || typeof advise === "function",
-  wanted: "a function that takes a notice",
+const OPTIONAL_FUNCTION = {
+  isValid: (value: unknown) => value === undefined || typeof value === "function",
+  expected: "a function",
 };
 
-/** What an option has to be, and how people are told so. */
 const OPTIONS = {
   config: {
-    isRight: (config) => Array.isArray(Object(config).nodes),
-    wanted: "what parseClusterConfig returns",
+    isValid: (config) => Array.isArray(Object(config).nodes),
+    expected: "a ClusterConfig from parseClusterConfig()",
   },
-  node: { isRight: (id) => typeof id === "number", wanted: "its id, as a number" },
+  node: { isValid: (id) => typeof id === "number", expected: "a number" },
   dataDirectory: {
-    isRight: (path) => typeof path === "string" && path !== "",
-    wanted: "a path, as a text that is not empty",
+    isValid: (path) => typeof path === "string" && path !== "",
+    expected: "a non-empty string",
   },
   address: {
-    isRight: (address) => address === undefined || typeof Object(address).host === "string",
-    wanted: "an object with host, peerPort and clientPort",
+    isValid: (address) => address === undefined || typeof Object(address).host === "string",
+    expected: "an object with host, peerPort and clientPort",
   },
   machine: {
-    isRight: (machine) => machine === undefined || (typeof machine === "object" && machine !== null),
-    wanted: "a StateMachine, made with new",
+    isValid: (machine) => machine === undefined || (typeof machine === "object" && machine !== null),
+    expected: "a StateMachine instance",
   },
   join: {
-    isRight: (join) => join === undefined || "servers" in Object(join) || "members" in Object(join),
-    wanted: "{ servers: [{ host, port }] }",
+    isValid: (join) => join === undefined || "servers" in Object(join) || "members" in Object(join),
+    expected: "{ servers: [{ host, port }] }",
   },
   log: {
-    isRight: (log) => log === undefined || typeof log === "function",
-    wanted: "a function that takes a line",
+    isValid: (log) => log === undefined || typeof log === "function",
+    expected: "a function",
   },
   levels: {
-    isRight: (levels) => levels === undefined || Array.isArray(levels),
-    wanted: "an array of versions",
+    isValid: (levels) => levels === undefined || Array.isArray(levels),
+    expected: "an array of versions",
   },
   members: {
-    isRight: (members) => members === undefined || Array.isArray(Object(members).members),
-    wanted: "a Configuration, or a client as join instead",
+    isValid: (members) => members === undefined || Array.isArray(Object(members).members),
+    expected: "a Configuration (use join to fetch one)",
   },
-  advise: ADVISER,
-  adviseOnCluster: ADVISER,
-  isRejoining: SWITCH,
-  isNewCluster: SWITCH,
-  hasConsole: SWITCH,
-  serverMsgs: SWITCH,
-  clientMsgs: SWITCH,
-  isPolite: SWITCH,
-} satisfies Record<string, { isRight(value: unknown): boolean; wanted: string }>;
+  advise: OPTIONAL_FUNCTION,
+  adviseOnCluster: OPTIONAL_FUNCTION,
+  rejoin: OPTIONAL_BOOLEAN,
+  newCluster: OPTIONAL_BOOLEAN,
+  consoleEnabled: OPTIONAL_BOOLEAN,
+  serverMsgs: OPTIONAL_BOOLEAN,
+  clientMsgs: OPTIONAL_BOOLEAN,
+  polite: OPTIONAL_BOOLEAN,
+} satisfies Record<string, { isValid(value: unknown): boolean; expected: string }>;
 
 type OptionName = keyof typeof OPTIONS;
 
-/** @throws ConfigError unless each of these options of the function `caller` has the right type; by default all */
-export function requireOptions(
+/** @throws {ConfigError} if one of the options in `names` has the wrong type */
+export function validateNodeOptions(
   caller: string,
   options: { readonly [name in OptionName]?: unknown },
   names: readonly OptionName[] = Object.keys(OPTIONS) as OptionName[],
 ): void {
-  const field = names.find((name) => !OPTIONS[name].isRight(options[name]));
+  const field = names.find((name) => !OPTIONS[name].isValid(options[name]));
   if (field === undefined) return;
-  throw new ConfigError(caller, `${field} is ${shownKind(options[field])}; give ${OPTIONS[field].wanted}`, {
-    field,
-  });
+  throw new ConfigError(
+    caller,
+    `${field} must be ${OPTIONS[field].expected}, got ${describeType(options[field])}`,
+    {
+      field,
+    },
+  );
 }

@@ -1,111 +1,112 @@
 /**
- * The ways in which a node ends: because somebody stops it, because it was removed from its cluster, or because it
- * cannot go on. It ends once, whichever comes first.
+ * Shuts a node down on request, after its removal from the cluster, or on a fatal error. Only the first cause
+ * takes effect.
  *
  * @module
  */
 import type { ReplicaEvent } from "../../replica/mod.ts";
 import { RemovedError } from "../errors.ts";
-import { endOf } from "./fatal_errors.ts";
-import type { NodeEnd, NodeOptions } from "../node_options.ts";
-import type { NodeParts } from "../dependencies.ts";
+import { toNodeExit } from "./fatal_errors.ts";
+import type { NodeExit, NodeOptions } from "../node_options.ts";
+import type { NodeDependencies } from "../dependencies.ts";
 
-/** How long a node that stops waits for another leader. An election that is asked for takes some milliseconds. */
-const HAND_OVER_MS = 1_000;
-/** How long a removed node still answers. In this time it sends the messages that tell the others of the removal. */
-const LEAVE_AFTER_MS = 200;
-/** How long a node that stops waits for its answers to leave. */
+/** A leadership transfer normally takes a few milliseconds. */
+const TRANSFER_TIMEOUT_MS = 1_000;
+/** A removed node keeps running this long so that it can notify its peers of the removal. */
+const REMOVAL_DELAY_MS = 200;
+/** How long to wait for responses to drain. */
 const STOP_GRACE_MS = 500;
 
-/** The steps of an end, in their order. A node that fails leaves out the first two. */
-export interface EndSteps {
-  /** Lets another node lead. Calls `ended` when one does, or when that did not come about. */
-  handOver(ended: () => void): void;
-  /** Answers the requests that wait. */
+/** The shutdown steps. After a fatal error, the first two are skipped. */
+export interface ShutdownSteps {
+  /** Calls `onDone` when the transfer has succeeded or failed. */
+  transferLeadership(onDone: () => void): void;
+  /** Responds to all pending requests. */
   stopReplica(): void;
-  /** Gives up the snapshots that are being taken, sent or received. A replica that has stopped has none. */
+  /** Aborts snapshots being created, sent or received. Not needed after `stopReplica`. */
   abortSnapshots(): void;
-  /** Stops receiving and sending. Answers that are on their way have `graceMs` to leave. */
-  disconnect(graceMs: number, disconnected: () => void): void;
+  /** Closes all connections, allowing responses `graceMs` to drain. */
+  disconnect(graceMs: number, onClosed: () => void): void;
   closeDirectory(): void;
 }
 
-export class NodeEnding {
+export class Shutdown {
   readonly #options: Pick<NodeOptions, "node" | "dataDirectory">;
-  readonly #parts: Pick<NodeParts, "platform" | "ended">;
-  readonly #steps: EndSteps;
-  /** The entry that removed this node, while it still runs. */
-  #leaving: { readonly index: number; readonly cancel: () => void } | undefined;
+  readonly #deps: Pick<NodeDependencies, "platform" | "onExit">;
+  readonly #steps: ShutdownSteps;
+  /** Set during the delay between this node's removal, by the entry at `index`, and its exit. */
+  #pendingRemoval: { readonly index: number; readonly cancel: () => void } | undefined;
   #isStopping = false;
-  #hasEnded = false;
+  #isStopped = false;
 
-  constructor(options: NodeOptions, parts: NodeParts, steps: EndSteps) {
+  constructor(options: NodeOptions, deps: NodeDependencies, steps: ShutdownSteps) {
     this.#options = options;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#steps = steps;
   }
 
-  get hasEnded(): boolean {
-    return this.#hasEnded;
+  get isStopped(): boolean {
+    return this.#isStopped;
   }
 
   /**
-   * Stops the node cleanly. It makes another node the leader, so that nobody waits for an election timeout; it answers
-   * what it can, and seals the log.
+   * Shuts down gracefully: transfers leadership to spare the cluster an election timeout, responds to pending
+   * requests and seals the log.
    */
   stop(): void {
-    if (this.#isStopping || this.#hasEnded) return;
+    if (this.#isStopping || this.#isStopped) return;
     this.#isStopping = true;
-    const { platform } = this.#parts;
-    const end = () => this.#stopWith({ reason: "stopped" });
-    const cancelLimit = platform.after(HAND_OVER_MS, end);
-    this.#steps.handOver(() => {
-      cancelLimit();
-      platform.soon(end);
+    const { platform } = this.#deps;
+    const finish = () => this.#stopWith({ reason: "stopped" });
+    const cancelTimeout = platform.after(TRANSFER_TIMEOUT_MS, finish);
+    this.#steps.transferLeadership(() => {
+      cancelTimeout();
+      platform.soon(finish);
     });
   }
 
-  /** Stops at once and makes no more promises, because the node no longer knows what its disk holds. */
+  /**
+   * Stops immediately without acknowledging anything further, because the state of the disk may be unknown.
+   */
   fail(error: unknown): void {
-    if (this.#begin()) this.#failWith(error);
+    if (this.#markStopped()) this.#failWith(error);
   }
 
-  /** The same after the present turn, so that the others may hear of it first. */
+  /** Fails after the current event loop iteration, so that queued messages can still be sent. */
   failSoon(error: Error): void {
-    this.#parts.platform.soon(() => this.fail(error));
+    this.#deps.platform.soon(() => this.fail(error));
   }
 
-  /** Releases the data directory. */
-  letGo(): void {
+  /** Closes the data directory, ignoring errors. */
+  releaseDirectory(): void {
     try {
       this.#steps.closeDirectory();
     } catch {
-      // Whatever was still to be written is written again after the next start.
+      // Anything left unwritten is rewritten after the next start.
     }
   }
 
-  /** Leaves when the node was removed, and stays if it is registered again before it has gone. */
-  followMembership(event: ReplicaEvent): void {
+  /** Schedules an exit when the node is removed, and cancels it if the node is added back in time. */
+  onMembershipEvent(event: ReplicaEvent): void {
     const { node, dataDirectory } = this.#options;
-    if (this.#leaving === undefined) {
+    if (this.#pendingRemoval === undefined) {
       if (event.kind !== "removed") return;
-      // First it may still send the others the messages that tell them so.
-      const end = endOf(new RemovedError(node, event.index, dataDirectory));
-      const cancel = this.#parts.platform.after(LEAVE_AFTER_MS, () => this.#stopWith(end));
-      this.#leaving = { index: event.index, cancel };
+      const exit = toNodeExit(new RemovedError(node, event.index, dataDirectory));
+      const cancel = this.#deps.platform.after(REMOVAL_DELAY_MS, () => this.#stopWith(exit));
+      this.#pendingRemoval = { index: event.index, cancel };
       return;
     }
     const isMember = event.kind === "configuration"
       ? event.configuration.members.some(({ id }) => id === node)
-      : event.kind === "superseded" && event.life > this.#leaving.index;
+      : event.kind === "superseded" && event.incarnation > this.#pendingRemoval.index;
     if (!isMember) return;
-    this.#leaving.cancel();
-    this.#leaving = undefined;
+    this.#pendingRemoval.cancel();
+    this.#pendingRemoval = undefined;
   }
 
-  #stopWith(end: NodeEnd): void {
-    if (!this.#begin()) return;
-    const { ended } = this.#parts;
+  #stopWith(exit: NodeExit): void {
+    if (!this.#markStopped()) return;
+    const { onExit } = this.#deps;
     try {
       this.#steps.stopReplica();
     } catch (error) {
@@ -115,9 +116,9 @@ export class NodeEnding {
       try {
         this.#steps.closeDirectory();
       } catch (error) {
-        return ended(endOf(error), error);
+        return onExit(toNodeExit(error), error);
       }
-      ended(end);
+      onExit(exit);
     });
   }
 
@@ -125,17 +126,17 @@ export class NodeEnding {
     try {
       this.#steps.abortSnapshots();
     } catch {
-      // The first error is the one to tell. The next start removes unfinished files.
+      // Report the original error. The next start deletes partial files.
     }
-    this.letGo(); // a log that has failed is not sealed
-    this.#steps.disconnect(0, () => this.#parts.ended(endOf(error), error));
+    this.releaseDirectory(); // a failed log is not sealed
+    this.#steps.disconnect(0, () => this.#deps.onExit(toNodeExit(error), error));
   }
 
-  /** Returns false if another end has begun already. */
-  #begin(): boolean {
-    if (this.#hasEnded) return false;
-    this.#hasEnded = true;
-    this.#leaving?.cancel();
+  /** Returns false if a shutdown has already started. */
+  #markStopped(): boolean {
+    if (this.#isStopped) return false;
+    this.#isStopped = true;
+    this.#pendingRemoval?.cancel();
     return true;
   }
 }

@@ -1,70 +1,68 @@
 /**
- * Runs the turns of a node. A turn takes in everything that has arrived, and then flushes it together with one sync. So
- * the busier a node is, the more writes share a sync.
+ * The node's event loop. Each iteration handles all available input and then flushes it with a single fsync
+ * (group commit), so the busier the node, the more writes share an fsync.
  *
- * Turns can follow each other without a look at the other sockets. So after a batch that took too long, the state
- * machine rests until a new timer has rung. Meanwhile turns only write, send and answer.
+ * Iterations can run back to back without the runtime polling other sockets. After a slow batch, applying is
+ * therefore paused until a fresh timer fires. In the meantime, iterations only persist, send and respond.
  *
  * @module
  */
 import type { Replica } from "../../replica/mod.ts";
-import { luidOf, type LuidSource } from "../luids.ts";
+import { formatLuid, type LuidSource } from "../luids.ts";
 import type { Platform, Timers } from "../platform.ts";
-import type { TurnClock } from "./loop_clock.ts";
-import type { TurnWatch } from "./stall_detector.ts";
+import type { LoopClock } from "./loop_clock.ts";
+import type { StallDetector } from "./stall_detector.ts";
 
-export type LoopedReplica = Pick<
+export type LoopReplica = Pick<
   Replica<unknown>,
-  "advance" | "flush" | "needsRest" | "isResting" | "nextWakeMs" | "hasWork" | "work"
+  "advance" | "flush" | "shouldYield" | "isApplyPaused" | "nextWakeMs" | "hasWork" | "work"
 >;
 
-export interface TurnLoopOptions {
-  readonly platform: Pick<Platform, "now" | "steadyNow" | "wallNow" | "after" | "soon">;
-  readonly clock: Pick<TurnClock, "exactNow">;
+export interface EventLoopOptions {
+  readonly platform: Pick<Platform, "now" | "monotonicNow" | "wallNow" | "after" | "soon">;
+  readonly clock: Pick<LoopClock, "exactNow">;
   readonly luids: LuidSource;
-  readonly watch: TurnWatch;
-  /** Called when the node cannot go on, for example because it no longer knows what its disk holds. */
+  readonly stallDetector: StallDetector;
+  /** Called on a fatal error, such as a failed disk write. */
   readonly fail: (error: unknown) => void;
 }
 
-export class TurnLoop {
-  readonly #options: TurnLoopOptions;
-  readonly #alarm: Alarm;
-  #replica: LoopedReplica | undefined;
-  /** The number of the present turn, or of the last one. */
-  #turnNumber: number;
-  /** The time of day when it began. */
+export class EventLoop {
+  readonly #options: EventLoopOptions;
+  readonly #timer: DeadlineTimer;
+  #replica: LoopReplica | undefined;
+  #iterationNumber: number;
+  /** Wall-clock time at the start of the current or most recent iteration. */
   wallMs = 0;
   #isFlushDue = false;
-  /** Cancels the next slice of work that is not urgent; undefined if none waits. */
+  /** Cancels the next slice of background work, if one is scheduled. */
   #cancelWork: (() => void) | undefined;
-  #workTookMs = 0;
-  #hasEnded = false;
+  #lastWorkDurationMs = 0;
+  #isStopped = false;
 
-  constructor(options: TurnLoopOptions) {
+  constructor(options: EventLoopOptions) {
     this.#options = options;
-    this.#turnNumber = options.luids.nextNumber("turn");
-    this.#alarm = new Alarm(() => {
-      if (this.#replica !== undefined) this.#replica.isResting = false;
+    this.#iterationNumber = options.luids.nextNumber("iteration");
+    this.#timer = new DeadlineTimer(() => {
+      if (this.#replica !== undefined) this.#replica.isApplyPaused = false;
       this.wake();
     }, options.platform);
   }
 
-  /** The name of the present turn, or of the last one. */
-  get turn(): string {
-    return luidOf("turn", this.#turnNumber);
+  /** The luid of the current or most recent iteration. */
+  get iteration(): string {
+    return formatLuid("iteration", this.#iterationNumber);
   }
 
-  /** Begins the turns. */
-  begin(replica: LoopedReplica): void {
+  start(replica: LoopReplica): void {
     this.#replica = replica;
     this.wake();
   }
 
-  /** Ends the turns: nothing more is taken in. */
-  end(): void {
-    this.#hasEnded = true;
-    this.#alarm.cancel();
+  /** Stops the loop. Further input is ignored. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer.cancel();
     this.#cancelWork?.();
   }
 
@@ -73,86 +71,85 @@ export class TurnLoop {
   }
 
   /**
-   * Takes something in. A flush follows after everything else that arrives in this turn. `handler` is called with `things`,
-   * so that each request needs no closure of its own.
+   * Handles one input and schedules a flush for the end of the iteration. Passing `args` separately avoids
+   * allocating a closure per request.
    */
-  handle<Things extends unknown[]>(
-    what: string,
-    handler: (...things: Things) => void,
-    ...things: Things
+  handle<Args extends unknown[]>(
+    label: string,
+    handler: (...args: Args) => void,
+    ...args: Args
   ): void {
-    if (this.#hasEnded || this.#replica === undefined) return;
+    if (this.#isStopped || this.#replica === undefined) return;
     try {
-      if (!this.#isFlushDue) this.#beginTurn(what, this.#replica);
-      this.#options.watch.countInput();
-      handler(...things);
+      if (!this.#isFlushDue) this.#startIteration(label, this.#replica);
+      this.#options.stallDetector.countInput();
+      handler(...args);
     } catch (error) {
       this.#options.fail(error);
     }
   }
 
-  #beginTurn(what: string, replica: LoopedReplica): void {
-    const { platform, clock, luids, watch } = this.#options;
-    this.#turnNumber = luids.nextNumber("turn");
+  #startIteration(label: string, replica: LoopReplica): void {
+    const { platform, clock, luids, stallDetector } = this.#options;
+    this.#iterationNumber = luids.nextNumber("iteration");
     this.#isFlushDue = true;
     const nowMs = clock.exactNow();
     this.wallMs = platform.wallNow();
-    watch.begin(what, nowMs);
-    replica.advance(nowMs, platform.steadyNow(), this.wallMs);
+    stallDetector.begin(label, nowMs);
+    replica.advance(nowMs, platform.monotonicNow(), this.wallMs);
     platform.soon(this.#flush);
   }
 
   readonly #flush = (): void => {
     const replica = this.#replica;
     this.#isFlushDue = false;
-    if (this.#hasEnded || replica === undefined) return;
+    if (this.#isStopped || replica === undefined) return;
     try {
       replica.flush();
-      replica.isResting ||= replica.needsRest;
-      // The earliest deadline makes a new timer. The old one may be overdue, and ring before any socket is read.
-      this.#alarm.setBy(replica.isResting ? -Infinity : replica.nextWakeMs());
+      replica.isApplyPaused ||= replica.shouldYield;
+      // -Infinity forces a fresh timer. The old one may be overdue and fire before any socket is polled.
+      this.#timer.setDeadline(replica.isApplyPaused ? -Infinity : replica.nextWakeMs());
       this.#scheduleWork(replica);
-      this.#options.watch.end(this.#nameTurn);
+      this.#options.stallDetector.end(this.#getIterationLuid);
     } catch (error) {
       this.#options.fail(error);
     }
   };
 
-  readonly #nameTurn = (): string => this.turn;
+  readonly #getIterationLuid = (): string => this.iteration;
 
-  /** Work that is not urgent gets at most half of the time, and always comes after what has arrived. */
-  #scheduleWork(replica: LoopedReplica): void {
+  /** Background work runs after pending input and gets at most half of the time. */
+  #scheduleWork(replica: LoopReplica): void {
     if (this.#cancelWork !== undefined || !replica.hasWork) return;
     const { platform } = this.#options;
-    this.#cancelWork = platform.after(Math.ceil(this.#workTookMs), () => {
+    this.#cancelWork = platform.after(Math.ceil(this.#lastWorkDurationMs), () => {
       this.#cancelWork = undefined;
       const startMs = platform.now();
       this.handle("a snapshot", () => replica.work());
-      this.#workTookMs = platform.now() - startMs;
+      this.#lastWorkDurationMs = platform.now() - startMs;
     });
   }
 }
 
-/** One timer for a deadline that moves. The server says when it needs to be woken next, so nothing has to poll. */
-export class Alarm {
-  readonly #ring: () => void;
+/** A single timer for a moving deadline, so that the replica need not be polled. */
+export class DeadlineTimer {
+  readonly #onDeadline: () => void;
   readonly #timers: Pick<Timers, "now" | "after">;
   #cancelTimer: (() => void) | undefined;
-  /** The last deadline that was set, and the time for which the timer is set. */
   #deadlineMs = Infinity;
   #armedForMs = Infinity;
 
-  constructor(ring: () => void, timers: Pick<Timers, "now" | "after">) {
-    this.#ring = ring;
+  constructor(onDeadline: () => void, timers: Pick<Timers, "now" | "after">) {
+    this.#onDeadline = onDeadline;
     this.#timers = timers;
   }
 
   /**
-   * Rings once, at `deadlineMs`. If the deadline moves to a later time, the timer stays as it is: a follower moves it
-   * with every message of its leader. A timer that rings too early and is set again costs less than a new timer for
-   * each message.
+   * Fires once at `deadlineMs`. Postponing the deadline leaves the underlying timer alone: a follower does so
+   * on every message from its leader, and re-arming after an early wakeup is cheaper than a timer per
+   * message.
    */
-  setBy(deadlineMs: number): void {
+  setDeadline(deadlineMs: number): void {
     this.#deadlineMs = deadlineMs;
     if (deadlineMs < this.#armedForMs) this.#arm();
   }
@@ -165,12 +162,12 @@ export class Alarm {
   #arm(): void {
     this.cancel();
     this.#armedForMs = this.#deadlineMs;
-    // Rounded up: a timer that rings a fraction early would ring again at once, several times.
+    // Round up, or a timer that fires a fraction early would spin.
     const delayMs = Math.max(0, Math.ceil(this.#deadlineMs - this.#timers.now()));
     this.#cancelTimer = this.#timers.after(delayMs, () => {
       this.#armedForMs = Infinity;
       if (this.#timers.now() < this.#deadlineMs) this.#arm();
-      else this.#ring();
+      else this.#onDeadline();
     });
   }
 }

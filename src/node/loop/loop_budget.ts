@@ -1,42 +1,42 @@
 /**
- * Limits how much work of one kind all connections together do in one turn of the event loop.
+ * Limits how much work of one kind all connections together may do per event loop iteration.
  *
- * A socket that takes a piece at once lets the next piece follow at once. So a reader of 30 MB, or hundreds of senders,
- * would delay a leader's heartbeats until all is done. When the budget of a turn is used up, the rest waits for the
- * next real turn, in which the runtime reads sockets and fires timers.
+ * Socket I/O that completes immediately never yields, so one 30 MB read or hundreds of senders could delay a
+ * leader's heartbeats. Once the budget is spent, further work waits until the runtime has polled sockets and
+ * fired timers.
  *
- * A budget counts bytes, and the time of the work that it is shown. Bytes alone say too little: code that runs for the
- * first time, or memory that is new to the process, takes ten times as long. A crowd brings both.
+ * The budget covers both bytes and elapsed time. Bytes alone are a poor measure: cold code and newly mapped
+ * memory are ten times slower, and a burst of clients brings both.
  *
- * Those who wait are served in order. Little work has a line of its own, so that a client with one request does not
- * wait for hundreds that have thousands each.
+ * Waiters are served in FIFO order. Small jobs have their own queue, so that a client with one request does
+ * not wait behind hundreds with thousands each.
  *
  * @module
  */
 import { Fifo } from "../../../packraft/mod.ts";
 import type { Timers } from "../platform.ts";
 
-/** A turn has several budgets and a sync, and should end within 10 ms. */
+/** An iteration spends several budgets plus an fsync, and should finish within 10 ms. */
 const MAX_WORK_MS = 2;
-/** Long work looks at the clock after this part of the bytes. */
-const BYTES_PER_LOOK = 1 / 64;
+/** The clock is read each time this fraction of the byte budget has been spent. */
+const CLOCK_CHECK_FRACTION = 1 / 64;
 
-export class TurnBudget {
+export class LoopBudget {
   readonly #maxBytes: number;
   readonly #timers: Pick<Timers, "now" | "after">;
   readonly #pauseMs: number;
   #bytes = 0;
   #workedMs = 0;
-  /** When the clock was last read during the present work; undefined between works. */
-  #lookedMs: number | undefined;
-  #lookAtBytes = 0;
-  readonly #shortLine = new Fifo<() => void>();
-  readonly #longLine = new Fifo<() => void>();
+  /** Time of the last clock read. Undefined outside `measure`. */
+  #lastCheckMs: number | undefined;
+  #nextCheckBytes = 0;
+  readonly #shortQueue = new Fifo<() => void>();
+  readonly #longQueue = new Fifo<() => void>();
   #isShortFirst = false;
-  #isRenewalDue = false;
+  #isRefillScheduled = false;
 
   /**
-   * At least `pauseMs` pass before the budget is renewed. This leaves time for the rest of the node and of the machine.
+   * @param pauseMs minimum delay before a refill, which leaves CPU time for the rest of the node and the host
    */
   constructor(maxBytes: number, timers: Pick<Timers, "now" | "after">, pauseMs = 0) {
     this.#maxBytes = maxBytes;
@@ -44,75 +44,78 @@ export class TurnBudget {
     this.#pauseMs = pauseMs;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.#bytes < this.#maxBytes && this.#workedMs < MAX_WORK_MS;
   }
 
-  /** Looks at the clock first: for work that takes time and makes few bytes. */
-  readonly hasRoomNow = (): boolean => {
-    this.#countTime();
-    return this.hasRoom;
+  /** Like `hasCapacity`, but reads the clock first. For slow work that produces few bytes. */
+  readonly checkCapacity = (): boolean => {
+    this.#chargeElapsedTime();
+    return this.hasCapacity;
   };
 
   /**
-   * Calls `run` in a later turn. Call this only if there is no room.
+   * Calls `run` after a refill. Call this only when the budget is exhausted.
    *
-   * @param isShort whether little work waits
+   * @param isShort whether to use the queue for small jobs
    */
-  whenRoom(run: () => void, isShort = false): void {
-    (isShort ? this.#shortLine : this.#longLine).push(run);
+  whenAvailable(run: () => void, isShort = false): void {
+    (isShort ? this.#shortQueue : this.#longQueue).push(run);
   }
 
-  /** Subtracts work that was done. */
   spend(bytes: number): void {
     this.#bytes += bytes;
-    if (this.#bytes >= this.#lookAtBytes) this.#countTime();
-    this.#maybeRenewLater();
+    if (this.#bytes >= this.#nextCheckBytes) this.#chargeElapsedTime();
+    this.#maybeScheduleRefill();
   }
 
-  /** Does some work, and subtracts its time. `hasRoom` follows that time while the work calls `spend`. */
-  during(work: () => void): void {
-    if (this.#lookedMs !== undefined) return work();
-    this.#lookedMs = this.#timers.now();
-    this.#lookAtBytes = this.#bytes + this.#maxBytes * BYTES_PER_LOOK;
+  /** Runs `work` and charges its elapsed time, which is also sampled as `work` calls `spend`. */
+  measure(work: () => void): void {
+    if (this.#lastCheckMs !== undefined) return work();
+    this.#lastCheckMs = this.#timers.now();
+    this.#nextCheckBytes = this.#bytes + this.#maxBytes * CLOCK_CHECK_FRACTION;
     try {
       work();
     } finally {
-      this.#countTime();
-      this.#lookedMs = undefined;
-      this.#maybeRenewLater();
+      this.#chargeElapsedTime();
+      this.#lastCheckMs = undefined;
+      this.#maybeScheduleRefill();
     }
   }
 
-  #countTime(): void {
-    if (this.#lookedMs === undefined) return;
+  #chargeElapsedTime(): void {
+    if (this.#lastCheckMs === undefined) return;
     const nowMs = this.#timers.now();
-    this.#workedMs += nowMs - this.#lookedMs;
-    this.#lookedMs = nowMs;
-    this.#lookAtBytes = this.#bytes + this.#maxBytes * BYTES_PER_LOOK;
+    this.#workedMs += nowMs - this.#lastCheckMs;
+    this.#lastCheckMs = nowMs;
+    this.#nextCheckBytes = this.#bytes + this.#maxBytes * CLOCK_CHECK_FRACTION;
   }
 
-  /** The first half may be spent over several turns: a timer for each would cost a node a twentieth of its time. */
-  #maybeRenewLater(): void {
-    if (this.#isRenewalDue || (this.#bytes < this.#maxBytes / 2 && this.#workedMs < MAX_WORK_MS / 2)) return;
-    this.#isRenewalDue = true;
-    // This must be a timer and no task of the same turn: the event loop looks at its sockets only when it comes to
-    // rest (`src/platform/deno/timers.ts`).
-    this.#timers.after(this.#pauseMs, this.#renew);
+  /**
+   * Waits until half the budget is spent. A timer in every iteration would cost 5% of the node's CPU time.
+   */
+  #maybeScheduleRefill(): void {
+    if (this.#isRefillScheduled || (this.#bytes < this.#maxBytes / 2 && this.#workedMs < MAX_WORK_MS / 2)) {
+      return;
+    }
+    this.#isRefillScheduled = true;
+    // This must be a timer, not a microtask: the runtime polls sockets only when idle (see
+    // `src/platform/deno/timers.ts`).
+    this.#timers.after(this.#pauseMs, this.#refill);
   }
 
-  readonly #renew = (): void => {
-    this.#isRenewalDue = false;
+  readonly #refill = (): void => {
+    this.#isRefillScheduled = false;
     this.#bytes = this.#workedMs = 0;
-    // The lines begin in turns, or the short one could keep the long one waiting for ever.
+    // Alternate the queues so that small jobs cannot starve large ones.
     this.#isShortFirst = !this.#isShortFirst;
     const [first, second] = this.#isShortFirst
-      ? [this.#shortLine, this.#longLine]
-      : [this.#longLine, this.#shortLine];
-    while (this.hasRoom) {
+      ? [this.#shortQueue, this.#longQueue]
+      : [this.#longQueue, this.#shortQueue];
+    while (this.hasCapacity) {
       const run = first.shift() ?? second.shift();
       if (run === undefined) return;
-      this.during(run);
+      this.measure(run);
     }
   };
 }

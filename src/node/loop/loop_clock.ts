@@ -1,28 +1,28 @@
 /**
- * Looks up the time once for all that happens in one turn. For one message, its connection, the link to its sender and
- * the write of the answer each note the time. To read the clock for each would make a lone put 3 % dearer.
+ * Caches the time for one event loop iteration. A message is timestamped by its connection, its peer link and
+ * the response write; reading the clock each time would add 3% to the cost of an unbatched put.
  *
  * @module
  */
 import type { Timers } from "../platform.ts";
 
-export class TurnClock implements Timers {
+export class LoopClock implements Timers {
   readonly #timers: Timers;
-  #turnMs: number | undefined;
+  #cachedMs: number | undefined;
 
   constructor(timers: Timers) {
     this.#timers = timers;
   }
 
-  /** A time of this turn. It cannot measure how long something takes within a turn. */
+  /** The cached time. Unsuitable for measuring durations within an iteration. */
   now(): number {
-    return this.#turnMs ?? this.exactNow();
+    return this.#cachedMs ?? this.exactNow();
   }
 
-  /** Reads the clock. The rest of the turn goes by this time. */
+  /** Reads the clock and updates the cache. */
   exactNow(): number {
-    if (this.#turnMs === undefined) this.#timers.soon(this.#forget);
-    return this.#turnMs = this.#timers.now();
+    if (this.#cachedMs === undefined) this.#timers.soon(this.#invalidate);
+    return this.#cachedMs = this.#timers.now();
   }
 
   after(delayMs: number, run: () => void): () => void {
@@ -33,7 +33,7 @@ export class TurnClock implements Timers {
     this.#timers.soon(run);
   }
 
-  readonly #forget = (): void => {
-    this.#turnMs = undefined;
+  readonly #invalidate = (): void => {
+    this.#cachedMs = undefined;
   };
 }

@@ -1,99 +1,106 @@
 /**
- * Keeps turns short. During a turn the node reads nothing and no timer rings: a leader that stands still for a few
- * hundred milliseconds loses its leadership.
+ * Detects event loop stalls. No sockets are read and no timers fire during an iteration, so a leader that
+ * stalls for a few hundred milliseconds loses its leadership.
  *
- * Work that can be split asks {@linkcode TurnWatch.isLong} and continues in the next turn. Long turns of other work are
- * counted and named, so that the log shows why a node is slow.
+ * Interruptible work checks {@linkcode StallDetector.shouldYield} and resumes in the next iteration. Stalls
+ * are counted and logged with their cause.
  *
  * @module
  */
-import type { TroubleLog } from "../throttled_log.ts";
+import type { ThrottledLog } from "../throttled_log.ts";
 
-/** No turn should take longer. */
-const LONG_MS = 10;
-/** Work that can be split stops here. Its last piece comes on top, and a timer's turn may follow a socket's at once. */
-const SPLIT_MS = 4;
-/** The most work after a slow sync. With more, a disk that stalls for half an election timeout would depose a leader. */
+/** A longer iteration counts as a stall. */
+const STALL_MS = 10;
+/**
+ * Well below `STALL_MS`: the last step overshoots, and a timer iteration may directly follow a socket one.
+ */
+const YIELD_AFTER_MS = 4;
+/**
+ * Cap on work after a slow fsync. With more, a disk stall of half an election timeout would depose a leader.
+ */
 const MAX_EXTRA_MS = 30;
-/** The log shows turns of at least this length. On a busy machine any turn may take some ten milliseconds. */
-const TOLD_MS = 100;
+/** Shorter stalls are not logged: on a busy host, any iteration can take tens of milliseconds. */
+const LOG_THRESHOLD_MS = 100;
 
-export class TurnWatch {
-  readonly #trouble: TroubleLog;
+export class StallDetector {
+  readonly #warnings: ThrottledLog;
   readonly #now: () => number;
-  /** How many turns and other steps took long since the start. */
-  longCount = 0;
-  #beganMs = 0;
-  #waitedMs = 0;
-  #first = "";
-  #count = 0;
+  /** Total since startup, including stalls in `measure`. */
+  stallCount = 0;
+  #startMs = 0;
+  #diskWaitMs = 0;
+  #firstInput = "";
+  #inputCount = 0;
 
-  constructor(trouble: TroubleLog, now: () => number) {
-    this.#trouble = trouble;
+  constructor(warnings: ThrottledLog, now: () => number) {
+    this.#warnings = warnings;
     this.#now = now;
   }
 
-  /** A turn begins; `what` is its first input. */
-  begin(what: string, nowMs = this.#now()): void {
-    this.#beganMs = nowMs;
-    this.#waitedMs = 0;
-    this.#first = what;
-    this.#count = 0;
+  /** Starts timing an iteration. `label` describes its first input. */
+  begin(label: string, nowMs = this.#now()): void {
+    this.#startMs = nowMs;
+    this.#diskWaitMs = 0;
+    this.#firstInput = label;
+    this.#inputCount = 0;
   }
 
-  /** The turn took in something more. */
   countInput(): void {
-    this.#count++;
+    this.#inputCount++;
   }
 
   waitForDisk(sync: () => void): void {
-    const beganMs = this.#now();
+    const startMs = this.#now();
     sync();
-    this.#waitedMs += this.#now() - beganMs;
+    this.#diskWaitMs += this.#now() - startMs;
   }
 
   /**
-   * A turn may work for as long as it has waited for a slow disk, up to a limit. Otherwise each sync would use up
-   * its turn, and the node would log entries faster than it applies them.
+   * An iteration may work for as long as it waited for the disk, up to a cap. Otherwise slow fsyncs would use
+   * up every iteration, and the node would append entries faster than it applies them.
    */
-  get isLong(): boolean {
-    return this.#now() - this.#beganMs >
-      Math.max(SPLIT_MS, this.#waitedMs + Math.min(this.#waitedMs, MAX_EXTRA_MS));
+  get shouldYield(): boolean {
+    return this.#now() - this.#startMs >
+      Math.max(YIELD_AFTER_MS, this.#diskWaitMs + Math.min(this.#diskWaitMs, MAX_EXTRA_MS));
   }
 
-  /** The turn is over. `luid` is called only if the turn was long: there are thousands of turns a second. */
+  /** Finishes timing an iteration. `luid` is lazy because there are thousands of iterations per second. */
   end(luid: () => string): void {
-    const tookMs = this.#now() - this.#beganMs;
-    if (tookMs <= LONG_MS) return;
-    this.#noteLong(
-      tookMs,
+    const durationMs = this.#now() - this.#startMs;
+    if (durationMs <= STALL_MS) return;
+    this.#recordStall(
+      durationMs,
       luid(),
-      this.#first + (this.#count > 1 ? ` and ${this.#count - 1} more` : ""),
-      TOLD_MS,
+      this.#firstInput + (this.#inputCount > 1 ? ` and ${this.#inputCount - 1} more` : ""),
+      LOG_THRESHOLD_MS,
     );
   }
 
   /**
-   * Runs `step` outside a turn, where it stops everything else all the same. If it takes long, the log says that `who`
-   * did `what`.
+   * Times a step that blocks the thread outside an iteration. A stall is attributed to `luid` and `label`.
    */
-  during<Result>(who: string, what: string, step: () => Result, toldMs = TOLD_MS): Result {
-    const beganMs = this.#now();
+  measure<Result>(
+    luid: string,
+    label: string,
+    step: () => Result,
+    logThresholdMs = LOG_THRESHOLD_MS,
+  ): Result {
+    const startMs = this.#now();
     try {
       return step();
     } finally {
-      const tookMs = this.#now() - beganMs;
-      if (tookMs > LONG_MS) this.#noteLong(tookMs, who, what, toldMs);
+      const durationMs = this.#now() - startMs;
+      if (durationMs > STALL_MS) this.#recordStall(durationMs, luid, label, logThresholdMs);
     }
   }
 
-  #noteLong(tookMs: number, who: string, what: string, toldMs: number): void {
-    this.longCount++;
-    if (tookMs <= toldMs) return;
-    this.#trouble.say(
-      "long turn",
-      `${who} held up everything else for ${Math.round(tookMs)} ms, with ${what}; ` +
-        `${this.longCount} turns took more than ${LONG_MS} ms since the start`,
+  #recordStall(durationMs: number, luid: string, label: string, logThresholdMs: number): void {
+    this.stallCount++;
+    if (durationMs <= logThresholdMs) return;
+    this.#warnings.warn(
+      "event loop stall",
+      `${luid} blocked the event loop for ${Math.round(durationMs)} ms while handling ${label}; ` +
+        `stalls over ${STALL_MS} ms since startup: ${this.stallCount}`,
     );
   }
 }

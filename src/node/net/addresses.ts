@@ -1,28 +1,27 @@
 /**
- * What an IP address tells about where the other side is.
+ * IP address classification.
  *
  * @module
  */
 import type { ByteStream } from "../platform.ts";
 
-/** Whether an address is a loopback address. */
 export function isLoopback(address: string): boolean {
   return address.startsWith("127.") || address === "::1";
 }
 
 /**
- * Whether the other side is on this machine: it comes through loopback, or both ends have the same address. The second
- * case is needed because a node need not listen on loopback.
+ * Whether the remote side is on this host. Equal addresses count too, since a node need not listen on
+ * loopback.
  */
-export function isFromHere({ localHost, remoteHost }: Pick<ByteStream, "localHost" | "remoteHost">): boolean {
+export function isSameHost({ localHost, remoteHost }: Pick<ByteStream, "localHost" | "remoteHost">): boolean {
   return remoteHost === localHost || isLoopback(remoteHost);
 }
 
 /**
- * The part of an address that its owner cannot choose freely: in IPv6 everybody has 2^64 addresses, and changes them as
- * they like.
+ * The key for per-address limits. IPv6 addresses are grouped by /64, since one host can use any address in
+ * it.
  */
-export function networkOf(address: string): string {
+export function toRateLimitKey(address: string): string {
   if (!address.includes(":")) return address;
   const [head = "", tail] = address.split("::");
   const groups = head === "" ? [] : head.split(":");

@@ -1,57 +1,66 @@
 /**
- * Holds what a certificate says against what a connection is for. With TLS, a node takes messages only from nodes of its
- * cluster, and each node only sends its own.
+ * Checks a connection's certificate identity against its purpose. With TLS, a node accepts peer messages only
+ * from nodes of its own cluster, and no node can impersonate another.
  *
  * @module
  */
-import { wordsOfName } from "../../../packraft/mod.ts";
+import { formatCertificateIdentity } from "../../../packraft/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
-import type { ByteStream, Proof } from "../platform.ts";
+import type { ByteStream, CertificateVerification } from "../platform.ts";
 
-/** The part of the configuration that says whom to trust. */
-export type Trust = Pick<ClusterConfig, "clusterId" | "tls">;
+export type TrustConfig = Pick<ClusterConfig, "clusterId" | "tls">;
 
-/** What somebody proves who uses TLS and has no certificate. For a client with a token that is the usual thing. */
-export const NO_CERTIFICATE: Proof = { name: undefined, problem: "it shows no certificate" };
+/** A TLS connection without a certificate, which is normal for clients that use a token. */
+export const NO_CERTIFICATE: CertificateVerification = {
+  name: undefined,
+  problem: "no certificate presented",
+};
 
 /**
- * Why the other side of this connection is not node `node` of the cluster; undefined if it is. Without `node`, every node
- * of the cluster is right.
+ * Returns an error message unless the remote side is node `node` of this cluster. If `node` is omitted, any
+ * node of the cluster is accepted.
  */
-export function peerProblemOf(
-  stream: Pick<ByteStream, "proof">,
-  trust: Trust,
+export function checkPeerIdentity(
+  stream: Pick<ByteStream, "verification">,
+  trust: TrustConfig,
   node?: number,
 ): string | undefined {
-  const { proof } = stream;
-  if (proof === undefined) return encryptionProblemOf(stream, trust);
-  const { name, problem } = proof;
+  const { verification } = stream;
+  if (verification === undefined) return checkEncryption(stream, trust);
+  const { name, problem } = verification;
   if (name === undefined) return problem;
   if (name.cluster !== trust.clusterId || name.node === undefined) {
-    return `its certificate is that of ${wordsOfName(name)}, and a node of cluster ` +
-      `${JSON.stringify(trust.clusterId)} is expected`;
+    return `certificate was issued to ${formatCertificateIdentity(name)}, expected a node of cluster ` +
+      `${JSON.stringify(trust.clusterId)}`;
   }
   if (node === undefined || name.node === node) return undefined;
-  return `its certificate is that of node ${name.node}, and node ${node} is expected; are certificates or addresses ` +
-    "swapped?";
+  return `certificate was issued to node ${name.node}, expected node ${node}; ` +
+    "check for swapped certificates or addresses";
 }
 
-/** Why a connection without TLS is refused; undefined if there is no reason. */
-export function encryptionProblemOf(
-  { proof, isOwnProcess = false }: Pick<ByteStream, "proof" | "isOwnProcess">,
-  { tls }: Trust,
+/** Returns an error message if the connection is plaintext and TLS is required. */
+export function checkEncryption(
+  { verification, isInProcess = false }: Pick<ByteStream, "verification" | "isInProcess">,
+  { tls }: TrustConfig,
 ): string | undefined {
-  const isRefused = proof === undefined && !isOwnProcess && tls !== undefined && !tls.optional;
-  return isRefused ? "it does not use TLS, which this cluster demands" : undefined;
+  const isRejected = verification === undefined && !isInProcess && tls !== undefined && !tls.optional;
+  return isRejected ? "this cluster requires TLS" : undefined;
 }
 
-/** The name in the certificate of a client; undefined if it has shown none of this cluster. */
-export function clientNameIn({ proof }: Pick<ByteStream, "proof">, { clusterId }: Trust): string | undefined {
-  return proof?.name?.cluster === clusterId ? proof.name.client : undefined;
+/** The name in the client certificate, if one was presented for this cluster. */
+export function getClientCertificateName(
+  { verification }: Pick<ByteStream, "verification">,
+  { clusterId }: TrustConfig,
+): string | undefined {
+  return verification?.name?.cluster === clusterId ? verification.name.client : undefined;
 }
 
-/** What to tell a client of its certificate, when it is not let in; undefined if it has shown none. */
-export function wordsOfProof({ proof }: Pick<ByteStream, "proof">): string | undefined {
-  if (proof === undefined || proof === NO_CERTIFICATE) return undefined;
-  return proof.name === undefined ? proof.problem : `its certificate is that of ${wordsOfName(proof.name)}`;
+/** Describes a rejected client's certificate, if it presented one. The text starts with "certificate". */
+export function describePeerCertificate(
+  { verification }: Pick<ByteStream, "verification">,
+): string | undefined {
+  if (verification === undefined || verification === NO_CERTIFICATE) return undefined;
+  return verification.name === undefined
+    ? verification.problem
+    : `certificate was issued to ${formatCertificateIdentity(verification.name)}`;
 }

@@ -1,101 +1,103 @@
 /**
- * Holds the open connections of one listener and closes idle ones. Ten thousand connections that send nothing, or one
- * byte a second, must not keep out clients with real requests.
+ * Tracks a listener's connections and enforces their limits and timeouts, so that thousands of idle or
+ * trickling (slowloris) connections cannot lock out real clients.
  *
- * There are three limits for their number: for all, for those of one address, and for new ones, which have not sent
- * anything whole. A client speaks at once and leaves the new ones behind, so a flood of silent connections only replaces
- * itself. Where all are too many, a connection of the address that has most makes room.
+ * There are three connection limits: total, per address, and new (no complete frame accepted yet). A real
+ * client sends a frame right away, so a flood of silent connections only evicts its own. At the total limit,
+ * a connection from the address with the most connections is evicted.
  *
  * @module
  */
 import type { Limits } from "../../config/mod.ts";
-import { networkOf } from "./addresses.ts";
+import { toRateLimitKey } from "./addresses.ts";
 import type { Timers } from "../platform.ts";
 import type { TrackedConnection } from "./tracked_connection.ts";
 
 export interface ConnectionTableOptions<Connection = TrackedConnection> {
-  /** The setting for the number of all connections; the log names it. */
+  /** The configuration key of `maxConnections`, for messages. */
   readonly setting: "client_connections" | "peer_connections" | "http_connections";
   readonly maxConnections: number;
   readonly maxPerAddress: number;
   readonly maxNew: number;
-  /** The limit for the bytes of incomplete frames, for all connections together. */
+  /** Limit on buffered incomplete frames, across all connections. */
   readonly maxIncompleteBytes: number;
-  /** How long the first frame, or the rest of any frame, may take. */
-  readonly frameLimitMs: number;
-  /** How long a connection that has spoken may send nothing between frames, or take nothing of its answers. */
-  readonly idleLimitMs: number;
+  /** Timeout for the first frame to start, and for any frame to complete. */
+  readonly frameTimeoutMs: number;
+  /** How long an established connection may be idle between frames or leave its responses unread. */
+  readonly idleTimeoutMs: number;
   /**
-   * Whether others wait for the memory that unfinished writes hold. A write may then take no longer than an incoming
-   * frame.
+   * Whether others are waiting for memory held by unfinished writes. If so, the frame timeout also applies to
+   * writes.
    */
-  readonly isCrowded?: () => boolean;
+  readonly hasMemoryPressure?: () => boolean;
   readonly timers: Pick<Timers, "now" | "after">;
   /** Closes a connection that exceeds a connection limit, after sending it `detail`. By default nothing is sent. */
   readonly reject?: (connection: Connection, detail: string) => void;
-  /** `kind` is the same for all connections closed for one cause; `detail` describes this one. */
   readonly onClosed: (kind: CloseKind, luid: string, detail: string) => void;
 }
 
-/** Why a table closes connections. `docs/security.md` lists the limits behind them. */
+/** Why a connection was closed. `docs/operating/security.md` lists the corresponding limits. */
 export type CloseKind =
-  /** Too many connections in all, from one address, or new ones; or too much of incomplete frames. */
+  /** A connection limit or the memory limit for incomplete frames was exceeded. */
   | "capacity"
-  /** Nothing was sent for too long. */
+  /** Nothing was received within the timeout. */
   | "idle"
-  /** The rest of a frame did not come. */
+  /** A frame was not completed in time. */
   | "incomplete"
-  /** The answers were not taken. */
+  /** The client did not read its responses in time. */
   | "stalled";
 
-/** What happened at one port since the start of the node. */
+/** Connection statistics of one port. */
 export interface ConnectionCounts {
-  /** The connections that are open now, and how many of them are new. */
+  /** Currently open connections, including the `new` ones. */
   readonly open: number;
   readonly new: number;
-  /** How many have come in all, and how many of them this node has closed, by cause. */
+  /** `accepted` and `closed` are totals since startup. `closed` counts only evictions and timeouts. */
   readonly accepted: number;
   readonly closed: Readonly<Record<CloseKind, number>>;
-  /** The bytes of incomplete frames that wait now. */
+  /** Bytes currently buffered in incomplete frames. */
   readonly incompleteBytes: number;
 }
 
-/** The limits for the number of connections at a port, as a configuration has them. */
-export function numbersFrom(
+export function getConnectionLimits(
   limits: Limits,
   setting: ConnectionTableOptions["setting"],
 ): Pick<ConnectionTableOptions, "setting" | "maxConnections" | "maxPerAddress" | "maxNew"> {
-  const { clientConnections, peerConnections, httpConnections, connectionsPerAddress, newConnections } =
-    limits;
+  const {
+    clientConnections,
+    peerConnections,
+    httpConnections,
+    connectionsPerAddress,
+    pendingConnections,
+  } = limits;
   const maxConnections = {
     client_connections: clientConnections,
     peer_connections: peerConnections,
     http_connections: httpConnections,
   }[setting];
-  return { setting, maxConnections, maxPerAddress: connectionsPerAddress, maxNew: newConnections };
+  return { setting, maxConnections, maxPerAddress: connectionsPerAddress, maxNew: pendingConnections };
 }
 
-/** The descriptors that connections leave free for files, for links to peers and for the runtime itself. */
-const HELD_BACK = 64;
+/** File descriptors to leave free for files, peer links and the runtime. */
+const RESERVED_DESCRIPTORS = 64;
 const SHORTAGE_MS = 60_000;
-/** Closed connections give their descriptors back within this time. It is shorter than the pause of a port that lacks one. */
-const GIVING_BACK_MS = 40;
-/** A sweep that is later than this shows that the process has stood still. */
-const STANDSTILL_MS = 100;
+/** Time for closed connections to release their descriptors. Must be shorter than the accept backoff. */
+const SHED_COOLDOWN_MS = 40;
+/** A sweep that is later than this indicates that the process stalled. */
+const STALL_THRESHOLD_MS = 100;
 
 export class ConnectionTable<Connection extends TrackedConnection> {
   readonly #options: ConnectionTableOptions<Connection>;
   readonly #connections = new Set<Connection>();
-  /** Those that have not spoken, the oldest first. */
+  /** Connections that are not yet established, oldest first. */
   readonly #new = new Set<Connection>();
-  /** How many connections each address has. */
   readonly #perAddress = new Map<string, number>();
   #acceptedCount = 0;
   readonly #closedCounts: Record<CloseKind, number> = { capacity: 0, idle: 0, incomplete: 0, stalled: 0 };
   #cancelSweep: (() => void) | undefined;
   #isClosed = false;
   #incompleteBytes = 0;
-  /** After the system ran out of descriptors: how many connections are allowed, and since when. */
+  /** The temporarily reduced limit after file descriptors ran out. */
   #shortage: { readonly maxConnections: number; readonly sinceMs: number } | undefined;
 
   constructor(options: ConnectionTableOptions<Connection>) {
@@ -116,71 +118,77 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     };
   }
 
-  /** Adds a connection. If there are too many, it closes one that has been silent for long. */
+  /** Adds a connection, and evicts one (possibly the same) if a limit is exceeded. */
   add(connection: Connection): void {
     this.#acceptedCount++;
     // The listener may have closed just after it accepted this connection.
     if (this.#isClosed) return connection.close();
     this.#connections.add(connection);
     this.#new.add(connection);
-    const address = networkOf(connection.stream.remoteHost);
+    const address = toRateLimitKey(connection.stream.remoteHost);
     const count = (this.#perAddress.get(address) ?? 0) + 1;
     this.#perAddress.set(address, count);
-    connection.onGrowth = (bytes) => this.#noteGrowth(bytes);
-    connection.onFirstWord = () => void this.#new.delete(connection);
+    connection.onIncompleteBytes = (bytes) => this.#trackIncompleteBytes(bytes);
+    connection.onEstablished = () => void this.#new.delete(connection);
     if (this.#connections.size === 1) this.sweep();
-    this.#makeRoomFor(connection, address, count);
+    this.#enforceLimits(connection, address, count);
   }
 
-  #makeRoomFor(connection: Connection, address: string, count: number): void {
+  #enforceLimits(connection: Connection, address: string, count: number): void {
     const { setting, maxPerAddress, maxNew, reject } = this.#options;
     if (count > maxPerAddress) {
       const detail =
         `more than ${maxPerAddress} connections from ${address} (limits.connections_per_address)`;
-      return this.#close(this.#quietestOf(address) ?? connection, "capacity", detail, reject);
+      return this.#close(this.#findEvictionCandidate(address) ?? connection, "capacity", detail, reject);
     }
     if (this.#new.size > maxNew) {
-      const oldest = this.#new.values().find((other) => !other.isOwedAnAnswer()) ?? connection;
+      const oldest = this.#new.values().find((other) => !other.hasPendingResponses()) ?? connection;
       const detail =
-        `more than ${maxNew} connections that had sent nothing whole (limits.pending_connections)`;
+        `more than ${maxNew} connections without a complete request (limits.pending_connections)`;
       return this.#close(oldest, "capacity", detail, reject);
     }
     if (this.#connections.size <= this.#maxConnections) return;
-    const [most] = [...this.#perAddress].reduce((a, b) => b[1] > a[1] ? b : a);
-    const ofAll = this.#quietestOf(undefined) ?? connection;
-    const quietest = ofAll.isStranger() ? ofAll : this.#quietestOf(most) ?? ofAll;
+    const [busiestAddress] = [...this.#perAddress].reduce((a, b) => b[1] > a[1] ? b : a);
+    const globalCandidate = this.#findEvictionCandidate(undefined) ?? connection;
+    const candidate = globalCandidate.isUnauthenticated()
+      ? globalCandidate
+      : this.#findEvictionCandidate(busiestAddress) ?? globalCandidate;
     const detail = `more than ${this.#maxConnections} connections (limits.${setting})`;
-    this.#close(quietest, "capacity", detail, reject);
+    this.#close(candidate, "capacity", detail, reject);
   }
 
-  /** Of the connections from an address, or of all, the one that matters least and waits for nothing. */
-  #quietestOf(address: string | undefined): Connection | undefined {
-    let quietest: Connection | undefined;
+  /** Finds the lowest-priority connection without pending responses, optionally restricted to one address. */
+  #findEvictionCandidate(address: string | undefined): Connection | undefined {
+    let candidate: Connection | undefined;
     for (const connection of this.#connections) {
-      if (quietest !== undefined && !mattersLess(connection, quietest)) continue;
-      if (address !== undefined && networkOf(connection.stream.remoteHost) !== address) continue;
-      if (!connection.isOwedAnAnswer()) quietest = connection;
+      if (candidate !== undefined && !hasLowerPriority(connection, candidate)) continue;
+      if (address !== undefined && toRateLimitKey(connection.stream.remoteHost) !== address) continue;
+      if (!connection.hasPendingResponses()) candidate = connection;
     }
-    return quietest;
+    return candidate;
   }
 
   /**
-   * Called when the system has no descriptor left. If there are many connections here, they are the cause: the quietest
-   * are closed, and for a minute only as many as remain are allowed. Without this, the log could not open its next
-   * file. No system call tells how many descriptors are free.
+   * Handles file descriptor exhaustion, which would otherwise keep the log from opening its next segment. If
+   * the table is large enough to be the cause, closes the idlest connections and lowers the limit for a
+   * minute. This is reactive because no system call reports the number of free descriptors.
    */
-  makeRoom(): void {
+  shedConnections(): void {
     const size = this.#connections.size;
     const nowMs = this.#options.timers.now();
-    // Several ports, or a hundred relays, may fail at the same moment. If each made room, no client would be left.
-    if (size <= HELD_BACK || nowMs < (this.#shortage?.sinceMs ?? -Infinity) + GIVING_BACK_MS) return;
-    this.#shortage = { maxConnections: size - HELD_BACK, sinceMs: nowMs };
-    const idle = [...this.#connections].filter((connection) => !connection.isOwedAnAnswer());
-    // Clients go last: a watch is always quieter than the flood that has taken the descriptors.
-    const rankOf = (connection: Connection) => Number(connection.hasSpoken && !connection.isStranger());
-    idle.sort((a, b) => rankOf(a) - rankOf(b) || a.heardMs - b.heardMs);
-    for (const connection of idle.slice(0, HELD_BACK)) {
-      this.#close(connection, "capacity", "the system gives no more descriptors (ulimit -n)");
+    // Several ports or many relays can fail simultaneously. Shedding for each would evict every client.
+    if (size <= RESERVED_DESCRIPTORS || nowMs < (this.#shortage?.sinceMs ?? -Infinity) + SHED_COOLDOWN_MS) {
+      return;
+    }
+    this.#shortage = { maxConnections: size - RESERVED_DESCRIPTORS, sinceMs: nowMs };
+    const idle = [...this.#connections].filter((connection) => !connection.hasPendingResponses());
+    // Evict authenticated clients last: a watcher is always idler than the flood that used up the
+    // descriptors.
+    const priority = (connection: Connection) =>
+      Number(connection.isEstablished && !connection.isUnauthenticated());
+    idle.sort((a, b) => priority(a) - priority(b) || a.lastContactMs - b.lastContactMs);
+    for (const connection of idle.slice(0, RESERVED_DESCRIPTORS)) {
+      this.#close(connection, "capacity", "out of file descriptors (ulimit -n)");
     }
   }
 
@@ -193,10 +201,10 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   }
 
   /**
-   * Hundreds of clients that begin a long frame and never end it would take hundreds of megabytes. The connection that
-   * has had most time for its frame is closed first: a client that is really sending finishes in a moment.
+   * Bounds the memory held by clients that start large frames and never finish them. The oldest incomplete
+   * frame is evicted first, since a real client finishes quickly.
    */
-  #noteGrowth(bytes: number): void {
+  #trackIncompleteBytes(bytes: number): void {
     this.#incompleteBytes += bytes;
     const { maxIncompleteBytes } = this.#options;
     while (this.#incompleteBytes > maxIncompleteBytes) {
@@ -205,7 +213,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
       this.#close(
         oldest,
         "capacity",
-        `incomplete frames of more than ${maxIncompleteBytes} B wait (limits.memory_bytes)`,
+        `incomplete frames exceed ${maxIncompleteBytes} B (limits.memory_bytes)`,
       );
     }
   }
@@ -213,11 +221,11 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   delete(connection: Connection): void {
     if (!this.#connections.delete(connection)) return;
     this.#new.delete(connection);
-    const address = networkOf(connection.stream.remoteHost);
-    const left = (this.#perAddress.get(address) ?? 0) - 1;
-    if (left > 0) this.#perAddress.set(address, left);
+    const address = toRateLimitKey(connection.stream.remoteHost);
+    const remaining = (this.#perAddress.get(address) ?? 0) - 1;
+    if (remaining > 0) this.#perAddress.set(address, remaining);
     else this.#perAddress.delete(address);
-    connection.onGrowth = connection.onFirstWord = () => {};
+    connection.onIncompleteBytes = connection.onEstablished = () => {};
     this.#incompleteBytes -= connection.incomplete?.bytes ?? 0;
     if (this.#connections.size > 0) return;
     this.#cancelSweep?.();
@@ -227,7 +235,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     return this.#connections.values();
   }
 
-  /** Closes all connections, and each new one from now on. */
+  /** Closes all connections, including any added later. */
   closeAll(): void {
     this.#isClosed = true;
     for (const connection of [...this.#connections]) {
@@ -236,74 +244,73 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     }
   }
 
-  /** Closes the connections that have done nothing for too long. The table calls this when the next one may be due. */
+  /** Closes timed-out connections and schedules the next sweep. */
   sweep(): void {
     this.#cancelSweep?.();
     const nowMs = this.#options.timers.now();
-    // A connection that becomes idle after this moment is not due before the shortest of the limits has passed.
-    let waitMs = this.#options.frameLimitMs;
-    // Once for all: the first close wakes those who wait, and the other slow readers would seem to be in nobody's way.
-    const isCrowded = this.#options.isCrowded?.() === true;
+    // A connection that goes idle after this sweep cannot expire before the shortest timeout.
+    let waitMs = this.#options.frameTimeoutMs;
+    // Sample once: the first close wakes the waiters, which would spare the remaining slow readers.
+    const hasMemoryPressure = this.#options.hasMemoryPressure?.() === true;
     for (const connection of [...this.#connections]) {
-      const trouble = this.#troubleOf(connection, nowMs, isCrowded);
-      if (trouble === undefined) continue;
-      if (trouble.leftMs < 0) this.#close(connection, trouble.kind, trouble.detail);
-      else waitMs = Math.min(waitMs, trouble.leftMs);
+      const timeout = this.#nextTimeout(connection, nowMs, hasMemoryPressure);
+      if (timeout === undefined) continue;
+      if (timeout.remainingMs < 0) this.#close(connection, timeout.kind, timeout.detail);
+      else waitMs = Math.min(waitMs, timeout.remainingMs);
     }
     if (this.#connections.size > 0) this.#sweepAfter(Math.ceil(waitMs) + 1);
   }
 
   /**
-   * After this process has stood still, timers ring before sockets are read, and clients that have spoken seem silent.
-   * So a late sweep waits as long again, but only once: a node that is always late must still close connections.
+   * After a process stall, timers fire before sockets are read, so active clients look idle. A late sweep is
+   * therefore postponed by its lateness, but only once: a node that is always late must still enforce
+   * timeouts.
    */
   #sweepAfter(waitMs: number): void {
-    const { timers, frameLimitMs } = this.#options;
+    const { timers, frameTimeoutMs } = this.#options;
     const dueMs = timers.now() + waitMs;
     this.#cancelSweep = timers.after(waitMs, () => {
       const lateMs = Math.ceil(timers.now() - dueMs);
-      if (lateMs <= STANDSTILL_MS) this.sweep();
-      else this.#cancelSweep = timers.after(Math.min(lateMs, frameLimitMs), () => this.sweep());
+      if (lateMs <= STALL_THRESHOLD_MS) this.sweep();
+      else this.#cancelSweep = timers.after(Math.min(lateMs, frameTimeoutMs), () => this.sweep());
     });
   }
 
-  /** What would close a connection if nothing more happened on it, and how long it has left. */
-  #troubleOf(
+  /** The timeout that will close the connection if it sees no further activity. */
+  #nextTimeout(
     connection: Connection,
     nowMs: number,
-    isCrowded: boolean,
-  ): { readonly kind: CloseKind; readonly leftMs: number; readonly detail: string } | undefined {
-    const { frameLimitMs, idleLimitMs } = this.#options;
-    const { incomplete, heardMs, hasSpoken, untakenSinceMs, offeredSinceMs } = connection;
-    if (offeredSinceMs !== undefined && isCrowded) {
-      const leftMs = offeredSinceMs + frameLimitMs - nowMs;
-      const detail = `took longer than ${
-        frameLimitMs / 1000
-      } s for an answer while others waited (limits.frame_timeout_ms)`;
-      return { kind: "stalled", leftMs, detail };
+    hasMemoryPressure: boolean,
+  ): { readonly kind: CloseKind; readonly remainingMs: number; readonly detail: string } | undefined {
+    const { frameTimeoutMs, idleTimeoutMs } = this.#options;
+    const { incomplete, lastContactMs, isEstablished, writeProgressMs, writeStartMs } = connection;
+    if (writeStartMs !== undefined && hasMemoryPressure) {
+      const remainingMs = writeStartMs + frameTimeoutMs - nowMs;
+      const detail = `response not read within ${frameTimeoutMs / 1000} s under memory pressure ` +
+        "(limits.frame_timeout_ms)";
+      return { kind: "stalled", remainingMs, detail };
     }
-    if (untakenSinceMs !== undefined) {
-      // Without this limit, clients that ask and never read would keep their places and their answers for ever.
-      const leftMs = untakenSinceMs + idleLimitMs - nowMs;
+    if (writeProgressMs !== undefined) {
+      // Otherwise a client that never reads would hold its connection slot and buffers forever.
+      const remainingMs = writeProgressMs + idleTimeoutMs - nowMs;
       return {
         kind: "stalled",
-        leftMs,
-        detail: `took nothing of its answers for ${idleLimitMs / 1000} s (limits.idle_timeout_ms)`,
+        remainingMs,
+        detail: `responses not read for ${idleTimeoutMs / 1000} s (limits.idle_timeout_ms)`,
       };
     }
-    if (connection.isOwedAnAnswer()) return undefined;
+    if (connection.hasPendingResponses()) return undefined;
     if (incomplete !== undefined) {
-      const leftMs = incomplete.sinceMs + frameLimitMs - nowMs;
-      const detail = `incomplete frame: ${incomplete.bytes} B after ${
-        frameLimitMs / 1000
-      } s (limits.frame_timeout_ms)`;
-      return { kind: "incomplete", leftMs, detail };
+      const remainingMs = incomplete.sinceMs + frameTimeoutMs - nowMs;
+      const detail = `incomplete frame: ${incomplete.bytes} B after ${frameTimeoutMs / 1000} s ` +
+        "(limits.frame_timeout_ms)";
+      return { kind: "incomplete", remainingMs, detail };
     }
-    const leftMs = heardMs + (hasSpoken ? idleLimitMs : frameLimitMs) - nowMs;
-    return { kind: "idle", leftMs, detail: `silent for ${Math.round((nowMs - heardMs) / 1000)} s` };
+    const remainingMs = lastContactMs + (isEstablished ? idleTimeoutMs : frameTimeoutMs) - nowMs;
+    return { kind: "idle", remainingMs, detail: `idle for ${Math.round((nowMs - lastContactMs) / 1000)} s` };
   }
 
-  /** Closes a connection for a cause that somebody else has noticed. */
+  /** Closes and counts a connection for a violation that the caller detected. */
   closeAs(kind: CloseKind, connection: Connection, detail: string): void {
     if (this.#connections.has(connection)) this.#close(connection, kind, detail);
   }
@@ -322,7 +329,9 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   }
 }
 
-/** A stranger matters less than a client, and else the one that has been silent for longer. */
-function mattersLess(one: TrackedConnection, other: TrackedConnection): boolean {
-  return one.isStranger() === other.isStranger() ? one.heardMs < other.heardMs : one.isStranger();
+/** Eviction order: unauthenticated connections first, then the longest idle. */
+function hasLowerPriority(one: TrackedConnection, other: TrackedConnection): boolean {
+  return one.isUnauthenticated() === other.isUnauthenticated()
+    ? one.lastContactMs < other.lastContactMs
+    : one.isUnauthenticated();
 }

@@ -1,6 +1,6 @@
 /**
- * A few large buffers that many connections share. A connection has one only while many bytes come. If each kept one
- * while it is open, hundreds that once sent something long would hold hundreds of megabytes.
+ * A bounded pool of large read buffers, lent to connections while they receive heavily. Per-connection
+ * buffers would let hundreds of idle connections retain hundreds of megabytes.
  *
  * @module
  */
@@ -16,16 +16,16 @@ export class LargeBuffers {
     this.#maxBuffers = maxBuffers;
   }
 
-  /** A free buffer; undefined if all are in use. */
-  take(): Uint8Array<ArrayBuffer> | undefined {
+  /** Returns undefined if all buffers are in use. */
+  acquire(): Uint8Array<ArrayBuffer> | undefined {
     const free = this.#free.pop();
     if (free !== undefined || this.#count === this.#maxBuffers) return free;
     this.#count++;
     return new Uint8Array(this.#bufferBytes);
   }
 
-  /** Returns a buffer. Nobody may read it any more. */
-  giveBack(buffer: Uint8Array<ArrayBuffer>): void {
+  /** Returns a buffer to the pool. It must no longer be in use. */
+  release(buffer: Uint8Array<ArrayBuffer>): void {
     this.#free.push(buffer);
   }
 }

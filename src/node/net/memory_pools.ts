@@ -1,63 +1,64 @@
 /**
- * Divides the memory that connections can make a node hold. Each kind of data has its own share, so a kind that is full
- * stops only itself: clients that never read their answers do not stop writes, and no client can keep out the messages
- * of peers.
+ * Divides `limits.memory_bytes` into isolated pools, one per kind of data. Clients that never read their
+ * responses therefore cannot block writes, and no client can starve peer traffic.
  *
- * The results that sessions remember are replicated, so their limit is the same on every node. It is taken off first,
- * and the shares are equal parts of the rest.
+ * Cached session results are replicated, so their limit must be the same on every node. It is subtracted
+ * first, and the remainder is split equally.
  *
- * The memory of the connections themselves is limited by their number: each takes about 20 KiB, up to 128 KiB for
- * the requests whose long answers wait, and 16 KiB for subscriptions.
+ * Per-connection memory is bounded by the connection limits instead: about 20 KiB each, plus up to 128 KiB
+ * for queued streaming requests and 16 KiB for subscriptions.
  *
  * @module
  */
-import { LEAST_MEMORY_BYTES } from "../../config/mod.ts";
+import { MIN_MEMORY_BYTES } from "../../config/mod.ts";
 import { MAX_SESSION_BYTES } from "../../state_machine/mod.ts";
 
-/** The shares in bytes. Each says what happens when it is full. */
-export interface MemoryShares {
+/** Pool sizes in bytes. */
+export interface MemoryPools {
   /**
-   * Incomplete frames, one share for peers and one for clients. When it is full, the connection that has had most time
-   * for its frame is closed.
+   * Incomplete peer and client frames. When full, the connection with the oldest incomplete frame is closed.
    */
   readonly peerFrameBytes: number;
   readonly clientFrameBytes: number;
-  /** Requests without an answer. When it is full, no more requests are read; far beyond it, long ones are refused. */
+  /** Pending requests. When full, reading pauses; when far overdrawn, large requests are rejected. */
   readonly requestBytes: number;
   /**
-   * Answers that clients have not taken, and room for those of reads that wait. When it is full, each client has one
-   * request at a time, no more long answers are made, and slow readers are closed if others wait.
+   * Unsent responses and reservations for pending reads. When full, each client is limited to one request at
+   * a time, streaming pauses, and slow readers are disconnected if others are waiting.
    */
-  readonly answerBytes: number;
-  /** Overwritten data that slow readers keep, beyond one copy. When it is full, the oldest reader is closed. */
-  readonly oldDataBytes: number;
-  /** Requests over HTTP, from their first byte to their answer. When it is full, more are refused. */
+  readonly responseBytes: number;
+  /**
+   * Overwritten data pinned by slow readers, beyond one full copy. When full, the oldest reader is
+   * disconnected.
+   */
+  readonly readViewBytes: number;
+  /** HTTP requests, from their first byte until their response. When full, new requests are rejected. */
   readonly httpRequestBytes: number;
-  /** Long answers over HTTP that clients have not taken. When it is full, the next ones wait. */
-  readonly httpAnswerBytes: number;
+  /** Large unsent HTTP responses. When full, further ones wait. */
+  readonly httpResponseBytes: number;
 }
 
-const SHARE_COUNT = 7;
-/** With this limit each share has 32 MiB. */
+const POOL_COUNT = 7;
+/** Gives each pool 32 MiB. */
 const DEFAULT_BYTES = 288 * 1024 * 1024;
-/** The default limit as a part of the machine's memory, where that memory is small. */
-const DEFAULT_PART = 1 / 8;
+/** On small hosts, the default limit is this fraction of total memory. */
+const HOST_MEMORY_FRACTION = 1 / 8;
 
 /**
- * @param limitBytes the configured limit, if there is one
- * @param machineBytes the memory of the machine; 0 if unknown
+ * @param limitBytes the configured limit, if any
+ * @param hostMemoryBytes total host memory, or 0 if unknown
  */
-export function memorySharesOf(limitBytes: number | undefined, machineBytes: number): MemoryShares {
-  const part = machineBytes === 0 ? DEFAULT_BYTES : machineBytes * DEFAULT_PART;
-  const totalBytes = limitBytes ?? Math.max(LEAST_MEMORY_BYTES, Math.min(DEFAULT_BYTES, part));
-  const share = Math.floor((totalBytes - MAX_SESSION_BYTES) / SHARE_COUNT);
+export function computeMemoryPools(limitBytes: number | undefined, hostMemoryBytes: number): MemoryPools {
+  const hostLimitBytes = hostMemoryBytes === 0 ? DEFAULT_BYTES : hostMemoryBytes * HOST_MEMORY_FRACTION;
+  const totalBytes = limitBytes ?? Math.max(MIN_MEMORY_BYTES, Math.min(DEFAULT_BYTES, hostLimitBytes));
+  const poolBytes = Math.floor((totalBytes - MAX_SESSION_BYTES) / POOL_COUNT);
   return {
-    peerFrameBytes: share,
-    clientFrameBytes: share,
-    requestBytes: share,
-    answerBytes: share,
-    oldDataBytes: share,
-    httpRequestBytes: share,
-    httpAnswerBytes: share,
+    peerFrameBytes: poolBytes,
+    clientFrameBytes: poolBytes,
+    requestBytes: poolBytes,
+    responseBytes: poolBytes,
+    readViewBytes: poolBytes,
+    httpRequestBytes: poolBytes,
+    httpResponseBytes: poolBytes,
   };
 }

@@ -1,58 +1,53 @@
 /**
- * Reads packets from a connection. All listeners share this loop. Hundreds of senders at once must not delay a leader's
- * heartbeats, nor keep a large buffer each.
+ * The packet read loop of client and peer connections. A shared budget and buffer pools keep hundreds of
+ * concurrent senders from delaying a leader's heartbeats or each holding a large buffer.
  *
  * @module
  */
-import { type Packet, type PacketReader, PackraftError, requestCountOf } from "../../../packraft/mod.ts";
+import { countRequests, type Packet, type PacketReader, PackraftError } from "../../../packraft/mod.ts";
 import { LargeBuffers } from "./large_buffers.ts";
 import type { ByteStream } from "../platform.ts";
-import type { TurnBudget } from "../loop/loop_budget.ts";
+import type { LoopBudget } from "../loop/loop_budget.ts";
 
-/** The size of the first read buffer of a connection. */
-const FIRST_READ_BYTES = 16 * 1024;
+const INITIAL_READ_BYTES = 16 * 1024;
 /**
- * A connection that fills its first buffer gets one of this size, which holds a batch of writes: a batch that comes in
- * two reads would cost two syncs on each node. If it fills this one too, it reads into a large buffer while so much
- * comes at once.
+ * A connection that fills its initial buffer is upgraded to this size, which fits a batch of writes; a batch
+ * split across two reads would cost two fsyncs on each node. If this fills too, a large buffer is borrowed
+ * for the burst.
  */
 const BATCH_READ_BYTES = 64 * 1024;
-/**
- * How many connections can have such a buffer. The others do without: hundreds that once sent something long would
- * otherwise hold hundreds of buffers.
- */
+/** Batch buffers are held until the connection closes, so their number is capped. */
 const MAX_BATCH_READERS = 128;
-/** How much the connections of a listener may read in one turn of the event loop. */
-export const READ_BYTES_PER_TURN = 1024 * 1024;
+/** Shared by all connections of a listener. */
+export const READ_BYTES_PER_ITERATION = 1024 * 1024;
 
 /**
- * Short packets cost work too: a client that sent eight thousand reads at once stopped everything else for a tenth of a
- * second. So each packet counts as `PACKET_BYTES`, which allows a thousand in a turn.
+ * Budget charge per packet, which allows about 1,000 per iteration. Small packets cost CPU time too: 8,000
+ * pipelined reads stalled the event loop for 100 ms.
  */
-const PACKET_BYTES = 1024;
-/** What each further put in a packet counts as. */
-const PUT_BYTES = 128;
+const PACKET_COST_BYTES = 1024;
+/** Budget charge for each additional put in a packet. */
+const PUT_COST_BYTES = 128;
 
 /**
- * A client that sends little is served in any case. Of a read that has emptied its socket, this many packets are
- * handled although the budget of the turn is used up. The next read follows at once if the last one was no longer than
- * this. Otherwise a single request would wait behind thousands of others' requests.
+ * Light clients bypass an exhausted budget, so that a single request does not queue behind thousands. This
+ * many packets are always handled from a read that drained its socket, and the next read starts immediately
+ * if the last was at most `EXEMPT_READ_BYTES`.
  */
-const PROMPT_PACKETS = 2;
-const PROMPT_READ_BYTES = 4 * 1024;
+const EXEMPT_PACKETS = 2;
+const EXEMPT_READ_BYTES = 4 * 1024;
 
-/** A shorter read has few packets, and counts by its bytes alone: to look at the clock would cost more than it tells. */
+/** Smaller reads hold too few packets to be worth timing, and are charged by size only. */
 const TIMED_READ_BYTES = 512;
 
-/** What the connections of a listener share for reading. */
-export class SharedReading {
-  /** Limits how much is read in one turn of the event loop. The rest waits for the next turn. */
-  readonly budget: TurnBudget;
+/** Read resources shared by all connections of a listener. */
+export class ReadResources {
+  readonly budget: LoopBudget;
   readonly buffers: LargeBuffers;
   readonly batchBuffers: LargeBuffers;
 
   constructor(
-    budget: TurnBudget,
+    budget: LoopBudget,
     buffers = new LargeBuffers(),
     batchBuffers = new LargeBuffers(BATCH_READ_BYTES, MAX_BATCH_READERS),
   ) {
@@ -62,155 +57,155 @@ export class SharedReading {
   }
 }
 
-/** Receives the packets of a connection. */
-export interface PacketUser {
+export interface PacketHandler {
   /**
-   * Takes a packet. Bytes that the packet shares with the read buffer are overwritten after all packets of the same
-   * read have been taken. Returns false to get no more packets before {@linkcode PacketIntake.resume}.
+   * Handles a packet. It may alias the read buffer, which is reused once all packets from the same read are
+   * handled. Returns false to pause until {@linkcode PacketReceiver.resume}.
    */
   handle(packet: Packet): boolean;
-  /** Called at the end of a read in which the reader has passed over a frame. Returns false for a break, as `handle`. */
-  goesOnAfterSkip?(): boolean;
+  /** Called after a read in which an oversized frame was skipped. Returns false to pause, like `handle`. */
+  onFrameSkipped?(): boolean;
   /**
-   * Called after each read, and when the rest of a read must wait: whether it completed a frame, and how many
-   * bytes of an incomplete frame wait.
+   * Called after each read, and on pausing partway through one. `pendingBytes` is the size of the incomplete
+   * frame.
    */
-  heard(isWhole: boolean, pendingBytes: number): void;
-  /** Called when nothing more will come. `error` is set if the stream ended within a packet, or was no packraft. */
-  finished(error: PackraftError | undefined): void;
+  recordRead(completedFrame: boolean, pendingBytes: number): void;
+  /** Called at the end of the input. `error` is set if it was truncated or malformed. */
+  onEnd(error: PackraftError | undefined): void;
 }
 
-export class PacketIntake {
+export class PacketReceiver {
   readonly #stream: ByteStream;
   readonly #reader: PacketReader;
-  readonly #user: PacketUser;
-  readonly #shared: SharedReading;
-  #own: Uint8Array<ArrayBuffer> = new Uint8Array(FIRST_READ_BYTES);
-  #large: Uint8Array<ArrayBuffer> | undefined;
-  /** The size of the last read, and whether it completed a frame. */
-  #cameBytes = 0;
-  #isWhole = false;
+  readonly #handler: PacketHandler;
+  readonly #shared: ReadResources;
+  #ownBuffer: Uint8Array<ArrayBuffer> = new Uint8Array(INITIAL_READ_BYTES);
+  #largeBuffer: Uint8Array<ArrayBuffer> | undefined;
+  #lastReadBytes = 0;
+  #completedFrame = false;
   #hasSkipped = false;
-  /** Whether the last read has emptied the socket. */
-  #isCaughtUp = true;
-  #promptLeft = 0;
+  /** Whether the last read drained the socket. */
+  #isDrained = true;
+  #exemptPacketsLeft = 0;
   #isClosed = false;
 
-  constructor(stream: ByteStream, reader: PacketReader, user: PacketUser, shared: SharedReading) {
+  constructor(stream: ByteStream, reader: PacketReader, handler: PacketHandler, shared: ReadResources) {
     this.#stream = stream;
     this.#reader = reader;
-    this.#user = user;
+    this.#handler = handler;
     this.#shared = shared;
   }
 
-  /** Begins the next read as soon as the turn has room for it. */
-  readonly readOn = (): void => {
+  /** Starts the next read as soon as the budget allows. */
+  readonly readNext = (): void => {
     if (this.#isClosed) return;
     const { budget } = this.#shared;
-    const isPrompt = this.#cameBytes <= PROMPT_READ_BYTES;
-    if (!budget.hasRoom && !isPrompt) return budget.whenRoom(this.readOn, this.#isCaughtUp);
-    // Paid ahead, as if as much came again. Else all who wait would find room, and begin their reads in the same turn.
-    budget.spend(this.#cameBytes);
-    this.#stream.read(this.#large ?? this.#own);
+    const isExempt = this.#lastReadBytes <= EXEMPT_READ_BYTES;
+    if (!budget.hasCapacity && !isExempt) return budget.whenAvailable(this.readNext, this.#isDrained);
+    // Charge in advance, assuming a read of the same size. Otherwise all waiters would start reading in one
+    // iteration.
+    budget.spend(this.#lastReadBytes);
+    this.#stream.read(this.#largeBuffer ?? this.#ownBuffer);
   };
 
-  /** The stream has read this many bytes. */
-  came(byteCount: number | null): void {
+  onRead(byteCount: number | null): void {
     if (this.#isClosed) return;
-    if (byteCount === null) return this.#finish(incompletenessOf(this.#reader));
-    // Short reads too: hundreds of connections that were read in short pieces held up a leader until it was deposed.
-    this.#shared.budget.spend(Math.max(0, byteCount - this.#cameBytes));
-    const buffer = this.#large ?? this.#own;
-    this.#cameBytes = byteCount;
-    this.#isCaughtUp = byteCount < buffer.length;
-    this.#promptLeft = this.#isCaughtUp ? PROMPT_PACKETS : 0;
-    this.#isWhole = false;
+    if (byteCount === null) return this.#finish(checkTruncation(this.#reader));
+    // Charge small reads too: across hundreds of connections they can stall a leader until it is deposed.
+    this.#shared.budget.spend(Math.max(0, byteCount - this.#lastReadBytes));
+    const buffer = this.#largeBuffer ?? this.#ownBuffer;
+    this.#lastReadBytes = byteCount;
+    this.#isDrained = byteCount < buffer.length;
+    this.#exemptPacketsLeft = this.#isDrained ? EXEMPT_PACKETS : 0;
+    this.#completedFrame = false;
     this.#reader.push(buffer.subarray(0, byteCount));
     this.resume();
   }
 
-  /** The reader has passed over a frame that was too long. That one is whole too, though it gave no packet. */
-  noteSkipped(): void {
-    this.#isWhole = this.#hasSkipped = true;
+  /** Records a skipped oversized frame, which counts as complete although it yields no packet. */
+  recordSkippedFrame(): void {
+    this.#completedFrame = this.#hasSkipped = true;
   }
 
-  /** Continues after the user had asked for a break. */
   readonly resume = (): void => {
     if (this.#isClosed) return;
-    if (this.#cameBytes < TIMED_READ_BYTES) this.#handleRead();
-    else this.#shared.budget.during(this.#handleRead);
+    if (this.#lastReadBytes < TIMED_READ_BYTES) this.#handleRead();
+    else this.#shared.budget.measure(this.#handleRead);
   };
 
   readonly #handleRead = (): void => {
     try {
-      if (!this.#handlePackets()) return this.#notePause();
+      if (!this.#handlePackets()) return this.#recordPause();
     } catch (error) {
       if (!(error instanceof PackraftError)) throw error;
       return this.#finish(error);
     }
-    this.#user.heard(this.#isWhole, this.#reader.pendingBytes);
+    this.#handler.recordRead(this.#completedFrame, this.#reader.pendingBytes);
     if (this.#isClosed) return;
-    this.#fitBuffer();
-    this.readOn();
+    this.#resizeBuffer();
+    this.readNext();
   };
 
-  /** The frame that the last read left open may be whole now. It must not count as incomplete while the node is slow. */
-  #notePause(): void {
-    if (this.#isWhole && !this.#isClosed) this.#user.heard(true, 0);
+  /**
+   * Reports a completed frame before pausing, so that the node's own delay does not trigger the frame
+   * timeout.
+   */
+  #recordPause(): void {
+    if (this.#completedFrame && !this.#isClosed) this.#handler.recordRead(true, 0);
   }
 
-  /** Hands over the packets of the last read. Returns whether it came to their end. */
+  /** Dispatches the packets from the last read. Returns false if paused or closed. */
   #handlePackets(): boolean {
     const { budget } = this.#shared;
     while (this.#reader.hasUnread) {
-      // Checked for each packet: hundreds of connections that waited for the same room continue in one turn.
-      if (!budget.hasRoom && this.#promptLeft <= 0) {
-        budget.whenRoom(this.resume, this.#isCaughtUp);
+      // Check per packet: hundreds of connections can resume in the same iteration.
+      if (!budget.hasCapacity && this.#exemptPacketsLeft <= 0) {
+        budget.whenAvailable(this.resume, this.#isDrained);
         return false;
       }
       const packet = this.#reader.next();
       if (packet === undefined) break;
-      const count = packet.family === "request" ? Math.max(1, requestCountOf(packet.message)) : 1;
-      budget.spend(PACKET_BYTES + (count - 1) * PUT_BYTES);
-      this.#promptLeft -= count;
-      this.#isWhole = true;
-      if (!this.#user.handle(packet) || this.#isClosed) return false;
+      const count = packet.family === "request" ? Math.max(1, countRequests(packet.message)) : 1;
+      budget.spend(PACKET_COST_BYTES + (count - 1) * PUT_COST_BYTES);
+      this.#exemptPacketsLeft -= count;
+      this.#completedFrame = true;
+      if (!this.#handler.handle(packet) || this.#isClosed) return false;
     }
     if (!this.#hasSkipped) return true;
     this.#hasSkipped = false;
-    return this.#user.goesOnAfterSkip?.() ?? true;
+    return this.#handler.onFrameSkipped?.() ?? true;
   }
 
-  /** Stops reading, and gives back the buffers at once. */
+  /** Stops reading and returns the buffers to their pools. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    if (this.#large !== undefined) this.#shared.buffers.giveBack(this.#large);
-    this.#large = undefined;
-    if (this.#own.length > FIRST_READ_BYTES) this.#shared.batchBuffers.giveBack(this.#own);
+    if (this.#largeBuffer !== undefined) this.#shared.buffers.release(this.#largeBuffer);
+    this.#largeBuffer = undefined;
+    if (this.#ownBuffer.length > INITIAL_READ_BYTES) this.#shared.batchBuffers.release(this.#ownBuffer);
     this.#reader.close();
   }
 
-  #fitBuffer(): void {
+  #resizeBuffer(): void {
     const { buffers, batchBuffers } = this.#shared;
-    if (!this.#isCaughtUp) {
-      const batchBuffer = this.#own.length === FIRST_READ_BYTES ? batchBuffers.take() : undefined;
-      if (batchBuffer !== undefined) this.#own = batchBuffer;
-      else this.#large ??= buffers.take();
-    } else if (this.#large !== undefined && this.#cameBytes < this.#own.length) {
-      buffers.giveBack(this.#large);
-      this.#large = undefined;
+    if (!this.#isDrained) {
+      const batchBuffer = this.#ownBuffer.length === INITIAL_READ_BYTES ? batchBuffers.acquire() : undefined;
+      if (batchBuffer !== undefined) this.#ownBuffer = batchBuffer;
+      else this.#largeBuffer ??= buffers.acquire();
+    } else if (this.#largeBuffer !== undefined && this.#lastReadBytes < this.#ownBuffer.length) {
+      buffers.release(this.#largeBuffer);
+      this.#largeBuffer = undefined;
     }
   }
 
   #finish(error: PackraftError | undefined): void {
     this.close();
-    this.#user.finished(error);
+    this.#handler.onEnd(error);
   }
 }
 
-/** The error if the stream ends here; undefined between two frames. */
-function incompletenessOf(reader: PacketReader): PackraftError | undefined {
+/** Returns an error if the stream ended in the middle of a frame. */
+function checkTruncation(reader: PacketReader): PackraftError | undefined {
   try {
     reader.end();
     return undefined;

@@ -1,11 +1,11 @@
 /**
- * What has come on a connection before anybody read it.
+ * A queue of bytes that have been received but not yet read.
  *
  * @module
  */
-export class UnreadBytes {
-  readonly #pieces: Uint8Array[] = [];
-  /** The first piece has been read up to here. */
+export class ReceiveBuffer {
+  readonly #chunks: Uint8Array[] = [];
+  /** Read offset in the first chunk. */
   #offset = 0;
   #length = 0;
 
@@ -14,20 +14,20 @@ export class UnreadBytes {
   }
 
   push(bytes: Uint8Array): void {
-    this.#pieces.push(bytes);
+    this.#chunks.push(bytes);
     this.#length += bytes.length;
   }
 
-  /** Moves as much as there is room for into the buffer. Returns how many bytes that is. */
+  /** Moves as many bytes as fit into `buffer` and returns the count. */
   readInto(buffer: Uint8Array): number {
     let byteCount = 0;
-    for (let first = this.#pieces[0]; first !== undefined; first = this.#pieces[0]) {
+    for (let first = this.#chunks[0]; first !== undefined; first = this.#chunks[0]) {
       const part = first.subarray(this.#offset, this.#offset + buffer.length - byteCount);
       buffer.set(part, byteCount);
       byteCount += part.length;
       this.#offset += part.length;
       if (this.#offset < first.length) break;
-      this.#pieces.shift();
+      this.#chunks.shift();
       this.#offset = 0;
     }
     this.#length -= byteCount;
@@ -35,6 +35,6 @@ export class UnreadBytes {
   }
 
   clear(): void {
-    this.#pieces.length = this.#offset = this.#length = 0;
+    this.#chunks.length = this.#offset = this.#length = 0;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * What a node notes about a connection, so that it can close those that only take up room.
+ * Per-connection activity state, which `ConnectionTable` uses for timeouts and eviction.
  *
  * @module
  */
@@ -7,30 +7,24 @@ import type { ByteStream } from "../platform.ts";
 
 type ClosableStream = Pick<ByteStream, "remoteHost" | "close">;
 
-/** A connection as the table sees it. */
 export class TrackedConnection<Stream extends ClosableStream = ClosableStream> {
   readonly luid: string;
   readonly stream: Stream;
   readonly #now: () => number;
-  /**
-   * When the last bytes came or the last answer had left, whichever was later. Before either, the time of connecting.
-   */
-  heardMs: number;
-  /** Since when an incomplete frame has waited for its rest, and how many of its bytes are there. */
+  /** Time of the last read or completed write. Initially the time of connecting. */
+  lastContactMs: number;
+  /** Start time and received size of the current incomplete frame. */
   incomplete: { readonly sinceMs: number; bytes: number } | undefined;
-  #hasSpoken = false;
-  /** Since when the other side has taken nothing of the present write; undefined while there is no write. */
-  untakenSinceMs: number | undefined;
-  /** Since when the present write has been under way, whether or not the other side took some of it. */
-  offeredSinceMs: number | undefined;
-  /**
-   * Called with the number of bytes by which the incomplete frame has grown or, if negative, shrunk. The table sets it,
-   * and the next one too.
-   */
-  onGrowth: (bytes: number) => void = () => {};
-  /** Called when the connection has spoken for the first time. */
-  onFirstWord: () => void = () => {};
-  /** Called once when the connection has been closed. The reader of the connection sets it. */
+  #isEstablished = false;
+  /** When the write in flight last made progress. Undefined if there is none. */
+  writeProgressMs: number | undefined;
+  /** When the write in flight started. */
+  writeStartMs: number | undefined;
+  /** Called with the signed change in the incomplete frame's size. Set by the table. */
+  onIncompleteBytes: (bytes: number) => void = () => {};
+  /** Set by the table. */
+  onEstablished: () => void = () => {};
+  /** Called once, after closing. Set by the connection's reader. */
   onClose: () => void = () => {};
   #isClosed = false;
 
@@ -38,14 +32,14 @@ export class TrackedConnection<Stream extends ClosableStream = ClosableStream> {
     this.luid = luid;
     this.stream = stream;
     this.#now = now;
-    this.heardMs = now();
+    this.lastContactMs = now();
   }
 
   get isClosed(): boolean {
     return this.#isClosed;
   }
 
-  /** Closes the connection, whatever is under way. */
+  /** Closes the connection immediately. Idempotent. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -53,58 +47,57 @@ export class TrackedConnection<Stream extends ClosableStream = ClosableStream> {
     this.onClose();
   }
 
-  heard(isWhole: boolean, pendingBytes: number): void {
+  recordRead(completedFrame: boolean, pendingBytes: number): void {
     const before = this.incomplete?.bytes ?? 0;
-    this.heardMs = this.#now();
-    if (isWhole) {
+    this.lastContactMs = this.#now();
+    if (completedFrame) {
       this.incomplete = undefined;
-      if (!this.#hasSpoken && this.isWelcome()) {
-        this.#hasSpoken = true;
-        this.onFirstWord();
+      if (!this.#isEstablished && this.isAccepted()) {
+        this.#isEstablished = true;
+        this.onEstablished();
       }
     }
     if (pendingBytes === 0) this.incomplete = undefined;
-    else if (this.incomplete === undefined) this.incomplete = { sinceMs: this.heardMs, bytes: pendingBytes };
-    else this.incomplete.bytes = pendingBytes;
-    if (pendingBytes !== before) this.onGrowth(pendingBytes - before);
+    else if (this.incomplete === undefined) {
+      this.incomplete = { sinceMs: this.lastContactMs, bytes: pendingBytes };
+    } else this.incomplete.bytes = pendingBytes;
+    if (pendingBytes !== before) this.onIncompleteBytes(pendingBytes - before);
   }
 
-  /** A write has begun. */
-  offered(): void {
-    this.offeredSinceMs = this.untakenSinceMs = this.#now();
+  recordWriteStart(): void {
+    this.writeStartMs = this.writeProgressMs = this.#now();
   }
 
-  /** The other side has taken a part of the write. */
-  tookSome(): void {
-    this.untakenSinceMs = this.#now();
+  recordWriteProgress(): void {
+    this.writeProgressMs = this.#now();
   }
 
-  /** The other side has taken all of the write. It is its turn now, and its silence counts from here. */
-  tookAll(): void {
-    this.offeredSinceMs = this.untakenSinceMs = undefined;
-    this.heardMs = this.#now();
+  /** Also restarts the idle timeout, since the client was waiting for this write. */
+  recordWriteComplete(): void {
+    this.writeStartMs = this.writeProgressMs = undefined;
+    this.lastContactMs = this.#now();
   }
 
   /**
-   * Whether the connection has sent something whole, and was not refused for it. It may then be silent for longer, and
-   * does not count as new.
+   * Whether a complete frame has been accepted. The connection then stops counting as new and may idle
+   * longer.
    */
-  get hasSpoken(): boolean {
-    return this.#hasSpoken;
+  get isEstablished(): boolean {
+    return this.#isEstablished;
   }
 
-  /** Whether what has come so far was accepted. */
-  isWelcome(): boolean {
+  /** Whether the input so far was accepted rather than rejected. */
+  isAccepted(): boolean {
     return true;
   }
 
-  /** Whether it has spoken, and has not shown who it is. Where there are too many connections, such go first. */
-  isStranger(): boolean {
+  /** Whether the client sent requests without authenticating. Such connections are evicted first. */
+  isUnauthenticated(): boolean {
     return false;
   }
 
-  /** Whether the connection waits for this node, and not the node for it. */
-  isOwedAnAnswer(): boolean {
+  /** Whether the client is waiting for this node, which exempts it from eviction and the idle timeout. */
+  hasPendingResponses(): boolean {
     return false;
   }
 }

@@ -1,120 +1,128 @@
 /**
- * The links to all other nodes: the address of each, and the messages that wait for it.
+ * Manages the links to all peers and chooses the address for each.
  *
- * The newest configuration says where a node is. This node uses its own, or the address in the other node's last
- * message if that comes from a newer configuration than the newest one that is known here to be committed. Without the
- * second rule, a node that was away would send its answers to the old address of a leader that has moved, and could
- * never catch up. The same holds for a leader that became a member meanwhile. A node that no configuration here names
- * is found where it says.
+ * By default, the address comes from this node's latest configuration. The address that a peer advertises in
+ * its messages overrides it in three cases:
  *
- * A node that says that it is where the committed configuration has it is found there, whatever comes later in the log.
- * A move that was never committed may be there, and only that node, as leader, may be able to remove it.
+ * 1. It comes from a configuration newer than the last one known here to be committed. Otherwise a lagging
+ *    node could never reply to a leader that has since moved or joined, and would never catch up.
+ * 2. It comes from the committed configuration. The local log may hold an uncommitted address change that
+ *    only that peer, as leader, can truncate.
+ * 3. No local configuration contains the peer.
  *
- * Nor is a node sought where a move has it that is known here to be lost. One that listens on all interfaces cannot tell
- * that a host is wrong. It would name that host for ever, and never get the messages that remove the entry from its log.
+ * The first case excludes an address change that is known to have been discarded. A peer listening on a
+ * wildcard address cannot tell that its host is wrong, so it would advertise it forever and never receive the
+ * messages that truncate the entry.
  *
  * @module
  */
-import { type Configuration, memberOf, type RaftView } from "../../raft/mod.ts";
+import { type Configuration, findMember, type RaftView } from "../../raft/mod.ts";
 import { PeerLink, type PeerLinkOptions } from "./peer_link.ts";
 import type { ByteStream } from "../platform.ts";
 
-/** Where a node takes messages from others. */
 export interface PeerAddress {
   readonly host: string;
   readonly peerPort: number;
 }
 
-/** The address that a node gives for itself. */
-export interface HeardAddress extends PeerAddress {
+/** The address that a peer advertises in its messages. */
+export interface AdvertisedAddress extends PeerAddress {
   /**
-   * The index of the configuration that names this address; 0 if none does, or if the node does not listen there
-   * itself.
+   * Index of the configuration containing this address; 0 if there is none or the peer does not listen there.
    */
   readonly addressIndex: number;
 }
 
 export interface PeerLinksOptions
   extends Pick<PeerLinkOptions, "platform" | "lingerMs" | "stallMs" | "maxQueuedBytes"> {
-  /** The address of a member, if it is known here. */
+  /** A member's address according to the local log. */
   readonly addressOf: (node: number) => PeerAddress | undefined;
-  /** The newest configuration that is known here to be committed. All nodes have committed ones in the same order. */
+  /** The latest configuration known to be committed. Committed indexes are comparable across nodes. */
   readonly committed: () => Configuration;
-  /** This node's server. It is looked at only when another names an entry after the committed configuration. */
+  /** Local Raft state. Consulted only when a peer advertises an index beyond the committed configuration. */
   readonly view: () => RaftView;
-  /** Why the other end of a connection is not `node`; undefined if it is. Without `node`, any node of the cluster will do. */
-  readonly problemOf: (stream: ByteStream, node?: number) => string | undefined;
-  /** Called when messages to a node are lost: with the reason, and the greatest number that can be lost. */
+  /**
+   * Returns an error message unless the remote side is `node` or, if that is omitted, any node of the
+   * cluster.
+   */
+  readonly verifyPeer: (stream: ByteStream, node?: number) => string | undefined;
+  /** Called when messages are dropped. `messageCount` is an upper bound. */
   readonly onLoss: (node: number, address: PeerAddress, reason: string, messageCount: number) => void;
 }
 
-/** The limit for remembered addresses: a cluster has few members, and anyone may claim to be one. */
-const MAX_HEARD = 32;
-/** The limit for connections of one frame: anyone can ask for them, and each keeps a descriptor for up to `stallMs`. */
-const ONE_SHOTS = { count: 16, perMs: 100 };
+/** Bounds the address cache, since senders can claim any node id. */
+const MAX_CACHED_ADDRESSES = 32;
+/**
+ * Rate limit for one-shot connections: any sender can trigger one, and each holds a descriptor for up to
+ * `stallMs`.
+ */
+const ONE_SHOT_RATE_LIMIT = { count: 16, perMs: 100 };
 
-interface Linked {
+interface LinkEntry {
   readonly address: PeerAddress;
   readonly link: PeerLink;
 }
 
 export class PeerLinks {
   readonly #options: PeerLinksOptions;
-  readonly #links = new Map<number, Linked>();
-  readonly #heardAt = new Map<number, HeardAddress>();
+  readonly #links = new Map<number, LinkEntry>();
+  readonly #advertised = new Map<number, AdvertisedAddress>();
   #oneShots = { sinceMs: -Infinity, count: 0 };
-  /** The greatest number of messages that can have been lost so far. */
+  /** Upper bound on the messages lost since startup. */
   lostMessageCount = 0;
 
   constructor(options: PeerLinksOptions) {
     this.#options = options;
   }
 
-  /** Notes the address that `node` gave in a message; port 0 means that it gave none. */
-  heard(node: number, address: HeardAddress): void {
-    this.#links.get(node)?.link.heard();
+  /** Records contact from `node` and the address it advertised. Port 0 means none. */
+  recordContact(node: number, address: AdvertisedAddress): void {
+    this.#links.get(node)?.link.recordContact();
     if (address.peerPort === 0 || address.host === "") return;
-    // The order matters only in a crowd. To change it with each message makes the map build itself anew again and again.
-    if (this.#heardAt.size > MAX_HEARD / 2) this.#heardAt.delete(node);
-    this.#heardAt.set(node, address);
-    if (this.#heardAt.size <= MAX_HEARD) return;
-    for (const oldest of this.#heardAt.keys()) {
-      this.#forget(oldest);
+    // Maintain LRU order only as the cache fills up. Reinserting on every message makes the map rehash
+    // constantly.
+    if (this.#advertised.size > MAX_CACHED_ADDRESSES / 2) this.#advertised.delete(node);
+    this.#advertised.set(node, address);
+    if (this.#advertised.size <= MAX_CACHED_ADDRESSES) return;
+    for (const oldest of this.#advertised.keys()) {
+      this.#evict(oldest);
       break;
     }
   }
 
-  /** Sends a frame, or drops it. */
+  /** Sends a frame on a best-effort basis. */
   send(node: number, frame: Uint8Array): void {
-    const address = this.#addressOf(node);
-    if (address !== undefined) this.#linkTo(node, address).send(frame);
+    const address = this.#resolveAddress(node);
+    if (address !== undefined) this.#getOrCreateLink(node, address).send(frame);
   }
 
   /**
-   * Sends a frame over a new connection. A node that has forgotten its promises may be a second one with the same id,
-   * and the open connection leads to the first. In a flood of such frames the open one has to do.
+   * Sends a frame on a new connection. A rejoining node may be a duplicate of another with the same id, and
+   * the existing connection leads to the original. Falls back to the existing link when rate-limited.
    */
-  sendAnew(node: number, frame: Uint8Array): void {
-    const address = this.#addressOf(node);
+  sendOnNewConnection(node: number, frame: Uint8Array): void {
+    const address = this.#resolveAddress(node);
     if (address === undefined) return;
-    if (this.#takeOneShot()) this.#sendOnce(address, frame, node);
-    else this.#linkTo(node, address).send(frame);
+    if (this.#tryAcquireOneShot()) this.#sendOnce(address, frame, node);
+    else this.#getOrCreateLink(node, address).send(frame);
   }
 
-  /** Sends one frame to any address, over a connection that closes right afterwards. */
-  sendToStranger(address: PeerAddress, frame: Uint8Array): void {
+  /** Sends one frame to an arbitrary address on a one-shot connection. */
+  sendToForeignNode(address: PeerAddress, frame: Uint8Array): void {
     this.#sendOnce(address, frame);
   }
 
-  #takeOneShot(): boolean {
+  #tryAcquireOneShot(): boolean {
     const nowMs = this.#options.platform.now();
-    if (nowMs - this.#oneShots.sinceMs >= ONE_SHOTS.perMs) this.#oneShots = { sinceMs: nowMs, count: 0 };
-    return ++this.#oneShots.count <= ONE_SHOTS.count;
+    if (nowMs - this.#oneShots.sinceMs >= ONE_SHOT_RATE_LIMIT.perMs) {
+      this.#oneShots = { sinceMs: nowMs, count: 0 };
+    }
+    return ++this.#oneShots.count <= ONE_SHOT_RATE_LIMIT.count;
   }
 
   #sendOnce(address: PeerAddress, frame: Uint8Array, node?: number): void {
     if (address.peerPort === 0 || address.host === "") return;
-    const { platform, stallMs, maxQueuedBytes, problemOf } = this.#options;
+    const { platform, stallMs, maxQueuedBytes, verifyPeer } = this.#options;
     const link = new PeerLink({
       host: address.host,
       port: address.peerPort,
@@ -122,32 +130,37 @@ export class PeerLinks {
       lingerMs: 0,
       stallMs,
       maxQueuedBytes,
-      problemOf: (stream) => problemOf(stream, node),
-      onLoss: () => {}, // it will speak again, and be told again
+      verifyPeer: (stream) => verifyPeer(stream, node),
+      onLoss: () => {}, // the peer's next message triggers another reply
     });
     link.send(frame);
   }
 
-  /** Closes the link of a stranger when its address is forgotten. A member keeps its link. */
-  #forget(node: number): void {
-    this.#heardAt.delete(node);
+  /** Evicts a cached address, and closes the link unless the node is a member. */
+  #evict(node: number): void {
+    this.#advertised.delete(node);
     if (this.#options.addressOf(node) !== undefined) return;
     this.#links.get(node)?.link.close();
     this.#links.delete(node);
   }
 
-  #addressOf(node: number): PeerAddress | undefined {
-    const heard = this.#heardAt.get(node);
-    if (heard === undefined || heard.addressIndex === 0) return this.#options.addressOf(node) ?? heard;
-    const committed = this.#options.committed();
-    if (heard.addressIndex > committed.index && mayLack(this.#options.view(), heard.addressIndex)) {
-      return heard;
+  #resolveAddress(node: number): PeerAddress | undefined {
+    const advertised = this.#advertised.get(node);
+    if (advertised === undefined || advertised.addressIndex === 0) {
+      return this.#options.addressOf(node) ?? advertised;
     }
-    const confirmed = heard.addressIndex === committed.index ? memberOf(committed, node) : undefined;
-    return confirmed ?? this.#options.addressOf(node) ?? heard;
+    const committed = this.#options.committed();
+    if (
+      advertised.addressIndex > committed.index &&
+      mayBeUnseenConfiguration(this.#options.view(), advertised.addressIndex)
+    ) {
+      return advertised;
+    }
+    const confirmed = advertised.addressIndex === committed.index ? findMember(committed, node) : undefined;
+    return confirmed ?? this.#options.addressOf(node) ?? advertised;
   }
 
-  /** The messages that wait for each node that was ever sent one. */
+  /** The connection state and queue size of each link. */
   reports(): { node: number; isOpen: boolean; messageCount: number; bytes: number }[] {
     return [...this.#links].map(([node, { link }]) => ({ node, ...link.report() }));
   }
@@ -156,13 +169,13 @@ export class PeerLinks {
     for (const { link } of this.#links.values()) link.close();
   }
 
-  #linkTo(node: number, address: PeerAddress): PeerLink {
-    const linked = this.#links.get(node);
-    if (linked?.address.host === address.host && linked.address.peerPort === address.peerPort) {
-      return linked.link;
+  #getOrCreateLink(node: number, address: PeerAddress): PeerLink {
+    const entry = this.#links.get(node);
+    if (entry?.address.host === address.host && entry.address.peerPort === address.peerPort) {
+      return entry.link;
     }
-    linked?.link.close();
-    const { platform, lingerMs, stallMs, maxQueuedBytes, problemOf, onLoss } = this.#options;
+    entry?.link.close();
+    const { platform, lingerMs, stallMs, maxQueuedBytes, verifyPeer, onLoss } = this.#options;
     const link = new PeerLink({
       host: address.host,
       port: address.peerPort,
@@ -170,7 +183,7 @@ export class PeerLinks {
       lingerMs,
       stallMs,
       maxQueuedBytes,
-      problemOf: (stream) => problemOf(stream, node),
+      verifyPeer: (stream) => verifyPeer(stream, node),
       onLoss: (reason, messageCount) => {
         this.lostMessageCount += messageCount;
         onLoss(node, address, reason, messageCount);
@@ -181,14 +194,13 @@ export class PeerLinks {
   }
 }
 
-/** Whether the entry at `index` may be a configuration that counts, though this server does not go by it. */
-function mayLack({ role, log, commitIndex, currentTerm }: RaftView, index: number): boolean {
-  const knowsAll = role === "leader" && log.termAt(commitIndex) === currentTerm;
-  return index > commitIndex && !knowsAll;
+/** Whether `index` could hold a valid configuration that this node has not adopted yet. */
+function mayBeUnseenConfiguration({ role, log, commitIndex, currentTerm }: RaftView, index: number): boolean {
+  const isUpToDateLeader = role === "leader" && log.termAt(commitIndex) === currentTerm;
+  return index > commitIndex && !isUpToDateLeader;
 }
 
-/** What the log says of messages that may be lost. */
-export function sentenceOfLoss(
+export function formatMessageLoss(
   node: number,
   { host, peerPort }: PeerAddress,
   reason: string,

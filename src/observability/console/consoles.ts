@@ -1,113 +1,116 @@
 /**
- * The open consoles of a node: one for each connection on which somebody has typed something.
+ * A node's console sessions, one for each connection that has sent a console request.
  *
- * A console never makes the node wait. It asks for news and gets what there is. The news that nobody fetches is
- * limited, and a visitor who has not asked for a while counts as gone.
+ * Consoles poll for events, so a slow one never blocks the node. Each session's buffer is bounded, and idle
+ * sessions stop collecting events.
  *
  * @module
  */
 import type { ClientResponse } from "../../../packraft/mod.ts";
-import { notUnderstood, startOf } from "../../replica/mod.ts";
+import { invalidCommand, truncateUtf8 } from "../../replica/mod.ts";
 import {
   CONSOLE_COMMANDS,
   type ConsoleCommand,
   ConsoleError,
   type ConsoleNode,
+  type ConsoleSettings,
   QUIT,
-  type Switches,
 } from "./commands.ts";
 import type { Listener, ServerMessages } from "../log/message_logger.ts";
 
-/** A console asks for news several times a second. After this much silence its visitor counts as gone. */
-const GONE_AFTER_MS = 10_000;
-/** How many lines can wait to be fetched, and how long each can be. Together they fit into one answer. */
+/** An active console polls several times a second. */
+const IDLE_TIMEOUT_MS = 10_000;
+/** Buffer limits, chosen so that a full buffer fits in one response. */
 const MAX_LINES = 1_000;
 const MAX_LINE_CHARACTERS = 340;
 
-class Visit implements Listener, Switches {
+class Session implements Listener, ConsoleSettings {
   serverMsgs: ServerMessages = "off";
   clientMsgs = false;
-  askedMs = 0;
-  #news: string[] = [];
-  #missed = 0;
-  /** Called when so much news was not fetched that the visitor may have gone. */
-  readonly #missedMuch: () => void;
+  lastPollMs = 0;
+  #events: string[] = [];
+  #droppedCount = 0;
+  /** Called when a line is dropped, which suggests that the client has disconnected. */
+  readonly #onOverflow: () => void;
 
-  constructor(missedMuch: () => void) {
-    this.#missedMuch = missedMuch;
+  constructor(onOverflow: () => void) {
+    this.#onOverflow = onOverflow;
   }
 
-  hear(line: string): void {
-    if (this.#news.length < MAX_LINES) {
+  onLine(line: string): void {
+    if (this.#events.length < MAX_LINES) {
       const isLong = line.length > MAX_LINE_CHARACTERS;
-      this.#news.push(isLong ? `${startOf(line, MAX_LINE_CHARACTERS)}…` : line);
+      this.#events.push(isLong ? `${truncateUtf8(line, MAX_LINE_CHARACTERS)}…` : line);
     } else {
-      this.#missed++;
-      this.#missedMuch();
+      this.#droppedCount++;
+      this.#onOverflow();
     }
   }
 
-  takeNews(): string {
-    const news = this.#news;
-    if (this.#missed > 0) news.push(`${this.#missed} more lines came too fast to be shown`);
-    this.#news = [];
-    this.#missed = 0;
-    return textOf(news);
+  takeEvents(): string {
+    const events = this.#events;
+    if (this.#droppedCount > 0) events.push(`${this.#droppedCount} lines dropped: console buffer full`);
+    this.#events = [];
+    this.#droppedCount = 0;
+    return joinLines(events);
   }
 }
 
-/** `Visitor` stands for whoever types. It must be the same object each time. */
-export class Consoles<Visitor extends object> {
+/** Sessions are keyed by the object identity of `Connection`. */
+export class Consoles<Connection extends object> {
   readonly #node: ConsoleNode;
-  /** Each visit is freed with its visitor. What a visitor has switched on stays on, even if the visitor was away. */
-  readonly #visits = new WeakMap<Visitor, Visit>();
-  /** The one that has been silent for longest comes first. */
-  readonly #listening = new Set<Visit>();
+  /** A session lives as long as its connection, so its settings survive idle periods. */
+  readonly #sessions = new WeakMap<Connection, Session>();
+  /** Least recently polled first. */
+  readonly #active = new Set<Session>();
 
   constructor(node: ConsoleNode) {
     this.#node = node;
   }
 
   /**
-   * Carries out a typed line. Call the returned function when the turn is over: the news then includes the effects of
-   * the command. A line that makes no sense is refused, so that scripts notice; its news waits for the next answer.
+   * Executes a command line. Call the returned function at the end of the iteration, so that the response
+   * includes the events that the command caused. Invalid input yields an error response, which scripts can
+   * detect; buffered events then wait for the next response.
    */
-  run(visitor: Visitor, line: string): () => ClientResponse {
-    const visit = this.#visitOf(visitor);
+  run(connection: Connection, line: string): () => ClientResponse {
+    const session = this.#touchSession(connection);
     const [word = "", ...words] = line.trim().split(/\s+/);
-    const command = word === "" ? undefined : commandNamed(word);
+    const command = word === "" ? undefined : findConsoleCommand(word);
     let lines: readonly string[] = [];
     try {
-      if (word !== "") lines = this.#linesOf(visit, command, word, words);
+      if (word !== "") lines = this.#execute(session, command, word, words);
     } catch (error) {
       if (!(error instanceof ConsoleError)) throw error;
-      return () => notUnderstood(error.message);
+      return () => invalidCommand(error.message);
     }
     return () => ({
       type: "ConsoleResponse",
       prompt: this.#prompt(),
-      news: visit.takeNews(),
-      text: textOf(lines),
-      isOver: command?.name === QUIT,
+      events: session.takeEvents(),
+      text: joinLines(lines),
+      done: command?.name === QUIT,
     });
   }
 
-  #linesOf(
-    visit: Visit,
+  #execute(
+    session: Session,
     command: ConsoleCommand | undefined,
     word: string,
     words: readonly string[],
   ): readonly string[] {
     if (command === undefined) {
-      throw new ConsoleError(`Sorry, I don't know the command ${word}; help lists them all`);
+      throw new ConsoleError(`unknown command "${word}"; type help for a list`);
     }
     const { name, parameters } = command;
     if (words.length > parameters.length) {
       throw new ConsoleError(
-        `${name} takes no "${words[parameters.length]}"; type ${[name, ...parameters].join(" ")}`,
+        `${name}: unexpected argument "${words[parameters.length]}"; usage: ${
+          [name, ...parameters].join(" ")
+        }`,
       );
     }
-    return command.run(this.#node, words, visit);
+    return command.run(this.#node, words, session);
   }
 
   #prompt(): string {
@@ -115,36 +118,33 @@ export class Consoles<Visitor extends object> {
     return `[node ${id}:${role}:${currentTerm}] cmd: `;
   }
 
-  #visitOf(visitor: Visitor): Visit {
-    this.#forgetTheGone();
-    const visit = this.#visits.get(visitor) ?? new Visit(() => this.#forgetTheGone());
-    visit.askedMs = this.#node.now();
-    this.#visits.set(visitor, visit);
-    this.#listening.delete(visit);
-    this.#listening.add(visit);
-    this.#node.narrator.listeners.add(visit);
-    return visit;
+  #touchSession(connection: Connection): Session {
+    this.#detachIdleSessions();
+    const session = this.#sessions.get(connection) ?? new Session(() => this.#detachIdleSessions());
+    session.lastPollMs = this.#node.now();
+    this.#sessions.set(connection, session);
+    this.#active.delete(session);
+    this.#active.add(session);
+    this.#node.messageLogger.listeners.add(session);
+    return session;
   }
 
-  /**
-   * Stops collecting news for visitors who have gone. A script that looks in every minute would otherwise leave
-   * thousands of them.
-   */
-  #forgetTheGone(): void {
+  /** Without this, a script that connects every minute would leak thousands of listeners. */
+  #detachIdleSessions(): void {
     const nowMs = this.#node.now();
-    for (const visit of this.#listening) {
-      if (nowMs - visit.askedMs <= GONE_AFTER_MS) return;
-      this.#listening.delete(visit);
-      this.#node.narrator.listeners.delete(visit);
+    for (const session of this.#active) {
+      if (nowMs - session.lastPollMs <= IDLE_TIMEOUT_MS) return;
+      this.#active.delete(session);
+      this.#node.messageLogger.listeners.delete(session);
     }
   }
 }
 
-function textOf(lines: readonly string[]): string {
+function joinLines(lines: readonly string[]): string {
   return lines.map((line) => `${line}\n`).join("");
 }
 
-export function commandNamed(word: string): ConsoleCommand | undefined {
+export function findConsoleCommand(word: string): ConsoleCommand | undefined {
   const lower = word.toLowerCase();
   return CONSOLE_COMMANDS.find(({ name, aliases }) => name === lower || aliases?.includes(lower) === true);
 }

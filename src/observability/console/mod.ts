@@ -1,13 +1,13 @@
 /**
- * The console of a node: the commands that people can type there, and the messages that it shows.
+ * A node's interactive console: its commands and the messages that it displays.
  *
  * @module
  */
 export { CONSOLE_COMMANDS, type ConsoleNode, type LinkReport } from "./commands.ts";
 export { Consoles } from "./consoles.ts";
-export { textOfMembership } from "./entries.ts";
+export { formatMembership } from "./entries.ts";
 export {
-  detailsOfEvent,
+  eventLogDetails,
   type Log,
   LOG_LEVELS,
   type LogDetails,
@@ -15,5 +15,5 @@ export {
   type LogLevel,
   snakeCase,
 } from "../log/log.ts";
-export { type MessageCounts, Narrator } from "../log/message_logger.ts";
-export { Sightings } from "../log/activity.ts";
+export { type MessageCounts, MessageLogger } from "../log/message_logger.ts";
+export { ActivityTracker } from "../log/activity.ts";

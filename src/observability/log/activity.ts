@@ -1,6 +1,6 @@
 /**
- * What a node has seen lately, for whoever draws a picture of the cluster: how many messages went to each other node, and
- * what happened. It is kept at all times, so that somebody who looks after an election still sees it.
+ * Tracks per-peer message counts and recent events for the cluster overview. Tracking is always on, so that
+ * an operator can inspect an election after the fact.
  *
  * @module
  */
@@ -10,99 +10,97 @@ import {
   MAX_EVENTS,
   MAX_MEMBERS,
   MAX_REASON_BYTES,
-  type PaceReport,
   type PeerMessage,
+  type RateReport,
   type TrafficReport,
 } from "../../../packraft/mod.ts";
 import { parseRoleReason } from "../../raft/mod.ts";
-import { type ReplicaEvent, startOf } from "../../replica/mod.ts";
-import { sentenceOfEvent } from "./message_format.ts";
+import { type ReplicaEvent, truncateUtf8 } from "../../replica/mod.ts";
+import { formatReplicaEvent } from "./message_format.ts";
 
-type Subject = "heartbeats" | "entries" | "elections" | "snapshots" | "others";
+type Category = "heartbeats" | "entries" | "elections" | "snapshots" | "others";
 
-/** The counts of the messages to one other node. */
-type Traffic = Record<Subject, number> & { heardMs: number };
+/** Counts of the messages sent to one peer, and the time of the last message received from it. */
+type Traffic = Record<Category, number> & { lastContactMs: number };
 
 interface Clocks {
-  /** A time that never goes back. */
+  /** Monotonic time. */
   now(): number;
-  /** Milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   wallNow(): number;
 }
 
-export class Sightings {
+export class ActivityTracker {
   readonly #clock: Clocks;
-  readonly #paces: () => readonly PaceReport[];
+  readonly #rates: () => readonly RateReport[];
   readonly #startMs: number;
   readonly #traffic = new Map<number, Traffic>();
   readonly #events: EventReport[] = [];
-  /** When a leader was last heard, or this node last led; undefined if neither ever happened. */
-  #leaderHeardMs: number | undefined;
+  /** When this node last received a message from a leader or was the leader; undefined if never. */
+  #leaderContactMs: number | undefined;
 
-  /**
-   * @param paces what clients got in the last ten minutes, if somebody counts it
-   */
+  /** @param rates request rates and latencies for the last ten minutes */
   constructor(
     clock: Clocks,
-    paces: () => readonly PaceReport[] = () => [],
+    rates: () => readonly RateReport[] = () => [],
   ) {
     this.#clock = clock;
-    this.#paces = paces;
+    this.#rates = rates;
     this.#startMs = clock.now();
   }
 
   sent(to: number, message: PeerMessage, isHeartbeat: boolean): void {
-    this.#trafficWith(to)[isHeartbeat ? "heartbeats" : SUBJECTS[message.type]]++;
+    this.#trafficWith(to)[isHeartbeat ? "heartbeats" : CATEGORIES[message.type]]++;
   }
 
   received(from: number, { type }: PeerMessage): void {
     const nowMs = this.#clock.now();
-    this.#trafficWith(from).heardMs = nowMs;
-    if (type === "AppendEntriesRequest" || type === "InstallSnapshotRequest") this.#leaderHeardMs = nowMs;
+    this.#trafficWith(from).lastContactMs = nowMs;
+    if (type === "AppendEntriesRequest" || type === "InstallSnapshotRequest") this.#leaderContactMs = nowMs;
   }
 
-  /** Keeps an event, unless others can cause it again and again. */
-  happened(event: ReplicaEvent): void {
-    if (!KEPT.has(event.kind)) return;
-    const kind = event.kind === "role" ? kindOfRole(event) : event.kind;
-    if (kind === "resigned") this.#leaderHeardMs = this.#clock.now();
-    const leaderlessMs = kind === "elected" && this.#leaderHeardMs !== undefined
-      ? Math.round(this.#clock.now() - this.#leaderHeardMs)
+  /** Ignores the kinds of events that a peer can trigger repeatedly. */
+  recordEvent(event: ReplicaEvent): void {
+    if (!TRACKED_EVENTS.has(event.kind)) return;
+    const kind = event.kind === "role" ? classifyRoleChange(event) : event.kind;
+    if (kind === "resigned") this.#leaderContactMs = this.#clock.now();
+    const leaderlessMs = kind === "elected" && this.#leaderContactMs !== undefined
+      ? Math.round(this.#clock.now() - this.#leaderContactMs)
       : 0;
-    const text = startOf(
-      event.kind === "role" ? textOfRole(event) : sentenceOfEvent(event),
+    const text = truncateUtf8(
+      event.kind === "role" ? formatRoleChange(event) : formatReplicaEvent(event),
       MAX_REASON_BYTES,
     );
     this.#events.push({ wallMs: Math.round(this.#clock.wallNow()), kind, text, leaderlessMs });
     if (this.#events.length > MAX_EVENTS) this.#events.shift();
   }
 
-  report(): Pick<ClientResponseOf<"StatusResponse">, "traffic" | "paces" | "events"> {
+  report(): Pick<ClientResponseOf<"StatusResponse">, "traffic" | "rates" | "events"> {
     const nowMs = this.#clock.now();
     const traffic = [...this.#traffic].slice(0, MAX_MEMBERS).map((
-      [id, { heardMs, ...counts }],
+      [id, { lastContactMs, ...counts }],
     ): TrafficReport => (
-      { id, ...counts, silentMs: Math.round(nowMs - heardMs) }
+      { id, ...counts, sinceContactMs: Math.round(nowMs - lastContactMs) }
     ));
-    return { traffic, paces: this.#paces(), events: this.#events };
+    return { traffic, rates: this.#rates(), events: this.#events };
   }
 
   #trafficWith(node: number): Traffic {
     const known = this.#traffic.get(node);
     if (known !== undefined) return known;
-    // Anybody can claim to be a node. The nodes that have been silent longest make room.
+    // Node ids can be spoofed, so bound the map by evicting the oldest.
     for (const oldest of this.#traffic.keys()) {
       if (this.#traffic.size < MAX_MEMBERS) break;
       this.#traffic.delete(oldest);
     }
-    const heardMs = this.#startMs;
-    const traffic = { heartbeats: 0, entries: 0, elections: 0, snapshots: 0, others: 0, heardMs };
+    const lastContactMs = this.#startMs;
+    const traffic = { heartbeats: 0, entries: 0, elections: 0, snapshots: 0, others: 0, lastContactMs };
     this.#traffic.set(node, traffic);
     return traffic;
   }
 }
 
-const SUBJECTS: Readonly<Record<PeerMessage["type"], Subject>> = {
+const CATEGORIES: Readonly<Record<PeerMessage["type"], Category>> = {
   PreVoteRequest: "elections",
   PreVoteResponse: "elections",
   RequestVoteRequest: "elections",
@@ -115,53 +113,54 @@ const SUBJECTS: Readonly<Record<PeerMessage["type"], Subject>> = {
   InstallSnapshotResponse: "snapshots",
   RejoinRequest: "others",
   RejoinResponse: "others",
-  LifeNotice: "others",
+  IncarnationNotice: "others",
   ReadIndexRequest: "others",
   ReadIndexResponse: "others",
 };
 
-const KEPT: ReadonlySet<ReplicaEvent["kind"]> = new Set([
+const TRACKED_EVENTS: ReadonlySet<ReplicaEvent["kind"]> = new Set([
   "role",
   "truncated",
   "snapshotTaken",
   "snapshotInstalled",
-  "sendsSnapshot",
-  "writeObstacle",
-  "rejoinAsks",
+  "sendingSnapshot",
+  "writeBlock",
+  "rejoinWaiting",
   "rejoined",
   "notRegistered",
-  "notAlone",
-  "atEnd",
+  "unknownPeers",
+  "counterExhausted",
   "configuration",
   "removed",
-  "asksToLead",
-  "transferBegun",
+  "leadershipRequested",
+  "transferStarted",
   "diverged",
   "superseded",
-  "forgetful",
-  "runsElsewhere",
-  "outdated",
+  "followerLostEntries",
+  "duplicateNodeId",
+  "restoreOutdated",
 ]);
 
 type RoleEvent = Extract<ReplicaEvent, { kind: "role" }>;
 
-/** A change of role in the word that says what it means to the cluster. */
-function kindOfRole({ from, to }: RoleEvent): string {
+function classifyRoleChange({ from, to }: RoleEvent): string {
   if (to === "leader") return "elected";
   if (from === "leader") return "resigned";
-  return to === "preCandidate" || to === "candidate" ? "stands" : "follows";
+  return to === "preCandidate" || to === "candidate" ? "campaigning" : "following";
 }
 
-/** The same for people who have not read the paper. */
-function textOfRole({ from, to, term, reason }: RoleEvent): string {
-  if (to === "leader") return `leads term ${term}: ${reason}`;
-  if (from === "leader") return `does not lead any more: ${reason}`;
-  if (to === "candidate") return `stands for election in term ${term}`;
-  if (to === "rejoining") return `takes no part: ${reason}`;
+/** Describes a role change for readers who don't know Raft's role names. */
+function formatRoleChange({ from, to, term, reason }: RoleEvent): string {
+  if (to === "leader") return `was elected leader in term ${term}: ${reason}`;
+  if (from === "leader") return `stepped down: ${reason}`;
+  if (to === "candidate") return `started an election in term ${term}`;
+  if (to === "rejoining") return `is rejoining: ${reason}`;
   if (to === "follower") {
-    return `${parseRoleReason(reason) === "leaderFound" ? "follows" : "waits"}: ${reason}`;
+    return `${
+      parseRoleReason(reason) === "leaderFound" ? "became a follower" : "is waiting for a leader"
+    }: ${reason}`;
   }
   return parseRoleReason(reason) === "electionTimeout"
-    ? "hears from no leader, and asks whether it should stand for election"
-    : `asks whether it should stand for election: ${reason}`;
+    ? "started a pre-vote: no contact with a leader"
+    : `started a pre-vote: ${reason}`;
 }

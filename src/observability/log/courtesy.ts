@@ -1,15 +1,13 @@
 /**
- * Courtesy: the messages of nodes and clients in the tone of the two teaching systems that drafty descends from. It is
- * for classrooms, and for whoever likes it (`--polite`). This file has all of it; the matter-of-fact sentences are in
- * `src/observability/log/message_format.ts`.
+ * Formats messages for classrooms (`--polite`), in the courteous tone of the two teaching systems that drafty
+ * descends from. The default wording is in `src/observability/log/message_format.ts`.
  *
  * @module
  */
-import type { ClientRequest, ClientResponse, PeerMessage, VoteRefusal } from "../../../packraft/mod.ts";
+import type { ClientRequest, ClientResponse, PeerMessage, VoteRejection } from "../../../packraft/mod.ts";
 import { lastIndexOf } from "../../raft/mod.ts";
-import { sentenceOfRequest, sentenceOfResponse, shown } from "./message_format.ts";
+import { formatClientRequest, formatClientResponse, previewBytes } from "./message_format.ts";
 
-/** The polite sentence for a message between nodes. */
 export function politePeerMessage(message: PeerMessage): string {
   const { term } = message;
   switch (message.type) {
@@ -18,13 +16,13 @@ export function politePeerMessage(message: PeerMessage): string {
     case "PreVoteResponse":
       return message.voteGranted
         ? `Yes, I would vote for you in term ${message.requestTerm}.`
-        : `I'm sorry, I would not: ${REFUSALS[message.refusal]}.`;
+        : `I'm sorry, I would not: ${VOTE_REJECTIONS[message.rejection]}.`;
     case "RequestVoteRequest":
       return `Can I count on your vote in term ${term}?`;
     case "RequestVoteResponse":
       return message.voteGranted
         ? `Yes, you can count on my vote in term ${message.requestTerm}!`
-        : `I'm sorry, ${REFUSALS[message.refusal]}.`;
+        : `I'm sorry, ${VOTE_REJECTIONS[message.rejection]}.`;
     case "AppendEntriesRequest": {
       const { entries, prevLogIndex, leaderCommit } = message;
       const last = entries.at(-1);
@@ -37,7 +35,7 @@ export function politePeerMessage(message: PeerMessage): string {
     }
     case "AppendEntriesResponse":
       if (message.success) return `Thanks! I have everything up to entry ${message.matchIndex}.`;
-      if (message.term > message.requestTerm) return movedOn(message.requestTerm, term);
+      if (message.term > message.requestTerm) return staleTerm(message.requestTerm, term);
       return message.conflictTerm > 0
         ? `I'm afraid my entry ${message.prevLogIndex} is another one than yours. Could you go further back?`
         : `I'm afraid I have no entry ${message.prevLogIndex}. Could you begin before ${message.conflictIndex}?`;
@@ -46,7 +44,7 @@ export function politePeerMessage(message: PeerMessage): string {
         `from byte ${message.offset} on.`;
     case "InstallSnapshotResponse":
       if (message.installed) return "Caught up. Thanks!";
-      if (message.term > message.requestTerm) return movedOn(message.requestTerm, term);
+      if (message.term > message.requestTerm) return staleTerm(message.requestTerm, term);
       return `Thanks, I have ${message.nextOffset} bytes of the picture. More, please!`;
     case "TimeoutNowRequest":
       return `You're the leader now, if the others agree. I step back from term ${term}.`;
@@ -62,18 +60,18 @@ export function politePeerMessage(message: PeerMessage): string {
       return "Hello! I do not know any more what I may have promised. Do you?";
     case "RejoinResponse":
       if (message.isAdmitted) return `Welcome back! You begin anew in term ${term}.`;
-      if (message.isElsewhere) return "That is strange: I talk to you in another place, too.";
-      if (message.recall === "new") return "No, I'm new here, too.";
-      return message.recall === "whole"
+      if (message.isDuplicate) return "That is strange: I talk to you in another place, too.";
+      if (message.diskState === "empty") return "No, I'm new here, too.";
+      return message.diskState === "intact"
         ? `I remember everything, and I am in term ${term}.`
         : "I'm sorry, I cannot help: I may have forgotten something myself.";
-    case "LifeNotice":
+    case "IncarnationNotice":
       return "I think you have forgotten something. Please begin anew.";
   }
 }
 
-/** The polite reason for a refused vote. It follows "I'm sorry, ". */
-const REFUSALS: Readonly<Record<VoteRefusal, string>> = {
+/** Each reason follows "I'm sorry, ". */
+const VOTE_REJECTIONS: Readonly<Record<VoteRejection, string>> = {
   none: "I have no reason",
   staleTerm: "that term is over",
   alreadyVoted: "I have already voted for another node in this term",
@@ -82,11 +80,10 @@ const REFUSALS: Readonly<Record<VoteRefusal, string>> = {
   removed: "you are no member any more",
 };
 
-function movedOn(requestTerm: number, term: number): string {
+function staleTerm(requestTerm: number, term: number): string {
   return `I'm sorry, term ${requestTerm} is over. We are in term ${term} now.`;
 }
 
-/** The polite sentence for a client's request. */
 export function politeRequest(request: ClientRequest): string {
   switch (request.type) {
     case "HelloRequest":
@@ -94,17 +91,17 @@ export function politeRequest(request: ClientRequest): string {
     case "PingRequest":
       return "Hello, are you there?";
     case "GetRequest":
-      return `What is ${shown(request.key)}, please?`;
+      return `What is ${previewBytes(request.key)}, please?`;
     case "DataRequest":
       return "Would you show me everything, please?";
     case "PutRequest":
-      return `Please set ${shown(request.key)} to ${shown(request.value)}.`;
+      return `Please set ${previewBytes(request.key)} to ${previewBytes(request.value)}.`;
     case "SubmitRequest":
-      return `Please do ${shown(request.command)}.`;
+      return `Please do ${previewBytes(request.command)}.`;
     case "QueryRequest":
-      return `Would you tell me ${shown(request.question)}, please?`;
+      return `Would you tell me ${previewBytes(request.query)}, please?`;
     case "DeleteRequest":
-      return `Please delete ${shown(request.key)}.`;
+      return `Please delete ${previewBytes(request.key)}.`;
     case "TransferRequest":
       return request.to === 0
         ? "Would you let somebody else lead, please?"
@@ -117,11 +114,10 @@ export function politeRequest(request: ClientRequest): string {
     case "MembersRequest":
     case "ChangeMembersRequest":
     case "ConsoleRequest":
-      return `Please: ${sentenceOfRequest(request)}`;
+      return `Please: ${formatClientRequest(request)}`;
   }
 }
 
-/** The polite sentence for a node's response to a client. */
 export function politeResponse(response: ClientResponse): string {
   switch (response.type) {
     case "PingResponse":
@@ -129,12 +125,12 @@ export function politeResponse(response: ClientResponse): string {
         response.role === "leader" ? "I lead." : notTheLeader(response.leader)
       }`;
     case "GetResponse":
-      return response.found ? `It is ${shown(response.value)}.` : NOTHING_THERE;
+      return response.found ? `It is ${previewBytes(response.value)}.` : POLITE_NOT_FOUND;
     case "PutResponse":
     case "DeleteResponse":
       return AYE;
     case "SubmitResponse":
-      return response.result.length === 0 ? AYE : `${AYE} ${shown(response.result)}.`;
+      return response.result.length === 0 ? AYE : `${AYE} ${previewBytes(response.result)}.`;
     case "RedirectResponse":
       return notTheLeader(response.leader);
     case "ErrorResponse":
@@ -152,17 +148,17 @@ export function politeResponse(response: ClientResponse): string {
     case "MembersResponse":
     case "SnapshotResponse":
     case "ConsoleResponse":
-      return `Here you are: ${sentenceOfResponse(response)}.`;
+      return `Here you are: ${formatClientResponse(response)}.`;
   }
 }
 
-/** The polite answer to a write that was done. */
+/** The response to a successful write. */
 export const AYE = "Aye aye, cap'n!";
 
-/** The polite answer if a key does not exist. */
-export const NOTHING_THERE = "I'm sorry, there is nothing under that name.";
+/** The response to a read of a missing key. */
+export const POLITE_NOT_FOUND = "I'm sorry, there is nothing under that name.";
 
-/** The polite answer of a follower that sends a client to the leader. */
+/** A follower's redirect. `leader` is 0 if unknown. */
 export function notTheLeader(leader: number): string {
   return leader === 0
     ? "I am not the leader, and I do not know of one."

@@ -1,46 +1,45 @@
 /**
- * What a node logs: a sentence for people, and the same as data for programs.
+ * The logging interface. Each record has a human-readable line and structured fields.
  *
  * @module
  */
 import type { ReplicaEvent } from "../../replica/mod.ts";
 
-/** How much a line matters. An error needs somebody; a warning may. */
+/** Severity. An error requires an operator's attention; a warning might. */
 export type LogLevel = "error" | "warn" | "info" | "debug";
 
-/** From the rarest to the most frequent. Each level has the ones before it too. */
+/** Most severe first. Enabling a level also enables those before it. */
 export const LOG_LEVELS: readonly LogLevel[] = ["error", "warn", "info", "debug"];
 
-/** Names are those of the JSON of the command line: `term`, `index`, `peer` for the other node, `luid`. */
+/** Structured fields, named as in the CLI's JSON output: `term`, `index`, `peer`, `luid`. */
 export type LogFields = Readonly<
   Record<string, string | number | boolean | readonly (string | number)[] | undefined>
 >;
 
-/** What a line is about, as data. */
+/** The structured part of a log record. */
 export interface LogDetails {
-  /** How much the line matters. */
+  /** The record's severity. */
   readonly level: LogLevel;
-  /** The node, the term, the index and whatever else the line speaks of. */
+  /** Context such as the node, term and index. */
   readonly fields?: LogFields;
 }
 
-/** Takes one line, without its line break, and what it is about. A line without details is for information. */
+/** Logs one line, given without a trailing newline. Without `details`, the level is "info". */
 export type Log = (line: string, details?: LogDetails) => void;
 
-/** The details of a line that has no fields other than its event name. */
+/** Details whose only field is the event name. */
 export function namedEvent(event: string, level: LogLevel = "info"): LogDetails {
   return { level, fields: { event } };
 }
 
-/** An event as data. */
-export function detailsOfEvent(event: ReplicaEvent): LogDetails {
+export function eventLogDetails(event: ReplicaEvent): LogDetails {
   return {
     level: LEVELS[event.kind] ?? "info",
-    fields: { event: snakeCase(event.kind), ...fieldsOf(event) },
+    fields: { event: snakeCase(event.kind), ...eventFields(event) },
   };
 }
 
-function fieldsOf(event: ReplicaEvent): LogFields {
+function eventFields(event: ReplicaEvent): LogFields {
   if (event.kind === "configuration") {
     const { configuration: { index, members, levels }, reason } = event;
     const voters = members.filter(({ role }) => role === "voter").map(({ id }) => id);
@@ -52,39 +51,39 @@ function fieldsOf(event: ReplicaEvent): LogFields {
   }
   const { kind: _, ...fields } = event;
   return Object.fromEntries(
-    Object.entries(fields).map(([name, value]) => [NAMES[name] ?? snakeCase(name), value]),
+    Object.entries(fields).map(([name, value]) => [FIELD_NAMES[name] ?? snakeCase(name), value]),
   );
 }
 
-/** Events have a name of their own for the other node, which says what it did. */
-const NAMES: Readonly<Record<string, string>> = {
+/** Maps event-specific property names to uniform log field names. */
+const FIELD_NAMES: Readonly<Record<string, string>> = {
   from: "peer",
   to: "peer",
   leader: "peer",
   node: "peer",
-  saidBy: "peer",
+  reportedBy: "peer",
   by: "peer",
   upTo: "index",
 };
 
 const LEVELS: Readonly<Partial<Record<ReplicaEvent["kind"], LogLevel>>> = {
-  atEnd: "error",
+  counterExhausted: "error",
   contradicted: "error",
   disputed: "error",
   diverged: "error",
-  outdatedProgram: "error",
+  upgradeRequired: "error",
   rejoinImpossible: "error",
-  runsElsewhere: "error",
-  writeObstacle: "warn",
-  forgetful: "warn",
+  duplicateNodeId: "error",
+  writeBlock: "warn",
+  followerLostEntries: "warn",
   ignored: "warn",
-  notAlone: "warn",
-  notBelieved: "warn",
+  unknownPeers: "warn",
+  termOutOfRange: "warn",
   notRegistered: "warn",
-  outdated: "warn",
-  rejoinAsks: "warn",
+  restoreOutdated: "warn",
+  rejoinWaiting: "warn",
   snapshotFailed: "warn",
-  snapshotRefused: "warn",
+  snapshotRejected: "warn",
   logUnreadable: "warn",
   clockJump: "warn",
   snapshotUnreadable: "warn",
@@ -92,7 +91,7 @@ const LEVELS: Readonly<Partial<Record<ReplicaEvent["kind"], LogLevel>>> = {
   transferFailed: "warn",
 };
 
-/** "atEnd" and "AtEnd" → "at_end". */
+/** "clockJump" and "ClockJump" → "clock_jump". */
 export function snakeCase(name: string): string {
   return name.replaceAll(/(?<=[a-z0-9])[A-Z]/g, (letter) => `_${letter}`).toLowerCase();
 }

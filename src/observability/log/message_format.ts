@@ -1,98 +1,99 @@
 /**
- * Messages and events as sentences, for people who watch a node or read a simulated run.
+ * Formats messages and events for logs, consoles and simulator reports. `src/sim/report` matches on this
+ * text.
  *
  * @module
  */
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../../packraft/mod.ts";
-import { lastIndexOf, type Recall } from "../../raft/mod.ts";
+import { type DiskState, lastIndexOf } from "../../raft/mod.ts";
 import { formatClockJump, nodeList, type ReplicaEvent } from "../../replica/mod.ts";
 
 const MAX_SHOWN_BYTES = 40;
 
-/** What a message between nodes says, to be put after "node 1 tells node 2: ". */
-export function sentenceOfPeerMessage(message: PeerMessage): string {
+/** Omits the sender and receiver, which the caller prefixes. */
+export function formatPeerMessage(message: PeerMessage): string {
   const { term } = message;
   switch (message.type) {
     case "PreVoteRequest":
-      return `would you vote for me in term ${term}? my log ends at ${logEnd(message)}`;
+      return `pre-vote request for term ${term} (${formatLogEnd(message)})`;
     case "PreVoteResponse":
       return message.voteGranted
-        ? `I would vote for you in term ${message.requestTerm}`
-        : `I would not vote for you in term ${message.requestTerm}: ${
-          REFUSALS[message.refusal]
-        } (I am in term ${term})`;
+        ? `pre-vote granted for term ${message.requestTerm}`
+        : `pre-vote rejected for term ${message.requestTerm}: ${
+          VOTE_REJECTIONS[message.rejection]
+        } (current term ${term})`;
     case "RequestVoteRequest":
-      return `vote for me in term ${term}; my log ends at ${logEnd(message)}`;
+      return `vote request for term ${term} (${formatLogEnd(message)})`;
     case "RequestVoteResponse":
       return message.voteGranted
-        ? `you have my vote for term ${message.requestTerm}`
-        : `no vote for you in term ${message.requestTerm}: ${
-          REFUSALS[message.refusal]
-        } (I am in term ${term})`;
+        ? `vote granted for term ${message.requestTerm}`
+        : `vote rejected for term ${message.requestTerm}: ${
+          VOTE_REJECTIONS[message.rejection]
+        } (current term ${term})`;
     case "AppendEntriesRequest": {
       const { entries, prevLogIndex, prevLogTerm, leaderCommit } = message;
       const last = entries.at(-1);
       const what = last === undefined
-        ? "I still lead"
+        ? "heartbeat"
         : lastIndexOf(last) === prevLogIndex + 1
         ? `append entry ${last.index}`
         : `append entries ${prevLogIndex + 1} to ${lastIndexOf(last)}`;
       return `${what} in term ${term}, after entry ${prevLogIndex} of term ${prevLogTerm}; ` +
-        `committed up to ${leaderCommit}${message.readRound > 0 ? `; read round ${message.readRound}` : ""}`;
+        `commit index ${leaderCommit}${message.readRound > 0 ? `; read round ${message.readRound}` : ""}`;
     }
     case "AppendEntriesResponse":
       if (message.success) {
-        return `I have your log of term ${message.requestTerm} up to entry ${message.matchIndex}`;
+        return `append accepted in term ${message.requestTerm}: log matches up to entry ${message.matchIndex}`;
       }
       if (message.term > message.requestTerm) {
-        return `your term ${message.requestTerm} is over; I am in term ${term}`;
+        return `append rejected: stale term ${message.requestTerm} (current term ${term})`;
       }
       return message.conflictTerm > 0
-        ? `entry ${message.prevLogIndex} of mine has term ${message.conflictTerm}, from entry ${message.conflictIndex} on`
-        : `I have no entry ${message.prevLogIndex}; my log ends before ${message.conflictIndex}`;
+        ? `append rejected: entry ${message.prevLogIndex} has term ${message.conflictTerm}, ` +
+          `which starts at entry ${message.conflictIndex}`
+        : `append rejected: missing entry ${message.prevLogIndex} (next index ${message.conflictIndex})`;
     case "InstallSnapshotRequest": {
       const { lastIncludedIndex, lastIncludedTerm, offset, data, totalBytes } = message;
-      return `take this part of the snapshot up to entry ${lastIncludedIndex} of term ${lastIncludedTerm}, in term ${term}: ` +
+      return `install snapshot up to entry ${lastIncludedIndex} of term ${lastIncludedTerm}, in term ${term}: ` +
         `bytes ${offset} to ${offset + data.length} of ${totalBytes}`;
     }
     case "InstallSnapshotResponse":
-      if (message.installed) return `I have all up to entry ${message.lastIncludedIndex} from a snapshot`;
+      if (message.installed) return `snapshot up to entry ${message.lastIncludedIndex} installed`;
       if (message.term > message.requestTerm) {
-        return `your term ${message.requestTerm} is over; I am in term ${term}`;
+        return `snapshot rejected: stale term ${message.requestTerm} (current term ${term})`;
       }
-      return `of the snapshot up to entry ${message.lastIncludedIndex} I have ${message.nextOffset} B`;
+      return `snapshot up to entry ${message.lastIncludedIndex}: ${message.nextOffset} B received`;
     case "TimeoutNowRequest":
-      return `stand for election now: I hand over the leadership of term ${term}`;
+      return `start an election now (leadership transfer in term ${term})`;
     case "LeadershipRequest":
-      return `let me lead: I follow you in term ${term}`;
+      return `leadership transfer request in term ${term}`;
     case "ReadIndexRequest":
-      return `from which entry on is a read current? (round ${message.round})`;
+      return `read index request (round ${message.round})`;
     case "ReadIndexResponse":
       return message.confirmed
-        ? `a read is current from entry ${message.readIndex} on (round ${message.round})`
-        : `I cannot tell how current a read is (round ${message.round})`;
+        ? `read index is ${message.readIndex} (round ${message.round})`
+        : `read index not confirmed (round ${message.round})`;
     case "RejoinRequest":
-      return `I do not remember all I promised: may I begin anew? (round ${message.round})`;
+      return `rejoin request (round ${message.round})`;
     case "RejoinResponse":
       if (message.isAdmitted) {
-        return `you begin anew in term ${term}, with entry ${message.life} (round ${message.round})`;
+        return `rejoin accepted in term ${term} as incarnation ${message.incarnation} (round ${message.round})`;
       }
-      if (message.isElsewhere) return `you run elsewhere: I hear from you there (round ${message.round})`;
-      return message.recall === "whole"
-        ? `I am in term ${term} (round ${message.round})`
-        : `I cannot say: ${RECALLS[message.recall]} (round ${message.round})`;
-    case "LifeNotice":
-      return message.hasForgotten
-        ? "you lack what you have acknowledged: begin anew"
-        : `you have begun anew with entry ${message.life}, and speak as if you had not: you have forgotten something`;
+      if (message.isDuplicate) return `rejoin rejected: duplicate node id (round ${message.round})`;
+      return message.diskState === "intact"
+        ? `rejoin response: current term ${term} (round ${message.round})`
+        : `rejoin response: ${DISK_STATES[message.diskState]} (round ${message.round})`;
+    case "IncarnationNotice":
+      return message.hasLostEntries
+        ? "rejoin required: acknowledged entries are missing"
+        : `rejoin required: superseded by incarnation ${message.incarnation}`;
   }
 }
 
-/** What a client asks, to be put after "client asks: ". */
-export function sentenceOfRequest(request: ClientRequest): string {
+export function formatClientRequest(request: ClientRequest): string {
   switch (request.type) {
     case "MembersRequest":
-      return "who are the members?";
+      return "list members";
     case "ChangeMembersRequest": {
       const { change, id, host, peerPort, clientPort } = request;
       return change === "deregister"
@@ -100,264 +101,269 @@ export function sentenceOfRequest(request: ClientRequest): string {
         : `${change} node ${id} at ${host}:${peerPort}:${clientPort}`;
     }
     case "TransferRequest":
-      return request.to === 0 ? "let another node lead" : `let node ${request.to} lead`;
+      return request.to === 0 ? "transfer leadership" : `transfer leadership to node ${request.to}`;
     case "HelloRequest": {
       const name = request.clusterId === "" ? [] : [`"${request.clusterId}"`];
-      const marks = request.clusterUid === "" ? name : [...name, `with uid ${request.clusterUid}`];
-      return marks.length === 0 ? "who are you?" : `who are you? I look for the cluster ${marks.join(" ")}`;
+      const identity = request.clusterUid === "" ? name : [...name, `with uid ${request.clusterUid}`];
+      return identity.length === 0 ? "hello" : `hello, expecting cluster ${identity.join(" ")}`;
     }
     case "ConsoleRequest":
-      return request.line === "" ? "what is new?" : `at the console: ${request.line}`;
+      return request.line === "" ? "poll console" : `console command: ${request.line}`;
     case "SubmitRequest":
-      return `do ${shown(request.command)} (write ${request.sequence})`;
+      return `submit ${previewBytes(request.command)} (sequence ${request.sequence})`;
     case "QueryRequest":
-      return `answer ${shown(request.question)}${MODES[request.mode]}`;
+      return `query ${previewBytes(request.query)}${READ_MODE_SUFFIXES[request.mode]}`;
     case "SubscribeRequest":
-      return `tell me what happens to ${shown(request.question)}`;
+      return `subscribe to ${previewBytes(request.query)}`;
     case "UnsubscribeRequest":
-      return `that is enough of ${request.subscription}`;
+      return `cancel subscription ${request.subscription}`;
     case "PingRequest":
-      return "are you there?";
+      return "ping";
     case "SnapshotRequest":
-      return "take a snapshot now";
+      return "take a snapshot";
     case "StatusRequest":
-      return "how are you?";
+      return "status";
     case "GetRequest":
-      return `get ${shown(request.key)}${MODES[request.mode]}`;
+      return `get ${previewBytes(request.key)}${READ_MODE_SUFFIXES[request.mode]}`;
     case "DataRequest":
-      return `get all pairs${MODES[request.mode]}`;
+      return `get all keys${READ_MODE_SUFFIXES[request.mode]}`;
     case "PutRequest":
-      return `put ${shown(request.key)} = ${shown(request.value)} (write ${request.sequence} of this client)`;
+      return `put ${previewBytes(request.key)} = ${
+        previewBytes(request.value)
+      } (sequence ${request.sequence})`;
     case "PutManyRequest": {
-      const pairs = request.pairs.map(({ key, value }) => `${shown(key)} = ${shown(value)}`);
-      return `put ${firstOf(pairs)} (from write ${request.sequence} of this client on)`;
+      const entries = request.entries.map(({ key, value }) =>
+        `${previewBytes(key)} = ${previewBytes(value)}`
+      );
+      return `put ${abbreviateList(entries)} (from sequence ${request.sequence})`;
     }
     case "DeleteRequest":
-      return `delete ${shown(request.key)} (write ${request.sequence} of this client)`;
+      return `delete ${previewBytes(request.key)} (sequence ${request.sequence})`;
   }
 }
 
-/** The first few of what may be hundreds. */
-function firstOf(items: readonly string[]): string {
+function abbreviateList(items: readonly string[]): string {
   const first = items.slice(0, 3);
   return first.join(", ") + (items.length > first.length ? ` and ${items.length - first.length} more` : "");
 }
 
-/** What a node answers. */
-export function sentenceOfResponse(response: ClientResponse): string {
+export function formatClientResponse(response: ClientResponse): string {
   switch (response.type) {
     case "HelloResponse":
-      return `I am node ${response.node} of cluster "${response.clusterId}"`;
+      return `hello from node ${response.node} of cluster "${response.clusterId}"`;
     case "PingResponse":
-      return `I am node ${response.node}, ${response.role}; ${leaderText(response.leader)}`;
+      return `pong from node ${response.node}, ${response.role}; ${formatLeader(response.leader)}`;
     case "StatusResponse":
-      return `node ${response.node}, ${response.role} in term ${response.term}; log to ${response.lastLogIndex}, ` +
-        `committed ${response.commitIndex}, applied ${response.lastApplied}; ${leaderText(response.leader)}`;
+      return `node ${response.node}, ${response.role} in term ${response.term}; last index ${response.lastLogIndex}, ` +
+        `committed ${response.commitIndex}, applied ${response.lastApplied}; ${
+          formatLeader(response.leader)
+        }`;
     case "GetResponse":
-      return response.found ? `the value is ${shown(response.value)}` : "no such key";
+      return response.found ? `the value is ${previewBytes(response.value)}` : "no such key";
     case "DataResponse":
-      return `${response.pairs.length} pairs${response.more ? ", more to come" : ""}`;
+      return `${response.entries.length} keys${response.more ? ", more to come" : ""}`;
     case "PutResponse":
       return `written at entry ${response.index}`;
     case "PutManyResponse":
       return `written at entries ${
-        firstOf(response.indexes.map((index) => index === 0 ? "(none)" : `${index}`))
+        abbreviateList(response.indexes.map((index) => index === 0 ? "(none)" : `${index}`))
       }`;
     case "DeleteResponse":
       return response.found ? `deleted at entry ${response.index}` : "no such key to delete";
     case "MembersResponse":
-      return `the members are ${
-        nodeList(response.members.map(({ id }) => id))
-      }, since entry ${response.index}`;
+      return `members as of entry ${response.index}: ${nodeList(response.members.map(({ id }) => id))}`;
     case "TransferResponse":
-      return `node ${response.leader} leads now`;
+      return `leadership transferred to node ${response.leader}`;
     case "ConsoleResponse":
-      return `${response.text.split("\n").length - 1} lines, and the news`;
+      return `${response.text.split("\n").length - 1} lines of console output`;
     case "SubmitResponse":
-      return `entry ${response.index} did it: ${shown(response.result)}`;
+      return `applied at entry ${response.index}: ${previewBytes(response.result)}`;
     case "QueryResponse":
-      return `${response.answers.length} answers${response.more ? ", and more" : ""}`;
+      return `${response.results.length} results${response.more ? ", more to come" : ""}`;
     case "SubscribeResponse":
-      return `${response.news.length} news${response.isOver ? ", the last" : ""}`;
+      return `${response.events.length} events${response.done ? ", end of stream" : ""}`;
     case "UnsubscribeResponse":
-      return "no more of that";
+      return "unsubscribed";
     case "SnapshotResponse":
-      return `there is a snapshot up to entry ${response.index}, ${response.totalBytes} B`;
+      return `snapshot saved up to entry ${response.index}, ${response.totalBytes} B`;
     case "RedirectResponse":
-      return `ask the leader, node ${response.leader} at ${response.host}:${response.clientPort}`;
+      return `redirect to the leader, node ${response.leader} at ${response.host}:${response.clientPort}`;
     case "ErrorResponse":
       return `${response.code}: ${response.message}`;
   }
 }
 
-/** What happened in a node, to be put after "node 1 ". */
+/** Returns a predicate that the caller prefixes with the subject, such as "node 1 ". */
 // deno-lint-ignore drafty/max-function-lines -- one flat, exhaustive switch
-export function sentenceOfEvent(event: ReplicaEvent): string {
+export function formatReplicaEvent(event: ReplicaEvent): string {
   switch (event.kind) {
     case "role":
-      return `goes from ${event.from} to ${event.to} in term ${event.term}: ${event.reason}`;
+      return `changed from ${event.from} to ${event.to} in term ${event.term}: ${event.reason}`;
     case "leader":
-      return `knows that node ${event.leader} leads term ${event.term}`;
-    case "voteRefused":
-      return `refuses node ${event.to} a ${event.preVote ? "pre-vote" : "vote"} for term ${event.term}: ` +
-        REFUSALS[event.reason];
+      return `recognized node ${event.leader} as the leader of term ${event.term}`;
+    case "voteRejected":
+      return `rejected a ${
+        event.preVote ? "pre-vote" : "vote"
+      } request from node ${event.to} for term ${event.term}: ` +
+        VOTE_REJECTIONS[event.reason];
     case "entriesRejected":
-      return `rejects entries of node ${event.from} after entry ${event.prevLogIndex}: ${
-        REJECTIONS[event.reason]
+      return `rejected entries from node ${event.from} after entry ${event.prevLogIndex}: ${
+        APPEND_REJECTIONS[event.reason]
       }`;
     case "truncated":
       return event.after + 1 === event.lastLogIndex
-        ? `removes entry ${event.lastLogIndex}, which conflicts with the leader's`
-        : `removes entries ${event.after + 1} to ${event.lastLogIndex}, which conflict with the leader's`;
+        ? `truncated entry ${event.lastLogIndex}, which conflicts with the leader's log`
+        : `truncated entries ${
+          event.after + 1
+        } to ${event.lastLogIndex}, which conflict with the leader's log`;
     case "committed":
-      return `has committed up to entry ${event.upTo}`;
-    case "sendsSnapshot":
-      return `sends node ${event.to} its snapshot up to entry ${event.index}: the log does not go back so far`;
+      return `committed up to entry ${event.upTo}`;
+    case "sendingSnapshot":
+      return `is sending node ${event.to} a snapshot up to entry ${event.index}: the entries it needs were compacted`;
     case "snapshotInstalled":
-      return `has the state after entry ${event.index} from a snapshot of node ${event.from}`;
+      return `installed a snapshot up to entry ${event.index} from node ${event.from}`;
     case "snapshotTaken":
-      return `has taken a snapshot of the state after entry ${event.index}, ${event.totalBytes} B`;
+      return `saved a snapshot up to entry ${event.index}, ${event.totalBytes} B`;
     case "snapshotFailed":
-      return `has taken no snapshot: ${event.reason}`;
-    case "snapshotRefused":
-      return `refuses the snapshot that node ${event.from} sends, until it is tried again: ${event.reason}`;
+      return `failed to save a snapshot: ${event.reason}`;
+    case "snapshotRejected":
+      return `rejected a snapshot from node ${event.from}, which will retry: ${event.reason}`;
     case "clockJump":
-      return `detects that ${formatClockJump(event)}`;
+      return `detected that ${formatClockJump(event)}`;
     case "logUnreadable":
-      return `cannot read old entries of its log, and sends a snapshot in their place; check its disk: ${event.reason}`;
+      return `failed to read old log entries and will send a snapshot instead; check the disk: ${event.reason}`;
     case "snapshotUnreadable":
-      return `finds its snapshot damaged, and takes another to send; check its disk: ${event.reason}`;
-    case "writeObstacle":
-      if (event.obstacle === "none") return "can write again, and takes writes";
-      return event.obstacle === "displacedFiles"
-        ? `misses its files, and refuses writes: ${event.detail}`
-        : `has no room to write, and refuses writes until there is: ${event.detail}`;
-    case "rejoinAsks":
-      return `${whyRejoining(event.recall)}; it asks all others, and waits for ${nodeList(event.silent)}`;
+      return `has a damaged snapshot and will take a new one to send; check the disk: ${event.reason}`;
+    case "writeBlock":
+      if (event.writeBlock === "none") return "is accepting writes again";
+      return event.writeBlock === "displacedFiles"
+        ? `is rejecting writes because its data files are missing: ${event.detail}`
+        : `is rejecting writes until it can write to disk again: ${event.detail}`;
+    case "rejoinWaiting":
+      return `${formatRejoinCause(event.diskState)}; contacting all peers, waiting for ${
+        nodeList(event.unreachable)
+      }`;
     case "rejoined":
       return event.term === 0
-        ? "begins: it knows of no node of the cluster that has a past"
-        : `takes part again, from term ${event.term} on`;
+        ? "is bootstrapping a new cluster"
+        : `rejoined the cluster in term ${event.term}`;
     case "rejoinImpossible":
       return event.without.length === 0
-        ? `${whyRejoining(event.recall)}, and there is no other node to ask`
-        : `${whyRejoining(event.recall)}, and ${
-          nodeList(event.without)
-        } cannot help: too few nodes remember everything`;
+        ? `${formatRejoinCause(event.diskState)}; cannot rejoin: there are no peers`
+        : `${formatRejoinCause(event.diskState)}; cannot rejoin: too few nodes have intact data ` +
+          `(not intact: ${nodeList(event.without)})`;
     case "superseded":
-      return `hears from node ${event.saidBy} that it has forgotten something: its directory is an earlier one`;
-    case "forgetful":
-      return `finds that node ${event.node} has acknowledged entries up to ${event.matchIndex}, and now lacks ` +
-        `entry ${event.lackedIndex}: its disk was rolled back`;
-    case "runsElsewhere":
-      return `runs elsewhere too: node ${event.saidBy} hears from it there`;
-    case "outdated":
-      return `has files that were copied or put back, and ${nodeList(event.by)} ${
-        event.by.length === 1 ? "knows" : "know"
-      } more than they hold: it waits for a leader (if none comes: "What to do" in docs/operations.md)`;
-    case "notAlone":
-      return `${whyRejoining(event.recall)}; it knows of no other voter, but hears from ${
-        nodeList(event.by)
-      }, which ` +
-        'may remember more: it waits for a leader (if none comes: "What to do" in docs/operations.md)';
+      return `has an outdated data directory: node ${event.reportedBy} reports that acknowledged state is missing`;
+    case "followerLostEntries":
+      return `detected a disk rollback on node ${event.node}: it acknowledged entries up to ${event.matchIndex} ` +
+        `but is now missing entry ${event.missingIndex}`;
+    case "duplicateNodeId":
+      return `has a duplicate node id: node ${event.reportedBy} is in contact with another process that uses it`;
+    case "restoreOutdated":
+      return `has a copied or restored data directory that is behind ${nodeList(event.by)}; ` +
+        "waiting for a leader (if none is elected, see docs/operating/recovery.md)";
+    case "unknownPeers":
+      return `${
+        formatRejoinCause(event.diskState)
+      }; its configuration has no other voter, but it was contacted by ` +
+        `${nodeList(event.by)}, which may have newer data; ` +
+        "waiting for a leader (if none is elected, see docs/operating/recovery.md)";
     case "notRegistered":
-      return `is not a member: the cluster is ${nodeList(event.members)}; it waits until it is registered`;
-    case "atEnd":
-      return `has come to the last ${event.what} that there is, ${Number.MAX_SAFE_INTEGER}: nobody can be elected any more. ` +
-        "What it has can still be read, as old as it is, and written into a new cluster";
-    case "notBelieved":
-      return `is in term ${event.ownTerm}, and node ${event.by} in term ${event.term}, which takes that for absurd and ` +
-        "hears nothing of this node: if the others are as far back, it is this node's term that is wrong";
-    case "outdatedProgram":
-      return `is older than its cluster, which needs version ${event.neededVersion} or later`;
+      return `is not a member of the cluster (${nodeList(event.members)}); waiting to be added`;
+    case "counterExhausted":
+      return `reached the maximum ${event.what}, ${Number.MAX_SAFE_INTEGER}, so no leader can be elected; ` +
+        "use stale reads to copy the data to a new cluster";
+    case "termOutOfRange":
+      return `is in term ${event.ownTerm}, which node ${event.by} (term ${event.term}) ignores as out of range; ` +
+        "if the other nodes are equally far behind, this node's term is wrong";
+    case "upgradeRequired":
+      return `is running an outdated version: the cluster requires version ${event.neededVersion} or later`;
     case "configuration": {
       const { index, members, levels = [] } = event.configuration;
       const learners = members.filter(({ role }) => role === "learner").map(({ id }) => id);
       const voters = members.filter(({ role }) => role === "voter").map(({ id }) => id);
-      const learning = learners.length === 0 ? "" : `, with ${nodeList(learners)} learning`;
-      // A change of members that comes with its entry has no other reason.
+      const learnerList = learners.length === 0 ? "" : `; learners: ${nodeList(learners)}`;
+      // Omit a reason that only repeats the index.
       const why = event.reason === `entry ${index}` ? "" : ` (${event.reason})`;
-      return `counts ${nodeList(voters)} as ${
-        voters.length === 1 ? "the only voter" : "voters"
-      }${learning}, since entry ${index}${why}${neededVersionOf(levels)}`;
+      return `switched to the configuration at entry ${index}${why}; ` +
+        `voters: ${nodeList(voters)}${learnerList}${formatRequiredVersion(levels)}`;
     }
     case "removed":
-      return `is no member of the cluster any more, since entry ${event.index}`;
-    case "asksToLead":
-      return `asks node ${event.leader} to let it lead`;
-    case "wishRefused":
-      return `does not become ${event.role}: ${event.reason}`;
-    case "transferBegun":
-      return `hands the leadership over to node ${event.to}`;
+      return `was removed from the cluster at entry ${event.index}`;
+    case "leadershipRequested":
+      return `requested a leadership transfer from node ${event.leader}`;
+    case "roleChangeRejected":
+      return `cannot become ${event.role}: ${event.reason}`;
+    case "transferStarted":
+      return `is transferring leadership to node ${event.to}`;
     case "transferFailed":
-      return `goes on leading: ${event.reason}`;
+      return `failed to transfer leadership: ${event.reason}`;
     case "contradicted":
-      return `finds that node ${event.leader} has another entry ${event.index} than the one that is committed here`;
+      return `detected that its committed entry ${event.index} conflicts with the log of node ${event.leader}`;
     case "diverged":
-      return `finds that the state of node ${event.node} differs from that of the majority since entry ${event.index}`;
+      return `detected that the state of node ${event.node} diverged from the majority at entry ${event.index}`;
     case "disputed":
-      return `finds that its state and that of ${nodeList(event.by)} differ since entry ${event.index}, ` +
-        "and that no majority says which is wrong";
+      return `detected that its state diverged from ${nodeList(event.by)} at entry ${event.index}, ` +
+        "with no majority on either side";
     case "ignored":
-      return `ignores ${event.type} of node ${event.from}: ${event.reason}`;
+      return `ignored ${event.type} from node ${event.from}: ${event.reason}`;
   }
 }
 
-const RECALLS = {
-  whole: "I remember everything",
-  lost: "my disk has lost a part of my past",
-  new: "my disk is empty",
-  copied: "my files were copied or put back",
+const DISK_STATES = {
+  intact: "own disk is intact",
+  damaged: "own disk is damaged",
+  empty: "own disk is empty",
+  restored: "own data directory was copied or restored",
 } as const;
 
-/** How a read is to be served, to be put after what is read. */
-const MODES = { leader: "", any: ", from any node", stale: ", as you have it" } as const;
+const READ_MODE_SUFFIXES = { leader: "", any: " (any node)", stale: " (stale)" } as const;
 
-function whyRejoining(recall: Recall): string {
-  switch (recall) {
-    case "new":
-      return "is new, or has lost its disk";
-    case "copied":
-      return "has files that were copied or put back, and may be older than what it promised";
+function formatRejoinCause(diskState: DiskState): string {
+  switch (diskState) {
+    case "empty":
+      return "has an empty data directory (new node or lost disk)";
+    case "restored":
+      return "has a copied or restored data directory, which may lack acknowledged state";
     default:
-      return "does not remember everything that it promised";
+      return "may have lost acknowledged state";
   }
 }
 
-const REFUSALS = {
+const VOTE_REJECTIONS = {
   none: "granted",
-  staleTerm: "that term is over",
-  alreadyVoted: "its vote of this term is given",
-  logBehind: "the candidate's log lacks entries",
-  leaderAlive: "a leader is alive",
-  removed: "the candidate is no member any more",
+  staleTerm: "stale term",
+  alreadyVoted: "already voted in this term",
+  logBehind: "the candidate's log is behind",
+  leaderAlive: "the current leader is still active",
+  removed: "the candidate is no longer a member",
 } as const;
 
-const REJECTIONS = {
-  staleTerm: "its term is over",
-  logTooShort: "the log does not reach so far",
-  termConflict: "the entry there has another term",
+const APPEND_REJECTIONS = {
+  staleTerm: "stale term",
+  logTooShort: "log too short",
+  termConflict: "term mismatch",
 } as const;
 
-function logEnd(end: { readonly lastLogIndex: number; readonly lastLogTerm: number }): string {
-  return end.lastLogIndex === 0 ? "its beginning" : `entry ${end.lastLogIndex} of term ${end.lastLogTerm}`;
+function formatLogEnd(end: { readonly lastLogIndex: number; readonly lastLogTerm: number }): string {
+  return end.lastLogIndex === 0 ? "empty log" : `last entry ${end.lastLogIndex} of term ${end.lastLogTerm}`;
 }
 
-function leaderText(leader: number): string {
-  return leader === 0 ? "I know no leader" : `node ${leader} leads`;
+function formatLeader(leader: number): string {
+  return leader === 0 ? "leader unknown" : `leader is node ${leader}`;
 }
 
-/** Bytes as text where they are text, else in hex, cut to a length that fits a line. */
-export function shown(bytes: Uint8Array): string {
-  const cut = bytes.length > MAX_SHOWN_BYTES ? `… (${bytes.length} B)` : "";
+/** Formats bytes as a quoted string if they are valid UTF-8, otherwise as hex. Truncates long input. */
+export function previewBytes(bytes: Uint8Array): string {
+  const suffix = bytes.length > MAX_SHOWN_BYTES ? `… (${bytes.length} B)` : "";
   const head = bytes.subarray(0, MAX_SHOWN_BYTES);
-  // The cut may go through a character: an unfinished one is left out. Bytes that are no text must not throw, because
-  // an error for each of thousands would stop the node.
-  const text = new TextDecoder().decode(head, { stream: cut !== "" });
-  return (text.includes("\ufffd") ? `0x${head.toHex()}` : JSON.stringify(text)) + cut;
+  // Streaming mode drops a character split by the truncation. `fatal` is off because throwing for thousands
+  // of binary values would stall the node.
+  const text = new TextDecoder().decode(head, { stream: suffix !== "" });
+  return (text.includes("\ufffd") ? `0x${head.toHex()}` : JSON.stringify(text)) + suffix;
 }
 
-/** Ends a sentence about members with the version that their levels need, if any. */
-export function neededVersionOf(levels: readonly string[]): string {
-  return levels.length === 0 ? "" : `; the log needs version ${levels.at(-1)} or later`;
+/** A suffix that names the version required by the cluster's feature level, if any. */
+export function formatRequiredVersion(levels: readonly string[]): string {
+  return levels.length === 0 ? "" : `; requires version ${levels.at(-1)} or later`;
 }

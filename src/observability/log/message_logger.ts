@@ -1,62 +1,58 @@
 /**
- * Describes the messages of a node: as sentences in its log and in consoles, if people want that, and always as
- * numbers.
+ * Counts a node's messages and, when enabled, writes them to its log and its consoles.
  *
  * @module
  */
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../../packraft/mod.ts";
 import { politePeerMessage, politeRequest, politeResponse } from "./courtesy.ts";
 import type { Log, LogFields } from "./log.ts";
-import { sentenceOfPeerMessage, sentenceOfRequest, sentenceOfResponse } from "./message_format.ts";
+import { formatClientRequest, formatClientResponse, formatPeerMessage } from "./message_format.ts";
 
-/**
- * Which messages between nodes are shown: "all", or with "on" all except those that only show that a leader is alive.
- */
+/** Which peer messages to show. "on" omits heartbeats; "all" includes them. */
 export type ServerMessages = "off" | "on" | "all";
 
-/** Receives the sentences. */
+/** A console that receives formatted messages. */
 export interface Listener {
   readonly serverMsgs: ServerMessages;
   readonly clientMsgs: boolean;
-  hear(line: string): void;
+  onLine(line: string): void;
 }
 
 /**
- * Programs greet a node by themselves, and ask for its status several times a second while they wait for something.
- * Like heartbeats, these requests are counted and not shown: they would hide everything else.
+ * Clients send these automatically, and poll the status several times a second. Like heartbeats, they are
+ * counted but not shown, because they would drown out everything else.
  */
-const ASKED_BY_ITSELF: ReadonlySet<(ClientRequest | ClientResponse)["type"]> = new Set([
+const AUTOMATIC_MESSAGES: ReadonlySet<(ClientRequest | ClientResponse)["type"]> = new Set([
   "HelloRequest",
   "HelloResponse",
   "StatusRequest",
   "StatusResponse",
 ]);
 
-/** The client of a request, with the node's name for the request. */
-interface Asker {
+interface Requester {
   readonly luid: string;
 }
 
-export interface NarratorOptions {
-  /** Receives a line about this node. The line continues after "node 1 ". */
+export interface MessageLoggerOptions {
+  /** The sink prefixes each line with the subject, such as "node 1 ". */
   readonly log: Log;
-  /** Makes the name of the present turn, and a name for a message. */
-  readonly turn: () => string;
+  /** Returns the luid of the current event loop iteration. */
+  readonly iteration: () => string;
   readonly nextLuid: () => string;
   readonly serverMsgs: boolean;
   readonly clientMsgs: boolean;
-  /** Whether the sentences have the tone of the two systems that drafty descends from. */
+  /** Whether to use the classroom wording (`courtesy.ts`). */
   readonly isPolite: boolean;
 }
 
 type MessageType = PeerMessage["type"] | ClientRequest["type"];
 
-/** Counts the messages of each type. Heartbeats and their answers count separately. */
+/** Message counts by type. Heartbeats and their responses are counted separately. */
 export class MessageCounts {
   readonly #counts = new Map<MessageType, number>();
   heartbeats = 0;
 
-  note(type: MessageType, count = 1): void {
+  add(type: MessageType, count = 1): void {
     this.#counts.set(type, (this.#counts.get(type) ?? 0) + count);
   }
 
@@ -69,47 +65,44 @@ export class MessageCounts {
   }
 }
 
-export class Narrator {
+export class MessageLogger {
   readonly listeners = new Set<Listener>();
   readonly sentCounts = new MessageCounts();
   readonly receivedCounts = new MessageCounts();
   readonly requestCounts = new MessageCounts();
-  /** Whether all messages are logged for a while, whatever the options say. */
+  /** Temporarily logs all messages, overriding the options. */
   isVerbose = false;
-  readonly #options: NarratorOptions;
+  readonly #options: MessageLoggerOptions;
   /**
-   * The last confirmed end of the log, by the node that a message went to. For messages from a node, the key is
-   * negative.
+   * The last acknowledged match index, keyed by peer id for sent messages and by its negation for received
+   * ones.
    */
-  readonly #confirmed = new Map<number, number>();
-  /** Only for the polite tone: a person who looks for a fault needs every line. */
-  readonly #repeats = new RepeatedRefusals();
+  readonly #matchIndexes = new Map<number, number>();
+  /** Used only in polite mode, because debugging needs every line. */
+  readonly #repeats = new RepeatFilter();
 
-  constructor(options: NarratorOptions) {
+  constructor(options: MessageLoggerOptions) {
     this.#options = options;
   }
 
-  /** Shows an event of this node. The name of the turn comes first, for people who compare lines of a log. */
-  readonly tell: Log = (line, details) => {
-    this.#repeats.forget();
-    const sentence = line.replace(/^turn-\d+ /, "");
-    this.#options.log(this.#options.isPolite ? sentence : line, details);
-    for (const listener of this.listeners) listener.hear(sentence);
+  /** Logs an event. Consoles and polite mode omit the iteration luid that prefixes the line. */
+  readonly logEvent: Log = (line, details) => {
+    this.#repeats.reset();
+    const text = line.replace(/^iteration-\d+ /, "");
+    this.#options.log(this.#options.isPolite ? text : line, details);
+    for (const listener of this.listeners) listener.onLine(text);
   };
 
-  /** A name for the next message to another node. Empty unless the log has a line that it would lead to. */
+  /** A luid for the next peer message, or "" if messages are not being logged. */
   nextLuid(): string {
     return this.#options.serverMsgs || this.isVerbose ? this.#options.nextLuid() : "";
   }
 
-  /**
-   * Notes a message to another node. `luid` is this node's name for it. Returns whether it only shows that this node is
-   * alive.
-   */
+  /** Records an outgoing peer message. Returns whether it is a heartbeat. */
   sent(to: number, message: PeerMessage, luid: string): boolean {
     const isHeartbeat = this.#count(this.sentCounts, to, message);
     if (this.#options.serverMsgs || this.isVerbose) {
-      this.#log(luid, `tells node ${to}: ${this.#textOf(message)}`, {
+      this.#log(luid, `sent to node ${to}: ${this.#formatMessage(message)}`, {
         peer: to,
         sent: message.type,
         luid,
@@ -120,54 +113,53 @@ export class Narrator {
     return isHeartbeat;
   }
 
-  /** Notes a message from another node. `luid` is the sender's name for it, if it has one. */
+  /** Records an incoming peer message. `luid` was assigned by the sender and may be empty. */
   received(from: number, message: PeerMessage, luid: string): void {
     const isHeartbeat = this.#count(this.receivedCounts, -from, message);
     if (this.#options.serverMsgs || this.isVerbose) {
       this.#log(
-        this.nextLuid() + (luid === "" ? "" : ` (${luid} there)`),
-        `hears from node ${from}: ${this.#textOf(message)}`,
-        { peer: from, received: message.type, luid_there: luid || undefined },
+        this.nextLuid() + (luid === "" ? "" : ` (remote ${luid})`),
+        `received from node ${from}: ${this.#formatMessage(message)}`,
+        { peer: from, received: message.type, remote_luid: luid || undefined },
       );
     }
     if (this.listeners.size > 0) this.#show(isHeartbeat, `from node ${from}`, message);
   }
 
-  /**
-   * Notes a client's request. Its luid is made only if somebody sees it: there may be a hundred thousand requests a
-   * second.
-   */
-  asked(asker: Asker, request: ClientRequest): void {
-    // Puts count the same, however they have travelled.
-    if (request.type === "PutManyRequest") this.requestCounts.note("PutRequest", request.pairs.length);
-    else this.requestCounts.note(request.type);
-    if (!this.#showsClients || ASKED_BY_ITSELF.has(request.type)) return;
+  /** Hot path: the requester's luid is generated lazily, so it is read only when the request is shown. */
+  logRequest(requester: Requester, request: ClientRequest): void {
+    // Count batched puts individually.
+    if (request.type === "PutManyRequest") this.requestCounts.add("PutRequest", request.entries.length);
+    else this.requestCounts.add(request.type);
+    if (!this.#showsClients || AUTOMATIC_MESSAGES.has(request.type)) return;
     const text = this.#options.isPolite
-      ? this.#repeats.asked(politeRequest(request))
-      : sentenceOfRequest(request);
-    if (text !== undefined) this.#tellOfClient(asker, "asks", text, request.type);
+      ? this.#repeats.filterRequest(politeRequest(request))
+      : formatClientRequest(request);
+    if (text !== undefined) this.#logClientMessage(requester, "request", text, request.type);
   }
 
-  /** Returns the same responses. If somebody wants to see them, each is shown when it leaves. */
-  logResponses(asker: Asker, responses: Iterable<ClientResponse>): Iterable<ClientResponse> {
+  /** Passes the responses through and, if enabled, logs each one as it is consumed. */
+  logResponses(requester: Requester, responses: Iterable<ClientResponse>): Iterable<ClientResponse> {
     if (!this.#showsClients) return responses;
-    // What was read already must leave before the next write, which may change its bytes.
-    return Array.isArray(responses) ? [...this.#told(asker, responses)] : this.#told(asker, responses);
+    // An array must stay eager: the next write may overwrite the bytes that it references.
+    return Array.isArray(responses)
+      ? [...this.#logEach(requester, responses)]
+      : this.#logEach(requester, responses);
   }
 
-  *#told(asker: Asker, responses: Iterable<ClientResponse>): Generator<ClientResponse> {
+  *#logEach(requester: Requester, responses: Iterable<ClientResponse>): Generator<ClientResponse> {
     for (const response of responses) {
-      const text = this.#textOfAnswer(response);
-      if (text !== undefined) this.#tellOfClient(asker, "is answered", text, response.type);
+      const text = this.#formatResponse(response);
+      if (text !== undefined) this.#logClientMessage(requester, "response", text, response.type);
       yield response;
     }
   }
 
-  #textOfAnswer(response: ClientResponse): string | undefined {
-    if (ASKED_BY_ITSELF.has(response.type)) return undefined;
-    if (!this.#options.isPolite) return sentenceOfResponse(response);
-    const isRefusal = response.type === "RedirectResponse" || response.type === "ErrorResponse";
-    return this.#repeats.answered(politeResponse(response), isRefusal);
+  #formatResponse(response: ClientResponse): string | undefined {
+    if (AUTOMATIC_MESSAGES.has(response.type)) return undefined;
+    if (!this.#options.isPolite) return formatClientResponse(response);
+    const isRejection = response.type === "RedirectResponse" || response.type === "ErrorResponse";
+    return this.#repeats.filterResponse(politeResponse(response), isRejection);
   }
 
   get #showsClients(): boolean {
@@ -176,89 +168,87 @@ export class Narrator {
     return [...this.listeners].some(({ clientMsgs }) => clientMsgs);
   }
 
-  #tellOfClient({ luid }: Asker, does: "asks" | "is answered", text: string, type: string): void {
-    const line = `${luid} ${does}: ${text}`;
-    const isAnswer = does === "is answered";
-    const plain = `${isAnswer ? "tells" : "hears from"} a client: ${text}`;
+  #logClientMessage({ luid }: Requester, kind: "request" | "response", text: string, type: string): void {
+    const line = `${luid} ${kind}: ${text}`;
+    const isResponse = kind === "response";
+    const plain = `${isResponse ? "sent to" : "received from"} a client: ${text}`;
     if (this.#options.clientMsgs || this.isVerbose) {
-      const { log, turn, isPolite, clientMsgs } = this.#options;
-      log(isPolite ? plain : `${turn()} ${line}`, {
+      const { log, iteration, isPolite, clientMsgs } = this.#options;
+      log(isPolite ? plain : `${iteration()} ${line}`, {
         level: clientMsgs ? "info" : "debug",
-        fields: { [isAnswer ? "sent" : "received"]: type, luid },
+        fields: { [isResponse ? "sent" : "received"]: type, luid },
       });
     }
-    for (const listener of this.listeners) if (listener.clientMsgs) listener.hear(line);
+    for (const listener of this.listeners) if (listener.clientMsgs) listener.onLine(line);
   }
 
-  #textOf(message: PeerMessage): string {
-    return this.#options.isPolite ? politePeerMessage(message) : sentenceOfPeerMessage(message);
+  #formatMessage(message: PeerMessage): string {
+    return this.#options.isPolite ? politePeerMessage(message) : formatPeerMessage(message);
   }
 
-  /**
-   * The log has the names, which help to find a message in the log of the other node. Consoles show only the sentence.
-   */
+  /** Includes luids, for correlating a message with the peer's log. */
   #log(luid: string, text: string, fields: LogFields): void {
-    const { log, turn, isPolite, serverMsgs } = this.#options;
-    // Messages that were asked for by name appear at the usual level.
-    log(isPolite ? text : `${turn()} ${luid} ${text}`, { level: serverMsgs ? "info" : "debug", fields });
+    const { log, iteration, isPolite, serverMsgs } = this.#options;
+    // Explicitly enabled messages are logged at the default level.
+    log(isPolite ? text : `${iteration()} ${luid} ${text}`, { level: serverMsgs ? "info" : "debug", fields });
   }
 
-  #show(isHeartbeat: boolean, way: string, message: PeerMessage): void {
+  #show(isHeartbeat: boolean, direction: string, message: PeerMessage): void {
     for (const listener of this.listeners) {
       if (listener.serverMsgs === "all" || (listener.serverMsgs === "on" && !isHeartbeat)) {
-        listener.hear(`${way}: ${this.#textOf(message)}`);
+        listener.onLine(`${direction}: ${this.#formatMessage(message)}`);
       }
     }
   }
 
-  /** Counts a message. Returns whether it only shows that its sender is alive. */
-  #count(counts: MessageCounts, way: number, message: PeerMessage): boolean {
-    const isHeartbeat = this.#isHeartbeat(way, message);
+  /** Returns whether the message is a heartbeat. */
+  #count(counts: MessageCounts, direction: number, message: PeerMessage): boolean {
+    const isHeartbeat = this.#isHeartbeat(direction, message);
     if (isHeartbeat) counts.heartbeats++;
-    else counts.note(message.type);
+    else counts.add(message.type);
     return isHeartbeat;
   }
 
-  #isHeartbeat(way: number, message: PeerMessage): boolean {
+  #isHeartbeat(direction: number, message: PeerMessage): boolean {
     if (message.type === "AppendEntriesRequest") return message.entries.length === 0;
     if (message.type !== "AppendEntriesResponse" || !message.success) return false;
-    const isOld = this.#confirmed.get(way) === message.matchIndex;
-    this.#confirmed.set(way, message.matchIndex);
-    return isOld;
+    const isUnchanged = this.#matchIndexes.get(direction) === message.matchIndex;
+    this.#matchIndexes.set(direction, message.matchIndex);
+    return isUnchanged;
   }
 }
 
 /**
- * A client that finds no leader asks again, many times a second. In a classroom an election takes ten seconds, and these
- * lines would hide it. So the same question with the same refusal is shown once.
+ * Suppresses repeats of the same request and rejection. Without a leader, clients retry many times a second,
+ * which would drown out a ten-second classroom election.
  */
-class RepeatedRefusals {
-  #question: string | undefined;
-  #refusal: string | undefined;
-  #isRepeatTold = false;
+class RepeatFilter {
+  #request: string | undefined;
+  #rejection: string | undefined;
+  #isRepeatReported = false;
 
-  /** What to show of a question, if anything. */
-  asked(text: string): string | undefined {
-    if (text === this.#question && this.#refusal !== undefined) {
-      if (this.#isRepeatTold) return undefined;
-      this.#isRepeatTold = true;
+  /** Returns the text to show, or undefined to suppress it. */
+  filterRequest(text: string): string | undefined {
+    if (text === this.#request && this.#rejection !== undefined) {
+      if (this.#isRepeatReported) return undefined;
+      this.#isRepeatReported = true;
       return `${text} (again; repeats are not shown)`;
     }
-    this.forget();
-    this.#question = text;
+    this.reset();
+    this.#request = text;
     return text;
   }
 
-  /** What to show of an answer, if anything. */
-  answered(text: string, isRefusal: boolean): string | undefined {
-    if (text === this.#refusal) return undefined;
-    this.#refusal = isRefusal ? text : undefined;
+  /** Returns the text to show, or undefined to suppress it. */
+  filterResponse(text: string, isRejection: boolean): string | undefined {
+    if (text === this.#rejection) return undefined;
+    this.#rejection = isRejection ? text : undefined;
     return text;
   }
 
-  /** Something has happened, so the answer may be different now. */
-  forget(): void {
-    this.#refusal = undefined;
-    this.#isRepeatTold = false;
+  /** Call after any event that may change the response. */
+  reset(): void {
+    this.#rejection = undefined;
+    this.#isRepeatReported = false;
   }
 }

@@ -1,18 +1,17 @@
 /**
- * The figures of a node, by the names under which a monitoring system keeps them. Names and units follow the
- * conventions of Prometheus: seconds and bytes, and `_total` for what only grows.
+ * A node's metric families. Names follow Prometheus conventions: seconds, bytes, and `_total` for counters.
  *
  * @module
  */
 import type { ClientResponseOf, RoleName } from "../../../packraft/mod.ts";
 import { type ConsoleNode, type MessageCounts, snakeCase } from "../console/mod.ts";
 import type { Histogram } from "./histogram.ts";
-import type { Recent } from "./recent.ts";
+import type { RecentMetrics } from "./recent.ts";
 import type { NodeMetrics } from "./node_metrics.ts";
 
 export type Labels = Readonly<Record<string, string | number>>;
 
-/** One name, with a value for each combination of labels. */
+/** A metric with one sample for each combination of labels. */
 export type Family =
   & { readonly name: string; readonly help: string }
   & (
@@ -26,72 +25,72 @@ export type Family =
     }
   );
 
-/** Bytes that have gone over connections. */
+/** Cumulative network traffic. */
 export interface Traffic {
   receivedBytes: number;
   sentBytes: number;
 }
 
-/** What a node counts and times while it runs. */
-export interface NodeFigures {
+/** Read access to a running node's metrics. */
+export interface MetricsProvider {
   /** The last ten minutes. */
-  readonly recent: Pick<Recent, "intervals" | "gaps">;
-  /** All figures by their names, as they are now. */
+  readonly recent: Pick<RecentMetrics, "intervals" | "gaps">;
+  /** Collects the current values. */
   families(): readonly Family[];
-  /** The ports of the node itself; gateways add their own. */
-  doors(): Doors;
-  /** The shares of the node itself; gateways add their own. */
-  memory(): readonly ShareReport[];
+  /** The node's own listeners; gateways add theirs. */
+  listeners(): ListenerStats;
+  /** The node's own memory pools; gateways add theirs. */
+  memory(): readonly PoolReport[];
 }
 
-/** The memory that one kind of data takes, and may take. */
-export interface ShareReport {
-  readonly share: string;
+/** The usage and capacity of one memory pool. */
+export interface PoolReport {
+  readonly pool: string;
   readonly bytes: number;
   readonly limitBytes: number;
 }
 
-/** What happened at one port since the start of the node. */
-export interface DoorCounts {
-  /** The connections that are open now, and how many of them have not sent anything whole. */
+/** Connection counts for one listener. */
+export interface ListenerCounts {
+  /** Currently open connections; `new` counts those that have not yet sent a complete message. */
   readonly open: number;
   readonly new: number;
-  /** How many have come in all, and how many of them this node has closed, by cause. */
+  /** Total since startup; `closed` counts the connections that this node closed, by reason. */
   readonly accepted: number;
   readonly closed: Readonly<Record<string, number>>;
 }
 
-/** By the names of the ports. */
-export type Doors = Readonly<Record<string, DoorCounts>>;
+/** Keyed by listener name. */
+export type ListenerStats = Readonly<Record<string, ListenerCounts>>;
 
-/** A node, as its figures are taken from it. */
-export interface NodeInside extends ConsoleNode {
+/** The parts of a node that metrics are collected from. */
+export interface NodeInternals extends ConsoleNode {
   readonly clusterId: string;
   readonly logBytes: () => number;
-  readonly longTurnCount: () => number;
+  readonly stallCount: () => number;
   readonly lostMessageCount: () => number;
-  /** Requests that were refused before the replica saw them, by the code of the error. */
-  readonly refusalsAtDoor: Iterable<[code: string, count: number]>;
-  readonly memory: () => readonly ShareReport[];
-  readonly doors: () => Doors;
+  /** Requests rejected before they reached the replica, by error code. */
+  readonly listenerRejections: Iterable<[code: string, count: number]>;
+  readonly memory: () => readonly PoolReport[];
+  readonly listeners: () => ListenerStats;
 }
 
 type Report = ClientResponseOf<"StatusResponse">;
 
 const ROLES: readonly RoleName[] = ["leader", "follower", "preCandidate", "candidate", "rejoining"];
 
-export function familiesOf(inside: NodeInside, metrics: NodeMetrics): readonly Family[] {
-  const report = inside.replica.status();
+export function collectMetrics(internals: NodeInternals, metrics: NodeMetrics): readonly Family[] {
+  const report = internals.replica.status();
   return [
-    ...familiesOfNode(inside, report),
-    ...familiesOfLog(inside, report),
-    ...familiesOfWork(inside, report, metrics),
-    ...familiesOfEvents(inside, metrics),
-    ...familiesOfConnections(inside),
+    ...nodeFamilies(internals, report),
+    ...logFamilies(internals, report),
+    ...requestFamilies(internals, report, metrics),
+    ...eventFamilies(internals, metrics),
+    ...messageFamilies(internals),
   ];
 }
 
-function familiesOfNode({ replica }: NodeInside, report: Report): Family[] {
+function nodeFamilies({ replica }: NodeInternals, report: Report): Family[] {
   const { version, uptimeMs, freeBytes, clusterId, clusterUid } = report;
   const info = { node: report.node, version, cluster: clusterId, cluster_uid: clusterUid };
   const { itemCount } = replica.store.machine;
@@ -113,7 +112,7 @@ function familiesOfNode({ replica }: NodeInside, report: Report): Family[] {
     gauge(
       "drafty_leader_last_contact_seconds",
       "Time since this follower last received a message from the leader.",
-      report.leaderSilentMs / 1_000,
+      report.sinceLeaderContactMs / 1_000,
     ),
     ...(itemCount === undefined ? [] : [gauge("drafty_keys", "Number of keys in the store.", itemCount)]),
     gauge("drafty_data_bytes", "Approximate size of all keys and values.", replica.store.approximateBytes),
@@ -121,14 +120,14 @@ function familiesOfNode({ replica }: NodeInside, report: Report): Family[] {
     gauge(
       "drafty_disk_full",
       "1 if writes are blocked by a full disk or a resource limit, otherwise 0.",
-      report.writeObstacle === "none" ? 0 : 1,
+      report.writeBlock === "none" ? 0 : 1,
     ),
   ];
 }
 
-function familiesOfLog({ replica, logBytes }: NodeInside, report: Report): Family[] {
+function logFamilies({ replica, logBytes }: NodeInternals, report: Report): Family[] {
   const { lastLogIndex, durableIndex, commitIndex, lastApplied, followers } = report;
-  const ofFollowers = (value: (follower: Report["followers"][number]) => number) =>
+  const perFollower = (value: (follower: Report["followers"][number]) => number) =>
     followers.map((follower) => ({ labels: { follower: follower.id }, value: value(follower) }));
   return [
     gauge("drafty_log_last_index", "Index of the last log entry.", lastLogIndex),
@@ -143,7 +142,7 @@ function familiesOfLog({ replica, logBytes }: NodeInside, report: Report): Famil
     ),
     {
       ...gauge("drafty_follower_lag_entries", "Replication lag per follower. Leader only.", 0),
-      samples: ofFollowers(({ matchIndex }) => Math.max(0, lastLogIndex - matchIndex)),
+      samples: perFollower(({ matchIndex }) => Math.max(0, lastLogIndex - matchIndex)),
     },
     {
       ...gauge(
@@ -151,13 +150,13 @@ function familiesOfLog({ replica, logBytes }: NodeInside, report: Report): Famil
         "Time since the last message from each follower. Leader only.",
         0,
       ),
-      samples: ofFollowers(({ silentMs }) => silentMs / 1_000),
+      samples: perFollower(({ sinceContactMs }) => sinceContactMs / 1_000),
     },
   ];
 }
 
-function familiesOfWork({ longTurnCount }: NodeInside, report: Report, metrics: NodeMetrics): Family[] {
-  const { read, write, other } = metrics.answers;
+function requestFamilies({ stallCount }: NodeInternals, report: Report, metrics: NodeMetrics): Family[] {
+  const { read, write, other } = metrics.latencies;
   return [
     gauge(
       "drafty_pending_writes",
@@ -195,7 +194,7 @@ function familiesOfWork({ longTurnCount }: NodeInside, report: Report, metrics: 
       "Latency from appending an entry on the leader to committing it.",
       metrics.commits,
     ),
-    histogram("drafty_wal_fsync_duration_seconds", "Latency of write-ahead log fsync calls.", metrics.syncs),
+    histogram("drafty_wal_fsync_duration_seconds", "Latency of write-ahead log fsync calls.", metrics.fsyncs),
     histogram(
       "drafty_apply_duration_seconds",
       "Time to apply a batch of committed entries.",
@@ -204,49 +203,49 @@ function familiesOfWork({ longTurnCount }: NodeInside, report: Report, metrics: 
     histogram(
       "drafty_event_loop_iteration_duration_seconds",
       "Duration of event loop iterations.",
-      metrics.turns,
+      metrics.iterations,
     ),
     counter(
       "drafty_event_loop_stalls_total",
       "Number of times the event loop was blocked for more than 10 ms.",
-      longTurnCount(),
+      stallCount(),
     ),
   ];
 }
 
-function familiesOfEvents({ replica, refusalsAtDoor }: NodeInside, metrics: NodeMetrics): Family[] {
-  const repeated = replica.store.repeatedWriteCount;
+function eventFamilies({ replica, listenerRejections }: NodeInternals, metrics: NodeMetrics): Family[] {
+  const deduplicated = replica.store.deduplicatedWriteCount;
   return [
-    tally("drafty_elections_total", "Elections started by this node.", "reason", metrics.elections),
+    counterByLabel("drafty_elections_total", "Elections started by this node.", "reason", metrics.elections),
     counter(
       "drafty_leader_changes_total",
       "Leader changes seen by this node.",
       metrics.leaderChanges,
     ),
-    tally(
+    counterByLabel(
       "drafty_votes_rejected_total",
       "Vote requests rejected by this node.",
       "reason",
-      metrics.votesRefused,
+      metrics.votesRejected,
     ),
-    tally(
+    counterByLabel(
       "drafty_append_entries_rejected_total",
       "AppendEntries requests rejected by this node.",
       "reason",
       metrics.entriesRejected,
     ),
-    tally(
+    counterByLabel(
       "drafty_requests_failed_total",
       "Client requests that returned an error.",
       "code",
-      [...metrics.requestsRefused, ...refusalsAtDoor],
+      [...metrics.requestsFailed, ...listenerRejections],
     ),
     counter(
       "drafty_deduplicated_writes_total",
       "Retried writes that had already been applied.",
-      repeated,
+      deduplicated,
     ),
-    tally(
+    counterByLabel(
       "drafty_snapshot_events_total",
       "Snapshots created, sent, installed, rejected or failed.",
       "event",
@@ -255,15 +254,20 @@ function familiesOfEvents({ replica, refusalsAtDoor }: NodeInside, metrics: Node
   ];
 }
 
-function familiesOfConnections(inside: NodeInside): Family[] {
-  const { narrator: { requestCounts, sentCounts, receivedCounts }, links } = inside;
+function messageFamilies(internals: NodeInternals): Family[] {
+  const { messageLogger: { requestCounts, sentCounts, receivedCounts }, links } = internals;
   const requests = [...requestCounts].map(([type, count]) =>
     [type.replace(/Request$/, ""), count] as [string, number]
   );
   return [
-    tally("drafty_requests_total", "Client requests received.", "type", requests),
-    tally("drafty_peer_messages_sent_total", "Messages sent to peers.", "type", withHeartbeats(sentCounts)),
-    tally(
+    counterByLabel("drafty_requests_total", "Client requests received.", "type", requests),
+    counterByLabel(
+      "drafty_peer_messages_sent_total",
+      "Messages sent to peers.",
+      "type",
+      withHeartbeats(sentCounts),
+    ),
+    counterByLabel(
       "drafty_peer_messages_received_total",
       "Messages received from peers.",
       "type",
@@ -272,7 +276,7 @@ function familiesOfConnections(inside: NodeInside): Family[] {
     counter(
       "drafty_peer_send_failures_total",
       "Messages to peers that may not have been delivered.",
-      inside.lostMessageCount(),
+      internals.lostMessageCount(),
     ),
     {
       ...gauge("drafty_peer_queue_bytes", "Size of the send queue for each peer.", 0),
@@ -281,8 +285,8 @@ function familiesOfConnections(inside: NodeInside): Family[] {
   ];
 }
 
-/** @param traffic by port: connections from other nodes, and to them, belong to the port for peers */
-export function familiesOfTraffic(traffic: Readonly<Record<string, readonly Traffic[]>>): Family[] {
+/** @param traffic by listener; outgoing peer connections count toward the peer listener */
+export function trafficFamilies(traffic: Readonly<Record<string, readonly Traffic[]>>): Family[] {
   const samples = (bytesOf: (traffic: Traffic) => number) =>
     Object.entries(traffic).map(([port, all]) => (
       { labels: { listener: port }, value: all.reduce((sum, each) => sum + bytesOf(each), 0) }
@@ -311,9 +315,17 @@ export function histogram(name: string, help: string, histogram: Histogram) {
   return { name, help, type: "histogram", samples: [{ histogram }] } as const;
 }
 
-/** Counts by a word. */
-export function tally(name: string, help: string, label: string, counts: Iterable<[string, number]>): Family {
-  const samples = [...counts].map(([word, value]) => ({ labels: { [label]: snakeCase(word) }, value }));
+/** A counter family with a single label. */
+export function counterByLabel(
+  name: string,
+  help: string,
+  label: string,
+  counts: Iterable<[string, number]>,
+): Family {
+  const samples = [...counts].map(([labelValue, value]) => ({
+    labels: { [label]: snakeCase(labelValue) },
+    value,
+  }));
   return { name, help, type: "counter", samples };
 }
 

@@ -24,7 +24,7 @@ export const BOUNDS_MS: readonly number[] = [
   10_000,
 ];
 
-/** How many times fell into each bucket. */
+/** Sample counts per bucket (not cumulative). */
 export type Buckets = readonly number[];
 
 export class Histogram {
@@ -96,24 +96,23 @@ export class Histogram {
   }
 }
 
-/** What has come since the buckets were as in `before`. */
 export function bucketsSince(before: Buckets, now: Buckets): Buckets {
   return now.map((count, at) => count - (before[at] ?? 0));
 }
 
 /**
- * The time that a part of all things took at most: 0.99 for the 99th percentile. Undefined if there were none. Within a
- * bucket the times are taken as evenly spread, so this can be wrong by the width of a bucket.
+ * Estimates a quantile (0.99 for p99) by linear interpolation, so the error is at most one bucket width.
+ * Undefined if there are no samples.
  */
-export function quantileMs(buckets: Buckets, part: number): number | undefined {
+export function quantileMs(buckets: Buckets, quantile: number): number | undefined {
   const total = buckets.reduce((sum, count) => sum + count, 0);
   if (total === 0) return undefined;
-  const wanted = part * total;
+  const rank = quantile * total;
   let below = 0;
   for (const [at, count] of buckets.entries()) {
     const [from, to] = [BOUNDS_MS[at - 1] ?? 0, BOUNDS_MS[at]];
-    if (count > 0 && below + count >= wanted) {
-      return to === undefined ? from : from + (to - from) * ((wanted - below) / count);
+    if (count > 0 && below + count >= rank) {
+      return to === undefined ? from : from + (to - from) * ((rank - below) / count);
     }
     below += count;
   }

@@ -1,14 +1,14 @@
 /**
- * Counts things by a word, such as the reason of a refusal. The words come from the code, never from outside: each
- * becomes a series that a monitoring system keeps for months.
+ * A counter with one label. Label values must come from the code, never from input, because each one creates
+ * a time series.
  *
  * @module
  */
-export class Tally {
+export class LabeledCounter {
   readonly #counts = new Map<string, number>();
 
-  add(word: string): void {
-    this.#counts.set(word, (this.#counts.get(word) ?? 0) + 1);
+  add(labelValue: string): void {
+    this.#counts.set(labelValue, (this.#counts.get(labelValue) ?? 0) + 1);
   }
 
   [Symbol.iterator](): Iterator<[string, number]> {

@@ -1,13 +1,23 @@
 /**
- * What goes on at the ports of a node: who comes, who is turned away, and how much memory they take.
+ * Metric families for listeners: connection counts and memory pools.
  *
  * @module
  */
-import { counter, type DoorCounts, type Doors, type Family, gauge, type ShareReport } from "./families.ts";
+import {
+  counter,
+  type Family,
+  gauge,
+  type ListenerCounts,
+  type ListenerStats,
+  type PoolReport,
+} from "./families.ts";
 
-export function familiesOfDoors(doors: Doors): Family[] {
-  const samples = (valueOf: (counts: DoorCounts) => number) =>
-    Object.entries(doors).map(([port, counts]) => ({ labels: { listener: port }, value: valueOf(counts) }));
+export function listenerFamilies(listeners: ListenerStats): Family[] {
+  const samples = (valueOf: (counts: ListenerCounts) => number) =>
+    Object.entries(listeners).map(([port, counts]) => ({
+      labels: { listener: port },
+      value: valueOf(counts),
+    }));
   return [
     {
       ...gauge("drafty_open_connections", "Number of open connections.", 0),
@@ -27,22 +37,22 @@ export function familiesOfDoors(doors: Doors): Family[] {
     },
     {
       ...counter("drafty_connections_closed_total", "Connections closed by a limit or timeout.", 0),
-      samples: Object.entries(doors).flatMap(([port, { closed }]) =>
+      samples: Object.entries(listeners).flatMap(([port, { closed }]) =>
         Object.entries(closed).map(([cause, value]) => ({ labels: { listener: port, reason: cause }, value }))
       ),
     },
   ];
 }
 
-export function familiesOfMemory(shares: readonly ShareReport[]): Family[] {
+export function memoryFamilies(pools: readonly PoolReport[]): Family[] {
   return [
     {
       ...gauge("drafty_memory_pool_used_bytes", "Memory in use in each connection memory pool.", 0),
-      samples: shares.map(({ share, bytes }) => ({ labels: { pool: share }, value: bytes })),
+      samples: pools.map(({ pool, bytes }) => ({ labels: { pool }, value: bytes })),
     },
     {
       ...gauge("drafty_memory_pool_limit_bytes", "Capacity of each connection memory pool.", 0),
-      samples: shares.map(({ share, limitBytes }) => ({ labels: { pool: share }, value: limitBytes })),
+      samples: pools.map(({ pool, limitBytes }) => ({ labels: { pool }, value: limitBytes })),
     },
   ];
 }

@@ -1,39 +1,38 @@
 /**
- * The replica of a node that is watched: it does the same, and tells {@linkcode NodeMetrics} how long it took.
+ * A replica that records its latencies in {@linkcode NodeMetrics}.
  *
  * @module
  */
 import {
   type ClientRequest,
   type ClientResponse,
+  countRequests,
   type Entry,
   type PeerMessage,
-  requestCountOf,
 } from "../../../packraft/mod.ts";
-import type { NodeId, Speaker } from "../../raft/mod.ts";
+import type { NodeId, SenderInfo } from "../../raft/mod.ts";
 import { Replica, type ReplicaOptions, type ReplicaOutput } from "../../replica/mod.ts";
 import { measuredStorage } from "./measured_storage.ts";
-import { kindOf, type NodeMetrics, type RequestKind } from "./node_metrics.ts";
+import { classifyRequest, type NodeMetrics, type RequestKind } from "./node_metrics.ts";
 
-/** A request whose time is taken. It stands for all of its kind that came in the same turn. */
-export interface Timed {
+/** One timed request, which represents all requests of its kind from the same event loop iteration. */
+export interface RequestTiming {
   readonly kind: RequestKind;
-  readonly beganMs: number;
+  readonly startMs: number;
   count: number;
 }
 
-/** An asker, with a place for the time of its request. */
-export interface TimedAsker {
-  timed: Timed | undefined;
+export interface TimedRequester {
+  timed: RequestTiming | undefined;
 }
 
-export class MeasuredReplica<Asker extends TimedAsker> extends Replica<Asker> {
+export class MeasuredReplica<Requester extends TimedRequester> extends Replica<Requester> {
   readonly #metrics: NodeMetrics;
   readonly #now: () => number;
-  /** When the present turn began, and its first request of each kind. */
-  #beganMs: number;
-  #timed: Partial<Record<RequestKind, Timed>> = {};
-  /** When the oldest write arrived that is not in the log yet, and how many such writes there are. */
+  /** The start of the current iteration. */
+  #startMs: number;
+  #timed: Partial<Record<RequestKind, RequestTiming>> = {};
+  /** The arrival time of the oldest write that has not been proposed yet. */
   #queuedMs: number | undefined;
   #queuedCount = 0;
   #lastLogIndex = 0;
@@ -42,51 +41,51 @@ export class MeasuredReplica<Asker extends TimedAsker> extends Replica<Asker> {
     metrics: NodeMetrics,
     now: () => number,
     options: ReplicaOptions,
-    output: ReplicaOutput<Asker>,
+    output: ReplicaOutput<Requester>,
     nowMs: number,
-    steadyMs: number,
+    monotonicMs: number,
   ) {
     super(
-      { ...options, storage: measuredStorage(options.storage, metrics.syncs, now) },
+      { ...options, storage: measuredStorage(options.storage, metrics.fsyncs, now) },
       {
         ...output,
-        respond: (asker, responses) => {
-          if (asker.timed !== undefined) this.#noteAnswer(asker.timed);
-          noteRefusal(metrics, responses);
-          output.respond(asker, responses);
+        respond: (requester, responses) => {
+          if (requester.timed !== undefined) this.#recordLatency(requester.timed);
+          countError(metrics, responses);
+          output.respond(requester, responses);
         },
-        tell: (event) => {
-          metrics.tell(event);
-          output.tell(event);
+        emit: (event) => {
+          metrics.recordEvent(event);
+          output.emit(event);
         },
       },
       nowMs,
-      steadyMs,
+      monotonicMs,
     );
     this.#metrics = metrics;
     this.#now = now;
-    this.#beganMs = nowMs;
+    this.#startMs = nowMs;
   }
 
-  override advance(nowMs: number, steadyMs?: number, wallMs?: number): void {
-    this.#beganMs = nowMs;
+  override advance(nowMs: number, monotonicMs?: number, wallMs?: number): void {
+    this.#startMs = nowMs;
     this.#timed = {};
-    super.advance(nowMs, steadyMs, wallMs);
+    super.advance(nowMs, monotonicMs, wallMs);
   }
 
-  override receive(from: NodeId, message: PeerMessage, speaker?: Speaker): void {
-    if (message.type === "AppendEntriesRequest") this.#metrics.heardLeader(this.#beganMs);
+  override receive(from: NodeId, message: PeerMessage, speaker?: SenderInfo): void {
+    if (message.type === "AppendEntriesRequest") this.#metrics.recordLeaderContact(this.#startMs);
     super.receive(from, message, speaker);
   }
 
-  override request(asker: Asker, request: ClientRequest): void {
-    const kind = kindOf(request.type);
+  override request(requester: Requester, request: ClientRequest): void {
+    const kind = classifyRequest(request.type);
     const timed = this.#timed[kind];
     if (timed === undefined) {
-      this.#timed[kind] = asker.timed = { kind, beganMs: this.#beganMs, count: requestCountOf(request) };
-      if (kind === "write") this.#queuedMs ??= this.#beganMs;
-    } else timed.count += requestCountOf(request);
-    super.request(asker, request);
+      this.#timed[kind] = requester.timed = { kind, startMs: this.#startMs, count: countRequests(request) };
+      if (kind === "write") this.#queuedMs ??= this.#startMs;
+    } else timed.count += countRequests(request);
+    super.request(requester, request);
   }
 
   override flush(): void {
@@ -94,31 +93,31 @@ export class MeasuredReplica<Asker extends TimedAsker> extends Replica<Asker> {
     const view = this.view();
     this.#queuedCount += this.#timed.write?.count ?? 0;
     if (this.#queuedMs !== undefined && (view.role !== "leader" || view.lastLogIndex > this.#lastLogIndex)) {
-      // What waits is proposed at the beginning of a flush, all of it or nothing.
+      // A flush proposes either all queued writes or none.
       if (view.role === "leader") {
-        this.#metrics.queue.add(this.#beganMs - this.#queuedMs, this.#queuedCount);
+        this.#metrics.queue.add(this.#startMs - this.#queuedMs, this.#queuedCount);
       }
       this.#queuedMs = undefined;
       this.#queuedCount = 0;
     }
     this.#lastLogIndex = view.lastLogIndex;
-    this.#metrics.turned(this.#beganMs, this.#now(), view);
+    this.#metrics.recordIteration(this.#startMs, this.#now(), view);
   }
 
   protected override applyAll(committed: readonly Entry[]): void {
     if (committed.length === 0) return;
-    const beganMs = this.#now();
+    const startMs = this.#now();
     super.applyAll(committed);
-    this.#metrics.applies.add(this.#now() - beganMs);
+    this.#metrics.applies.add(this.#now() - startMs);
   }
 
-  #noteAnswer({ kind, beganMs, count }: Timed): void {
-    this.#metrics.answers[kind].add(this.#now() - beganMs, count);
+  #recordLatency({ kind, startMs, count }: RequestTiming): void {
+    this.#metrics.latencies[kind].add(this.#now() - startMs, count);
   }
 }
 
-function noteRefusal(metrics: NodeMetrics, responses: Iterable<ClientResponse>): void {
+function countError(metrics: NodeMetrics, responses: Iterable<ClientResponse>): void {
   if (!Array.isArray(responses)) return;
   const [first] = responses as readonly ClientResponse[];
-  if (first?.type === "ErrorResponse") metrics.requestsRefused.add(first.code);
+  if (first?.type === "ErrorResponse") metrics.requestsFailed.add(first.code);
 }

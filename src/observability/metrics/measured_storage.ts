@@ -1,25 +1,24 @@
 /**
- * A node's storage with a clock beside it.
+ * Storage wrappers for measuring fsync latency.
  *
  * @module
  */
 import { type DurableStorage, ForwardingStorage } from "../../storage/mod.ts";
 import type { Histogram } from "./histogram.ts";
 
-/** The same storage, with the times of its syncs in `syncs`. */
 export function measuredStorage(
   storage: DurableStorage,
-  syncs: Histogram,
+  fsyncs: Histogram,
   now: () => number,
 ): DurableStorage {
   return new StorageWithSync(storage, () => {
-    const beganMs = now();
+    const startMs = now();
     storage.sync();
-    syncs.add(now() - beganMs);
+    fsyncs.add(now() - startMs);
   });
 }
 
-/** The same storage, with another way to sync. */
+/** Overrides `sync` and forwards everything else. */
 export class StorageWithSync extends ForwardingStorage {
   override readonly sync: () => void;
 

@@ -1,28 +1,28 @@
 /**
- * The figures of a node, for machines that watch it and for a page.
+ * Metrics and tracing, for monitoring systems and the dashboard.
  *
  * @module
  */
 export {
+  collectMetrics,
   counter,
-  type DoorCounts,
-  familiesOf,
-  familiesOfTraffic,
+  counterByLabel,
   type Family,
   gauge,
   histogram,
-  type NodeFigures,
-  type NodeInside,
-  type ShareReport,
-  tally,
+  type ListenerCounts,
+  type MetricsProvider,
+  type NodeInternals,
+  type PoolReport,
   type Traffic,
+  trafficFamilies,
 } from "./families.ts";
-export { familiesOfDoors, familiesOfMemory } from "./listeners.ts";
+export { listenerFamilies, memoryFamilies } from "./listeners.ts";
 export { Histogram } from "./histogram.ts";
-export { MeasuredReplica, type Timed } from "./measured_replica.ts";
+export { MeasuredReplica, type RequestTiming } from "./measured_replica.ts";
 export { NodeMetrics } from "./node_metrics.ts";
-export { paceReportsOf } from "./rate_reports.ts";
-export type { Interval, LeaderGap, Recent } from "./recent.ts";
-export { Tally } from "./labeled_counter.ts";
-export { TEXT_FORMAT, textOfFamilies } from "./text_format.ts";
+export { toRateReports } from "./rate_reports.ts";
+export type { Interval, LeaderGap, RecentMetrics } from "./recent.ts";
+export { LabeledCounter } from "./labeled_counter.ts";
+export { formatMetrics, METRICS_CONTENT_TYPE } from "./text_format.ts";
 export { type Outgoing, type Span, TracedReplica, type Tracer } from "./tracing.ts";

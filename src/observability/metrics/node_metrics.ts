@@ -1,112 +1,109 @@
 /**
- * What a node counts and times while it runs. The turn loop and the events feed it, once for each turn or batch: a put
- * must not pay for being counted.
+ * A node's counters and histograms. They are updated once per event loop iteration or batch, to avoid
+ * per-request overhead.
  *
  * @module
  */
 import { Fifo } from "../../../packraft/mod.ts";
 import type { ReplicaEvent } from "../../replica/mod.ts";
 import { Histogram } from "./histogram.ts";
-import { Tally } from "./labeled_counter.ts";
-import { Recent, type Totals } from "./recent.ts";
+import { LabeledCounter } from "./labeled_counter.ts";
+import { RecentMetrics, type Totals } from "./recent.ts";
 
-/** The kinds of requests, as their times are told apart. */
 export type RequestKind = "read" | "write" | "other";
 
 export interface NodeMetricsOptions {
   readonly now: () => number;
-  /** The time of day, in ms since 1970. */
+  /** Unix time in milliseconds. */
   readonly wallNow: () => number;
-  /** The requests of clients so far, by their types. Asked every few seconds. */
+  /** Cumulative client request counts by type. Polled every few seconds. */
   readonly requestCounts: () => Iterable<[type: string, count: number]>;
 }
 
 export class NodeMetrics {
-  /** From what came first in a turn to the end of the turn. Meanwhile the node hears nobody. */
-  readonly turns = new Histogram();
-  /** From the arrival of a write to the turn that proposes it. */
+  /** Time from an iteration's first input to its end, during which the event loop is blocked. */
+  readonly iterations = new Histogram();
+  /** Time from a write's arrival to the iteration that proposes it. */
   readonly queue = new Histogram();
   readonly commits = new Histogram();
-  readonly syncs = new Histogram();
+  readonly fsyncs = new Histogram();
   readonly applies = new Histogram();
-  /** From a request to its answer. The first of those that arrive together stands for all. */
-  readonly answers: Readonly<Record<RequestKind, Histogram>> = {
+  /** Requests that arrive together are recorded with the latency of the first. */
+  readonly latencies: Readonly<Record<RequestKind, Histogram>> = {
     read: new Histogram(),
     write: new Histogram(),
     other: new Histogram(),
   };
-  readonly elections = new Tally();
-  readonly votesRefused = new Tally();
-  readonly entriesRejected = new Tally();
-  readonly requestsRefused = new Tally();
-  readonly snapshots = new Tally();
-  /** How often another node began to lead, this one included. */
+  readonly elections = new LabeledCounter();
+  readonly votesRejected = new LabeledCounter();
+  readonly entriesRejected = new LabeledCounter();
+  readonly requestsFailed = new LabeledCounter();
+  readonly snapshots = new LabeledCounter();
+  /** Includes elections won by this node. */
   leaderChanges = 0;
-  readonly recent: Recent;
+  readonly recent: RecentMetrics;
   readonly #options: NodeMetricsOptions;
-  readonly #commitWatch = new CommitWatch(this.commits);
-  /** When a leader was last heard from, or this node last led. */
-  #ledMs: number | undefined;
+  readonly #commitTimer = new CommitTimer(this.commits);
+  /** When this node last received a message from a leader or was the leader. */
+  #leaderContactMs: number | undefined;
   #leader = 0;
 
   constructor(options: NodeMetricsOptions) {
     this.#options = options;
-    const answers = { read: this.answers.read, write: this.answers.write };
-    this.recent = new Recent({ answers, commits: this.commits, wallMs: options.wallNow });
+    const latencies = { read: this.latencies.read, write: this.latencies.write };
+    this.recent = new RecentMetrics({ latencies, commits: this.commits, wallMs: options.wallNow });
   }
 
-  /** A leader has been heard from. */
-  heardLeader(nowMs: number): void {
-    this.#ledMs = nowMs;
+  recordLeaderContact(nowMs: number): void {
+    this.#leaderContactMs = nowMs;
   }
 
-  /** A turn is over. */
-  turned(beganMs: number, endedMs: number, log: LogEnds): void {
-    this.turns.add(endedMs - beganMs);
-    this.#commitWatch.turned(beganMs, endedMs, log);
-    if (log.role === "leader") this.#ledMs = beganMs;
-    if (this.recent.isDue(endedMs)) this.recent.roll(endedMs, this.#totals());
+  recordIteration(startMs: number, endMs: number, log: LogProgress): void {
+    this.iterations.add(endMs - startMs);
+    this.#commitTimer.recordIteration(startMs, endMs, log);
+    if (log.role === "leader") this.#leaderContactMs = startMs;
+    if (this.recent.isDue(endMs)) this.recent.roll(endMs, this.#totals());
   }
 
   #totals(): Totals {
     const totals = { read: 0, write: 0, other: 0 };
-    for (const [type, count] of this.#options.requestCounts()) totals[kindOf(type)] += count;
+    for (const [type, count] of this.#options.requestCounts()) totals[classifyRequest(type)] += count;
     return { reads: totals.read, writes: totals.write };
   }
 
-  tell(event: ReplicaEvent): void {
+  recordEvent(event: ReplicaEvent): void {
     switch (event.kind) {
       case "role":
-        // A node asks for pre-votes first, and stands when it may win: that is one election.
+        // A pre-vote and the vote that follows it count as one election.
         if (event.to === "preCandidate" || (event.to === "candidate" && event.from !== "preCandidate")) {
           this.elections.add(withoutNumbers(event.reason));
         }
         return;
       case "leader":
-        return this.#noteLeader(event.leader, event.term);
-      case "voteRefused":
-        return this.votesRefused.add(event.reason);
+        return this.#recordLeaderContact(event.leader, event.term);
+      case "voteRejected":
+        return this.votesRejected.add(event.reason);
       case "entriesRejected":
         return this.entriesRejected.add(event.reason);
       case "snapshotTaken":
       case "snapshotFailed":
       case "snapshotInstalled":
-      case "snapshotRefused":
-      case "sendsSnapshot":
+      case "snapshotRejected":
+      case "sendingSnapshot":
         return this.snapshots.add(SNAPSHOT_EVENTS[event.kind]);
     }
   }
 
-  #noteLeader(leader: number, term: number): void {
+  #recordLeaderContact(leader: number, term: number): void {
     if (leader === 0) return;
     this.leaderChanges++;
     const nowMs = this.#options.now();
-    // The first leader that a node hears of ends no gap.
-    if (this.#leader !== 0 && this.#ledMs !== undefined) {
-      this.recent.noteGap(nowMs - this.#ledMs, leader, term);
+    // The time before the first leader is not a gap.
+    if (this.#leader !== 0 && this.#leaderContactMs !== undefined) {
+      this.recent.recordGap(nowMs - this.#leaderContactMs, leader, term);
     }
     this.#leader = leader;
-    this.#ledMs = nowMs;
+    this.#leaderContactMs = nowMs;
   }
 }
 
@@ -114,16 +111,16 @@ const SNAPSHOT_EVENTS = {
   snapshotTaken: "created",
   snapshotFailed: "failed",
   snapshotInstalled: "installed",
-  snapshotRefused: "rejected",
-  sendsSnapshot: "sent",
+  snapshotRejected: "rejected",
+  sendingSnapshot: "sent",
 } as const;
 
-/** Reasons name nodes and terms, and each new text would be a new series. */
+/** Strips node ids and terms to bound label cardinality. */
 function withoutNumbers(reason: string): string {
   return reason.replace(/ \d+/g, "");
 }
 
-export function kindOf(type: string): RequestKind {
+export function classifyRequest(type: string): RequestKind {
   switch (type) {
     case "PutRequest":
     case "PutManyRequest":
@@ -139,24 +136,21 @@ export function kindOf(type: string): RequestKind {
   }
 }
 
-/** Where a server's log stands. */
-interface LogEnds {
+interface LogProgress {
   readonly role: string;
   readonly lastLogIndex: number;
   readonly commitIndex: number;
 }
 
-/** The entries that came into the log in one turn. */
+/** The entries appended in one iteration. */
 interface Batch {
   readonly upTo: number;
   readonly count: number;
-  readonly beganMs: number;
+  readonly startMs: number;
 }
 
-/**
- * Finds out how long a leader's entries take to be committed, from nothing but the ends of its log after each turn.
- */
-class CommitWatch {
+/** Derives a leader's commit latency from its last index and commit index after each iteration. */
+class CommitTimer {
   readonly #commits: Histogram;
   readonly #batches = new Fifo<Batch>();
   #lastLogIndex = 0;
@@ -165,18 +159,18 @@ class CommitWatch {
     this.#commits = commits;
   }
 
-  /** A turn began and ended at these times. The last acknowledgement came just before it began. */
-  turned(beganMs: number, endedMs: number, { role, lastLogIndex, commitIndex }: LogEnds): void {
+  /** The acknowledgement that commits an earlier batch arrived just before `startMs`. */
+  recordIteration(startMs: number, endMs: number, { role, lastLogIndex, commitIndex }: LogProgress): void {
     if (role !== "leader") {
       while (this.#batches.shift() !== undefined);
     } else if (lastLogIndex > this.#lastLogIndex) {
-      this.#batches.push({ upTo: lastLogIndex, count: lastLogIndex - this.#lastLogIndex, beganMs });
+      this.#batches.push({ upTo: lastLogIndex, count: lastLogIndex - this.#lastLogIndex, startMs });
     }
     this.#lastLogIndex = lastLogIndex;
     for (let batch = this.#batches.first; batch !== undefined; batch = this.#batches.first) {
       if (batch.upTo > commitIndex) return;
-      const isOfThisTurn = batch.beganMs === beganMs;
-      this.#commits.add((isOfThisTurn ? endedMs : beganMs) - batch.beganMs, batch.count);
+      const isSameIteration = batch.startMs === startMs;
+      this.#commits.add((isSameIteration ? endMs : startMs) - batch.startMs, batch.count);
       this.#batches.shift();
     }
   }

@@ -1,15 +1,15 @@
 /**
- * The last ten minutes of a node, as it tells other nodes and programs of them.
+ * Converts recent request rates and latencies to their wire format.
  *
  * @module
  */
-import type { PaceReport } from "../../../packraft/mod.ts";
-import type { Recent } from "./recent.ts";
+import type { RateReport } from "../../../packraft/mod.ts";
+import type { RecentMetrics } from "./recent.ts";
 
-export function paceReportsOf({ intervals }: Pick<Recent, "intervals">): PaceReport[] {
+export function toRateReports({ intervals }: Pick<RecentMetrics, "intervals">): RateReport[] {
   return intervals.map((interval) => ({
-    wallMs: Math.round(interval.endedMs),
-    lastedMs: Math.round(interval.lastedMs),
+    wallMs: Math.round(interval.endMs),
+    durationMs: Math.round(interval.durationMs),
     reads: interval.reads,
     writes: interval.writes,
     readP50Us: microseconds(interval.readP50Ms),

@@ -1,5 +1,5 @@
 /**
- * The last ten minutes in short intervals, for people who look at a node now: a page shows them as curves.
+ * Keeps the last ten minutes of metrics in short intervals, for the dashboard's charts.
  *
  * @module
  */
@@ -7,60 +7,59 @@ import { type Buckets, bucketsSince, type Histogram, quantileMs } from "./histog
 
 const INTERVAL_MS = 5_000;
 const MAX_INTERVALS = 120;
-/** Gaps are rare; if there are more, the last ones matter. */
 const MAX_GAPS = 50;
 
-/** What happened in one interval. Latencies are null if nothing was measured. */
+/** Metrics for one interval. Latencies are null if there were no samples. */
 export interface Interval {
-  /** When the interval ended, in ms since 1970. */
-  readonly endedMs: number;
-  readonly lastedMs: number;
-  /** How many requests of clients this node has taken. */
+  /** Unix time in milliseconds. */
+  readonly endMs: number;
+  readonly durationMs: number;
+  /** Client requests received by this node. */
   readonly reads: number;
   readonly writes: number;
-  /** How long this node's clients waited for the answers to their reads and writes. */
+  /** Request latencies on this node. */
   readonly readP50Ms: number | null;
   readonly readP99Ms: number | null;
   readonly writeP50Ms: number | null;
   readonly writeP99Ms: number | null;
-  /** How long entries took to be committed. Only a leader knows. */
+  /** Commit latencies; leader only. */
   readonly commitP50Ms: number | null;
   readonly commitP99Ms: number | null;
 }
 
-/** A time in which this node heard no leader, from the last word of the one to the first of the next. */
+/** The time between the last contact with one leader and the first contact with the next. */
 export interface LeaderGap {
-  /** When it ended, in ms since 1970. */
-  readonly endedMs: number;
-  readonly lastedMs: number;
+  /** Unix time in milliseconds. */
+  readonly endMs: number;
+  readonly durationMs: number;
   readonly leader: number;
   readonly term: number;
 }
 
-/** What is counted since the node has started. */
+/** Request counts since startup. */
 export interface Totals {
   readonly reads: number;
   readonly writes: number;
 }
 
-interface Mark extends Totals {
+interface Baseline extends Totals {
   readonly nowMs: number;
   readonly buckets: readonly Buckets[];
 }
 
-export interface RecentOptions {
-  readonly answers: { readonly read: Histogram; readonly write: Histogram };
+export interface RecentMetricsOptions {
+  readonly latencies: { readonly read: Histogram; readonly write: Histogram };
   readonly commits: Histogram;
   readonly wallMs: () => number;
 }
 
-export class Recent {
-  readonly #options: RecentOptions;
+export class RecentMetrics {
+  readonly #options: RecentMetricsOptions;
   readonly #intervals: Interval[] = [];
   readonly #gaps: LeaderGap[] = [];
-  #mark: Mark | undefined;
+  #baseline: Baseline | undefined;
 
-  constructor(options: RecentOptions) {
+  constructor(options: RecentMetricsOptions) {
     this.#options = options;
   }
 
@@ -72,25 +71,25 @@ export class Recent {
     return this.#gaps;
   }
 
-  /** Whether {@linkcode Recent.roll} has something to do: asked after each turn, so it must be quick. */
+  /** Whether it is time to call {@linkcode roll}. Runs after every iteration, so it must be cheap. */
   isDue(nowMs: number): boolean {
-    return this.#mark === undefined || nowMs - this.#mark.nowMs >= INTERVAL_MS;
+    return this.#baseline === undefined || nowMs - this.#baseline.nowMs >= INTERVAL_MS;
   }
 
-  /** Ends an interval, and begins the next. */
+  /** Closes the current interval and starts the next. */
   roll(nowMs: number, { reads, writes }: Totals): void {
-    const { answers, commits, wallMs } = this.#options;
-    const buckets = [answers.read, answers.write, commits].map((histogram) => [...histogram.buckets]);
-    const before = this.#mark;
-    this.#mark = { nowMs, reads, writes, buckets };
+    const { latencies, commits, wallMs } = this.#options;
+    const buckets = [latencies.read, latencies.write, commits].map((histogram) => [...histogram.buckets]);
+    const before = this.#baseline;
+    this.#baseline = { nowMs, reads, writes, buckets };
     if (before === undefined) return;
     const [read, write, commit] = buckets.map((now, at) => {
-      const came = bucketsSince(before.buckets[at] ?? [], now);
-      return { p50: quantileMs(came, 0.5) ?? null, p99: quantileMs(came, 0.99) ?? null };
+      const delta = bucketsSince(before.buckets[at] ?? [], now);
+      return { p50: quantileMs(delta, 0.5) ?? null, p99: quantileMs(delta, 0.99) ?? null };
     });
     this.#intervals.push({
-      endedMs: wallMs(),
-      lastedMs: nowMs - before.nowMs,
+      endMs: wallMs(),
+      durationMs: nowMs - before.nowMs,
       reads: reads - before.reads,
       writes: writes - before.writes,
       readP50Ms: read?.p50 ?? null,
@@ -103,8 +102,8 @@ export class Recent {
     if (this.#intervals.length > MAX_INTERVALS) this.#intervals.shift();
   }
 
-  noteGap(lastedMs: number, leader: number, term: number): void {
-    this.#gaps.push({ endedMs: this.#options.wallMs(), lastedMs, leader, term });
+  recordGap(durationMs: number, leader: number, term: number): void {
+    this.#gaps.push({ endMs: this.#options.wallMs(), durationMs, leader, term });
     if (this.#gaps.length > MAX_GAPS) this.#gaps.shift();
   }
 }

@@ -1,15 +1,14 @@
 /**
- * Writes figures in the text format of Prometheus, version 0.0.4, which all monitoring systems read.
+ * Renders metrics in the Prometheus text exposition format, version 0.0.4.
  *
  * @module
  */
 import type { Family, Labels } from "./families.ts";
 import { BOUNDS_MS, type Histogram } from "./histogram.ts";
 
-/** The content type of the text. */
-export const TEXT_FORMAT = "text/plain; version=0.0.4; charset=utf-8";
+export const METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
-export function textOfFamilies(families: readonly Family[]): string {
+export function formatMetrics(families: readonly Family[]): string {
   return families.map((family) => {
     const { name, help, type } = family;
     const lines = family.type === "histogram"
@@ -19,7 +18,7 @@ export function textOfFamilies(families: readonly Family[]): string {
   }).join("");
 }
 
-/** Each bucket counts all that are below it too. */
+/** Prometheus buckets are cumulative. */
 function histogramLines(name: string, labels: Labels = {}, { buckets, sumMs }: Histogram): string[] {
   let total = 0;
   const lines = buckets.map((count, at) => {
@@ -32,10 +31,12 @@ function histogramLines(name: string, labels: Labels = {}, { buckets, sumMs }: H
 }
 
 function line(name: string, labels: Labels = {}, value: number): string {
-  const pairs = Object.entries(labels).map(([label, word]) => `${label}="${escaped(`${word}`)}"`);
+  const pairs = Object.entries(labels).map(([label, labelValue]) =>
+    `${label}="${escapeLabelValue(`${labelValue}`)}"`
+  );
   return `${name}${pairs.length === 0 ? "" : `{${pairs.join(",")}}`} ${value}`;
 }
 
-function escaped(word: string): string {
-  return word.replaceAll("\\", "\\\\").replaceAll("\n", "\\n").replaceAll('"', '\\"');
+function escapeLabelValue(labelValue: string): string {
+  return labelValue.replaceAll("\\", "\\\\").replaceAll("\n", "\\n").replaceAll('"', '\\"');
 }

@@ -1,37 +1,35 @@
 /**
- * Follows writes through the nodes, for tools that show such traces: what the leader did, and what each follower did for it.
- *
- * Only a node that somebody traces has this replica. The others do not pay for it.
+ * Distributed tracing of writes across the leader and its followers. This subclass is used only when tracing
+ * is enabled, so other nodes have no overhead.
  *
  * @module
  */
 import {
   type ClientRequest,
+  decodeTraceParent,
   encodeTraceParent,
   type Entry,
   type PeerEnvelope,
   type PeerMessage,
   type TraceParent,
-  traceParentIn,
 } from "../../../packraft/mod.ts";
-import { lastIndexOf, type NodeId, type Speaker } from "../../raft/mod.ts";
+import { lastIndexOf, type NodeId, type SenderInfo } from "../../raft/mod.ts";
 import type { ReplicaOptions, ReplicaOutput } from "../../replica/mod.ts";
 import type { DurableStorage } from "../../storage/mod.ts";
-import { MeasuredReplica, type TimedAsker } from "./measured_replica.ts";
+import { MeasuredReplica, type TimedRequester } from "./measured_replica.ts";
 import { StorageWithSync } from "./measured_storage.ts";
-import { kindOf, type NodeMetrics } from "./node_metrics.ts";
+import { classifyRequest, type NodeMetrics } from "./node_metrics.ts";
 
-/** A step of a trace that has begun. */
 export interface Span extends TraceParent {
   end(): void;
 }
 
 export interface Tracer {
-  /** Begins a step; without a parent also a trace. */
-  begin(name: string, attributes: Readonly<Record<string, string | number>>, parent?: TraceParent): Span;
+  /** Without a parent, the span starts a new trace. */
+  startSpan(name: string, attributes: Readonly<Record<string, string | number>>, parent?: TraceParent): Span;
 }
 
-/** The headers of the message that is being sent. */
+/** Passes the trace headers of the message being sent to the transport. */
 export interface Outgoing {
   headers: Uint8Array | undefined;
 }
@@ -41,29 +39,29 @@ export interface Tracing {
   readonly outgoing: Outgoing;
 }
 
-/** A follower that is further behind than so many batches gets their writes without a trace. */
-const KEPT_TRACES = 64;
+/** A follower that lags by more batches than this receives them without trace context. */
+const MAX_RETAINED_TRACES = 64;
 
-export class TracedReplica<Asker extends TimedAsker> extends MeasuredReplica<Asker> {
+export class TracedReplica<Requester extends TimedRequester> extends MeasuredReplica<Requester> {
   readonly #tracer: Tracer;
   readonly #node: NodeId;
-  readonly #requests = new Map<Asker, Span>();
-  /** The first of the writes that are not in the log yet: it stands for all that travel with it. */
+  readonly #requests = new Map<Requester, Span>();
+  /** The span of the first write not yet in the log, which represents its whole batch. */
   #write: Span | undefined;
-  /** The traces of the last batches, the oldest first, for followers that get them late. */
+  /** The spans of recent batches, oldest first, for lagging followers. */
   readonly #logged: { readonly index: number; readonly write: Span }[] = [];
-  /** What this node does for a leader in the present turn. */
-  #following: Span | undefined;
-  #endOfLog = 0;
+  /** Covers a follower's work in the current iteration. */
+  #followerSpan: Span | undefined;
+  #lastLogIndex = 0;
 
   constructor(
     { tracer, outgoing }: Tracing,
     metrics: NodeMetrics,
     now: () => number,
     options: ReplicaOptions,
-    output: ReplicaOutput<Asker>,
+    output: ReplicaOutput<Requester>,
     nowMs: number,
-    steadyMs: number,
+    monotonicMs: number,
   ) {
     const { storage } = options;
     super(
@@ -73,36 +71,42 @@ export class TracedReplica<Asker extends TimedAsker> extends MeasuredReplica<Ask
       {
         ...output,
         send: (to, message) => {
-          const write = message.type === "AppendEntriesRequest" ? this.#writeIn(message.entries) : undefined;
+          const write = message.type === "AppendEntriesRequest"
+            ? this.#findWriteSpan(message.entries)
+            : undefined;
           outgoing.headers = write && encodeTraceParent(write);
           output.send(to, message);
           outgoing.headers = undefined;
         },
-        respond: (asker, responses) => {
-          this.#requests.get(asker)?.end();
-          this.#requests.delete(asker);
-          output.respond(asker, responses);
+        respond: (requester, responses) => {
+          this.#requests.get(requester)?.end();
+          this.#requests.delete(requester);
+          output.respond(requester, responses);
         },
       },
       nowMs,
-      steadyMs,
+      monotonicMs,
     );
     this.#tracer = tracer;
     this.#node = options.raft.id;
   }
 
-  override request(asker: Asker, request: ClientRequest): void {
-    if (kindOf(request.type) === "write") {
-      const span = this.#begin("drafty write");
-      this.#requests.set(asker, span);
+  override request(requester: Requester, request: ClientRequest): void {
+    if (classifyRequest(request.type) === "write") {
+      const span = this.#startSpan("drafty write");
+      this.#requests.set(requester, span);
       this.#write ??= span;
     }
-    super.request(asker, request);
+    super.request(requester, request);
   }
 
-  override receive(from: NodeId, message: PeerMessage, speaker: Speaker & Partial<PeerEnvelope> = {}): void {
-    const parent = speaker.headers && traceParentIn(speaker.headers);
-    if (parent !== undefined) this.#following ??= this.#begin("drafty follow", parent);
+  override receive(
+    from: NodeId,
+    message: PeerMessage,
+    speaker: SenderInfo & Partial<PeerEnvelope> = {},
+  ): void {
+    const parent = speaker.headers && decodeTraceParent(speaker.headers);
+    if (parent !== undefined) this.#followerSpan ??= this.#startSpan("drafty follow", parent);
     super.receive(from, message, speaker);
   }
 
@@ -112,32 +116,34 @@ export class TracedReplica<Asker extends TimedAsker> extends MeasuredReplica<Ask
     if (role !== "leader") {
       this.#write = undefined;
       this.#logged.length = 0;
-    } else if (lastLogIndex > this.#endOfLog && this.#write !== undefined) {
-      if (this.#logged.push({ index: lastLogIndex, write: this.#write }) > KEPT_TRACES) this.#logged.shift();
+    } else if (lastLogIndex > this.#lastLogIndex && this.#write !== undefined) {
+      if (this.#logged.push({ index: lastLogIndex, write: this.#write }) > MAX_RETAINED_TRACES) {
+        this.#logged.shift();
+      }
       this.#write = undefined;
     }
-    this.#endOfLog = lastLogIndex;
-    this.#following?.end();
-    this.#following = undefined;
+    this.#lastLogIndex = lastLogIndex;
+    this.#followerSpan?.end();
+    this.#followerSpan = undefined;
   }
 
   /** The first traced write among these entries. */
-  #writeIn(entries: readonly Entry[]): Span | undefined {
+  #findWriteSpan(entries: readonly Entry[]): Span | undefined {
     const [first, last] = [entries[0], entries.at(-1)];
     if (first === undefined || last === undefined) return undefined;
     const upTo = lastIndexOf(last);
     const logged = this.#logged.find(({ index }) => index >= first.index && index <= upTo);
-    return logged?.write ?? (upTo > this.#endOfLog ? this.#write : undefined);
+    return logged?.write ?? (upTo > this.#lastLogIndex ? this.#write : undefined);
   }
 
   #sync(storage: DurableStorage): void {
-    const parent = this.#write ?? this.#following;
-    const span = parent && this.#begin("drafty sync", parent);
+    const parent = this.#write ?? this.#followerSpan;
+    const span = parent && this.#startSpan("drafty fsync", parent);
     storage.sync();
     span?.end();
   }
 
-  #begin(name: string, parent?: TraceParent): Span {
-    return this.#tracer.begin(name, { "drafty.node": this.#node }, parent);
+  #startSpan(name: string, parent?: TraceParent): Span {
+    return this.#tracer.startSpan(name, { "drafty.node": this.#node }, parent);
   }
 }

@@ -1,9 +1,9 @@
 /**
- * Modules of Node, loaded when they are used. Only a node with TLS needs them: no command should wait for that.
+ * Loads Node built-in modules on demand. Only TLS needs them, and static imports would slow CLI startup.
  *
  * @module
  */
 
-export function builtIn(name: `node:${string}`): unknown {
+export function loadBuiltIn(name: `node:${string}`): unknown {
   return Reflect.get(globalThis, "process").getBuiltinModule(name);
 }

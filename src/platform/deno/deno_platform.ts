@@ -1,39 +1,39 @@
 /**
- * This machine as the {@linkcode Platform} of a node.
+ * The Deno implementation of {@linkcode Platform}.
  *
  * @module
  */
-import type { Connecting, Platform } from "../../node/mod.ts";
+import type { ConnectCallbacks, Platform } from "../../node/mod.ts";
 import type { Traffic } from "../../observability/metrics/mod.ts";
 import { DenoFileSystem } from "./fs/deno_file_system.ts";
-import { connectTo, type Open } from "./net/connecting.ts";
+import { connectTo, type Dialer } from "./net/connecting.ts";
 import { HostNames, systemLookup } from "./net/host_names.ts";
 import { after } from "./timers.ts";
 
-/** `Date.now()` gives whole milliseconds, so the difference varies by one without any sleep. */
+/** `Date.now()` has millisecond resolution, so the offset between the clocks jitters by 1 ms. */
 const TOLERANCE_MS = 2;
 
 const SETTLED = Promise.resolve();
 
 export class DenoPlatform implements Platform {
   readonly files = new DenoFileSystem();
-  /** Of all connections that this node has opened. */
+  /** Total over all outbound connections. */
   readonly traffic: Traffic = { receivedBytes: 0, sentBytes: 0 };
-  readonly #steadyClock = new SteadyClock(() => performance.now(), Date.now);
+  readonly #monotonicClock = new MonotonicClock(() => performance.now(), Date.now);
   readonly #names = new HostNames(systemLookup, () => performance.now());
-  readonly #open: Open | undefined;
+  readonly #dial: Dialer | undefined;
 
-  /** @param open opens connections; by default without TLS */
-  constructor(open?: Open) {
-    this.#open = open;
+  /** @param dial opens connections; defaults to plaintext TCP */
+  constructor(dial?: Dialer) {
+    this.#dial = dial;
   }
 
   now(): number {
     return performance.now();
   }
 
-  steadyNow(): number {
-    return this.#steadyClock.nowMs;
+  monotonicNow(): number {
+    return this.#monotonicClock.nowMs;
   }
 
   wallNow(): number {
@@ -53,53 +53,52 @@ export class DenoPlatform implements Platform {
   }
 
   soon(run: () => void): void {
-    SETTLED.then(run); // `queueMicrotask` does the same by a call into the runtime
+    SETTLED.then(run); // cheaper than `queueMicrotask`, which calls into the runtime
   }
 
-  connect(host: string, port: number, { opened, failed }: Connecting): () => void {
+  connect(host: string, port: number, { onConnect, onError }: ConnectCallbacks): () => void {
     const attempt = new AbortController();
-    connectTo(this.#names, host, port, attempt.signal, this.traffic, this.#open).then((stream) => {
+    connectTo(this.#names, host, port, attempt.signal, this.traffic, this.#dial).then((stream) => {
       if (attempt.signal.aborted) stream.close();
-      else opened(stream);
+      else onConnect(stream);
     }, (error) => {
-      if (!attempt.signal.aborted) failed(error instanceof Error ? error : new Error(String(error)));
+      if (!attempt.signal.aborted) onError(error instanceof Error ? error : new Error(String(error)));
     });
     return () => attempt.abort();
   }
 }
 
 /**
- * A clock that continues while the machine sleeps. It combines two clocks that each lack something: `performance.now()`
- * stands still with the machine (on Linux and macOS), and somebody may set the time of day.
+ * A monotonic clock that keeps advancing while the host is suspended. `performance.now()` stops during
+ * suspend on Linux and macOS, and the wall clock can be stepped, so this tracks the offset between the two.
  *
- * While the machine runs, the time of day is ahead of the other clock by a constant amount. If that amount grows, the
- * machine has slept or somebody has set the clock forward. Nobody can tell which, so it counts as sleep: ages then look
- * too large until the next answer of the leader. If the amount shrinks, somebody has set the clock back, and the steady
- * clock ignores that.
+ * An increase means either a suspend or a forward step. They are indistinguishable, so both count as
+ * suspended time; at worst, staleness is overestimated until the leader's next response. A decrease is a
+ * backward step and is ignored.
  */
-export class SteadyClock {
+export class MonotonicClock {
   readonly #runningMs: () => number;
-  readonly #timeOfDayMs: () => number;
-  /** The greatest lead of the time of day since the clock was last set back. */
-  #aheadMs: number;
-  #sleptMs = 0;
+  readonly #wallMs: () => number;
+  /** Largest wall-clock offset since the last backward step. */
+  #offsetMs: number;
+  #suspendedMs = 0;
 
-  /** @param runningMs a clock that never goes back; `timeOfDayMs` may */
-  constructor(runningMs: () => number, timeOfDayMs: () => number) {
+  /** @param runningMs a clock that never decreases */
+  constructor(runningMs: () => number, wallMs: () => number) {
     this.#runningMs = runningMs;
-    this.#timeOfDayMs = timeOfDayMs;
-    this.#aheadMs = timeOfDayMs() - runningMs();
+    this.#wallMs = wallMs;
+    this.#offsetMs = wallMs() - runningMs();
   }
 
   get nowMs(): number {
     const runningMs = this.#runningMs();
-    const aheadMs = this.#timeOfDayMs() - runningMs;
-    if (aheadMs > this.#aheadMs) {
-      this.#sleptMs += aheadMs - this.#aheadMs;
-      this.#aheadMs = aheadMs;
-    } else if (aheadMs < this.#aheadMs - TOLERANCE_MS) {
-      this.#aheadMs = aheadMs;
+    const offsetMs = this.#wallMs() - runningMs;
+    if (offsetMs > this.#offsetMs) {
+      this.#suspendedMs += offsetMs - this.#offsetMs;
+      this.#offsetMs = offsetMs;
+    } else if (offsetMs < this.#offsetMs - TOLERANCE_MS) {
+      this.#offsetMs = offsetMs;
     }
-    return runningMs + this.#sleptMs;
+    return runningMs + this.#suspendedMs;
   }
 }

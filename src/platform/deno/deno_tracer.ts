@@ -1,12 +1,13 @@
 /**
- * Deno's OpenTelemetry. Its own environment variables switch it on (`OTEL_DENO=true`), and say where the traces go.
+ * Tracing through Deno's built-in OpenTelemetry, enabled by `OTEL_DENO=true` and configured by the `OTEL_*`
+ * environment variables.
  *
  * @module
  */
 import type { TraceParent } from "../../../packraft/mod.ts";
 import type { Span, Tracer } from "../../observability/metrics/mod.ts";
 
-/** The part that is used here of what all libraries for OpenTelemetry in JavaScript have. */
+/** The subset of the OpenTelemetry API used here. */
 interface DenoSpan {
   spanContext(): TraceParent;
   end(): void;
@@ -20,28 +21,28 @@ interface TracerProvider {
   };
 }
 
-/** Under this key a context has the span that is the parent. */
+/** The context key of the parent span. */
 const SPAN_KEY = Symbol.for("OpenTelemetry Context Key SPAN");
 const IS_SAMPLED = 1;
 
-/** Undefined unless the environment has switched it on. */
-export function denoTracer(): Tracer | undefined {
+/** Returns undefined if tracing is disabled. */
+export function createDenoTracer(): Tracer | undefined {
   const provider: TracerProvider = Deno.telemetry.tracerProvider;
   const tracer = provider.getTracer("drafty");
   const begin = (name: string, attributes: object, parent?: TraceParent): Span => {
-    const span = tracer.startSpan(name, { attributes }, parent && contextOf(parent));
+    const span = tracer.startSpan(name, { attributes }, parent && createContext(parent));
     const { traceId, spanId } = span.spanContext();
     return { traceId, spanId, end: () => span.end() };
   };
   try {
     begin("drafty starts", {}).end();
-    return { begin };
+    return { startSpan: begin };
   } catch {
-    return undefined; // no question tells whether it is on, but an attempt does
+    return undefined; // the only way to detect that tracing is disabled
   }
 }
 
-function contextOf({ traceId, spanId }: TraceParent): Context {
+function createContext({ traceId, spanId }: TraceParent): Context {
   const parent = {
     spanContext: () => ({ traceId, spanId, traceFlags: IS_SAMPLED, isRemote: true }),
   };

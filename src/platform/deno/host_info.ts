@@ -1,29 +1,29 @@
 /**
- * What a node reports about its process and its machine.
+ * Process and host information for status reports.
  *
  * @module
  */
-import type { HostFacts } from "../../replica/mod.ts";
+import type { HostInfo } from "../../replica/mod.ts";
 import { VERSION } from "../../version.ts";
 
 /**
- * Returns a function that gives the present facts. `directory` holds the data; the start of the node is now. `warnings`
- * gives what people should see to.
+ * Returns a function that samples the host information. Uptime counts from this call, and free space is
+ * measured on the file system of `directory`.
  */
-export async function hostFactsOf(
+export async function createHostInfoProvider(
   directory: string,
   warnings: () => readonly string[],
-): Promise<() => HostFacts> {
+): Promise<() => HostInfo> {
   const startMs = performance.now();
   const { statfsSync } = await import("node:fs");
-  // Without --allow-sys=statfs the figure is left out: it is not worth an error, nor a question at the terminal.
+  // Without --allow-sys=statfs, report 0 rather than fail or prompt.
   const isAllowed = Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state === "granted";
   const freeBytes = () => {
     try {
       const { bavail, bsize } = statfsSync(directory);
       return bavail * bsize;
     } catch {
-      return 0; // the directory is gone, or its disk
+      return 0; // the directory or its disk is gone
     }
   };
   return () => ({
@@ -34,8 +34,8 @@ export async function hostFactsOf(
   });
 }
 
-/** The memory of the machine in bytes; 0 without --allow-sys=systemMemoryInfo. */
-export function machineBytes(): number {
+/** Total host memory, or 0 without --allow-sys=systemMemoryInfo. */
+export function getHostMemoryBytes(): number {
   const isAllowed = Deno.permissions.querySync({ name: "sys", kind: "systemMemoryInfo" }).state === "granted";
   return isAllowed ? Deno.systemMemoryInfo().total : 0;
 }

@@ -1,42 +1,46 @@
 /**
- * A log to a file or a terminal. A node must not wait for the reader of its log, so lines are written in the
- * background. A limited number of them waits; the log counts those that do not fit, and says how many (etcd #22214: a
- * stopped reader of stderr stopped the server).
+ * A non-blocking log. Lines are written in the background from a bounded queue; on overflow they are dropped
+ * and counted. See etcd #22214, where a stalled stderr reader blocked the server.
  *
  * @module
  */
 import { type Log, LOG_LEVELS, type LogDetails, type LogLevel } from "../../node/mod.ts";
-import { type LogFormat, logLine } from "./log_formats.ts";
-import { within } from "./timeout.ts";
+import { formatLogLine, type LogFormat } from "./log_formats.ts";
+import { waitAtMost } from "./timeout.ts";
 
-const MAX_WAITING_LINES = 4_096;
+const MAX_QUEUED_LINES = 4_096;
 const STALLED_MS = 250;
 
-/** Receives the bytes of a log. One write may take only a part of them. */
+/** The log's output. Writes may be partial. */
 export interface LogWriter {
   write(bytes: Uint8Array): Promise<number>;
 }
 
 /** A log that writes in the background. */
 export interface LineLog extends Log {
-  /** Lines that matter less are left out. */
+  /** The minimum severity to log. */
   level: LogLevel;
   readonly format: LogFormat;
-  /** A write has stalled if a timer has rung before its end. The clock would not do: this thread may have been busy. */
+  /**
+   * Stalls are detected with a timer rather than elapsed time, which could just mean that this thread was
+   * busy.
+   */
   state(): "idle" | "writing" | "stalled";
-  /** Resolves when all lines are written, or after `limitMs`: a program that ends must not wait for a reader either. */
-  written(limitMs: number): Promise<void>;
+  /**
+   * Resolves when the queue is flushed or the timeout expires, so that a stalled reader cannot block exit.
+   */
+  flush(timeoutMs: number): Promise<void>;
 }
 
-/** Makes a log that writes to `writer`, by default stderr. Each line has its date and time (UTC). */
-export function lineLog(writer: LogWriter = Deno.stderr, format: LogFormat = "text"): LineLog {
+/** Creates a log that timestamps each line in UTC and writes it to `writer`. */
+export function createLineLog(writer: LogWriter = Deno.stderr, format: LogFormat = "text"): LineLog {
   const encoder = new TextEncoder();
-  let waiting: string[] = [];
+  let queue: string[] = [];
   let dropped = 0;
   let writing: Promise<void> | undefined;
   let isStalled = false;
 
-  async function writeWatched(bytes: Uint8Array): Promise<number> {
+  async function writeWithStallTimer(bytes: Uint8Array): Promise<number> {
     const timer = setTimeout(() => isStalled = true, STALLED_MS);
     Deno.unrefTimer(timer);
     try {
@@ -49,43 +53,43 @@ export function lineLog(writer: LogWriter = Deno.stderr, format: LogFormat = "te
 
   async function drain(): Promise<void> {
     try {
-      while (waiting.length > 0) {
-        if (dropped > 0) waiting.push(logLine(format, droppedText(dropped), { level: "warn" }));
-        const bytes = encoder.encode(waiting.join("\n") + "\n");
-        waiting = [];
+      while (queue.length > 0) {
+        if (dropped > 0) queue.push(formatLogLine(format, formatDropped(dropped), { level: "warn" }));
+        const bytes = encoder.encode(queue.join("\n") + "\n");
+        queue = [];
         dropped = 0;
         for (let offset = 0; offset < bytes.length;) {
-          offset += await writeWatched(bytes.subarray(offset));
+          offset += await writeWithStallTimer(bytes.subarray(offset));
         }
       }
     } catch {
-      // Nobody can read the log any more. The node goes on without it.
-      waiting = [];
+      // The output is broken. Keep running without it.
+      queue = [];
     } finally {
       writing = undefined;
     }
   }
 
-  const write: Log = (line, details = INFORMATION) => {
+  const write: Log = (line, details = DEFAULT_DETAILS) => {
     if (LOG_LEVELS.indexOf(details.level) > LOG_LEVELS.indexOf(log.level)) return;
-    if (waiting.length >= MAX_WAITING_LINES) {
+    if (queue.length >= MAX_QUEUED_LINES) {
       dropped++;
       return;
     }
-    waiting.push(logLine(format, line, details));
+    queue.push(formatLogLine(format, line, details));
     writing ??= drain();
   };
   const log: LineLog = Object.assign(write, {
     level: "info" as LogLevel,
     format,
     state: () => writing === undefined ? "idle" : isStalled ? "stalled" : "writing",
-    written: (limitMs: number) => within(limitMs, writing),
+    flush: (timeoutMs: number) => waitAtMost(timeoutMs, writing),
   });
   return log;
 }
 
-const INFORMATION: LogDetails = { level: "info" };
+const DEFAULT_DETAILS: LogDetails = { level: "info" };
 
-function droppedText(count: number): string {
-  return `${count} log lines were dropped: nobody read them`;
+function formatDropped(count: number): string {
+  return `dropped ${count} log lines: output is not being read fast enough`;
 }

@@ -1,5 +1,5 @@
 /**
- * The forms of a line in the log: a sentence for people, or a JSON object for programs.
+ * The text and JSON log formats.
  *
  * @module
  */
@@ -12,21 +12,21 @@ export interface LogRecord extends LogFields {
   readonly text: string;
 }
 
-/** The node's name for a connection, a request or a message. What is said of one begins with it. */
+/** Lines about a connection, request or message start with its luid. */
 const LUID = /^(?:client|peer)-(?:connection|request|message)-\d+/;
 
-/** Makes a line of what a node says at a moment; `details` are what it is about. */
-export function logLine(format: LogFormat, line: string, { level, fields }: LogDetails): string {
+/** Timestamps and formats a line. In JSON, the `node N` and `iteration-N` prefixes become fields. */
+export function formatLogLine(format: LogFormat, line: string, { level, fields }: LogDetails): string {
   const time = new Date().toISOString();
-  if (format === "text") return `${time} ${onOneLine(line)}`;
-  const [prefix = "", node, turn] = /^(?:node (\d+) )?(?:(turn-\d+) )?/.exec(line) ?? [];
+  if (format === "text") return `${time} ${escapeControlCharacters(line)}`;
+  const [prefix = "", node, iteration] = /^(?:node (\d+) )?(?:(iteration-\d+) )?/.exec(line) ?? [];
   const text = line.slice(prefix.length);
   const [luid] = LUID.exec(text) ?? [];
-  return onOneLine(JSON.stringify({
+  return escapeControlCharacters(JSON.stringify({
     time,
     level,
     ...(node === undefined ? {} : { node: Number(node) }),
-    ...(turn === undefined ? {} : { turn }),
+    ...(iteration === undefined ? {} : { iteration }),
     ...(luid === undefined ? {} : { luid }),
     ...fields,
     text,
@@ -44,16 +44,18 @@ export function parseLogLine(line: string): LogRecord {
 }
 
 /** Formats a parsed record like a line of the text log. */
-export function formatLogRecord({ time, node, turn, text, stack }: LogRecord): string {
-  const line = onOneLine([time, node && `node ${node}`, turn, text].filter(Boolean).join(" "));
+export function formatLogRecord({ time, node, iteration, text, stack }: LogRecord): string {
+  const line = escapeControlCharacters(
+    [time, node && `node ${node}`, iteration, text].filter(Boolean).join(" "),
+  );
   return stack ? `${stack}\n${line}` : line;
 }
 
 /**
- * Lines quote what others sent, such as the name of a cluster. Such text must not begin a new line or control the
+ * Escapes control characters. Lines quote untrusted input, which must not forge log lines or control the
  * terminal.
  */
-function onOneLine(line: string): string {
+function escapeControlCharacters(line: string): string {
   return line.replace(
     /[\p{Cc}\u2028\u2029]/gu,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,

@@ -1,31 +1,37 @@
 /**
- * Nodes on this machine, with the sockets, files and clocks of Deno.
+ * The Deno platform: real sockets, files and clocks.
  *
  * @module
  */
-export { type LineLog, lineLog } from "./line_log.ts";
-export { formatLogRecord, type LogFormat, logLine, type LogRecord, parseLogLine } from "./log_formats.ts";
-export { followFiles, readPrivateText, replacePrivateText, targetOf } from "./fs/private_files.ts";
-export { followedAccess, loadSha256 } from "./token_access.ts";
+export { createLineLog, type LineLog } from "./line_log.ts";
+export {
+  formatLogLine,
+  formatLogRecord,
+  type LogFormat,
+  type LogRecord,
+  parseLogLine,
+} from "./log_formats.ts";
+export { readPrivateText, replacePrivateText, resolveSymlinks, watchFiles } from "./fs/private_files.ts";
+export { loadSha256, watchAccessPolicy } from "./token_access.ts";
 export { type DenoVersionError, requireDenoVersion, untestedDenoWarning } from "./deno_version.ts";
-export { hostFactsOf, machineBytes } from "./host_info.ts";
-export { isAddress, systemLookup } from "./net/host_names.ts";
-export { DenoFileSystem, holderOf } from "./fs/deno_file_system.ts";
+export { createHostInfoProvider, getHostMemoryBytes } from "./host_info.ts";
+export { isIpAddress, systemLookup } from "./net/host_names.ts";
+export { DenoFileSystem, findLockHolder } from "./fs/deno_file_system.ts";
 export {
   closePorts,
   ListenError,
   type ListenErrorCode,
-  listenErrorOf,
   type OpenPorts,
   openPorts,
   PortInUseError,
+  toListenError,
 } from "./net/listen.ts";
 export type { CredentialsErrorCode } from "./tls/credentials.ts";
 export { freePorts } from "./net/free_ports.ts";
-export { within } from "./timeout.ts";
+export { waitAtMost } from "./timeout.ts";
 export { type ConnectionServer, connectionServer } from "./workarounds/http_server.ts";
-export { acceptAll, failureOf } from "./net/accepting_port.ts";
+export { acceptAll, toAcceptFailure } from "./net/accepting_port.ts";
 export { closeQuietly } from "./net/socket_stream.ts";
 export { type SecureSocket, type ServerCertificate, TlsAcceptor } from "./tls/tls_acceptor.ts";
 export { DenoPlatform } from "./deno_platform.ts";
-export { denoTracer } from "./deno_tracer.ts";
+export { createDenoTracer } from "./deno_tracer.ts";

@@ -1,13 +1,13 @@
 /**
- * Waits for something that may never end.
+ * Waits for a promise with a timeout.
  *
  * @module
  */
 
-/** Resolves when `ended` does, or after `limitMs`. */
-export async function within(limitMs: number, ended: Promise<void> | undefined): Promise<void> {
-  const late = Promise.withResolvers<void>();
-  const timer = setTimeout(late.resolve, limitMs);
-  await Promise.race([ended, late.promise]);
+/** Waits until `promise` settles or `timeoutMs` elapses. A timeout is not an error. */
+export async function waitAtMost(timeoutMs: number, promise: Promise<void> | undefined): Promise<void> {
+  const timeout = Promise.withResolvers<void>();
+  const timer = setTimeout(timeout.resolve, timeoutMs);
+  await Promise.race([promise, timeout.promise]);
   clearTimeout(timer);
 }

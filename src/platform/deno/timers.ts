@@ -1,87 +1,90 @@
 /**
- * Timers that cannot keep a node from its sockets.
+ * Timers that cannot starve socket I/O.
  *
- * Long work goes on in slices, with a timer between two. But Deno asks the system for sockets only when it has nothing
- * to do, or after 61 rounds of its loop. While one slice runs, the next timer becomes due, so there is always something
- * to do. A leader then hears nobody for hundreds of milliseconds, though no turn is long.
+ * Long work runs in slices separated by timers. However, Deno polls sockets only when idle or every 61 ticks
+ * of its loop, and the next timer always comes due during a slice. A leader could then receive nothing for
+ * hundreds of milliseconds without any single iteration being slow.
  *
- * So due timers stand in one line, and after some work the whole line pauses. Time alone makes no pause: what the work
- * has set off, or V8's marking of garbage, can keep the loop awake for all of it. So a pause also lasts those 61 rounds.
- * There is one line for each thread, because all nodes in it share that loop.
+ * Due timers therefore go through one queue, which pauses after a few milliseconds of work. A timed pause is
+ * not enough, since follow-up work or V8's GC marking can keep the loop busy throughout, so a pause also
+ * lasts 61 ticks. The queue is per thread because all nodes in a thread share its loop.
  *
  * @module
  */
 
-/** The line waits after this much work. That takes about 2 ms, in which sockets are served. */
+/** Work allowed between pauses. A pause takes about 2 ms. */
 const MAX_WORK_MS = 3;
-/** A timer that has stood in line for so long waits for no further pause. In a busy program each pause is long. */
+/** A timer queued for this long skips further pauses, which are slow in a busy process. */
 const MAX_WAIT_MS = 20;
-/** Deno's number. Empty, they take 0.4 ms. Should it change, the loop still comes to rest in most pauses. */
-const ROUNDS_PER_LOOK = 61;
+/**
+ * Deno's I/O poll interval; 0.4 ms if the ticks are empty. If it changes, most pauses still let the loop go
+ * idle.
+ */
+const TICKS_PER_IO_POLL = 61;
 
 type RealTimers = typeof import("node:timers");
 
-/** The timers that are due, and since when. */
-const line = new Map<{ readonly run: () => void }, number>();
-let isRinging = false;
+/** Due timers, mapped to the time they were queued. */
+const dueTimers = new Map<{ readonly run: () => void }, number>();
+let isRunning = false;
 let workedMs = 0;
 let emptySinceMs = 0;
-/** Not the global ones: a test may fake those and drop their timers, and the line would wait for ever. */
+/** Not the globals: a test may fake those and discard pending timers, which would block the queue forever. */
 let realTimers: RealTimers | undefined;
 
-/** Calls `run` once, after `delayMs` or later. The returned function cancels that. */
+/** Calls `run` once, after at least `delayMs`. Returns a cancel function. */
 export function after(delayMs: number, run: () => void): () => void {
   const timer = { run };
   const id = setTimeout(() => {
-    line.set(timer, performance.now());
-    if (!isRinging) void ringAll();
+    dueTimers.set(timer, performance.now());
+    if (!isRunning) void runDueTimers();
   }, delayMs);
   return () => {
     clearTimeout(id);
-    line.delete(timer);
+    dueTimers.delete(timer);
   };
 }
 
-async function ringAll(): Promise<void> {
-  isRinging = true;
-  // Loaded here: a command without a node should not wait for them.
+async function runDueTimers(): Promise<void> {
+  isRunning = true;
+  // Imported lazily to keep CLI startup fast.
   const real = realTimers ??= await import("node:timers");
   if (performance.now() - emptySinceMs > MAX_WAIT_MS) workedMs = 0; // an idle node needs no pauses
-  while (line.size > 0) {
-    const beganMs = performance.now();
-    await ringUntil(beganMs + MAX_WORK_MS - workedMs);
-    await nextRound(real); // what they left to promises counts too
-    workedMs += performance.now() - beganMs;
+  while (dueTimers.size > 0) {
+    const startMs = performance.now();
+    await runUntil(startMs + MAX_WORK_MS - workedMs);
+    await nextTick(real); // include the microtasks that the timers queued
+    workedMs += performance.now() - startMs;
     if (workedMs < MAX_WORK_MS) continue;
     workedMs = 0;
     await pause(real);
   }
   emptySinceMs = performance.now();
-  isRinging = false;
+  isRunning = false;
 }
 
 async function pause(real: RealTimers): Promise<void> {
-  const rest = new Promise((resolve) => real.setTimeout(resolve, 0));
-  const endMs = performance.now() + MAX_WAIT_MS; // the rounds of a busy program could take seconds
-  for (let round = 0; round <= ROUNDS_PER_LOOK && performance.now() < endMs; round++) await nextRound(real);
-  await rest;
+  const timeout = new Promise((resolve) => real.setTimeout(resolve, 0));
+  const endMs = performance.now() + MAX_WAIT_MS; // in a busy process, the ticks could take seconds
+  for (let tick = 0; tick <= TICKS_PER_IO_POLL && performance.now() < endMs; tick++) await nextTick(real);
+  await timeout;
 }
 
-function nextRound(real: RealTimers): Promise<void> {
+function nextTick(real: RealTimers): Promise<void> {
   return new Promise((resolve) => real.setImmediate(resolve));
 }
 
-async function ringUntil(endMs: number): Promise<void> {
-  let nowMs = -Infinity; // the first one rings in any case
-  for (const [timer, sinceMs] of line) {
+async function runUntil(endMs: number): Promise<void> {
+  let nowMs = -Infinity; // always run the first timer
+  for (const [timer, sinceMs] of dueTimers) {
     if (nowMs >= endMs && nowMs - sinceMs < MAX_WAIT_MS) return;
-    line.delete(timer);
+    dueTimers.delete(timer);
     try {
       timer.run();
     } catch (error) {
-      reportError(error); // as from any timer; the others must still ring
+      reportError(error); // like a native timer; the others must still run
     }
-    await undefined; // its turn is flushed first
+    await undefined; // let this timer's iteration flush first
     nowMs = performance.now();
   }
 }

@@ -1,13 +1,13 @@
 /**
- * A disk in memory with the faults of real disks. A crash may lose what was not synced, sector by sector and in any
- * order. A sync may fail, stall or lie; a write may be short; space may run out; bits may flip.
+ * An in-memory disk with fault injection: failed, stalled or silently ineffective fsyncs, short writes, a
+ * full disk, bit flips and crashes.
  *
- * Of each file, the first `durableBytes` survive a crash. Of the bytes appended since the last sync, each sector
- * survives by chance, and the size of the file may be anything in between. A truncation that was not synced may be
- * undone. Changes of names (created, renamed, removed) survive by chance until their directory is synced; a rename is
- * atomic. A directory itself is durable once made, because `makeDirectory` promises to sync the parent.
+ * A crash preserves the first `durableBytes` of each file. Each unsynced sector survives at random, the file
+ * size can end up anywhere in the unsynced range, and an unsynced truncation can be undone. Creates, renames
+ * and deletes survive at random until their directory is fsynced; renames are atomic. Directories are durable
+ * on creation, because `makeDirectory` must fsync the parent.
  *
- * All chance comes from one injected generator, so the same seed gives the same faults.
+ * All randomness comes from one injected generator, so the same seed gives the same faults.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import {
   type FileSystem,
   FileSystemError,
   LOCK_FILE_NAME,
-  LockNotes,
+  LockFileWriter,
   type ReadFile,
 } from "../../storage/mod.ts";
 import {
@@ -25,7 +25,7 @@ import {
   type DiskFaults,
   type DiskProbability,
   NO_FAULTS,
-  NOTHING_COUNTED,
+  ZERO_COUNTS,
 } from "./disk_faults.ts";
 import { SimFile } from "./disk_file.ts";
 import { applyChange, type NameChange, newDirectory, type SimDirectory } from "./disk_names.ts";
@@ -33,20 +33,20 @@ import { applyChange, type NameChange, newDirectory, type SimDirectory } from ".
 export { CRASH_FAULTS, type DiskFaultCounts, type DiskFaultName, type DiskFaults } from "./disk_faults.ts";
 
 export interface SimDiskOptions {
-  /** Returns numbers evenly distributed in [0, 1). The disk has no other source of chance. */
+  /** Returns uniform random numbers in [0, 1). */
   readonly random: () => number;
   readonly faults?: Partial<DiskFaults>;
-  /** The clock for the times of files. */
+  /** The clock for file timestamps. */
   readonly nowMs?: () => number;
-  /** The capacity in bytes. Writes beyond it fail with `noSpace`. By default unlimited. */
+  /** Writes beyond this fail with `noSpace`. Defaults to unlimited. */
   readonly capacityBytes?: number;
-  /** Called within a sync that stalls, so that the simulator can let time pass. */
+  /** Called during a stalled fsync, so that the simulator can advance time. */
   readonly onStall?: (ms: number) => void;
   /** Called before each operation. If it throws, the operation does not happen and the caller gets the error. */
   readonly beforeOperation?: (operation: DiskOperation, path: string) => void;
 }
 
-/** The operations that change something, or that make a change durable. */
+/** Operations that modify the disk or make changes durable. */
 export type DiskOperation =
   | "makeDirectory"
   | "create"
@@ -59,7 +59,7 @@ export type DiskOperation =
 
 export class SimDisk implements FileSystem {
   readonly faults: DiskFaults;
-  readonly counts: DiskFaultCounts = { ...NOTHING_COUNTED };
+  readonly counts: DiskFaultCounts = { ...ZERO_COUNTS };
   /** The capacity can be changed at any time. */
   capacityBytes: number;
   onStall: ((ms: number) => void) | undefined;
@@ -68,10 +68,10 @@ export class SimDisk implements FileSystem {
   readonly #random: () => number;
   readonly #directories = new Map<string, SimDirectory>();
   readonly #locks = new Map<string, DirectoryLock>();
-  /** The files that the present process has open. The handles of an earlier process are dead. */
+  /** The current process's open files. */
   readonly handles = new Set<{ readonly path: string }>();
-  /** Counts the processes that have used this disk. */
-  #life = 0;
+  /** Incremented each time the process is killed. */
+  #incarnation = 0;
   #lastIdentity = 0;
   #usedBytes = 0;
 
@@ -84,7 +84,7 @@ export class SimDisk implements FileSystem {
     this.faults = { ...NO_FAULTS, ...options.faults };
   }
 
-  // --------------------------------------------------------------------------------- as a file system
+  // FileSystem implementation
 
   makeDirectory(path: string): void {
     this.#before("makeDirectory", path);
@@ -102,7 +102,7 @@ export class SimDisk implements FileSystem {
     return this.#directories.get(path)?.mode ?? 0o600;
   }
 
-  makePrivate(): void {} // its files always are
+  makePrivate(): void {} // simulated files are always private
 
   list(path: string): string[] {
     return [...this.#directory("list", path).names.keys()].sort();
@@ -148,11 +148,11 @@ export class SimDisk implements FileSystem {
   rename(from: string, to: string): void {
     this.#before("rename", from);
     const file = this.#file("rename", from);
-    if (this.#happens("renameError")) throw ioError("rename", from);
+    if (this.#shouldInject("renameError")) throw ioError("rename", from);
     const [directory, fromName] = this.#split("rename", from);
     const [target, toName] = this.#split("rename", to);
     if (directory !== target) {
-      throw new FileSystemError("io", "rename", from, `not within one directory: ${to}`);
+      throw new FileSystemError("io", "rename", from, `cannot rename across directories: ${to}`);
     }
     file.changedMs = this.nowMs();
     this.#usedBytes -= directory.names.get(toName)?.sizeBytes ?? 0;
@@ -174,8 +174,8 @@ export class SimDisk implements FileSystem {
   syncDirectory(path: string): void {
     this.#before("syncDirectory", path);
     const directory = this.#directory("syncDirectory", path);
-    if (this.#happens("syncError")) throw ioError("syncDirectory", path);
-    if (directory.changes.length === 0 || this.#happens("lyingSync")) return;
+    if (this.#shouldInject("syncError")) throw ioError("syncDirectory", path);
+    if (directory.changes.length === 0 || this.#shouldInject("lyingSync")) return;
     for (const change of directory.changes) applyChange(directory.durableNames, change);
     directory.changes = [];
   }
@@ -185,7 +185,7 @@ export class SimDisk implements FileSystem {
     if (this.#locks.has(path)) throw new FileSystemError("locked", "lock", path, "by another process");
     const lockPath = `${path}/${LOCK_FILE_NAME}`;
     const file = this.#find(lockPath) ?? this.#create(lockPath);
-    const notes = new LockNotes(file.bytes(), 1 + this.#life, () => this.nowMs(), {
+    const notes = new LockFileWriter(file.bytes(), 1 + this.#incarnation, () => this.nowMs(), {
       write: (text, resize) => {
         this.#replace(file, text);
         // Overwriting one sector cannot tear it. Model that as an immediate writeback.
@@ -197,7 +197,7 @@ export class SimDisk implements FileSystem {
       isReplaced: () => (this.#find(lockPath) ?? file) !== file,
       close: () => {
         if (this.#locks.get(path) !== lock) return;
-        notes.leave();
+        notes.release();
         this.#locks.delete(path);
       },
     });
@@ -205,19 +205,19 @@ export class SimDisk implements FileSystem {
     return lock;
   }
 
-  // ------------------------------------------------------------------------------------------- faults
+  // Fault injection
 
-  /** Power is lost: what was not synced survives by chance. All handles and locks are gone. */
+  /** Simulates a power failure: unsynced data survives at random, and all handles and locks are released. */
   crash(): void {
     this.counts.crash++;
     this.killProcess();
-    // Files first: one that has two names for the moment must meet its fate once.
+    // Iterate over files, not names, so that a file in the middle of a rename is crashed only once.
     for (const file of this.#allFiles()) {
-      file.crash((fault) => this.#happens(fault), this.#random);
+      file.crash((fault) => this.#shouldInject(fault), this.#random);
     }
     for (const directory of this.#directories.values()) {
       for (const change of directory.changes) {
-        if (!this.#happens("loseNameChange")) applyChange(directory.durableNames, change);
+        if (!this.#shouldInject("loseNameChange")) applyChange(directory.durableNames, change);
       }
       directory.changes = [];
       directory.names.clear();
@@ -226,14 +226,14 @@ export class SimDisk implements FileSystem {
     this.#countUsed();
   }
 
-  /** The process ends, and the machine goes on: nothing written is lost. All handles and locks are gone. */
+  /** Simulates a process kill: no data is lost, but all handles and locks are released. */
   killProcess(): void {
-    this.#life++;
+    this.#incarnation++;
     this.#locks.clear();
     this.handles.clear();
   }
 
-  /** Everything is gone, as on a replaced disk. */
+  /** Erases everything, as if the disk had been replaced. */
   wipe(): void {
     this.counts.wipe++;
     this.killProcess();
@@ -241,7 +241,7 @@ export class SimDisk implements FileSystem {
     this.#usedBytes = 0;
   }
 
-  /** Puts another directory, or none, in the place of one. Returns the old one. No process may use it. */
+  /** Replaces or deletes a directory, which must not be in use. Returns the previous one. */
   exchange(path: string, directory: SimDirectory | undefined): SimDirectory | undefined {
     const before = this.#directories.get(path);
     if (directory === undefined) this.#directories.delete(path);
@@ -263,7 +263,10 @@ export class SimDisk implements FileSystem {
     this.counts.bitFlip++;
   }
 
-  /** Flips a random bit in the durable bytes of a file. Returns where, or undefined if there are no such bytes. */
+  /**
+   * Flips a random bit in a file's durable bytes. Returns the byte offset, or undefined if nothing is
+   * durable.
+   */
   flipRandomBit(path: string): number | undefined {
     const durableBytes = this.#file("flipBit", path).durableBytes;
     if (durableBytes === 0) return undefined;
@@ -272,19 +275,19 @@ export class SimDisk implements FileSystem {
     return offset;
   }
 
-  /** Replaces the bytes of a file, durably and without faults. Makes the file if it does not exist. */
+  /** Durably replaces a file's contents, without injecting faults. Creates the file if needed. */
   replaceFile(path: string, bytes: Uint8Array): void {
     const file = this.#find(path) ?? this.#create(path);
     this.#replace(file, bytes);
     file.sync();
   }
 
-  /** Sets the mode of a file, for tests of what a node refuses. */
+  /** Sets a directory's mode, for testing permission checks. */
   setMode(path: string, mode: number): void {
     this.#directory("setMode", path).mode = mode;
   }
 
-  /** The bytes that surely survive a crash, for checkers. Undefined if the file itself might not. */
+  /** The bytes guaranteed to survive a crash, or undefined if the file's directory entry is not durable. */
   durableBytes(path: string): Uint8Array | undefined {
     const { directory, name } = splitPath(path);
     const file = this.#directories.get(directory)?.durableNames.get(name);
@@ -297,9 +300,9 @@ export class SimDisk implements FileSystem {
       .sort();
   }
 
-  // ------------------------------------------------------------------------------------------ within
+  // Internals
 
-  /** A new file under a name that is free. */
+  /** The path must not exist yet. */
   #create(path: string): SimFile {
     const [directory, name] = this.#split("open", path);
     const file = new SimFile(++this.#lastIdentity);
@@ -309,7 +312,7 @@ export class SimDisk implements FileSystem {
     return file;
   }
 
-  /** Replaces the bytes of a file at the least cost: without faults, and not durably. */
+  /** Replaces a file's contents without injecting faults or syncing. */
   #replace(file: SimFile, bytes: Uint8Array): void {
     this.#usedBytes += bytes.length - file.sizeBytes;
     file.truncate(0);
@@ -317,15 +320,15 @@ export class SimDisk implements FileSystem {
     file.changedMs = this.nowMs();
   }
 
-  /** The checks of an open file before each use: a handle that is closed, or of an earlier process, is dead. */
+  /** Registers a handle. Its `check` throws once it is closed or its process has been killed. */
   #handle(path: string): { readonly check: (operation: string) => void; readonly close: () => void } {
-    const life = this.#life;
+    const incarnation = this.#incarnation;
     const handle = { path };
     this.handles.add(handle);
     return {
       check: (operation) => {
         if (this.handles.has(handle)) return;
-        const detail = life === this.#life ? "the file is closed" : "the process has ended";
+        const detail = incarnation === this.#incarnation ? "the file is closed" : "the process has exited";
         throw new FileSystemError("io", operation, path, detail);
       },
       close: () => void this.handles.delete(handle),
@@ -363,7 +366,7 @@ export class SimDisk implements FileSystem {
   }
 
   #append(path: string, file: SimFile, bytes: Uint8Array): number {
-    if (this.#happens("appendError")) throw ioError("append", path);
+    if (this.#shouldInject("appendError")) throw ioError("append", path);
     const freeBytes = Math.max(0, this.capacityBytes - this.#usedBytes);
     let count = bytes.length;
     if (count > freeBytes) {
@@ -371,7 +374,7 @@ export class SimDisk implements FileSystem {
       if (freeBytes === 0) throw new FileSystemError("noSpace", "append", path, "No space left on device");
       count = freeBytes;
     }
-    if (count > 1 && this.#happens("shortWrite")) count = 1 + Math.floor(this.#random() * (count - 1));
+    if (count > 1 && this.#shouldInject("shortWrite")) count = 1 + Math.floor(this.#random() * (count - 1));
     file.append(count < bytes.length ? bytes.subarray(0, count) : bytes);
     file.changedMs = this.nowMs();
     this.#usedBytes += count;
@@ -379,16 +382,16 @@ export class SimDisk implements FileSystem {
   }
 
   #sync(path: string, file: SimFile): void {
-    if (this.faults.stall > 0 && this.#happens("stall")) {
+    if (this.faults.stall > 0 && this.#shouldInject("stall")) {
       this.onStall?.(this.#random() * this.faults.stallUpToMs);
     }
-    if (this.#happens("syncError")) throw ioError("sync", path);
-    if (!this.#happens("lyingSync")) file.sync();
+    if (this.#shouldInject("syncError")) throw ioError("sync", path);
+    if (!this.#shouldInject("lyingSync")) file.sync();
   }
 
-  #happens(fault: DiskProbability): boolean {
+  #shouldInject(fault: DiskProbability): boolean {
     const probability = this.faults[fault];
-    // A fault that is off draws no number, so turning it on leaves the chances of the others as they were.
+    // A disabled fault consumes no random number, so it does not perturb the other faults.
     if (probability === 0 || this.#random() >= probability) return false;
     this.counts[fault]++;
     return true;

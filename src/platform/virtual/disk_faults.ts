@@ -1,28 +1,28 @@
 /**
- * The faults of the simulated disk: how likely each is, and how often each has happened.
+ * Fault probabilities and counters for the simulated disk.
  *
  * @module
  */
 
-/** Probabilities from 0 to 1, to be changed at any time. All are 0 unless given. */
+/** Probabilities from 0 (the default) to 1. They can be changed at any time. */
 export interface DiskFaults {
-  /** An append writes only a part of the bytes. */
+  /** An append writes only some of its bytes. */
   shortWrite: number;
   appendError: number;
   syncError: number;
   renameError: number;
-  /** A sync returns although it has made nothing durable. */
+  /** An fsync reports success without making anything durable. */
   lyingSync: number;
-  /** A sync takes long. `onStall` gets the time, evenly drawn up to `stallUpToMs`. */
+  /** An fsync stalls for a uniform random time up to `stallUpToMs`, which is passed to `onStall`. */
   stall: number;
   stallUpToMs: number;
-  /** At a crash, for each sector that was not synced: the sector was not written. */
+  /** On a crash, per unsynced sector: the sector is lost. */
   loseSector: number;
-  /** At a crash, for each file: the file ends somewhere in its unsynced bytes. */
+  /** On a crash, per file: the file is cut off within its unsynced bytes. */
   loseTail: number;
-  /** At a crash, for each unsynced sector that was written: only its first part was. No real disk does this. */
+  /** On a crash, per surviving unsynced sector: only a prefix was written. Real disks do not do this. */
   tearInsideSector: number;
-  /** At a crash, for each unsynced change of a directory or truncation of a file: the change did not happen. */
+  /** On a crash, per unsynced directory change or truncation: the change is undone. */
   loseNameChange: number;
 }
 
@@ -37,7 +37,6 @@ export type DiskFaultName =
   | "crash"
   | "wipe";
 
-/** A disk without faults. */
 export const NO_FAULTS: Readonly<DiskFaults> = {
   shortWrite: 0,
   appendError: 0,
@@ -52,7 +51,7 @@ export const NO_FAULTS: Readonly<DiskFaults> = {
   stallUpToMs: 0,
 };
 
-export const NOTHING_COUNTED: Readonly<DiskFaultCounts> = {
+export const ZERO_COUNTS: Readonly<DiskFaultCounts> = {
   shortWrite: 0,
   appendError: 0,
   syncError: 0,
@@ -69,7 +68,7 @@ export const NOTHING_COUNTED: Readonly<DiskFaultCounts> = {
   wipe: 0,
 };
 
-/** An even mixture of crash faults, for tests and as a start for the simulator. */
+/** A balanced mix of crash faults, for tests and as the simulator's baseline. */
 export const CRASH_FAULTS: Readonly<Partial<DiskFaults>> = {
   loseSector: 0.3,
   loseTail: 0.5,

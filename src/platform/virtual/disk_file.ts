@@ -1,26 +1,28 @@
 /**
- * One file of the simulated disk: its bytes as the process sees them, and what a crash would leave. Bytes are never
- * copied, so a sync costs only two assignments. The bytes before `durableBytes` are the same on the disk; a crash
- * decides about those after it.
+ * A file on the simulated disk. One buffer holds both the visible and the durable contents: bytes before
+ * `durableBytes` survive a crash, and later ones may not. An fsync only moves that boundary and copies
+ * nothing.
  *
  * @module
  */
 import { SECTOR_BYTES } from "../../storage/mod.ts";
 
-/** Whether a fault of this name happens now. */
-export type FaultDice = (fault: "loseSector" | "loseTail" | "tearInsideSector" | "loseNameChange") => boolean;
+/** Decides whether to inject the given fault. */
+export type FaultInjector = (
+  fault: "loseSector" | "loseTail" | "tearInsideSector" | "loseNameChange",
+) => boolean;
 
 export class SimFile {
-  /** A number that no other file has. */
+  /** Unique per file, like an inode number. */
   readonly identity: number;
-  /** The time of the last change. */
+  /** The file's ctime. */
   changedMs = 0;
   #durableChangedMs = 0;
   #data = new Uint8Array(4096);
   #sizeBytes = 0;
   #durableBytes = 0;
-  /** Durable bytes that a truncation has cut off. A crash can bring them back until the truncation is synced. */
-  #cutTail: Uint8Array | undefined;
+  /** Durable bytes removed by an unsynced truncation, which a crash can restore. */
+  #truncatedTail: Uint8Array | undefined;
 
   constructor(identity: number) {
     this.identity = identity;
@@ -30,12 +32,12 @@ export class SimFile {
     return this.#sizeBytes;
   }
 
-  /** How many bytes from the start are certain to survive a crash. */
+  /** Length of the prefix that is guaranteed to survive a crash. */
   get durableBytes(): number {
     return this.#durableBytes;
   }
 
-  /** The content, shared with the file. */
+  /** A view of the contents, not a copy. */
   bytes(): Uint8Array {
     return this.#data.subarray(0, this.#sizeBytes);
   }
@@ -54,9 +56,9 @@ export class SimFile {
   truncate(sizeBytes: number): void {
     if (sizeBytes >= this.#sizeBytes) return;
     if (sizeBytes < this.#durableBytes) {
-      // The bytes that a second truncation cuts off come before those of the first.
+      // A second truncation removes bytes that precede those of the first.
       const cut = this.#data.slice(sizeBytes, this.#durableBytes);
-      this.#cutTail = this.#cutTail === undefined ? cut : concatenate(cut, this.#cutTail);
+      this.#truncatedTail = this.#truncatedTail === undefined ? cut : concatenate(cut, this.#truncatedTail);
       this.#durableBytes = sizeBytes;
     }
     this.#sizeBytes = sizeBytes;
@@ -65,10 +67,10 @@ export class SimFile {
   sync(): void {
     this.#durableBytes = this.#sizeBytes;
     this.#durableChangedMs = this.changedMs;
-    this.#cutTail = undefined;
+    this.#truncatedTail = undefined;
   }
 
-  /** The file as it is now, its identity and its time included, and durable. */
+  /** A durable copy with the same identity and ctime, as in a disk image. */
   image(): SimFile {
     const image = new SimFile(this.identity);
     image.append(this.bytes());
@@ -79,39 +81,39 @@ export class SimFile {
 
   flipBit(offset: number, bit: number): void {
     if (offset < 0 || offset >= this.#sizeBytes) {
-      throw new RangeError(`offset ${offset} is not within 0 to ${this.#sizeBytes - 1}`);
+      throw new RangeError(`offset ${offset} is out of range 0 to ${this.#sizeBytes - 1}`);
     }
     this.#data[offset] = (this.#data[offset] ?? 0) ^ (1 << bit);
   }
 
-  /** Leaves the file as a power cut would. */
-  crash(happens: FaultDice, random: () => number): void {
-    const cutTail = this.#cutTail;
-    const isCutUndone = cutTail !== undefined && happens("loseNameChange");
-    if (isCutUndone) {
-      // The truncation never happened, so nothing that was appended after it did.
+  /** Applies the effects of a power failure. */
+  crash(shouldInject: FaultInjector, random: () => number): void {
+    const truncatedTail = this.#truncatedTail;
+    const isTruncationUndone = truncatedTail !== undefined && shouldInject("loseNameChange");
+    if (isTruncationUndone) {
+      // Undoing the truncation also discards everything appended after it.
       this.#sizeBytes = this.#durableBytes;
-      this.append(cutTail);
+      this.append(truncatedTail);
     } else if (this.#sizeBytes > this.#durableBytes) {
-      this.#loseUnsynced(happens, random);
+      this.#loseUnsynced(shouldInject, random);
     }
-    // The disk stores size and time together. If nothing is left of the new bytes, the new time is lost too.
-    const isAsBefore = cutTail === undefined && this.#sizeBytes === this.#durableBytes;
-    if (isCutUndone || isAsBefore) this.changedMs = this.#durableChangedMs;
+    // Size and ctime are persisted together, so if no new bytes survive, neither does the new ctime.
+    const isUnchanged = truncatedTail === undefined && this.#sizeBytes === this.#durableBytes;
+    if (isTruncationUndone || isUnchanged) this.changedMs = this.#durableChangedMs;
     this.sync();
   }
 
-  #loseUnsynced(happens: FaultDice, random: () => number): void {
+  #loseUnsynced(shouldInject: FaultInjector, random: () => number): void {
     const from = this.#durableBytes;
-    if (happens("loseTail")) {
+    if (shouldInject("loseTail")) {
       this.#sizeBytes = from + Math.floor(random() * (this.#sizeBytes - from + 1));
     }
     let start = from;
     while (start < this.#sizeBytes) {
       const sectorEnd = Math.floor(start / SECTOR_BYTES + 1) * SECTOR_BYTES;
       const end = Math.min(sectorEnd, this.#sizeBytes);
-      if (happens("loseSector")) this.#data.fill(0, start, end);
-      else if (happens("tearInsideSector")) {
+      if (shouldInject("loseSector")) this.#data.fill(0, start, end);
+      else if (shouldInject("tearInsideSector")) {
         this.#data.fill(0, start + Math.floor(random() * (end - start)), end);
       }
       start = sectorEnd;

@@ -1,6 +1,5 @@
 /**
- * The names in a directory of the simulated disk, and the changes to them. A change is durable only after a sync of the
- * directory.
+ * Directory entries on the simulated disk. Changes become durable only when the directory is fsynced.
  *
  * @module
  */
@@ -12,11 +11,10 @@ export type NameChange =
   | { readonly kind: "rename"; readonly from: string; readonly to: string; readonly file: SimFile }
   | { readonly kind: "remove"; readonly name: string; readonly file: SimFile };
 
-/** A directory, and the changes that a power cut could undo. */
 export interface SimDirectory {
   readonly names: Names;
   readonly durableNames: Names;
-  /** The changes of `names` since the last sync of the directory. */
+  /** Changes to `names` since the last fsync, which a crash can undo. */
   changes: NameChange[];
   mode: number;
 }
@@ -25,15 +23,15 @@ export function newDirectory(): SimDirectory {
   return { names: new Map(), durableNames: new Map(), changes: [], mode: 0o700 };
 }
 
-/** The directory in a copy of the whole disk. No tool can tell the copy from the original. */
-export function imageOf({ names, mode }: SimDirectory): SimDirectory {
+/** Copies a directory as a block-level disk image would: the copy is indistinguishable from the original. */
+export function imageDirectory({ names, mode }: SimDirectory): SimDirectory {
   const image = new Map([...names].map(([name, file]) => [name, file.image()]));
   return { names: image, durableNames: new Map(image), changes: [], mode };
 }
 
 /**
- * A change concerns a file and not a name. If earlier changes were lost, it must not remove or rename another file that
- * now has the name.
+ * A change applies to a specific file. If earlier changes were lost, it must not affect another file of that
+ * name.
  */
 export function applyChange(names: Names, change: NameChange): void {
   switch (change.kind) {

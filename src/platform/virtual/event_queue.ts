@@ -1,6 +1,5 @@
 /**
- * The future events of a simulation, ordered by time. Events of the same time keep the order in which they were added.
- * A binary heap.
+ * The simulator's event queue: a binary heap ordered by time, with ties in insertion order.
  *
  * @module
  */
@@ -16,7 +15,7 @@ export class EventQueue {
   #nextOrder = 0;
   #nowMs = 0;
 
-  /** The time of the event that runs, or ran last. */
+  /** The current simulated time. */
   get nowMs(): number {
     return this.#nowMs;
   }
@@ -29,16 +28,16 @@ export class EventQueue {
   at(atMs: number, run: () => void): void {
     const heap = this.#heap;
     const event = { atMs: Math.max(atMs, this.#nowMs), order: this.#nextOrder++, run };
-    let place = heap.length;
+    let index = heap.length;
     heap.push(event);
-    while (place > 0) {
-      const parent = (place - 1) >> 1;
+    while (index > 0) {
+      const parent = (index - 1) >> 1;
       const above = heap[parent] as Event;
       if (!isBefore(event, above)) break;
-      heap[place] = above;
-      place = parent;
+      heap[index] = above;
+      index = parent;
     }
-    heap[place] = event;
+    heap[index] = event;
   }
 
   after(delayMs: number, run: () => void): void {
@@ -46,7 +45,7 @@ export class EventQueue {
   }
 
   /**
-   * Runs the next event if it is due by `upToMs`, and returns true. Else moves the time to `upToMs` and returns false.
+   * Runs the next event due by `upToMs`. If there is none, advances the time to `upToMs` and returns false.
    */
   runNext(upToMs: number): boolean {
     const first = this.#heap[0];
@@ -64,18 +63,18 @@ export class EventQueue {
     const heap = this.#heap;
     const last = heap.pop();
     if (last === undefined || heap.length === 0) return;
-    let place = 0;
+    let index = 0;
     for (;;) {
-      let child = place * 2 + 1;
+      let child = index * 2 + 1;
       if (child >= heap.length) break;
       const right = child + 1;
       if (right < heap.length && isBefore(heap[right] as Event, heap[child] as Event)) child = right;
       const below = heap[child] as Event;
       if (!isBefore(below, last)) break;
-      heap[place] = below;
-      place = child;
+      heap[index] = below;
+      index = child;
     }
-    heap[place] = last;
+    heap[index] = last;
   }
 }
 

@@ -1,27 +1,27 @@
 /**
- * The simulated network. It loses, repeats, delays and reorders messages. A link between nodes can be cut in one
- * direction or in both, or blocked for a while. Clients use the same network.
+ * The simulated network between nodes and clients. It drops, duplicates, delays and reorders messages. A link
+ * can be cut in either direction or temporarily clogged.
  *
  * @module
  */
 import type { EventQueue } from "./event_queue.ts";
 import type { Random } from "./random.ts";
 
-/** What the network does to each message; probabilities from 0 to 1. */
-export interface NetworkDials {
+/** Per-message delays and fault probabilities (0 to 1). */
+export interface NetworkConditions {
   readonly minDelayMs: number;
   readonly meanDelayMs: number;
   readonly loss: number;
-  /** The message arrives a second time. */
+  /** Probability of a second delivery. */
   readonly duplicate: number;
-  /** The second copy comes up to `replayUpToMs` late, long after the sender has gone on. */
+  /** Maximum extra delay of a duplicate. */
   readonly replayUpToMs: number;
-  /** The message is delayed by up to `straggleUpToMs`, so that later ones overtake it. */
+  /** Probability of an extra delay of up to `straggleUpToMs`, which causes reordering. */
   readonly straggle: number;
   readonly straggleUpToMs: number;
 }
 
-export const CALM_NETWORK: NetworkDials = {
+export const HEALTHY_NETWORK: NetworkConditions = {
   minDelayMs: 0.2,
   meanDelayMs: 0.5,
   loss: 0,
@@ -31,7 +31,6 @@ export const CALM_NETWORK: NetworkDials = {
   straggleUpToMs: 0,
 };
 
-/** How often each thing happened to a message. */
 export interface NetworkCounts {
   sent: number;
   delivered: number;
@@ -42,11 +41,11 @@ export interface NetworkCounts {
   clogged: number;
 }
 
-/** An end of a link: a node's id, or 0 for the clients. */
-export type End = number;
+/** A node id, or 0 for all clients. */
+export type HostId = number;
 
 export class Network {
-  dials: NetworkDials;
+  conditions: NetworkConditions;
   readonly counts: NetworkCounts = {
     sent: 0,
     delivered: 0,
@@ -61,39 +60,39 @@ export class Network {
   readonly #cuts = new Set<number>();
   readonly #clogs = new Map<number, number>();
 
-  constructor(queue: EventQueue, random: Random, dials: NetworkDials) {
+  constructor(queue: EventQueue, random: Random, conditions: NetworkConditions) {
     this.#queue = queue;
     this.#random = random;
-    this.dials = dials;
+    this.conditions = conditions;
   }
 
-  /** Stops everything from `from` to `to`. */
-  cut(from: End, to: End): void {
-    this.#cuts.add(linkOf(from, to));
+  /** Drops all traffic in one direction. */
+  cut(from: HostId, to: HostId): void {
+    this.#cuts.add(linkKey(from, to));
   }
 
-  mend(from: End, to: End): void {
-    this.#cuts.delete(linkOf(from, to));
+  restore(from: HostId, to: HostId): void {
+    this.#cuts.delete(linkKey(from, to));
   }
 
-  /** From now on two of these ends reach each other only if a group has both. */
-  partition(ends: readonly End[], groups: readonly (readonly End[])[]): void {
-    for (const from of ends) {
-      for (const to of ends) {
+  /** Partitions the hosts so that two can communicate only if they share a group. */
+  partition(hosts: readonly HostId[], groups: readonly (readonly HostId[])[]): void {
+    for (const from of hosts) {
+      for (const to of hosts) {
         if (from === to) continue;
-        if (groups.some((group) => group.includes(from) && group.includes(to))) this.mend(from, to);
+        if (groups.some((group) => group.includes(from) && group.includes(to))) this.restore(from, to);
         else this.cut(from, to);
       }
     }
   }
 
-  isCut(from: End, to: End): boolean {
-    return this.#cuts.has(linkOf(from, to));
+  isCut(from: HostId, to: HostId): boolean {
+    return this.#cuts.has(linkKey(from, to));
   }
 
-  /** Holds back everything from `from` to `to` until `untilMs`. */
-  clog(from: End, to: End, untilMs: number): void {
-    this.#clogs.set(linkOf(from, to), untilMs);
+  /** Delays all traffic in one direction until `untilMs`. */
+  clog(from: HostId, to: HostId, untilMs: number): void {
+    this.#clogs.set(linkKey(from, to), untilMs);
   }
 
   /** Repairs every link. */
@@ -103,39 +102,38 @@ export class Network {
   }
 
   /**
-   * Sends something that leaves at `departMs`. `deliver` runs when it arrives, which may happen never, once or twice.
-   * `onLost` runs each time it is lost.
+   * Sends a message at `departMs`. `deliver` runs zero, one or two times, and `onLost` once per lost copy.
    */
   send(
-    from: End,
-    to: End,
+    from: HostId,
+    to: HostId,
     departMs: number,
     deliver: () => void,
-    onLost?: (why: "lost" | "cut") => void,
+    onLost?: (reason: "lost" | "cut") => void,
   ): void {
-    const { dials, counts } = this;
+    const { conditions, counts } = this;
     counts.sent++;
-    if (this.#random.chance(dials.loss)) {
+    if (this.#random.chance(conditions.loss)) {
       counts.lost++;
       onLost?.("lost");
     } else {
       this.#deliverAt(from, to, departMs + this.#delayMs(), deliver, onLost);
     }
-    if (this.#random.chance(dials.duplicate)) {
+    if (this.#random.chance(conditions.duplicate)) {
       counts.duplicated++;
-      const late = this.#random.next() * dials.replayUpToMs;
+      const late = this.#random.next() * conditions.replayUpToMs;
       this.#deliverAt(from, to, departMs + this.#delayMs() + late, deliver, onLost);
     }
   }
 
   #deliverAt(
-    from: End,
-    to: End,
+    from: HostId,
+    to: HostId,
     atMs: number,
     deliver: () => void,
-    onLost: ((why: "lost" | "cut") => void) | undefined,
+    onLost: ((reason: "lost" | "cut") => void) | undefined,
   ): void {
-    const clogUntilMs = this.#clogs.size === 0 ? undefined : this.#clogs.get(linkOf(from, to));
+    const clogUntilMs = this.#clogs.size === 0 ? undefined : this.#clogs.get(linkKey(from, to));
     if (clogUntilMs !== undefined && clogUntilMs > atMs) {
       this.counts.clogged++;
       atMs = clogUntilMs + this.#delayMs();
@@ -152,7 +150,7 @@ export class Network {
   }
 
   #delayMs(): number {
-    const { minDelayMs, meanDelayMs, straggle, straggleUpToMs } = this.dials;
+    const { minDelayMs, meanDelayMs, straggle, straggleUpToMs } = this.conditions;
     const delayMs = minDelayMs - Math.log(1 - this.#random.next()) * meanDelayMs;
     if (!this.#random.chance(straggle)) return delayMs;
     this.counts.straggled++;
@@ -160,6 +158,6 @@ export class Network {
   }
 }
 
-function linkOf(from: End, to: End): number {
+function linkKey(from: HostId, to: HostId): number {
   return from * 1024 + to;
 }

@@ -1,224 +1,220 @@
 /**
- * A simulated process, which is the {@linkcode Platform} of the program in it. It has one thread and does nothing else
- * while it waits for the disk. So handling an input takes time, and what is sent after a sync leaves later. Inputs that
- * arrive meanwhile wait, and are handed over in one turn.
+ * A simulated single-threaded process that implements {@linkcode Platform}. Disk I/O blocks it, so a message
+ * sent after an fsync departs later. Inputs that arrive while it is blocked are queued and dispatched
+ * together in one iteration.
  *
  * @module
  */
-import type { Connecting, Platform, Proof } from "../../node/mod.ts";
+import type { CertificateVerification, ConnectCallbacks, Platform } from "../../node/mod.ts";
 import type { FileSystem } from "../../storage/mod.ts";
 import type { EventQueue } from "./event_queue.ts";
 import type { LocalClock } from "./local_clock.ts";
-import type { End } from "./network.ts";
+import type { HostId } from "./network.ts";
 import type { Random } from "./random.ts";
 
-/**
- * Timers ring this much late. If they were early, the process would wake just before a deadline again and again, for
- * ever.
- */
+/** Timers fire slightly late. If they fired early, a process could spin forever just short of a deadline. */
 const TIMER_LATE_MS = 0.05;
-/** A timer of 0 ms lets all others have their turns first. It rings after at most this time. */
-const NEXT_TURN_MS = 20;
+/** A 0 ms timer yields to other work, modelled as a random delay of up to this long. */
+const MAX_YIELD_MS = 20;
 
-/** How a process connects to another. */
-export type Connect = (process: Process, port: number, on: Connecting) => () => void;
+export type Connect = (process: Process, port: number, callbacks: ConnectCallbacks) => () => void;
 
-export interface ProcessParts {
-  /** The end of the network at which the process is. */
-  readonly end: End;
-  /** The name of its machine in the network. */
+export interface ProcessOptions {
+  readonly hostId: HostId;
+  /** The host name. */
   readonly name: string;
   readonly files: FileSystem;
   readonly queue: EventQueue;
   readonly clock: LocalClock;
   readonly random: Random;
   readonly connect: Connect;
-  /** What its certificate proves to others. With one, its connections use TLS. */
-  readonly proof?: Proof | undefined;
+  /** The certificate verification result that its peers see. If set, its connections count as TLS. */
+  readonly verification?: CertificateVerification | undefined;
 }
 
 interface Timer {
-  /** When the timer is due, by the clock of the process. */
+  /** In the process's local time. */
   readonly dueMs: number;
   readonly run: () => void;
-  /** How often the timer was set. It is set again when somebody changes the clock. */
-  settings: number;
+  /** Incremented on each rescheduling after a clock change, which invalidates the earlier queue event. */
+  generation: number;
 }
 
 export class Process implements Platform {
-  readonly end: End;
+  readonly hostId: HostId;
   readonly name: string;
   readonly files: FileSystem;
-  readonly proof: Proof | undefined;
-  readonly #parts: ProcessParts;
+  readonly verification: CertificateVerification | undefined;
+  readonly #options: ProcessOptions;
   readonly #timers = new Set<Timer>();
   #isAlive = true;
-  /** The process takes in nothing before this time. */
   #blockedUntilMs = 0;
-  #waiting: (() => void)[] = [];
-  #isTurnDue = false;
-  #isInTurn = false;
-  /** The steps that follow in the present turn; empty between turns. */
-  #following: (() => void)[] = [];
-  /** How far the machine's clock was set back in all. The time of a process never goes back. */
+  #pendingInputs: (() => void)[] = [];
+  #isIterationScheduled = false;
+  #isInIteration = false;
+  /** Callbacks queued by `soon` for the current iteration. */
+  #microtasks: (() => void)[] = [];
+  /** Sum of the host clock's backward steps, added so that `now` never decreases. */
   #setBackMs = 0;
-  /** The time at the end of the last turn. Its wait may be cut short since, or the clock slowed down. */
-  #shownMs = -Infinity;
-  /** How long the present turn has waited for the disk, or for slow work. */
+  /**
+   * `now` at the end of the last iteration. A lower bound, in case its wait is cut short or the clock slows
+   * down.
+   */
+  #lastNowMs = -Infinity;
+  /** Time that the current iteration has spent on disk I/O or slow work. */
   #waitedMs = 0;
 
-  constructor(parts: ProcessParts) {
-    this.end = parts.end;
-    this.name = parts.name;
-    this.files = parts.files;
-    this.proof = parts.proof;
-    this.#parts = parts;
+  constructor(options: ProcessOptions) {
+    this.hostId = options.hostId;
+    this.name = options.name;
+    this.files = options.files;
+    this.verification = options.verification;
+    this.#options = options;
   }
 
   get isAlive(): boolean {
     return this.#isAlive;
   }
 
-  /** The true time of the present step. */
+  /** True time, including the time spent in the current iteration. */
   get trueMs(): number {
-    return this.#parts.queue.nowMs + this.#waitedMs;
+    return this.#options.queue.nowMs + this.#waitedMs;
   }
 
-  // -------------------------------------------------------------------------------------- as a platform
+  // Platform implementation
 
   now(): number {
-    return this.#parts.clock.at(this.trueMs) + this.#setBackMs;
+    return this.#options.clock.at(this.trueMs) + this.#setBackMs;
   }
 
-  steadyNow(): number {
-    return this.#parts.clock.steadyAt(this.trueMs);
+  monotonicNow(): number {
+    return this.#options.clock.monotonicAt(this.trueMs);
   }
 
   wallNow(): number {
-    return this.#parts.clock.wall.nowMs;
+    return this.#options.clock.wall.nowMs;
   }
 
   random(): number {
-    return this.#parts.random.next();
+    return this.#options.random.next();
   }
 
   randomBytes(count: number): Uint8Array<ArrayBuffer> {
-    return new Uint8Array(count).map(() => this.#parts.random.below(256));
+    return new Uint8Array(count).map(() => this.#options.random.below(256));
   }
 
   after(delayMs: number, run: () => void): () => void {
-    const lateMs = delayMs > 0 ? TIMER_LATE_MS : this.#parts.random.next() * NEXT_TURN_MS;
-    const timer = { dueMs: this.now() + delayMs + lateMs, run, settings: 0 };
+    const lateMs = delayMs > 0 ? TIMER_LATE_MS : this.#options.random.next() * MAX_YIELD_MS;
+    const timer = { dueMs: this.now() + delayMs + lateMs, run, generation: 0 };
     this.#timers.add(timer);
-    this.#set(timer);
+    this.#schedule(timer);
     return () => this.#timers.delete(timer);
   }
 
   soon(run: () => void): void {
-    this.#following.push(run);
+    this.#microtasks.push(run);
   }
 
-  connect(_host: string, port: number, on: Connecting): () => void {
-    return this.#parts.connect(this, port, on);
+  connect(_host: string, port: number, callbacks: ConnectCallbacks): () => void {
+    return this.#options.connect(this, port, callbacks);
   }
 
-  // ------------------------------------------------------------------------------ what is done to it
+  // Simulator controls
 
-  /** An input arrives. It runs now, or as soon as the process can take it. */
+  /** Runs `input` now, or queues it if the process is busy or paused. */
   handle(input: () => void): void {
     if (!this.#isAlive) return;
-    if (this.#isInTurn) return this.soon(input);
-    const canRun = this.#parts.queue.nowMs >= this.#blockedUntilMs;
-    if (canRun && this.#waiting.length === 0) {
-      this.#beginTurn();
+    if (this.#isInIteration) return this.soon(input);
+    const canRun = this.#options.queue.nowMs >= this.#blockedUntilMs;
+    if (canRun && this.#pendingInputs.length === 0) {
+      this.#startIteration();
       input();
-      return this.#endTurn();
+      return this.#finishIteration();
     }
-    this.#waiting.push(input);
-    if (canRun) this.#turn();
-    else this.#turnLater();
+    this.#pendingInputs.push(input);
+    if (canRun) this.#runIteration();
+    else this.#scheduleIteration();
   }
 
-  /** The present turn waits for the disk, or for slow work. */
-  wait(forMs: number): void {
-    this.#waitedMs += forMs;
+  /** Charges time for disk I/O or slow work to the current iteration. */
+  wait(durationMs: number): void {
+    this.#waitedMs += durationMs;
   }
 
-  /** The process takes in nothing for a while: it was stopped, or collects garbage. */
-  pause(forMs: number): void {
-    this.#blockedUntilMs = Math.max(this.#blockedUntilMs, this.#parts.queue.nowMs + forMs);
+  /** Pauses the process, as SIGSTOP or a GC pause would. */
+  pause(durationMs: number): void {
+    this.#blockedUntilMs = Math.max(this.#blockedUntilMs, this.#options.queue.nowMs + durationMs);
   }
 
-  /** A pause ends. */
+  /** Ends a pause early. */
   wake(): void {
-    this.#blockedUntilMs = this.#parts.queue.nowMs;
+    this.#blockedUntilMs = this.#options.queue.nowMs;
     this.handle(() => {});
   }
 
-  /** The machine's clock was set when this process showed `beforeMs`. The timers follow the clock. */
-  clockWasSet(beforeMs: number): void {
+  /** Reschedules the timers after a clock change. `beforeMs` is the value of `now` just before it. */
+  onClockChange(beforeMs: number): void {
     this.#setBackMs += Math.max(0, beforeMs - this.now());
-    for (const timer of this.#timers) this.#set(timer);
+    for (const timer of this.#timers) this.#schedule(timer);
   }
 
-  /** Ends the process at once. It learns nothing more of what it had begun. */
+  /** Kills the process. No further callbacks run. */
   kill(): void {
     this.#isAlive = false;
     this.#timers.clear();
-    this.#waiting = [];
-    this.#following = [];
+    this.#pendingInputs = [];
+    this.#microtasks = [];
     this.#waitedMs = 0;
   }
 
-  // ------------------------------------------------------------------------------------------- within
+  // Internals
 
-  #set(timer: Timer): void {
-    const { clock, queue } = this.#parts;
-    const setting = ++timer.settings;
+  #schedule(timer: Timer): void {
+    const { clock, queue } = this.#options;
+    const generation = ++timer.generation;
     queue.at(clock.trueMs(timer.dueMs - this.#setBackMs), () => {
-      if (timer.settings !== setting || !this.#timers.has(timer)) return;
-      // While the process is blocked, the timer waits behind other inputs. One of them may still cancel it.
+      if (timer.generation !== generation || !this.#timers.has(timer)) return;
+      // In a blocked process, the timer queues behind other inputs, which may still cancel it.
       this.handle(() => {
         if (this.#timers.delete(timer)) timer.run();
       });
     });
   }
 
-  #turnLater(): void {
-    if (this.#isTurnDue) return;
-    this.#isTurnDue = true;
-    const { queue } = this.#parts;
+  #scheduleIteration(): void {
+    if (this.#isIterationScheduled) return;
+    this.#isIterationScheduled = true;
+    const { queue } = this.#options;
     queue.at(this.#blockedUntilMs, () => {
       if (!this.#isAlive) return;
-      this.#isTurnDue = false;
-      // The process may have been blocked for longer meanwhile.
-      if (queue.nowMs < this.#blockedUntilMs) this.#turnLater();
-      else this.#turn();
+      this.#isIterationScheduled = false;
+      // The pause may have been extended in the meantime.
+      if (queue.nowMs < this.#blockedUntilMs) this.#scheduleIteration();
+      else this.#runIteration();
     });
   }
 
-  /** Hands over all inputs that wait, and runs the steps that follow from them. */
-  #turn(): void {
-    const inputs = this.#waiting;
-    this.#waiting = [];
-    this.#beginTurn();
+  #runIteration(): void {
+    const inputs = this.#pendingInputs;
+    this.#pendingInputs = [];
+    this.#startIteration();
     for (const input of inputs) if (this.#isAlive) input();
-    this.#endTurn();
+    this.#finishIteration();
   }
 
-  #beginTurn(): void {
-    this.#isInTurn = true;
+  #startIteration(): void {
+    this.#isInIteration = true;
     this.#waitedMs = 0;
-    if (this.now() < this.#shownMs) this.clockWasSet(this.#shownMs);
+    if (this.now() < this.#lastNowMs) this.onClockChange(this.#lastNowMs);
   }
 
-  #endTurn(): void {
-    // A step may add further steps to the same turn.
-    for (let i = 0; this.#isAlive && i < this.#following.length; i++) this.#following[i]?.();
-    if (this.#following.length > 0) this.#following = [];
+  #finishIteration(): void {
+    // Microtasks can queue further microtasks.
+    for (let i = 0; this.#isAlive && i < this.#microtasks.length; i++) this.#microtasks[i]?.();
+    if (this.#microtasks.length > 0) this.#microtasks = [];
     this.#blockedUntilMs = Math.max(this.#blockedUntilMs, this.trueMs);
-    this.#shownMs = this.now();
+    this.#lastNowMs = this.now();
     this.#waitedMs = 0;
-    this.#isInTurn = false;
+    this.#isInIteration = false;
   }
 }

@@ -1,25 +1,25 @@
 /**
- * Random numbers from a seed. Each link, disk, client and plan of faults has a stream of its own. So a run without one
- * fault keeps the chances of everything else, and a failing run can be shrunk.
+ * Seeded random number streams. Each link, disk, client and fault plan has its own, so removing one fault
+ * does not perturb the rest and a failing run can be shrunk.
  *
  * @module
  */
 
-/** A stream of numbers, evenly distributed in [0, 1), and what can be drawn from them. */
+/** A deterministic stream of uniform random numbers in [0, 1). */
 export class Random {
   #a: number;
   #b: number;
   #c: number;
   #counter = 1;
 
-  /** The stream `name` of `seed`: equal for equal arguments, unrelated otherwise. */
+  /** Equal arguments give the same stream; different ones give independent streams. */
   constructor(seed: number, name: string) {
     let hash = 0x811c9dc5;
     for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193);
     this.#a = hash >>> 0;
     this.#b = seed >>> 0;
     this.#c = Math.floor(seed / 0x1_0000_0000) >>> 0;
-    // The first numbers still show the seed; the generator's author advises to skip a dozen.
+    // Early outputs correlate with the seed. The generator's author recommends discarding 12.
     for (let i = 0; i < 12; i++) this.next();
   }
 
@@ -38,7 +38,7 @@ export class Random {
     return min + this.next() * (max - min);
   }
 
-  /** A whole number from 0 to `count` - 1. */
+  /** An integer in [0, count). */
   below(count: number): number {
     return Math.floor(this.next() * count);
   }
@@ -55,7 +55,7 @@ export class Random {
     return item;
   }
 
-  /** `items` in a random order. */
+  /** Returns a shuffled copy (Fisher-Yates). */
   shuffled<T>(items: readonly T[]): T[] {
     const result = [...items];
     for (let i = result.length - 1; i > 0; i--) {

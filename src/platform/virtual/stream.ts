@@ -4,151 +4,153 @@
  * @module
  */
 import { ByteArena } from "../../../packraft/mod.ts";
-import { type ByteStream, type Proof, type StreamUser, UnreadBytes } from "../../node/mod.ts";
+import {
+  type ByteStream,
+  type CertificateVerification,
+  ReceiveBuffer,
+  type StreamHandler,
+} from "../../node/mod.ts";
 import type { Process } from "./process.ts";
 
-/** Memory for what was written: writers use their buffers again. */
-const ON_THEIR_WAY = new ByteArena();
+/** Holds copies of written bytes, because writers reuse their buffers. */
+const IN_FLIGHT_BYTES = new ByteArena();
 
-/** Made once: an error with its stack costs as much as ten events. */
+/** Preallocated: capturing a stack trace costs as much as ten simulated events. */
 export const RESET = new Error("Connection reset by peer");
 
-/** Carries what one end does to the other end. */
-export interface Way {
-  /** Takes the bytes. Nobody else uses them. */
-  carry(bytes: Uint8Array): void;
-  /** This end is closed. */
-  closed(): void;
+/** Carries a stream's writes and its close to the remote end. */
+export interface StreamTransport {
+  /** Takes ownership of `bytes`. */
+  send(bytes: Uint8Array): void;
+  close(): void;
 }
 
-/** How many unread bytes the system keeps for a slow reader, and how many it accepts from the writer. */
+/** The flow control window: a write blocks while more than this many bytes are unread. */
 const WINDOW_BYTES = 256 * 1024;
 
 export class Stream implements ByteStream {
   readonly remoteHost: string;
   readonly localHost: string;
-  readonly proof: Proof | undefined;
+  readonly verification: CertificateVerification | undefined;
   /** Set once both ends exist. */
-  way: Way | undefined;
-  other: Stream | undefined;
-  /** Whether the speed of the reader at the other end limits writes at this end. */
-  isPaced = false;
-  /** Whether bytes on their way from here still count when they arrive. */
-  isWanted: () => boolean = () => true;
+  transport: StreamTransport | undefined;
+  remote: Stream | undefined;
+  /** Whether a slow remote reader blocks this end's writes. */
+  hasFlowControl = false;
+  /** Checked on arrival. If false, bytes in flight from this end are discarded. */
+  shouldDeliver: () => boolean = () => true;
   readonly process: Process;
-  #user: StreamUser | undefined;
+  #handler: StreamHandler | undefined;
   #isOpen = true;
-  /** The buffer of the present read. */
+  /** The buffer of the pending read. */
   #buffer: Uint8Array | undefined;
-  readonly #unread = new UnreadBytes();
-  /** The other side has closed. */
-  #isAtEnd = false;
-  /** Whether a part of the present write has not been taken. */
+  readonly #unread = new ReceiveBuffer();
+  #isEof = false;
   #isWriting = false;
   #writtenBytes = 0;
   #readBytes = 0;
 
-  /** @param other the process at the other end, if there is one */
-  constructor(process: Process, other: Process | undefined) {
+  constructor(process: Process, remote: Process | undefined) {
     this.process = process;
     this.localHost = process.name;
-    this.remoteHost = other?.name ?? "";
-    this.proof = other?.proof;
+    this.remoteHost = remote?.name ?? "";
+    this.verification = remote?.verification;
   }
 
   get isOpen(): boolean {
     return this.#isOpen && this.process.isAlive;
   }
 
-  // ---------------------------------------------------------------------------------------- as a stream
+  // ByteStream implementation
 
-  begin(user: StreamUser): void {
-    this.#user = user;
+  start(handler: StreamHandler): void {
+    this.#handler = handler;
   }
 
   read(buffer: Uint8Array): void {
     this.#buffer = buffer;
-    if (this.#unread.length > 0 || this.#isAtEnd) this.process.soon(() => this.#give());
+    if (this.#unread.length > 0 || this.#isEof) this.process.soon(() => this.#deliver());
   }
 
   write(bytes: Uint8Array): void {
-    this.way?.carry(ON_THEIR_WAY.copy(bytes));
+    this.transport?.send(IN_FLIGHT_BYTES.copy(bytes));
     this.#isWriting = true;
     this.#writtenBytes += bytes.length;
-    this.process.soon(this.#maybeEndWrite);
+    this.process.soon(this.#maybeCompleteWrite);
   }
 
   close(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
-    this.#user = undefined;
+    this.#handler = undefined;
     this.#unread.clear();
-    this.way?.closed();
+    this.transport?.close();
   }
 
-  // ------------------------------------------------------------------------------- what the network does
+  // Network events
 
-  /** Bytes have come. The process takes them in its next turn. */
-  arrive(bytes: Uint8Array): void {
+  receive(bytes: Uint8Array): void {
     if (!this.#isOpen) return;
     const buffer = this.#buffer;
     if (buffer !== undefined && this.#unread.length === 0 && bytes.length <= buffer.length) {
-      // Nearly always: the reader waits, and has room for all of it.
+      // Fast path: a read is pending and everything fits.
       buffer.set(bytes);
-      return this.#gave(bytes.length);
+      return this.#completeRead(bytes.length);
     }
     this.#unread.push(bytes);
-    this.#give();
+    this.#deliver();
   }
 
-  /** The other side has closed. */
+  /** Signals EOF from the remote end. */
   end(): void {
-    this.#isAtEnd = true;
-    this.#give();
-    if (this.isPaced) this.#maybeEndWrite();
+    this.#isEof = true;
+    this.#deliver();
+    if (this.hasFlowControl) this.#maybeCompleteWrite();
   }
 
-  /** The connection breaks. */
-  break(reason: Error): void {
+  /** Fails the connection. */
+  fail(reason: Error): void {
     if (!this.#isOpen) return;
-    const user = this.#user;
+    const handler = this.#handler;
     this.close();
-    user?.ended(reason);
+    handler?.onError(reason);
   }
 
-  // ------------------------------------------------------------------------------------------- within
+  // Internals
 
-  #give(): void {
+  #deliver(): void {
     const buffer = this.#buffer;
     if (buffer === undefined || !this.#isOpen) return;
     if (this.#unread.length === 0) {
-      if (!this.#isAtEnd) return;
+      if (!this.#isEof) return;
       this.#buffer = undefined;
-      return this.#user?.came(null);
+      return this.#handler?.onRead(null);
     }
-    this.#gave(this.#unread.readInto(buffer));
+    this.#completeRead(this.#unread.readInto(buffer));
   }
 
-  #gave(byteCount: number): void {
+  #completeRead(byteCount: number): void {
     this.#readBytes += byteCount;
     this.#buffer = undefined;
-    this.other?.wasRead();
-    this.#user?.came(byteCount);
+    this.remote?.onRemoteRead();
+    this.#handler?.onRead(byteCount);
   }
 
-  /** The other side has read something, so there may be room for the present write. */
-  wasRead(): void {
-    if (this.#isWriting) this.process.handle(this.#maybeEndWrite);
+  /** Called when the remote end has read, which may unblock the write in flight. */
+  onRemoteRead(): void {
+    if (this.#isWriting) this.process.handle(this.#maybeCompleteWrite);
   }
 
-  readonly #maybeEndWrite = (): void => {
+  readonly #maybeCompleteWrite = (): void => {
     if (!this.#isWriting || !this.#isOpen) return;
-    const { other } = this;
-    if (this.isPaced && other !== undefined && this.#writtenBytes - other.#readBytes > WINDOW_BYTES) {
-      if (this.#isAtEnd) this.break(RESET); // nobody will read the rest
+    const { remote } = this;
+    if (
+      this.hasFlowControl && remote !== undefined && this.#writtenBytes - remote.#readBytes > WINDOW_BYTES
+    ) {
+      if (this.#isEof) this.fail(RESET); // the remote end closed with data unread
       return;
     }
     this.#isWriting = false;
-    this.#user?.taken(0);
+    this.#handler?.onWritten(0);
   };
 }

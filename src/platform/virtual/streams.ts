@@ -1,29 +1,28 @@
 /**
- * The ports of a simulated network, and the connections between them.
+ * Ports and connections on the simulated network.
  *
- * There are two kinds. One behaves like TCP: bytes arrive in order and once, and late if a part was lost. The other is
- * worse than any network: each write travels as if it had a connection of its own. So it may get lost while the
- * connection stands, arrive twice, or be overtaken by the next. Nodes must bear this from each other: any of their
- * messages may use a new connection.
+ * Reliable connections behave like TCP: bytes arrive once and in order, delayed by retransmission. On
+ * unreliable connections, each write travels independently and can be lost, duplicated or reordered. Nodes
+ * must tolerate that from peers, because any message may use a new connection.
  *
  * @module
  */
 import type { AcceptFailure, ByteStream, Port } from "../../node/mod.ts";
 import type { EventQueue } from "./event_queue.ts";
-import type { End, Network } from "./network.ts";
+import type { HostId, Network } from "./network.ts";
 import type { Connect, Process } from "./process.ts";
 import { RESET, Stream } from "./stream.ts";
 
-/** Lost bytes are sent again after this time, and each further time after twice as long. */
+/** The initial retransmission timeout, which doubles on each retry. */
 const RESEND_AFTER_MS = 200;
 const MAX_RESENDS = 8;
 
-/** Made once: an error with its stack costs as much as ten events. */
+/** Preallocated: capturing a stack trace costs as much as ten simulated events. */
 const REFUSED = new Error("Connection refused");
 
 export class VirtualPort implements Port {
   readonly process: Process;
-  /** Changes each connection before it is handed over. */
+  /** Wraps each accepted connection. */
   wrap: ((stream: ByteStream) => ByteStream) | undefined;
   #serve: ((stream: ByteStream) => void) | undefined;
   #isOpen = true;
@@ -36,13 +35,13 @@ export class VirtualPort implements Port {
     return this.#isOpen && this.process.isAlive;
   }
 
-  begin(serve: (stream: ByteStream) => void, _failed: (failure: AcceptFailure) => void): void {
+  start(serve: (stream: ByteStream) => void, _onError: (failure: AcceptFailure) => void): void {
     this.#serve = serve;
   }
 
-  close(freed: () => void): void {
+  close(onClosed: () => void): void {
     this.#isOpen = false;
-    this.process.soon(freed);
+    this.process.soon(onClosed);
   }
 
   accept(stream: Stream): void {
@@ -51,177 +50,182 @@ export class VirtualPort implements Port {
   }
 }
 
-/** Sees each loose write before the network does. It calls `send` to let the write go on. */
-export type WriteWatch = (from: End, to: End, bytes: Uint8Array, send: (bytes: Uint8Array) => void) => void;
+/** Intercepts an unreliable write before it enters the network. Call `send` to forward it. */
+export type WriteInterceptor = (
+  from: HostId,
+  to: HostId,
+  bytes: Uint8Array,
+  send: (bytes: Uint8Array) => void,
+) => void;
 
 export class Streams {
   readonly #queue: EventQueue;
   readonly #network: Network;
   readonly #ports = new Map<number, VirtualPort>();
-  /** Sees all loose writes. By default there is no watch. */
-  watch: WriteWatch | undefined;
-  /** Called for each loose write that the network loses. */
-  onLost: ((from: End, to: End, bytes: Uint8Array, why: "lost" | "cut") => void) | undefined;
+  interceptor: WriteInterceptor | undefined;
+  /** Called for each unreliable write that the network drops. */
+  onLost: ((from: HostId, to: HostId, bytes: Uint8Array, reason: "lost" | "cut") => void) | undefined;
 
   constructor(queue: EventQueue, network: Network) {
     this.#queue = queue;
     this.#network = network;
   }
 
-  /** Opens a port, unless another process has it. */
+  /** Binds a port. Throws if it is in use. */
   open(process: Process, port: number): VirtualPort {
     if (this.#ports.get(port)?.isOpen === true) throw new Error(`port ${port} is in use`);
-    const opened = new VirtualPort(process);
-    this.#ports.set(port, opened);
-    return opened;
+    const listener = new VirtualPort(process);
+    this.#ports.set(port, listener);
+    return listener;
   }
 
-  /** The open port at this place, if there is one. */
   portAt(port: number): VirtualPort | undefined {
     const found = this.#ports.get(port);
     return found?.isOpen === true ? found : undefined;
   }
 
-  // -------------------------------------------------------------------------------------- as TCP does it
+  // Reliable connections
 
-  readonly connect: Connect = (process, port, { opened, failed }) => {
-    let isWanted = true;
+  readonly connect: Connect = (process, port, { onConnect, onError }) => {
+    let isActive = true;
     const refuse = () => {
-      if (isWanted) failed(REFUSED);
+      if (isActive) onError(REFUSED);
     };
     const target = this.#ports.get(port);
     if (target === undefined) {
       this.#queue.after(0, () => process.handle(refuse));
-      return () => isWanted = false;
+      return () => isActive = false;
     }
-    const near = new Stream(process, target.process);
-    const there = new Line(process, target.process, this);
-    const back = new Line(target.process, process, this);
-    there.send(() => {
-      if (!target.isOpen) return back.send(refuse);
-      const far = new Stream(target.process, process);
-      join(near, far, there);
-      join(far, near, back);
-      if (!isWanted) near.way?.closed(); // it was closed before it had a way
-      back.send(() => {
-        if (isWanted) opened(near);
+    const local = new Stream(process, target.process);
+    const outbound = new OrderedChannel(process, target.process, this);
+    const inbound = new OrderedChannel(target.process, process, this);
+    outbound.send(() => {
+      if (!target.isOpen) return inbound.send(refuse);
+      const remote = new Stream(target.process, process);
+      join(local, remote, outbound);
+      join(remote, local, inbound);
+      if (!isActive) local.transport?.close(); // it was closed before it had a transport
+      inbound.send(() => {
+        if (isActive) onConnect(local);
       });
-      target.accept(far);
-    }, () => back.send(refuse));
+      target.accept(remote);
+    }, () => inbound.send(refuse));
     return () => {
-      isWanted = false;
-      near.close();
+      isActive = false;
+      local.close();
     };
   };
 
-  /** Sends something again whenever it is lost, until it has arrived once. */
-  transmit(from: End, to: End, departMs: number, deliver: () => void, resends = 0): void {
+  /** Retransmits on loss, up to a limit, and delivers at most once. */
+  transmit(from: HostId, to: HostId, departMs: number, deliver: () => void, resends = 0): void {
     let isSettled = false;
     const settle = (run: () => void) => {
       if (isSettled) return;
       isSettled = true;
       run();
     };
-    const sendAgain = () => {
+    const retransmit = () => {
       if (resends === MAX_RESENDS) return;
-      const againMs = Math.max(departMs, this.#queue.nowMs) + RESEND_AFTER_MS * 2 ** resends;
-      this.#queue.at(againMs, () => this.transmit(from, to, againMs, deliver, resends + 1));
+      const retryAtMs = Math.max(departMs, this.#queue.nowMs) + RESEND_AFTER_MS * 2 ** resends;
+      this.#queue.at(retryAtMs, () => this.transmit(from, to, retryAtMs, deliver, resends + 1));
     };
-    this.#network.send(from, to, departMs, () => settle(deliver), () => settle(sendAgain));
+    this.#network.send(from, to, departMs, () => settle(deliver), () => settle(retransmit));
   }
 
-  // ------------------------------------------------------------------------------ worse than any network
+  // Unreliable connections
 
-  readonly connectLoosely: Connect = (process, port, { opened }) => {
-    const near = this.openLoosely(process, port);
+  readonly connectUnreliable: Connect = (process, port, { onConnect }) => {
+    const local = this.openUnreliable(process, port);
     process.soon(() => {
-      if (near.isOpen) opened(near);
+      if (local.isOpen) onConnect(local);
     });
-    return () => near.close();
+    return () => local.close();
   };
 
-  /** The same for a client, which reads answers. It learns that nobody listens, and the node learns when it has gone. */
-  readonly connectClientLoosely: Connect = (process, port, on) => {
-    if (this.portAt(port) === undefined) return this.connect(process, port, on);
-    const near = new Stream(process, this.portAt(port)?.process);
-    const reset = () => process.handle(() => near.break(RESET));
-    near.way = {
-      carry: (bytes) => this.writeLoosely(near, port, bytes, reset),
-      closed: () => {
-        const far = near.other;
-        if (far?.isOpen === true) this.#queue.after(0, () => far.process.handle(() => far.end()));
+  /**
+   * Like `connectUnreliable`, but the client sees refused connections and resets, and the node sees disconnects.
+   */
+  readonly connectClientUnreliable: Connect = (process, port, callbacks) => {
+    if (this.portAt(port) === undefined) return this.connect(process, port, callbacks);
+    const local = new Stream(process, this.portAt(port)?.process);
+    const reset = () => process.handle(() => local.fail(RESET));
+    local.transport = {
+      send: (bytes) => this.writeUnreliable(local, port, bytes, reset),
+      close: () => {
+        const remote = local.remote;
+        if (remote?.isOpen === true) this.#queue.after(0, () => remote.process.handle(() => remote.end()));
       },
     };
     process.soon(() => {
-      if (near.isOpen) on.opened(near);
+      if (local.isOpen) callbacks.onConnect(local);
     });
-    return () => near.close();
+    return () => local.close();
   };
 
-  /** Opens a connection at once. */
-  openLoosely(process: Process, port: number): Stream {
-    const near = new Stream(process, this.#ports.get(port)?.process);
-    near.way = { carry: (bytes) => this.writeLoosely(near, port, bytes), closed: () => {} };
-    return near;
+  /** Opens an unreliable connection synchronously. */
+  openUnreliable(process: Process, port: number): Stream {
+    const local = new Stream(process, this.#ports.get(port)?.process);
+    local.transport = { send: (bytes) => this.writeUnreliable(local, port, bytes), close: () => {} };
+    return local;
   }
 
-  /** Sends a loose write. If nobody listens there, the write is lost and `refused` is called. */
-  writeLoosely(near: Stream, port: number, bytes: Uint8Array, refused?: () => void): void {
-    const { process } = near;
-    const to = this.#ports.get(port)?.process.end;
+  /** If nothing is listening, the write is dropped and `refused` is called. */
+  writeUnreliable(local: Stream, port: number, bytes: Uint8Array, refused?: () => void): void {
+    const { process } = local;
+    const to = this.#ports.get(port)?.process.hostId;
     if (to === undefined) return;
     const send = (sent: Uint8Array) =>
-      this.#sendLoosely(process, to, sent, () => {
+      this.#sendUnreliable(process, to, sent, () => {
         const target = this.portAt(port);
-        if (!near.isWanted()) return;
-        if (target !== undefined) target.process.handle(() => this.#arriveLoosely(near, target, sent));
-        else if (refused !== undefined) this.#network.send(to, process.end, this.#queue.nowMs, refused);
+        if (!local.shouldDeliver()) return;
+        if (target !== undefined) target.process.handle(() => this.#deliverUnreliable(local, target, sent));
+        else if (refused !== undefined) this.#network.send(to, process.hostId, this.#queue.nowMs, refused);
       });
-    if (this.watch === undefined) send(bytes);
-    else this.watch(process.end, to, bytes, send);
+    if (this.interceptor === undefined) send(bytes);
+    else this.interceptor(process.hostId, to, bytes, send);
   }
 
-  #arriveLoosely(near: Stream, target: VirtualPort, bytes: Uint8Array): void {
-    let far = near.other;
-    if (far?.isOpen !== true) {
-      far = new Stream(target.process, near.process);
-      near.other = far;
-      const carry = (answer: Uint8Array) =>
-        this.#sendLoosely(
+  #deliverUnreliable(local: Stream, target: VirtualPort, bytes: Uint8Array): void {
+    let remote = local.remote;
+    if (remote?.isOpen !== true) {
+      remote = new Stream(target.process, local.process);
+      local.remote = remote;
+      const send = (response: Uint8Array) =>
+        this.#sendUnreliable(
           target.process,
-          near.process.end,
-          answer,
-          () => near.process.handle(() => near.arrive(answer)),
+          local.process.hostId,
+          response,
+          () => local.process.handle(() => local.receive(response)),
         );
-      far.way = { carry, closed: () => {} };
-      target.accept(far);
+      remote.transport = { send, close: () => {} };
+      target.accept(remote);
     }
-    far.arrive(bytes);
-    if (!near.isOpen) far.end(); // "connect, send, close"
+    remote.receive(bytes);
+    if (!local.isOpen) remote.end(); // a one-shot sender has already closed
   }
 
-  #sendLoosely(from: Process, to: End, bytes: Uint8Array, deliver: () => void): void {
+  #sendUnreliable(from: Process, to: HostId, bytes: Uint8Array, deliver: () => void): void {
     const { onLost } = this;
     const departMs = Math.max(from.trueMs, this.#queue.nowMs);
     this.#network.send(
-      from.end,
+      from.hostId,
       to,
       departMs,
       deliver,
-      onLost && ((why) => onLost(from.end, to, bytes, why)),
+      onLost && ((reason) => onLost(from.hostId, to, bytes, reason)),
     );
   }
 }
 
-/** One direction of a connection. What is sent arrives in order. */
-class Line {
+/** One direction of a reliable connection. */
+class OrderedChannel {
   readonly #from: Process;
   readonly #to: Process;
   readonly #streams: Streams;
   #sentCount = 0;
   #arrivedCount = 0;
-  /** What arrived too early, because it has overtaken something. */
-  readonly #early = new Map<number, () => void>();
+  /** Out-of-order arrivals, by sequence number. */
+  readonly #outOfOrder = new Map<number, () => void>();
 
   constructor(from: Process, to: Process, streams: Streams) {
     this.#from = from;
@@ -229,29 +233,29 @@ class Line {
     this.#streams = streams;
   }
 
-  /** Calls `deliver` in a turn of the other side, or `undeliverable` if that process has ended. */
+  /** Runs `deliver` in the receiving process, or calls `undeliverable` if that process is dead. */
   send(deliver: () => void, undeliverable: () => void = () => {}): void {
     const number = this.#sentCount++;
-    this.#streams.transmit(this.#from.end, this.#to.end, this.#from.trueMs, () => {
+    this.#streams.transmit(this.#from.hostId, this.#to.hostId, this.#from.trueMs, () => {
       if (!this.#to.isAlive) return undeliverable();
-      this.#early.set(number, deliver);
+      this.#outOfOrder.set(number, deliver);
       for (let next = this.#take(); next !== undefined; next = this.#take()) this.#to.handle(next);
     });
   }
 
   #take(): (() => void) | undefined {
-    const next = this.#early.get(this.#arrivedCount);
-    if (next !== undefined) this.#early.delete(this.#arrivedCount++);
+    const next = this.#outOfOrder.get(this.#arrivedCount);
+    if (next !== undefined) this.#outOfOrder.delete(this.#arrivedCount++);
     return next;
   }
 }
 
-function join(from: Stream, to: Stream, line: Line): void {
-  from.other = to;
-  from.isPaced = true;
-  const reset = () => from.process.handle(() => from.break(RESET));
-  from.way = {
-    carry: (bytes) => line.send(() => to.isOpen ? to.arrive(bytes) : reset(), reset),
-    closed: () => line.send(() => to.end()),
+function join(from: Stream, to: Stream, channel: OrderedChannel): void {
+  from.remote = to;
+  from.hasFlowControl = true;
+  const reset = () => from.process.handle(() => from.fail(RESET));
+  from.transport = {
+    send: (bytes) => channel.send(() => to.isOpen ? to.receive(bytes) : reset(), reset),
+    close: () => channel.send(() => to.end()),
   };
 }

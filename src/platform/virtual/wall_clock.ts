@@ -1,37 +1,37 @@
 /**
- * The time of day on a simulated machine. It is up to an hour wrong, and somebody sets it now and then. One machine of
- * a cluster is wrong by years.
+ * The wall clock of a simulated host. It is skewed by up to an hour and occasionally stepped. One host per
+ * cluster is off by years.
  *
  * @module
  */
 import type { EventQueue } from "./event_queue.ts";
 import type { Random } from "./random.ts";
 
-/** The time of day when a simulation begins: 1 January 2026. */
-export const BEGINNING_MS = 1_767_225_600_000;
-/** The clocks that are not wrong by years are wrong by less than this. */
-export const WRONG_BY_MS = 3_600_000;
-const YEARS_MS = 30 * 365 * 86_400_000;
+/** The start of every simulation: 1 January 2026. */
+export const SIM_EPOCH_MS = 1_767_225_600_000;
+/** Applies to all clocks except the one that is off by years. */
+export const MAX_WALL_SKEW_MS = 3_600_000;
+const EXTREME_SKEW_MS = 30 * 365 * 86_400_000;
 
 export class WallClock {
   readonly #queue: EventQueue;
   readonly #random: Random;
   readonly #rangeMs: number;
-  #aheadMs = 0;
+  #skewMs = 0;
 
-  constructor(queue: EventQueue, random: Random, isWrongByYears: boolean) {
+  constructor(queue: EventQueue, random: Random, hasExtremeSkew: boolean) {
     this.#queue = queue;
     this.#random = random;
-    this.#rangeMs = isWrongByYears ? YEARS_MS : WRONG_BY_MS;
+    this.#rangeMs = hasExtremeSkew ? EXTREME_SKEW_MS : MAX_WALL_SKEW_MS;
     this.step();
   }
 
   get nowMs(): number {
-    return Math.floor(BEGINNING_MS + this.#queue.nowMs + this.#aheadMs);
+    return Math.floor(SIM_EPOCH_MS + this.#queue.nowMs + this.#skewMs);
   }
 
-  /** Somebody sets the clock. */
+  /** Steps the clock to a new random skew. */
   step(): void {
-    this.#aheadMs = this.#random.between(-this.#rangeMs, this.#rangeMs);
+    this.#skewMs = this.#random.between(-this.#rangeMs, this.#rangeMs);
   }
 }

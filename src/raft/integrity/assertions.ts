@@ -15,7 +15,7 @@ interface CheckedState {
   readonly currentTerm: number;
   readonly commitIndex: number;
   readonly lastApplied: number;
-  readonly handedToApply: number;
+  readonly applyingIndex: number;
   readonly log: { readonly lastIndex: number };
 }
 
@@ -47,13 +47,13 @@ export class InvariantChecker {
 
   /** @param after the operation that just ran, for the error message */
   check(after: string): void {
-    const { currentTerm, commitIndex, lastApplied, handedToApply, log } = this.#state;
+    const { currentTerm, commitIndex, lastApplied, applyingIndex, log } = this.#state;
     if (currentTerm < this.#term) this.#fail("termMonotonic", `term decreased from ${this.#term}`, after);
     if (commitIndex < this.#commitIndex) {
       this.#fail("commitMonotonic", `commit index decreased from ${this.#commitIndex}`, after);
     }
     if (log.lastIndex < commitIndex) this.#fail("committedRetained", "log lacks committed entries", after);
-    const applied = Math.max(lastApplied, handedToApply);
+    const applied = Math.max(lastApplied, applyingIndex);
     if (applied > commitIndex) this.#fail("appliedCommitted", `applying uncommitted entry ${applied}`, after);
     this.#term = currentTerm;
     this.#commitIndex = commitIndex;

@@ -1,10 +1,10 @@
 /**
- * Messages that no server sends. This check drops them before anything looks at their term, so that they change
- * nothing. If the handlers checked, a request with nonsense in it could still raise the term and name a leader.
+ * Rejects messages that no correct server sends. This runs before the term check, so that a malformed request
+ * cannot raise the term or set the leader.
  *
- * `range_checks.ts` finds numbers that are too large to be true. The handlers check what depends on the log or the role.
- * Nobody checks here whether the sender is a member: a server that was away may have missed the entry that made the
- * sender one (thesis, 4.1). Answers count only where a server asked for them.
+ * `range_checks.ts` rejects implausibly large numbers, and the handlers check what depends on the log or
+ * role. Membership is not checked here, because a lagging server may lack the entry that added the sender
+ * (thesis, 4.1). The handlers ignore unsolicited responses.
  *
  * @module
  */
@@ -14,79 +14,86 @@ import type {
   PeerMessage,
   RejoinResponse,
 } from "../../../packraft/mod.ts";
-import { memberOf } from "../membership/configurations.ts";
+import { findMember } from "../membership/configurations.ts";
 import { lastIndexOf } from "../log/entry_span.ts";
 import type { RaftOptions } from "../options.ts";
 import type { MembershipCodec, NodeId } from "../types.ts";
 
-/** Why `message` cannot have come from `from`, or undefined if it can. */
-export function malformationOf(
+/** Returns why `message` is invalid, or undefined if it is valid. */
+export function validateMessage(
   { id, codec }: Pick<RaftOptions, "id" | "codec">,
   from: NodeId,
   message: PeerMessage,
 ): string | undefined {
-  // A server's own vote reaches it from within, once it is durable. If it could come from outside, it would count
-  // before that.
-  if (from === id) return "claims to come from this node itself";
+  // A server's own vote is delivered internally once durable. One from the network would be counted too
+  // early.
+  if (from === id) return "sender has this node's own id";
   switch (message.type) {
     case "PreVoteRequest":
     case "RequestVoteRequest":
-      if (message.term === 0) return "nobody stands in term 0";
-      // A server that believed this would let the candidate win against every log.
+      if (message.term === 0) return "vote request with term 0";
+      // Such a log would appear more up to date than any other.
       return message.lastLogTerm <= message.term
         ? undefined
-        : `a log that ends in term ${message.lastLogTerm} is beyond the candidate's term ${message.term}`;
+        : `last log term ${message.lastLogTerm} exceeds the candidate's term ${message.term}`;
     case "AppendEntriesRequest":
-      return message.term === 0 ? "nobody leads term 0" : malformationOfEntries(message, codec);
+      return message.term === 0 ? "term 0 has no leader" : validateEntries(message, codec);
     case "InstallSnapshotRequest":
-      return message.term === 0 ? "nobody leads term 0" : malformationOfChunk(message);
+      return message.term === 0 ? "term 0 has no leader" : validateChunk(message);
     case "TimeoutNowRequest":
     case "LeadershipRequest":
     case "ReadIndexRequest":
-      return message.term === 0 ? "nobody leads term 0" : undefined;
+      return message.term === 0 ? "term 0 has no leader" : undefined;
     case "RejoinResponse":
-      return malformationOfAdmission(message, id);
+      return validateAdmission(message, id);
     case "PreVoteResponse":
     case "RequestVoteResponse":
     case "AppendEntriesResponse":
     case "InstallSnapshotResponse":
     case "ReadIndexResponse":
     case "RejoinRequest":
-    case "LifeNotice":
+    case "IncarnationNotice":
       return undefined;
   }
 }
 
-/** A server keeps its life on its disk. With a later one than the log has, nobody would ever count what it says. */
-function malformationOfAdmission(response: RejoinResponse, id: NodeId): string | undefined {
-  const { isAdmitted, life, configurations } = response;
-  if (!isAdmitted || configurations.some((one) => memberOf(one, id)?.life === life)) return undefined;
-  return `life ${life} is not the one that its members give this node`;
-}
-
-function malformationOfChunk(request: InstallSnapshotRequest): string | undefined {
-  const { term, lastIncludedIndex, lastIncludedTerm, totalBytes, offset, data } = request;
-  if (lastIncludedIndex === 0 || lastIncludedTerm === 0) return "a snapshot of nothing";
-  if (lastIncludedTerm > term) {
-    return `a snapshot up to term ${lastIncludedTerm} is beyond the leader's ${term}`;
+/**
+ * The incarnation is persisted. If it were ahead of the log's, this server's responses would never count
+ * again.
+ */
+function validateAdmission(response: RejoinResponse, id: NodeId): string | undefined {
+  const { isAdmitted, incarnation, configurations } = response;
+  if (!isAdmitted || configurations.some((one) => findMember(one, id)?.incarnation === incarnation)) {
+    return undefined;
   }
-  if (data.length === 0) return "an empty piece of a snapshot";
-  const end = offset + data.length;
-  return end > totalBytes ? `a piece up to byte ${end} of a snapshot of ${totalBytes} B` : undefined;
+  return `incarnation ${incarnation} does not match this node's in the configuration`;
 }
 
-function malformationOfEntries(request: AppendEntriesRequest, codec: MembershipCodec): string | undefined {
+function validateChunk(request: InstallSnapshotRequest): string | undefined {
+  const { term, lastIncludedIndex, lastIncludedTerm, totalBytes, offset, data } = request;
+  if (lastIncludedIndex === 0 || lastIncludedTerm === 0) return "snapshot index or term is 0";
+  if (lastIncludedTerm > term) {
+    return `snapshot term ${lastIncludedTerm} exceeds the leader's term ${term}`;
+  }
+  if (data.length === 0) return "empty snapshot chunk";
+  const end = offset + data.length;
+  return end > totalBytes ? `chunk ends at byte ${end} of a ${totalBytes} B snapshot` : undefined;
+}
+
+function validateEntries(request: AppendEntriesRequest, codec: MembershipCodec): string | undefined {
   let { prevLogIndex: index, prevLogTerm: term } = request;
   for (const entry of request.entries) {
     if (entry.index !== index + 1) return `entry ${entry.index} follows entry ${index}`;
-    if (entry.term === 0) return `entry ${entry.index} is of term 0`;
+    if (entry.term === 0) return `entry ${entry.index} has term 0`;
     if (entry.term < term) return `term ${entry.term} of entry ${entry.index} follows term ${term}`;
     if (entry.kind === "configuration" && !isReadable(entry.data, codec)) {
-      return `the members of entry ${entry.index} cannot be read`;
+      return `cannot decode the configuration in entry ${entry.index}`;
     }
     const { count = 1 } = entry;
-    if (count > 1 && entry.kind !== "command") return `entry ${entry.index} is a batch, and has no commands`;
-    // Its commands could not be taken apart, and its indexes would be those of others.
+    if (count > 1 && entry.kind !== "command") {
+      return `entry ${entry.index} is a batch but not a command entry`;
+    }
+    // The batch could not be unpacked, and would claim indexes that belong to other entries.
     if (count > 1 && count > entry.data.length) {
       return `entry ${entry.index} of ${entry.data.length} B cannot hold ${count} commands`;
     }
@@ -94,7 +101,7 @@ function malformationOfEntries(request: AppendEntriesRequest, codec: MembershipC
     term = entry.term;
   }
   return term > request.term
-    ? `term ${term} of entry ${index} is beyond the leader's ${request.term}`
+    ? `term ${term} of entry ${index} exceeds the leader's term ${request.term}`
     : undefined;
 }
 

@@ -1,113 +1,111 @@
 /**
- * Which numbers a server believes when a peer sends them.
+ * Rejects implausibly large terms, indexes and counters from peers.
  *
- * Terms only grow, and every server takes over a larger one that it hears of (section 5.1). So one message with a term
- * near the largest number would end a cluster for good: all servers take it over, and none can count on from there. A
- * flipped bit in the memory of one node makes such a message. So a server refuses numbers that no cluster can have
- * reached.
+ * Terms only increase, and every server adopts a higher one (section 5.1). A single message with a term near
+ * the maximum, such as one produced by a bit flip, would therefore disable the cluster permanently.
  *
- * Every jump that a healthy cluster makes must pass. A node with an empty directory is at 0, and a node that was away
- * for years is far behind. So a server believes any number below {@linkcode BELIEVED}, whatever its own is. An election
- * each millisecond gets there after 8,900 years, and a log of 100,000 writes a second after 89. A log that skips 2^32
- * entries each time somebody recovers it from a lone survivor gets there after 65,536 times. Beyond that, a server
- * believes a number that is less than {@linkcode STEP} after its own, so that this is not an end either.
+ * Every legitimate jump must pass, including for a new node at 0 or one that was offline for years. Any value
+ * below {@linkcode ALWAYS_PLAUSIBLE_BELOW} is therefore accepted. Reaching it takes 8,900 years at one
+ * election per millisecond, 89 years at 100,000 writes per second, or 65,536 force-new-cluster recoveries,
+ * each of which skips 2^32 indexes. Above it, a value is accepted if it is within {@linkcode MAX_STEP} of the
+ * local one, so the bound is not a hard limit.
  *
- * So one message can use up a 32nd of all numbers, and the next can use up no more: what one server believes below the
- * bound, all others believe too. Only in the last 2^32 numbers before the bound could one server move on to numbers
- * that the others refuse, before they have heard of the step in between. No flipped bit leads there from a number that
- * a cluster reaches. docs/internals/design/storage.md says what this does not cover.
+ * Corrupt messages can thus consume 1/32 of the number space, and below the bound all servers accept the same
+ * values. Only within 2^32 of the bound could one server advance to values that the others reject, and no
+ * single bit flip gets there from a realistic value. See docs/internals/design/storage.md for what this does
+ * not cover.
  *
  * @module
  */
 import type { PeerMessage } from "../../../packraft/mod.ts";
 
-/** Below this any number is believed. */
-const BELIEVED = 2 ** 48;
-/** Beyond that, a number may grow by no more than this at once. */
-const STEP = 2 ** 32;
+const ALWAYS_PLAUSIBLE_BELOW = 2 ** 48;
+/** The maximum increase per message above that bound. */
+const MAX_STEP = 2 ** 32;
 
-/** The last term, and the index of the last entry: the wire and the disk hold no larger number. */
-export const LAST_NUMBER = Number.MAX_SAFE_INTEGER;
+/** The highest term or index that the wire and disk formats can represent. */
+export const MAX_COUNTER = Number.MAX_SAFE_INTEGER;
 
 /** Whether a peer may be at `value` while this server is at `own`. */
-export function isBelievable(value: number, own: number): boolean {
-  return value < Math.max(BELIEVED, own + STEP);
+export function isPlausible(value: number, own: number): boolean {
+  return value < Math.max(ALWAYS_PLAUSIBLE_BELOW, own + MAX_STEP);
 }
 
-/** What a server compares with. */
-export interface OwnNumbers {
-  readonly rules: { isBelievable(value: number, own: number): boolean };
+export interface LocalCounters {
+  readonly rules: { isPlausible(value: number, own: number): boolean };
   readonly currentTerm: number;
   readonly lastLogIndex: number;
 }
 
-/** Which number in `message` no peer can have reached, or undefined if all are possible. */
-export function absurdityOf(own: OwnNumbers, message: PeerMessage): string | undefined {
-  const ofTerm = termProblem(own, "term", message.term);
-  if (ofTerm !== undefined) return ofTerm;
+/** Describes the first out-of-range field in `message`, or returns undefined if there is none. */
+export function checkRanges(own: LocalCounters, message: PeerMessage): string | undefined {
+  const termError = checkTerm(own, "term", message.term);
+  if (termError !== undefined) return termError;
   switch (message.type) {
     case "PreVoteRequest":
     case "RequestVoteRequest":
-      return indexProblem(own, "lastLogIndex", message.lastLogIndex);
+      return checkIndex(own, "lastLogIndex", message.lastLogIndex);
     case "PreVoteResponse":
     case "RequestVoteResponse":
-      return indexProblem(own, "configurationIndex", message.configurationIndex);
+      return checkIndex(own, "configurationIndex", message.configurationIndex);
     case "AppendEntriesRequest":
-      return indexProblem(own, "prevLogIndex", message.prevLogIndex) ??
-        indexProblem(own, "leaderCommit", message.leaderCommit) ??
-        indexProblem(own, "hashIndex", message.hashIndex) ??
-        indexProblem(own, "divergesAt", message.divergesAt) ??
-        countProblem(own, "readRound", message.readRound);
+      return checkIndex(own, "prevLogIndex", message.prevLogIndex) ??
+        checkIndex(own, "leaderCommit", message.leaderCommit) ??
+        checkIndex(own, "hashIndex", message.hashIndex) ??
+        checkIndex(own, "divergesAt", message.divergesAt) ??
+        checkCount(own, "readRound", message.readRound);
     case "AppendEntriesResponse":
-      return indexProblem(own, "matchIndex", message.matchIndex) ??
-        indexProblem(own, "prevLogIndex", message.prevLogIndex) ??
-        indexProblem(own, "conflictIndex", message.conflictIndex) ??
-        indexProblem(own, "hashIndex", message.hashIndex) ??
-        countProblem(own, "readRound", message.readRound);
+      return checkIndex(own, "matchIndex", message.matchIndex) ??
+        checkIndex(own, "prevLogIndex", message.prevLogIndex) ??
+        checkIndex(own, "conflictIndex", message.conflictIndex) ??
+        checkIndex(own, "hashIndex", message.hashIndex) ??
+        checkCount(own, "readRound", message.readRound);
     case "InstallSnapshotRequest":
-      return indexProblem(own, "lastIncludedIndex", message.lastIncludedIndex) ??
-        countProblem(own, "totalBytes", message.totalBytes);
+      return checkIndex(own, "lastIncludedIndex", message.lastIncludedIndex) ??
+        checkCount(own, "totalBytes", message.totalBytes);
     case "InstallSnapshotResponse":
-      return indexProblem(own, "lastIncludedIndex", message.lastIncludedIndex) ??
-        countProblem(own, "nextOffset", message.nextOffset) ??
-        countProblem(own, "readRound", message.readRound);
+      return checkIndex(own, "lastIncludedIndex", message.lastIncludedIndex) ??
+        checkCount(own, "nextOffset", message.nextOffset) ??
+        checkCount(own, "readRound", message.readRound);
     case "ReadIndexResponse":
-      return indexProblem(own, "readIndex", message.readIndex) ?? countProblem(own, "round", message.round);
+      return checkIndex(own, "readIndex", message.readIndex) ?? checkCount(own, "round", message.round);
     case "RejoinResponse":
       for (const { term, index } of message.configurations) {
-        const problem = termProblem(own, "configuration's term", term) ??
-          indexProblem(own, "configuration's index", index);
+        const problem = checkTerm(own, "configuration term", term) ??
+          checkIndex(own, "configuration index", index);
         if (problem !== undefined) return problem;
       }
-      return countProblem(own, "round", message.round) ?? indexProblem(own, "life", message.life) ??
-        countProblem(own, "readRound", message.readRound) ??
-        indexProblem(own, "commitIndex", message.commitIndex) ??
-        indexProblem(own, "lastLogIndex", message.lastLogIndex) ??
-        termProblem(own, "lastLogTerm", message.lastLogTerm);
-    case "LifeNotice":
-      return indexProblem(own, "life", message.life);
+      return checkCount(own, "round", message.round) ?? checkIndex(own, "incarnation", message.incarnation) ??
+        checkCount(own, "readRound", message.readRound) ??
+        checkIndex(own, "commitIndex", message.commitIndex) ??
+        checkIndex(own, "lastLogIndex", message.lastLogIndex) ??
+        checkTerm(own, "lastLogTerm", message.lastLogTerm);
+    case "IncarnationNotice":
+      return checkIndex(own, "incarnation", message.incarnation);
     case "ReadIndexRequest":
     case "RejoinRequest":
-      return countProblem(own, "round", message.round);
+      return checkCount(own, "round", message.round);
     case "TimeoutNowRequest":
     case "LeadershipRequest":
       return undefined;
   }
 }
 
-function termProblem({ rules, currentTerm }: OwnNumbers, name: string, value: number): string | undefined {
-  return rules.isBelievable(value, currentTerm)
+function checkTerm({ rules, currentTerm }: LocalCounters, name: string, value: number): string | undefined {
+  return rules.isPlausible(value, currentTerm)
     ? undefined
-    : `its ${name} ${value} is absurd: this node is in term ${currentTerm}`;
+    : `${name} ${value} is out of range: the current term is ${currentTerm}`;
 }
 
-function indexProblem({ rules, lastLogIndex }: OwnNumbers, name: string, value: number): string | undefined {
-  return rules.isBelievable(value, lastLogIndex)
+function checkIndex({ rules, lastLogIndex }: LocalCounters, name: string, value: number): string | undefined {
+  return rules.isPlausible(value, lastLogIndex)
     ? undefined
-    : `its ${name} ${value} is absurd: the log of this node ends with entry ${lastLogIndex}`;
+    : `${name} ${value} is out of range: the last log index is ${lastLogIndex}`;
 }
 
-/** Rounds are counted from 0 by each leader, or drawn below 2^48; bytes have to fit into a memory. */
-function countProblem({ rules }: OwnNumbers, name: string, value: number): string | undefined {
-  return rules.isBelievable(value, 0) ? undefined : `its ${name} ${value} is absurd: nobody counts so far`;
+/**
+ * Rounds restart at 0 with each leader or are random values below 2^48, and byte counts must fit in memory.
+ */
+function checkCount({ rules }: LocalCounters, name: string, value: number): string | undefined {
+  return rules.isPlausible(value, 0) ? undefined : `${name} ${value} is out of range`;
 }

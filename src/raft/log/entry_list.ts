@@ -1,7 +1,10 @@
 /**
- * Entries in a row. Nobody asks for most of them any more: they stay in the log for followers that are behind, until a
- * snapshot stands for them. So the oldest can be *unloaded*. Such an entry keeps only the three numbers that Raft
- * decides by: its index, its term and its size. The rest is on the disk.
+ * In-memory storage for log entries. Most are retained only for lagging followers until compaction, so the
+ * oldest can be *unloaded*: only their index, term and size stay in memory, and the data is read from disk on
+ * demand.
+ *
+ * A *position* is a 0-based offset in the list. It differs from a log index because a batch spans several
+ * indexes.
  *
  * @module
  */
@@ -10,14 +13,14 @@ import type { Entry } from "../types.ts";
 const CHUNK_BITS = 12;
 const CHUNK_MASK = (1 << CHUNK_BITS) - 1;
 
-/** About how much memory a loaded entry takes besides its data. */
+/** The approximate memory overhead of a loaded entry. */
 export const ENTRY_OVERHEAD_BYTES = 128;
 
 export class EntryList {
   readonly #indexes = new ChunkedList<number>();
   readonly #terms = new ChunkedList<number>();
   readonly #dataBytes = new ChunkedList<number>();
-  /** Undefined at the first `#unloadedCount` places. */
+  /** The first `#unloadedCount` items are undefined. */
   readonly #entries = new ChunkedList<Entry | undefined>();
   readonly #rows = [this.#indexes, this.#terms, this.#dataBytes, this.#entries];
   #unloadedCount = 0;
@@ -31,12 +34,12 @@ export class EntryList {
     return this.#indexes.length;
   }
 
-  /** How many of the first entries are unloaded. */
+  /** The length of the unloaded prefix. */
   get unloadedCount(): number {
     return this.#unloadedCount;
   }
 
-  /** About how much memory the others take. */
+  /** The approximate memory used by loaded entries. */
   get loadedBytes(): number {
     return this.#loadedBytes;
   }
@@ -49,29 +52,29 @@ export class EntryList {
     this.#loadedBytes += entry.data.length + ENTRY_OVERHEAD_BYTES;
   }
 
-  /** The entry at `place`, from 0; undefined outside, and where it is unloaded. */
-  at(place: number): Entry | undefined {
-    return this.#entries.at(place);
+  /** Returns undefined if `position` is out of range or unloaded. */
+  at(position: number): Entry | undefined {
+    return this.#entries.at(position);
   }
 
-  /** The index with which the entry at `place` begins; undefined outside. */
-  indexAt(place: number): number | undefined {
-    return this.#indexes.at(place);
+  /** The first log index of the entry at `position`, or undefined if out of range. */
+  indexAt(position: number): number | undefined {
+    return this.#indexes.at(position);
   }
 
-  termAt(place: number): number | undefined {
-    return this.#terms.at(place);
+  termAt(position: number): number | undefined {
+    return this.#terms.at(position);
   }
 
-  /** How many bytes of data the entry at `place` has: 0 outside. */
-  dataBytesAt(place: number): number {
-    return this.#dataBytes.at(place) ?? 0;
+  /** Returns 0 if `position` is out of range. */
+  dataBytesAt(position: number): number {
+    return this.#dataBytes.at(position) ?? 0;
   }
 
-  /** The place of the entry that has `index`. There must be one. */
-  placeOf(index: number): number {
+  /** Returns the position of the entry that contains `index`, which must exist. */
+  findPosition(index: number): number {
     const indexes = this.#indexes;
-    // Nearly always it is one of the last. So the search begins there, and goes back in ever longer steps.
+    // Exponential search from the end, because most lookups are for recent entries.
     let high = indexes.length - 1;
     let low = high;
     for (let step = 1; low > 0 && (indexes.at(low) ?? 0) > index; step *= 2) {
@@ -86,7 +89,7 @@ export class EntryList {
     return low;
   }
 
-  /** How many entries have a term up to `term`. Terms never fall along a log. */
+  /** Counts the entries whose term is at most `term`. Terms never decrease along the log. */
   countUpToTerm(term: number): number {
     let [low, high] = [0, this.length];
     while (low < high) {
@@ -97,25 +100,29 @@ export class EntryList {
     return low;
   }
 
-  /** Those from place `start` to before `end`: as many of them as are loaded. */
+  /** Returns the loaded entries at positions `[start, end)`. */
   slice(start: number, end: number): Entry[] {
     const entries: Entry[] = [];
-    for (let place = Math.max(start, this.#unloadedCount); place < Math.min(end, this.length); place++) {
-      entries.push(this.#entries.at(place) as Entry);
+    for (
+      let position = Math.max(start, this.#unloadedCount);
+      position < Math.min(end, this.length);
+      position++
+    ) {
+      entries.push(this.#entries.at(position) as Entry);
     }
     return entries;
   }
 
-  /** Unloads the oldest entry that is loaded. There must be one. */
+  /** At least one entry must be loaded. */
   unloadOldest(): void {
-    this.#letGo(this.#unloadedCount++);
+    this.#unload(this.#unloadedCount++);
   }
 
   /** Removes all but the first `count`. */
   truncate(count: number): void {
     if (count >= this.length) return;
     this.#unloadedCount = Math.min(this.#unloadedCount, count);
-    for (let place = count; place < this.length; place++) this.#letGo(place);
+    for (let position = count; position < this.length; position++) this.#unload(position);
     for (const row of this.#rows) row.truncate(count);
   }
 
@@ -126,20 +133,21 @@ export class EntryList {
     for (const row of this.#rows) row.dropFirst(count);
   }
 
-  #letGo(place: number): void {
-    if (this.#entries.at(place) === undefined) return;
-    this.#entries.set(place, undefined);
-    this.#loadedBytes -= this.dataBytesAt(place) + ENTRY_OVERHEAD_BYTES;
+  #unload(position: number): void {
+    if (this.#entries.at(position) === undefined) return;
+    this.#entries.set(position, undefined);
+    this.#loadedBytes -= this.dataBytesAt(position) + ENTRY_OVERHEAD_BYTES;
   }
 }
 
 /**
- * A list that grows at its end and can be cut at both, in chunks. An array copies all it has when it grows. With
- * millions of entries in the log, that stopped all nodes at the same moment, for as long as an election timeout.
+ * A list stored in fixed-size chunks, which can be appended to and trimmed at both ends. A plain array is
+ * copied when it grows; with millions of entries, that stalled all nodes simultaneously for an election
+ * timeout.
  */
 export class ChunkedList<Item> {
   readonly #chunks: Item[][] = [];
-  /** Where the list begins in its first chunk. */
+  /** The offset of the first item in the first chunk. */
   #offset = 0;
   #length = 0;
 
@@ -147,16 +155,15 @@ export class ChunkedList<Item> {
     return this.#length;
   }
 
-  /** The item at `place`, from 0; undefined outside. */
-  at(place: number): Item | undefined {
-    if (place < 0 || place >= this.#length) return undefined;
-    const at = this.#offset + place;
+  at(position: number): Item | undefined {
+    if (position < 0 || position >= this.#length) return undefined;
+    const at = this.#offset + position;
     return this.#chunks[at >>> CHUNK_BITS]?.[at & CHUNK_MASK];
   }
 
-  /** Replaces an item. There must be one at `place`. */
-  set(place: number, item: Item): void {
-    const at = this.#offset + place;
+  /** `position` must be in range. */
+  set(position: number, item: Item): void {
+    const at = this.#offset + position;
     (this.#chunks[at >>> CHUNK_BITS] ??= [])[at & CHUNK_MASK] = item;
   }
 
@@ -164,7 +171,10 @@ export class ChunkedList<Item> {
     this.set(this.#length++, item);
   }
 
-  /** Removes all but the first `count`. Removed items stay in memory while their chunk does, here and in `dropFirst`. */
+  /**
+   * Keeps the first `count` items. As in `dropFirst`, removed items stay referenced until their chunk is
+   * dropped.
+   */
   truncate(count: number): void {
     this.#length = count;
     this.#chunks.splice(((this.#offset + count) >>> CHUNK_BITS) + 1);

@@ -1,13 +1,10 @@
 /**
- * The log in memory (section 5.3 of the paper), without the part that a snapshot stands for (section 7). It holds
- * the entries after its `base`; index 0 stands for "before the first entry" and has term 0, so that the
- * consistency check needs no special case.
+ * The in-memory log (section 5.3), holding the entries after the compacted prefix (section 7). Index 0 is a
+ * sentinel with term 0, so the consistency check needs no special case.
  *
- * The log also knows how far it is durable. A server that acknowledges entries beyond that point promises what a power
- * cut can take back.
- *
- * Old entries that are durable and applied are unloaded (`entry_list.ts`): they are still in the log, and whoever wants
- * their data reads it from the disk.
+ * The log tracks its durable index. Entries beyond it must not be acknowledged, because a power failure could
+ * lose them. Old entries that are durable and applied are unloaded (`entry_list.ts`) and must be read from
+ * disk.
  *
  * @module
  */
@@ -15,20 +12,16 @@ import { ENTRY_OVERHEAD_BYTES, EntryList } from "./entry_list.ts";
 import { lastIndexAfter, lastIndexOf } from "./entry_span.ts";
 import type { Entry, LogPosition } from "../types.ts";
 
-/** Entries without gaps after `base`, and the mark up to which they are durable. */
 export class RaftLog {
   #entries: EntryList;
   #base: LogPosition;
   #lastIndex: number;
-  /**
-   * The term of the last entry, and an index from which all entries are known to have it. Most questions are about
-   * those entries.
-   */
+  /** All entries from `#lastTermFrom` on have `#lastTerm`. This is the fast path of `termAt`. */
   #lastTerm: number;
   #lastTermFrom: number;
   #durableIndex: number;
 
-  /** `entries` must start right after `base` and have no gaps; all of them are durable. */
+  /** `entries` must be durable and contiguous, starting right after `base`. */
   constructor(base: LogPosition, entries: readonly Entry[]) {
     this.#base = base;
     this.#entries = new EntryList(entries);
@@ -38,7 +31,7 @@ export class RaftLog {
     this.#durableIndex = this.#lastIndex;
   }
 
-  /** The place before the first entry that is held. */
+  /** The position just before the first retained entry. */
   get base(): LogPosition {
     return this.#base;
   }
@@ -66,46 +59,48 @@ export class RaftLog {
     if (index === 0) return 0;
     if (index >= this.#lastTermFrom) return index <= this.#lastIndex ? this.#lastTerm : undefined;
     if (index === this.#base.index) return this.#base.term;
-    return this.#isHeld(index) ? this.#entries.termAt(this.#entries.placeOf(index)) : undefined;
+    return this.#isHeld(index) ? this.#entries.termAt(this.#entries.findPosition(index)) : undefined;
   }
 
-  /** The entry that has `index`: it may be a batch that has others too. Undefined if it is not loaded. */
+  /** Returns the entry or batch that contains `index`, if it is loaded. */
   entryAt(index: number): Entry | undefined {
-    return this.#isHeld(index) ? this.#entries.at(this.#entries.placeOf(index)) : undefined;
+    return this.#isHeld(index) ? this.#entries.at(this.#entries.findPosition(index)) : undefined;
   }
 
-  /** The start of the entry that has `index`. An index that is not held comes back unchanged. */
-  beginningOf(index: number): number {
-    return this.#isHeld(index) ? this.#entries.indexAt(this.#entries.placeOf(index)) ?? index : index;
+  /**
+   * Returns the first index of the batch that contains `index`, or `index` itself if it is not in the log.
+   */
+  batchStart(index: number): number {
+    return this.#isHeld(index) ? this.#entries.indexAt(this.#entries.findPosition(index)) ?? index : index;
   }
 
-  /** The last index up to `upTo` at which an entry ends. */
-  endUpTo(upTo: number): number {
-    return this.beginningOf(upTo + 1) - 1;
+  /** Rounds `upTo` down to a batch boundary. */
+  lastBatchEnd(upTo: number): number {
+    return this.batchStart(upTo + 1) - 1;
   }
 
-  /** The entries that have an index after `after`, up to `upTo`: those of them that are loaded. */
+  /** Returns the loaded entries that overlap `(after, upTo]`. */
   slice(after: number, upTo: number): Entry[] {
     const first = Math.max(after, this.#base.index) + 1;
     const last = Math.min(upTo, this.#lastIndex);
     if (first > last) return [];
-    return this.#entries.slice(this.#entries.placeOf(first), this.#entries.placeOf(last) + 1);
+    return this.#entries.slice(this.#entries.findPosition(first), this.#entries.findPosition(last) + 1);
   }
 
   /**
-   * The end of the entries from `from` on that fit into `maxBytes` of data, and how many bytes they have. The first
-   * one always fits. All of them are loaded, or none.
+   * Returns the last index and data size of the longest run from `from` that fits the limits. The run has at
+   * least one entry, and never mixes loaded and unloaded entries.
    *
-   * @throws RangeError for an entry that is not held
+   * @throws RangeError if `from` is not in the log
    */
   spanOfBytes(from: number, maxBytes: number, maxEntries: number): { upTo: number; bytes: number } {
     if (!this.#isHeld(from)) {
       throw new RangeError(
-        `entry ${from} is not held: the log has ${this.#base.index + 1} to ${this.#lastIndex}`,
+        `entry ${from} is out of range: the log has ${this.#base.index + 1} to ${this.#lastIndex}`,
       );
     }
     const entries = this.#entries;
-    const start = entries.placeOf(from);
+    const start = entries.findPosition(from);
     const limit = Math.min(
       start + maxEntries,
       start < entries.unloadedCount ? entries.unloadedCount : entries.length,
@@ -124,10 +119,10 @@ export class RaftLog {
     this.#lastTermFrom = entry.index;
   }
 
-  /** Removes all entries after `after`, where an entry ends. */
+  /** `after` must be a batch boundary. */
   truncateAfter(after: number): void {
     if (after >= this.#lastIndex) return;
-    const count = after < this.#base.index ? 0 : this.#entries.placeOf(after + 1);
+    const count = after < this.#base.index ? 0 : this.#entries.findPosition(after + 1);
     this.#lastIndex = (this.#entries.indexAt(count) ?? this.#base.index + 1) - 1;
     this.#entries.truncate(count);
     this.#lastTerm = this.#entries.termAt(count - 1) ?? this.#base.term;
@@ -135,12 +130,12 @@ export class RaftLog {
     this.#durableIndex = Math.min(this.#durableIndex, this.#lastIndex);
   }
 
-  /** Notes that the log as it is now is durable up to `index`. */
+  /** `index` must refer to the current log, not to entries that have since been truncated. */
   markDurable(index: number): void {
     this.#durableIndex = Math.max(this.#durableIndex, index);
   }
 
-  /** Unloads the oldest entries until the others take at most `maxBytes`: only durable ones, and none after `upTo`. */
+  /** Unloads the oldest durable entries, but none after `upTo`, until at most `maxBytes` remain in memory. */
   unload(maxBytes: number, upTo: number): void {
     const entries = this.#entries;
     const last = Math.min(upTo, this.#durableIndex);
@@ -149,16 +144,16 @@ export class RaftLog {
     }
   }
 
-  /** Lets go of the entries up to `upTo`, where one ends and which a snapshot stands for. */
+  /** Discards the entries up to `upTo`, which must be a batch boundary covered by a snapshot. */
   compact(upTo: number): void {
     const term = this.termAt(upTo);
     if (upTo <= this.#base.index || term === undefined) return;
-    this.#entries.dropFirst(this.#entries.placeOf(upTo) + 1);
+    this.#entries.dropFirst(this.#entries.findPosition(upTo) + 1);
     this.#base = { index: upTo, term };
-    this.#lastTermFrom = Math.max(this.#lastTermFrom, upTo); // what is before the base is not known any more
+    this.#lastTermFrom = Math.max(this.#lastTermFrom, upTo); // compacted terms are unknown
   }
 
-  /** Begins anew after `base`: a snapshot has taken the place of all that was held. */
+  /** Discards the whole log in favor of a snapshot at `base`. */
   reset(base: LogPosition): void {
     this.#base = base;
     this.#entries = new EntryList([]);
@@ -168,41 +163,42 @@ export class RaftLog {
     this.#durableIndex = base.index;
   }
 
-  /**
-   * The smallest index after which the entries up to `upTo` have at most `maxBytes` of data: to keep that much, the log
-   * may drop the entries up to there.
-   */
-  indexKeeping(maxBytes: number, upTo: number): number {
+  /** Returns the lowest compaction index that retains at most `maxBytes` of the entries up to `upTo`. */
+  findCompactionIndex(maxBytes: number, upTo: number): number {
     let index = upTo;
     let bytes = 0;
-    for (let place = this.#isHeld(upTo) ? this.#entries.placeOf(upTo) : -1; place >= 0; place--) {
-      bytes += this.#entries.dataBytesAt(place) + ENTRY_OVERHEAD_BYTES;
+    for (
+      let position = this.#isHeld(upTo) ? this.#entries.findPosition(upTo) : -1;
+      position >= 0;
+      position--
+    ) {
+      bytes += this.#entries.dataBytesAt(position) + ENTRY_OVERHEAD_BYTES;
       if (bytes > maxBytes) break;
-      index = (this.#entries.indexAt(place) ?? 1) - 1;
+      index = (this.#entries.indexAt(position) ?? 1) - 1;
     }
     return index;
   }
 
-  /** The first index held that has the same term as the entry at `index`. */
+  /** The first retained index with the same term as the entry at `index`. */
   firstIndexOfTermAt(index: number): number {
     if (!this.#isHeld(index)) return index;
     return this.#endOfTerm((this.termAt(index) ?? 0) - 1) + 1;
   }
 
-  /** The last index held, at or before `upTo`, whose entry has `term`, or 0. */
+  /** The last retained index at or before `upTo` with this `term`, or 0. */
   lastIndexOfTerm(term: number, upTo: number): number {
     const index = Math.min(upTo, this.#endOfTerm(term));
     return this.termAt(index) === term ? index : 0;
   }
 
-  /** Where the entries end that have this term or an earlier one; the base if there are none. */
+  /** The last index whose term is at most `term`, or the base index if there is none. */
   #endOfTerm(term: number): number {
     return this.#indexBefore(this.#entries.countUpToTerm(term));
   }
 
-  /** Where the entries before `place` end. */
-  #indexBefore(place: number): number {
-    return place < this.#entries.length ? (this.#entries.indexAt(place) ?? 1) - 1 : this.#lastIndex;
+  /** The last log index before `position`. */
+  #indexBefore(position: number): number {
+    return position < this.#entries.length ? (this.#entries.indexAt(position) ?? 1) - 1 : this.#lastIndex;
   }
 
   #isHeld(index: number): boolean {

@@ -1,14 +1,12 @@
 /**
- * Who the members are, as the log has it (section 6; Ongaro's thesis, chapter 4).
+ * Tracks the cluster configurations in the log (section 6; Ongaro's thesis, chapter 4).
  *
- * A server uses the newest configuration in its log, committed or not. If servers waited for the commit, two majorities
- * that share no server could each believe in their own configuration. When a later leader removes such an entry from
- * the log, the configuration before it counts again. So this file keeps all configurations of the log, and the one that
- * was in force where the log begins.
+ * A server uses the latest configuration in its log, committed or not. Waiting for the commit would allow two
+ * disjoint quorums. Truncating a configuration entry reinstates the previous one, so all of them are kept,
+ * along with the one in effect at the start of the log.
  *
- * An entry may leave out the addresses of the members (`hasAddresses`). Then each node takes them from its
- * configuration file, as it does at the beginning. So people can move a cluster whose members have never changed by
- * changing that file.
+ * An entry may omit addresses (`hasAddresses`), in which case each node takes them from its configuration
+ * file. An operator can therefore move a cluster whose membership has never changed by editing that file.
  *
  * @module
  */
@@ -24,12 +22,12 @@ import type {
 
 export class Configurations {
   readonly #codec: MembershipCodec;
-  /** The oldest first; there is always one. */
+  /** Oldest first. Never empty. */
   #all: Configuration[];
 
   /**
-   * @param base the configuration in force where the log begins, or at a later entry that is known to be committed
-   * @param entries the log: configurations at or before the base's index are known already
+   * @param base the configuration at the start of the log, or a later committed one
+   * @param entries the log; configuration entries up to `base.index` are skipped
    */
   constructor(codec: MembershipCodec, base: Configuration, entries: readonly Entry[]) {
     this.#codec = codec;
@@ -39,28 +37,28 @@ export class Configurations {
 
   get newest(): Configuration {
     const newest = this.#all.at(-1);
-    if (newest === undefined) throw new Error("there is always a configuration");
+    if (newest === undefined) throw new Error("configuration list is empty");
     return newest;
   }
 
   /** The newest at or before `commitIndex`. */
   committed(commitIndex: number): Configuration {
     const { newest } = this;
-    // This is nearly always so, and each message asks several times.
+    // Fast path: this is called several times per message.
     if (newest.index <= commitIndex) return newest;
     return this.#all.findLast(({ index }) => index <= commitIndex) ?? this.#all[0] ?? newest;
   }
 
-  /** Where a member is found, or one that was a member not long ago. */
+  /** Returns the latest address of a current or recently removed member. */
   addressOf(node: NodeId): Member | undefined {
     for (let at = this.#all.length - 1; at >= 0; at--) {
-      const member = memberOf(this.#all[at], node);
+      const member = findMember(this.#all[at], node);
       if (member !== undefined) return member;
     }
     return undefined;
   }
 
-  /** An entry was appended to the log. Returns whether it holds a configuration. */
+  /** Call for each appended entry. Returns whether the configuration changed. */
   append(entry: Entry): boolean {
     if (entry.kind !== "configuration" || entry.index <= this.newest.index) return false;
     const { index, term } = entry;
@@ -68,29 +66,32 @@ export class Configurations {
     return true;
   }
 
-  /** Entries at the end of the log are gone. Returns whether another configuration is in force now. */
+  /** Call after truncating the log. Returns whether the configuration changed. */
   truncate(keeps: (configuration: Configuration) => boolean): boolean {
     const count = this.#all.length;
     while (this.#all.length > 1 && !keeps(this.newest)) this.#all.pop();
     return this.#all.length < count;
   }
 
-  /** The log begins after `base`: what was replaced before that is not needed any more. */
+  /** Drops the configurations that were superseded at or before index `base`. */
   compact(base: number): void {
     const first = this.#all.findLastIndex(({ index }) => index <= base);
     if (first > 0) this.#all = this.#all.slice(first);
   }
 
-  /** The log begins anew after a snapshot with `base`. The oldest that is known is committed, and may be newer. */
+  /**
+   * Call when a snapshot replaces the log. The oldest known configuration is committed, so it wins if it is
+   * newer.
+   */
   restart(base: Configuration): void {
     const [oldest = base] = this.#all;
     this.#all = [oldest.index > base.index ? oldest : withAddresses(base, oldest)];
   }
 
   /**
-   * Takes in a committed configuration from elsewhere: those of the log up to its index are known with it. One of an
-   * earlier term cannot follow it. It has to go here: a node that joins may have it from a deposed leader, and not from
-   * its log, where a truncation would remove it.
+   * Adopts a committed configuration from another server, replacing those up to its index. Later ones from an
+   * earlier term can never commit and must be dropped here: a joining node may have learned one from a
+   * deposed leader rather than from its log, so no truncation would remove it.
    */
   advance(base: Configuration): void {
     const later = this.#all.filter(({ index, term }) => index > base.index && term >= base.term);
@@ -98,27 +99,26 @@ export class Configurations {
   }
 }
 
-/** A configuration with the addresses that are known here, unless it says itself where its members are. */
+/** Fills in addresses from `known`, unless the configuration has its own. */
 export function withAddresses(configuration: Configuration, known: Configuration): Configuration {
   if (configuration.hasAddresses) return configuration;
   const members = configuration.members.map((member) => {
-    return movedTo(memberOf(known, member.id) ?? member, member);
+    return withAddress(findMember(known, member.id) ?? member, member);
   });
   return { ...configuration, members };
 }
 
-/** A member at an address, wherever it was before. */
-export function movedTo(
+export function withAddress(
   address: MemberAddress,
-  { id, role, life, admission }: Omit<Member, keyof MemberAddress>,
+  { id, role, incarnation, admission }: Omit<Member, keyof MemberAddress>,
 ): Member {
-  return { ...address, id, role, life, admission };
+  return { ...address, id, role, incarnation, admission };
 }
 
-export function memberOf(configuration: Configuration | undefined, node: NodeId): Member | undefined {
+export function findMember(configuration: Configuration | undefined, node: NodeId): Member | undefined {
   if (configuration === undefined) return undefined;
   const { members } = configuration;
-  // This runs a dozen times for each message: `find` would make a function each time.
+  // Called a dozen times per message, so avoid the closure that `find` allocates.
   for (let at = 0; at < members.length; at++) {
     const member = members[at];
     if (member?.id === node) return member;
@@ -126,14 +126,11 @@ export function memberOf(configuration: Configuration | undefined, node: NodeId)
   return undefined;
 }
 
-export function votersOf({ members }: Pick<Configuration, "members">): NodeId[] {
+export function voterIds({ members }: Pick<Configuration, "members">): NodeId[] {
   return members.filter(({ role }) => role === "voter").map(({ id }) => id);
 }
 
-/**
- * Whether `a` is a later entry than `b`, or made by one. If the two are not in one log, the one of the later term is
- * later.
- */
+/** Whether `a` is later than `b`, comparing terms first and then indexes. */
 export function isNewer(a: LogPosition, b: LogPosition): boolean {
   return a.term > b.term || (a.term === b.term && a.index > b.index);
 }

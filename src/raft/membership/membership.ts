@@ -1,156 +1,157 @@
 /**
- * Changes of the members (section 6; Ongaro's thesis, chapter 4): one server at a time.
+ * Single-server membership changes (section 6; Ongaro's thesis, chapter 4).
  *
- * If two configurations differ by one voter, any majority of the one and any majority of the other share a server. So a
- * change is an entry like any other, and each server uses it as soon as it is in its log. Two rules keep this safe. The
- * next change begins only when this one is committed. And a leader begins no change before it has committed an entry of
- * its own term (the correction of 2015): without that, two leaders that do not know of each other's uncommitted changes
- * could end with majorities that do not meet.
+ * If two configurations differ by one voter, all their quorums overlap. A change is therefore an ordinary
+ * entry that takes effect when appended. Two rules keep this safe: only one change may be uncommitted, and a
+ * leader must first commit an entry in its own term (Ongaro's 2015 correction). Without the latter, two
+ * leaders unaware of each other's uncommitted changes could end up with disjoint quorums.
  *
- * A new server begins as a learner (`src/raft/replication/replication.ts`).
+ * A new server starts as a learner (`src/raft/replication/replication.ts`).
  *
- * An entry removes a server, too. A leader may remove itself: it goes on leading, without counting itself, until that
- * entry is committed. The leader keeps sending to removed servers for a while, so that they learn of it
- * (`removal.ts`).
+ * A leader that removes itself keeps leading, without counting itself, until the entry commits. The leader
+ * keeps replicating to removed servers for a while, so that they learn of their removal (`removal.ts`).
  *
  * @module
  */
-import { movedTo, votersOf } from "./configurations.ts";
-import { followMembers, isHeard, isHeardOnlyBeforeMove } from "../replication/followers.ts";
-import { LAST_NUMBER } from "../integrity/range_checks.ts";
+import { voterIds, withAddress } from "./configurations.ts";
+import { isActiveOnlyBeforeMove, isRecentlyActive, syncProgress } from "../replication/followers.ts";
+import { MAX_COUNTER } from "../integrity/range_checks.ts";
 import type { Leader } from "../role.ts";
 import type { ServerState } from "../state.ts";
-import type { AddressBook, Member, MemberChange, NodeId, Obstacle } from "../types.ts";
+import type { AddressBook, Member, MemberChange, NodeId, RejectionDetail } from "../types.ts";
 
-/** Seven, and one that takes the place of another. Each further member makes every write wait for more of them. */
+/** Seven plus one replacement. Larger quorums slow down every write. */
 export const MAX_CLUSTER_MEMBERS = 8;
 
-/** An operator wants other members. */
 export function handleChangeMembers(state: ServerState, token: number, change: MemberChange): void {
   const { role } = state;
-  if (role.name !== "leader") return state.outbox.refuse({ token, reason: "notLeader" });
-  if (role.transfer !== undefined) return state.outbox.refuse({ token, reason: "handingOver" });
-  // This comes first: an entry that is not committed may be lost again, and must not refuse an operator for good.
-  const notYet = whyNotYet(state, role) ?? whyUnsure(state, role);
-  if (notYet !== undefined) return state.outbox.refuse({ token, reason: "busy", ...notYet });
+  if (role.name !== "leader") return state.outbox.reject({ token, reason: "notLeader" });
+  if (role.transfer !== undefined) return state.outbox.reject({ token, reason: "transferring" });
+  // Check this first: an uncommitted change may be rolled back, so it must not cause a non-retryable error.
+  const blocked = checkChangeAllowed(state, role) ?? checkMovesConfirmed(state, role);
+  if (blocked !== undefined) return state.outbox.reject({ token, reason: "busy", ...blocked });
   const { members, hasAddresses } = state.configuration;
-  const problem = problemOf(members, change, state.options.addresses);
-  if (problem !== undefined) return state.outbox.refuse({ token, reason: "badRequest", ...problem });
-  const tooFew = whyTooFew(state, role, change);
+  const problem = validateChange(members, change, state.options.addresses);
+  if (problem !== undefined) return state.outbox.reject({ token, reason: "badRequest", ...problem });
+  const tooFew = checkRemainingQuorum(state, role, change);
   if (tooFew !== undefined) {
-    return state.outbox.refuse({ token, reason: "failedPrecondition", code: "noMajority", detail: tooFew });
+    return state.outbox.reject({ token, reason: "failedPrecondition", code: "noMajority", detail: tooFew });
   }
-  appendMembers(state, role, changed(members, change, state.log.lastIndex + 1), {
+  appendMembers(state, role, applyChange(members, change, state.log.lastIndex + 1), {
     hasAddresses: hasAddresses || change.kind !== "deregister",
   });
   state.outbox.accept({ token, index: state.log.lastIndex, term: state.currentTerm });
 }
 
-/** What is wrong with a change, whatever the state of the cluster. */
-function problemOf(
+/** Validates a change against the member list, regardless of cluster health. */
+function validateChange(
   members: readonly Member[],
   change: MemberChange,
   addresses: AddressBook,
-): Obstacle | undefined {
+): RejectionDetail | undefined {
   const member = members.find(({ id }) => id === change.id);
   switch (change.kind) {
     case "register":
       if (member !== undefined) {
-        const detail = `node ${change.id} is a member already, at ${
-          addresses.show(member)
-        }; give another id, or move it`;
+        const detail = `node ${change.id} is already a member at ${addresses.format(member)}; ` +
+          "use another id or update its address";
         return { code: "alreadyMember", detail };
       }
       if (members.length >= MAX_CLUSTER_MEMBERS) {
         const detail =
-          `the cluster has ${members.length} members, and at most ${MAX_CLUSTER_MEMBERS} are possible; deregister one first`;
+          `the cluster has ${members.length} members and the limit is ${MAX_CLUSTER_MEMBERS}; remove one first`;
         return { code: "tooManyMembers", detail };
       }
       if (change.id < 1) {
-        return { code: "badId", detail: `${change.id} is not an id; give a whole number from 1` };
+        return { code: "badId", detail: `invalid node id ${change.id}: must be a positive integer` };
       }
-      return addresses.problemOf(change.address, change.id, members);
+      return addresses.validate(change.address, change.id, members);
     case "deregister": {
       if (member === undefined) return notMember(change.id, members);
-      const isLast = member.role === "voter" && votersOf({ members }).length === 1;
+      const isLast = member.role === "voter" && voterIds({ members }).length === 1;
       if (!isLast) return undefined;
       return {
         code: "lastVoter",
-        detail: `node ${change.id} is the last voter; a cluster cannot do without one`,
+        detail: `cannot remove node ${change.id}: it is the last voter`,
       };
     }
     case "move":
       if (member === undefined) return notMember(change.id, members);
       if (addresses.isSame(member, change.address)) {
-        return { code: "sameAddress", detail: `node ${change.id} is at ${addresses.show(member)} already` };
+        return { code: "sameAddress", detail: `node ${change.id} is already at ${addresses.format(member)}` };
       }
-      return addresses.problemOf(change.address, change.id, members);
+      return addresses.validate(change.address, change.id, members);
   }
 }
 
-/** Says that the operator named a node that the cluster does not have. */
-export function notMember(node: NodeId, members: readonly Member[]): Obstacle {
+export function notMember(node: NodeId, members: readonly Member[]): RejectionDetail {
   const ids = members.map(({ id }) => id).join(", ");
   return { code: "notMember", detail: `node ${node} is not a member; the members are ${ids}` };
 }
 
-/** Why the members, or what they are to know, cannot be changed at the moment. */
-export function whyNotYet(state: ServerState, leader: Leader): Obstacle | undefined {
+/** Returns why no configuration entry can be appended right now, if anything prevents it. */
+export function checkChangeAllowed(state: ServerState, leader: Leader): RejectionDetail | undefined {
   const { commitIndex, rules, configurations } = state;
   if (rules.mayChangeMembers(commitIndex, leader.termStartIndex, configurations.newest.index)) {
-    if (state.log.lastIndex < LAST_NUMBER) return undefined;
-    return { code: "logAtEnd", detail: "the log has come to the last entry that there is" };
+    if (state.log.lastIndex < MAX_COUNTER) return undefined;
+    return { code: "indexExhausted", detail: "the log has reached the maximum index" };
   }
   const detail = commitIndex < leader.termStartIndex
-    ? "this leader is new and has committed nothing yet"
-    : `the change of entry ${configurations.newest.index} is not committed yet`;
-  return { code: "changeUnderWay", detail };
-}
-
-/** Who answers is unclear for a moment after a move. Two wrong addresses in a row could take away the majority. */
-function whyUnsure(state: ServerState, leader: Leader): Obstacle | undefined {
-  const moved = state.voters.find((voter) => isHeardOnlyBeforeMove(state, leader, voter));
-  if (moved === undefined) return undefined;
-  return { code: "changeUnderWay", detail: `node ${moved} has not answered since the last move` };
+    ? "the new leader has not committed an entry yet"
+    : `the membership change at index ${configurations.newest.index} is not committed yet`;
+  return { code: "changeInProgress", detail };
 }
 
 /**
- * A change that cannot be committed, because too few voters answer, would leave the cluster without a way back. So
- * would a move to a wrong address, if the majority needs that member.
+ * Reachability is unknown just after an address change, and two wrong addresses in a row could lose the
+ * quorum.
  */
-function whyTooFew(state: ServerState, leader: Leader, change: MemberChange): string | undefined {
-  if (change.kind === "register") return undefined;
-  const voters = votersOf({ members: changed(state.configuration.members, change, 0) });
-  const others = voters.filter((voter) => voter !== change.id);
-  if (others.length === 0) return undefined; // the only voter needs no address to lead
-  const silent = others.filter((voter) => voter !== state.id && !isOfUse(state, leader, voter));
-  if (others.length - silent.length >= state.rules.quorum(voters.length)) return undefined;
-  return `without node ${change.id} there would be no majority that answers: ` +
-    (silent.length === 0
-      ? "one of two voters is none; register a third first"
-      : `of nodes ${voters.join(", ")} nothing is heard from ${silent.join(", ")}`);
+function checkMovesConfirmed(state: ServerState, leader: Leader): RejectionDetail | undefined {
+  const moved = state.voters.find((voter) => isActiveOnlyBeforeMove(state, leader, voter));
+  if (moved === undefined) return undefined;
+  return {
+    code: "changeInProgress",
+    detail: `node ${moved} has not responded since the last address change`,
+  };
 }
 
-/** Whether a voter answers, and has what it takes to vote: an entry of this term. */
-function isOfUse(state: ServerState, leader: Leader, voter: NodeId): boolean {
+/**
+ * Rejects a change that could not commit because too few voters are active, since it could not be undone
+ * either. An address change counts as a removal, because the new address may be wrong.
+ */
+function checkRemainingQuorum(state: ServerState, leader: Leader, change: MemberChange): string | undefined {
+  if (change.kind === "register") return undefined;
+  const voters = voterIds({ members: applyChange(state.configuration.members, change, 0) });
+  const others = voters.filter((voter) => voter !== change.id);
+  if (others.length === 0) return undefined; // a single voter can lead with any address
+  const unreachable = others.filter((voter) => voter !== state.id && !isActiveVoter(state, leader, voter));
+  if (others.length - unreachable.length >= state.rules.quorum(voters.length)) return undefined;
+  return `the cluster would have no quorum without node ${change.id}: ` +
+    (unreachable.length === 0
+      ? "a quorum of two voters needs both; add a third voter first"
+      : `no response from ${unreachable.join(", ")} (voters: ${voters.join(", ")})`);
+}
+
+/** Whether a voter is responding and has an entry from this term. */
+function isActiveVoter(state: ServerState, leader: Leader, voter: NodeId): boolean {
   const matchIndex = leader.progress.get(voter)?.matchIndex ?? 0;
-  return isHeard(state, leader, voter) && matchIndex >= leader.termStartIndex;
+  return isRecentlyActive(state, leader, voter) && matchIndex >= leader.termStartIndex;
 }
 
 /** The members after a change by the entry at `index`. */
-function changed(members: readonly Member[], change: MemberChange, index: number): Member[] {
+function applyChange(members: readonly Member[], change: MemberChange, index: number): Member[] {
   const others = members.filter(({ id }) => id !== change.id);
   switch (change.kind) {
     case "register":
-      // A life that has yet to begin: whatever directory the node starts with, its past does not count.
+      // A new, unadmitted incarnation, so that any old data directory the node starts with is fenced off.
       return sorted([
         ...members,
-        movedTo(change.address, { id: change.id, role: "learner", life: index, admission: 0 }),
+        withAddress(change.address, { id: change.id, role: "learner", incarnation: index, admission: 0 }),
       ]);
     case "deregister":
       return others;
     case "move":
-      return members.map((member) => member.id === change.id ? movedTo(change.address, member) : member);
+      return members.map((member) => member.id === change.id ? withAddress(change.address, member) : member);
   }
 }
 
@@ -158,7 +159,7 @@ function sorted(members: readonly Member[]): Member[] {
   return [...members].sort((a, b) => a.id - b.id);
 }
 
-/** Puts a configuration into the leader's log, and feeds its members from now on. */
+/** Appends a configuration entry and starts replicating to any new members. */
 export function appendMembers(
   state: ServerState,
   leader: Leader,
@@ -166,5 +167,5 @@ export function appendMembers(
   { hasAddresses }: { readonly hasAddresses: boolean } = state.configuration,
 ): void {
   state.appendMembership({ hasAddresses, members });
-  followMembers(state, leader);
+  syncProgress(state, leader);
 }

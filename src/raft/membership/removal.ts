@@ -1,98 +1,100 @@
 /**
- * How a server leaves its cluster: it learns that it was removed, makes sure of it, and says so.
+ * Detects, confirms and reports this server's removal from the cluster.
  *
  * @module
  */
 import type { PreVoteResponse, RequestVoteResponse } from "../../../packraft/mod.ts";
 import { formatRoleReason } from "../role_reasons.ts";
-import { memberOf } from "./configurations.ts";
+import { findMember } from "./configurations.ts";
 import type { ServerState } from "../state.ts";
-import { handOverAndLeave } from "../transfer.ts";
+import { transferAndStepDown } from "../transfer.ts";
 import { becomeFollower } from "../transitions.ts";
 import type { NodeId } from "../types.ts";
 
-/** A leader lets another server lead when the committed configuration no longer has it as a member. */
+/** Steps down once the leader's own removal is committed. */
 export function maybeLeave(state: ServerState): void {
   if (state.role.name !== "leader") return;
   const { newest } = state.configurations;
-  if (newest.index > state.commitIndex || memberOf(newest, state.id) !== undefined) return;
-  handOverAndLeave(state, state.role, formatRoleReason("removed", newest.index));
-  noteRemoved(state, newest.index);
-  tellRemoved(state); // a leader knows of all entries that there may be
+  if (newest.index > state.commitIndex || findMember(newest, state.id) !== undefined) return;
+  transferAndStepDown(state, state.role, formatRoleReason("removed", newest.index));
+  markRemoved(state, newest.index);
+  emitRemoved(state); // no grace period: the leader's log is complete
 }
 
 /**
- * Notes that this server is no longer a member, if that is so: it has all that its leader has committed, and the newest
- * configuration does not name it. (A server that is catching up may see how an earlier life of it was removed.)
+ * Marks this server as removed if the latest configuration is committed and excludes it. It must have caught
+ * up first, or it could be replaying the removal of an earlier incarnation.
  */
-export function maybeNoteRemoved(state: ServerState, leaderCommit: number): void {
+export function maybeMarkRemoved(state: ServerState, leaderCommit: number): void {
   const { newest } = state.configurations;
   if (state.commitIndex < leaderCommit || newest.index > state.commitIndex) return;
-  // A new leader may not know yet all that is committed. It does once an entry of its own term is committed.
+  // A new leader's commit index may lag until it commits an entry in its own term.
   if (state.log.termAt(leaderCommit) !== state.currentTerm) return;
-  if (memberOf(newest, state.id) !== undefined) return;
-  noteRemoved(state, newest.index);
-  maybeTellRemoved(state);
+  if (findMember(newest, state.id) !== undefined) return;
+  markRemoved(state, newest.index);
+  maybeEmitRemoved(state);
 }
 
 /**
- * Asks the voters whether this server is still a member. Only the leader that removes a server tells it so, and only
- * for a while. A candidate hears it with the refusals. One that may not stand, such as a learner, would wait for ever.
- * So it asks for a pre-vote too, but in a term that has begun: a voter in that term refuses, and says why.
+ * Checks with the voters whether this server is still a member. Only the leader that removes a server
+ * notifies it, and only briefly. A candidate finds out from vote rejections, but a server that cannot
+ * campaign, such as a learner, would wait forever. It therefore requests a pre-vote for the current term,
+ * which voters in that term reject with a reason.
  */
-export function maybeAskIfRemoved(state: ServerState): void {
+export function maybeProbeRemoval(state: ServerState): void {
   const { id, currentTerm: term, role } = state;
   if (role.name !== "follower" || term === 0 || isRemoved(state)) return;
-  // A server that owes entries asks more than this (`maybeAskAnew`).
-  if (state.isInDebt) return;
-  // One that has begun a life was a member, even if its log is too short to say so.
-  if (state.life === 0 && memberOf(state.configuration, id) === undefined) return;
+  // `maybeRestartRejoin` covers this case.
+  if (state.lacksRequiredEntries) return;
+  // A non-zero incarnation proves past membership, even if the log lacks that entry.
+  if (state.incarnation === 0 && findMember(state.configuration, id) === undefined) return;
   for (const to of state.voters) {
     if (to !== id) state.outbox.send({ to, message: { type: "PreVoteRequest", term, ...state.logEnd } });
   }
 }
 
-/** Takes a voter's word that this server was removed, unless the voter has merely not heard yet that it is a member. */
-export function maybeBelieveRemoved(
+/** Accepts a `removed` rejection, unless the voter's configuration predates this server's membership. */
+export function maybeAcceptRemoval(
   state: ServerState,
   from: NodeId,
-  { refusal, configurationIndex: index }: PreVoteResponse | RequestVoteResponse,
+  { rejection, configurationIndex: index }: PreVoteResponse | RequestVoteResponse,
 ): void {
   const { newest } = state.configurations;
-  const isNews = index > newest.index || (index === newest.index && memberOf(newest, state.id) === undefined);
-  // The log may be too short to name this server yet. Its life shows that it came after that entry.
-  if (refusal !== "removed" || !isNews || index < state.life) return;
-  noteRemoved(state, index);
-  becomeFollower(state, state.currentTerm, 0, `node ${from} says that it was removed by entry ${index}`);
+  const isNew = index > newest.index ||
+    (index === newest.index && findMember(newest, state.id) === undefined);
+  // The log may lack the entry that added this server, so compare with the incarnation too.
+  if (rejection !== "removed" || !isNew || index < state.incarnation) return;
+  markRemoved(state, index);
+  becomeFollower(state, state.currentTerm, 0, `removed by entry ${index}, according to node ${from}`);
 }
 
-/** Notes that this server was removed by the entry at `index`. From now on it does not stand for election. */
-function noteRemoved(state: ServerState, index: number): void {
+/** Records the removal at `index`, which stops this server from campaigning. */
+function markRemoved(state: ServerState, index: number): void {
   if (state.removal?.index === index) return;
-  state.removal = { index, sinceMs: state.nowMs, waits: 0, isTold: false };
+  state.removal = { index, sinceMs: state.nowMs, waits: 0, isEmitted: false };
 }
 
-/** Whether this server was removed, and no later entry that it knows of has registered it again. */
+/** Whether this server was removed and no known later entry has added it back. */
 export function isRemoved({ removal, configurations: { newest }, id }: ServerState): boolean {
-  return removal !== undefined && (newest.index <= removal.index || memberOf(newest, id) === undefined);
+  return removal !== undefined && (newest.index <= removal.index || findMember(newest, id) === undefined);
 }
 
 /**
- * Says that this server was removed; its node then ends. The server waits until half an election timeout has passed
- * twice, because the leader's next message may bring the entry that registers it again. Once is not enough: a process
- * that stood still finds at once that any time has passed, and has not answered its leader since.
+ * Emits `removed`, which stops the node, after a grace period in which the leader may still send an entry
+ * that adds it back. The period is two separate waits of half an election timeout, because a single wait
+ * could elapse during a process stall, without any contact with the leader.
  */
-export function maybeTellRemoved(state: ServerState): void {
+export function maybeEmitRemoved(state: ServerState): void {
   const { removal, nowMs } = state;
   if (removal === undefined || !isRemoved(state)) return;
   if (nowMs - removal.sinceMs < state.options.electionTimeoutMs.min / 2) return;
   removal.sinceMs = nowMs;
-  if (++removal.waits > 1) tellRemoved(state);
+  if (++removal.waits > 1) emitRemoved(state);
 }
 
-function tellRemoved(state: ServerState): void {
+function emitRemoved(state: ServerState): void {
   const { removal } = state;
-  if (removal === undefined || removal.isTold) return;
-  removal.isTold = true;
-  state.outbox.tell({ kind: "removed", index: removal.index });
+  if (removal === undefined || removal.isEmitted) return;
+  removal.isEmitted = true;
+  state.outbox.emit({ kind: "removed", index: removal.index });
 }

@@ -1,56 +1,60 @@
 /**
- * How a server with an empty disk finds that its cluster is new: nobody remembers anything, and all have said so.
- * `isNewCluster` stands for those who do not answer, until somebody tells of a past.
+ * Cluster bootstrap. A server with an empty disk bootstraps once all other voters report that they have no
+ * history. `isNewCluster` forces bootstrap by assuming the same of unreachable voters.
  *
- * That word may be wrong: the option has stayed in a unit file, and the disk was lost since. So a server that began on
- * it is *vouched for* until it has an entry or a new life. If it hears of a past before that, it asks to begin anew
- * (`rejoin.ts`). Its disk says that it is vouched for. Else a restart would make it a voter like any other, and it would
- * elect a leader that lacks what it once acknowledged.
+ * That assumption can be wrong, for example if the flag was left in a unit file and the disk was later lost.
+ * The server is therefore marked `forcedBootstrap` until it has an entry or a new incarnation, and rejoins
+ * (`rejoin.ts`) if it sees existing history first. The mark is persisted. Otherwise a restart would make it a
+ * normal voter, which could elect a leader that lacks entries it once acknowledged.
  *
  * @module
  */
-import { becomeRejoining, hasWaited, haveAnswered, rejoin } from "./rejoin_role.ts";
+import { becomeRejoining, hasWaited, haveResponded, rejoin } from "./rejoin_role.ts";
 import type { Rejoining } from "../role.ts";
 import type { ServerState } from "../state.ts";
-import type { PeerMessage, Speaker } from "../types.ts";
+import type { PeerMessage, SenderInfo } from "../types.ts";
 
-/** Begins with an empty log if nobody has a past. Returns whether it did. */
-export function maybeBeginCluster(state: ServerState, role: Rejoining, haveAllAnswered: boolean): boolean {
-  const isVouchedFor = state.options.isNewCluster === true;
-  const isToldOfPast = [...role.answers.values()].some(({ recall, term }) =>
-    recall !== "new" && (recall !== "whole" || term > 0)
+/** Starts with an empty log if no peer has any history. Returns whether it did. */
+export function maybeBootstrap(state: ServerState, role: Rejoining, haveAllResponded: boolean): boolean {
+  const isForced = state.options.isNewCluster === true;
+  const hasSeenHistory = [...role.responses.values()].some(({ diskState, term }) =>
+    diskState !== "empty" && (diskState !== "intact" || term > 0)
   );
-  if (!state.rules.mayBeNew(isVouchedFor, isToldOfPast)) return false;
-  if (!haveAllAnswered && !(isVouchedFor && hasWaited(state, role) && haveAnswered(role, role.heard))) {
+  if (!state.rules.mayBootstrap(isForced, hasSeenHistory)) return false;
+  if (!haveAllResponded && !(isForced && hasWaited(state, role) && haveResponded(role, role.contactedBy))) {
     return false;
   }
-  if (!haveAllAnswered) state.doubt = { kind: "vouchedFor", firstVoteTerm: 0 };
-  const reason = haveAllAnswered
+  if (!haveAllResponded) state.suspicion = { kind: "forcedBootstrap", firstVoteTerm: 0 };
+  const reason = haveAllResponded
     ? "all nodes are new"
-    : "the cluster is new, as it was told, and nobody knows better";
+    : "bootstrap was forced and no peer reports an existing cluster";
   rejoin(state, 0, reason);
   return true;
 }
 
-/** A server that is vouched for stops taking part if this message tells of a past. */
-export function maybeDoubtVouching(
+/** Switches to rejoining if bootstrap was forced and `message` shows that the cluster already existed. */
+export function maybeAbortForcedBootstrap(
   state: ServerState,
   message: PeerMessage,
-  { clusterUid = "" }: Speaker,
+  { clusterUid = "" }: SenderInfo,
 ): void {
-  const { doubt } = state;
-  if (doubt?.kind !== "vouchedFor" || state.role.name === "rejoining") return;
-  if (state.log.lastIndex > 0) return void (state.doubt = undefined);
-  // A sender that knows its uid has seen a commit. That tells of a past even if a late request has got this server's vote.
-  if (state.rules.mayBeNew(true, clusterUid !== "" || tellsOfPast(message, doubt.firstVoteTerm))) return;
-  becomeRejoining(state, "lost", "the cluster has a past, though it was told that it is new");
+  const { suspicion } = state;
+  if (suspicion?.kind !== "forcedBootstrap" || state.role.name === "rejoining") return;
+  if (state.log.lastIndex > 0) return void (state.suspicion = undefined);
+  // A sender with a cluster uid has seen a commit. That proves history even if a delayed request won this
+  // server's vote.
+  if (state.rules.mayBootstrap(true, clusterUid !== "" || showsHistory(message, suspicion.firstVoteTerm))) {
+    return;
+  }
+  becomeRejoining(state, "damaged", "bootstrap was forced, but the cluster already exists");
 }
 
 /**
- * The past is what was committed without this server, or written before it first voted. Later entries are the beginning
- * that it took part in. If it doubted those, two of three could never go on after one had missed the first append.
+ * History is anything committed without this server, or written before its first vote. Later entries belong
+ * to the bootstrap it took part in. If they counted, two of three nodes would deadlock after one missed the
+ * first append.
  */
-function tellsOfPast(message: PeerMessage, firstVoteTerm: number): boolean {
+function showsHistory(message: PeerMessage, firstVoteTerm: number): boolean {
   const isOld = (term: number) => term > 0 && (firstVoteTerm === 0 || term < firstVoteTerm);
   switch (message.type) {
     case "PreVoteRequest":

@@ -1,45 +1,45 @@
 /**
- * How a process learns that another one runs under its id, when the two take turns.
+ * Detects two processes with the same node id that keep superseding each other.
  *
- * Each may get only a part of the messages. Then each often seems dead, and the other begins a new life in its place.
- * Neither is heard for long enough to prove that two run (`rejoin.ts`), so they would go on for ever. But the log says
- * which question began each life, and a process knows which questions it has asked.
+ * If each receives only some of the messages, each often appears dead and the other is admitted as a new
+ * incarnation. Neither stays active long enough for the check in `rejoin.ts`. But the log records the nonce
+ * that started each incarnation, so a process can recognize those it did not request.
  *
  * @module
  */
 import type { Member } from "../types.ts";
 
-/** One life of another proves nothing: a question of an earlier process may have come late. */
-const PROVING_LIVES = 2;
-/** After so many election timeouts without another such life, the other process is taken to be gone. */
-const FORGOTTEN_TIMEOUTS = 500;
+/** A single one could result from a previous process's delayed request. */
+const MIN_FOREIGN_INCARNATIONS = 2;
+/** Election timeouts without a foreign incarnation before the other process is presumed gone. */
+const EXPIRY_TIMEOUTS = 500;
 
-export class Rivals {
+export class DuplicateIdDetector {
   readonly #ownRounds = new Set<number>();
   readonly #otherRounds = new Set<number>();
-  readonly #forgottenMs: number;
+  readonly #expiryMs: number;
   #lastMs = -Infinity;
 
   constructor(electionTimeoutMs: number) {
-    this.#forgottenMs = FORGOTTEN_TIMEOUTS * electionTimeoutMs;
+    this.#expiryMs = EXPIRY_TIMEOUTS * electionTimeoutMs;
   }
 
-  /** Whether another process has lately taken the place of this one again and again. */
-  isProven(nowMs: number): boolean {
-    return this.#otherRounds.size >= PROVING_LIVES && nowMs - this.#lastMs < this.#forgottenMs;
+  /** Whether another process has recently and repeatedly superseded this one. */
+  isDetected(nowMs: number): boolean {
+    return this.#otherRounds.size >= MIN_FOREIGN_INCARNATIONS && nowMs - this.#lastMs < this.#expiryMs;
   }
 
-  /** This process asks to begin a new life. */
-  noteAsked(round: number): void {
+  /** Records the nonce of a rejoin attempt by this process. */
+  recordRequest(round: number): void {
     this.#ownRounds.add(round);
   }
 
-  /** An answer names this member. `ownLife` is the last life that this process had. */
-  noteTold({ life, admission }: Member, ownLife: number, nowMs: number): void {
-    // What the first question finds may have happened before this process began. A registration has no round.
-    if (this.#ownRounds.size < 2 || life <= ownLife || admission === 0) return;
+  /** Records this node's member record from a RejoinResponse. */
+  recordMember({ incarnation, admission }: Member, ownIncarnation: number, nowMs: number): void {
+    // What the first attempt finds may predate this process. A newly added member has no nonce.
+    if (this.#ownRounds.size < 2 || incarnation <= ownIncarnation || admission === 0) return;
     if (this.#ownRounds.has(admission)) return;
-    if (nowMs - this.#lastMs >= this.#forgottenMs) this.#otherRounds.clear();
+    if (nowMs - this.#lastMs >= this.#expiryMs) this.#otherRounds.clear();
     this.#otherRounds.add(admission);
     this.#lastMs = nowMs;
   }

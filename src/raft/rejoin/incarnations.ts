@@ -1,27 +1,27 @@
 /**
- * Which life of a node a message comes from.
+ * Fences off messages from a node's earlier incarnations.
  *
- * A node that has forgotten something begins a new life, and the log says with which entry (`rejoin.ts`). Its old
- * directory may come back: a volume was not mounted for one start, a disk was thought lost, somebody started a copy.
- * What that directory remembers is true but not complete, so its votes and acknowledgements must not count. Every
- * server that has the entry knows that, and any majority has such a server.
+ * A node that loses data rejoins as a new incarnation, recorded in the log (`rejoin.ts`). Its old data
+ * directory may reappear, for example if a volume failed to mount once or an operator starts a copy. That
+ * data is valid but incomplete, so its votes and acknowledgements must not count. Every quorum includes a
+ * server that has the entry and enforces this.
  *
- * The index of the entry is the number of the life, so a later life has a greater number. A server whose log is behind
- * may not know the newest life of another. It does what that node asks, and does not count what it answers.
+ * The incarnation number is the index of that entry, so it only increases. A lagging server may not know a
+ * peer's latest incarnation. It handles that peer's requests but does not count its responses.
  *
- * It treats an earlier life in the same way while the entry is not known to be committed. The others may have dropped
- * that entry, and elected the very life that it was to end: this server must follow it, or vote for it. That cannot
- * harm an entry that is committed after all. A candidate without the entry has less than a majority has, and a server
- * that has the entry does not stand in the earlier life (`knowsLives` in `state.ts`).
+ * An earlier incarnation is treated the same way until the entry is known to be committed, because the others
+ * may have discarded the entry and elected that incarnation. This is safe even if the entry did commit: a
+ * candidate without it is behind a quorum, and a server with it does not campaign as the earlier incarnation
+ * (`hasCurrentIncarnations` in `state.ts`).
  *
- * A directory can also be put back to an earlier state within a life: then the number does not show it. The leader
- * notices it if it has counted acknowledgements of entries that the node no longer has.
+ * A rollback within one incarnation does not change the number. The leader detects it when the node lacks
+ * entries that it has acknowledged.
  *
  * @module
  */
-import type { AppendEntriesResponse, LifeNotice } from "../../../packraft/mod.ts";
+import type { AppendEntriesResponse, IncarnationNotice } from "../../../packraft/mod.ts";
 import { formatRoleReason } from "../role_reasons.ts";
-import { memberOf } from "../membership/configurations.ts";
+import { findMember } from "../membership/configurations.ts";
 import type { Progress } from "../replication/progress.ts";
 import { becomeRejoining } from "./rejoin_role.ts";
 import type { Leader } from "../role.ts";
@@ -29,70 +29,75 @@ import type { ServerState } from "../state.ts";
 import type { NodeId, PeerMessage } from "../types.ts";
 
 /**
- * Why this server does not take a message of `life` of `from`, or undefined if it does. A node that has forgotten
- * something is told so.
+ * Returns why a message from this incarnation must be ignored, or undefined. Notifies a superseded sender.
  */
-export function whyOfAnotherLife(
+export function checkIncarnation(
   state: ServerState,
   from: NodeId,
-  life: number | undefined,
+  incarnation: number | undefined,
   message: PeerMessage,
 ): string | undefined {
-  const known = memberOf(state.configuration, from)?.life;
-  if (life === undefined || known === undefined || state.rules.countsForLife(life, known)) return undefined;
-  const committed = memberOf(state.committedConfiguration, from)?.life ?? 0;
-  // The log may still lose an entry that is not committed: such an entry is no reason to forget anything.
-  if (life < committed) notify(state, from, committed, false);
-  if (!isCounted(message) && state.rules.mayAsk(life, committed, known)) return undefined;
-  return life > known
-    ? "is of a life that is not known here yet"
-    : `is of life ${life}, and that node has begun anew with entry ${known}`;
+  const known = findMember(state.configuration, from)?.incarnation;
+  if (
+    incarnation === undefined || known === undefined || state.rules.countsForIncarnation(incarnation, known)
+  ) return undefined;
+  const committed = findMember(state.committedConfiguration, from)?.incarnation ?? 0;
+  // An uncommitted entry may be truncated, so it must not force the sender to rejoin.
+  if (incarnation < committed) notify(state, from, committed, false);
+  if (!isCounted(message) && state.rules.acceptsRequestFrom(incarnation, committed, known)) return undefined;
+  return incarnation > known
+    ? "sender's incarnation is not known yet"
+    : `sender's incarnation ${incarnation} was superseded by ${known}`;
 }
 
 /**
- * Only answers are counted; requests are simply carried out. Nor does a server count the word that it was removed.
- * It never hears of the lives that began later, and must believe them all the same.
+ * Whether a message counts towards a quorum. Only responses do, except `removed` rejections: a removed server
+ * never learns of later incarnations, but must still accept the rejection from them.
  */
 function isCounted(message: PeerMessage): boolean {
-  if (message.type === "PreVoteResponse") return message.refusal !== "removed";
+  if (message.type === "PreVoteResponse") return message.rejection !== "removed";
   return message.type.endsWith("Response");
 }
 
-function notify(state: ServerState, to: NodeId, life: number, hasForgotten: boolean): void {
-  state.outbox.send({ to, message: { type: "LifeNotice", term: state.currentTerm, life, hasForgotten } });
+function notify(state: ServerState, to: NodeId, incarnation: number, hasLostEntries: boolean): void {
+  state.outbox.send({
+    to,
+    message: { type: "IncarnationNotice", term: state.currentTerm, incarnation, hasLostEntries },
+  });
 }
 
-/** Another server knows that this one has forgotten something. */
-export function handleLifeNotice(state: ServerState, from: NodeId, notice: LifeNotice): void {
-  const { life, hasForgotten } = notice;
-  const isNews = life > state.life || (life === state.life && hasForgotten);
-  if (state.role.name === "rejoining" || !isNews) return;
-  if (life > (state.removal?.index ?? Infinity)) state.removal = undefined; // it was registered again
-  state.outbox.tell({ kind: "superseded", saidBy: from, life });
-  // Before it asks again: its question would end the life of the other, and that one might give up too.
-  if (life > state.life && state.rivals.isProven(state.nowMs)) {
-    state.outbox.tell({ kind: "runsElsewhere", saidBy: from });
+/** Rejoins if a peer reports that this server is superseded or has lost entries. */
+export function handleIncarnationNotice(state: ServerState, from: NodeId, notice: IncarnationNotice): void {
+  const { incarnation, hasLostEntries } = notice;
+  const isNew = incarnation > state.incarnation || (incarnation === state.incarnation && hasLostEntries);
+  if (state.role.name === "rejoining" || !isNew) return;
+  if (incarnation > (state.removal?.index ?? Infinity)) state.removal = undefined; // added back since
+  state.outbox.emit({ kind: "superseded", reportedBy: from, incarnation });
+  // Report before rejoining, which would supersede the other process and could make it exit too.
+  if (incarnation > state.incarnation && state.duplicateIds.isDetected(state.nowMs)) {
+    state.outbox.emit({ kind: "duplicateNodeId", reportedBy: from });
   }
-  // A later life stands in the logs of the others. But only this leader knows that a disk was put back, and it may die.
-  if (life === state.life) state.notePutBack();
-  becomeRejoining(state, "lost", formatRoleReason("supersededByPeer", from));
+  // A later incarnation is in the replicated log, but only this leader knows of a rollback, so persist it.
+  if (incarnation === state.incarnation) state.markRolledBack();
+  becomeRejoining(state, "damaged", formatRoleReason("supersededByPeer", from));
 }
 
 /**
- * A voter without a leader, whose own log has a later life of it. It may not stand, so it asks nothing that would make
- * another tell it. Yet it would go on calling itself whole, and servers with copied files would wait for it to lead.
+ * Rejoins if this leaderless voter's own log contains a later incarnation of it. It cannot campaign, so no
+ * peer would notify it. It would keep reporting an intact disk, and restored servers would wait for it to
+ * become leader.
  */
-export function maybeEndLife(state: ServerState): void {
-  const life = memberOf(state.configuration, state.id)?.life ?? 0;
-  if (state.role.name === "rejoining" || !state.isVoter || life <= state.life) return;
-  becomeRejoining(state, "lost", formatRoleReason("supersededByLog", life));
+export function maybeRejoinIfSuperseded(state: ServerState): void {
+  const incarnation = findMember(state.configuration, state.id)?.incarnation ?? 0;
+  if (state.role.name === "rejoining" || !state.isVoter || incarnation <= state.incarnation) return;
+  becomeRejoining(state, "damaged", formatRoleReason("supersededByLog", incarnation));
 }
 
 /**
- * A follower says that it lacks an entry that it has acknowledged. This may be an old answer, so the leader asks once
- * more, in a later round. If the follower says it again, its disk was put back to an earlier state.
+ * Detects a follower that lacks an entry it has acknowledged. The rejection may be a delayed one, so the
+ * leader concludes that the disk was rolled back only if it recurs in a later round.
  */
-export function maybeNoteForgetful(
+export function maybeDetectLostEntries(
   state: ServerState,
   leader: Leader,
   from: NodeId,
@@ -100,18 +105,18 @@ export function maybeNoteForgetful(
   response: AppendEntriesResponse,
 ): void {
   const { conflictTerm, conflictIndex, prevLogIndex, readRound } = response;
-  const { doubt, matchIndex } = progress;
-  // Its log ends too early, or it has an entry again that this leader had replaced.
-  const lackedIndex = conflictTerm > 0 ? prevLogIndex : conflictIndex;
-  if (lackedIndex > matchIndex) return;
-  if (doubt === undefined || lackedIndex > doubt.matchIndex) {
-    // The next heartbeat begins the round, and carries it.
-    progress.doubt = { round: ++leader.reads.round, matchIndex };
+  const { suspicion, matchIndex } = progress;
+  // Either the log is too short, or it again has an entry that this leader had overwritten.
+  const missingIndex = conflictTerm > 0 ? prevLogIndex : conflictIndex;
+  if (missingIndex > matchIndex) return;
+  if (suspicion === undefined || missingIndex > suspicion.matchIndex) {
+    // The next heartbeat carries this round.
+    progress.suspicion = { round: ++leader.reads.round, matchIndex };
     return;
   }
-  const member = memberOf(state.configuration, from);
-  if (readRound < doubt.round || member === undefined) return;
-  state.outbox.tell({ kind: "forgetful", node: from, matchIndex, lackedIndex });
-  notify(state, from, member.life, true);
-  progress.doubt = undefined;
+  const member = findMember(state.configuration, from);
+  if (readRound < suspicion.round || member === undefined) return;
+  state.outbox.emit({ kind: "followerLostEntries", node: from, matchIndex, missingIndex });
+  notify(state, from, member.incarnation, true);
+  progress.suspicion = undefined;
 }

@@ -1,87 +1,93 @@
 /**
- * How a cluster goes on that was moved with all its directories, or restored from backups that were made one after the
- * other. Each server finds that its files were copied, and none knows whether they are the newest.
+ * Recovers a cluster whose data directories were all moved, or restored from backups taken at different
+ * times. Every server's disk state is `restored`, and none knows whether its files are current.
  *
- * The server waits until all have answered (`rejoin.ts`). If too few of them are whole to go on without it, it accepts
- * its files as they are, in a term in which it can have promised nothing. It may have acknowledged entries that it
- * lacks. But every server that has such an entry has told where its log ends. The log with the latest end has every
- * committed entry that any of them has, because it is a part of the log of a leader. So the server owes that end
- * (`owedEnd`, durable). Until its own log has come there, it does not stand, and it votes for nobody whose log ends
- * before it. The same holds for the directory of an earlier life: it goes on in the newest life that is known.
+ * A server waits for all voters to respond (`rejoin.ts`). If the intact ones are not a quorum, it accepts its
+ * files and enters a term in which it cannot have voted. It may lack entries that it acknowledged, but every
+ * voter has reported its last log position. The most up-to-date log is a prefix of some leader's log, so it
+ * contains every committed entry that any of them has. The server persists that position as `requiredLogEnd`.
+ * Until its own log reaches it, the server does not campaign or vote for a candidate that is behind it. A
+ * directory from an earlier incarnation is handled the same way and continues as the latest known
+ * incarnation.
  *
  * @module
  */
-import { isNewer, votersOf } from "../membership/configurations.ts";
+import { isNewer, voterIds } from "../membership/configurations.ts";
 import {
   becomeRejoining,
-  configurationsInPlay,
+  emitOnce,
+  hasUsableLog,
   hasWaited,
-  haveAnswered,
-  learnersToAsk,
+  haveResponded,
+  learnersToQuery,
+  possibleConfigurations,
   rejoin,
-  remembers,
-  tellOnce,
-  toBeAsked,
+  votersToQuery,
 } from "./rejoin_role.ts";
-import type { RejoinAnswer, Rejoining } from "../role.ts";
+import type { PeerRejoinState, Rejoining } from "../role.ts";
 import type { ServerState } from "../state.ts";
 import type { LogPosition } from "../types.ts";
 
-/** For how many election timeouts the server waits for nodes that have spoken and are no members as far as it knows. */
-const HEARD_TIMEOUTS = 10;
-/** How often a server that must not lead waits for another leader before it asks the others once more. */
-const DEBT_TIMEOUTS = 10;
+/** How long to wait for responses from non-members that have made contact, in election timeouts. */
+const UNKNOWN_PEER_TIMEOUTS = 10;
+/** Election timeouts without a leader before a server that lacks required entries rejoins again. */
+const REJOIN_RETRY_TIMEOUTS = 10;
 
-/** Goes on with copied files. All voters have answered, and they cannot elect a leader unless such servers go on. */
+/**
+ * Resumes from restored files. Call once all voters have responded and a quorum needs the restored servers.
+ */
 export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
-  // No majority needs a learner, and it must not begin without an entry (`learnersToAsk`).
-  if (!configurationsInPlay(role).some((one) => votersOf(one).includes(state.id))) return;
-  if (!hasHeardEnough(state, role)) return;
+  // A learner is not needed for a quorum, and must be admitted through the log (`learnersToQuery`).
+  if (!possibleConfigurations(role).some((one) => voterIds(one).includes(state.id))) return;
+  if (!havePossibleVotersResponded(state, role)) return;
   const own = { index: state.log.lastIndex, term: state.log.lastTerm };
-  const furthest = toBeAsked(state, role).filter((node) => remembers(state, role, node))
-    .flatMap((node) => endOf(role.answers.get(node)))
+  const furthest = votersToQuery(state, role).filter((node) => hasUsableLog(state, role, node))
+    .flatMap((node) => reportedLogEnd(role.responses.get(node)))
     .reduce((a, b) => isNewer(b, a) ? b : a, own);
-  // A learner or a removed node cannot lead. But it may have the only copy of a committed entry.
-  const better = [...role.answers].filter(([, answer]) => knowsBetter(answer, furthest)).map(([node]) =>
-    node
-  );
-  if (better.length > 0) return tellOnce(state, role, { kind: "outdated", by: better.sort((a, b) => a - b) });
-  const answers = [...role.answers.values()];
-  const newestTerm = Math.max(state.currentTerm, state.log.lastTerm, ...answers.map(({ term }) => term));
-  if (state.isAtEnd(newestTerm)) return;
+  // A learner or removed node cannot be elected, but may have the only copy of a committed entry.
+  const better = [...role.responses].filter(([, response]) => hasNewerCommit(response, furthest)).map((
+    [node],
+  ) => node);
+  if (better.length > 0) {
+    return emitOnce(state, role, {
+      kind: "restoreOutdated",
+      by: better.sort((a, b) => a - b),
+    });
+  }
+  const responses = [...role.responses.values()];
+  const newestTerm = Math.max(state.currentTerm, state.log.lastTerm, ...responses.map(({ term }) => term));
+  if (state.isCounterExhausted(newestTerm)) return;
   const reason = furthest === own
-    ? "the whole cluster was moved, and nobody has more"
-    : `the whole cluster was moved, and the log that has most ends with entry ${furthest.index}`;
-  // This may be the directory of an earlier life. The server owes what it did in the later life, like all else that it
-  // lacks.
-  state.life = Math.max(state.life, ...answers.map(({ life }) => life));
-  state.doubt = undefined; // all have answered, and what it owes guards from now on
+    ? "the whole cluster was moved or restored, and no peer has a newer log"
+    : `the whole cluster was moved or restored, and the newest log ends at index ${furthest.index}`;
+  // The files may be from an earlier incarnation. `requiredLogEnd` also covers what later ones acknowledged.
+  state.incarnation = Math.max(state.incarnation, ...responses.map(({ incarnation }) => incarnation));
+  state.suspicion = undefined; // `requiredLogEnd` ensures safety from here on
   rejoin(state, state.rules.rejoinTerm(newestTerm), reason, furthest === own ? undefined : furthest);
 }
 
 /**
- * The server owes entries that it lacks, and no server that has them comes to lead. Those servers may be gone by now,
- * and what this one was told of them may be out of date. So it asks once more. That also tells people whom it waits
- * for.
+ * Rejoins again if required entries are missing and no server that has them is elected. Those servers may be
+ * gone or their responses outdated. Rejoining also logs which nodes this server is waiting for.
  */
-export function maybeAskAnew(state: ServerState): void {
-  if (!state.isInDebt || ++state.waitsInDebt < DEBT_TIMEOUTS) return;
-  becomeRejoining(state, "copied", "its files are older than those of others, and nobody who has more leads");
+export function maybeRestartRejoin(state: ServerState): void {
+  if (!state.lacksRequiredEntries || ++state.timeoutsWhileBehind < REJOIN_RETRY_TIMEOUTS) return;
+  becomeRejoining(state, "restored", "its restored log is behind, and no up-to-date node was elected");
 }
 
-/** Whether the nodes have answered that are no voters in these files, and may have become voters since. */
-function hasHeardEnough(state: ServerState, role: Rejoining): boolean {
-  if (!haveAnswered(role, learnersToAsk(state, role)) || !hasWaited(state, role)) return false;
-  // Files that are older than a member do not name it. But such a member asks this server, which then hears of it.
-  const isLate = state.nowMs - role.beganMs >= HEARD_TIMEOUTS * state.options.electionTimeoutMs.max;
-  return isLate || haveAnswered(role, role.heard);
+/** Whether the nodes that may have become voters since these files were written have responded. */
+function havePossibleVotersResponded(state: ServerState, role: Rejoining): boolean {
+  if (!haveResponded(role, learnersToQuery(state, role)) || !hasWaited(state, role)) return false;
+  // Members added after the backup are not in these files, but they will contact this server.
+  const isLate = state.nowMs - role.startedMs >= UNKNOWN_PEER_TIMEOUTS * state.options.electionTimeoutMs.max;
+  return isLate || haveResponded(role, role.contactedBy);
 }
 
-function endOf(answer: RejoinAnswer | undefined): LogPosition[] {
-  return answer === undefined ? [] : [{ index: answer.lastLogIndex, term: answer.lastLogTerm }];
+function reportedLogEnd(response: PeerRejoinState | undefined): LogPosition[] {
+  return response === undefined ? [] : [{ index: response.lastLogIndex, term: response.lastLogTerm }];
 }
 
-/** Whether an answer tells of a committed entry that no possible leader has. */
-function knowsBetter({ commitIndex, commitTerm }: RejoinAnswer, furthest: LogPosition): boolean {
+/** Whether the peer has a committed entry that no electable server has. */
+function hasNewerCommit({ commitIndex, commitTerm }: PeerRejoinState, furthest: LogPosition): boolean {
   return isNewer({ index: commitIndex, term: commitTerm }, furthest);
 }

@@ -1,43 +1,45 @@
 /**
- * What a leader does when a member asks to begin a new life (`rejoin.ts`): it notes that in the log.
+ * The leader's side of the rejoin protocol (`rejoin.ts`).
  *
- * That shuts the member's present life out at once. So the leader must not act on a question that the network has
- * delayed, and that nobody asks any more: the member may be whole, and the only one left to make a majority. Each answer
- * names the leader's term and its round of heartbeats, and the next question repeats both. So the leader knows after
- * which moment a question was asked.
+ * Appending a new incarnation immediately fences off the current one, so the leader must ignore delayed
+ * requests: the member may be healthy and needed for the quorum. Each response carries the leader's term and
+ * heartbeat round, and the next request echoes both, which bounds its age.
  *
  * @module
  */
-import { memberOf } from "../membership/configurations.ts";
-import { knowsLevels } from "../membership/feature_levels.ts";
-import { beginAnew, isHeard } from "../replication/followers.ts";
-import { appendMembers, whyNotYet } from "../membership/membership.ts";
+import { findMember } from "../membership/configurations.ts";
+import { supportsClusterLevel } from "../membership/feature_levels.ts";
+import { isRecentlyActive, resetProgress } from "../replication/followers.ts";
+import { appendMembers, checkChangeAllowed } from "../membership/membership.ts";
 import type { Leader } from "../role.ts";
 import type { ServerState } from "../state.ts";
 import type { NodeId, RejoinRequest } from "../types.ts";
 
 /**
- * A member that may have forgotten something asks to begin a new life. The leader notes that in the log, with the round
- * of the question. From now on it counts nothing of the member's earlier life, so a majority without the member has to
- * commit the entry.
+ * Appends a configuration that gives `node` a new incarnation with the request's nonce. The old incarnation
+ * stops counting immediately, so a quorum without the member must commit the entry.
  */
-export function maybeBeginLife(state: ServerState, node: NodeId, request: RejoinRequest): void {
+export function maybeAppendIncarnation(state: ServerState, node: NodeId, request: RejoinRequest): void {
   const { round } = request;
-  if (state.role.name !== "leader" || isElsewhere(state, node, round) || !knowsLevels(state, node)) return;
-  if (!state.rules.isQuestionHeeded(isStillAsked(state, state.role, node, request))) return;
-  const member = memberOf(state.configuration, node);
-  if (member === undefined || member.admission === round || whyNotYet(state, state.role) !== undefined) {
+  if (state.role.name !== "leader" || isDuplicate(state, node, round) || !supportsClusterLevel(state, node)) {
+    return;
+  }
+  if (!state.rules.acceptsRejoinRequest(isRequestFresh(state, state.role, node, request))) return;
+  const member = findMember(state.configuration, node);
+  if (
+    member === undefined || member.admission === round || checkChangeAllowed(state, state.role) !== undefined
+  ) {
     return;
   }
   if (state.voters.includes(node) && !confirmQuorumWithout(state, state.role, node, round)) return;
   const { members } = state.configuration;
-  const life = state.log.lastIndex + 1;
+  const incarnation = state.log.lastIndex + 1;
   appendMembers(
     state,
     state.role,
-    members.map((each) => each.id === node ? { ...each, life, admission: round } : each),
+    members.map((each) => each.id === node ? { ...each, incarnation, admission: round } : each),
   );
-  beginAnew(state, state.role, node);
+  resetProgress(state, state.role, node);
 }
 
 /**
@@ -63,33 +65,36 @@ function confirmQuorumWithout(
   return confirmed.length >= state.quorum;
 }
 
-/** Whether the question was asked after the present life of `node` began, and after it last answered a heartbeat. */
-function isStillAsked(
+/**
+ * Whether the request was sent after the current incarnation started and after its last heartbeat response.
+ */
+function isRequestFresh(
   state: ServerState,
   leader: Leader,
   node: NodeId,
-  { answerTerm, readRound }: RejoinRequest,
+  { responseTerm, readRound }: RejoinRequest,
 ): boolean {
   const progress = leader.progress.get(node);
-  if (progress === undefined || answerTerm !== state.currentTerm) return false;
+  if (progress === undefined || responseTerm !== state.currentTerm) return false;
   return readRound >= progress.sinceRound && readRound > progress.readRound;
 }
 
-/** Whether a committed entry says that `node` begins a life with this round. */
-export function isNewLife(state: ServerState, node: NodeId, round: number): boolean {
+/** Whether this leader has committed an incarnation of `node` with the nonce `round`. */
+export function isAdmissionCommitted(state: ServerState, node: NodeId, round: number): boolean {
   if (state.role.name !== "leader") return false;
-  const member = memberOf(state.committedConfiguration, node);
-  return member !== undefined && member.admission !== 0 && state.rules.mayBegin(member.admission, round);
+  const member = findMember(state.committedConfiguration, node);
+  return member !== undefined && member.admission !== 0 &&
+    state.rules.matchesAdmission(member.admission, round);
 }
 
 /**
- * Whether a life of `node` other than the one that asks is alive. Somebody may start a second directory under an id
- * that is in use: that must not end the first.
+ * Whether an incarnation of `node` other than the requester is active. A second process started with an id
+ * that is in use must not displace the first.
  */
-export function isElsewhere(state: ServerState, node: NodeId, round: number): boolean {
+export function isDuplicate(state: ServerState, node: NodeId, round: number): boolean {
   if (state.role.name !== "leader") return false;
-  const member = memberOf(state.configuration, node);
+  const member = findMember(state.configuration, node);
   if (member === undefined || member.admission === round) return false;
-  const hasBegun = member.admission > 0 || member.life === 0;
-  return hasBegun && isHeard(state, state.role, node);
+  const hasJoined = member.admission > 0 || member.incarnation === 0;
+  return hasJoined && isRecentlyActive(state, state.role, node);
 }

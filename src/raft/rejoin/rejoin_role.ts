@@ -1,100 +1,102 @@
 /**
- * The role of a server that may have forgotten something: how it begins, whom the server asks, and how it ends.
- * `rejoin.ts` has the theory, and decides when it ends.
+ * Transitions into and out of the `rejoining` role, and its shared helpers. `rejoin.ts` describes the
+ * protocol.
  *
  * @module
  */
-import { isNewer, memberOf, votersOf } from "../membership/configurations.ts";
+import { findMember, isNewer, voterIds } from "../membership/configurations.ts";
 import type { Rejoining } from "../role.ts";
 import type { ServerState } from "../state.ts";
 import { becomeFollower, setRole } from "../transitions.ts";
-import type { Configuration, LogPosition, MemberAddress, NodeId, RaftEvent, Recall } from "../types.ts";
+import type { Configuration, DiskState, LogPosition, MemberAddress, NodeId, RaftEvent } from "../types.ts";
 
-/** Stops taking part, and asks the others. */
+/** Stops participating in Raft and starts a rejoin attempt. */
 export function becomeRejoining(
   state: ServerState,
-  recall: Exclude<Recall, "whole">,
+  diskState: Exclude<DiskState, "intact">,
   reason: string,
 ): void {
-  // A random number, so that an answer to an earlier life of this server cannot pass for an answer to this one.
+  // A random nonce rules out responses to earlier attempts.
   const round = 1 + Math.floor(state.options.random() * (2 ** 48 - 1));
-  state.rivals.noteAsked(round);
+  state.duplicateIds.recordRequest(round);
   setRole(state, {
     name: "rejoining",
-    recall,
+    diskState,
     round,
-    answers: new Map(),
+    responses: new Map(),
     committed: state.committedConfiguration,
     others: [state.configurations.newest],
     isMixed: false,
-    heard: new Set(),
-    beganMs: state.nowMs,
-    askDueMs: state.nowMs,
-    elsewhere: undefined,
-    hopelessSinceMs: undefined,
-    told: new Map(),
+    contactedBy: new Set(),
+    startedMs: state.nowMs,
+    retryDueMs: state.nowMs,
+    duplicate: undefined,
+    noQuorumSinceMs: undefined,
+    emitted: new Map(),
   }, reason);
 }
 
-/** The configurations that may be in force: the newest that is known to be committed, and what may follow it. */
-export function configurationsInPlay({ committed, others }: Rejoining): readonly Configuration[] {
+/** The configurations that may be in effect: the latest known to be committed, and any newer ones. */
+export function possibleConfigurations({ committed, others }: Rejoining): readonly Configuration[] {
   return [committed, ...others.filter((other) => isNewer(other, committed))];
 }
 
-/** All voters of the configurations that may be in force, without this server. */
-export function toBeAsked(state: ServerState, role: Rejoining): NodeId[] {
-  const voters = new Set(configurationsInPlay(role).flatMap(votersOf));
+/** The other voters of all possible configurations. */
+export function votersToQuery(state: ServerState, role: Rejoining): NodeId[] {
+  const voters = new Set(possibleConfigurations(role).flatMap(voterIds));
   return [...voters].filter((voter) => voter !== state.id).sort((a, b) => a - b);
 }
 
-/** The learners that may be voters by now. One that has not begun needs another entry first, which the voters commit. */
-export function learnersToAsk(state: ServerState, role: Rejoining): NodeId[] {
-  if (role.recall !== "copied") return [];
-  const voters = toBeAsked(state, role);
-  const begun = configurationsInPlay(role).flatMap(({ members }) => members)
+/**
+ * The learners that may have been promoted. An unadmitted one first needs an entry that the voters commit.
+ */
+export function learnersToQuery(state: ServerState, role: Rejoining): NodeId[] {
+  if (role.diskState !== "restored") return [];
+  const voters = votersToQuery(state, role);
+  const joined = possibleConfigurations(role).flatMap(({ members }) => members)
     .filter(({ id, admission }) => admission > 0 && id !== state.id && !voters.includes(id));
-  return [...new Set(begun.map(({ id }) => id))];
+  return [...new Set(joined.map(({ id }) => id))];
 }
 
-/** The server has listened for an election timeout. Members of whom it knows nothing have spoken to it by now. */
+/** Whether an election timeout has passed, by which time any unknown members would have made contact. */
 export function hasWaited(state: ServerState, role: Rejoining): boolean {
-  return state.nowMs - role.beganMs >= state.options.electionTimeoutMs.max;
+  return state.nowMs - role.startedMs >= state.options.electionTimeoutMs.max;
 }
 
-export function haveAnswered(role: Rejoining, nodes: Iterable<NodeId>): boolean {
-  return [...nodes].every((node) => role.answers.has(node));
+export function haveResponded(role: Rejoining, nodes: Iterable<NodeId>): boolean {
+  return [...nodes].every((node) => role.responses.has(node));
 }
 
-/** Whether a node has a log that it can lead with, once it takes part. This may be the server itself. */
-export function remembers(state: ServerState, role: Rejoining, node: NodeId): boolean {
-  const recall = node === state.id ? role.recall : role.answers.get(node)?.recall;
-  return recall === "whole" || recall === "copied";
+/** Whether `node`, which may be this server, has a log with which it could become leader. */
+export function hasUsableLog(state: ServerState, role: Rejoining, node: NodeId): boolean {
+  const diskState = node === state.id ? role.diskState : role.responses.get(node)?.diskState;
+  return diskState === "intact" || diskState === "restored";
 }
 
-/** Goes on with what the disk holds, in a term in which this server can have promised nothing. */
-export function rejoin(state: ServerState, term: number, reason: string, owedEnd?: LogPosition): void {
+/** Resumes from the data on disk. `term` must be one in which this server cannot have voted. */
+export function rejoin(state: ServerState, term: number, reason: string, requiredLogEnd?: LogPosition): void {
   const { role } = state;
-  state.enterTerm(term, owedEnd);
-  state.waitsInDebt = 0;
+  state.enterTerm(term, requiredLogEnd);
+  state.timeoutsWhileBehind = 0;
   if (role.name === "rejoining" && isNewer(role.committed, state.configurations.newest)) {
     state.advanceConfiguration(role.committed);
   }
   becomeFollower(state, term, 0, reason);
-  state.outbox.tell({ kind: "rejoined", term });
-  // A lone voter has nobody to wait for.
+  state.outbox.emit({ kind: "rejoined", term });
+  // A single voter can campaign immediately.
   if (state.isVoter && state.voters.length === 1) state.electionDeadlineMs = state.nowMs;
 }
 
-/** The server asks many times a second, but a person wants to know only once who is missing. */
-export function tellOnce(state: ServerState, role: Rejoining, event: RaftEvent): void {
+/** Suppresses repeats of an event, since requests are retried many times per second. */
+export function emitOnce(state: ServerState, role: Rejoining, event: RaftEvent): void {
   const text = JSON.stringify(event);
-  if (text !== role.told.get(event.kind)) state.outbox.tell(event);
-  role.told.set(event.kind, text);
+  if (text !== role.emitted.get(event.kind)) state.outbox.emit(event);
+  role.emitted.set(event.kind, text);
 }
 
-/** Where the others have said that a node is. A server that has forgotten things believes that before its own log. */
-export function toldAddressOf(role: Rejoining, node: NodeId): MemberAddress | undefined {
-  return configurationsInPlay(role).map((one) => memberOf(one, node)).findLast((member) =>
+/** Returns a node's address as reported by peers. While rejoining, it takes precedence over the local log. */
+export function findReportedAddress(role: Rejoining, node: NodeId): MemberAddress | undefined {
+  return possibleConfigurations(role).map((one) => findMember(one, node)).findLast((member) =>
     member !== undefined
   );
 }

@@ -1,69 +1,71 @@
 /**
- * The servers that a leader keeps a progress for: when it begins one, when it drops one, and whom it still hears.
+ * Creates and drops the leader's per-follower progress, and tracks which followers are active.
  *
  * @module
  */
-import { memberOf } from "../membership/configurations.ts";
-import { maybeForgetDispute } from "../integrity/divergence.ts";
+import { findMember } from "../membership/configurations.ts";
+import { maybeResetDispute } from "../integrity/divergence.ts";
 import { newProgress, type Progress } from "./progress.ts";
 import type { Leader } from "../role.ts";
 import type { ServerState } from "../state.ts";
 import type { Configuration, NodeId } from "../types.ts";
 
-/** How long one that has left is told so, in election timeouts. */
-const FAREWELL_TIMEOUTS = 10;
+/** How long the leader keeps replicating to a removed member, in election timeouts. */
+const REMOVED_MEMBER_TIMEOUTS = 10;
 
-/** Gives each member a progress, and drops those of removed members after a while. */
-export function followMembers(state: ServerState, leader: Leader): void {
+/** Creates progress for new members, and drops that of removed members after a grace period. */
+export function syncProgress(state: ServerState, leader: Leader): void {
   const { members } = state.configuration;
   for (const { id } of members) {
     if (id === state.id) continue;
     const progress = leader.progress.get(id);
-    if (progress === undefined || progress.leavesMs !== undefined) beginAnew(state, leader, id);
+    if (progress === undefined || progress.dropAtMs !== undefined) resetProgress(state, leader, id);
   }
   for (const [id, progress] of leader.progress) {
-    if (memberOf(state.configuration, id) !== undefined) continue;
-    progress.leavesMs ??= state.nowMs + FAREWELL_TIMEOUTS * state.options.electionTimeoutMs.max;
-    if (state.nowMs >= progress.leavesMs) leader.progress.delete(id);
+    if (findMember(state.configuration, id) !== undefined) continue;
+    progress.dropAtMs ??= state.nowMs + REMOVED_MEMBER_TIMEOUTS * state.options.electionTimeoutMs.max;
+    if (state.nowMs >= progress.dropAtMs) leader.progress.delete(id);
   }
 }
 
-/** Forgets what the leader knew of a follower, and believes no answer to an earlier request. */
-export function beginAnew(state: ServerState, leader: Leader, node: NodeId): void {
+/** Discards a follower's progress. Responses to earlier requests are ignored from now on. */
+export function resetProgress(state: ServerState, leader: Leader, node: NodeId): void {
   const { reads } = leader;
-  // The next heartbeat begins the round and carries its number: earlier answers have a lower one.
+  // The next heartbeat carries the new round, so stale responses have a lower one.
   reads.round++;
   leader.progress.set(node, newProgress(state.log.lastIndex, state.nowMs, reads.round));
 }
 
-/** A leader seeks a member at its new address once the move is committed. `before` was committed until now. */
-export function maybeNoteMoves(state: ServerState, leader: Leader, before: Configuration): void {
+/**
+ * Starts a round to verify newly committed address changes. `before` is the previous committed configuration.
+ */
+export function maybeRecordMoves(state: ServerState, leader: Leader, before: Configuration): void {
   if (state.committedConfiguration === before) return;
   for (const member of state.committedConfiguration.members) {
-    const was = memberOf(before, member.id);
+    const was = findMember(before, member.id);
     if (was === undefined || state.options.addresses.isSame(was, member)) continue;
-    const round = ++leader.reads.round; // the next heartbeat begins the round
+    const round = ++leader.reads.round; // sent with the next heartbeat
     for (const [node, progress] of leader.progress) {
-      // If the leader itself has moved, the answers of all go elsewhere.
+      // If the leader has moved, every follower's responses go to a new address.
       if (node === member.id || state.id === member.id) progress.movedRound = round;
     }
   }
 }
 
-/** Whether a member counts as heard only because of what it answered before a move. */
-export function isHeardOnlyBeforeMove(state: ServerState, leader: Leader, node: NodeId): boolean {
+/** Whether a member counts as active only because of responses from before an address change. */
+export function isActiveOnlyBeforeMove(state: ServerState, leader: Leader, node: NodeId): boolean {
   const progress = leader.progress.get(node);
-  return progress !== undefined && progress.readRound < progress.movedRound && isHeard(state, leader, node);
+  return progress !== undefined && progress.readRound < progress.movedRound &&
+    isRecentlyActive(state, leader, node);
 }
 
-/** Whether a member was heard from within the last election timeout. */
-export function isHeard(state: ServerState, leader: Leader, node: NodeId): boolean {
-  const heardMs = leader.progress.get(node)?.heardMs ?? -Infinity;
-  return state.nowMs - heardMs <= state.options.electionTimeoutMs.max;
+/** Whether a member has responded within the last election timeout. */
+export function isRecentlyActive(state: ServerState, leader: Leader, node: NodeId): boolean {
+  const lastContactMs = leader.progress.get(node)?.lastContactMs ?? -Infinity;
+  return state.nowMs - lastContactMs <= state.options.electionTimeoutMs.max;
 }
 
-/** A follower has answered. */
-export function noteHeard(state: ServerState, progress: Progress): void {
-  maybeForgetDispute(state, progress); // first: it asks how long the follower was silent
-  progress.heardMs = state.nowMs;
+export function recordContact(state: ServerState, progress: Progress): void {
+  maybeResetDispute(state, progress); // needs the previous lastContactMs
+  progress.lastContactMs = state.nowMs;
 }

@@ -1,14 +1,12 @@
 /**
- * What a leader knows of one follower (Figure 2, "volatile state on leaders"), and how it feeds it.
+ * Per-follower replication state and flow control (Figure 2, "volatile state on leaders").
  *
- * A follower starts in `probe`: the leader does not know where the logs agree, and sends one request at a time
- * until one fits. Then it is in `replicate`: new entries are sent at once, without waiting for the answers of
- * those before, up to a window. A refusal, which says that something was lost or overtaken, goes back to
- * `probe`. Heartbeats carry the consistency check too, so a loss is found within one heartbeat.
- *
- * A follower that lacks entries which the leader's log no longer holds is in `snapshot`. The leader sends it a snapshot
- * piece by piece, the next piece when the follower has answered the last. When the follower has it all, the leader
- * probes it again.
+ * - `probe`: the initial mode. The leader sends one request at a time until it finds where the logs match.
+ * - `replicate`: requests are pipelined up to the in-flight limit. A rejection indicates loss or reordering
+ *   and returns to `probe`. Heartbeats include the consistency check, so a loss is detected within one
+ *   interval.
+ * - `snapshot`: the follower needs compacted entries. The leader sends a snapshot one chunk at a time, then
+ *   returns to `probe`.
  *
  * @module
  */
@@ -18,58 +16,57 @@ import { newReadings, type Readings } from "../time/clock_readings.ts";
 export interface Progress {
   /** The index of the next entry to send. */
   nextIndex: number;
-  /** The highest index known to be on the follower, and durable there. */
+  /** The highest index known to be durable on the follower. */
   matchIndex: number;
   mode: "probe" | "replicate" | "snapshot";
   /**
-   * In `probe`: whether a request with entries is under way. If it is lost, the answer to the next heartbeat, which is
-   * empty, sets things going again. So the leader sends a dead follower its backlog once, not every time.
+   * In `probe`, whether a request with entries is in flight. If it is lost, the next heartbeat response
+   * resumes replication, so a dead follower is sent its backlog only once.
    */
   probeSent: boolean;
-  /** In `replicate`: the unanswered requests with entries, oldest first, and the bytes in all of them. */
+  /** In `replicate`, the unacknowledged non-empty requests, oldest first, and their total size. */
   inflight: Inflight[];
   inflightBytes: number;
-  /** In `snapshot`: the one that is being sent. */
+  /** Set in `snapshot` mode. */
   transfer: SnapshotTransfer | undefined;
-  /** The newest round of leadership checks that the follower has answered. */
+  /** The latest heartbeat round that the follower has acknowledged. */
   readRound: number;
   /**
-   * How many feature levels it knows, by its newest answer. Other messages under its id may come from a second process, or
-   * from before it went back to an older version.
+   * The feature level in its latest response. Other messages with its id may be from a duplicate process or
+   * predate a downgrade.
    */
   level: number | undefined;
-  /** Whether clients watch its state, as it said last. */
+  /** Whether the follower last reported having watchers. */
   isWatched: boolean;
   /** The `leaderCommit` of the last request to it. */
   sentCommitIndex: number;
-  /** When the follower was last heard from. */
-  heardMs: number;
-  /** When it was first asked for an answer after that; not after `heardMs` while it owes none. */
-  askedMs: number;
-  /** When it last showed the hash that it was asked for. One with a backlog has not applied that entry yet. */
+  /** When the follower last responded. */
+  lastContactMs: number;
+  /**
+   * When the first request that is awaiting a response was sent. At most `lastContactMs` if there is none.
+   */
+  requestedMs: number;
+  /** When it last returned a requested hash, which a follower with an apply backlog cannot do. */
   keptUpMs: number;
   /** When it was last sent entries from the disk. */
   unloadedSentMs: number;
-  /** The readings of its clock. */
+  /** The follower's clock readings (`staleness.ts`). */
   readonly readings: Readings;
-  /**
-   * Answers to requests of earlier rounds do not count. They may come from an earlier life of a follower that has begun
-   * with an empty disk since.
-   */
+  /** Responses from earlier rounds are ignored, because they may be from a previous incarnation. */
   readonly sinceRound: number;
-  /** The first round since the follower or the leader has another address; 0 if neither has moved. */
+  /** The first round after the follower's or leader's address changed, or 0. */
   movedRound: number;
   /**
-   * Set when the follower has said that its log ends before what it has acknowledged. `round` began when `matchIndex`
-   * was already acknowledged. If the follower says the same in this round or a later one, it has forgotten entries.
+   * Set when the follower appears to lack acknowledged entries. `round` started after `matchIndex` was
+   * acknowledged, so the same rejection in that round or later proves data loss.
    */
-  doubt: { readonly round: number; readonly matchIndex: number } | undefined;
+  suspicion: { readonly round: number; readonly matchIndex: number } | undefined;
   /** The follower's pending rejoin request, and the heartbeat round that a quorum must acknowledge first. */
   rejoin: { readonly requestRound: number; readonly heartbeatRound: number } | undefined;
-  /** For a learner: the index that it must reach in the present pass of catching up, and when that pass began. */
-  catchUp: { upTo: number; beganMs: number };
-  /** For a removed member: until when the leader still tells it so. */
-  leavesMs: number | undefined;
+  /** For a learner, the target index and start time of the current catch-up pass. */
+  catchUp: { upTo: number; startedMs: number };
+  /** For a removed member, when the leader stops replicating to it. */
+  dropAtMs: number | undefined;
   readonly comparison: StateComparison;
 }
 
@@ -80,43 +77,43 @@ interface Inflight {
 
 /** How a follower's state compares with the leader's (`divergence.ts`). */
 export interface StateComparison {
-  /** The highest index after which both are known to be equal, or that can no longer be told. */
+  /** The search's lower bound: the highest index at which the states match or can no longer be compared. */
   agreesUpTo: number;
-  /** Whether `agreesUpTo` is from before the difference showed. The follower may have started again since. */
+  /** Whether `agreesUpTo` predates the mismatch, in which case the follower may have restarted since. */
   isAgreementOld: boolean;
-  /** The lowest index after which they are known to differ, or 0. */
+  /** The lowest index at which the states are known to differ, or 0. */
   differsAt: number;
-  /** The follower's hash after that entry. */
+  /** The follower's hash at `differsAt`. */
   otherHash: number;
-  /** Since when the leader has waited for others to say who is wrong. It outlasts a search that is given up. */
+  /** When the leader started waiting for witnesses. Survives an aborted search. */
   disputedSinceMs: number | undefined;
-  /** How many answers in a row did not have the hash that was asked for. */
-  unanswered: number;
-  /** Set when it is certain that the follower's state is the wrong one: the first entry after which it is. */
+  /** Consecutive responses without the requested hash. */
+  missingHashCount: number;
+  /** The first divergent index, set once a majority confirms that the follower is wrong. */
   divergesAt: number;
-  /** The same after the follower was told, until it shows the right state. For people who ask why it has stopped. */
-  toldAt: number;
+  /** `divergesAt` after the follower was notified, until its state matches again. Used in diagnostics. */
+  notifiedIndex: number;
 }
 
-/** A snapshot on its way to a follower. */
+/** A snapshot being sent to a follower. */
 export interface SnapshotTransfer {
-  /** The snapshot stands for the entries up to this one. */
+  /** The snapshot's last included index. */
   readonly index: number;
-  /** How much of it the follower has. */
+  /** The number of bytes that the follower has stored. */
   offset: number;
-  /** When the piece at `offset` was sent, or undefined if it is to be. */
+  /** When the chunk at `offset` was sent, or undefined if it is due. */
   sentMs: number | undefined;
-  /** How long the leader waits for its answer: longer each time, because the link may just be slow. */
+  /** The retransmission timeout. Backs off, because the link may just be slow. */
   waitMs: number;
   /**
-   * The highest offset that it ever had, and since when. A follower without room restarts again and again: that is no
+   * The high-water mark and when it was reached. A follower with a full disk keeps restarting, which is not
    * progress.
    */
   highestOffset: number;
   progressMs: number;
 }
 
-/** The progress of a follower that a new leader knows nothing of (Figure 2). */
+/** Returns the initial progress (Figure 2). */
 export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0): Progress {
   return {
     nextIndex: lastLogIndex + 1,
@@ -130,47 +127,47 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     level: undefined,
     isWatched: false,
     sentCommitIndex: 0,
-    heardMs: nowMs,
+    lastContactMs: nowMs,
     keptUpMs: nowMs,
-    askedMs: nowMs,
+    requestedMs: nowMs,
     unloadedSentMs: nowMs,
     readings: newReadings(),
     sinceRound,
     movedRound: 0,
-    doubt: undefined,
+    suspicion: undefined,
     rejoin: undefined,
-    catchUp: { upTo: lastLogIndex, beganMs: nowMs },
-    leavesMs: undefined,
+    catchUp: { upTo: lastLogIndex, startedMs: nowMs },
+    dropAtMs: undefined,
     comparison: {
       agreesUpTo: 0,
       isAgreementOld: false,
       differsAt: 0,
       otherHash: 0,
       disputedSinceMs: undefined,
-      unanswered: 0,
+      missingHashCount: 0,
       divergesAt: 0,
-      toldAt: 0,
+      notifiedIndex: 0,
     },
   };
 }
 
-/** Notes that the follower has everything up to `matchIndex`. Returns whether that was news. */
+/** Records an acknowledgement up to `matchIndex`. Returns whether the match index advanced. */
 export function maybeAdvance(progress: Progress, matchIndex: number): boolean {
   if ((progress.inflight[0]?.lastIndex ?? Infinity) <= matchIndex) {
     progress.inflight = progress.inflight.filter(({ lastIndex }) => lastIndex > matchIndex);
     progress.inflightBytes = progress.inflight.reduce((sum, { bytes }) => sum + bytes, 0);
   }
-  const isNews = matchIndex > progress.matchIndex;
-  if (isNews) progress.matchIndex = matchIndex;
+  const isNew = matchIndex > progress.matchIndex;
+  if (isNew) progress.matchIndex = matchIndex;
   progress.nextIndex = Math.max(progress.nextIndex, progress.matchIndex + 1);
-  // A success that is older than the probe says nothing about it. If it counted as the probe's answer, each late answer
-  // would open the window again, and the leader would send everything again each time.
-  const answersProbe = matchIndex >= progress.nextIndex - 1;
-  if (progress.mode === "probe" && answersProbe) progress.mode = "replicate";
-  return isNews;
+  // A success that predates the probe must not end it, or every delayed response would reopen the window and
+  // cause a full retransmission.
+  const acknowledgesProbe = matchIndex >= progress.nextIndex - 1;
+  if (progress.mode === "probe" && acknowledgesProbe) progress.mode = "replicate";
+  return isNew;
 }
 
-/** Goes back to probing from `nextIndex`. What was in flight is forgotten: it may be lost. */
+/** Returns to probing from `nextIndex`, treating in-flight requests as lost. */
 export function becomeProbe(progress: Progress, nextIndex: number): void {
   progress.mode = "probe";
   progress.nextIndex = Math.max(nextIndex, progress.matchIndex + 1);
@@ -180,7 +177,7 @@ export function becomeProbe(progress: Progress, nextIndex: number): void {
   progress.transfer = undefined;
 }
 
-/** Begins to send the snapshot that ends at `index`, and to wait `waitMs` for the answer to its first piece. */
+/** Starts sending the snapshot at `index`, with `waitMs` as the initial retransmission timeout. */
 export function becomeSnapshot(progress: Progress, index: number, nowMs: number, waitMs: number): void {
   progress.mode = "snapshot";
   progress.inflight = [];
@@ -203,8 +200,8 @@ export function maySendEntries(
   }
 }
 
-/** Notes that entries up to `lastIndex` have been sent, with this many bytes of data. */
-export function noteSent(progress: Progress, lastIndex: number, bytes: number): void {
+/** Records a request with `bytes` of entries up to `lastIndex`. */
+export function recordSent(progress: Progress, lastIndex: number, bytes: number): void {
   if (progress.mode === "probe") {
     progress.probeSent = true;
   } else {

@@ -1,22 +1,19 @@
 /**
- * Snapshots (section 7): they take the place of the beginning of the log, here and on a follower that lacks what the
- * leader's log no longer holds.
+ * Log compaction and snapshot transfer (section 7).
  *
- * The bytes of a snapshot never come through here. A leader says which piece a follower wants next
- * (`Ready.chunksToSend`) and the replica reads it; a follower says that a piece is to be kept (`Ready.chunksToStore`)
- * and is told when it is. A response says how much the follower has, so a transfer goes on where it was, also
- * after a lost message, a duplicate, or under another leader with the same snapshot.
+ * The replica does the I/O: it reads the chunks in `Ready.chunksToSend`, and stores and then reports those in
+ * `Ready.chunksToStore`. Each response carries the follower's offset, so a transfer resumes after a lost or
+ * duplicated message, or under a new leader with the same snapshot.
  *
- * While a follower is sent a snapshot it hears heartbeats as all others do: empty AppendEntries after the place
- * before the first entry, where all logs agree.
+ * During a transfer the follower still gets heartbeats, with prevLogIndex 0 so that they match any log.
  *
  * @module
  */
 import type { InstallSnapshotRequest, InstallSnapshotResponse } from "../../../packraft/mod.ts";
 import { formatRoleReason } from "../role_reasons.ts";
 import { maybeFreshen } from "../time/staleness.ts";
-import { giveUpSearch } from "../integrity/divergence.ts";
-import { noteHeard } from "./followers.ts";
+import { abortSearch } from "../integrity/divergence.ts";
+import { recordContact } from "./followers.ts";
 import {
   becomeProbe,
   becomeSnapshot,
@@ -26,41 +23,47 @@ import {
 } from "./progress.ts";
 import type { Leader } from "../role.ts";
 import type { ServerState } from "../state.ts";
-import { becomeFollower, noteLeader } from "../transitions.ts";
+import { becomeFollower, recordLeaderContact } from "../transitions.ts";
 import type { Configuration, LogPosition, NodeId } from "../types.ts";
 
-/** A snapshot of the state after `index` is durable: the log need not go back further, but for slow followers. */
+/**
+ * Compacts the log after a snapshot at `index` becomes durable, retaining some entries for slow followers.
+ */
 export function handleSnapshotTaken(state: ServerState, index: number): void {
   const term = state.log.termAt(index);
   if (term === undefined || index > state.lastApplied || index <= state.snapshot.index) return;
   state.snapshot = { index, term };
-  // The snapshot makes its entries durable, even where the entries themselves still wait for room on the disk.
+  // The snapshot makes its entries durable, even if their own write is blocked by a full disk.
   state.log.markDurable(index);
   state.log.compact(Math.min(
-    state.log.indexKeeping(state.options.keptLogBytes, index),
+    state.log.findCompactionIndex(state.options.keptLogBytes, index),
     oldestTransfer(state),
   ));
   state.configurations.compact(state.log.base.index);
 }
 
-/** The disk no longer gives the entries up to `upTo`. Followers get the snapshot for those that it stands for. */
+/** Compacts unreadable entries that the snapshot covers, so that followers get the snapshot instead. */
 export function handleEntriesUnreadable(state: ServerState, upTo: number): void {
   state.log.compact(Math.min(upTo, state.snapshot.index));
   state.configurations.compact(state.log.base.index);
 }
 
-/** The entries after this one should stay on the disk: for a transfer, or for a follower that lacks little. */
-export function wantedAfter(state: ServerState): number {
+/**
+ * Returns the index after which entries should stay on disk, for a snapshot transfer or a slightly lagging
+ * follower.
+ */
+export function retainAfter(state: ServerState): number {
   const { role, log, options } = state;
   if (role.name !== "leader") return Infinity;
   const lagging = [...role.progress.values()].map(({ matchIndex }) => matchIndex).filter((index) =>
-    index < log.loadedAfter && index >= log.indexKeeping(options.keptLogBytes, state.lastApplied)
+    index < log.loadedAfter && index >= log.findCompactionIndex(options.keptLogBytes, state.lastApplied)
   );
   return Math.min(...lagging, oldestTransfer(state));
 }
 
 /**
- * A follower that is being sent a snapshot will want the entries after it; but not if the transfer makes no progress.
+ * Returns the lowest snapshot index among unstalled transfers. Their followers will need the entries after
+ * it.
  */
 function oldestTransfer(state: ServerState): number {
   if (state.role.name !== "leader") return Infinity;
@@ -70,23 +73,23 @@ function oldestTransfer(state: ServerState): number {
   return Math.min(...indexes, Infinity);
 }
 
-/** Whether a transfer has made no progress for so long that nothing is kept for it any more. */
+/** A stalled transfer no longer holds back compaction. */
 function isStalled(state: ServerState, transfer: SnapshotTransfer): boolean {
   return state.nowMs - transfer.progressMs > STALLED_AFTER_TIMEOUTS * state.options.electionTimeoutMs.max;
 }
 
-/** In election timeouts: long enough for a slow link, short enough for the disk. */
+/** In election timeouts: tolerates a slow link while bounding log growth. */
 const STALLED_AFTER_TIMEOUTS = 20;
-/** The longest wait for the answer to a piece, in election timeouts. */
+/** The maximum retransmission timeout for a chunk, in election timeouts. */
 const LONGEST_WAIT_TIMEOUTS = 10;
 
 // --------------------------------------------------------------------------------------- the leader
 
-/** Sends the snapshot to followers that lack what the log no longer holds, one piece at a time. */
+/** Sends the next chunk to each follower that needs compacted entries. */
 export function flushSnapshots(state: ServerState): void {
   if (state.role.name !== "leader") return;
   for (const [to, progress] of state.role.progress) {
-    maybeBeginTransfer(state, to, progress);
+    maybeStartTransfer(state, to, progress);
     const { transfer } = progress;
     if (transfer === undefined || transfer.sentMs !== undefined) continue;
     transfer.sentMs = state.nowMs;
@@ -95,33 +98,33 @@ export function flushSnapshots(state: ServerState): void {
   }
 }
 
-function maybeBeginTransfer(state: ServerState, to: NodeId, progress: Progress): void {
+function maybeStartTransfer(state: ServerState, to: NodeId, progress: Progress): void {
   if (!state.rules.needsSnapshot(progress.nextIndex, state.log.base.index)) return;
-  // A transfer goes on as long as the log still has what follows its snapshot, unless it stalls and there is a newer
-  // snapshot.
+  // Continue while the log has the entries after this snapshot, unless the transfer stalls and a newer one
+  // exists.
   const { transfer } = progress;
   const isUseful = transfer !== undefined && transfer.index >= state.log.base.index &&
     (transfer.index === state.snapshot.index || !isStalled(state, transfer));
   if (isUseful) return;
   becomeSnapshot(progress, state.snapshot.index, state.nowMs, state.options.electionTimeoutMs.min);
-  state.outbox.tell({ kind: "sendsSnapshot", to, index: state.snapshot.index });
+  state.outbox.emit({ kind: "sendingSnapshot", to, index: state.snapshot.index });
 }
 
 /**
- * The transfer counts as stalled at once, so that a newer snapshot takes its place. Else the follower would wait for
- * many election timeouts, and with it all writes that need it for a majority.
+ * Marks the transfer as stalled, so that a newer snapshot replaces it immediately. Otherwise the follower,
+ * and any writes that need it for a quorum, would wait for many election timeouts.
  */
 export function handleChunkUnreadable(state: ServerState, to: NodeId): void {
   const transfer = state.role.name === "leader" ? state.role.progress.get(to)?.transfer : undefined;
   if (transfer !== undefined) transfer.progressMs = -Infinity;
 }
 
-/** Sends pieces again that were not answered in time. Called with each heartbeat. */
+/** Schedules timed-out chunks for retransmission. Called on each heartbeat. */
 export function resendChunks(state: ServerState, leader: Leader): void {
   const longestMs = LONGEST_WAIT_TIMEOUTS * state.options.electionTimeoutMs.max;
-  for (const { transfer, heardMs } of leader.progress.values()) {
+  for (const { transfer, lastContactMs } of leader.progress.values()) {
     if (transfer?.sentMs === undefined || state.nowMs - transfer.sentMs < transfer.waitMs) continue;
-    if (heardMs < transfer.sentMs) continue; // it is dead, or cut off: it will be heard when it is back
+    if (lastContactMs < transfer.sentMs) continue; // unreachable; wait until it responds again
     transfer.sentMs = undefined;
     transfer.waitMs = Math.min(transfer.waitMs * 2, longestMs);
   }
@@ -136,36 +139,37 @@ export function handleInstallSnapshotResponse(
     return;
   }
   const progress = state.role.progress.get(from);
-  if (progress === undefined || !state.rules.isOfThisLife(response.readRound, progress.sinceRound)) return;
+  if (
+    progress === undefined || !state.rules.isFromCurrentIncarnation(response.readRound, progress.sinceRound)
+  ) return;
   const neverSent = response.lastIncludedIndex > state.snapshot.index
     ? "snapshot that was never sent"
     : response.readRound > state.role.reads.round
-    ? "round that was never begun"
+    ? "round that was never started"
     : undefined;
   if (neverSent !== undefined) {
-    state.outbox.tellIgnored(from, response.type, `answers a ${neverSent}`);
+    state.outbox.emitIgnored(from, response.type, `refers to a ${neverSent}`);
     return;
   }
-  noteHeard(state, progress);
-  // It may have gone back to an older version while it was silent. This answer may be late, so it only lowers the level.
+  recordContact(state, progress);
+  // The follower may have been downgraded. This response may be delayed, so it can only lower the level.
   if (progress.level !== undefined) progress.level = Math.min(progress.level, state.levels.get(from) ?? 0);
   const { transfer } = progress;
   if (response.installed) {
     maybeAdvance(progress, response.lastIncludedIndex);
     if (transfer !== undefined && transfer.index <= progress.matchIndex) {
-      giveUpSearch(progress.comparison);
+      abortSearch(progress.comparison);
       becomeProbe(progress, progress.matchIndex + 1);
     }
   } else if (transfer?.index === response.lastIncludedIndex) {
-    noteOffset(state, transfer, response.nextOffset);
+    updateOffset(state, transfer, response.nextOffset);
   }
 }
 
-/** The follower says which piece it wants. */
-function noteOffset(state: ServerState, transfer: SnapshotTransfer, offset: number): void {
+function updateOffset(state: ServerState, transfer: SnapshotTransfer, offset: number): void {
   if (offset === transfer.offset && transfer.sentMs !== undefined) {
-    // This answers a duplicate, and the piece that it asks for is already on its way. If the leader sent the piece
-    // again for each such answer, the duplicates would never end, and would fill a slow link.
+    // A duplicate response: the requested chunk is already in flight. Resending would perpetuate the
+    // duplicates and saturate a slow link.
     transfer.sentMs = state.nowMs;
     return;
   }
@@ -180,7 +184,7 @@ function noteOffset(state: ServerState, transfer: SnapshotTransfer, offset: numb
 
 // ------------------------------------------------------------------------------------- the follower
 
-/** Takes a piece of a snapshot from a leader. The term is currentTerm or past. */
+/** The request's term is at most currentTerm. */
 export function handleInstallSnapshotRequest(
   state: ServerState,
   from: NodeId,
@@ -191,35 +195,35 @@ export function handleInstallSnapshotRequest(
   }
   if (state.role.name === "leader") {
     const reason = "two leaders in one term";
-    return state.outbox.tellIgnored(from, request.type, reason);
+    return state.outbox.emitIgnored(from, request.type, reason);
   }
   if (state.rules.yieldsToLeader(state.role.name)) {
     becomeFollower(state, request.term, from, formatRoleReason("leaderFound", from, request.term));
   }
-  noteLeader(state, from);
+  recordLeaderContact(state, from);
   if (request.lastIncludedIndex <= state.lastApplied) {
-    // This server has all of it already: the log up to there is committed, so it is the same as the leader's.
+    // Already applied. Those entries are committed, so they match the leader's.
     return respond(state, from, request.term, request.lastIncludedIndex, request.totalBytes, true);
   }
   state.outbox.storeChunk({ from, request });
 }
 
-/** A piece has been kept, or was overtaken by entries that make it superfluous. */
+/** Acknowledges a chunk that was stored, or made redundant by entries applied in the meantime. */
 export function handleChunkStored(
   state: ServerState,
   from: NodeId,
   lastIncludedIndex: number,
   nextOffset: number,
 ): void {
-  const isHere = lastIncludedIndex <= state.lastApplied;
-  // Work on a backlog between the pieces would make the transfer several times as slow, and writes may wait for it.
+  const isApplied = lastIncludedIndex <= state.lastApplied;
+  // Pause applying. Working off a backlog slows the transfer severalfold, and writes may be waiting for it.
   if (lastIncludedIndex > state.log.lastIndex && nextOffset > 0) {
     state.appliesFromMs = state.nowMs + state.options.electionTimeoutMs.min;
   }
-  respond(state, from, state.currentTerm, lastIncludedIndex, nextOffset, isHere);
+  respond(state, from, state.currentTerm, lastIncludedIndex, nextOffset, isApplied);
 }
 
-/** The whole of it is durable, and the state machine was restored from it. */
+/** Called once the snapshot is durable and the state machine has been restored from it. */
 export function handleSnapshotInstalled(
   state: ServerState,
   from: NodeId,
@@ -230,7 +234,7 @@ export function handleSnapshotInstalled(
   state.installSnapshot(position, configuration);
   state.appliesFromMs = -Infinity;
   maybeFreshen(state);
-  state.outbox.tell({ kind: "snapshotInstalled", from, index: position.index });
+  state.outbox.emit({ kind: "snapshotInstalled", from, index: position.index });
   respond(state, from, state.currentTerm, position.index, 0, true);
 }
 
@@ -242,7 +246,7 @@ function respond(
   nextOffset: number,
   installed: boolean,
 ): void {
-  state.outbox.promise({
+  state.outbox.sendAfterPersist({
     to,
     message: {
       type: "InstallSnapshotResponse",
@@ -251,7 +255,7 @@ function respond(
       lastIncludedIndex,
       nextOffset,
       installed,
-      readRound: state.heardRound,
+      readRound: state.leaderRound,
     },
   });
 }

@@ -1,21 +1,22 @@
 /**
- * What a leader keeps of the clocks of others, to tell them how old their state is (`staleness.ts`).
+ * The clock readings that a leader confirms and echoes, so that servers can bound their staleness
+ * (`staleness.ts`).
  *
  * @module
  */
 
-/** What the clock of one server showed, as its leader has it. */
+/** One server's readings. */
 export interface Readings {
-  /** The first reading that waits to be confirmed. If newer readings took its place, none would ever be confirmed. */
+  /** The oldest unconfirmed reading. If newer ones kept replacing it, none would ever be confirmed. */
   first: Reading | undefined;
   newest: Reading | undefined;
-  /** The newest that is confirmed, or 0. */
+  /** The latest confirmed reading, or 0. */
   confirmedMs: number;
 }
 
 interface Reading {
   readonly clockMs: number;
-  /** A majority that answers this round, or a later one, confirms it. */
+  /** The reading is confirmed once a quorum acknowledges this round or a later one. */
   readonly round: number;
 }
 

@@ -1,31 +1,30 @@
 /**
- * What a server knows of its clocks and those of others: what it logs of time comes from them (`timestamps.ts`).
+ * The local and peer clock state from which log timestamps are derived (`timestamps.ts`).
  *
  * @module
  */
 import type { NodeId } from "../types.ts";
 
-/** What a server knows of clocks. Times count from when it started, and stand still while it does. */
+/** Local times are measured from startup and exclude process stalls. */
 export class Clocks {
-  /** How long it has run, by whichever of its clocks says less. */
-  ranMs = 0;
-  /** When it made the newest stamp of its log, or got it, or may have. */
+  /** Advances by the smaller of the two local clocks' deltas. */
+  runningMs = 0;
+  /** When the log's latest timestamp was created or received (an upper bound). */
   stampedMs = 0;
-  /** The last moment at which somebody surely led. */
+  /** The latest time at which the cluster is known to have had a leader. */
   ledUpToMs = 0;
-  /** How far the wall clock of each node is ahead of `ranMs`, as it said last, and when that was. */
-  readonly #readings = new Map<NodeId, { aheadMs: number; saidMs: number }>();
+  /** Each node's last reported wall clock, as an offset from `runningMs`. */
+  readonly #readings = new Map<NodeId, { aheadMs: number; reportedMs: number }>();
 
-  /** Node `node` says what its wall clock shows. */
-  noteWallClock(node: NodeId, wallMs: number): void {
-    this.#readings.set(node, { aheadMs: wallMs - this.ranMs, saidMs: this.ranMs });
+  recordWallClock(node: NodeId, wallMs: number): void {
+    this.#readings.set(node, { aheadMs: wallMs - this.runningMs, reportedMs: this.runningMs });
   }
 
-  /** What the wall clock of `node` shows now; -Infinity unless it has said so within `maxAgeMs`. */
-  wallMsOf(node: NodeId, maxAgeMs: number): number {
+  /** Extrapolates a node's wall clock. Returns -Infinity without a reading in the last `maxAgeMs`. */
+  estimateWallMs(node: NodeId, maxAgeMs: number): number {
     const reading = this.#readings.get(node);
-    return reading === undefined || this.ranMs - reading.saidMs > maxAgeMs
+    return reading === undefined || this.runningMs - reading.reportedMs > maxAgeMs
       ? -Infinity
-      : this.ranMs + reading.aheadMs;
+      : this.runningMs + reading.aheadMs;
   }
 }

@@ -1,27 +1,24 @@
 /**
- * How old a server's state may be. A stale read asks no other server, so its answer says this age.
+ * Computes the staleness bound that accompanies a stale read.
  *
- * The promise: if a server says that its state is at most a certain age, then the state has every write that was
- * answered before that moment. A message does not tell when its leader sent it: it may have waited in the network, or
- * for seconds in front of a process that stood still. So a server trusts only its own clock, and only readings of it
- * that have come back:
+ * Guarantee: a state reported as at most T old includes every write acknowledged more than T ago. A message
+ * may have been delayed in the network or queued behind a stalled process, so its arrival time proves
+ * nothing. A server relies only on round trips of its own clock readings:
  *
- * 1. With each answer to its leader a follower says what its clock shows.
- * 2. The leader sends the newest of these readings back when it is sure that nobody else led at that moment.
- * 3. When the follower has applied what is committed by that message, its state is current as of that reading.
+ * 1. A follower includes a clock reading in each response.
+ * 2. The leader echoes the latest reading at which no other leader can have existed.
+ * 3. Once the follower has applied that message's commit index, its state is current as of the reading.
  *
- * Why that is so: take a write that was answered before the clock showed this reading. It was committed by then. If
- * this leader committed it, the leader's commitIndex covers it. If an earlier leader did, it stands in this leader's
- * log before the leader's first entry, and the commitIndex covers it once that entry is committed. No later leader can
- * have done it: a majority would have elected that one, but a majority followed this leader at that moment or after it.
- * This majority is made of the leader itself, the follower that asks (its answer says whom it followed when it read its
- * clock), and the followers that have answered a round which began after the reading came. Of three servers the first
- * two are enough, so the next message brings the reading back.
+ * Proof: a write acknowledged before the reading was committed by then. If this leader committed it, the
+ * commit index covers it. If an earlier leader did, it precedes this leader's first entry, and is covered
+ * once that entry commits. A later leader cannot have, because a quorum still followed this one at or after
+ * the reading. That quorum consists of the leader, the follower itself (whose response shows which leader it
+ * followed) and the followers that acknowledged a round started after the reading arrived. With three voters
+ * the first two suffice, so the next message echoes the reading.
  *
- * A leader has to ask too: it may have been deposed without knowing. It reads its own clock as if it were one more
- * follower, and each heartbeat begins a round.
+ * The leader may have been deposed, so it confirms its own readings the same way, through heartbeat rounds.
  *
- * Elections go by another clock. That one may stand still with the machine; this one must not.
+ * Unlike the election clock, this clock must keep running while the host is suspended.
  *
  * @module
  */
@@ -30,20 +27,20 @@ import type { Leader } from "../role.ts";
 import type { ServerState } from "../state.ts";
 import type { NodeId } from "../types.ts";
 
-/** A state that is older than both of these is not merely late: an election or a slow disk takes less. */
-const OUT_OF_TOUCH_MS = 5_000;
-const OUT_OF_TOUCH_TIMEOUTS = 10;
+/** Staleness above both limits is more than an election or a slow disk would explain. */
+const OUT_OF_SYNC_MS = 5_000;
+const OUT_OF_SYNC_TIMEOUTS = 10;
 
 // --------------------------------------------------------------------------------------- the leader
 
-/** A server that follows this leader has read its clock. */
-export function noteReading(leader: Leader, readings: Readings, clockMs: number): void {
+/** Records a reading for the next round to confirm. */
+export function recordReading(leader: Leader, readings: Readings, clockMs: number): void {
   const newest = { clockMs, round: leader.reads.round + 1 };
   readings.newest = newest;
   if (readings.first === undefined || readings.first.round === newest.round) readings.first = newest;
 }
 
-/** The newest reading of `node` at which this server surely led; 0 if there is none. */
+/** Returns the latest reading from `node` at which this server was provably the leader, or 0. */
 export function currentAtMs(state: ServerState, leader: Leader, node: NodeId, readings: Readings): number {
   if (!state.rules.mayServeReads(state.commitIndex, leader.termStartIndex)) return 0;
   const { first, newest } = readings;
@@ -57,44 +54,43 @@ export function currentAtMs(state: ServerState, leader: Leader, node: NodeId, re
   return readings.confirmedMs;
 }
 
-function isConfirmed(state: ServerState, leader: Leader, asker: NodeId, round: number): boolean {
+function isConfirmed(state: ServerState, leader: Leader, requester: NodeId, round: number): boolean {
   let followed = 0;
   for (const voter of state.voters) {
-    const hasFollowed = voter === state.id || voter === asker ||
+    const hasFollowed = voter === state.id || voter === requester ||
       (leader.progress.get(voter)?.readRound ?? 0) >= round;
     if (hasFollowed) followed++;
   }
-  return state.rules.mayTellAge(followed, state.quorum);
+  return state.rules.mayConfirmFreshness(followed, state.quorum);
 }
 
-/** A leader reads its own clock: how old is its own state? */
+/** Updates the leader's own staleness bound. */
 export function readOwnClock(state: ServerState, leader: Leader): void {
-  noteReading(leader, leader.readings, ownClockMs(state));
-  noteCurrent(state, currentAtMs(state, leader, state.id, leader.readings), state.commitIndex);
+  recordReading(leader, leader.readings, ownClockMs(state));
+  recordFreshness(state, currentAtMs(state, leader, state.id, leader.readings), state.commitIndex);
 }
 
 // --------------------------------------------------------------------------------------------- both
 
-/** What this server's clock shows, as it tells others. */
+/** The clock reading to send to peers. */
 export function ownClockMs(state: ServerState): number {
-  return state.options.clockOrigin + Math.floor(state.steadyMs);
+  return state.options.clockOrigin + Math.floor(state.monotonicMs);
 }
 
 /**
- * Every write that was answered before this server's clock showed `clockMs` is at or before the entry `upTo`. The
- * server keeps one such message until it has applied that much: if newer ones took its place, a busy server would never
- * get there.
+ * Records that `upTo` covers every write acknowledged before `clockMs`. A pending target is kept until it is
+ * applied; if later ones replaced it, a busy server would never reach one.
  */
-export function noteCurrent(state: ServerState, clockMs: number, upTo: number): void {
-  const askedMs = clockMs - state.options.clockOrigin;
-  // Nothing is known, or an earlier life of this server asked.
-  if (clockMs === 0 || askedMs < 0 || askedMs > state.steadyMs) return;
-  const sinceMs = state.rules.currentSince(askedMs, state.steadyMs);
+export function recordFreshness(state: ServerState, clockMs: number, upTo: number): void {
+  const readingMs = clockMs - state.options.clockOrigin;
+  // No reading, or one from before a restart.
+  if (clockMs === 0 || readingMs < 0 || readingMs > state.monotonicMs) return;
+  const sinceMs = state.rules.currentSince(readingMs, state.monotonicMs);
   if (upTo <= state.lastApplied) freshen(state, sinceMs);
   else if (upTo < (state.applying?.upTo ?? Infinity)) state.applying = { upTo, sinceMs };
 }
 
-/** More is applied. */
+/** Call after `lastApplied` advances. */
 export function maybeFreshen(state: ServerState): void {
   const { applying } = state;
   if (applying === undefined || applying.upTo > state.lastApplied) return;
@@ -106,13 +102,13 @@ function freshen(state: ServerState, sinceMs: number): void {
   state.currentMs = Math.max(state.currentMs ?? 0, sinceMs);
 }
 
-/** How old the state may be; undefined if this server has never had all that was committed. */
-export function ageMsOf({ currentMs, steadyMs }: ServerState): number | undefined {
-  return currentMs === undefined ? undefined : steadyMs - currentMs;
+/** Returns the staleness bound, or undefined if this server has not caught up since startup. */
+export function stalenessMs({ currentMs, monotonicMs }: ServerState): number | undefined {
+  return currentMs === undefined ? undefined : monotonicMs - currentMs;
 }
 
-/** Whether this server has not known for long what is committed. One that has never known it counts from its start. */
-export function isOutOfTouch({ currentMs = 0, steadyMs, options }: ServerState): boolean {
-  const limitMs = Math.max(OUT_OF_TOUCH_MS, OUT_OF_TOUCH_TIMEOUTS * options.electionTimeoutMs.max);
-  return steadyMs - currentMs > limitMs;
+/** Whether the state has been stale for abnormally long. Measured from startup if it has never caught up. */
+export function isOutOfSync({ currentMs = 0, monotonicMs, options }: ServerState): boolean {
+  const limitMs = Math.max(OUT_OF_SYNC_MS, OUT_OF_SYNC_TIMEOUTS * options.electionTimeoutMs.max);
+  return monotonicMs - currentMs > limitMs;
 }

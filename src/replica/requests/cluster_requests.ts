@@ -1,112 +1,118 @@
 /**
- * Requests about the cluster itself: who its members are, a change of them, and who is to lead. The server decides about
- * each by itself, and knows it by a token.
+ * Handles requests to list members, change membership and transfer leadership. Each is passed to the Raft
+ * core individually.
  *
  * @module
  */
 import type { ClientRequestOf } from "../../../packraft/mod.ts";
-import type { MemberChange, Refused, Transferred } from "../../raft/mod.ts";
-import { type ForServer, type RequestDesk, WHAT_IS_AWAITED } from "./request_context.ts";
-import { membersOf, refusalOfMember, shuttingDown } from "./responses.ts";
-import { type WaitingRequest, Writes } from "./pending_writes.ts";
+import type { MemberChange, Rejected, Transferred } from "../../raft/mod.ts";
+import { type ClusterRequest, type RequestContext, WAIT_DESCRIPTIONS } from "./request_context.ts";
+import { membersResponse, shuttingDown, validateMember } from "./responses.ts";
+import { type PendingRequestInfo, Writes } from "./pending_writes.ts";
 
-export class ClusterRequests<Asker> {
-  readonly #desk: RequestDesk<Asker>;
-  readonly #asked = new Map<number, { readonly asker: Asker; readonly type: ForServer["type"] }>();
-  /** The node's own wishes that another node leads. */
-  readonly #handingOver = new Map<number, (failure: string | undefined) => void>();
+export class ClusterRequests<Requester> {
+  readonly #context: RequestContext<Requester>;
+  readonly #pending = new Map<
+    number,
+    { readonly requester: Requester; readonly type: ClusterRequest["type"] }
+  >();
+  /** Callbacks for the transfers that the node itself initiated. */
+  readonly #transferring = new Map<number, (failure: string | undefined) => void>();
 
-  constructor(desk: RequestDesk<Asker>) {
-    this.#desk = desk;
+  constructor(context: RequestContext<Requester>) {
+    this.#context = context;
   }
 
-  /** How many wait. */
   get size(): number {
-    return this.#asked.size;
+    return this.#pending.size;
   }
 
-  *waiting(): Generator<WaitingRequest<Asker>> {
-    for (const { asker, type } of this.#asked.values()) {
-      yield { asker, what: WHAT_IS_AWAITED[type], sinceMs: undefined };
+  *pending(): Generator<PendingRequestInfo<Requester>> {
+    for (const { requester, type } of this.#pending.values()) {
+      yield { requester, waitingFor: WAIT_DESCRIPTIONS[type], sinceMs: undefined };
     }
   }
 
-  handle(asker: Asker, request: ForServer): void {
-    const { raft, respond, refusalOfMore, nextToken } = this.#desk;
-    const refusal = refusalOfMember(request) ?? refusalOfMore();
-    if (refusal !== undefined) return respond(asker, [refusal]);
+  handle(requester: Requester, request: ClusterRequest): void {
+    const { raft, respond, checkAdmission, nextToken } = this.#context;
+    const rejection = validateMember(request) ?? checkAdmission();
+    if (rejection !== undefined) return respond(requester, [rejection]);
     const token = nextToken();
-    this.#asked.set(token, { asker, type: request.type });
+    this.#pending.set(token, { requester, type: request.type });
     switch (request.type) {
       case "MembersRequest":
         return raft.step({ kind: "read", token });
       case "ChangeMembersRequest":
-        return raft.step({ kind: "changeMembers", token, change: changeOf(request) });
+        return raft.step({ kind: "changeMembers", token, change: toMemberChange(request) });
       case "TransferRequest":
         return raft.step({ kind: "transfer", token, to: request.to });
     }
   }
 
-  /** `to` is to lead, or for 0 whichever node is best. */
-  handOver(ended: (failure: string | undefined) => void, to: number): void {
-    const { raft, nextToken } = this.#desk;
-    if (!raft.isLeader) return ended(undefined);
+  /** If `to` is 0, the Raft core picks the target. */
+  transferLeadership(onDone: (failure: string | undefined) => void, to: number): void {
+    const { raft, nextToken } = this.#context;
+    if (!raft.isLeader) return onDone(undefined);
     const token = nextToken();
-    this.#handingOver.set(token, ended);
+    this.#transferring.set(token, onDone);
     raft.step({ kind: "transfer", token, to });
   }
 
-  /** A change of the members is in the log. From now on it waits as a write does. */
-  takeAsWrites(token: number): Writes<Asker> | undefined {
-    const asked = this.#take(token);
-    if (asked === undefined) return undefined;
-    const writes = new Writes<Asker>();
-    writes.add(asked.asker, asked.type);
+  /** Once a membership change is in the log, it is tracked as a pending write. */
+  takeAsWrites(token: number): Writes<Requester> | undefined {
+    const pending = this.#take(token);
+    if (pending === undefined) return undefined;
+    const writes = new Writes<Requester>();
+    writes.add(pending.requester, pending.type);
     return writes;
   }
 
-  /** The server has refused a token: returns the asker that waits for it, if there is one. */
-  takeRefused({ token, reason, detail }: Refused): readonly Asker[] {
-    this.#endHandOver(token, detail ?? reason);
-    const asked = this.#take(token);
-    return asked === undefined ? [] : [asked.asker];
+  /** Removes a request that the Raft core rejected and returns its requester, if any. */
+  takeRejected({ token, reason, detail }: Rejected): readonly Requester[] {
+    this.#finishTransfer(token, detail ?? reason);
+    const pending = this.#take(token);
+    return pending === undefined ? [] : [pending.requester];
   }
 
   transferred({ token, leader }: Transferred): void {
-    this.#endHandOver(token, undefined);
-    const asked = this.#take(token);
-    if (asked !== undefined) this.#desk.respond(asked.asker, [{ type: "TransferResponse", leader }]);
+    this.#finishTransfer(token, undefined);
+    const pending = this.#take(token);
+    if (pending !== undefined) {
+      this.#context.respond(pending.requester, [{ type: "TransferResponse", leader }]);
+    }
   }
 
   readable(token: number): void {
-    const { raft, clusterId, respond } = this.#desk;
-    const asked = this.#take(token);
-    if (asked?.type === "MembersRequest") respond(asked.asker, [membersOf(clusterId, raft.view())]);
-  }
-
-  /** Answers all that wait, because the node stops. */
-  stop(): void {
-    for (const { asker, type } of this.#asked.values()) {
-      // The successor may have been told to stand.
-      this.#desk.respond(asker, [shuttingDown(type === "TransferRequest" ? "unknown" : "notDone")]);
+    const { raft, clusterId, respond } = this.#context;
+    const pending = this.#take(token);
+    if (pending?.type === "MembersRequest") {
+      respond(pending.requester, [membersResponse(clusterId, raft.view())]);
     }
-    this.#asked.clear();
   }
 
-  #endHandOver(token: number, failure: string | undefined): void {
-    const ended = this.#handingOver.get(token);
-    this.#handingOver.delete(token);
-    ended?.(failure);
+  /** Fails all pending requests. */
+  stop(): void {
+    for (const { requester, type } of this.#pending.values()) {
+      // TimeoutNow may already have been sent, so a transfer's outcome is unknown.
+      this.#context.respond(requester, [shuttingDown(type === "TransferRequest" ? "unknown" : "notDone")]);
+    }
+    this.#pending.clear();
+  }
+
+  #finishTransfer(token: number, failure: string | undefined): void {
+    const onDone = this.#transferring.get(token);
+    this.#transferring.delete(token);
+    onDone?.(failure);
   }
 
   #take(token: number) {
-    const asked = this.#asked.get(token);
-    this.#asked.delete(token);
-    return asked;
+    const pending = this.#pending.get(token);
+    this.#pending.delete(token);
+    return pending;
   }
 }
 
-function changeOf(request: ClientRequestOf<"ChangeMembersRequest">): MemberChange {
+function toMemberChange(request: ClientRequestOf<"ChangeMembersRequest">): MemberChange {
   const { change, id } = request;
   return change === "deregister" ? { kind: change, id } : { kind: change, id, address: request };
 }

@@ -1,120 +1,116 @@
 /**
- * Writes that are in the leader's log, each waiting for its entry to be applied.
+ * Tracks the writes that are in the leader's log but not yet applied.
  *
  * @module
  */
 import { type ClientRequest, Fifo } from "../../../packraft/mod.ts";
 
-/** The askers that wait for the commands of one entry, in order. Each request has one place in the arrays. */
-export class Writes<Asker> {
-  readonly askers: Asker[] = [];
-  /** What each has asked for. */
+/** The requests whose commands share one log entry, in order, as parallel arrays. */
+export class Writes<Requester> {
+  readonly requesters: Requester[] = [];
   readonly types: ClientRequest["type"][] = [];
-  /** How many commands there are up to the end of each request. */
+  /** The cumulative command count at the end of each request. */
   readonly ends: number[] = [];
   commandCount = 0;
-  /** How many of the askers have their answer. */
-  answeredCount = 0;
-  /** What became of the commands of the next one so far: the index at which each was done, or 0. */
-  doneAt: number[] = [];
+  respondedCount = 0;
+  /** For each command of the current request so far, the index at which it took effect, or 0. */
+  resultIndexes: number[] = [];
   /** The index of the first command; 0 until the entry is in the log. */
   index = 0;
-  /** The term of the entry: another leader's entry may take its place. */
+  /** Detects that another leader's entry has replaced this one. */
   term = 0;
-  /** When it came into the log. */
+  /** When the entry was appended. */
   sinceMs = 0;
 
-  add(asker: Asker, type: ClientRequest["type"], commandCount = 1): void {
-    this.askers.push(asker);
+  add(requester: Requester, type: ClientRequest["type"], commandCount = 1): void {
+    this.requesters.push(requester);
     this.types.push(type);
     this.ends.push(this.commandCount += commandCount);
   }
 
-  /** The index that the asker at this place waits for: that of its last command. */
-  indexAt(place: number): number {
-    return this.index + (this.ends[place] ?? 0) - 1;
+  /** The log index of the last command of the request at `position`. */
+  indexAt(position: number): number {
+    return this.index + (this.ends[position] ?? 0) - 1;
   }
 }
 
-/** A request whose commands have all been applied, or replaced by those of another leader. */
-export interface AppliedWrite<Asker> extends Pick<Writes<Asker>, "term" | "doneAt"> {
-  readonly asker: Asker;
+/** A request whose commands have all been applied, or overwritten by another leader. */
+export interface AppliedWrite<Requester> extends Pick<Writes<Requester>, "term" | "resultIndexes"> {
+  readonly requester: Requester;
   readonly type: ClientRequest["type"] | undefined;
 }
 
-/** Somebody who waits. */
-export interface WaitingRequest<Asker> {
-  readonly asker: Asker;
-  /** To be put after "waits for ". */
-  readonly what: string;
-  /** Since when, where that is known. */
+/** Describes a pending request for the console. */
+export interface PendingRequestInfo<Requester> {
+  readonly requester: Requester;
+  /** Completes the phrase "is waiting for ". */
+  readonly waitingFor: string;
   readonly sinceMs: number | undefined;
 }
 
-export class LoggedWrites<Asker> {
-  /** In the order of the log, which is that of insertion. */
-  readonly #queue = new Fifo<Writes<Asker>>();
+export class PendingWrites<Requester> {
+  /** In log order. */
+  readonly #queue = new Fifo<Writes<Requester>>();
   #size = 0;
 
-  /** How many commands wait. */
+  /** The number of pending commands. */
   get size(): number {
     return this.#size;
   }
 
-  /** The one that waits for the lowest entry; index 0 if none does. */
+  /** The oldest pending write; index 0 if there is none. */
   get oldest(): { readonly index: number; readonly sinceMs: number } {
     const { first } = this.#queue;
     if (first === undefined) return { index: 0, sinceMs: 0 };
-    return { index: first.indexAt(first.answeredCount), sinceMs: first.sinceMs };
+    return { index: first.indexAt(first.respondedCount), sinceMs: first.sinceMs };
   }
 
-  /** Each with the index that it waits for. */
-  *[Symbol.iterator](): Generator<{ asker: Asker; index: number; sinceMs: number }> {
+  *[Symbol.iterator](): Generator<{ requester: Requester; index: number; sinceMs: number }> {
     for (const writes of this.#queue) {
-      const { askers, answeredCount, sinceMs } = writes;
-      for (const [place, asker] of askers.entries()) {
-        if (place >= answeredCount) yield { asker, index: writes.indexAt(place), sinceMs };
+      const { requesters, respondedCount, sinceMs } = writes;
+      for (const [position, requester] of requesters.entries()) {
+        if (position >= respondedCount) yield { requester, index: writes.indexAt(position), sinceMs };
       }
     }
   }
 
-  /** @throws RangeError if some already wait for that entry or a later one: the log only grows while this leads */
-  add(writes: Writes<Asker>): void {
+  /** @throws RangeError if writes are added out of order; a leader's log is append-only */
+  add(writes: Writes<Requester>): void {
     const { last } = this.#queue;
     if (last !== undefined && last.index + last.commandCount > writes.index) {
-      throw new RangeError(`a write for entry ${writes.index} after one for entry ${last.index}`);
+      throw new RangeError(`pending write out of order: entry ${writes.index} after entry ${last.index}`);
     }
     this.#queue.push(writes);
     this.#size += writes.commandCount;
   }
 
   /**
-   * The command at `index` was applied; `doneAt` is the index that its result names, or 0. Entries are applied in order.
-   * Returns the request that is complete with it, and that waits no longer.
+   * Records that the command at `index` was applied; call it in log order. `resultIndex` is the index in the
+   * command's result, or 0. Removes and returns the request if this was its last command.
    */
-  take(index: number, doneAt: number): AppliedWrite<Asker> | undefined {
+  take(index: number, resultIndex: number): AppliedWrite<Requester> | undefined {
     const { first } = this.#queue;
     if (first === undefined || index < first.index) return undefined;
-    first.doneAt.push(doneAt);
-    return index === first.indexAt(first.answeredCount) ? this.#takeNext(first) : undefined;
+    first.resultIndexes.push(resultIndex);
+    return index === first.indexAt(first.respondedCount) ? this.#takeNext(first) : undefined;
   }
 
-  /** Takes out all that wait for entries up to `index`. */
-  takeUpTo(index: number): Asker[] {
-    const taken: Asker[] = [];
+  /** Removes the requests that end at or before `index`. */
+  takeUpTo(index: number): Requester[] {
+    const taken: Requester[] = [];
     for (let { first } = this.#queue; first !== undefined; { first } = this.#queue) {
-      if (first.indexAt(first.answeredCount) > index) break;
-      taken.push(this.#takeNext(first).asker);
+      if (first.indexAt(first.respondedCount) > index) break;
+      taken.push(this.#takeNext(first).requester);
     }
     return taken;
   }
 
-  #takeNext(writes: Writes<Asker>): AppliedWrite<Asker> {
-    const { askers, types, ends, term, doneAt } = writes;
-    const place = writes.answeredCount++;
-    writes.doneAt = [];
-    this.#size -= (ends[place] ?? 0) - (place === 0 ? 0 : ends[place - 1] ?? 0);
-    if (writes.answeredCount === askers.length) this.#queue.shift();
-    return { asker: askers[place] as Asker, type: types[place], term, doneAt };
+  #takeNext(writes: Writes<Requester>): AppliedWrite<Requester> {
+    const { requesters, types, ends, term, resultIndexes } = writes;
+    const position = writes.respondedCount++;
+    writes.resultIndexes = [];
+    this.#size -= (ends[position] ?? 0) - (position === 0 ? 0 : ends[position - 1] ?? 0);
+    if (writes.respondedCount === requesters.length) this.#queue.shift();
+    return { requester: requesters[position] as Requester, type: types[position], term, resultIndexes };
   }
 }

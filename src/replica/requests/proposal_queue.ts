@@ -1,39 +1,38 @@
 /**
- * Holds writes on their way to the server: those that come while others are on their way are proposed together, as one
- * entry of the log.
+ * Batches writes into log entries before proposing them.
  *
  * @module
  */
-import { BatchWriter, ByteArena, pairBytesOf, requestCountOf } from "../../../packraft/mod.ts";
-import { type OwnRequests, type Principal, writeSession } from "../../state_machine/mod.ts";
+import { BatchWriter, ByteArena, countPutBytes, countRequests } from "../../../packraft/mod.ts";
+import { type NativeRequests, type Principal, writeSession } from "../../state_machine/mod.ts";
 import type { Proposal, RaftServer } from "../../raft/mod.ts";
 import type { Write } from "./request_context.ts";
 import { Writes } from "./pending_writes.ts";
 
-/** A batch of this many bytes need not wait for more. An entry holds no more, unless it is a single command. */
+/** A batch of this size is proposed without delay. Only a single command can make an entry larger. */
 const FULL_BATCH_BYTES = 256 * 1024;
 
 /**
- * Holds writes until they are proposed. Each batch costs a sync on every node and a message to and from every follower,
- * however many writes it carries. So while `maxUncommittedBatches` are on their way, all new writes go into one batch.
- * A lone writer never waits, and a client that writes very much fills batches anyway.
+ * A batch costs an fsync on every node and a round trip to every follower, regardless of its size. So while
+ * `maxUncommittedBatches` are in flight, new writes accumulate. A sequential writer is never delayed, and a
+ * heavy one fills batches anyway.
  */
-export class ProposalQueue<Asker> {
+export class ProposalQueue<Requester> {
   readonly #raft: RaftServer;
   readonly #maxUncommittedBatches: number;
   readonly #nextToken: () => number;
-  /** Memory for the entries of the log. Each entry lives as long as any other in the same piece. */
+  /** Backs the entries' data. A chunk is freed only when all entries in it are. */
   readonly #arena = new ByteArena();
   readonly #batch = new BatchWriter();
-  #writes = new Writes<Asker>();
-  /** Of the commands in `#batch`. */
+  #writes = new Writes<Requester>();
+  /** The total weight of the commands in `#batch`. */
   #weight = 0;
   #proposals: Proposal[] = [];
   #bytes = 0;
   #length = 0;
-  /** By token: the writes that wait here, and those whose place in the log the server has not reported yet. */
-  readonly #byToken = new Map<number, Writes<Asker>>();
-  /** The last index of each batch that was proposed and is not committed, as far as is known. */
+  /** Closed batches that the Raft core has not yet accepted or rejected. */
+  readonly #byToken = new Map<number, Writes<Requester>>();
+  /** The last index of each batch in flight. */
   readonly #batchEnds: number[] = [];
 
   constructor(raft: RaftServer, maxUncommittedBatches: number, nextToken: () => number) {
@@ -42,49 +41,50 @@ export class ProposalQueue<Asker> {
     this.#nextToken = nextToken;
   }
 
-  /** How many writes wait here. */
+  /** The number of commands not yet proposed. */
   get length(): number {
     return this.#length;
   }
 
-  /** Those that have no place in the log yet. */
-  *[Symbol.iterator](): Generator<Writes<Asker>> {
+  /** The writes that have no log index yet. */
+  *[Symbol.iterator](): Generator<Writes<Requester>> {
     yield* this.#byToken.values();
-    if (this.#writes.askers.length > 0) yield this.#writes;
+    if (this.#writes.requesters.length > 0) yield this.#writes;
   }
 
   /**
-   * Adds the commands of a request. They go into one entry, so that all are committed, or none.
+   * Adds a request's commands to a single entry, so that they commit atomically.
    *
-   * @param maxCommands how many the entry may have with those of other requests; a heavy one counts for several
+   * @param maxCommands the limit for an entry shared with other requests; an expensive command counts as
+   * several
    */
   add(
-    asker: Asker,
+    requester: Requester,
     request: Write,
     principal: Principal | undefined,
-    own: OwnRequests | undefined,
+    own: NativeRequests | undefined,
     maxCommands: number,
   ): void {
-    const count = requestCountOf(request);
+    const count = countRequests(request);
     const batch = this.#batch;
     const weight = request.type === "SubmitRequest" ? own?.weightOf(request.command) ?? 1 : count;
     const isFull = this.#weight + weight > maxCommands;
-    if (isFull || batch.length + bytesOf(request) > FULL_BATCH_BYTES) this.#closeBatch();
-    for (let place = 0; place < count; place++) {
+    if (isFull || batch.length + estimateBytes(request) > FULL_BATCH_BYTES) this.#closeBatch();
+    for (let position = 0; position < count; position++) {
       const writer = batch.begin();
-      writeSession(writer, request, principal, place);
+      writeSession(writer, request, principal, position);
       if (request.type === "SubmitRequest") writer.raw(request.command);
-      else own?.writeCommand(writer, request, place);
+      else own?.writeCommand(writer, request, position);
       this.#bytes += batch.end();
     }
     this.#weight += weight;
     this.#length += count;
-    this.#writes.add(asker, request.type, count);
+    this.#writes.add(requester, request.type, count);
   }
 
-  /** Hands over what has come since the last time, if there is room for another batch. */
+  /** Proposes the queued writes, unless too many batches are in flight. */
   propose(): void {
-    if (this.#length === 0 || !this.#hasRoomForBatch()) return;
+    if (this.#length === 0 || !this.#canPropose()) return;
     this.#closeBatch();
     const proposals = this.#proposals;
     this.#proposals = [];
@@ -94,14 +94,13 @@ export class ProposalQueue<Asker> {
     if (this.#raft.isLeader) this.#batchEnds.push(this.#raft.lastLogIndex);
   }
 
-  /** The server has said what became of this proposal: returns its askers, if it was one of these. */
-  take(token: number): Writes<Asker> | undefined {
+  /** Removes and returns the writes of an accepted or rejected proposal, if it came from this queue. */
+  take(token: number): Writes<Requester> | undefined {
     const writes = this.#byToken.get(token);
     if (writes !== undefined) this.#byToken.delete(token);
     return writes;
   }
 
-  /** Forgets what waits. */
   clear(): void {
     this.#closeBatch();
     this.#proposals = [];
@@ -110,14 +109,13 @@ export class ProposalQueue<Asker> {
     this.#length = 0;
   }
 
-  /** Another leader now decides about the batches that were on their way. */
-  forgetBatches(): void {
+  /** Call on losing leadership. */
+  clearInFlight(): void {
     this.#batchEnds.length = 0;
   }
 
-  /** What is written from now on belongs to another entry. */
   #closeBatch(): void {
-    if (this.#writes.askers.length === 0) return;
+    if (this.#writes.requesters.length === 0) return;
     const token = this.#nextToken();
     const { count, data } = this.#batch.take(this.#arena);
     this.#proposals.push(count === undefined ? { token, data } : { token, count, data });
@@ -126,21 +124,20 @@ export class ProposalQueue<Asker> {
     this.#weight = 0;
   }
 
-  #hasRoomForBatch(): boolean {
-    // A server that does not lead refuses at once.
+  #canPropose(): boolean {
+    // A non-leader rejects proposals immediately, so there is no reason to wait.
     if (!this.#raft.isLeader || this.#bytes >= FULL_BATCH_BYTES) return true;
     while ((this.#batchEnds[0] ?? Infinity) <= this.#raft.commitIndex) this.#batchEnds.shift();
     return this.#batchEnds.length < this.#maxUncommittedBatches;
   }
 }
 
-/** About how long the commands of a request are. */
-function bytesOf(request: Write): number {
+function estimateBytes(request: Write): number {
   switch (request.type) {
     case "PutRequest":
       return request.key.length + request.value.length;
     case "PutManyRequest":
-      return pairBytesOf(request);
+      return countPutBytes(request);
     case "DeleteRequest":
       return request.key.length;
     case "SubmitRequest":

@@ -1,76 +1,86 @@
 /**
- * What a state machine answers to a question in bytes, on its way to a client.
+ * Runs a state machine query and paginates its results.
  *
  * @module
  */
 import type { ClientResponse } from "../../../packraft/mod.ts";
 import {
   checkedLength,
-  inPages,
-  MAX_SHORT_ANSWER_BYTES,
+  describeType,
+  MAX_SMALL_RESPONSE_BYTES,
+  paginate,
   PAUSE,
-  type Seen,
-  shownKind,
+  type ReadFreshness,
   type StateMachine,
 } from "../../state_machine/mod.ts";
-import { refusedByMachine } from "./responses.ts";
+import { stateMachineError } from "./responses.ts";
 
-/** An array if the machine had short answers ready, else responses that are made as they are taken. */
-export function answersTo(
-  question: Uint8Array,
+/** Returns an array if the state machine returned a small array, otherwise a lazy iterable. */
+export function respondToQuery(
+  query: Uint8Array,
   machine: StateMachine,
-  seen: () => Seen,
+  readMetadata: () => ReadFreshness,
 ): Iterable<ClientResponse> {
   try {
-    const answers = askedOf(machine, question);
-    if (!Array.isArray(answers)) return answerPages(() => answers, seen);
-    const sizeBytes = answers.reduce((sum, answer) => sum + (bytesOf(answer) ?? 0), 0);
-    // Long answers that the machine has made at once are dropped, and made anew when there is room.
-    if (sizeBytes > MAX_SHORT_ANSWER_BYTES) return askedAgain(question, machine, seen);
-    return [...answerPages(() => answers, seen)];
+    const results = runQuery(machine, query);
+    if (!Array.isArray(results)) return resultPages(() => results, readMetadata);
+    const sizeBytes = results.reduce((sum, result) => sum + (bytesOf(result) ?? 0), 0);
+    // Discard large eager results, and rerun the query when there is memory budget for them.
+    if (sizeBytes > MAX_SMALL_RESPONSE_BYTES) return deferQuery(query, machine, readMetadata);
+    return [...resultPages(() => results, readMetadata)];
   } catch (error) {
-    return [refusedByMachine(error)];
+    return [stateMachineError(error)];
   }
 }
 
-/** Not a closure in `answersTo`: that would share its scope with the other ones, and keep the dropped answers. */
-function askedAgain(
-  question: Uint8Array,
+/** Not a closure in `respondToQuery`, where it would share a scope that retains the discarded results. */
+function deferQuery(
+  query: Uint8Array,
   machine: StateMachine,
-  seen: () => Seen,
+  readMetadata: () => ReadFreshness,
 ): Generator<ClientResponse> {
-  return answerPages(() => {
-    const answers = askedOf(machine, question);
-    return Array.isArray(answers) ? popped(answers.toReversed()) : answers;
-  }, seen);
+  return resultPages(() => {
+    const results = runQuery(machine, query);
+    return Array.isArray(results) ? drain(results.toReversed()) : results;
+  }, readMetadata);
 }
 
-/** Empties an array from its end, so that what has been sent can be collected. */
-function* popped(answers: Uint8Array[]): Generator<Uint8Array> {
-  while (answers.length > 0) yield answers.pop() as Uint8Array;
+/** Pops each item, so that sent results can be garbage-collected. */
+function* drain(results: Uint8Array[]): Generator<Uint8Array> {
+  while (results.length > 0) yield results.pop() as Uint8Array;
 }
 
-/** The machine is asked when the first page is taken: the age that comes with the answers has to be of that moment. */
-function answerPages(items: () => Iterable<Uint8Array>, seen: () => Seen): Generator<ClientResponse> {
-  let moment: Seen | undefined;
-  return inPages<Uint8Array, ClientResponse>({
+/** The query runs when the first page is consumed, so the reported staleness must be captured then too. */
+function resultPages(
+  items: () => Iterable<Uint8Array>,
+  readMetadata: () => ReadFreshness,
+): Generator<ClientResponse> {
+  let metadata: ReadFreshness | undefined;
+  return paginate<Uint8Array, ClientResponse>({
     items,
-    bytesOf,
-    pageOf: (answers, more) => ({ type: "QueryResponse", more, ...(moment ??= seen()), answers }),
-    failed: refusedByMachine,
+    sizeOf: bytesOf,
+    createPage: (results, more) => ({
+      type: "QueryResponse",
+      more,
+      ...(metadata ??= readMetadata()),
+      results,
+    }),
+    createErrorPage: stateMachineError,
   });
 }
 
-/** What a machine gives may be anything. Bytes alone can be walked too, but hold numbers. */
-function askedOf(machine: StateMachine, question: Uint8Array): Iterable<Uint8Array> {
-  const answers = machine.query(question);
-  const isBare = answers instanceof Uint8Array;
-  if (!isBare && typeof answers?.[Symbol.iterator] === "function") return answers;
-  const given = isBare ? "bytes alone" : shownKind(answers);
-  throw new TypeError(`the state machine gave ${given} for a question; give an array of Uint8Array, at once`);
+/** Validates the return value of user code. A bare Uint8Array is iterable too, but yields numbers. */
+function runQuery(machine: StateMachine, query: Uint8Array): Iterable<Uint8Array> {
+  const results = machine.query(query);
+  const isBare = results instanceof Uint8Array;
+  if (!isBare && typeof results?.[Symbol.iterator] === "function") return results;
+  const actual = isBare ? "a single Uint8Array" : describeType(results);
+  throw new TypeError(
+    `the state machine's query() must synchronously return an array of Uint8Array, got ${actual}`,
+  );
 }
 
 /** Undefined for a pause. */
-function bytesOf(answer: Uint8Array): number | undefined {
-  return answer === PAUSE ? undefined : checkedLength(answer, "an answer of the state machine");
+function bytesOf(result: Uint8Array): number | undefined {
+  return result === PAUSE ? undefined : checkedLength(result, "a query result of the state machine");
 }

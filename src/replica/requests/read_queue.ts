@@ -1,28 +1,31 @@
 /**
- * Reads that wait until the server is sure who leads. Those that come in one turn are one question to it: it finds out
- * once for all of them.
+ * Queues linearizable reads until their read index is confirmed and applied. Reads from the same event loop
+ * iteration share one ReadIndex request.
  *
  * @module
  */
 import { Fifo } from "../../../packraft/mod.ts";
 import type { RaftServer } from "../../raft/mod.ts";
-import { PREPARED_AT_ONCE, type Read } from "../../state_machine/mod.ts";
+import { PREFETCH_BATCH_SIZE, type Read } from "../../state_machine/mod.ts";
 
-/** The askers and their reads: items at the same place belong together. */
-export interface Reads<Asker> {
-  readonly askers: Asker[];
+/** Parallel arrays. */
+export interface Reads<Requester> {
+  readonly requesters: Requester[];
   readonly reads: Read[];
 }
 
-export class ReadQueue<Asker> {
+export class ReadQueue<Requester> {
   readonly #raft: RaftServer;
   readonly #nextToken: () => number;
-  /** The reads since the last question: those that only the leader serves, and those that any node does. */
-  #forLeader: Reads<Asker> = { askers: [], reads: [] };
-  #forAny: Reads<Asker> = { askers: [], reads: [] };
-  readonly #asked = new Map<number, Reads<Asker>>();
-  /** The reads that may be answered, in runs that are prepared together. A later state serves them just as well. */
-  readonly #readable = new Fifo<Reads<Asker>>();
+  /** Reads not yet submitted to the Raft core, by read mode. */
+  #forLeader: Reads<Requester> = { requesters: [], reads: [] };
+  #forAny: Reads<Requester> = { requesters: [], reads: [] };
+  readonly #inFlight = new Map<number, Reads<Requester>>();
+  /**
+   * Reads that can be served, in groups that are prepared together. Serving them from a later state is still
+   * linearizable.
+   */
+  readonly #readable = new Fifo<Reads<Requester>>();
   #size = 0;
 
   constructor(raft: RaftServer, nextToken: () => number) {
@@ -34,50 +37,52 @@ export class ReadQueue<Asker> {
     return this.#size;
   }
 
-  /** Those that have no answer yet. */
-  *[Symbol.iterator](): Generator<Reads<Asker>> {
+  *[Symbol.iterator](): Generator<Reads<Requester>> {
     yield* this.#readable;
-    yield* this.#asked.values();
+    yield* this.#inFlight.values();
     yield this.#forLeader;
     yield this.#forAny;
   }
 
-  add(asker: Asker, read: Read): void {
-    const { askers, reads } = read.mode === "any" ? this.#forAny : this.#forLeader;
-    askers.push(asker);
+  add(requester: Requester, read: Read): void {
+    const { requesters, reads } = read.mode === "any" ? this.#forAny : this.#forLeader;
+    requesters.push(requester);
     reads.push(read);
     this.#size++;
   }
 
-  /** Asks the server for all that have come since the last time. */
-  ask(): void {
-    if (this.#forLeader.askers.length > 0) {
-      this.#ask(this.#forLeader, false);
-      this.#forLeader = { askers: [], reads: [] };
+  /** Requests a read index for the reads added since the last call. */
+  submit(): void {
+    if (this.#forLeader.requesters.length > 0) {
+      this.#submit(this.#forLeader, false);
+      this.#forLeader = { requesters: [], reads: [] };
     }
-    if (this.#forAny.askers.length > 0) {
-      this.#ask(this.#forAny, true);
-      this.#forAny = { askers: [], reads: [] };
+    if (this.#forAny.requesters.length > 0) {
+      this.#submit(this.#forAny, true);
+      this.#forAny = { requesters: [], reads: [] };
     }
   }
 
-  /** The server has said what became of a question: hands back the reads that it was asked for. */
-  take(token: number): Reads<Asker> | undefined {
-    const reads = this.#asked.get(token);
+  /** Removes and returns the reads of a rejected ReadIndex request. */
+  take(token: number): Reads<Requester> | undefined {
+    const reads = this.#inFlight.get(token);
     if (reads === undefined) return undefined;
-    this.#asked.delete(token);
-    this.#size -= reads.askers.length;
+    this.#inFlight.delete(token);
+    this.#size -= reads.requesters.length;
     return reads;
   }
 
-  /** The reads of this question may be answered. Returns whether it was one for reads. */
-  noteReadable(token: number): boolean {
-    const all = this.#asked.get(token);
+  /** Returns false if the request did not come from this queue. */
+  markReadable(token: number): boolean {
+    const all = this.#inFlight.get(token);
     if (all === undefined) return false;
-    this.#asked.delete(token);
-    for (let start = 0; start < all.reads.length; start += PREPARED_AT_ONCE) {
-      const end = start + PREPARED_AT_ONCE;
-      this.#readable.push({ askers: all.askers.slice(start, end), reads: all.reads.slice(start, end) });
+    this.#inFlight.delete(token);
+    for (let start = 0; start < all.reads.length; start += PREFETCH_BATCH_SIZE) {
+      const end = start + PREFETCH_BATCH_SIZE;
+      this.#readable.push({
+        requesters: all.requesters.slice(start, end),
+        reads: all.reads.slice(start, end),
+      });
     }
     return true;
   }
@@ -86,25 +91,23 @@ export class ReadQueue<Asker> {
     return this.#readable.length > 0;
   }
 
-  /** The next few that may be answered. */
-  takeReadable(): Reads<Asker> | undefined {
+  takeReadable(): Reads<Requester> | undefined {
     const run = this.#readable.shift();
     this.#size -= run?.reads.length ?? 0;
     return run;
   }
 
-  /** Forgets all. */
   clear(): void {
-    this.#asked.clear();
+    this.#inFlight.clear();
     this.#readable.clear();
-    this.#forLeader = { askers: [], reads: [] };
-    this.#forAny = { askers: [], reads: [] };
+    this.#forLeader = { requesters: [], reads: [] };
+    this.#forAny = { requesters: [], reads: [] };
     this.#size = 0;
   }
 
-  #ask(reads: Reads<Asker>, isForAny: boolean): void {
+  #submit(reads: Reads<Requester>, allowFollower: boolean): void {
     const token = this.#nextToken();
-    this.#asked.set(token, reads);
-    this.#raft.step({ kind: "read", token, isForAny });
+    this.#inFlight.set(token, reads);
+    this.#raft.step({ kind: "read", token, allowFollower });
   }
 }

@@ -1,131 +1,152 @@
 /**
- * Reads, from the request to the answer. A stale read is answered at once. Every other one waits until the server is
- * sure that the state here is current.
+ * Handles reads. Stale reads are served immediately; linearizable reads wait until the Raft core confirms
+ * that the local state is current.
  *
  * @module
  */
 import { ByteArena } from "../../../packraft/mod.ts";
 import type { Read } from "../../state_machine/mod.ts";
-import { ownRequestsOf, type RequestDesk, WHAT_IS_AWAITED } from "./request_context.ts";
-import { answersTo } from "./query_responses.ts";
+import { type RequestContext, requireRequestHandler, WAIT_DESCRIPTIONS } from "./request_context.ts";
+import { respondToQuery } from "./query_responses.ts";
 import { ReadQueue } from "./read_queue.ts";
-import { type Age, ageOf, CURRENT, rejoining, seenAt, shuttingDown, unknownToMachine } from "./responses.ts";
-import type { WaitingRequest } from "./pending_writes.ts";
+import {
+  type Age,
+  createReadMetadata,
+  CURRENT,
+  keysUnsupported,
+  rejoining,
+  shuttingDown,
+  staleReadAge,
+} from "./responses.ts";
+import type { PendingRequestInfo } from "./pending_writes.ts";
 
-/** Thousands may have waited for the same round, and would hold up the loop even if their answers are short. */
+/** One round can confirm thousands of reads, which would stall the event loop even with small responses. */
 const MAX_READS_PER_FLUSH = 1_024;
 
-export class ReadRequests<Asker> {
-  readonly #desk: RequestDesk<Asker>;
-  readonly #hasRoomForAnswers: () => boolean;
-  readonly #isTurnLong: () => boolean;
-  readonly #queue: ReadQueue<Asker>;
+export class ReadRequests<Requester> {
+  readonly #context: RequestContext<Requester>;
+  readonly #hasResponseBudget: () => boolean;
+  readonly #isIterationLong: () => boolean;
+  readonly #queue: ReadQueue<Requester>;
   /**
-   * Memory for gets that wait: the next request overwrites the bytes of the one before. Questions get their own, because a
-   * machine keeps them until a slow reader has all answers.
+   * Holds the keys of pending gets, because request buffers are reused. Queries are allocated separately,
+   * since the state machine retains them until a slow client has read all results.
    */
   readonly #keys = new ByteArena();
-  #leftInFlush = MAX_READS_PER_FLUSH;
+  #remainingInFlush = MAX_READS_PER_FLUSH;
 
-  constructor(desk: RequestDesk<Asker>, hasRoomForAnswers: () => boolean, isTurnLong: () => boolean) {
-    this.#desk = desk;
-    this.#hasRoomForAnswers = hasRoomForAnswers;
-    this.#isTurnLong = isTurnLong;
-    this.#queue = new ReadQueue(desk.raft, desk.nextToken);
+  constructor(
+    context: RequestContext<Requester>,
+    hasResponseBudget: () => boolean,
+    isIterationLong: () => boolean,
+  ) {
+    this.#context = context;
+    this.#hasResponseBudget = hasResponseBudget;
+    this.#isIterationLong = isIterationLong;
+    this.#queue = new ReadQueue(context.raft, context.nextToken);
   }
 
-  /** How many wait. */
   get size(): number {
     return this.#queue.size;
   }
 
-  /** Whether some wait for nothing but the next flush. */
+  /** Whether any reads are only waiting for the next flush. */
   get hasReadable(): boolean {
     return this.#queue.hasReadable;
   }
 
-  *waiting(): Generator<WaitingRequest<Asker>> {
-    for (const { askers } of this.#queue) {
-      for (const asker of askers) yield { asker, what: WHAT_IS_AWAITED.MembersRequest, sinceMs: undefined };
+  *pending(): Generator<PendingRequestInfo<Requester>> {
+    for (const { requesters } of this.#queue) {
+      for (const requester of requesters) {
+        yield { requester, waitingFor: WAIT_DESCRIPTIONS.MembersRequest, sinceMs: undefined };
+      }
     }
   }
 
-  handle(asker: Asker, request: Read): void {
-    const { store, respond, refusalOfMore } = this.#desk;
-    if (request.type !== "QueryRequest" && store.ownRequests === undefined) {
-      return respond(asker, [unknownToMachine(store.machine.name)]);
+  handle(requester: Requester, request: Read): void {
+    const { store, respond, checkAdmission } = this.#context;
+    if (request.type !== "QueryRequest" && store.nativeRequests === undefined) {
+      return respond(requester, [keysUnsupported(store.machine.name)]);
     }
-    if (request.mode === "stale") return this.#answerStale(asker, this.#copyOf(request));
-    const refusal = refusalOfMore();
-    if (refusal === undefined) this.#queue.add(asker, this.#copyOf(request));
-    else respond(asker, [refusal]);
+    if (request.mode === "stale") return this.#serveStale(requester, this.#copy(request));
+    const rejection = checkAdmission();
+    if (rejection === undefined) this.#queue.add(requester, this.#copy(request));
+    else respond(requester, [rejection]);
   }
 
-  /** Asks the server for those that have come since the last time, and answers more of those that it has allowed. */
+  /** Submits new reads to the Raft core and serves confirmed ones. */
   beginFlush(): void {
-    this.#queue.ask();
-    this.#leftInFlush = MAX_READS_PER_FLUSH;
-    this.#answerReadable();
+    this.#queue.submit();
+    this.#remainingInFlush = MAX_READS_PER_FLUSH;
+    this.#serveReadable();
   }
 
-  /** The server allows the reads of this token. Returns whether it stands for any. */
+  /**
+   * Serves the reads that the Raft core has confirmed. Returns false if the confirmation is for another
+   * handler.
+   */
   readable(token: number): boolean {
-    if (!this.#queue.noteReadable(token)) return false;
-    this.#answerReadable();
+    if (!this.#queue.markReadable(token)) return false;
+    this.#serveReadable();
     return true;
   }
 
-  /** The server has refused a token: returns the askers that wait for it, if it stands for reads. */
-  take(token: number): readonly Asker[] | undefined {
-    return this.#queue.take(token)?.askers;
+  /** Removes the reads that the Raft core rejected and returns their requesters, if any. */
+  take(token: number): readonly Requester[] | undefined {
+    return this.#queue.take(token)?.requesters;
   }
 
-  /** Answers all that wait, because the node stops. */
+  /** Fails all pending reads. */
   stop(): void {
-    for (const { asker } of [...this.waiting()]) this.#desk.respond(asker, [shuttingDown("notDone")]);
+    for (const { requester } of [...this.pending()]) {
+      this.#context.respond(requester, [shuttingDown("notDone")]);
+    }
     this.#queue.clear();
   }
 
-  #copyOf(read: Read): Read {
-    // A stale get does not wait. Many of their keys between those that do would let each of these keep a whole buffer.
+  #copy(read: Read): Read {
+    // Stale gets never wait. Copying their keys would spread pending keys over many arena chunks and pin them
+    // all.
     if (read.type === "DataRequest" || (read.type === "GetRequest" && read.mode === "stale")) return read;
     return read.type === "GetRequest"
       ? { type: read.type, key: this.#keys.copy(read.key), mode: read.mode }
-      : { type: read.type, question: read.question.slice(), mode: read.mode };
+      : { type: read.type, query: read.query.slice(), mode: read.mode };
   }
 
-  #answerReadable(): void {
-    while (this.#queue.hasReadable && this.#leftInFlush > 0 && this.#hasRoomForAnswers()) {
+  #serveReadable(): void {
+    while (this.#queue.hasReadable && this.#remainingInFlush > 0 && this.#hasResponseBudget()) {
       const run = this.#queue.takeReadable();
       if (run === undefined) return;
-      this.#leftInFlush -= run.reads.length;
-      this.#desk.store.ownRequests?.prepare?.(run.reads);
-      run.reads.forEach((read, place) => this.#answerFromHere(run.askers[place] as Asker, read, isCurrent));
-      // Bytes do not show all the work: an answer that turns out long is dropped, and made later.
-      if (this.#queue.hasReadable && this.#isTurnLong()) this.#leftInFlush = 0;
+      this.#remainingInFlush -= run.reads.length;
+      this.#context.store.nativeRequests?.prefetch?.(run.reads);
+      run.reads.forEach((read, position) =>
+        this.#serve(run.requesters[position] as Requester, read, currentAge)
+      );
+      // The byte budget misses the work spent on large results that were discarded, so check the time too.
+      if (this.#queue.hasReadable && this.#isIterationLong()) this.#remainingInFlush = 0;
     }
   }
 
-  /** A state that may have lost something answers nothing: an empty disk knows of no key. */
-  #answerStale(asker: Asker, read: Read): void {
-    const { raft, respond } = this.#desk;
-    if (raft.view().role === "rejoining") respond(asker, [rejoining(raft.view())]);
-    else this.#answerFromHere(asker, read, () => ageOf(raft.view()));
+  /** A rejoining node may have lost data; with an empty disk, it would report every key as missing. */
+  #serveStale(requester: Requester, read: Read): void {
+    const { raft, respond } = this.#context;
+    if (raft.view().role === "rejoining") respond(requester, [rejoining(raft.view())]);
+    else this.#serve(requester, read, () => staleReadAge(raft.view()));
   }
 
-  /** Answers from the state machine as it is, or as it will be when there is room for the answer: that is as right. */
-  #answerFromHere(asker: Asker, read: Read, ageNow: () => Age): void {
-    const { store, respond } = this.#desk;
-    const seen = () => seenAt(store.versionAt(store.lastApplied), ageNow());
+  /** A lazy response reads a later state, which is equally valid. */
+  #serve(requester: Requester, read: Read, ageNow: () => Age): void {
+    const { store, respond } = this.#context;
+    const readMetadata = () => createReadMetadata(store.versionAt(store.lastApplied), ageNow());
     respond(
-      asker,
+      requester,
       read.type === "QueryRequest"
-        ? answersTo(read.question, store.machine, seen)
-        : ownRequestsOf(store).answerTo(read, seen),
+        ? respondToQuery(read.query, store.machine, readMetadata)
+        : requireRequestHandler(store).serveRead(read, readMetadata),
     );
   }
 }
 
-function isCurrent(): Age {
+function currentAge(): Age {
   return CURRENT;
 }

@@ -1,15 +1,21 @@
 /**
- * The kinds of requests that a replica answers, and what their handlers share.
+ * Request categories and the context shared by their handlers.
  *
  * @module
  */
-import type { ClientRequest, ClientRequestOf, ClientResponse, WriteObstacle } from "../../../packraft/mod.ts";
-import type { OwnRequests, OwnWrite, Principal, Read, ReplicatedState } from "../../state_machine/mod.ts";
+import type { ClientRequest, ClientRequestOf, ClientResponse, WriteBlock } from "../../../packraft/mod.ts";
+import type {
+  NativeRequests,
+  NativeWrite,
+  Principal,
+  Read,
+  ReplicatedState,
+} from "../../state_machine/mod.ts";
 import type { RaftServer } from "../../raft/mod.ts";
-import type { ApplyPace } from "../apply_throttle.ts";
+import type { ApplyThrottle } from "../apply_throttle.ts";
 
-/** Requests that the server has to decide about one by one: neither reads nor writes, which have their queues. */
-export type ForServer = Exclude<
+/** Requests that go to the Raft core individually, unlike reads and writes, which are batched. */
+export type ClusterRequest = Exclude<
   ClientRequest,
   Read | Write | {
     readonly type:
@@ -23,34 +29,36 @@ export type ForServer = Exclude<
   }
 >;
 
-export type Write = OwnWrite | ClientRequestOf<"SubmitRequest">;
+export type Write = NativeWrite | ClientRequestOf<"SubmitRequest">;
 
-/** What the three kinds of requests that have to wait share: writes, reads, and those about the cluster. */
-export interface RequestDesk<Asker> {
+/** Shared by the write, read and cluster request handlers. */
+export interface RequestContext<Requester> {
   readonly raft: RaftServer;
   readonly store: ReplicatedState;
-  readonly pace: Pick<ApplyPace, "count">;
+  readonly throttle: Pick<ApplyThrottle, "count">;
   readonly clusterId: string;
-  readonly writeObstacle: () => WriteObstacle;
-  readonly respond: (asker: Asker, responses: Iterable<ClientResponse>) => void;
-  readonly principal: (requester: Asker) => Principal | undefined;
-  /** A new number by which the server knows a request. */
+  readonly writeBlock: () => WriteBlock;
+  readonly respond: (requester: Requester, responses: Iterable<ClientResponse>) => void;
+  readonly principal: (requester: Requester) => Principal | undefined;
+  /** Allocates an id that correlates a request with the Raft core's output. */
   readonly nextToken: () => number;
-  /** The answer to one more request that would have to wait; undefined if there is room for it. */
-  readonly refusalOfMore: () => ClientResponse | undefined;
+  /** Returns a rejection if the node is shutting down or has too many pending requests. */
+  readonly checkAdmission: () => ClientResponse | undefined;
 }
 
-/** What each kind of request waits for, in words for people. */
-export const WHAT_IS_AWAITED: Readonly<Record<ForServer["type"], string>> = {
-  MembersRequest: "a majority to confirm who leads",
-  ChangeMembersRequest: "its place in the log",
-  TransferRequest: "another node to lead",
+/** What each request type waits for, as shown in the console. */
+export const WAIT_DESCRIPTIONS: Readonly<Record<ClusterRequest["type"], string>> = {
+  MembersRequest: "a quorum to confirm the leader",
+  ChangeMembersRequest: "its entry to be appended",
+  TransferRequest: "the leadership transfer",
 };
 
-/** The requests that this machine alone serves. If it has none, such a request has been refused. */
-export function ownRequestsOf({ ownRequests, machine }: ReplicatedState): OwnRequests {
-  if (ownRequests === undefined) {
-    throw new Error(`a request that "${machine.name}" does not know was accepted`);
+/**
+ * The handler for requests specific to this state machine. Without one, validation has already rejected them.
+ */
+export function requireRequestHandler({ nativeRequests, machine }: ReplicatedState): NativeRequests {
+  if (nativeRequests === undefined) {
+    throw new Error(`accepted a request that state machine "${machine.name}" does not support`);
   }
-  return ownRequests;
+  return nativeRequests;
 }

@@ -1,6 +1,6 @@
 /**
- * Gives each request of a client to the part that answers it, and tells that part what the server has made of it.
- * Questions about this node are answered at once.
+ * Routes client requests, and the Raft core's decisions about them, to the write, read and cluster handlers.
+ * Requests about this node get an immediate response.
  *
  * @module
  */
@@ -10,138 +10,141 @@ import {
   formatRoleReason,
   type RaftEvent,
   type RaftServer,
-  type Refused,
+  type Rejected,
 } from "../../raft/mod.ts";
-import type { RequestDesk } from "./request_context.ts";
+import type { RequestContext } from "./request_context.ts";
 import { ClusterRequests } from "./cluster_requests.ts";
-import { buildStatus, findingsOf } from "./status.ts";
-import { newsFor, NewsStream } from "./watch_stream.ts";
+import { buildStatus, leaderWarnings } from "./status.ts";
+import { openWatchStream, WatchStream } from "./watch_stream.ts";
 import { ReadRequests } from "./read_requests.ts";
 import {
   busy,
   hello,
-  type HostFacts,
+  type HostInfo,
+  machineMismatch,
   noConsole,
   notLeader,
-  otherMachine,
-  refusalOf,
+  rejectionResponse,
   rejoining,
   shuttingDown,
 } from "./responses.ts";
-import type { WaitingRequest } from "./pending_writes.ts";
+import type { PendingRequestInfo } from "./pending_writes.ts";
 import { WriteRequests } from "./write_requests.ts";
 
 /** Long enough for a normal election, so that a leader change alone does not disconnect watchers. */
 const HANDOVER_ELECTION_TIMEOUTS = 3;
 
-export interface RequestsOptions<Asker> extends Omit<RequestDesk<Asker>, "nextToken" | "refusalOfMore"> {
-  /** The most that may be under way; more are refused as `busy`. */
+export interface RequestsOptions<Requester>
+  extends Omit<RequestContext<Requester>, "nextToken" | "checkAdmission"> {
+  /** Requests beyond this limit are rejected as `busy`. */
   readonly maxPending: number;
-  /** With this many under way, the next batch gathers writes until one of them is committed. */
+  /** With this many batches in flight, new writes accumulate until one commits. */
   readonly maxUncommittedBatches: number;
-  readonly hasRoomForAnswers: () => boolean;
-  readonly isTurnLong: () => boolean;
-  readonly hostFacts: () => HostFacts;
+  readonly hasResponseBudget: () => boolean;
+  readonly isIterationLong: () => boolean;
+  readonly hostInfo: () => HostInfo;
   readonly warnings: () => readonly string[];
-  readonly requestSnapshot: (asker: Asker) => void;
-  readonly subscribed: (asker: Asker, news: NewsStream) => void;
+  readonly requestSnapshot: (requester: Requester) => void;
+  readonly subscribed: (requester: Requester, stream: WatchStream) => void;
 }
 
-export class Requests<Asker> {
-  readonly writes: WriteRequests<Asker>;
-  readonly reads: ReadRequests<Asker>;
-  readonly cluster: ClusterRequests<Asker>;
-  readonly #options: RequestsOptions<Asker>;
+export class Requests<Requester> {
+  readonly writes: WriteRequests<Requester>;
+  readonly reads: ReadRequests<Requester>;
+  readonly cluster: ClusterRequests<Requester>;
+  readonly #options: RequestsOptions<Requester>;
   readonly #raft: RaftServer;
-  /** Why this node has its role, and since when. Times are the server's, since reports compare them with its others. */
+  /**
+   * The reason for the last role change. Its time uses Raft's clock, like the other times in status reports.
+   */
   #roleReason = formatRoleReason("started");
   #roleSinceMs: number;
   #nextToken = 1;
-  readonly #streams = new Set<NewsStream>();
+  readonly #streams = new Set<WatchStream>();
   #wasIsolated = false;
   #isStopping = false;
 
-  constructor(options: RequestsOptions<Asker>) {
+  constructor(options: RequestsOptions<Requester>) {
     this.#options = options;
     this.#raft = options.raft;
     this.#roleSinceMs = this.#raft.nowMs;
-    const desk = {
+    const context = {
       ...options,
       nextToken: () => this.#nextToken++,
-      refusalOfMore: () => this.#refusalOfMore(),
+      checkAdmission: () => this.#checkAdmission(),
     };
-    this.writes = new WriteRequests(desk, options.maxUncommittedBatches);
-    this.reads = new ReadRequests(desk, options.hasRoomForAnswers, options.isTurnLong);
-    this.cluster = new ClusterRequests(desk);
+    this.writes = new WriteRequests(context, options.maxUncommittedBatches);
+    this.reads = new ReadRequests(context, options.hasResponseBudget, options.isIterationLong);
+    this.cluster = new ClusterRequests(context);
   }
 
-  /** A request of a client, to be answered to the same asker. Its bytes may be written to after this call. */
-  handle(asker: Asker, request: ClientRequest): void {
+  /** The caller may reuse the request's buffers after this returns. */
+  handle(requester: Requester, request: ClientRequest): void {
     switch (request.type) {
       case "PingRequest": {
         const { id, role, leader } = this.#raft.view();
-        return this.#options.respond(asker, [{ type: "PingResponse", node: id, role, leader }]);
+        return this.#options.respond(requester, [{ type: "PingResponse", node: id, role, leader }]);
       }
       case "HelloRequest":
-        return this.#options.respond(asker, [
+        return this.#options.respond(requester, [
           hello(this.#options.clusterId, this.#raft.view().id, this.#raft.committedConfiguration),
         ]);
       case "SnapshotRequest":
-        if (this.#isStopping) return this.#options.respond(asker, [shuttingDown("notDone")]);
-        return this.#options.requestSnapshot(asker);
+        if (this.#isStopping) return this.#options.respond(requester, [shuttingDown("notDone")]);
+        return this.#options.requestSnapshot(requester);
       case "StatusRequest":
-        return this.#options.respond(asker, [this.status()]);
+        return this.#options.respond(requester, [this.status()]);
       case "ConsoleRequest":
-        return this.#options.respond(asker, [noConsole()]); // a node that has one answers these itself
+        return this.#options.respond(requester, [noConsole()]); // a node with a console intercepts these
       case "SubscribeRequest":
-        if (this.#refusesMachine(asker, request)) return;
-        return this.#subscribe(asker, request.question.slice());
+        if (this.#rejectIfWrongMachine(requester, request)) return;
+        return this.#subscribe(requester, request.query.slice());
       case "UnsubscribeRequest":
-        return this.#options.respond(asker, [{ type: "UnsubscribeResponse" }]); // a node with subscriptions handles it itself
+        return this.#options.respond(requester, [{ type: "UnsubscribeResponse" }]); // normally intercepted by the node
       case "PutRequest":
       case "PutManyRequest":
       case "DeleteRequest":
-        return this.writes.handle(asker, request);
+        return this.writes.handle(requester, request);
       case "SubmitRequest":
-        if (this.#refusesMachine(asker, request)) return;
-        return this.writes.handle(asker, request);
+        if (this.#rejectIfWrongMachine(requester, request)) return;
+        return this.writes.handle(requester, request);
       case "QueryRequest":
-        if (this.#refusesMachine(asker, request)) return;
-        return this.reads.handle(asker, request);
+        if (this.#rejectIfWrongMachine(requester, request)) return;
+        return this.reads.handle(requester, request);
       case "GetRequest":
       case "DataRequest":
-        return this.reads.handle(asker, request);
+        return this.reads.handle(requester, request);
       case "MembersRequest":
       case "ChangeMembersRequest":
       case "TransferRequest":
-        return this.cluster.handle(asker, request);
+        return this.cluster.handle(requester, request);
     }
   }
 
   /** The status report, without the activity lists, which the node adds. */
   status(): ClientResponseOf<"StatusResponse"> {
-    const { store, clusterId, hostFacts } = this.#options;
-    const host = hostFacts();
+    const { store, clusterId, hostInfo } = this.#options;
+    const host = hostInfo();
     return buildStatus(this.#raft.view(), {
       store,
       clusterId,
       host,
       roleReason: this.#roleReason,
       roleSinceMs: this.#roleSinceMs,
-      writeObstacle: this.#options.writeObstacle(),
+      writeBlock: this.#options.writeBlock(),
       warnings: [
         ...host.warnings,
         ...this.#options.warnings(),
-        ...findingsOf(this.#raft, store),
+        ...leaderWarnings(this.#raft, store),
       ],
       oldestWrite: this.writes.oldest,
       waitingWrites: this.writes.size,
     });
   }
 
-  /** Who waits for an answer, and what for: writes first, in the order of the log. */
-  *waiting(): Generator<WaitingRequest<Asker>> {
-    for (const part of [this.writes, this.reads, this.cluster]) yield* part.waiting();
+  /** Writes come first, in log order. */
+  *pending(): Generator<PendingRequestInfo<Requester>> {
+    for (const handler of [this.writes, this.reads, this.cluster]) yield* handler.pending();
   }
 
   /** Wakes idle subscriptions when the node becomes isolated, so that they fail and their clients switch nodes. */
@@ -151,71 +154,69 @@ export class Requests<Asker> {
     this.#wasIsolated = isIsolated;
   }
 
-  /** Refuses new requests from now on and tells those under way that their outcome will not be known here. */
+  /** Fails pending requests and rejects new ones. */
   stop(): void {
     this.#isStopping = true;
-    for (const part of [this.writes, this.reads, this.cluster]) part.stop();
+    for (const handler of [this.writes, this.reads, this.cluster]) handler.stop();
   }
-
-  // ---------------------------------------------------------------------- what the server has made of them
 
   accepted(accepted: Accepted): void {
     const writes = this.writes.take(accepted.token) ?? this.cluster.takeAsWrites(accepted.token);
     if (writes !== undefined) this.writes.accepted(writes, accepted, this.#raft.nowMs);
   }
 
-  refused(refused: Refused): void {
-    const { token } = refused;
-    const askers = this.writes.take(token)?.askers ?? this.reads.take(token) ??
-      this.cluster.takeRefused(refused);
+  rejected(rejected: Rejected): void {
+    const { token } = rejected;
+    const requesters = this.writes.take(token)?.requesters ?? this.reads.take(token) ??
+      this.cluster.takeRejected(rejected);
     const view = this.#raft.view();
-    const response = refusalOf(refused) ?? notLeader(view, this.#raft.addressOf(view.leader));
-    for (const asker of askers) this.#options.respond(asker, [response]);
+    const response = rejectionResponse(rejected) ?? notLeader(view, this.#raft.addressOf(view.leader));
+    for (const requester of requesters) this.#options.respond(requester, [response]);
   }
 
   readable(token: number): void {
     if (!this.reads.readable(token)) this.cluster.readable(token);
   }
 
-  noteRole({ from, reason }: Extract<RaftEvent, { kind: "role" }>): void {
+  onRoleChange({ from, reason }: Extract<RaftEvent, { kind: "role" }>): void {
     this.#roleReason = reason;
     this.#roleSinceMs = this.#raft.nowMs;
-    if (from === "leader") this.writes.loseLeadership();
+    if (from === "leader") this.writes.onLeadershipLost();
   }
 
-  // -------------------------------------------------------------------------------------------- within
-
-  /** Shows the state as it is here: a client that has to be sure of earlier writes reads first. */
-  #subscribe(asker: Asker, question: Uint8Array): void {
-    if (this.#isStopping) return this.#options.respond(asker, [shuttingDown("notDone")]);
+  /**
+   * Subscribes to the local state. A client that must observe earlier writes does a linearizable read first.
+   */
+  #subscribe(requester: Requester, query: Uint8Array): void {
+    if (this.#isStopping) return this.#options.respond(requester, [shuttingDown("notDone")]);
     if (this.#raft.view().role === "rejoining") {
-      return this.#options.respond(asker, [rejoining(this.#raft.view())]);
+      return this.#options.respond(requester, [rejoining(this.#raft.view())]);
     }
-    const news = newsFor(this.#options.store, question, () => this.#isIsolated());
-    if (!(news instanceof NewsStream)) return this.#options.respond(asker, [news]);
-    if (this.#streams.add(news).size === 1) this.#raft.step({ kind: "watched", isWatched: true });
-    news.onOver = () => {
-      this.#streams.delete(news);
+    const stream = openWatchStream(this.#options.store, query, () => this.#isIsolated());
+    if (!(stream instanceof WatchStream)) return this.#options.respond(requester, [stream]);
+    if (this.#streams.add(stream).size === 1) this.#raft.step({ kind: "watched", isWatched: true });
+    stream.onClose = () => {
+      this.#streams.delete(stream);
       if (this.#streams.size === 0) this.#raft.step({ kind: "watched", isWatched: false });
     };
-    this.#options.subscribed(asker, news);
+    this.#options.subscribed(requester, stream);
   }
 
   /** A node that lags but still has a leader gets more time: it may be working through a burst of writes. */
   #isIsolated(): boolean {
-    const { isOutOfTouch, leader, ageMs = Infinity, electionTimeoutMs } = this.#raft.view();
-    return isOutOfTouch || (leader === 0 && ageMs > HANDOVER_ELECTION_TIMEOUTS * electionTimeoutMs);
+    const { isOutOfSync, leader, ageMs = Infinity, electionTimeoutMs } = this.#raft.view();
+    return isOutOfSync || (leader === 0 && ageMs > HANDOVER_ELECTION_TIMEOUTS * electionTimeoutMs);
   }
 
-  /** Refuses bytes that are meant for another state machine: this one would take them for its own. */
-  #refusesMachine(asker: Asker, { machine: wanted }: MachineField): boolean {
+  /** Rejects a request meant for another state machine, whose bytes this one would misinterpret. */
+  #rejectIfWrongMachine(requester: Requester, { machine: wanted }: MachineField): boolean {
     const { name } = this.#options.store.machine;
     if (wanted === undefined || wanted === name) return false;
-    this.#options.respond(asker, [otherMachine(name, wanted)]);
+    this.#options.respond(requester, [machineMismatch(name, wanted)]);
     return true;
   }
 
-  #refusalOfMore(): ClientResponse | undefined {
+  #checkAdmission(): ClientResponse | undefined {
     if (this.#isStopping) return shuttingDown("notDone");
     const { maxPending } = this.#options;
     return this.writes.size + this.reads.size + this.cluster.size >= maxPending

@@ -1,5 +1,5 @@
 /**
- * What a node answers its clients, in packraft's terms.
+ * Builds client responses, most of them errors.
  *
  * @module
  */
@@ -7,43 +7,43 @@ import {
   type ClientRequest,
   type ClientResponse,
   type ClientResponseOf,
+  countPutBytes,
   MAX_ERROR_TEXT_BYTES,
   MAX_NODE_ID,
-  MAX_PUT_BYTES_AT_ONCE,
+  MAX_PUT_BYTES_PER_MESSAGE,
   MAX_RESULT_BYTES,
-  pairBytesOf,
   type PutManyRequest,
-  type WriteObstacle,
+  type WriteBlock,
 } from "../../../packraft/mod.ts";
-import { messageOf, type Seen, type WriteResult } from "../../state_machine/mod.ts";
-import type { Configuration, NodeId, RaftView, Refused } from "../../raft/mod.ts";
-import { startOf } from "./truncate.ts";
+import { formatThrown, type ReadFreshness, type WriteResult } from "../../state_machine/mod.ts";
+import type { Configuration, NodeId, RaftView, Rejected } from "../../raft/mod.ts";
+import { truncateUtf8 } from "./truncate.ts";
 
-/** How long a client should wait before it asks again, where waiting helps. */
+/** The suggested backoff for retryable errors. */
 const RETRY_AFTER_MS = 20;
 
 type ErrorCode = ClientResponseOf<"ErrorResponse">["code"];
 type Outcome = ClientResponseOf<"ErrorResponse">["outcome"];
 
-/** The response to a write that is in the log, and was not done now. */
-export function refusedWrite(result: Exclude<WriteResult, { readonly kind: "done" }>): ClientResponse {
+/** The response to a write that was committed but not executed. */
+export function rejectedWrite(result: Exclude<WriteResult, { readonly kind: "done" }>): ClientResponse {
   switch (result.kind) {
     case "stale":
       return error(
         "staleSequence",
         "unknown",
         0,
-        "the result of this sequence is not kept any more; use a new client id",
+        "the result for this sequence number is no longer retained; use a new client id",
       );
-    case "taken":
+    case "conflict":
       return error(
         "badRequest",
         "notDone",
         0,
-        `this id belongs to another write, which entry ${result.index} did; give each write an id of its own`,
+        `this id was already used by a different write at entry ${result.index}; use a unique id for each write`,
       );
     case "invalid":
-      return error("badRequest", "notDone", 0, "the command is not one that this version understands");
+      return error("badRequest", "notDone", 0, "this version does not support the command");
   }
 }
 
@@ -56,7 +56,6 @@ export function submitResponse(index: number, result: Uint8Array): ClientRespons
   return error("badRequest", "unknown", 0, message, "resultTooLarge");
 }
 
-/** Who answers, and which cluster this is. */
 export function hello(
   clusterId: string,
   node: NodeId,
@@ -65,23 +64,26 @@ export function hello(
   return { type: "HelloResponse", node, clusterId, clusterUid, ...(levels && { levels }) };
 }
 
-/** What the replica cannot know of the process and the machine that it runs in. */
-export interface HostFacts {
+/** Process and host information for status reports. */
+export interface HostInfo {
   readonly version: string;
   readonly uptimeMs: number;
-  /** The room on the disk with its data; 0 where that cannot be known. */
+  /** Free space on the data directory's file system; 0 if unknown. */
   readonly freeBytes: number;
-  /** Problems that need attention, in words that follow "node 1: ". */
+  /** Each is displayed after a prefix such as "node 1: ". */
   readonly warnings: readonly string[];
 }
 
-export const NO_HOST: HostFacts = { version: "", uptimeMs: 0, freeBytes: 0, warnings: [] };
+export const NO_HOST: HostInfo = { version: "", uptimeMs: 0, freeBytes: 0, warnings: [] };
 
-export function membersOf(clusterId: string, { leader, committedConfiguration }: RaftView): ClientResponse {
+export function membersResponse(
+  clusterId: string,
+  { leader, committedConfiguration }: RaftView,
+): ClientResponse {
   return { type: "MembersResponse", leader, clusterId, ...committedConfiguration };
 }
 
-/** How old the result of a read may be. */
+/** An upper bound on a read's staleness. */
 export interface Age {
   readonly isAgeKnown: boolean;
   readonly ageMs: number;
@@ -90,114 +92,122 @@ export interface Age {
 /** The age of a linearizable read. */
 export const CURRENT: Age = { isAgeKnown: true, ageMs: 0 };
 
-/** The age of a read that asks nobody. Rounded up: a write from half a millisecond before may be missing. */
-export function ageOf({ ageMs }: RaftView): Age {
+/** Rounds up, because even a write from half a millisecond ago may be missing. */
+export function staleReadAge({ ageMs }: RaftView): Age {
   return ageMs === undefined
     ? { isAgeKnown: false, ageMs: 0 }
     : { isAgeKnown: true, ageMs: Math.ceil(ageMs) };
 }
 
-/** What a read has seen if the state right after the entry at `appliedIndex` served it. */
-export function seenAt(appliedIndex: number, { isAgeKnown, ageMs }: Age): Seen {
+export function createReadMetadata(appliedIndex: number, { isAgeKnown, ageMs }: Age): ReadFreshness {
   return { appliedIndex, isAgeKnown, ageMs };
 }
 
-/** What became of a wish that the server refused; undefined if another node has to be asked. */
-export function refusalOf(
-  { reason, code, detail = "", mayYetHappen }: Refused,
+/** Maps a Raft rejection to an error response. Returns undefined if the client should be redirected. */
+export function rejectionResponse(
+  { reason, code, detail = "", mayStillSucceed }: Rejected,
 ): ClientResponse | undefined {
   switch (reason) {
     case "notLeader":
     case "leadershipLost":
       return undefined;
-    case "handingOver":
-      return error("noLeader", "notDone", RETRY_AFTER_MS, "the leadership is being handed over");
+    case "transferring":
+      return error("noLeader", "notDone", RETRY_AFTER_MS, "leadership transfer in progress");
     case "badRequest":
       return error("badRequest", "notDone", 0, detail, code);
     case "busy":
       return error("busy", "notDone", RETRY_AFTER_MS * 5, detail, code);
     case "failedPrecondition":
-      return error("failedPrecondition", mayYetHappen === true ? "unknown" : "notDone", 0, detail, code);
+      return error("failedPrecondition", mayStillSucceed === true ? "unknown" : "notDone", 0, detail, code);
   }
 }
 
-/** Where to go instead, or that nobody is known to lead. */
+/** A redirect, or a `noLeader` error if the leader is unknown. */
 export function notLeader(
   view: RaftView,
   address: { readonly host: string; readonly clientPort: number } | undefined,
 ): ClientResponse {
   return address === undefined
     ? bootstrapping(view) ??
-      error("noLeader", "notDone", RETRY_AFTER_MS, "no leader is known here; an election may be under way")
+      error("noLeader", "notDone", RETRY_AFTER_MS, "no known leader; an election may be in progress")
     : { type: "RedirectResponse", leader: view.leader, host: address.host, clientPort: address.clientPort };
 }
 
 /** The response of an empty node that has seen no sign of an existing cluster; undefined for any other node. */
-function bootstrapping({ part }: RaftView): ClientResponse | undefined {
-  if (part.name !== "rejoining" || part.recall !== "new") return undefined;
-  if (part.answers.values().some(({ term }) => term > 0)) return undefined;
+function bootstrapping({ roleState }: RaftView): ClientResponse | undefined {
+  if (roleState.name !== "rejoining" || roleState.diskState !== "empty") return undefined;
+  if (roleState.responses.values().some(({ term }) => term > 0)) return undefined;
   const message = "this node has no data yet; a new cluster waits for all its members to start";
   return error("noLeader", "notDone", RETRY_AFTER_MS, message, "bootstrapping");
 }
 
-/** The node does not know what it has forgotten: others do. */
 export function rejoining(view: RaftView): ClientResponse {
   return bootstrapping(view) ??
-    error("noLeader", "notDone", RETRY_AFTER_MS, "this node has lost a part of its past; ask another");
+    error(
+      "noLeader",
+      "notDone",
+      RETRY_AFTER_MS,
+      "this node may have lost data and is rejoining; try another node",
+    );
 }
 
-/** The node cannot say that nothing has happened. */
-export function outOfTouch(): ClientResponse {
+/** Ends a watch on an isolated node, which may be missing events. */
+export function outOfSync(): ClientResponse {
   return error(
     "noLeader",
     "notDone",
     RETRY_AFTER_MS,
-    "this node is out of touch with its cluster; ask another",
+    "this node has lost contact with the cluster; try another node",
   );
 }
 
-/** The write is in the log of a node that no longer leads. */
+/** The write is in a former leader's log and may still commit. */
 export function leadershipLost(): ClientResponse {
   return error(
     "leadershipLost",
     "unknown",
     0,
-    "the leader changed while the write was under way; retry with the same id",
+    "the leader changed while the write was in flight; retry with the same id",
   );
 }
 
-/** The numbers of a write contradict each other: nobody holds the answer to a write that is yet to be answered. */
+/** A write cannot acknowledge its own response or a later one. */
 export function badSession(
-  { sequence, answeredUpTo }: { readonly sequence: number; readonly answeredUpTo: number },
+  { sequence, acknowledgedUpTo }: { readonly sequence: number; readonly acknowledgedUpTo: number },
 ): ClientResponse {
   const message = sequence === 0
-    ? "sequence is 0; count the writes of a client from 1"
-    : `answeredUpTo is ${answeredUpTo} in the write with sequence ${sequence}; it must be below that`;
+    ? "sequence must be at least 1, got 0"
+    : `acknowledgedUpTo must be less than sequence ${sequence}, got ${acknowledgedUpTo}`;
   return error("badRequest", "notDone", 0, message);
 }
 
-/** The refusal of a member to which no node would listen. */
-export function refusalOfMember(request: ClientRequest): ClientResponse | undefined {
+/** Returns a rejection if the member's id or host is invalid. */
+export function validateMember(request: ClientRequest): ClientResponse | undefined {
   if (request.type !== "ChangeMembersRequest") return undefined;
   const bad = (message: string, reason: string) => error("badRequest", "notDone", 0, message, reason);
   const { id, host } = request;
-  if (id > MAX_NODE_ID) return bad(`${id} is not an id; give one up to ${MAX_NODE_ID}`, "badId");
-  // Every node would write it into its log, and every list of members onto a terminal.
+  if (id > MAX_NODE_ID) return bad(`node id must be at most ${MAX_NODE_ID}, got ${id}`, "badId");
+  // The host ends up in logs and on terminals.
   if (!/[\p{C}\s]/u.test(host)) return undefined;
-  return bad("the host holds a space or a control character; give a host name or an IP address", "badHost");
+  return bad(
+    "host contains whitespace or a control character; specify a host name or an IP address",
+    "badHost",
+  );
 }
 
-/** The refusal of puts that cannot go into one entry together; undefined if they can. */
-export function refusalOfPuts(request: PutManyRequest): ClientResponse | undefined {
-  const { sequence, pairs: { length } } = request;
+/** Returns a rejection if the puts cannot form one log entry. */
+export function validatePuts(request: PutManyRequest): ClientResponse | undefined {
+  const { sequence, entries: { length } } = request;
   const bad = (message: string) => error("badRequest", "notDone", 0, message);
-  if (length === 0) return bad("pairs is empty; give at least one");
+  if (length === 0) return bad("the batch is empty; specify at least one key");
   if (sequence > Number.MAX_SAFE_INTEGER - (length - 1)) {
-    return bad(`sequence is ${sequence}, and ${length} puts would count past 2^53-1; take a new client id`);
+    return bad(`${length} puts from sequence ${sequence} would exceed 2^53-1; use a new client id`);
   }
-  const bytes = pairBytesOf(request);
-  if (bytes <= MAX_PUT_BYTES_AT_ONCE) return undefined;
-  return bad(`pairs have ${bytes} B; give at most ${MAX_PUT_BYTES_AT_ONCE}, and send longer ones singly`);
+  const bytes = countPutBytes(request);
+  if (bytes <= MAX_PUT_BYTES_PER_MESSAGE) return undefined;
+  return bad(
+    `batch of ${bytes} B exceeds the limit of ${MAX_PUT_BYTES_PER_MESSAGE} B; send large values individually`,
+  );
 }
 
 export function busy(limit: number): ClientResponse {
@@ -205,121 +215,119 @@ export function busy(limit: number): ClientResponse {
     "busy",
     "notDone",
     RETRY_AFTER_MS,
-    `${limit} requests are under way; retry after ${RETRY_AFTER_MS} ms`,
+    `too many pending requests (limit ${limit}); retry after ${RETRY_AFTER_MS} ms`,
   );
 }
 
-/** Some member would not understand this command. */
 export function needsHigherLevel(
   program: string,
   neededVersion: string,
   older: readonly NodeId[],
 ): ClientResponse {
-  const whom = nodeList(older);
+  const nodes = nodeList(older);
   const message =
-    `not every member knows this command yet: start ${whom} with ${program} ${neededVersion} or later`;
+    `not all members support this command; upgrade ${nodes} to ${program} ${neededVersion} or later`;
   return error("failedPrecondition", "notDone", 0, message, "levelTooLow");
 }
 
-/** The leader cannot tell a command of a later version from a broken one, and cannot name that version. */
+/** The leader cannot distinguish a malformed command from one added in a later version. */
 export function unknownCommand(machine: string, command: Uint8Array): ClientResponse {
-  const start = command.length === 0 ? "" : ` that begins with 0x${command.subarray(0, 4).toHex()}`;
-  const message =
-    `the leader's version of "${machine}" does not understand a command of ${command.length} B` +
-    `${start}: mend the command, or start all members with a version that has it`;
+  const start = command.length === 0 ? "" : ` starting with 0x${command.subarray(0, 4).toHex()}`;
+  const message = `the leader's version of "${machine}" does not recognize a command of ${command.length} B` +
+    `${start}; fix the command, or upgrade all members to a version that supports it`;
   return error("badRequest", "notDone", 0, message, "unknownCommand");
 }
 
-/** The machine knows the command, and the program has not told the node of the version that brought it. */
-export function unnamedLevel(machine: string, level: number, knownCount: number): ClientResponse {
+/** The state machine supports the command, but the application has not declared its feature level. */
+export function undeclaredLevel(machine: string, level: number, knownCount: number): ClientResponse {
   const message =
-    `levelOf() of "${machine}" gives ${level} for this command, and the leader was started with ` +
-    `${knownCount} in levels: name that version in startNode({ levels }) on all members`;
+    `requiredLevel() of "${machine}" returned ${level} for this command, but the leader's levels option has length ` +
+    `${knownCount}; add the version to startNode({ levels }) on all members`;
   return error("badRequest", "notDone", 0, message, "unknownCommand");
 }
 
-/** The log has a higher level than the leader knows to be committed. */
-export function levelIsRising(): ClientResponse {
+export function levelNotCommitted(): ClientResponse {
   const message =
     `the feature level that this command needs is not committed yet; retry after ${RETRY_AFTER_MS} ms`;
   return error("busy", "notDone", RETRY_AFTER_MS, message);
 }
 
-const OBSTACLE_MESSAGES = {
-  noSpace: "this node has no room to write to its disk: writes are refused until there is, reads go on",
-  noDescriptor: "this node may open no more files (ulimit -n): writes are refused, reads go on",
-  fileTooLarge: "the files of this node may not grow (ulimit -f): writes are refused, reads go on",
-  displacedFiles: "files of this node were removed, moved or replaced: writes are refused, reads go on",
+const WRITE_BLOCK_MESSAGES = {
+  noSpace: "this node's disk is full; writes are rejected until space is freed, reads are still served",
+  noDescriptor:
+    "this node reached the open file limit (ulimit -n); writes are rejected, reads are still served",
+  fileTooLarge:
+    "this node reached the file size limit (ulimit -f); writes are rejected, reads are still served",
+  displacedFiles:
+    "this node's data files were removed, moved or replaced; writes are rejected, reads are still served",
 } as const;
 
-/** The refusal of a write; undefined if nothing is in its way. */
-export function cannotWrite(obstacle: WriteObstacle): ClientResponse | undefined {
-  if (obstacle === "none") return undefined;
-  const reason = obstacle === "noSpace" ? "" : obstacle;
-  return error("noSpace", "notDone", RETRY_AFTER_MS * 10, OBSTACLE_MESSAGES[obstacle], reason);
+/** Returns a rejection if disk writes are blocked. */
+export function checkWriteBlock(writeBlock: WriteBlock): ClientResponse | undefined {
+  if (writeBlock === "none") return undefined;
+  const reason = writeBlock === "noSpace" ? "" : writeBlock;
+  return error("noSpace", "notDone", RETRY_AFTER_MS * 10, WRITE_BLOCK_MESSAGES[writeBlock], reason);
 }
 
-/** A snapshot of no entries would stand for nothing. */
-export function nothingYet(): ClientResponse {
+export function nothingToSnapshot(): ClientResponse {
   return error(
     "failedPrecondition",
     "notDone",
     0,
-    "nothing has been written yet: there is nothing to take a snapshot of",
+    "cannot take a snapshot: nothing has been written yet",
     "nothingWritten",
   );
 }
 
 export function snapshotFailed(reason: string): ClientResponse {
-  return error("noSpace", "notDone", 0, `no snapshot was taken: ${reason}`);
+  return error("noSpace", "notDone", 0, `snapshot failed: ${reason}`);
 }
 
-/** Only the program that runs the node can open a console. */
+/** Only the program that runs the node can enable its console. */
 export function noConsole(): ClientResponse {
   return error(
     "failedPrecondition",
     "notDone",
     0,
-    "this node has no open console",
+    "the console is not enabled on this node",
     "noConsole",
   );
 }
 
-export function notUnderstood(detail: string): ClientResponse {
+export function invalidCommand(detail: string): ClientResponse {
   return error("badRequest", "notDone", 0, detail);
 }
 
-export function notFromHere(): ClientResponse {
+export function notLocal(): ClientResponse {
   return error(
     "failedPrecondition",
     "notDone",
     0,
-    "the console is for those who are on the node's own machine; log in there",
-    "notFromHere",
+    "the console only accepts local connections; log in to the node's host",
+    "notLocal",
   );
 }
 
 export function shuttingDown(outcome: Outcome): ClientResponse {
-  return error("shuttingDown", outcome, 0, "this node is stopping; ask another");
+  return error("shuttingDown", outcome, 0, "this node is shutting down; try another node");
 }
 
-/** The state machine has thrown: it says what is wrong with the bytes of the client. */
-export function refusedByMachine(problem: unknown): ClientResponse {
-  return error("badRequest", "notDone", 0, startOf(messageOf(problem), MAX_ERROR_TEXT_BYTES));
+/** Reports an exception from the state machine as a bad request. */
+export function stateMachineError(problem: unknown): ClientResponse {
+  return error("badRequest", "notDone", 0, truncateUtf8(formatThrown(problem), MAX_ERROR_TEXT_BYTES));
 }
 
-/** Not every machine tells what happens in it. */
 export function unwatchable(machine: string): ClientResponse {
   return error(
     "badRequest",
     "notDone",
     0,
-    `the state machine "${machine}" cannot be watched; ask it now and then`,
+    `state machine "${machine}" does not support subscriptions; poll it with queries instead`,
   );
 }
 
-/** Puts and gets are the key-value store's own. */
-export function unknownToMachine(machine: string): ClientResponse {
+/** Only the key-value store supports puts and gets. */
+export function keysUnsupported(machine: string): ClientResponse {
   return error(
     "badRequest",
     "notDone",
@@ -329,18 +337,18 @@ export function unknownToMachine(machine: string): ClientResponse {
   );
 }
 
-export function otherMachine(own: string, wanted: string): ClientResponse {
+export function machineMismatch(own: string, wanted: string): ClientResponse {
   return error(
     "badRequest",
     "notDone",
     0,
-    `this cluster runs the state machine "${own}", and the request is for ${JSON.stringify(wanted)}; ` +
-      "give the client the addresses of a cluster that runs that one",
+    `this cluster runs the state machine "${own}", but the request is for ${JSON.stringify(wanted)}; ` +
+      "check the client's server addresses",
     "otherMachine",
   );
 }
 
-/** A refusal. `reason` tells programs what exactly is wrong, where its code does not. */
+/** `reason` is a machine-readable refinement of `code`. */
 function error(
   code: ErrorCode,
   outcome: Outcome,
@@ -354,7 +362,7 @@ function error(
 /** "node 2", "nodes 2 and 3". */
 export function nodeList(nodes: readonly number[]): string {
   const last = nodes.at(-1);
-  if (last === undefined) return "nobody";
+  if (last === undefined) return "no nodes";
   const rest = nodes.slice(0, -1);
   return rest.length === 0 ? `node ${last}` : `nodes ${rest.join(", ")} and ${last}`;
 }

@@ -10,77 +10,79 @@ import {
   MAX_REASON_BYTES,
   type Member,
   type VoteReport,
-  type WriteObstacle,
+  type WriteBlock,
 } from "../../../packraft/mod.ts";
-import { estimateOf, type ReplicatedState } from "../../state_machine/mod.ts";
+import { readEstimate, type ReplicatedState } from "../../state_machine/mod.ts";
 import type { RaftServer, RaftView } from "../../raft/mod.ts";
 import { membersBelow } from "./level_gate.ts";
-import { type HostFacts, nodeList } from "./responses.ts";
-import { startOf } from "./truncate.ts";
+import { type HostInfo, nodeList } from "./responses.ts";
+import { truncateUtf8 } from "./truncate.ts";
 
-/** What the server itself does not know. */
-export interface Circumstances {
+/** The inputs that don't come from the Raft core. */
+export interface StatusInputs {
   readonly store: ReplicatedState;
   readonly clusterId: string;
-  readonly host: HostFacts;
+  readonly host: HostInfo;
   readonly roleReason: string;
   readonly roleSinceMs: number;
-  readonly writeObstacle: WriteObstacle;
+  readonly writeBlock: WriteBlock;
   readonly warnings: readonly string[];
-  /** The oldest write that waits; index 0 if none does. */
+  /** The oldest pending write; index 0 if there is none. */
   readonly oldestWrite: { readonly index: number; readonly sinceMs: number };
   readonly waitingWrites: number;
 }
 
 export function buildStatus(
   view: RaftView,
-  circumstances: Circumstances,
+  inputs: StatusInputs,
 ): ClientResponseOf<"StatusResponse"> {
-  const { nowMs, part, configuration, committedConfiguration } = view;
+  const { nowMs, roleState, configuration, committedConfiguration } = view;
   const {
     store,
     clusterId,
     host,
     roleReason,
     roleSinceMs,
-    writeObstacle,
+    writeBlock,
     warnings,
     oldestWrite,
     waitingWrites,
-  } = circumstances;
+  } = inputs;
   const sinceMs = (atMs: number) => Math.max(0, Math.round(nowMs - atMs));
   return {
     type: "StatusResponse",
     node: view.id,
     role: view.role,
-    roleReason: cut(roleReason),
+    roleReason: truncateReason(roleReason),
     roleMs: sinceMs(roleSinceMs),
     term: view.currentTerm,
     leader: view.leader,
-    leaderSilentMs: part.name === "follower" && part.leader !== 0 ? sinceMs(part.heardMs) : 0,
+    sinceLeaderContactMs: roleState.name === "follower" && roleState.leader !== 0
+      ? sinceMs(roleState.lastContactMs)
+      : 0,
     lastLogIndex: view.lastLogIndex,
     durableIndex: view.log.durableIndex,
     commitIndex: view.commitIndex,
     lastApplied: view.lastApplied,
-    writeObstacle,
+    writeBlock,
     configuration,
     isConfigurationCommitted: configuration.index === committedConfiguration.index,
     oldestWriteIndex: oldestWrite.index,
     oldestWriteMs: oldestWrite.index === 0 ? 0 : sinceMs(oldestWrite.sinceMs),
     waitingWrites,
-    ...readsOf(view),
-    followers: followersOf(view),
-    transferTo: part.name === "leader" ? part.transfer?.to ?? 0 : 0,
-    votes: votesOf(view),
+    ...countPendingReads(view),
+    followers: followerReports(view),
+    transferTo: roleState.name === "leader" ? roleState.transfer?.to ?? 0 : 0,
+    votes: voteReports(view),
     electionTimeoutMs: Math.ceil(view.electionTimeoutMs),
-    isOutOfTouch: view.isOutOfTouch,
-    ...(warnings.length === 0 ? {} : { warnings: warnings.map(cut) }),
+    isOutOfSync: view.isOutOfSync,
+    ...(warnings.length === 0 ? {} : { warnings: warnings.map(truncateReason) }),
     clusterId,
     clusterUid: committedConfiguration.clusterUid,
     version: host.version,
     uptimeMs: Math.round(host.uptimeMs),
     freeBytes: host.freeBytes,
-    keyCount: estimateOf(store.machine, "itemCount"),
+    keyCount: readEstimate(store.machine, "itemCount"),
     dataBytes: store.approximateBytes,
     ...(store.machineName === KEY_VALUE_NAME
       ? {}
@@ -90,70 +92,70 @@ export function buildStatus(
     isAgeKnown: view.ageMs !== undefined,
     ageMs: Math.ceil(view.ageMs ?? 0),
     traffic: [],
-    paces: [],
+    rates: [],
     events: [],
   };
 }
 
-/** What only a leader knows of the others: who was told that its state is wrong, and who holds an upgrade back. */
-export function findingsOf(
+/** Warnings that only the leader can report: followers that diverged, and members that block an upgrade. */
+export function leaderWarnings(
   raft: RaftServer,
   { programName, levels }: Pick<ReplicatedState, "programName" | "levels">,
 ): string[] {
   const view = raft.view();
   if (view.progress === undefined) return [];
-  const findings: string[] = [];
-  for (const [node, { comparison: { toldAt } }] of view.progress) {
-    if (toldAt === 0) continue;
-    findings.push(
-      `it has told node ${node} to stop: that state differs from the majority's since entry ${toldAt}`,
+  const warnings: string[] = [];
+  for (const [node, { comparison: { notifiedIndex: divergedAt } }] of view.progress) {
+    if (divergedAt === 0) continue;
+    warnings.push(
+      `instructed node ${node} to stop: its state diverged from the majority at entry ${divergedAt}`,
     );
   }
   const level = view.configuration.levels?.length ?? 0;
   const older = level < levels.length ? membersBelow(level + 1, raft) : [];
   if (older.length > 0) {
     const version = `${programName} ${levels[level]}`;
-    findings.push(`it refuses the new commands of ${version} until that version runs on ${nodeList(older)}`);
+    warnings.push(`commands added in ${version} are rejected until that version runs on ${nodeList(older)}`);
   }
-  return findings;
+  return warnings;
 }
 
-function readsOf({ part }: RaftView): { readsUnconfirmed: number; readsUnapplied: number } {
-  if (part.name === "leader") {
-    const { waiting, inRound, confirmed } = part.reads;
+function countPendingReads({ roleState }: RaftView): { readsUnconfirmed: number; readsUnapplied: number } {
+  if (roleState.name === "leader") {
+    const { waiting, inRound, confirmed } = roleState.reads;
     return { readsUnconfirmed: waiting.length + inRound.length, readsUnapplied: confirmed.length };
   }
-  if (part.name !== "follower") return { readsUnconfirmed: 0, readsUnapplied: 0 };
-  const { waiting, asked, confirmed } = part.reads;
-  return { readsUnconfirmed: waiting.length + asked.length, readsUnapplied: confirmed.length };
+  if (roleState.name !== "follower") return { readsUnconfirmed: 0, readsUnapplied: 0 };
+  const { waiting, inFlight, confirmed } = roleState.reads;
+  return { readsUnconfirmed: waiting.length + inFlight.length, readsUnapplied: confirmed.length };
 }
 
-function followersOf({ part, configuration, nowMs }: RaftView): FollowerReport[] {
-  if (part.name !== "leader") return [];
+function followerReports({ roleState, configuration, nowMs }: RaftView): FollowerReport[] {
+  if (roleState.name !== "leader") return [];
   return configuration.members.flatMap(({ id, role }) => {
-    const progress = part.progress.get(id);
+    const progress = roleState.progress.get(id);
     if (progress === undefined) return [];
-    const { mode, matchIndex, heardMs } = progress;
-    return [{ id, role, mode, matchIndex, silentMs: Math.max(0, Math.round(nowMs - heardMs)) }];
+    const { mode, matchIndex, lastContactMs } = progress;
+    return [{ id, role, mode, matchIndex, sinceContactMs: Math.max(0, Math.round(nowMs - lastContactMs)) }];
   });
 }
 
-function votesOf({ part, configuration, id: self }: RaftView): VoteReport[] {
-  if (part.name !== "preCandidate" && part.name !== "candidate") return [];
-  const { granted, refused } = part;
+function voteReports({ roleState, configuration, id: self }: RaftView): VoteReport[] {
+  if (roleState.name !== "preCandidate" && roleState.name !== "candidate") return [];
+  const { granted, rejected } = roleState;
   return configuration.members.filter(({ id, role }) => role === "voter" && id !== self).map(
     ({ id }: Member) => {
-      const refusal = refused.get(id);
-      if (granted.includes(id)) return { id, answer: "granted", refusal: "none" };
-      return refusal === undefined
-        ? { id, answer: "none", refusal: "none" }
-        : { id, answer: "refused", refusal };
+      const rejection = rejected.get(id);
+      if (granted.includes(id)) return { id, result: "granted", rejection: "none" };
+      return rejection === undefined
+        ? { id, result: "none", rejection: "none" }
+        : { id, result: "rejected", rejection };
     },
   );
 }
 
-/** Reasons are short; but one with a long host name in it must not make the answer fail. */
-function cut(text: string): string {
+/** A reason that contains a long host name must not make the response fail to encode. */
+function truncateReason(text: string): string {
   const isShort = new TextEncoder().encode(text).length <= MAX_REASON_BYTES;
-  return isShort ? text : `${startOf(text, MAX_REASON_BYTES / 4)}…`;
+  return isShort ? text : `${truncateUtf8(text, MAX_REASON_BYTES / 4)}…`;
 }

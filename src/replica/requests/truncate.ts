@@ -1,11 +1,14 @@
 /**
- * Cuts a text for a field of a message.
+ * Truncates strings to fit size-limited message fields.
  *
  * @module
  */
 
-/** As much of the text as fits into `maxBytes`. It has no half of a character: to encode one would end the node. */
-export function startOf(text: string, maxBytes: number): string {
+/**
+ * The longest prefix that fits in `maxBytes` of UTF-8. Replaces lone surrogates, which would crash the
+ * encoder.
+ */
+export function truncateUtf8(text: string, maxBytes: number): string {
   const { read } = new TextEncoder().encodeInto(text, new Uint8Array(maxBytes));
   return text.slice(0, read).toWellFormed();
 }

@@ -1,41 +1,40 @@
 /**
- * What happens in the state machine, as responses to a client that asked to be told. No response is made before it is
- * taken. So a slow reader costs no more than its place in the machine's history does.
+ * Turns a state machine subscription into responses. They are built on demand, so a slow watcher costs only
+ * its cursor into the history.
  *
- * A response without news says that nothing has happened. A node that is cut off from the others cannot know that, and
- * its clients would wait for ever. So it ends their subscriptions instead, and they can go to another node.
+ * A response without events is a progress notification: it asserts that nothing has changed. An isolated node
+ * cannot know that, so it fails its subscriptions instead, and the clients switch nodes.
  *
  * @module
  */
 import type { ClientResponse, ClientResponseOf } from "../../../packraft/mod.ts";
 import {
   checkedLength,
-  estimateOf,
+  formatThrown,
   MAX_PAGE_ITEMS,
-  messageOf,
+  readEstimate,
   type ReplicatedState,
   type StateMachine,
   type Subscription,
 } from "../../state_machine/mod.ts";
-import { outOfTouch, refusedByMachine, unwatchable } from "./responses.ts";
+import { outOfSync, stateMachineError, unwatchable } from "./responses.ts";
 
-/** About how many bytes of news one response carries. */
+/** The target payload size of one response. */
 const RESPONSE_BYTES = 64 * 1024;
 
-/** A machine that tells what happens in it. */
 type WatchableMachine = StateMachine & Required<Pick<StateMachine, "subscribe">>;
 
-/** The news for a question, or why there can be none. */
-export function newsFor(
+/** Returns the stream, or an error response. */
+export function openWatchStream(
   state: ReplicatedState,
-  question: Uint8Array,
-  isOutOfTouch: () => boolean,
-): NewsStream | ClientResponse {
+  query: Uint8Array,
+  isOutOfSync: () => boolean,
+): WatchStream | ClientResponse {
   if (!isWatchable(state)) return unwatchable(state.machine.name);
   try {
-    return new NewsStream(state, question, isOutOfTouch);
+    return new WatchStream(state, query, isOutOfSync);
   } catch (error) {
-    return refusedByMachine(error);
+    return stateMachineError(error);
   }
 }
 
@@ -43,105 +42,104 @@ function isWatchable(state: ReplicatedState): state is ReplicatedState<Watchable
   return state.machine.subscribe !== undefined;
 }
 
-export class NewsStream {
-  /** Called when there is something to take after there was nothing. It must not call back. */
-  onNews: () => void = () => {};
-  /** Called once, when it is over. */
-  onOver: () => void = () => {};
-  /** About how much memory the machine holds for it, besides its question. */
+export class WatchStream {
+  /** Called when the stream becomes ready for `take`. Must not re-enter the stream. */
+  onEvents: () => void = () => {};
+  /** Called exactly once. */
+  onClose: () => void = () => {};
+  /** The approximate memory that the state machine holds for this subscription, excluding the query. */
   readonly sizeBytes: number;
   readonly #state: ReplicatedState;
   readonly #subscription: Subscription;
-  readonly #isOutOfTouch: () => boolean;
+  readonly #isOutOfSync: () => boolean;
   #isNew = true;
-  #hasNews = false;
-  #isOver = false;
+  #hasEvents = false;
+  #isClosed = false;
   #failure: string | undefined;
 
-  /** @throws whatever the machine throws for a question that it does not understand */
-  constructor(state: ReplicatedState<WatchableMachine>, question: Uint8Array, isOutOfTouch = () => false) {
+  /** @throws whatever the state machine throws for an invalid query */
+  constructor(state: ReplicatedState<WatchableMachine>, query: Uint8Array, isOutOfSync = () => false) {
     this.#state = state;
-    this.#isOutOfTouch = isOutOfTouch;
-    this.#subscription = state.machine.subscribe(question, () => this.wake());
-    this.sizeBytes = estimateOf(this.#subscription, "sizeBytes");
+    this.#isOutOfSync = isOutOfSync;
+    this.#subscription = state.machine.subscribe(query, () => this.wake());
+    this.sizeBytes = readEstimate(this.#subscription, "sizeBytes");
   }
 
-  /** Whether there is something to take. */
-  get hasNews(): boolean {
-    return this.#isNew || this.#hasNews;
+  get hasEvents(): boolean {
+    return this.#isNew || this.#hasEvents;
   }
 
-  get isOver(): boolean {
-    return this.#isOver;
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
   /**
-   * What has happened and was not told yet. That may be nothing: even so it is worth a response now and then. If the
-   * machine fails, only this subscription ends: no state depends on it, and the caller may be outside any turn.
+   * Returns the pending events, or a progress notification if there are none. A state machine exception fails
+   * only this subscription: no state depends on it, and the caller may be outside an event loop iteration.
    */
   take(): ClientResponse {
-    const news: Uint8Array[] = [];
+    const events: Uint8Array[] = [];
     try {
-      if (this.#failure === undefined) return this.#takeInto(news);
+      if (this.#failure === undefined) return this.#takeInto(events);
     } catch (error) {
-      this.#failure = messageOf(error);
-      this.#hasNews = true;
-      // The news before the failure still leaves.
-      if (news.length > 0) return { type: "SubscribeResponse", isOver: false, toldUpTo: 0, news };
+      this.#failure = formatThrown(error);
+      this.#hasEvents = true;
+      // Deliver the events that preceded the failure first.
+      if (events.length > 0) return { type: "SubscribeResponse", done: false, progressVersion: 0, events };
     }
-    this.end();
-    return refusedByMachine(
-      `the state machine "${this.#state.machineName}" failed to give its news: ${this.#failure}`,
+    this.close();
+    return stateMachineError(
+      `state machine "${this.#state.machineName}" failed to produce an event: ${this.#failure}`,
     );
   }
 
-  #takeInto(news: Uint8Array[]): ClientResponse {
+  #takeInto(events: Uint8Array[]): ClientResponse {
     this.#isNew = false;
     let sizeBytes = 0;
     let isDrained = false;
-    while (sizeBytes < RESPONSE_BYTES && news.length < MAX_PAGE_ITEMS && !isDrained) {
+    while (sizeBytes < RESPONSE_BYTES && events.length < MAX_PAGE_ITEMS && !isDrained) {
       const next = this.#subscription.next();
       if (next === undefined) isDrained = true;
-      else if (checkedLength(next, "it") === 0) break; // the machine has much to look through
+      else if (checkedLength(next, "it") === 0) break; // yield during a long scan
       else {
-        news.push(next);
+        events.push(next);
         sizeBytes += next.length;
       }
     }
-    this.#hasNews = !isDrained;
-    if (isDrained && this.#subscription.isOver === true) this.end();
-    if (isDrained && !this.#isOver && this.#isOutOfTouch()) {
-      if (news.length === 0) {
-        this.end();
-        return outOfTouch();
+    this.#hasEvents = !isDrained;
+    if (isDrained && this.#subscription.done === true) this.close();
+    if (isDrained && !this.#isClosed && this.#isOutOfSync()) {
+      if (events.length === 0) {
+        this.close();
+        return outOfSync();
       }
-      this.#hasNews = true; // the error follows these last events immediately
+      this.#hasEvents = true; // the error follows these last events immediately
     }
-    const toldUpTo = isDrained ? this.#state.versionAt(this.#state.lastApplied) : 0;
-    return { type: "SubscribeResponse", isOver: this.#isOver, toldUpTo, news };
+    const progressVersion = isDrained ? this.#state.versionAt(this.#state.lastApplied) : 0;
+    return { type: "SubscribeResponse", done: this.#isClosed, progressVersion, events };
   }
 
-  /** Nobody wants to know any more, or there is no more. The machine hears of that once. */
-  end(): ClientResponseOf<"SubscribeResponse"> {
-    if (!this.#isOver) this.#becomeOver();
-    return { type: "SubscribeResponse", isOver: true, toldUpTo: 0, news: [] };
+  /** Closes the stream and returns its final response. Idempotent. */
+  close(): ClientResponseOf<"SubscribeResponse"> {
+    if (!this.#isClosed) this.#release();
+    return { type: "SubscribeResponse", done: true, progressVersion: 0, events: [] };
   }
 
-  #becomeOver(): void {
-    this.#isOver = true;
+  #release(): void {
+    this.#isClosed = true;
     try {
-      this.#subscription.end();
+      this.#subscription.close();
     } catch {
-      // This runs while a connection or the node closes, and that must go on. No state and no answer depends on it.
+      // Must not interrupt closing a connection or the node. No state or response depends on it.
     }
-    this.onOver();
+    this.onClose();
   }
 
   /** Requests a call to `take`, because there are new events or the node has lost contact with its cluster. */
   wake(): void {
-    // After the end it would be sent again, and give its memory back to the node's account again.
-    if (this.#hasNews || this.#isOver) return;
-    this.#hasNews = true;
-    this.onNews();
+    // Waking a closed stream would resend its final response and release its memory budget twice.
+    if (this.#hasEvents || this.#isClosed) return;
+    this.#hasEvents = true;
+    this.onEvents();
   }
 }

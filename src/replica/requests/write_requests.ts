@@ -1,77 +1,77 @@
 /**
- * Writes, from the request to the answer. Each is checked, waits for its place in the log, and then waits until its
- * entry is applied.
+ * Handles writes: validates them, queues them for proposal, and responds when their entry is applied.
  *
  * @module
  */
 import type { ClientResponse, Entry } from "../../../packraft/mod.ts";
 import type { WriteResult } from "../../state_machine/mod.ts";
 import type { Accepted } from "../../raft/mod.ts";
-import { ownRequestsOf, type RequestDesk, type Write } from "./request_context.ts";
-import { refusalOfCommand } from "./level_gate.ts";
+import { type RequestContext, requireRequestHandler, type Write } from "./request_context.ts";
+import { checkFeatureLevel } from "./level_gate.ts";
 import { ProposalQueue } from "./proposal_queue.ts";
 import {
   badSession,
-  cannotWrite,
+  checkWriteBlock,
+  keysUnsupported,
   leadershipLost,
-  membersOf,
-  refusalOfPuts,
-  refusedWrite,
+  membersResponse,
+  rejectedWrite,
   shuttingDown,
   submitResponse,
-  unknownToMachine,
+  validatePuts,
 } from "./responses.ts";
-import { type AppliedWrite, LoggedWrites, type WaitingRequest, type Writes } from "./pending_writes.ts";
+import { type AppliedWrite, type PendingRequestInfo, PendingWrites, type Writes } from "./pending_writes.ts";
 
-export class WriteRequests<Asker> {
-  readonly #desk: RequestDesk<Asker>;
-  readonly #proposals: ProposalQueue<Asker>;
-  readonly #logged = new LoggedWrites<Asker>();
+export class WriteRequests<Requester> {
+  readonly #context: RequestContext<Requester>;
+  readonly #proposals: ProposalQueue<Requester>;
+  readonly #logged = new PendingWrites<Requester>();
 
-  constructor(desk: RequestDesk<Asker>, maxUncommittedBatches: number) {
-    this.#desk = desk;
-    this.#proposals = new ProposalQueue(desk.raft, maxUncommittedBatches, desk.nextToken);
+  constructor(context: RequestContext<Requester>, maxUncommittedBatches: number) {
+    this.#context = context;
+    this.#proposals = new ProposalQueue(context.raft, maxUncommittedBatches, context.nextToken);
   }
 
-  /** How many commands wait. */
+  /** The number of pending commands. */
   get size(): number {
     return this.#proposals.length + this.#logged.size;
   }
 
-  /** The one that waits for the lowest entry; index 0 if none does. */
-  get oldest(): LoggedWrites<Asker>["oldest"] {
+  /** The oldest write in the log; index 0 if there is none. */
+  get oldest(): PendingWrites<Requester>["oldest"] {
     return this.#logged.oldest;
   }
 
-  /** Those in the log first, in its order. */
-  *waiting(): Generator<WaitingRequest<Asker>> {
-    for (const { asker, index, sinceMs } of this.#logged) {
-      yield { asker, what: `entry ${index} to be committed and applied`, sinceMs };
+  /** Appended writes first, in log order, then queued ones. */
+  *pending(): Generator<PendingRequestInfo<Requester>> {
+    for (const { requester, index, sinceMs } of this.#logged) {
+      yield { requester, waitingFor: `entry ${index} to be committed and applied`, sinceMs };
     }
-    for (const { askers } of this.#proposals) {
-      for (const asker of askers) yield { asker, what: "its place in the log", sinceMs: undefined };
+    for (const { requesters } of this.#proposals) {
+      for (const requester of requesters) {
+        yield { requester, waitingFor: "its entry to be appended", sinceMs: undefined };
+      }
     }
   }
 
-  handle(asker: Asker, request: Write): void {
-    const refusal = this.#refusalOf(request) ?? this.#desk.refusalOfMore();
-    const { store, pace, principal } = this.#desk;
-    if (refusal !== undefined) return this.#desk.respond(asker, [refusal]);
-    this.#proposals.add(asker, request, principal(asker), store.ownRequests, pace.count);
+  handle(requester: Requester, request: Write): void {
+    const rejection = this.#validate(request) ?? this.#context.checkAdmission();
+    const { store, throttle, principal } = this.#context;
+    if (rejection !== undefined) return this.#context.respond(requester, [rejection]);
+    this.#proposals.add(requester, request, principal(requester), store.nativeRequests, throttle.count);
   }
 
-  /** Proposes what has come since the last time, together, unless it has to wait for company. */
   propose(): void {
     this.#proposals.propose();
   }
 
-  /** The server has said what became of a proposal: returns the writes that wait for it, if it was one of these. */
-  take(token: number): Writes<Asker> | undefined {
+  /** Removes and returns the writes of an accepted or rejected proposal, if it came from this handler. */
+  take(token: number): Writes<Requester> | undefined {
     return this.#proposals.take(token);
   }
 
-  /** These writes are in the log, and wait for their entry to be applied. */
-  accepted(writes: Writes<Asker>, { index, term }: Accepted, nowMs: number): void {
+  /** Tracks appended writes until their entry is applied. */
+  accepted(writes: Writes<Requester>, { index, term }: Accepted, nowMs: number): void {
     writes.index = index;
     writes.term = term;
     writes.sinceMs = nowMs;
@@ -80,60 +80,70 @@ export class WriteRequests<Asker> {
 
   applied(entry: Entry, index: number, result: WriteResult | undefined): void {
     const write = this.#logged.take(index, result?.kind === "done" ? result.index : 0);
-    if (write !== undefined) this.#desk.respond(write.asker, [this.#outcomeOf(entry, write, result)]);
-  }
-
-  /** This node no longer knows what the entries up to `index` were for. */
-  loseUpTo(index: number): void {
-    for (const asker of this.#logged.takeUpTo(index)) this.#desk.respond(asker, [leadershipLost()]);
-  }
-
-  /** The next leader may commit what is in the log here, or replace it. These clients have to ask there. */
-  loseLeadership(): void {
-    this.loseUpTo(Infinity);
-    this.#proposals.forgetBatches();
-  }
-
-  /** Answers all that wait, because the node stops. */
-  stop(): void {
-    for (const { askers } of [...this.#proposals]) {
-      for (const asker of askers) this.#desk.respond(asker, [shuttingDown("notDone")]);
+    if (write !== undefined) {
+      this.#context.respond(write.requester, [this.#buildResponse(entry, write, result)]);
     }
-    for (const asker of this.#logged.takeUpTo(Infinity)) this.#desk.respond(asker, [shuttingDown("unknown")]);
+  }
+
+  /** Fails the pending writes up to `index` with an unknown outcome. */
+  failUpTo(index: number): void {
+    for (const requester of this.#logged.takeUpTo(index)) {
+      this.#context.respond(requester, [leadershipLost()]);
+    }
+  }
+
+  /** The next leader may commit or overwrite the pending entries, so their clients must retry there. */
+  onLeadershipLost(): void {
+    this.failUpTo(Infinity);
+    this.#proposals.clearInFlight();
+  }
+
+  /** Fails all pending writes. */
+  stop(): void {
+    for (const { requesters } of [...this.#proposals]) {
+      for (const requester of requesters) this.#context.respond(requester, [shuttingDown("notDone")]);
+    }
+    for (const requester of this.#logged.takeUpTo(Infinity)) {
+      this.#context.respond(requester, [shuttingDown("unknown")]);
+    }
     this.#proposals.clear();
   }
 
-  #refusalOf(request: Write): ClientResponse | undefined {
-    const { store, raft, writeObstacle } = this.#desk;
-    if (request.type !== "SubmitRequest" && store.ownRequests === undefined) {
-      return unknownToMachine(store.machine.name);
+  #validate(request: Write): ClientResponse | undefined {
+    const { store, raft, writeBlock } = this.#context;
+    if (request.type !== "SubmitRequest" && store.nativeRequests === undefined) {
+      return keysUnsupported(store.machine.name);
     }
-    // This refuses sequence 0 too. Otherwise what is left of the session would decide whether the write is applied.
-    if (request.answeredUpTo >= request.sequence) return badSession(request);
-    return (request.type === "PutManyRequest" ? refusalOfPuts(request) : undefined) ??
-      (request.type === "SubmitRequest" ? refusalOfCommand(request.command, store, raft) : undefined) ??
-      (raft.isLeader ? cannotWrite(writeObstacle()) : undefined);
+    // Also rejects sequence 0. Otherwise the outcome would depend on how much session state is still
+    // retained.
+    if (request.acknowledgedUpTo >= request.sequence) return badSession(request);
+    return (request.type === "PutManyRequest" ? validatePuts(request) : undefined) ??
+      (request.type === "SubmitRequest" ? checkFeatureLevel(request.command, store, raft) : undefined) ??
+      (raft.isLeader ? checkWriteBlock(writeBlock()) : undefined);
   }
 
   /**
-   * The answer to what was proposed with a term at the place of this entry. Another entry may have taken that place: its
-   * result is not this write's answer (bug 10 of the originals answered a lost write with success).
+   * Checks the term, because another leader's entry may have replaced the proposed one. Bug 10 of the
+   * original systems reported such a lost write as successful.
    */
-  #outcomeOf(
+  #buildResponse(
     entry: Entry,
-    { type, term, doneAt }: AppliedWrite<Asker>,
+    { type, term, resultIndexes }: AppliedWrite<Requester>,
     result: WriteResult | undefined,
   ): ClientResponse {
-    const { raft, clusterId, store } = this.#desk;
+    const { raft, clusterId, store } = this.#context;
     if (term !== entry.term) return leadershipLost();
-    if (entry.kind === "configuration") return membersOf(clusterId, raft.view());
+    if (entry.kind === "configuration") return membersResponse(clusterId, raft.view());
     if (result === undefined) return leadershipLost();
-    // A forgotten client must hear so at once: if its puts had to ask one by one, its next writes would overtake them.
-    const isForgotten = result.kind === "stale" && doneAt.every((index) => index === 0);
-    if (type === "PutManyRequest" && !isForgotten) return { type: "PutManyResponse", indexes: doneAt };
-    if (result.kind !== "done") return refusedWrite(result);
+    // Report an evicted session immediately: if the client retried its puts one by one, later writes would
+    // overtake them.
+    const isSessionEvicted = result.kind === "stale" && resultIndexes.every((index) => index === 0);
+    if (type === "PutManyRequest" && !isSessionEvicted) {
+      return { type: "PutManyResponse", indexes: resultIndexes };
+    }
+    if (result.kind !== "done") return rejectedWrite(result);
     return type === "PutRequest" || type === "DeleteRequest"
-      ? ownRequestsOf(store).responseTo(type, result.index, result.result)
+      ? requireRequestHandler(store).createWriteResponse(type, result.index, result.result)
       : submitResponse(result.index, result.result);
   }
 }

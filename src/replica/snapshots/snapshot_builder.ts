@@ -1,11 +1,10 @@
 /**
- * Takes snapshots of the store while writes go on. The pages show the store as it is when the snapshot begins (copy on
- * write). They are written a slice at a time, whenever the node has time for it, so that a write waits for one slice at
- * most.
+ * Writes a copy-on-write snapshot of the store in slices, so that a concurrent write waits for at most one
+ * slice.
  *
- * A snapshot is due when the log has grown by more than the size of the state. Then snapshots write at most as much as
- * the log does. While a snapshot is taken, the disk holds at most the state twice, the log since the last snapshot, and
- * the segment that is written to. Below a minimum a snapshot is not worth it.
+ * A snapshot is due when the log has grown by both a configured minimum and the size of the state, so
+ * snapshots never write more than the log does. Peak disk usage is twice the state, plus the log since the
+ * last snapshot, plus the active segment.
  *
  * @module
  */
@@ -18,9 +17,9 @@ import {
   StorageBlockedError,
 } from "../../storage/mod.ts";
 
-/** About how much of a snapshot is written and synced at once: a millisecond or two. */
+/** Takes 1 to 2 ms to write and fsync. */
 const SLICE_BYTES = 256 * 1024;
-/** How long it is left alone after it found no room. */
+/** The delay after an attempt that was blocked, for example by a full disk. */
 const RETRY_MS = 5_000;
 
 interface Job {
@@ -28,33 +27,32 @@ interface Job {
   readonly pages: Iterator<Uint8Array>;
 }
 
-/** What came of a slice. */
 export type SliceResult =
   | { readonly kind: "more" }
   | { readonly kind: "taken"; readonly info: SnapshotInfo }
   | { readonly kind: "failed"; readonly reason: string };
 
-export class SnapshotTaking {
+export class SnapshotBuilder {
   readonly #storage: DurableStorage;
   readonly #store: ReplicatedState;
   readonly #afterBytes: number;
   #job: Job | undefined;
-  /** The log that was left when the last snapshot was taken. */
-  #leftBytes = 0;
+  /** The log's size right after the last snapshot. */
+  #baselineLogBytes = 0;
   #notBeforeMs = -Infinity;
-  /** A snapshot has to stand for the entries up to this one, however short the log is. */
-  neededUpTo = 0;
+  /** Forces a snapshot that covers this index, regardless of the log's size. */
+  requiredUpTo = 0;
   /** The last snapshot whose file was found damaged. */
   damaged: SnapshotInfo | undefined;
 
-  /** @param afterBytes the least growth of the log after which a snapshot is taken */
+  /** @param afterBytes the minimum log growth that triggers a snapshot */
   constructor(storage: DurableStorage, store: ReplicatedState, afterBytes: number) {
     this.#storage = storage;
     this.#store = store;
     this.#afterBytes = afterBytes;
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.#job !== undefined;
   }
 
@@ -63,74 +61,74 @@ export class SnapshotTaking {
     return this.damaged !== undefined && this.damaged === this.#storage.snapshot;
   }
 
-  /** Whether the log has grown so much that it is time for a snapshot. */
   isDue(nowMs: number): boolean {
     if (this.#job !== undefined || nowMs < this.#notBeforeMs) return false;
-    if (this.isDamaged || this.neededUpTo > (this.#storage.snapshot?.index ?? 0)) return true;
-    const grownBytes = this.#storage.logBytes - this.#leftBytes;
+    if (this.isDamaged || this.requiredUpTo > (this.#storage.snapshot?.index ?? 0)) return true;
+    const grownBytes = this.#storage.logBytes - this.#baselineLogBytes;
     return grownBytes >= this.#afterBytes && grownBytes >= this.#store.approximateBytes;
   }
 
-  /** Begins one of the state as it is now, right after `position`. Returns why it cannot, if so. */
-  begin(position: LogPosition, nowMs: number): string | undefined {
-    const pages = this.#store.snapshotPages(); // before the file: if the machine throws, nobody would close that
+  /**
+   * Starts a snapshot of the current state, whose last entry is `position`. Returns the reason on failure.
+   */
+  start(position: LogPosition, nowMs: number): string | undefined {
+    const pages = this.#store.snapshotPages(); // before opening the file, which would leak if this threw
     try {
       this.#job = { writer: this.#storage.beginSnapshot(position), pages };
       return undefined;
     } catch (error) {
       pages.return?.(undefined);
-      return this.#giveUp(error, nowMs);
+      return this.#abortIfBlocked(error, nowMs);
     }
   }
 
-  /** Goes on for a slice. If it is the last, the log after `wantedAfter` stays. */
-  slice(nowMs: number, wantedAfter: number, isTurnLong: () => boolean): SliceResult {
+  /** Writes one slice. The last slice compacts the log, but retains the entries after `retainAfter`. */
+  slice(nowMs: number, retainAfter: number, isIterationLong: () => boolean): SliceResult {
     const job = this.#job;
-    if (job === undefined) return { kind: "failed", reason: "none was begun" };
+    if (job === undefined) return { kind: "failed", reason: "no snapshot in progress" };
     try {
-      if (this.#writeSlice(job, isTurnLong)) return { kind: "more" };
-      const info = job.writer.finish(wantedAfter);
+      if (this.#writeSlice(job, isIterationLong)) return { kind: "more" };
+      const info = job.writer.finish(retainAfter);
       this.#job = undefined;
-      this.#leftBytes = this.#storage.logBytes;
+      this.#baselineLogBytes = this.#storage.logBytes;
       return { kind: "taken", info };
     } catch (error) {
-      return { kind: "failed", reason: this.#giveUp(error, nowMs) };
+      return { kind: "failed", reason: this.#abortIfBlocked(error, nowMs) };
     }
   }
 
-  /** Gives up the one that is under way. */
   abort(): void {
     const job = this.#job;
     this.#job = undefined;
     try {
       job?.writer.abort();
     } finally {
-      job?.pages.return?.(); // or the store would keep what they show
+      job?.pages.return?.(); // releases the copy-on-write view
     }
   }
 
-  /** The log has begun anew after a snapshot that came from another node. */
-  noteInstalled(): void {
+  /** Call after installing a peer's snapshot. */
+  onInstalled(): void {
     this.abort();
-    this.#leftBytes = this.#storage.logBytes;
+    this.#baselineLogBytes = this.#storage.logBytes;
   }
 
-  /** A full disk ends a snapshot; any other failure of the disk ends the node. */
-  #giveUp(error: unknown, nowMs: number): string {
+  /** A blocked write only aborts the snapshot. Any other error is fatal. */
+  #abortIfBlocked(error: unknown, nowMs: number): string {
     if (!(error instanceof StorageBlockedError)) throw error;
     this.abort();
     this.#notBeforeMs = nowMs + RETRY_MS;
     return error.message;
   }
 
-  /** Whether there is more to write. */
-  #writeSlice({ writer, pages }: Job, isTurnLong: () => boolean): boolean {
+  /** Returns whether there is more to write. */
+  #writeSlice({ writer, pages }: Job, isIterationLong: () => boolean): boolean {
     const untilBytes = writer.writtenBytes + SLICE_BYTES;
     while (writer.writtenBytes < untilBytes) {
       const { value, done } = pages.next();
       if (done) return false;
       writer.write(value);
-      if (isTurnLong()) break; // many short items take far longer than their bytes tell
+      if (isIterationLong()) break; // many small items take far longer than their size suggests
     }
     writer.sync();
     return true;

@@ -1,5 +1,5 @@
 /**
- * When a replica takes a snapshot of its own, and who is told: because one is due, or because a client asked.
+ * Starts local snapshots when they are due or requested, and reports their outcome.
  *
  * @module
  */
@@ -13,86 +13,89 @@ import {
   StorageBlockedError,
 } from "../../storage/mod.ts";
 import type { ReplicaEvent } from "../events.ts";
-import { nothingYet, snapshotFailed } from "../requests/responses.ts";
-import { SnapshotTaking } from "./snapshot_builder.ts";
+import { nothingToSnapshot, snapshotFailed } from "../requests/responses.ts";
+import { SnapshotBuilder } from "./snapshot_builder.ts";
 
-export interface SnapshotWorkOptions<Asker> {
+export interface SnapshotSchedulerOptions<Requester> {
   readonly node: NodeId;
   readonly storage: DurableStorage;
   readonly store: ReplicatedState;
-  /** The least growth of the log after which a snapshot is taken, in bytes. */
+  /** The minimum log growth that triggers a snapshot. */
   readonly afterBytes: number;
-  /** The term of the entry at an index that is applied. */
+  /** The term of an applied entry. */
   readonly termAt: (index: number) => number | undefined;
-  readonly tell: (event: ReplicaEvent) => void;
-  readonly respond: (asker: Asker, responses: [ClientResponse]) => void;
+  readonly emit: (event: ReplicaEvent) => void;
+  readonly respond: (requester: Requester, responses: [ClientResponse]) => void;
 }
 
-export class SnapshotWork<Asker> {
-  readonly #options: SnapshotWorkOptions<Asker>;
-  readonly #taking: SnapshotTaking;
-  /** The askers of the snapshot that is under way. */
-  #askers: Asker[] = [];
-  /** Why the last attempt failed; forgotten when new damage is found. */
+export class SnapshotScheduler<Requester> {
+  readonly #options: SnapshotSchedulerOptions<Requester>;
+  readonly #builder: SnapshotBuilder;
+  /** Clients waiting for the snapshot in progress. */
+  #requesters: Requester[] = [];
+  /** Why the last attempt failed; cleared when new damage is found. */
   #failure: string | undefined;
 
-  constructor(options: SnapshotWorkOptions<Asker>) {
+  constructor(options: SnapshotSchedulerOptions<Requester>) {
     this.#options = options;
-    this.#taking = new SnapshotTaking(options.storage, options.store, options.afterBytes);
+    this.#builder = new SnapshotBuilder(options.storage, options.store, options.afterBytes);
   }
 
-  get isUnderWay(): boolean {
-    return this.#taking.isUnderWay;
+  get isInProgress(): boolean {
+    return this.#builder.isInProgress;
   }
 
   get isDamaged(): boolean {
-    return this.#taking.isDamaged;
+    return this.#builder.isDamaged;
   }
 
-  /** Whether its snapshot is damaged and it cannot take another. Followers that need one then need another leader. */
+  /**
+   * Whether the snapshot is damaged and could not be replaced. Followers that need one then need another
+   * leader.
+   */
   get isStuck(): boolean {
     return this.isDamaged && this.#failure !== undefined;
   }
 
-  /** What people should know. Others see only a transfer that does not end. */
+  /** For status reports, since peers only see a transfer that never finishes. */
   get warnings(): string[] {
-    return this.isStuck ? [`its snapshot is damaged, and it could not take another: ${this.#failure}`] : [];
+    return this.isStuck ? [`failed to replace a damaged snapshot: ${this.#failure}`] : [];
   }
 
-  /** The file of a snapshot is damaged. The state is not, so another is taken, even of the same entries. */
+  /** Schedules a replacement for a damaged snapshot file from the intact state, even at the same index. */
   replace(damaged: SnapshotInfo, reason: string): void {
-    this.#options.tell({ kind: "snapshotUnreadable", reason });
+    this.#options.emit({ kind: "snapshotUnreadable", reason });
     if (!this.isDamaged) this.#failure = undefined;
-    this.#taking.damaged = damaged;
+    this.#builder.damaged = damaged;
   }
 
-  /** A client wants one now. */
-  request(asker: Asker, nowMs: number): void {
+  /** Handles a client's request for an immediate snapshot. */
+  request(requester: Requester, nowMs: number): void {
     const { storage: { snapshot }, store: { lastApplied }, respond } = this.#options;
-    if (lastApplied === 0) return respond(asker, [nothingYet()]);
-    if (snapshot?.index === lastApplied && !this.isDamaged && !this.#findsRemoved(snapshot)) {
-      return respond(asker, [this.#responseOf(snapshot)]);
+    if (lastApplied === 0) return respond(requester, [nothingToSnapshot()]);
+    if (snapshot?.index === lastApplied && !this.isDamaged && !this.#detectRemoval(snapshot)) {
+      return respond(requester, [this.#toResponse(snapshot)]);
     }
-    this.#askers.push(asker);
-    if (!this.#taking.isUnderWay) this.#begin(nowMs);
+    this.#requesters.push(requester);
+    if (!this.#builder.isInProgress) this.#start(nowMs);
   }
 
-  /** Makes sure that a snapshot soon stands for the entries up to `index`. They are already applied. */
-  need(index: number): void {
-    this.#taking.neededUpTo = Math.max(this.#taking.neededUpTo, index);
+  /** Schedules a snapshot that covers `index`, which must be applied. */
+  requireUpTo(index: number): void {
+    this.#builder.requiredUpTo = Math.max(this.#builder.requiredUpTo, index);
   }
 
-  maybeBegin(nowMs: number): void {
+  maybeStart(nowMs: number): void {
     const { storage: { snapshot }, store: { lastApplied } } = this.#options;
-    // Askers without one under way: a restore has ended theirs, and then failed.
-    const isOwed = this.#askers.length > 0 && !this.#taking.isUnderWay;
-    if (!isOwed && !this.#taking.isDue(nowMs)) return;
-    if (lastApplied > (snapshot?.index ?? 0) || this.isDamaged) this.#begin(nowMs);
+    // Happens when a restore aborted the requested snapshot and then failed.
+    const isRequested = this.#requesters.length > 0 && !this.#builder.isInProgress;
+    if (!isRequested && !this.#builder.isDue(nowMs)) return;
+    if (lastApplied > (snapshot?.index ?? 0) || this.isDamaged) this.#start(nowMs);
   }
 
-  /** Does a slice of the work. Returns the snapshot if it is durable now. */
-  slice(nowMs: number, wantedAfter: number, isTurnLong: () => boolean): LogPosition | undefined {
-    const result = this.#taking.slice(nowMs, wantedAfter, isTurnLong);
+  /** Writes one slice. Returns the snapshot's position once it is durable. */
+  slice(nowMs: number, retainAfter: number, isIterationLong: () => boolean): LogPosition | undefined {
+    const result = this.#builder.slice(nowMs, retainAfter, isIterationLong);
     switch (result.kind) {
       case "more":
         return undefined;
@@ -101,45 +104,40 @@ export class SnapshotWork<Asker> {
         return undefined;
       case "taken": {
         const { index, totalBytes } = result.info;
-        this.#options.tell({ kind: "snapshotTaken", index, totalBytes });
-        this.respondToAll(this.#responseOf(result.info));
+        this.#options.emit({ kind: "snapshotTaken", index, totalBytes });
+        this.respondToAll(this.#toResponse(result.info));
         return result.info;
       }
     }
   }
 
-  /** Whoever waits for a snapshot is told `response`. */
   respondToAll(response: ClientResponse): void {
-    const askers = this.#askers;
-    this.#askers = [];
-    for (const asker of askers) this.#options.respond(asker, [response]);
+    const requesters = this.#requesters;
+    this.#requesters = [];
+    for (const requester of requesters) this.#options.respond(requester, [response]);
   }
 
-  /** Gives up the one that is under way. */
   abort(): void {
-    this.#taking.abort();
+    this.#builder.abort();
   }
 
   /**
-   * Restores the state from another node's snapshot. The node's own capture ends first: a machine may put writes aside
-   * during a capture, and would add them to the restored state when it ends.
+   * Restores the state from a peer's snapshot. Aborts the local snapshot first: a state machine may buffer
+   * writes during a snapshot, and would later merge them into the restored state.
    */
   restore(pages: Iterable<Uint8Array>): void {
-    this.#taking.abort();
+    this.#builder.abort();
     this.#options.store.restore(pages);
   }
 
-  /**
-   * A snapshot from another node has been installed, and is newer than the one that was being taken. Clients that asked
-   * for a snapshot get this one.
-   */
-  noteInstalled(): void {
-    this.#taking.noteInstalled();
+  /** An installed snapshot supersedes the local one in progress, so it also satisfies the waiting clients. */
+  onInstalled(): void {
+    this.#builder.onInstalled();
     const { snapshot } = this.#options.storage;
-    if (snapshot !== undefined) this.respondToAll(this.#responseOf(snapshot));
+    if (snapshot !== undefined) this.respondToAll(this.#toResponse(snapshot));
   }
 
-  #findsRemoved(snapshot: SnapshotInfo): boolean {
+  #detectRemoval(snapshot: SnapshotInfo): boolean {
     try {
       this.#options.storage.openSnapshot()?.close();
     } catch (error) {
@@ -149,21 +147,21 @@ export class SnapshotWork<Asker> {
     return this.isDamaged;
   }
 
-  #begin(nowMs: number): void {
+  #start(nowMs: number): void {
     const index = this.#options.store.lastApplied;
     const term = this.#options.termAt(index);
-    if (term === undefined) throw new Error(`entry ${index} is applied and not in the log`);
-    const reason = this.#taking.begin({ index, term }, nowMs);
+    if (term === undefined) throw new Error(`applied entry ${index} is not in the log`);
+    const reason = this.#builder.start({ index, term }, nowMs);
     if (reason !== undefined) this.#fail(reason);
   }
 
   #fail(reason: string): void {
     this.#failure = reason;
-    this.#options.tell({ kind: "snapshotFailed", reason });
+    this.#options.emit({ kind: "snapshotFailed", reason });
     this.respondToAll(snapshotFailed(reason));
   }
 
-  #responseOf({ index, totalBytes }: SnapshotInfo): ClientResponse {
+  #toResponse({ index, totalBytes }: SnapshotInfo): ClientResponse {
     return { type: "SnapshotResponse", node: this.#options.node, index, totalBytes };
   }
 }

@@ -1,11 +1,11 @@
 /**
- * Both ends of InstallSnapshot: reads the pieces that a leader sends, and keeps those that a follower gets. What to
- * send and when is the server's decision (`src/raft/replication/snapshots.ts`).
+ * The I/O for InstallSnapshot: reads chunks on the leader and stores them on the follower. The Raft core
+ * decides what to send and when (`src/raft/replication/snapshots.ts`).
  *
  * @module
  */
 import { type InstallSnapshotRequest, PackraftError } from "../../../packraft/mod.ts";
-import { lastAppliedIn } from "../../state_machine/mod.ts";
+import { decodeLastApplied } from "../../state_machine/mod.ts";
 import type { ChunkToSend, ChunkToStore, LogPosition, RaftServer, RaftView } from "../../raft/mod.ts";
 import {
   BadSnapshotError,
@@ -18,39 +18,39 @@ import {
   type SnapshotReceiver,
   StorageBlockedError,
 } from "../../storage/mod.ts";
-import type { SnapshotWork } from "./snapshot_scheduler.ts";
+import type { SnapshotScheduler } from "./snapshot_scheduler.ts";
 import type { ReplicaOutput } from "../options.ts";
 
-/** This many bytes tell which entry a snapshot ends with. */
-const BEGINNING_BYTES = PAGE_HEADER_BYTES + 16;
+/** A prefix of this length contains the snapshot's last included index. */
+const PREFIX_BYTES = PAGE_HEADER_BYTES + 16;
 
-type OwnSnapshots = Pick<SnapshotWork<never>, "isDamaged" | "replace">;
+type LocalSnapshots = Pick<SnapshotScheduler<never>, "isDamaged" | "replace">;
 
-/** The snapshots that are being sent. Each stays open until no follower wants it any more. */
-export class SnapshotSending {
+/** Keeps each snapshot file open for as long as a follower is receiving it. */
+export class SnapshotSender {
   readonly #storage: DurableStorage;
   readonly #chunkBytes: number;
-  readonly #own: OwnSnapshots;
+  readonly #local: LocalSnapshots;
   readonly #readers = new Map<number, SnapshotReader>();
 
-  constructor(storage: DurableStorage, chunkBytes: number, own: OwnSnapshots) {
+  constructor(storage: DurableStorage, chunkBytes: number, local: LocalSnapshots) {
     this.#storage = storage;
     this.#chunkBytes = chunkBytes;
-    this.#own = own;
+    this.#local = local;
   }
 
-  /** Sends the pieces that the server has asked for, and tells it of those that cannot be read. */
+  /** Sends the chunks, and reports unreadable ones to the Raft core. */
   send(chunks: readonly ChunkToSend[], raft: RaftServer, output: Pick<ReplicaOutput<never>, "send">): void {
     for (const chunk of chunks) {
-      const message = this.messageFor(chunk);
+      const message = this.createMessage(chunk);
       if (message !== undefined) output.send(chunk.to, message);
       else raft.step({ kind: "chunkUnreadable", to: chunk.to });
     }
-    if (!this.isIdle) this.keepFor(raft.view().progress);
+    if (!this.isIdle) this.closeUnused(raft.view().progress);
   }
 
-  /** The message for a piece, or undefined if that snapshot is gone or cannot be read now. The server asks again. */
-  messageFor(chunk: ChunkToSend): InstallSnapshotRequest | undefined {
+  /** Returns undefined if the snapshot was replaced or is currently unreadable. The Raft core retries. */
+  createMessage(chunk: ChunkToSend): InstallSnapshotRequest | undefined {
     try {
       return this.#read(chunk);
     } catch (error) {
@@ -60,7 +60,7 @@ export class SnapshotSending {
       if (!(error instanceof SnapshotDamage) || info === undefined) throw error;
       reader?.close();
       this.#readers.delete(chunk.index);
-      this.#own.replace(info, error.message);
+      this.#local.replace(info, error.message);
       return undefined;
     }
   }
@@ -69,7 +69,7 @@ export class SnapshotSending {
     const reader = this.#readers.get(index) ?? this.#open(index);
     if (reader === undefined) return undefined;
     const { info } = reader;
-    // A follower that wants what is beyond the end has lost its way: whatever it gets, it says again where it is.
+    // For an out-of-range offset any chunk will do, because the follower responds with its actual offset.
     const from = offset < info.totalBytes ? offset : 0;
     return {
       type: "InstallSnapshotRequest",
@@ -83,8 +83,8 @@ export class SnapshotSending {
     };
   }
 
-  /** Closes what none of these followers wants any more. */
-  keepFor(progress: RaftView["progress"]): void {
+  /** Closes the snapshots that none of these followers is receiving. */
+  closeUnused(progress: RaftView["progress"]): void {
     const wanted = [...progress?.values() ?? []].map(({ transfer }) => transfer?.index);
     for (const [index, reader] of this.#readers) {
       if (wanted.includes(index)) continue;
@@ -98,62 +98,62 @@ export class SnapshotSending {
   }
 
   #open(index: number): SnapshotReader | undefined {
-    if (this.#storage.snapshot?.index !== index || this.#own.isDamaged) return undefined;
+    if (this.#storage.snapshot?.index !== index || this.#local.isDamaged) return undefined;
     const reader = this.#storage.openSnapshot();
     if (reader !== undefined) this.#readers.set(index, reader);
     return reader;
   }
 }
 
-/** What came of a piece. */
 export type ChunkResult =
-  /** This much of the snapshot is here. */
   | { readonly kind: "stored"; readonly nextOffset: number }
   | { readonly kind: "installed"; readonly info: SnapshotInfo }
-  /** What arrived was not what was announced, or there is no room for it: it has to begin again. */
-  | { readonly kind: "refused"; readonly reason: string };
+  /** The snapshot is invalid or could not be stored, so the transfer must restart. */
+  | { readonly kind: "rejected"; readonly reason: string };
 
-/** The snapshot that is being received: one at a time. */
-export class SnapshotReceiving {
+/** Receives one snapshot at a time. */
+export class SnapshotInstaller {
   readonly #storage: DurableStorage;
   #receiver: SnapshotReceiver | undefined;
-  /** The first bytes of it. */
-  #beginning = new Uint8Array();
-  /** The term of the leader that began to send it. */
+  #prefix = new Uint8Array();
+  /** The term in which the transfer started. */
   #term = 0;
-  /** Whether another was turned away since the last piece of it came. */
+  /** Whether an older snapshot was ignored since the last chunk of the current one arrived. */
   #isStalled = false;
-  /** The last refusal, until the state has what that snapshot stands for. */
-  #refused: { readonly index: number; readonly reason: string } | undefined;
+  /** The last rejection, reported until the state reaches that index. */
+  #rejected: { readonly index: number; readonly reason: string } | undefined;
 
   constructor(storage: DurableStorage) {
     this.#storage = storage;
   }
 
-  /** What people should know, given how far the state is. The leader sees only a transfer that does not end. */
+  /** For status reports, since the leader only sees a transfer that never finishes. */
   warningsAt(lastApplied: number): string[] {
-    const refused = this.#refused;
-    return refused === undefined || refused.index <= lastApplied
+    const rejected = this.#rejected;
+    return rejected === undefined || rejected.index <= lastApplied
       ? []
-      : [`it could not take the snapshot that it is sent: ${refused.reason}`];
+      : [`failed to install the leader's snapshot: ${rejected.reason}`];
   }
 
-  /** Keeps a piece, and tells the server what is wanted next. After the last one, returns where `state` is now. */
+  /**
+   * Stores a chunk and reports the next offset to the Raft core. After the last chunk, returns the new
+   * position of `state`.
+   */
   handle(
     { from, request }: ChunkToStore,
     raft: RaftServer,
     state: RestorableState,
-    output: Pick<ReplicaOutput<unknown>, "tell">,
+    output: Pick<ReplicaOutput<unknown>, "emit">,
   ): { position: LogPosition; keepsLog: boolean } | undefined {
     const position = { index: request.lastIncludedIndex, term: request.lastIncludedTerm };
     const keepsLog = () => raft.view().log.termAt(position.index) === position.term;
     // Checked here rather than on receipt, because the commit index may have advanced since.
     const conflictsWithCommitted = position.index <= raft.commitIndex && !keepsLog();
-    // It may be overtaken by what was installed or applied in the same turn.
+    // Entries or another snapshot may have superseded this one earlier in the same iteration.
     const result: ChunkResult = position.index <= raft.view().lastApplied
       ? { kind: "stored", nextOffset: request.totalBytes }
       : conflictsWithCommitted
-      ? { kind: "refused", reason: `it conflicts with committed entry ${position.index}` }
+      ? { kind: "rejected", reason: `it conflicts with committed entry ${position.index}` }
       : this.store(request, state, keepsLog);
     if (result.kind === "installed") return { position, keepsLog: keepsLog() };
     if (result.kind === "stored") {
@@ -164,42 +164,42 @@ export class SnapshotReceiving {
         nextOffset: result.nextOffset,
       });
     } else {
-      // Not answered: the leader tries again after a while, and not as fast as the network goes.
-      output.tell({ kind: "snapshotRefused", from, reason: result.reason });
+      // Send no response, so that the leader retries after a timeout rather than in a tight loop.
+      output.emit({ kind: "snapshotRejected", from, reason: result.reason });
     }
   }
 
   /**
-   * Keeps a piece. When it was the last one, `state` is restored from the snapshot.
+   * Stores a chunk. After the last one, restores `state` from the snapshot.
    *
    * @param keepsLog whether the log contains the snapshot's last entry
    */
   store(request: InstallSnapshotRequest, state: RestorableState, keepsLog: () => boolean): ChunkResult {
     try {
-      const receiver = this.#receiverOf(request);
-      // A duplicate, or one that overtook another, changes nothing: the answer says which piece is wanted.
+      const receiver = this.#getReceiver(request);
+      // Ignore duplicate and out-of-order chunks; the response carries the expected offset.
       if (receiver?.receivedBytes !== request.offset) {
         return { kind: "stored", nextOffset: receiver?.receivedBytes ?? 0 };
       }
       receiver.write(request.data);
       this.#isStalled = false;
-      this.#requireItsIndex(receiver, request.data);
+      this.#verifyIndex(receiver, request.data);
       if (receiver.receivedBytes < request.totalBytes) {
         return { kind: "stored", nextOffset: receiver.receivedBytes };
       }
       receiver.finish(state, keepsLog());
-      this.#receiver = this.#refused = undefined;
+      this.#receiver = this.#rejected = undefined;
       return { kind: "installed", info: receiver.info };
     } catch (error) {
       if (!(error instanceof BadSnapshotError || error instanceof StorageBlockedError)) throw error;
       this.abort();
-      this.#refused = { index: request.lastIncludedIndex, reason: error.message };
-      return { kind: "refused", reason: error.message };
+      this.#rejected = { index: request.lastIncludedIndex, reason: error.message };
+      return { kind: "rejected", reason: error.message };
     }
   }
 
-  /** Gives up a snapshot that entries have overtaken. */
-  endUpTo(lastApplied: number): void {
+  /** Aborts the transfer if applied entries have made it obsolete. */
+  abortIfObsolete(lastApplied: number): void {
     if (this.#receiver !== undefined && this.#receiver.info.index <= lastApplied) this.abort();
   }
 
@@ -209,35 +209,35 @@ export class SnapshotReceiving {
   }
 
   /**
-   * A state must not pass for the state after a different entry: nothing could be applied to it any more. The
-   * checksum does not show that, because the index is no part of what is sent.
+   * Checks the announced index against the one inside the snapshot, since the checksum does not cover the
+   * announcement. After a mismatched install, no further entry could be applied.
    */
-  #requireItsIndex({ info, receivedBytes }: SnapshotReceiver, data: Uint8Array): void {
-    const missing = BEGINNING_BYTES - this.#beginning.length;
+  #verifyIndex({ info, receivedBytes }: SnapshotReceiver, data: Uint8Array): void {
+    const missing = PREFIX_BYTES - this.#prefix.length;
     if (missing <= 0) return;
-    this.#beginning = Uint8Array.of(...this.#beginning, ...data.subarray(0, missing));
-    if (this.#beginning.length < BEGINNING_BYTES && receivedBytes < info.totalBytes) return;
-    const index = indexIn(this.#beginning);
+    this.#prefix = Uint8Array.of(...this.#prefix, ...data.subarray(0, missing));
+    if (this.#prefix.length < PREFIX_BYTES && receivedBytes < info.totalBytes) return;
+    const index = parseIndex(this.#prefix);
     if (index === info.index) return;
-    throw new BadSnapshotError(`it is said to end with entry ${info.index}, and ends with entry ${index}`);
+    throw new BadSnapshotError(`snapshot index mismatch: expected ${info.index}, got ${index}`);
   }
 
-  /** The receiver of this snapshot: the present one, or a new one if this is its beginning. */
-  #receiverOf(request: InstallSnapshotRequest): SnapshotReceiver | undefined {
-    const info = infoOf(request);
+  /** Returns the receiver for this snapshot, creating one for a first chunk. */
+  #getReceiver(request: InstallSnapshotRequest): SnapshotReceiver | undefined {
+    const info = toSnapshotInfo(request);
     const current = this.#receiver;
     if (current !== undefined && isSame(current.info, info)) return current;
     if (request.offset > 0) return undefined;
-    // An old piece of the same leader's older snapshot must not end the transfer that is under way. A piece from
-    // another leader may: that one may have nothing newer. And if the older snapshot comes again, and nothing of the
-    // newer one in between, then the leader is sending the older one.
+    // A delayed chunk of the same leader's older snapshot must not abort the current transfer. Another
+    // leader's chunk may, because that leader may have nothing newer. If the older snapshot arrives twice
+    // with no progress in between, the leader really is sending it.
     const isOlder = current !== undefined && current.info.index > info.index && this.#term === request.term;
     if (isOlder && !this.#isStalled) {
       this.#isStalled = true;
       return undefined;
     }
     this.abort();
-    this.#beginning = new Uint8Array();
+    this.#prefix = new Uint8Array();
     this.#isStalled = false;
     this.#term = request.term;
     this.#receiver = this.#storage.beginReceiving(info);
@@ -245,16 +245,16 @@ export class SnapshotReceiving {
   }
 }
 
-function indexIn(beginning: Uint8Array): number {
+function parseIndex(prefix: Uint8Array): number {
   try {
-    return lastAppliedIn(beginning.subarray(PAGE_HEADER_BYTES));
+    return decodeLastApplied(prefix.subarray(PAGE_HEADER_BYTES));
   } catch (error) {
     if (!(error instanceof PackraftError)) throw error;
     throw new BadSnapshotError(error.message);
   }
 }
 
-function infoOf(request: InstallSnapshotRequest): SnapshotInfo {
+function toSnapshotInfo(request: InstallSnapshotRequest): SnapshotInfo {
   const { lastIncludedIndex: index, lastIncludedTerm: term, totalBytes, checksum } = request;
   return { index, term, totalBytes, checksum };
 }

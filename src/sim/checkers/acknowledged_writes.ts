@@ -1,38 +1,37 @@
 /**
- * When writes were answered: what a read has to have seen, if it says how old it is. The simulator uses its own time
- * for this, and the tests on real processes use that of the clients.
+ * Records when writes were acknowledged, to verify the staleness bound that a stale read reports. The
+ * simulator uses simulated time; tests on real processes use the clients' clock.
  *
  * @module
  */
 import type { ClientResponse } from "../../../packraft/mod.ts";
 
-export interface AnsweredWrite {
-  /** The entry of the write. */
+export interface AcknowledgedWrite {
+  /** Log index of the write. */
   readonly index: number;
   readonly atMs: number;
 }
 
-export class AnsweredWrites {
-  /** Each has a later entry and a later answer than the one before. */
-  readonly #newest: AnsweredWrite[] = [];
+export class AcknowledgedWrites {
+  /** Ascending in both index and time. */
+  readonly #newest: AcknowledgedWrite[] = [];
 
-  /** The write at `index` was answered at `atMs`. */
-  note(index: number, atMs: number): void {
+  record(index: number, atMs: number): void {
     const newest = this.#newest;
-    const place = newest.findLastIndex((other) => other.atMs <= atMs) + 1;
-    if ((newest[place - 1]?.index ?? 0) >= index) return;
-    const next = newest.findIndex((other, at) => at >= place && other.index > index);
-    newest.splice(place, (next < 0 ? newest.length : next) - place, { index, atMs });
+    const offset = newest.findLastIndex((other) => other.atMs <= atMs) + 1;
+    if ((newest[offset - 1]?.index ?? 0) >= index) return;
+    const next = newest.findIndex((other, at) => at >= offset && other.index > index);
+    newest.splice(offset, (next < 0 ? newest.length : next) - offset, { index, atMs });
   }
 
-  /** The write of the highest entry that was answered before `beforeMs`, if it is missing after `appliedIndex`. */
-  missing(appliedIndex: number, beforeMs: number): AnsweredWrite | undefined {
+  /** The highest write acknowledged before `beforeMs`, if its index is above `appliedIndex`. */
+  missing(appliedIndex: number, beforeMs: number): AcknowledgedWrite | undefined {
     const last = this.#newest.findLast(({ atMs }) => atMs < beforeMs);
     return last !== undefined && last.index > appliedIndex ? last : undefined;
   }
 }
 
-/** The indexes at which an answer says that puts or a delete were done; 0 for one that was not. */
+/** Log indexes of the writes that a response acknowledges; 0 for a write that was not applied. */
 export function writtenAt(response: ClientResponse): readonly number[] {
   if (response.type === "PutManyResponse") return response.indexes;
   return response.type === "PutResponse" || response.type === "DeleteResponse" ? [response.index] : [];

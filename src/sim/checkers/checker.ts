@@ -1,12 +1,13 @@
 /**
- * Judges every step of a simulated cluster. It sees what no node can: all logs, all disks and all promises at once.
+ * Checks the invariants in `invariants.ts` after every step, using a global view of all logs, disks and
+ * messages.
  *
- * Each hook is called at the moment at which its invariants could first fail, and looks only at what changed, so
- * that checking everything all the time stays cheap. The invariants themselves are listed in `invariants.ts`.
+ * Each hook runs at the earliest point where its invariants could fail and examines only what changed, which
+ * keeps continuous checking cheap.
  *
  * @module
  */
-import { allSinglesOf, type Entry, type PeerMessage } from "../../../packraft/mod.ts";
+import { type Entry, type PeerMessage, splitBatches } from "../../../packraft/mod.ts";
 import { decodeCommand, isSingleWrite } from "../../kv/mod.ts";
 import type {
   Configuration,
@@ -18,36 +19,36 @@ import type {
   Recovered,
 } from "../../raft/mod.ts";
 import { LoggedCommand, type WriteResult } from "../../state_machine/mod.ts";
-import { WrongStates } from "../faults/corrupted_states.ts";
+import { CorruptedStates } from "../faults/corrupted_states.ts";
 import { CommittedMembers, votersIn } from "./committed_members.ts";
-import { checkPromise, type DiskRecord } from "./durability_checker.ts";
-import { EntryBook, isSameBytes, isSameEntry } from "./entry_history.ts";
-import { ReadJudge } from "./read_checker.ts";
-import { StoreJudge } from "./store_checker.ts";
-import { TimeJudge } from "./time_checker.ts";
+import { checkSyncBeforeSend, type DiskRecord } from "./durability_checker.ts";
+import { EntryHistory, isSameBytes, isSameEntry } from "./entry_history.ts";
+import { ReadChecker } from "./read_checker.ts";
+import { StoreChecker } from "./store_checker.ts";
+import { TimeChecker } from "./time_checker.ts";
 import { Violation } from "./violation.ts";
 
-/** What the checker remembers of one node. */
+/** The checker's model of one node. */
 interface NodeRecord extends DiskRecord {
   hardState: HardState;
   isBlank: boolean;
   readonly durable: Entry[];
-  /** What was durable once, before the disk was damaged or replaced. */
+  /** Entries that were durable before the disk was damaged or replaced. */
   lost: readonly Entry[];
-  /** Whether somebody has put another state of the disk in the place of this one. */
-  isOtherDisk: boolean;
+  /** Whether the disk's contents were replaced since the last start. */
+  isDiskReplaced: boolean;
   snapshotIndex: number;
-  /** Of its present life. */
+  /** This field and the next four describe the current process. */
   role: RaftView["role"];
   roleTerm: number;
   configuration: Configuration;
   commitIndex: number;
   lastApplied: number;
-  /** Ever. */
+  /** Tracked across restarts. */
   currentTerm: number;
 }
 
-/** The first time that an entry was seen to be committed. */
+/** The first observed commit of an entry. */
 interface Committed {
   readonly term: number;
   /** The currentTerm of the node that committed it. */
@@ -63,30 +64,30 @@ export class Checker {
   readonly #members: CommittedMembers;
   readonly #nodes = new Map<NodeId, NodeRecord>();
   readonly #leaders = new Map<number, NodeId>();
-  readonly #votes = new VoteBook();
-  readonly #entries = new EntryBook();
+  readonly #votes = new VoteHistory();
+  readonly #entries = new EntryHistory();
   readonly #committed: Committed[] = [];
   readonly #applied: Applied[] = [];
   readonly #executedAt = new Map<string, number>();
-  readonly store = new StoreJudge();
-  readonly reads = new ReadJudge();
-  readonly times = new TimeJudge();
-  readonly wrongStates = new WrongStates();
+  readonly store = new StoreChecker();
+  readonly reads = new ReadChecker();
+  readonly times = new TimeChecker();
+  readonly corruptedStates = new CorruptedStates();
 
-  /** @param nodes all machines, members or not */
-  constructor(nodes: readonly NodeId[], beginning: Configuration) {
-    this.#members = new CommittedMembers(beginning);
+  /** @param nodes all hosts, including non-members */
+  constructor(nodes: readonly NodeId[], initial: Configuration) {
+    this.#members = new CommittedMembers(initial);
     for (const node of nodes) {
       this.#nodes.set(node, {
         hardState: { currentTerm: 0, votedFor: 0 },
         isBlank: false,
         durable: [],
         lost: [],
-        isOtherDisk: false,
+        isDiskReplaced: false,
         snapshotIndex: 0,
         role: "follower",
         roleTerm: 0,
-        configuration: beginning,
+        configuration: initial,
         commitIndex: 0,
         lastApplied: 0,
         currentTerm: 0,
@@ -99,22 +100,22 @@ export class Checker {
     return this.#committed.length;
   }
 
-  /** The newest configuration that is committed, and those that any log has after it. */
-  configurationsInPlay(): Configuration[] {
-    return this.#members.inPlay([...this.#nodes.values()].flatMap(({ durable, lost }) => [durable, lost]));
+  /** The latest committed configuration, followed by any later ones in any log. */
+  activeConfigurations(): Configuration[] {
+    return this.#members.active([...this.#nodes.values()].flatMap(({ durable, lost }) => [durable, lost]));
   }
 
-  /** What is durable on the disk of a node. */
+  /** A node's durable state. */
   diskOf(node: NodeId): DiskRecord {
     return this.#recordOf(node);
   }
 
-  /** Somebody has put another state of its disk in the place of this one: it will find what is there. */
-  onOtherDisk(node: NodeId): void {
-    this.#recordOf(node).isOtherDisk = true;
+  /** The disk's contents were replaced, so the next recovery need not match the model. */
+  onDiskReplaced(node: NodeId): void {
+    this.#recordOf(node).isDiskReplaced = true;
   }
 
-  /** Somebody has removed its snapshot: it is whole only if its log has all that the snapshot stood for. */
+  /** The snapshot was deleted. The disk is intact only if the log still covers the snapshot's entries. */
   onSnapshotLost(node: NodeId): void {
     this.#recordOf(node).snapshotIndex = 0;
   }
@@ -124,21 +125,18 @@ export class Checker {
     return this.#applied[index - 1]?.entry;
   }
 
-  /**
-   * A node (re)starts with what its storage recovered; `digest` is that of its state machine, which a snapshot
-   * may have restored.
-   */
+  /** Called when a node starts. `digest` is the state machine's digest after restoring any snapshot. */
   onStart(node: NodeId, { entries, ...others }: Recovered, digest: number): void {
-    const recovered = { ...others, entries: allSinglesOf(entries) };
+    const recovered = { ...others, entries: splitBatches(entries) };
     const record = this.#recordOf(node);
-    if (recovered.recall === "whole" && !record.isOtherDisk) {
-      for (const entry of replacedSince(node, record, recovered)) this.#checkReplaced(node, entry);
+    if (recovered.diskState === "intact" && !record.isDiskReplaced) {
+      for (const entry of checkRecovery(node, record, recovered)) this.#checkReplaced(node, entry);
     } else record.lost = [...record.durable, ...record.lost.slice(record.durable.length)];
-    record.isOtherDisk = false;
-    this.wrongStates.mend(node);
-    record.isBlank = recovered.recall === "new";
+    record.isDiskReplaced = false;
+    this.corruptedStates.repair(node);
+    record.isBlank = recovered.diskState === "empty";
     this.#checkRestored(node, recovered.snapshot, digest);
-    // What the snapshot stands for was applied once, by whichever node was first.
+    // Reconstruct the compacted prefix from the entries applied so far.
     const log = this.#appliedUpTo(recovered.snapshot.index).slice(0, recovered.base.index);
     log.push(...recovered.entries);
     for (let i = recovered.base.index; i < log.length; i++) this.#entries.check(node, log, i);
@@ -151,7 +149,7 @@ export class Checker {
     record.roleTerm = 0;
     record.commitIndex = recovered.snapshot.index;
     record.lastApplied = recovered.snapshot.index;
-    // A term that was never durable may be gone, for nothing that depends on it has left the node.
+    // A term that never became durable may be lost, since no message depending on it was sent.
     record.currentTerm = recovered.hardState.currentTerm;
   }
 
@@ -159,17 +157,17 @@ export class Checker {
   onSnapshot(node: NodeId, index: number): void {
     const record = this.#recordOf(node);
     record.snapshotIndex = index;
-    // It makes durable what it stands for, whatever the log has of it.
+    // Entries covered by the snapshot are durable even if the log lacks them.
     if (record.durable.length < index) {
       record.durable.push(...this.#appliedUpTo(index).slice(record.durable.length));
     }
   }
 
-  /** A node has been restored from another's snapshot; `view` is that of the node since. */
+  /** A node installed a snapshot from the leader. `view` is its state afterwards. */
   onInstalled(node: NodeId, position: LogPosition, digest: number, view: RaftView): void {
     const record = this.#recordOf(node);
     this.#checkRestored(node, position, digest);
-    this.wrongStates.mend(node);
+    this.corruptedStates.repair(node);
     const kept = view.log.lastIndex > position.index ? record.durable.slice(position.index) : [];
     const replaced = record.durable.slice(position.index + kept.length);
     record.durable.length = 0;
@@ -180,7 +178,7 @@ export class Checker {
     record.lastApplied = position.index;
   }
 
-  /** The state after an entry is the same, whether it was applied or restored. */
+  /** Restoring a snapshot must give the same state as applying its entries. */
   #checkRestored(node: NodeId, { index, term }: LogPosition, digest: number): void {
     if (index === 0) return;
     const applied = this.#applied[index - 1];
@@ -193,7 +191,7 @@ export class Checker {
     if (applied.digest !== digest) {
       throw new Violation(
         "equal-digest",
-        `node ${node}, restored from a snapshot, is in another state after entry ${index} than the first to apply it`,
+        `node ${node} restored a snapshot at entry ${index} whose digest differs from the applied state`,
       );
     }
   }
@@ -210,9 +208,8 @@ export class Checker {
       this.#votes.check(node, persist.hardState);
       record.hardState = persist.hardState;
     }
-    // A batch that waited for room on a full disk may be written when a snapshot stands for it already: that replaces
-    // nothing.
-    const entries = allSinglesOf(persist.entries).filter(({ index }) => index > record.snapshotIndex);
+    // A batch delayed by a full disk may be written after a snapshot has covered it. That overwrites nothing.
+    const entries = splitBatches(persist.entries).filter(({ index }) => index > record.snapshotIndex);
     const first = entries[0];
     if (first === undefined) return;
     const replaced = record.durable.splice(first.index - 1);
@@ -226,26 +223,25 @@ export class Checker {
     }
   }
 
-  /** A message leaves a node. */
   onSend(node: NodeId, to: NodeId, message: PeerMessage): void {
     const record = this.#recordOf(node);
     if (message.type === "RequestVoteRequest") this.#checkVote(node, record, message.term, node);
     if (message.type === "RequestVoteResponse" && message.voteGranted) {
       this.#checkVote(node, record, message.requestTerm, to);
     }
-    checkPromise(node, to, message, record);
+    checkSyncBeforeSend(node, to, message, record);
   }
 
   #checkVote(node: NodeId, { hardState }: NodeRecord, currentTerm: number, votedFor: NodeId): void {
     this.#votes.check(node, { ...hardState, currentTerm, votedFor });
   }
 
-  /** A node has applied an entry; `digest` is that of its state machine afterwards. */
+  /** `digest` is the state machine's digest after applying the entry. */
   onApplied(node: NodeId, entry: Entry, result: WriteResult | undefined, digest: number): void {
     const known = this.#applied[entry.index - 1];
     if (known !== undefined) {
       if (!isSameEntry(known.entry, entry)) {
-        const other = known.entry.term === entry.term ? "with other bytes" : `of term ${known.entry.term}`;
+        const other = known.entry.term === entry.term ? "with different data" : `of term ${known.entry.term}`;
         throw new Violation(
           "state-machine-safety",
           `node ${node} applied entry ${entry.index} of term ${entry.term}; another node applied one ${other} there`,
@@ -254,7 +250,7 @@ export class Checker {
       if (known.digest !== digest) {
         throw new Violation(
           "equal-digest",
-          `node ${node} is in another state after entry ${entry.index} than the first to apply it`,
+          `the digest of node ${node} after entry ${entry.index} differs from that of the first node to apply it`,
         );
       }
       return;
@@ -263,7 +259,7 @@ export class Checker {
     this.times.applied(entry);
     this.store.applied(entry, result);
     if (result === undefined || result.kind === "stale" || result.kind === "invalid") return;
-    if (result.index !== entry.index) return; // answered from the session: not executed now
+    if (result.index !== entry.index) return; // deduplicated, not executed again
     const command = new LoggedCommand(entry);
     const write = `${command.clientId.toHex()}/${command.sequence}`;
     const before = this.#executedAt.get(write);
@@ -274,28 +270,28 @@ export class Checker {
       );
     }
     this.#executedAt.set(write, entry.index);
-    // Other commands write to no key that is read there.
-    if (isSingleWrite(command.command)) this.reads.noteWrite(entry.index, decodeCommand(entry.data));
+    // Other commands never touch the keys used by stale reads.
+    if (isSingleWrite(command.command)) this.reads.recordWrite(entry.index, decodeCommand(entry.data));
   }
 
-  /** A node tells a client that its write is done at `index`. */
+  /** A node acknowledges a client's write at `index`. */
   onAcknowledged(
     node: NodeId,
     index: number,
     write: { readonly clientId: Uint8Array; readonly sequence: number },
-    place = 0,
+    offset = 0,
   ): void {
-    const sequence = write.sequence + place;
+    const sequence = write.sequence + offset;
     const entry = this.appliedAt(index);
     const command = entry === undefined || entry.kind !== "command" ? undefined : new LoggedCommand(entry);
     if (command?.sequence === sequence && isSameBytes(command.clientId, write.clientId)) return;
     throw new Violation(
       "acknowledged-is-committed",
-      `node ${node} says that write ${sequence} of a client is done at entry ${index}, which is not that write`,
+      `node ${node} acknowledged client write ${sequence} at entry ${index}, which does not contain that write`,
     );
   }
 
-  /** An input has been handled, with all that followed from it. */
+  /** Called after a node has fully processed its inputs. */
   afterStep(node: NodeId, view: RaftView): void {
     const record = this.#recordOf(node);
     this.#checkOrder(node, record, view);
@@ -324,7 +320,7 @@ export class Checker {
     record.lastApplied = view.lastApplied;
   }
 
-  /** A node knows who leads a term: itself, or another. */
+  /** A node has learned the leader of a term, possibly itself. */
   onLeader(node: NodeId, term: number, leader: NodeId): void {
     const known = this.#leaders.get(term);
     if (known === undefined) {
@@ -332,12 +328,12 @@ export class Checker {
     } else if (known !== leader) {
       throw new Violation(
         "election-safety",
-        `node ${leader} and node ${known} both lead term ${term}, as node ${node} has it`,
+        `node ${leader} and node ${known} both lead term ${term}, according to node ${node}`,
       );
     }
   }
 
-  /** A node's log had entries removed after `after`; `view` is that of the node since. */
+  /** A node truncated its log after index `after`. `view` is its state afterwards. */
   onTruncated(node: NodeId, after: number, view: RaftView): void {
     const record = this.#recordOf(node);
     if (record.role === "leader" && view.role === "leader" && record.roleTerm === view.currentTerm) {
@@ -376,7 +372,7 @@ export class Checker {
   #checkNewLeader(node: NodeId, view: RaftView): void {
     const term = view.currentTerm;
     this.onLeader(node, term, node);
-    // Equal term at an index means equal logs up to there, so the last one that it must have speaks for all.
+    // By Log Matching, it is enough to check the last entry that the leader must have.
     for (let index = this.#committed.length; index > 0; index--) {
       const committed = this.#committed[index - 1];
       if (committed === undefined || committed.inTerm >= term) continue;
@@ -398,21 +394,21 @@ export class Checker {
       if (known === undefined) {
         this.#committed[index - 1] = { term, inTerm: view.currentTerm };
         const entry = view.log.entryAt(index);
-        if (entry !== undefined) this.#members.note(entry);
+        if (entry !== undefined) this.#members.record(entry);
       } else if (known.term !== term) {
         throw new Violation(
           "committed-immutable",
           `node ${node} committed entry ${index} of term ${term}; one of term ${known.term} was committed there`,
         );
       }
-      // A leader may fall in the step in which it commits: then a follower is the first to be seen with it.
+      // If a leader crashes in the step in which it commits, the commit is first observed on a follower.
       const isFirst = isLeader || known === undefined;
       if (isFirst && index === view.commitIndex) this.#checkOnQuorum(node, index, term, view.configuration);
     }
   }
 
   #checkOnQuorum(node: NodeId, index: number, term: number, { members }: Configuration): void {
-    // By the leader's own newest configuration, or by the committed one as a follower that hears of it may be behind.
+    // Accept the node's latest configuration or the committed one, since a follower's may be outdated.
     const candidates = [members, this.#members.newest.members].map((each) => votersIn({ members: each }));
     const isOnQuorum = candidates.some((voters) => this.#holders(voters, index, term) > voters.length / 2);
     if (isOnQuorum) return;
@@ -424,7 +420,10 @@ export class Checker {
     );
   }
 
-  /** A node that held it once and has lost it counts: it was promised, and the others must not forget it. */
+  /**
+   * Includes voters that have since lost the entry: their acknowledgement was valid, so the entry must
+   * survive.
+   */
   #holders(voters: readonly NodeId[], index: number, term: number): number {
     return voters.filter((voter) => {
       const { durable, lost } = this.#recordOf(voter);
@@ -435,7 +434,7 @@ export class Checker {
   #checkReplaced(node: NodeId, replaced: Entry): void {
     const committed = this.#committed[replaced.index - 1];
     if (committed?.term !== replaced.term) return;
-    // A node that has not reached that term is not of the majority, and may still obey an earlier leader.
+    // A node still in an earlier term was not part of the quorum and may follow an earlier leader.
     if (this.#recordOf(node).hardState.currentTerm < committed.inTerm) return;
     throw new Violation(
       "committed-immutable",
@@ -445,12 +444,10 @@ export class Checker {
 }
 
 /**
- * Whether a node has found on its disk what it had made durable.
- *
- * Throws if a node has not found all that it had made durable. Returns the entries that others have replaced: a batch
- * that was written and not synced may have survived.
+ * Throws unless a node recovered all its durable state. Returns the entries overwritten by an unsynced batch
+ * that survived the crash.
  */
-function replacedSince(node: NodeId, record: DiskRecord, recovered: Recovered): Entry[] {
+function checkRecovery(node: NodeId, record: DiskRecord, recovered: Recovered): Entry[] {
   const { currentTerm, votedFor } = recovered.hardState;
   const { hardState, durable } = record;
   if (
@@ -459,49 +456,47 @@ function replacedSince(node: NodeId, record: DiskRecord, recovered: Recovered): 
   ) {
     throw new Violation(
       "recovery-is-exact",
-      `node ${node} recovered term ${currentTerm}, vote for ${votedFor}; it had made durable term ` +
+      `node ${node} recovered term ${currentTerm}, vote for ${votedFor}, but had persisted term ` +
         `${hardState.currentTerm}, vote for ${hardState.votedFor}`,
     );
   }
   if (recovered.snapshot.index < record.snapshotIndex) {
     throw new Violation(
       "recovery-is-exact",
-      `node ${node} recovered a snapshot up to ${recovered.snapshot.index}, and had one up to ${record.snapshotIndex}`,
+      `node ${node} recovered a snapshot up to ${recovered.snapshot.index}, but had one up to ${record.snapshotIndex}`,
     );
   }
-  // A batch that was written but not synced may have survived: then the log is longer, or ends differently.
-  // Only what was replaced by such a batch may be missing, and that was never committed.
+  // A surviving unsynced batch can extend the log or replace its tail. Only the entries it replaced may be
+  // missing, and those were never committed.
   const left = durable.slice(recovered.snapshot.index);
   const found = (entry: Entry) => recovered.entries[entry.index - 1 - recovered.base.index];
   const lost = left.find((entry) => !isSameEntry(entry, found(entry)));
-  // Entries that contradict an installed snapshot go with the whole log, which then ends with the snapshot.
+  // Installing a snapshot that conflicts with the log discards the entire log.
   const isSuperseded = recovered.snapshot.index > record.snapshotIndex && recovered.entries.length === 0;
   if (lost !== undefined && found(lost) === undefined && !isSuperseded) {
     throw new Violation(
       "recovery-is-exact",
-      `node ${node} recovered entries up to ${
-        recovered.base.index + recovered.entries.length
-      }, and had made ` +
-        `entry ${lost.index} durable`,
+      `node ${node} recovered entries up to ${recovered.base.index + recovered.entries.length}, ` +
+        `but had persisted entry ${lost.index}`,
     );
   }
   return left.filter((entry) => found(entry)?.term !== entry.term);
 }
 
 /**
- * Who voted for whom in which term, across all restarts. In a new life a node may vote again, for what it has forgotten
- * must do no harm any more. If it does harm, two leaders of one term show it.
+ * All votes cast, across restarts. A new incarnation may vote again, because rejoining must make its lost
+ * votes harmless. If it does not, the Election Safety check fails.
  */
-class VoteBook {
-  /** By node and life, then by term. */
+class VoteHistory {
+  /** Keyed by node and incarnation, then by term. */
   readonly #votes = new Map<string, Map<number, NodeId>>();
 
-  /** Throws if `node` has voted for a node other than `votedFor` in this term and life; 0 is no vote. */
-  check(node: NodeId, { currentTerm, votedFor, life = 0 }: HardState): void {
+  /** Throws if this incarnation already voted for a different node in this term. 0 means no vote. */
+  check(node: NodeId, { currentTerm, votedFor, incarnation = 0 }: HardState): void {
     if (votedFor === 0) return;
-    const page = `${node}/${life}`;
-    let votes = this.#votes.get(page);
-    if (votes === undefined) this.#votes.set(page, votes = new Map());
+    const key = `${node}/${incarnation}`;
+    let votes = this.#votes.get(key);
+    if (votes === undefined) this.#votes.set(key, votes = new Map());
     const before = votes.get(currentTerm);
     if (before === undefined) {
       votes.set(currentTerm, votedFor);

@@ -1,6 +1,6 @@
 /**
- * Who the members of a simulated cluster are, as the log has it: the checker's own account, taken from the entries that
- * were seen to be durable or committed, not from what a server believes.
+ * The checker's model of cluster membership, derived from durable and committed entries rather than from any
+ * node's view.
  *
  * @module
  */
@@ -9,24 +9,24 @@ import type { Configuration, NodeId, RaftView } from "../../raft/mod.ts";
 import { Violation } from "./violation.ts";
 
 export class CommittedMembers {
-  /** By index; the first is that of the beginning. */
+  /** In log order, starting with the initial configuration. */
   readonly #committed: Configuration[];
-  /** The entry with which each learner came. */
-  readonly #cameAt = new Map<NodeId, number>();
+  /** Index of the entry that added each learner. */
+  readonly #addedAt = new Map<NodeId, number>();
 
-  constructor(beginning: Configuration) {
-    this.#committed = [beginning];
+  constructor(initial: Configuration) {
+    this.#committed = [initial];
   }
 
   get newest(): Configuration {
     const newest = this.#committed.at(-1);
-    if (newest === undefined) throw new Error("there is always a configuration");
+    if (newest === undefined) throw new Error("missing initial configuration");
     return newest;
   }
 
   /**
-   * A leader has appended a configuration: `before` was its newest until then. `durableUpTo` says how much of the log a
-   * node has on its disk.
+   * Checks a configuration that a leader appended after `before`. `durableUpTo` returns a node's last durable
+   * index.
    */
   checkAppended(
     view: RaftView,
@@ -37,28 +37,28 @@ export class CommittedMembers {
     if (commitIndex < before.index || log.termAt(commitIndex) !== currentTerm) {
       throw new Violation(
         "members-change-in-order",
-        `node ${id}, leader of term ${currentTerm}, has committed up to entry ${commitIndex} and changed the members ` +
-          `by entry ${configuration.index} after entry ${before.index}`,
+        `node ${id}, leader of term ${currentTerm}, has committed up to entry ${commitIndex} but changed membership ` +
+          `at entry ${configuration.index} (previous change: entry ${before.index})`,
       );
     }
     for (const { id: node } of configuration.members) {
-      if (before.members.every((member) => member.id !== node)) this.#cameAt.set(node, configuration.index);
+      if (before.members.every((member) => member.id !== node)) this.#addedAt.set(node, configuration.index);
     }
     const promoted = votersIn(configuration).filter((node) => !votersIn(before).includes(node));
     for (const node of promoted) {
-      if (durableUpTo(node) >= (this.#cameAt.get(node) ?? 0)) continue;
+      if (durableUpTo(node) >= (this.#addedAt.get(node) ?? 0)) continue;
       throw new Violation(
         "promoted-when-caught-up",
-        `node ${id} makes node ${node} a voter by entry ${configuration.index}, which has entries up to ` +
-          `${durableUpTo(node)} only`,
+        `node ${id} promoted node ${node} at entry ${configuration.index}, but that node's log ends at ` +
+          `${durableUpTo(node)}`,
       );
     }
   }
 
-  /** An entry was seen to be committed for the first time. */
-  note(entry: Entry): void {
+  /** Records the first observed commit of an entry. */
+  record(entry: Entry): void {
     if (entry.kind !== "configuration" || entry.index <= this.newest.index) return;
-    const next = configurationIn(entry);
+    const next = decodeConfiguration(entry);
     const [before, after] = [votersIn(this.newest), votersIn(next)];
     const changed = [
       ...before.filter((id) => !after.includes(id)),
@@ -74,25 +74,22 @@ export class CommittedMembers {
   }
 
   /** The newest configuration of a log. */
-  inForce(log: readonly Entry[]): Configuration {
+  latestIn(log: readonly Entry[]): Configuration {
     const entry = log.findLast(({ kind }) => kind === "configuration");
     return entry === undefined || entry.index <= (this.#committed[0]?.index ?? 0)
       ? this.#committed[0] ?? this.newest
-      : configurationIn(entry);
+      : decodeConfiguration(entry);
   }
 
-  /**
-   * The configurations that a node may believe in: the newest committed one, and those that any of these logs has after
-   * it.
-   */
-  inPlay(logs: Iterable<readonly Entry[]>): Configuration[] {
+  /** Configurations that some node may be using: the latest committed one and any later ones in `logs`. */
+  active(logs: Iterable<readonly Entry[]>): Configuration[] {
     const { newest } = this;
     const later = new Map<string, Configuration>();
     for (const log of logs) {
       for (let at = newest.index; at < log.length; at++) {
         const entry = log[at];
         if (entry?.kind === "configuration") {
-          later.set(`${entry.term}/${entry.index}`, configurationIn(entry));
+          later.set(`${entry.term}/${entry.index}`, decodeConfiguration(entry));
         }
       }
     }
@@ -104,6 +101,6 @@ export function votersIn({ members }: Pick<Configuration, "members">): NodeId[] 
   return members.filter(({ role }) => role === "voter").map(({ id }) => id);
 }
 
-function configurationIn({ index, term, data }: Entry): Configuration {
+function decodeConfiguration({ index, term, data }: Entry): Configuration {
   return { index, term, ...decodeMembership(data) };
 }

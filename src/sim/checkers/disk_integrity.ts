@@ -1,106 +1,119 @@
 /**
- * Which nodes remember all that they ever promised: the simulator's own account, of which no node knows anything.
+ * Tracks which nodes still have all the state they acknowledged. The nodes have no access to this
+ * information.
  *
- * Nobody can lead a cluster of which a majority has lost its recall, and the nodes are not to blame for that. So
- * nothing is done to a disk unless a sound majority is left. A node that has forgotten something needs that majority to
- * begin a new life, and is sound again when it takes part in it.
+ * A cluster cannot elect a leader once a majority has lost state, and that is not a bug. The simulator
+ * therefore damages a disk only if an intact majority remains. A damaged node needs that majority to rejoin,
+ * and counts as intact again once its new incarnation participates.
  *
  * @module
  */
 import { type Configuration, isNewer, type NodeId } from "../../raft/mod.ts";
 import type { Checker } from "./checker.ts";
-import type { Machine } from "../host.ts";
+import type { Host } from "../host.ts";
 
-export interface SoundnessWorld {
+export interface DiskIntegrityWorld {
   readonly nodes: readonly NodeId[];
   readonly checker: Checker;
-  machine(node: NodeId): Machine;
-  configurationsInPlay(): readonly Configuration[];
+  host(node: NodeId): Host;
+  activeConfigurations(): readonly Configuration[];
 }
 
-/** What a node has to show before it is taken for sound again. */
-interface Gap {
-  /** The last entry that it had. */
+/** Conditions for a damaged node to count as intact again. */
+interface RecoveryTarget {
+  /** The log index it must reach again. */
   readonly lastIndex: number;
-  /** Until when somebody may still tell it that it has forgotten something. */
+  /** Until this time, a delayed notice of its data loss may still arrive. */
   readonly untilMs: number;
 }
 
-const NOTHING_TO_SHOW: Gap = { lastIndex: 0, untilMs: 0 };
+const NO_TARGET: RecoveryTarget = { lastIndex: 0, untilMs: 0 };
 
-export class Soundness {
-  readonly #world: SoundnessWorld;
+export class DiskIntegrity {
+  readonly #world: DiskIntegrityWorld;
   readonly #nowMs: () => number;
-  readonly #forgetful = new Map<NodeId, Gap>();
+  readonly #damaged = new Map<NodeId, RecoveryTarget>();
 
-  constructor(world: SoundnessWorld, nowMs: () => number) {
+  constructor(world: DiskIntegrityWorld, nowMs: () => number) {
     this.#world = world;
     this.#nowMs = nowMs;
   }
 
-  /** Nodes that have, or are sure to find on their disks, all that they ever promised. */
-  get sound(): NodeId[] {
-    this.#look();
+  /** Nodes that have all their acknowledged state, or will recover it on restart. */
+  get intact(): NodeId[] {
+    this.#refresh();
     const { checker } = this.#world;
     return this.#world.nodes.filter((node) => {
-      const { condition, flags } = this.#world.machine(node);
-      // The others have begun without it: it needs their help as if it had forgotten everything.
-      const isLate = checker.committedUpTo > 0 && this.isOutside(node);
-      return !this.#forgetful.has(node) && !isLate && !flags.isRejoining &&
-        (condition === "up" || condition === "down");
+      const { status, flags } = this.#world.host(node);
+      // The cluster bootstrapped without this node, so it must rejoin as if it had lost its disk.
+      const isLate = checker.committedUpTo > 0 && this.needsRejoin(node);
+      return !this.#damaged.has(node) && !isLate && !flags.rejoin &&
+        (status === "up" || status === "down");
     });
   }
 
-  /** Nodes that hold nothing by which they could tell that the cluster has a past. */
-  get notBegun(): NodeId[] {
+  /** Nodes with an empty log, which cannot know that the cluster has bootstrapped. */
+  get notBootstrapped(): NodeId[] {
     return this.#world.nodes.filter((node) => this.#world.checker.diskOf(node).durable.length === 0);
   }
 
-  /** Whether its disk makes a node ask the others, at the latest when it hears of a past. */
-  isOutside(node: NodeId): boolean {
+  /**
+   * Whether its disk state forces the node to rejoin, at the latest when it learns of an existing cluster.
+   */
+  needsRejoin(node: NodeId): boolean {
     const { isBlank, hardState, durable } = this.#world.checker.diskOf(node);
-    const doubt = hardState.doubt?.kind;
-    return isBlank || doubt === "putBack" || (doubt === "vouchedFor" && durable.length === 0);
+    const suspicion = hardState.suspicion?.kind;
+    return isBlank || suspicion === "rolledBack" || (suspicion === "forcedBootstrap" && durable.length === 0);
   }
 
-  /** Whether a node knows which cluster is its own, and will not forget it. */
+  /** Whether a node has durably recorded its cluster uid. */
   knowsCluster(node: NodeId): boolean {
-    const { replica } = this.#world.machine(node);
+    const { replica } = this.#world.host(node);
     const view = replica?.view();
     return view !== undefined && replica?.clusterUid !== "" &&
       view.log.durableIndex >= view.committedConfiguration.index;
   }
 
-  /** A node has forgotten something, or may have. */
-  forgets(node: NodeId, gap = NOTHING_TO_SHOW): void {
-    this.#forgetful.set(node, gap);
+  /** Records that a node may have lost state. */
+  markDamaged(node: NodeId, target = NO_TARGET): void {
+    this.#damaged.set(node, target);
   }
 
-  /** A node was registered: it begins a new life, and counts for nobody before. */
-  forgive(node: NodeId): void {
-    this.#forgetful.delete(node);
+  /**
+   * Clears the mark on registration: the node joins as a new incarnation and counts toward no quorum until
+   * then.
+   */
+  markIntact(node: NodeId): void {
+    this.#damaged.delete(node);
   }
 
-  #look(): void {
-    const inPlay = this.#world.configurationsInPlay();
+  #refresh(): void {
+    const configurations = this.#world.activeConfigurations();
     for (const node of this.#world.nodes) {
-      const isSuperseded = (ownLife: number) =>
-        inPlay.some(({ members }) => members.some(({ id, life }) => id === node && life > ownLife));
-      // This can hit a node that is whole: a question from its first start came seconds late, while it was silent.
-      const { life = 0 } = this.#world.checker.diskOf(node).hardState;
-      if (isSuperseded(life) && !this.#forgetful.has(node)) this.forgets(node);
-      const view = this.#world.machine(node).view();
+      const isSuperseded = (ownIncarnation: number) =>
+        configurations.some(({ members }) =>
+          members.some(({ id, incarnation }) => id === node && incarnation > ownIncarnation)
+        );
+      // An intact node can be superseded too, if a rejoin request from its first start arrives late while it
+      // is unreachable.
+      const { incarnation = 0 } = this.#world.checker.diskOf(node).hardState;
+      if (isSuperseded(incarnation) && !this.#damaged.has(node)) this.markDamaged(node);
+      const view = this.#world.host(node).view();
       if (view === undefined || view.role === "rejoining") continue;
-      const { hardState: { owedEnd, currentTerm } } = this.#world.checker.diskOf(node);
-      // Its disk does not say yet that it takes part, for example because it is full. After a crash it would ask again.
+      const { hardState: { requiredLogEnd, currentTerm } } = this.#world.checker.diskOf(node);
+      // The rejoin is not durable yet (the disk may be full), so a crash would restart it.
       if (currentTerm < view.currentTerm) continue;
       const end = { index: view.lastLogIndex, term: view.log.termAt(view.lastLogIndex) ?? 0 };
-      // It may not stand yet.
-      if (end.index < view.life || (owedEnd !== undefined && isNewer(owedEnd, end))) continue;
-      const gap = this.#forgetful.get(node);
-      if (gap === undefined || gap.untilMs > this.#nowMs() || gap.lastIndex > view.lastLogIndex) continue;
-      // An earlier directory takes part until it is told that there was a later one.
-      if (!isSuperseded(view.life)) this.#forgetful.delete(node);
+      // It is not yet allowed to campaign.
+      if (end.index < view.incarnation || (requiredLogEnd !== undefined && isNewer(requiredLogEnd, end))) {
+        continue;
+      }
+      const target = this.#damaged.get(node);
+      if (target === undefined || target.untilMs > this.#nowMs() || target.lastIndex > view.lastLogIndex) {
+        continue;
+      }
+      // A stale directory participates until it learns of the later incarnation.
+      if (!isSuperseded(view.incarnation)) this.#damaged.delete(node);
     }
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Whether a message promises only what is durable on its sender's disk.
+ * Checks that a message is sent only after the state it depends on is durable.
  *
  * @module
  */
@@ -7,25 +7,30 @@ import type { Entry, PeerMessage } from "../../../packraft/mod.ts";
 import type { HardState, NodeId } from "../../raft/mod.ts";
 import { Violation } from "./violation.ts";
 
-/** What a node has made durable: a model of its disk. */
+/** A model of a node's durable state. */
 export interface DiskRecord {
   readonly hardState: HardState;
-  /** Whether it holds nothing, not even a term. */
+  /** Whether the disk has neither entries nor hard state. */
   readonly isBlank: boolean;
-  /** By place, from the first index on, whether a snapshot stands for it or not. */
+  /** All entries from index 1, including those compacted into a snapshot. */
   readonly durable: readonly Entry[];
   /** The newest durable snapshot. */
   readonly snapshotIndex: number;
 }
 
-/** Throws a {@linkcode Violation} if `message`, about to leave `node`, says more than its disk would bear out. */
-export function checkPromise(node: NodeId, to: NodeId, message: PeerMessage, record: DiskRecord): void {
-  const broken = brokenPromise(node, to, message, record);
-  if (broken !== undefined) throw new Violation("sync-before-send", `node ${node} ${broken} durable`);
+/** Throws a {@linkcode Violation} if the outgoing `message` depends on state that is not durable. */
+export function checkSyncBeforeSend(
+  node: NodeId,
+  to: NodeId,
+  message: PeerMessage,
+  record: DiskRecord,
+): void {
+  const violation = findViolation(node, to, message, record);
+  if (violation !== undefined) throw new Violation("sync-before-send", `node ${node} ${violation} durable`);
 }
 
-/** What `message` says too early, as the middle of a sentence; undefined if it says nothing that is not durable. */
-function brokenPromise(
+/** Describes the violation, to be placed between "node N" and "durable". Undefined if there is none. */
+function findViolation(
   node: NodeId,
   to: NodeId,
   message: PeerMessage,
@@ -36,24 +41,24 @@ function brokenPromise(
     case "RequestVoteRequest":
       return currentTerm > term || (currentTerm === term && votedFor === node)
         ? undefined
-        : `stands for term ${term} before its own vote is`;
+        : `campaigns in term ${term} before its own vote is`;
     case "RequestVoteResponse": {
       if (!message.voteGranted) return undefined;
-      const isKept = currentTerm >= term && (currentTerm !== message.requestTerm || votedFor === to);
-      return isKept ? undefined : `tells node ${to} of its vote for term ${message.requestTerm} before it is`;
+      const isDurable = currentTerm >= term && (currentTerm !== message.requestTerm || votedFor === to);
+      return isDurable ? undefined : `sends node ${to} its vote for term ${message.requestTerm} before it is`;
     }
     case "AppendEntriesRequest":
     case "RejoinResponse":
-      return currentTerm >= term ? undefined : speaksOf(term);
+      return currentTerm >= term ? undefined : termViolation(term);
     case "AppendEntriesResponse":
-      if (currentTerm < term) return speaksOf(term);
-      // Entries that came and were replaced by a newer leader's within one batch are never on the disk by
-      // themselves. Their acknowledgement is merely late: when it leaves, the newer term is durable.
+      if (currentTerm < term) return termViolation(term);
+      // Entries overwritten by a newer leader within the same batch never reach the disk. Acknowledging them
+      // is equivalent to a delayed message, because the newer term is durable by then.
       return !message.success || message.matchIndex <= durable.length || message.requestTerm < currentTerm
         ? undefined
         : `acknowledges entry ${message.matchIndex} when only entry ${durable.length} is`;
     case "InstallSnapshotResponse":
-      if (currentTerm < term) return speaksOf(term);
+      if (currentTerm < term) return termViolation(term);
       return !message.installed || message.lastIncludedIndex <= Math.max(snapshotIndex, durable.length)
         ? undefined
         : `acknowledges a snapshot up to entry ${message.lastIncludedIndex} before it is`;
@@ -62,6 +67,6 @@ function brokenPromise(
   }
 }
 
-function speaksOf(term: number): string {
-  return `speaks of term ${term} before it is`;
+function termViolation(term: number): string {
+  return `sends term ${term} before it is`;
 }

@@ -1,6 +1,6 @@
 /**
- * All entries that were ever durable anywhere: two of the same term at the same index must be the same, and follow the
- * same entry (log matching).
+ * Checks Log Matching over every entry that was ever durable: entries with the same index and term must be
+ * identical and have the same predecessor.
  *
  * @module
  */
@@ -8,15 +8,15 @@ import type { Entry } from "../../../packraft/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { Violation } from "./violation.ts";
 
-export class EntryBook {
+export class EntryHistory {
   /** By term, then by index: the entry, and the term of the one before it. */
   readonly #terms = new Map<number, Map<number, { readonly entry: Entry; readonly prevTerm: number }>>();
 
-  /** Throws if the entry at `place` of a node's log contradicts another node's. */
-  check(node: NodeId, log: readonly Entry[], place: number): void {
-    const entry = log[place];
+  /** Throws if `log[offset]` conflicts with another node's entry. */
+  check(node: NodeId, log: readonly Entry[], offset: number): void {
+    const entry = log[offset];
     if (entry === undefined) return;
-    const prevTerm = log[place - 1]?.term ?? 0;
+    const prevTerm = log[offset - 1]?.term ?? 0;
     let entries = this.#terms.get(entry.term);
     if (entries === undefined) this.#terms.set(entry.term, entries = new Map());
     const known = entries.get(entry.index);
@@ -25,7 +25,7 @@ export class EntryBook {
     } else if (known.prevTerm !== prevTerm || !isSameEntry(known.entry, entry)) {
       throw new Violation(
         "log-matching",
-        `node ${node} has an entry ${entry.index} of term ${entry.term} that differs from another node's, or follows another`,
+        `entry ${entry.index} of term ${entry.term} on node ${node} differs from another node's in content or predecessor`,
       );
     }
   }

@@ -1,6 +1,6 @@
 /**
- * The replica of a simulated node. The checker sees all that goes in and out of it, and a mutant may change that. The
- * rest of the node is the one that ships, and knows of neither.
+ * A replica that reports its inputs and outputs to the checker and lets a mutant alter them. The rest of the
+ * simulated node is unmodified production code.
  *
  * @module
  */
@@ -10,195 +10,203 @@ import {
   type ClientResponse,
   type Entry,
   type PeerMessage,
-  singlesOf,
+  splitBatch,
 } from "../../../packraft/mod.ts";
 import type { Store } from "../../kv/mod.ts";
-import type { ClientAsker } from "../../node/mod.ts";
-import type { NodeId, RaftView, Speaker } from "../../raft/mod.ts";
+import type { ClientRequester } from "../../node/mod.ts";
+import type { NodeId, RaftView, SenderInfo } from "../../raft/mod.ts";
 import { Replica, type ReplicaEvent, type ReplicaOptions, type ReplicaOutput } from "../../replica/mod.ts";
-import { AnswerWatch } from "./response_checker.ts";
-import type { MachineWorld } from "../host_world.ts";
+import { ResponseChecker } from "./response_checker.ts";
+import type { HostWorld } from "../host_world.ts";
 import type { MutantHooks } from "../mutant.ts";
-import { ITS_QUESTION, judgeForOnlooker, ONLOOKER } from "../workload/stale_reader.ts";
+import { checkStaleRead, STALE_READ_REQUEST, STALE_READER } from "../workload/stale_reader.ts";
 
-/** Who looks on. */
-export interface Watch {
+export interface Instrumentation {
   readonly node: NodeId;
-  readonly world: MachineWorld;
+  readonly world: HostWorld;
   readonly hooks: MutantHooks;
-  /** The true time at which what is done now is done. */
+  /** True simulated time, including the time the process has spent in the current step. */
   readonly trueMs: () => number;
   readonly onApplied: () => void;
   readonly onEvent: (event: ReplicaEvent) => void;
 }
 
-interface Asked {
+interface PendingRequest {
   readonly request: ClientRequest;
-  readonly askedMs: number;
+  readonly requestedMs: number;
 }
 
-/** Sums of times differ by less than this if they stand for the same moment. */
-const SAME_MOMENT_MS = 0.001;
+/** Tolerance for rounding errors when comparing times. */
+const TIME_EPSILON_MS = 0.001;
 
-export class WatchedReplica extends Replica<ClientAsker, Store> {
-  readonly #watch: Watch;
-  readonly #output: ReplicaOutput<ClientAsker>;
-  readonly #answers = new AnswerWatch();
-  readonly #asked = new Map<ClientAsker, Asked>();
-  /** What the onlooker heard last: up to which entry the state is, and since when, by the true time, it is current. */
-  #shownUpTo = -1;
-  #shownSinceMs = -Infinity;
+export class InstrumentedReplica extends Replica<ClientRequester, Store> {
+  readonly #instrumentation: Instrumentation;
+  readonly #output: ReplicaOutput<ClientRequester>;
+  readonly #responseChecker = new ResponseChecker();
+  readonly #pending = new Map<ClientRequester, PendingRequest>();
+  /**
+   * Last result of the stale reader: the applied index, and the true time at which that state was current.
+   */
+  #probedIndex = -1;
+  #probedSinceMs = -Infinity;
 
   constructor(
     options: ReplicaOptions<Store>,
-    output: ReplicaOutput<ClientAsker>,
+    output: ReplicaOutput<ClientRequester>,
     nowMs: number,
-    steadyMs: number,
-    watch: Watch,
+    monotonicMs: number,
+    instrumentation: Instrumentation,
   ) {
-    const { node, world: { checker } } = watch;
+    const { node, world: { checker } } = instrumentation;
     let singles: readonly Entry[] = [];
-    const watched: ReplicaOutput<ClientAsker> = {
+    const instrumented: ReplicaOutput<ClientRequester> = {
       ...output,
       send: (to, message) => this.#send(to, message),
-      respond: (asker, responses) => this.#checkAndRespond(asker, responses),
-      tell: (event) => {
-        this.#noteEvent(event);
-        output.tell(event);
+      respond: (requester, responses) => this.#checkAndRespond(requester, responses),
+      emit: (event) => {
+        this.#onEvent(event);
+        output.emit(event);
       },
       applied: (entry, index, result) => {
-        if (index === entry.index) singles = singlesOf(entry);
+        if (index === entry.index) singles = splitBatch(entry);
         checker.onApplied(node, singles[index - entry.index] ?? entry, result, this.store.digest);
-        watch.onApplied();
+        instrumentation.onApplied();
       },
       installed: (position) => checker.onInstalled(node, position, this.store.digest, this.view()),
     };
-    super(options, watched, nowMs, steadyMs);
-    this.#watch = watch;
+    super(options, instrumented, nowMs, monotonicMs);
+    this.#instrumentation = instrumentation;
     this.#output = output;
   }
 
-  // --------------------------------------------------------------------------------------- what goes in
+  // --------------------------------------------------------------------------------------------- inputs
 
-  /** A turn begins. */
-  override advance(nowMs: number, steadyMs?: number, wallMs?: number): void {
-    this.#answers.end(this.#watch.node);
-    super.advance(nowMs, steadyMs, wallMs);
+  /** Starts an event loop iteration. */
+  override advance(nowMs: number, monotonicMs?: number, wallMs?: number): void {
+    this.#responseChecker.check(this.#instrumentation.node);
+    super.advance(nowMs, monotonicMs, wallMs);
   }
 
-  override receive(from: NodeId, message: PeerMessage, speaker: Speaker = {}): void {
-    this.#answers.received(from, message);
-    const { node, world, hooks: { receive, lifeOf } } = this.#watch;
-    const taken = receive === undefined ? message : receive(message, from, this.view());
-    const heard = lifeOf === undefined
-      ? speaker
-      : { ...speaker, life: lifeOf(speaker.life ?? 0, from, this.view()) };
-    if (taken !== undefined) super.receive(from, world.checker.wrongStates.asSeenBy(node, taken), heard);
+  override receive(from: NodeId, message: PeerMessage, sender: SenderInfo = {}): void {
+    this.#responseChecker.received(from, message);
+    const { node, world, hooks: { receive, incarnationOf } } = this.#instrumentation;
+    const delivered = receive === undefined ? message : receive(message, from, this.view());
+    const effectiveSender = incarnationOf === undefined
+      ? sender
+      : { ...sender, incarnation: incarnationOf(sender.incarnation ?? 0, from, this.view()) };
+    if (delivered !== undefined) {
+      super.receive(from, world.checker.corruptedStates.asSeenBy(node, delivered), effectiveSender);
+    }
   }
 
-  override request(asker: ClientAsker, request: ClientRequest): void {
-    const { node, world } = this.#watch;
-    this.#asked.set(asker, { request: ownRequest(request), askedMs: world.queue.nowMs });
-    world.onRequest(node, asker.client.stream.remoteHost, request);
-    this.#ask(asker, request);
+  override request(requester: ClientRequester, request: ClientRequest): void {
+    const { node, world } = this.#instrumentation;
+    this.#pending.set(requester, { request: copyRequest(request), requestedMs: world.queue.nowMs });
+    world.onRequest(node, requester.client.stream.remoteHost, request);
+    this.#dispatch(requester, request);
   }
 
   override flush(): void {
     super.flush();
     const view = this.view();
-    this.#maybeShow(view);
-    if (this.isBlocked) this.#answers.forgive();
+    this.#maybeProbe(view);
+    if (this.isBlocked) this.#responseChecker.clear();
     const { durableIndex, lastIndex } = view.log;
-    this.#answers.isApplyingFirst = view.role === "follower" &&
+    this.#responseChecker.isApplyingFirst = view.role === "follower" &&
       view.lastApplied < Math.min(view.commitIndex, durableIndex) &&
       durableIndex < lastIndex;
-    this.#answers.end(this.#watch.node);
-    const { node, world: { checker, queue } } = this.#watch;
+    this.#responseChecker.check(this.#instrumentation.node);
+    const { node, world: { checker, queue } } = this.#instrumentation;
     checker.afterStep(node, view);
     checker.times.check(node, this.store, queue.nowMs);
   }
 
   /**
-   * Lets the onlooker ask, unless it would hear the same again: the same state, current since the same moment. What
-   * was answered meanwhile was answered after that moment.
+   * Issues a stale read unless the result would repeat the last one. Writes acknowledged since then are newer
+   * than the reported bound, so they cannot violate it.
    */
-  #maybeShow({ lastApplied, ageMs = Infinity }: RaftView): void {
-    const { hooks, world } = this.#watch;
+  #maybeProbe({ lastApplied, ageMs = Infinity }: RaftView): void {
+    const { hooks, world } = this.#instrumentation;
     const sinceMs = world.queue.nowMs - ageMs;
-    const isKnown = lastApplied === this.#shownUpTo && sinceMs < this.#shownSinceMs + SAME_MOMENT_MS;
-    if (isKnown && hooks.answer === undefined) return;
-    this.#shownUpTo = lastApplied;
-    this.#shownSinceMs = sinceMs;
-    this.#ask(ONLOOKER, ITS_QUESTION);
+    const isKnown = lastApplied === this.#probedIndex && sinceMs < this.#probedSinceMs + TIME_EPSILON_MS;
+    if (isKnown && hooks.serveLocally === undefined) return;
+    this.#probedIndex = lastApplied;
+    this.#probedSinceMs = sinceMs;
+    this.#dispatch(STALE_READER, STALE_READ_REQUEST);
   }
 
-  #ask(asker: ClientAsker, request: ClientRequest): void {
-    const answer = this.#watch.hooks.answer?.(request, this);
-    if (answer === undefined) super.request(asker, request);
-    else this.#checkAndRespond(asker, [answer]);
+  #dispatch(requester: ClientRequester, request: ClientRequest): void {
+    const response = this.#instrumentation.hooks.serveLocally?.(request, this);
+    if (response === undefined) super.request(requester, request);
+    else this.#checkAndRespond(requester, [response]);
   }
 
-  // -------------------------------------------------------------------------------------- what comes out
+  // -------------------------------------------------------------------------------------------- outputs
 
   #send(to: NodeId, message: PeerMessage): void {
-    const { node, world, hooks: { send }, trueMs } = this.#watch;
+    const { node, world, hooks: { send }, trueMs } = this.#instrumentation;
     const sent = send === undefined ? message : send(message, to, this.view());
     if (sent === undefined) return;
-    this.#answers.sent(to, sent);
+    this.#responseChecker.sent(to, sent);
     world.checker.onSend(node, to, sent);
     world.onMessage(node, to, sent, trueMs());
-    this.#output.send(to, world.checker.wrongStates.asSeenBy(node, sent));
+    this.#output.send(to, world.checker.corruptedStates.asSeenBy(node, sent));
   }
 
-  #checkAndRespond(asker: ClientAsker, responses: Iterable<ClientResponse>): void {
-    const { node, world, hooks: { respond }, trueMs } = this.#watch;
-    if (asker === ONLOOKER) return judgeForOnlooker(node, world, [...responses]);
-    const asked = this.#asked.get(asker);
-    this.#asked.delete(asker);
-    if (!Array.isArray(responses) || asked === undefined) return this.#output.respond(asker, responses);
-    const left: readonly ClientResponse[] = respond?.(responses) ?? responses;
-    const [first] = left;
+  #checkAndRespond(requester: ClientRequester, responses: Iterable<ClientResponse>): void {
+    const { node, world, hooks: { respond }, trueMs } = this.#instrumentation;
+    if (requester === STALE_READER) return checkStaleRead(node, world, [...responses]);
+    const pending = this.#pending.get(requester);
+    this.#pending.delete(requester);
+    if (!Array.isArray(responses) || pending === undefined) return this.#output.respond(requester, responses);
+    const outgoing: readonly ClientResponse[] = respond?.(responses) ?? responses;
+    const [first] = outgoing;
     if (first !== undefined) {
-      const { remoteHost } = asker.client.stream;
-      world.onAnswer(node, remoteHost, asked.request, first, { askedMs: asked.askedMs, departMs: trueMs() });
+      const { remoteHost } = requester.client.stream;
+      world.onResponse(node, remoteHost, pending.request, first, {
+        requestedMs: pending.requestedMs,
+        departMs: trueMs(),
+      });
     }
-    this.#output.respond(asker, left);
+    this.#output.respond(requester, outgoing);
   }
 
-  #noteEvent(event: ReplicaEvent): void {
-    const { node, world: { checker }, onEvent } = this.#watch;
+  #onEvent(event: ReplicaEvent): void {
+    const { node, world: { checker }, onEvent } = this.#instrumentation;
     if (event.kind === "truncated") checker.onTruncated(node, event.after, this.view());
     if (event.kind === "leader") checker.onLeader(node, event.term, event.leader);
-    if (event.kind === "ignored") this.#answers.ignored(event.from, event.type);
-    if (event.kind === "snapshotRefused") this.#answers.ignored(event.from, "InstallSnapshotRequest");
+    if (event.kind === "ignored") this.#responseChecker.ignored(event.from, event.type);
+    if (event.kind === "snapshotRejected") {
+      this.#responseChecker.ignored(event.from, "InstallSnapshotRequest");
+    }
     onEvent(event);
   }
 }
 
 const REQUEST_BYTES = new ByteArena();
-const own = (bytes: Uint8Array) => REQUEST_BYTES.copy(bytes);
+const copy = (bytes: Uint8Array) => REQUEST_BYTES.copy(bytes);
 
-/** A request with its own bytes, because the buffer that it came in is used again. */
-function ownRequest(request: ClientRequest): ClientRequest {
+/** Copies a request's bytes, because the receive buffer is reused. */
+function copyRequest(request: ClientRequest): ClientRequest {
   switch (request.type) {
     case "PutRequest": {
       const { clientId, key, value } = request;
-      return { ...request, clientId: own(clientId), key: own(key), value: own(value) };
+      return { ...request, clientId: copy(clientId), key: copy(key), value: copy(value) };
     }
     case "SubmitRequest":
-      return { ...request, clientId: own(request.clientId), command: own(request.command) };
+      return { ...request, clientId: copy(request.clientId), command: copy(request.command) };
     case "QueryRequest":
-      return { ...request, question: own(request.question) };
+      return { ...request, query: copy(request.query) };
     case "DeleteRequest":
-      return { ...request, clientId: own(request.clientId), key: own(request.key) };
+      return { ...request, clientId: copy(request.clientId), key: copy(request.key) };
     case "PutManyRequest":
       return {
         ...request,
-        clientId: own(request.clientId),
-        pairs: request.pairs.map(({ key, value }) => ({ key: own(key), value: own(value) })),
+        clientId: copy(request.clientId),
+        entries: request.entries.map(({ key, value }) => ({ key: copy(key), value: copy(value) })),
       };
     case "GetRequest":
-      return { ...request, key: own(request.key) };
+      return { ...request, key: copy(request.key) };
     default:
       return request;
   }

@@ -1,5 +1,5 @@
 /**
- * The storage of a simulated node. The checker hears what has become durable, and a mutant may change what is written.
+ * A storage wrapper that reports durable writes to the checker and lets a mutant alter them.
  *
  * @module
  */
@@ -13,15 +13,15 @@ import {
 import type { Checker } from "./checker.ts";
 import type { MutantHooks } from "../mutant.ts";
 
-export class WatchedStorage extends ForwardingStorage {
+export class InstrumentedStorage extends ForwardingStorage {
   readonly #node: NodeId;
   readonly #recovered: Recovered;
   readonly #checker: Checker;
   readonly #hooks: MutantHooks;
-  /** What was appended since the last sync. */
+  /** Batches appended since the last fsync. */
   #written: Persist[] = [];
 
-  /** @param recovered what the node is made to believe it has recovered */
+  /** @param recovered the recovered state to give the node, possibly altered by a mutant */
   constructor(
     node: NodeId,
     storage: DurableStorage,
@@ -66,11 +66,11 @@ export class WatchedStorage extends ForwardingStorage {
       get writtenBytes() {
         return writer.writtenBytes;
       },
-      write: (page) => writer.write(page),
+      write: (key) => writer.write(key),
       sync: () => writer.sync(),
       abort: () => writer.abort(),
-      finish: (wantedAfter) => {
-        const info = writer.finish(wantedAfter);
+      finish: (retainAfter) => {
+        const info = writer.finish(retainAfter);
         this.#checker.onSnapshot(this.#node, info.index);
         return info;
       },

@@ -1,6 +1,6 @@
 /**
- * What must hold in every run, by name, with where it is stated. "Raft" is the extended paper, "thesis" is
- * Ongaro's dissertation. Invariants that Figure 3 of the paper names keep those names.
+ * The invariants checked in every run, with their sources. "Raft" is the extended paper and "thesis" is
+ * Ongaro's dissertation. Invariants from Figure 3 keep the paper's names.
  *
  * @module
  */
@@ -9,139 +9,143 @@ export const INVARIANTS = {
   "election-safety": {
     title: "Election Safety",
     source: "Raft §5.2, Figure 3",
-    says: "at most one leader is elected in a term",
+    description: "at most one leader is elected in a term",
   },
   "one-vote-per-term": {
     source: "Raft §5.2",
-    says: "a node votes for at most one candidate in a term, across restarts",
+    description: "a node votes for at most one candidate in a term, across restarts",
   },
   "leader-append-only": {
     title: "Leader Append-Only",
     source: "Raft §5.3, Figure 3",
-    says: "a leader never removes or replaces entries of its log",
+    description: "a leader never removes or replaces entries of its log",
   },
   "log-matching": {
     title: "Log Matching",
     source: "Raft §5.3, Figure 3",
-    says: "two logs with the same term at an index are identical up to there",
+    description: "two logs with the same term at an index are identical up to that index",
   },
   "leader-completeness": {
     title: "Leader Completeness",
     source: "Raft §5.4, Figure 3",
-    says: "a committed entry is in the log of every leader of a later term",
+    description: "a committed entry is in the log of every leader of a later term",
   },
   "state-machine-safety": {
     title: "State Machine Safety",
     source: "Raft §5.4.3, Figure 3",
-    says: "no two nodes apply different entries at the same index",
+    description: "no two nodes apply different entries at the same index",
   },
   "committed-on-quorum": {
     source: "Raft §5.3",
-    says: "what a leader commits is durable on a majority",
+    description: "a committed entry is durable on a majority",
   },
   "committed-immutable": {
     source: "Raft §5.3",
-    says: "a committed entry is never removed or replaced on a node that has reached the term of its commit",
+    description:
+      "a committed entry is never removed or replaced on a node that has reached the term of its commit",
   },
   "monotonic-state": {
     source: "Raft §5.1, Figure 2",
-    says: "currentTerm, and within a life commitIndex and lastApplied, never go back",
+    description: "currentTerm never decreases, nor do commitIndex and lastApplied between restarts",
   },
   "members-change-in-order": {
     source: "Ongaro's correction of 2015 to thesis §4.1",
-    says: "a leader changes members after it has committed an entry of its term, and the change before",
+    description:
+      "a leader changes membership only after committing an entry of its term and the previous change",
   },
   "promoted-when-caught-up": {
     source: "thesis §4.2.1",
-    says: "a learner becomes a voter when it has all that was there when it came",
+    description: "a learner is promoted only after replicating the entry that added it",
   },
   "one-voter-at-a-time": {
     source: "Raft §6; thesis §4.1",
-    says: "committed configurations follow each other in steps of one voter",
+    description: "consecutive committed configurations differ by at most one voter",
   },
-  "index-order": { source: "Raft Figure 2", says: "lastApplied <= commitIndex <= last log index" },
+  "index-order": { source: "Raft Figure 2", description: "lastApplied <= commitIndex <= last log index" },
   "sync-before-send": {
     source: "Raft §5.1, Figure 2",
-    says: "no vote, candidacy or acknowledgement leaves before what it rests on is durable",
+    description: "no vote, vote request or acknowledgement is sent before the state it depends on is durable",
   },
   "recovery-is-exact": {
     source: "Raft §5.1",
-    says: "a restarted node has all that it made durable, and nothing that nobody wrote",
+    description: "a restarted node recovers all its durable state, and nothing that was never written",
   },
   "equal-digest": {
     source: "Raft §2",
-    says: "state machines that have applied the same entries are equal",
+    description: "state machines that have applied the same entries are equal",
   },
-  "only-the-wrong-stop": {
+  "no-false-divergence": {
     source: "drafty",
-    says:
-      "no node is told that its state is wrong unless it is, and no leader stops in a dispute unless a state has gone wrong",
+    description:
+      "a node stops as diverged only if its state is corrupt, and a leader stops over a hash dispute only if some state is",
   },
   "sessions-apply-once": {
     source: "Raft §8; thesis §6.3",
-    says: "a client's write takes effect at most once",
+    description: "a client's write takes effect at most once",
   },
   "acknowledged-is-committed": {
     source: "Raft §5.3",
-    says: "a write is acknowledged only when it is committed",
+    description: "a write is acknowledged only when it is committed",
   },
-  "requests-are-answered": {
+  "requests-get-responses": {
     source: "Raft §5.1",
-    says: "every request between nodes that wants an answer gets one, refusals included",
+    description: "every peer request that expects a response gets one, even if it is rejected",
   },
-  "no-crash": { source: "drafty", says: "no input makes a node fail" },
-  "nothing-left-open": {
+  "no-crash": { source: "drafty", description: "no input crashes a node" },
+  "no-file-leaks": {
     source: "drafty",
-    says: "a node that ends has closed all its files, for the program around it may go on",
+    description: "a stopped node has closed all its files, since the embedding program may keep running",
   },
   "bounded-work": {
     source: "drafty",
-    says: "a cluster at rest is quiet, and a busy one does not keep itself busy for ever",
+    description: "an idle cluster is quiet, and a busy one never livelocks",
   },
-  "determinism": { source: "drafty", says: "a seed gives the same run again, byte for byte" },
+  "determinism": { source: "drafty", description: "the same seed reproduces the same run, byte for byte" },
   "linearizability": {
     source: "Herlihy and Wing 1990; Raft §8",
-    says: "reads and writes are as if done one at a time, each between its call and its return",
+    description: "each operation appears to take effect atomically between its invocation and its response",
   },
-  "reads-say-how-old": {
+  "bounded-staleness": {
     source: "drafty",
-    says: "a read that asks nobody has all that was answered before the age that it tells",
+    description: "a stale read reflects every acknowledged write older than the staleness it reports",
   },
-  "store-as-one": {
+  "strict-serializability": {
     source: "Herlihy and Wing 1990; drafty",
-    says: "atomics, reads of several ranges, leases and expiry act on the whole store as if one at a time",
+    description: "transactions, multi-range reads, leases and expiry are strictly serializable",
   },
-  "watches-miss-nothing": {
+  "watch-completeness": {
     source: "drafty",
-    says: "whoever watches keys is told what happens to them: in order, once, whichever node tells",
+    description: "a watcher receives every event exactly once and in order, even across nodes",
   },
-  "time-goes-on": { source: "drafty", says: "elapsed time never decreases" },
+  "monotonic-time": { source: "drafty", description: "elapsed time never decreases" },
   "time-follows-clocks": {
     source: "drafty",
-    says: "replicated wall-clock time follows the clocks of a majority, also when they are set back",
+    description: "replicated wall-clock time follows the clocks of a majority, even when they are set back",
   },
-  "time-passes-once": {
+  "bounded-elapsed-time": {
     source: "drafty",
-    says:
-      "state machines are never told that more time has passed than did, however often the leader changes",
+    description: "replicated elapsed time never exceeds real elapsed time, even across leader changes",
   },
   "time-by-majority": {
     source: "drafty",
-    says: "no single clock moves the time of day that state machines are told",
+    description: "no single clock can move replicated wall-clock time",
   },
   "durability": {
     source: "Raft §5.3",
-    says: "at the end every acknowledged write is in every log of the core",
+    description: "at the end of a run, every healed node has every acknowledged write",
   },
-  "convergence": { source: "Raft §5.6", says: "with a majority healed, its nodes come to the same state" },
+  "convergence": {
+    source: "Raft §5.6",
+    description: "the nodes of a healed majority converge to the same state",
+  },
   "availability": {
     source: "Raft §5.6",
-    says: "with a majority healed, a write is acknowledged in bounded time",
+    description: "a healed majority acknowledges a write in bounded time",
   },
   "expectation": {
-    title: "what the scenario shows",
+    title: "the scenario's expectation",
     source: "the scenario",
-    says: "what a scenario expects comes about",
+    description: "every assertion in the scenario holds",
   },
 } as const;
 

@@ -1,28 +1,29 @@
 /**
- * Judges reads that ask nobody: whether what they saw is the state that they name, and whether it is as new as they say.
+ * Checks stale reads: the value must match the reported applied index, and the reported staleness bound must
+ * hold.
  *
  * @module
  */
 import type { ClientRequest, ClientResponse, ClientResponseOf } from "../../../packraft/mod.ts";
 import type { Command } from "../../kv/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
-import { AnsweredWrites, writtenAt } from "./acknowledged_writes.ts";
+import { AcknowledgedWrites, writtenAt } from "./acknowledged_writes.ts";
 import { isSameBytes } from "./entry_history.ts";
 import { Violation } from "./violation.ts";
 
-/** A key's value from an entry on; undefined if that removed it. */
+/** A key's value as of `index`; undefined if that entry deleted it. */
 interface Version {
   readonly index: number;
   readonly value: Uint8Array | undefined;
 }
 
-export class ReadJudge {
+export class ReadChecker {
   /** By key, the oldest first. */
   readonly #versions = new Map<string, Version[]>();
-  readonly answered = new AnsweredWrites();
+  readonly acknowledged = new AcknowledgedWrites();
 
-  /** A command took effect at `index`, which is after all others. */
-  noteWrite(index: number, command: Command): void {
+  /** Must be called in log order. */
+  recordWrite(index: number, command: Command): void {
     const key = command.key.toHex();
     const version = { index, value: command.kind === "put" ? command.value : undefined };
     const versions = this.#versions.get(key);
@@ -30,40 +31,42 @@ export class ReadJudge {
     else versions.push(version);
   }
 
-  /** An answer leaves a node, for a client that asked at `askedMs`. */
-  onAnswer(
+  /** Called when a node responds to a request that it received at `requestedMs`. */
+  onResponse(
     node: NodeId,
     request: ClientRequest,
     response: ClientResponse,
-    { askedMs, departMs }: { readonly askedMs: number; readonly departMs: number },
+    { requestedMs, departMs }: { readonly requestedMs: number; readonly departMs: number },
   ): void {
-    for (const index of writtenAt(response)) this.answered.note(index, departMs);
+    for (const index of writtenAt(response)) this.acknowledged.record(index, departMs);
     if (response.type === "GetResponse" && request.type === "GetRequest" && request.mode === "stale") {
-      this.judge(node, request.key.toHex(), response, askedMs);
+      this.check(node, request.key.toHex(), response, requestedMs);
     }
   }
 
-  /** A node has read `key`, given in hex, for a reader that asked at `askedMs`. */
-  judge(
+  /** Checks a stale read of `key` (hex) that was requested at `requestedMs`. */
+  check(
     node: NodeId,
     key: string,
     { found, value, appliedIndex, isAgeKnown, ageMs }: ClientResponseOf<"GetResponse">,
-    askedMs: number,
+    requestedMs: number,
   ): void {
     const version = this.#versions.get(key)?.findLast(({ index }) => index <= appliedIndex);
     if (found !== (version?.value !== undefined) || !isSameBytes(value, version?.value ?? NO_VALUE)) {
       throw new Violation(
-        "reads-say-how-old",
-        `node ${node} read a value that was not there after entry ${appliedIndex}`,
+        "bounded-staleness",
+        `node ${node} returned a value that the key did not have at entry ${appliedIndex}`,
       );
     }
     if (!isAgeKnown) return;
-    const missing = this.answered.missing(appliedIndex, askedMs - ageMs);
+    const missing = this.acknowledged.missing(appliedIndex, requestedMs - ageMs);
     if (missing === undefined) return;
     throw new Violation(
-      "reads-say-how-old",
-      `node ${node} says that it lacks no write older than ${ageMs} ms; it has applied up to entry ${appliedIndex}, ` +
-        `and entry ${missing.index} was answered ${Math.round(askedMs - missing.atMs)} ms before the read`,
+      "bounded-staleness",
+      `node ${node} reported at most ${ageMs} ms of staleness at entry ${appliedIndex}, but ` +
+        `entry ${missing.index} was acknowledged ${
+          Math.round(requestedMs - missing.atMs)
+        } ms before the read`,
     );
   }
 }

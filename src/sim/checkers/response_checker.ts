@@ -1,5 +1,5 @@
 /**
- * Checks that a node answers what its peers ask. A refusal is an answer, silence is not (bug 8 of the originals).
+ * Checks that a node responds to every peer request, even one it rejects (bug 8 of the original systems).
  *
  * @module
  */
@@ -7,43 +7,44 @@ import type { PeerMessage } from "../../../packraft/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { Violation } from "./violation.ts";
 
-/** The requests that came with the present inputs and are not answered yet. */
-export class AnswerWatch {
-  /** For each exchange: whether all its requests brought entries. A heartbeat never waits behind a backlog. */
-  readonly #unanswered = new Map<number, boolean>();
-  /** Whether entries wait for the disk behind a backlog (`src/replica/backlog.ts`). Their answer stays owed. */
+/** Tracks the peer requests that still need a response. */
+export class ResponseChecker {
+  /** Per exchange, whether all its requests carried entries. A heartbeat never waits behind a backlog. */
+  readonly #pending = new Map<number, boolean>();
+  /**
+   * Whether entries are queued for the disk behind a backlog (`src/replica/backlog.ts`), delaying their
+   * response.
+   */
   isApplyingFirst = false;
 
-  /** Without room for it, nothing can be promised, and an answer would be a promise. */
-  forgive(): void {
-    this.#unanswered.clear();
+  /** Called when the disk is full: the node cannot persist anything, so it must not respond. */
+  clear(): void {
+    this.#pending.clear();
   }
 
-  /** A message came from a peer. */
   received(from: NodeId, message: PeerMessage): void {
     if (!isRequest(message.type) || isQuiet(message)) return;
     const exchange = exchangeOf(from, message.type);
     const hasEntries = message.type === "AppendEntriesRequest" && message.entries.length > 0;
-    this.#unanswered.set(exchange, hasEntries && this.#unanswered.get(exchange) !== false);
+    this.#pending.set(exchange, hasEntries && this.#pending.get(exchange) !== false);
   }
 
-  /** A message leaves for a peer. */
   sent(to: NodeId, message: PeerMessage): void {
-    if (!isRequest(message.type)) this.#unanswered.delete(exchangeOf(to, message.type));
+    if (!isRequest(message.type)) this.#pending.delete(exchangeOf(to, message.type));
   }
 
-  /** A request that no correct node sends was ignored: it needs no answer. */
+  /** An invalid request was ignored and needs no response. */
   ignored(from: NodeId, type: PeerMessage["type"]): void {
-    this.#unanswered.delete(exchangeOf(from, type));
+    this.#pending.delete(exchangeOf(from, type));
   }
 
-  /** All that follows from the inputs has been done, or the next ones come. */
-  end(node: NodeId): void {
-    for (const [exchange, hasEntries] of this.#unanswered) {
+  /** Throws if a response is overdue. Called at the start and end of each event loop iteration. */
+  check(node: NodeId): void {
+    for (const [exchange, hasEntries] of this.#pending) {
       if (this.isApplyingFirst && hasEntries) continue;
       throw new Violation(
-        "requests-are-answered",
-        `node ${node} left unanswered: ${EXCHANGES[exchange % 8]} of node ${Math.floor(exchange / 8)}`,
+        "requests-get-responses",
+        `node ${node} did not respond to ${EXCHANGES[exchange % 8]} from node ${Math.floor(exchange / 8)}`,
       );
     }
   }
@@ -57,7 +58,7 @@ const EXCHANGES = [
   "RejoinRequest",
 ] as const;
 
-/** A request of `peer`, or the answer to it, as a number, because it is looked up for every message. */
+/** The map key shared by a request and its response. Numeric, because it is looked up for every message. */
 function exchangeOf(peer: NodeId, type: PeerMessage["type"]): number {
   switch (type) {
     case "PreVoteRequest":
@@ -75,16 +76,16 @@ function exchangeOf(peer: NodeId, type: PeerMessage["type"]): number {
     case "RejoinRequest":
     case "RejoinResponse":
       return peer * 8 + 4;
-    case "LifeNotice":
+    case "IncarnationNotice":
     case "TimeoutNowRequest":
     case "LeadershipRequest":
     case "ReadIndexRequest":
     case "ReadIndexResponse":
-      return peer * 8 + 7; // answered by a candidacy, or after a round
+      return peer * 8 + 7; // no immediate response expected
   }
 }
 
-/** A heartbeat that wants no answer (`src/raft/replication/heartbeats.ts`). */
+/** A heartbeat that expects no response (`src/raft/replication/heartbeats.ts`). */
 function isQuiet(message: PeerMessage): boolean {
   return message.type === "AppendEntriesRequest" && message.entries.length === 0 && message.readRound === 0;
 }

@@ -1,63 +1,62 @@
 /**
- * Judges what the key-value store does with commands, and what its readers and watchers see.
+ * Checks the key-value store's commands, reads and watches against a model.
  *
- * Each write is told the index of its entry, and each read the entry after which it saw the store. So the order in which
- * everything took effect is known, over all keys, and need not be searched for. Two things are left to check: each did
- * what a sorted array does at that place, and no answer is older than its question.
+ * Writes return their log index and reads their applied index, so the serial order across all keys is known
+ * and needs no search. Two checks remain: each result matches the model at that index, and each operation
+ * observes everything acknowledged before it started.
  *
  * @module
  */
 import {
   ATOMIC_RESULT,
   ByteReader,
+  decodeTimestamp,
   type Entry,
   KEY,
-  type News,
-  PAIR,
+  KEY_VALUE_PAIR,
   type Range,
-  type ReadAnswer,
+  type ReadResult,
   type Schema,
   STORE_COMMANDS,
-  timeStampIn,
+  type WatchEvents,
 } from "../../../packraft/mod.ts";
 import { CLOCK_JITTER_MS, LoggedCommand, type WriteResult } from "../../state_machine/mod.ts";
 import {
   type ModelChange,
-  type ModelPair,
+  type ModelEntry,
   type Outcome,
-  rangeOf,
+  readRange,
+  serializeEntry,
   StoreModel,
-  toldOf,
 } from "./store_model.ts";
-import { wordsOfChanges, wordsOfOutcome, wordsOfPairs } from "./store_format.ts";
+import { formatChanges, formatEntries, formatOutcome } from "./store_format.ts";
 import { Violation } from "./violation.ts";
 
-/** The store after an entry. */
-interface Moment {
-  readonly pairs: readonly ModelPair[];
-  /** What the entry did. */
+/** The model's state after an entry. */
+interface ModelState {
+  readonly entries: readonly ModelEntry[];
   readonly changes: readonly ModelChange[];
-  /** What was said of it. */
+  /** The result that the real store returned. */
   readonly result: Uint8Array | undefined;
 }
 
-const BEGINNING: Moment = { pairs: [], changes: [], result: undefined };
+const INITIAL_STATE: ModelState = { entries: [], changes: [], result: undefined };
 
-export class StoreJudge {
+export class StoreChecker {
   readonly #model = new StoreModel();
   /** By index. */
-  readonly #moments: Moment[] = [BEGINNING];
+  readonly #states: ModelState[] = [INITIAL_STATE];
   #time = { timeMs: 0, elapsedMs: 0 };
-  #answeredUpTo = 0;
+  #acknowledgedUpTo = 0;
 
-  /** A client that asks now must see what all entries up to this one did. */
-  get answeredUpTo(): number {
-    return this.#answeredUpTo;
+  /** A request that starts now must observe all entries up to this index. */
+  get acknowledgedUpTo(): number {
+    return this.#acknowledgedUpTo;
   }
 
-  /** The next entry was applied for the first time. */
+  /** Called when an entry is first applied on any node. */
   applied(entry: Entry, result: WriteResult | undefined): void {
-    const stamp = entry.headers === undefined ? undefined : timeStampIn(entry.headers);
+    const stamp = entry.headers === undefined ? undefined : decodeTimestamp(entry.headers);
     if (stamp !== undefined) {
       const backMs = this.#time.timeMs - stamp.timeMs;
       const isIgnored = stamp.timeMs === 0 || (backMs > 0 && backMs <= CLOCK_JITTER_MS);
@@ -66,161 +65,169 @@ export class StoreJudge {
         elapsedMs: this.#time.elapsedMs + stamp.passedMs,
       };
     }
-    this.#model.pass({ index: entry.index, ...this.#time });
+    this.#model.advanceTime({ index: entry.index, ...this.#time });
     const done = result?.kind === "done" && result.index === entry.index ? result.result : undefined;
-    if (done !== undefined) this.#carryOut(entry, done);
-    this.#moments[entry.index] = {
-      pairs: this.#model.pairs,
+    if (done !== undefined) this.#checkResult(entry, done);
+    this.#states[entry.index] = {
+      entries: this.#model.entries,
       changes: this.#model.takeChanges(),
       result: done,
     };
   }
 
-  #carryOut(entry: Entry, result: Uint8Array): void {
+  #checkResult(entry: Entry, result: Uint8Array): void {
     const { command } = new LoggedCommand(entry);
-    const expected = carriedOut(this.#model, command);
+    const expected = applyToModel(this.#model, command);
     if (expected === undefined) return;
-    const said = outcomeOf(result);
-    if (JSON.stringify(said) === JSON.stringify(expected)) return;
+    const actual = decodeOutcome(result);
+    if (JSON.stringify(actual) === JSON.stringify(expected)) return;
     throw new Violation(
-      "store-as-one",
-      `entry ${entry.index} was ${wordsOfOutcome(said)}; with what was there it should be ${
-        wordsOfOutcome(expected)
-      }`,
+      "strict-serializability",
+      `entry ${entry.index} was ${formatOutcome(actual)}; expected ${formatOutcome(expected)}`,
     );
   }
 
-  /** A client is told that its command was carried out by the entry at `index`; `seenBefore` is from when it asked. */
-  wrote(client: number, seenBefore: number, index: number, result: Uint8Array): void {
-    const said = this.#moments[index]?.result;
-    if (index <= seenBefore || said?.toHex() !== result.toHex()) {
+  /** Checks a command's response. `minIndex` is the highest acknowledged index when the request started. */
+  wrote(client: number, minIndex: number, index: number, result: Uint8Array): void {
+    const actual = this.#states[index]?.result;
+    if (index <= minIndex || actual?.toHex() !== result.toHex()) {
       throw new Violation(
-        "store-as-one",
-        `client ${client} is told that entry ${index} did what it asked for after entry ${seenBefore}, with the result ` +
-          `${result.toHex()}; that was ${said?.toHex() ?? "none"}`,
+        "strict-serializability",
+        `client ${client} got result ${result.toHex()} at entry ${index} for a command sent after entry ${minIndex}; ` +
+          `the recorded result is ${actual?.toHex() ?? "none"}`,
       );
     }
-    this.#answeredUpTo = Math.max(this.#answeredUpTo, index);
+    this.#acknowledgedUpTo = Math.max(this.#acknowledgedUpTo, index);
   }
 
-  /** A client has read ranges, as they were after the entry at `index`. */
+  /** Checks a range read that was served at applied index `index`. */
   read(
     client: number,
-    seenBefore: number,
+    minIndex: number,
     index: number,
-    question: { readonly space: string; readonly ranges: readonly Range[] },
-    answers: readonly ReadAnswer[],
+    query: { readonly database: string; readonly ranges: readonly Range[] },
+    results: readonly ReadResult[],
   ): void {
-    if (index < seenBefore) {
+    if (index < minIndex) {
       throw new Violation(
-        "store-as-one",
-        `client ${client} read what was there after entry ${index}; entry ${seenBefore} had been answered before it asked`,
+        "strict-serializability",
+        `client ${client} read at entry ${index}, but entry ${minIndex} was acknowledged before the read started`,
       );
     }
-    const { pairs } = this.#moments[index] ?? BEGINNING;
-    for (const [number, range] of question.ranges.entries()) {
-      const own = answers.filter((answer) => answer.range === number);
-      const seen = own.flatMap((answer) => answer.pairs.map((pair) => withoutTtl(toldOf(pair))));
-      const { told, hasMore } = rangeOf(pairs, question.space, range, 0);
-      const expected = range.select === "count" ? [] : told.map(withoutTtl);
+    const { entries } = this.#states[index] ?? INITIAL_STATE;
+    for (const [number, range] of query.ranges.entries()) {
+      const own = results.filter((response) => response.range === number);
+      const seen = own.flatMap((response) =>
+        response.entries.map((entry) => withoutTtl(serializeEntry(entry)))
+      );
+      const { serialized, hasMore } = readRange(entries, query.database, range, 0);
+      const expected = range.select === "count" ? [] : serialized.map(withoutTtl);
       const last = own.at(-1);
-      if (seen.join() === expected.join() && last?.count === told.length && last.hasMore === hasMore) {
+      if (seen.join() === expected.join() && last?.count === serialized.length && last.hasMore === hasMore) {
         continue;
       }
       throw new Violation(
-        "store-as-one",
-        `client ${client} read ${wordsOfPairs(seen)} after entry ${index}; there should be ${
-          wordsOfPairs(expected)
-        }`,
+        "strict-serializability",
+        `client ${client} read ${formatEntries(seen)} at entry ${index}; expected ${formatEntries(expected)}`,
       );
     }
-    // Entries that change nothing may be unknown to the node that is asked next.
-    const lastChange = this.#moments.findLastIndex((moment, at) => at <= index && moment.changes.length > 0);
-    this.#answeredUpTo = Math.max(this.#answeredUpTo, lastChange);
+    // The node that serves the next read may lack trailing entries that changed nothing.
+    const lastChange = this.#states.findLastIndex((state, at) => at <= index && state.changes.length > 0);
+    this.#acknowledgedUpTo = Math.max(this.#acknowledgedUpTo, lastChange);
   }
 
-  /** What the first entry after `after` did that touched one of these keys. */
+  /** The first entry after `after` that changed a watched key. */
   nextChange(
     after: number,
     isWatched: (change: ModelChange) => boolean,
   ): { readonly index: number; readonly changes: readonly ModelChange[] } | undefined {
-    for (let index = after + 1; index < this.#moments.length; index++) {
-      const changes = this.#moments[index]?.changes.filter(isWatched) ?? [];
+    for (let index = after + 1; index < this.#states.length; index++) {
+      const changes = this.#states[index]?.changes.filter(isWatched) ?? [];
       if (changes.length > 0) return { index, changes };
     }
   }
 }
 
-/** What one client was told of the keys that it watches: exactly what happened, in order, each once. */
-export class WatchJudge {
-  readonly #store: StoreJudge;
+/** Checks that one watcher receives every event exactly once and in order. */
+export class WatchChecker {
+  readonly #store: StoreChecker;
   readonly #client: number;
   readonly #isWatched: (change: ModelChange) => boolean;
-  /** The news so far of an entry that has more to come. */
-  #pieces: string[] = [];
-  /** Everything up to this entry has been told. */
-  toldUpTo: number;
+  /** Changes received so far for an entry whose event is split into chunks. */
+  #chunks: string[] = [];
+  /** All events up to this index have been delivered. */
+  progressVersion: number;
 
-  constructor(store: StoreJudge, client: number, isWatched: (change: ModelChange) => boolean, after: number) {
+  constructor(
+    store: StoreChecker,
+    client: number,
+    isWatched: (change: ModelChange) => boolean,
+    after: number,
+  ) {
     this.#store = store;
     this.#client = client;
     this.#isWatched = isWatched;
-    this.toldUpTo = after;
+    this.progressVersion = after;
   }
 
-  /** Returns false if the watch is over, because the node that was asked does not know the next changes. */
-  told({ version, changes, more, goneUpTo }: News): boolean {
-    const expected = this.#store.nextChange(this.toldUpTo, this.#isWatched);
-    if (goneUpTo > 0) {
-      if (goneUpTo <= this.toldUpTo) this.#fail(`that all up to ${goneUpTo} is gone, which it has heard`);
+  /** Returns false if the watch has ended because the node has compacted the next changes. */
+  onEvent({ version, changes, more, compactedVersion }: WatchEvents): boolean {
+    const expected = this.#store.nextChange(this.progressVersion, this.#isWatched);
+    if (compactedVersion > 0) {
+      if (compactedVersion <= this.progressVersion) {
+        this.#fail(`a compaction error for entry ${compactedVersion}`);
+      }
       return false;
     }
-    this.#pieces.push(...changes.map(({ kind, key, value }) => `${kind} ${key.toHex()} ${value.toHex()}`));
+    this.#chunks.push(...changes.map(({ kind, key, value }) => `${kind} ${key.toHex()} ${value.toHex()}`));
     if (more) return true;
-    const told = this.#pieces.sort().join(", ");
-    const happened = expected?.changes.map(({ kind, key, value }) => `${kind} ${key} ${value}`).sort().join(
-      ", ",
-    );
-    this.#pieces = [];
-    if (changes.length > 0 && (version !== expected?.index || told !== happened)) {
+    const serialized = this.#chunks.sort().join(", ");
+    const expectedChanges = expected?.changes.map(({ kind, key, value }) => `${kind} ${key} ${value}`).sort()
+      .join(
+        ", ",
+      );
+    this.#chunks = [];
+    if (changes.length > 0 && (version !== expected?.index || serialized !== expectedChanges)) {
       const next = expected === undefined
-        ? "nothing has happened since"
-        : `the next change is entry ${expected.index} (${wordsOfChanges(happened ?? "")})`;
-      this.#fail(`of entry ${version} (${wordsOfChanges(told)}), but ${next}`);
+        ? "nothing has changed since"
+        : `the next change is entry ${expected.index} (${formatChanges(expectedChanges ?? "")})`;
+      this.#fail(`entry ${version} (${formatChanges(serialized)}), but ${next}`);
     }
-    this.toldUpTo = Math.max(this.toldUpTo, version);
+    this.progressVersion = Math.max(this.progressVersion, version);
     return true;
   }
 
-  /** There is nothing more to tell up to an entry. */
-  toldAllUpTo(index: number): void {
-    const missing = this.#store.nextChange(this.toldUpTo, this.#isWatched);
+  /** Checks a progress notification: no event up to `index` may be outstanding. */
+  onProgress(index: number): void {
+    const missing = this.#store.nextChange(this.progressVersion, this.#isWatched);
     if (missing !== undefined && missing.index <= index) {
-      this.#fail(`that this is all up to entry ${index}, and nothing of entry ${missing.index}`);
+      this.#fail(`a progress notification for entry ${index}, but no event for entry ${missing.index}`);
     }
-    this.toldUpTo = Math.max(this.toldUpTo, index);
+    this.progressVersion = Math.max(this.progressVersion, index);
   }
 
-  #fail(told: string): never {
+  #fail(serialized: string): never {
     throw new Violation(
-      "watches-miss-nothing",
-      `client ${this.#client}, which had heard all up to entry ${this.toldUpTo}, was told ${told}`,
+      "watch-completeness",
+      `client ${this.#client}, whose watch had reached entry ${this.progressVersion}, received ${serialized}`,
     );
   }
 }
 
-/** The outcome of a command; undefined if the model says nothing about it, or if it is not a command. */
-function carriedOut(model: StoreModel, command: Uint8Array): Outcome | undefined {
-  const { atomic, grantLease, renewLease, endLease, dropSpace } = STORE_COMMANDS;
+/**
+ * Applies a command to the model. Returns undefined if the result is not modelled or the command is unknown.
+ */
+function applyToModel(model: StoreModel, command: Uint8Array): Outcome | undefined {
+  const { atomic, grantLease, renewLease, revokeLease, dropDatabase } = STORE_COMMANDS;
   if (command[0] !== 0) {
-    const { key, value } = PAIR.read(new ByteReader(command));
+    const { key, value } = KEY_VALUE_PAIR.read(new ByteReader(command));
     model.put("", key.toHex(), value.toHex());
     return undefined;
   }
   switch (command[1]) {
     case STORE_COMMANDS.delete.number: {
       const key = KEY.read(new ByteReader(command, 2)).toHex();
-      model.delete((pair) => pair.space === "" && pair.key === key);
+      model.delete((entry) => entry.database === "" && entry.key === key);
       return undefined;
     }
     case atomic.number:
@@ -229,31 +236,31 @@ function carriedOut(model: StoreModel, command: Uint8Array): Outcome | undefined
       model.grant(read(grantLease.schema, command).ttlMs);
       return { done: 0 };
     case renewLease.number:
-      return ofLease(model.renew(read(renewLease.schema, command).lease));
-    case endLease.number:
-      return ofLease(model.end(read(endLease.schema, command).lease));
-    case dropSpace.number: {
-      const { space } = read(dropSpace.schema, command);
-      return { done: model.delete((pair) => pair.space === space) };
+      return leaseOutcome(model.renew(read(renewLease.schema, command).lease));
+    case revokeLease.number:
+      return leaseOutcome(model.revoke(read(revokeLease.schema, command).lease));
+    case dropDatabase.number: {
+      const { database } = read(dropDatabase.schema, command);
+      return { done: model.delete((entry) => entry.database === database) };
     }
   }
 }
 
-function ofLease(isThere: boolean): Outcome {
-  return isThere ? { done: 0 } : { refused: "noSuchLease", mutation: 0 };
+function leaseOutcome(isPresent: boolean): Outcome {
+  return isPresent ? { done: 0 } : { rejected: "noSuchLease", mutation: 0 };
 }
 
 function read<T>(schema: Schema<T>, command: Uint8Array): T {
   return schema.read(new ByteReader(command, 2));
 }
 
-export function outcomeOf(result: Uint8Array): Outcome {
-  const { status, failed, refusal, mutation, deletedCount } = ATOMIC_RESULT.read(new ByteReader(result));
+export function decodeOutcome(result: Uint8Array): Outcome {
+  const { status, failed, rejection, mutation, deletedCount } = ATOMIC_RESULT.read(new ByteReader(result));
   if (status === "checkFailed") return { failed: failed.map(({ check }) => check) };
-  return status === "done" ? { done: deletedCount } : { refused: refusal, mutation };
+  return status === "done" ? { done: deletedCount } : { rejected: rejection, mutation };
 }
 
-/** How much time is left depends on when the node last heard of time. */
-function withoutTtl(told: string): string {
-  return told.split(",").toSpliced(5, 1).join(",");
+/** The remaining TTL depends on the node's latest timestamp, so it is not compared. */
+function withoutTtl(serialized: string): string {
+  return serialized.split(",").toSpliced(5, 1).join(",");
 }

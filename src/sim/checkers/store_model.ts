@@ -1,202 +1,216 @@
 /**
- * The key-value store as it should look from outside, made as simply as can be: one sorted array of pairs, from which
- * expired pairs go at once. Keys and values are hex digits, which are in the order of the bytes.
+ * Reference model of the key-value store: one sorted array, with eager expiry. Keys and values are hex
+ * strings, which sort in byte order.
  *
  * @module
  */
 import {
   type Atomic,
+  formatVersionstamp,
   type Mutation,
   type Range,
-  type StoredPair,
-  versionstampOf,
+  type StoredEntry,
 } from "../../../packraft/mod.ts";
-import type { EntryPlace } from "../../state_machine/mod.ts";
+import type { EntryContext } from "../../state_machine/mod.ts";
 
-export interface ModelPair {
-  readonly space: string;
+export interface ModelEntry {
+  readonly database: string;
   readonly key: string;
   readonly value: string;
-  readonly encoding: StoredPair["encoding"];
+  readonly encoding: StoredEntry["encoding"];
   readonly version: number;
   readonly expiresAtMs: number;
-  /** In elapsed time; 0 for never. */
-  readonly endsAtMs: number;
+  /** TTL deadline in elapsed time; 0 for none. */
+  readonly deadlineMs: number;
   readonly lease: number;
 }
 
-/** What became of a key, as those who watch it are told. */
+/** A change as reported to watchers. */
 export interface ModelChange {
   readonly kind: "set" | "deleted" | "expired";
-  readonly space: string;
+  readonly database: string;
   readonly key: string;
   readonly value: string;
 }
 
-export type Outcome = { done: number } | { failed: number[] } | { refused: string; mutation: number };
+export type Outcome = { done: number } | { failed: number[] } | { rejected: string; mutation: number };
 
 export class StoreModel {
-  /** In the order of their keys. The array is never changed: a caller that keeps it has the state of that moment. */
-  pairs: readonly ModelPair[] = [];
-  readonly leases = new Map<number, { ttlMs: number; endsAtMs: number }>();
+  /** Sorted by key. Copy-on-write, so a retained array is a point-in-time view. */
+  entries: readonly ModelEntry[] = [];
+  readonly leases = new Map<number, { ttlMs: number; deadlineMs: number }>();
   #changes: ModelChange[] = [];
-  #now: EntryPlace = { index: 0, timeMs: 0, elapsedMs: 0 };
+  #now: EntryContext = { index: 0, timeMs: 0, elapsedMs: 0 };
 
-  /** What has happened since the last time that this was asked. */
+  /** Returns the changes since the last call. */
   takeChanges(): readonly ModelChange[] {
     const changes = this.#changes;
     this.#changes = [];
     return changes;
   }
 
-  pass(now: EntryPlace): void {
+  advanceTime(now: EntryContext): void {
     this.#now = now;
-    for (const [id, { endsAtMs }] of this.leases) if (endsAtMs <= now.elapsedMs) this.leases.delete(id);
+    for (const [id, { deadlineMs }] of this.leases) if (deadlineMs <= now.elapsedMs) this.leases.delete(id);
     this.#remove(
-      ({ expiresAtMs, endsAtMs, lease }) =>
-        (expiresAtMs > 0 && expiresAtMs <= now.timeMs) || (endsAtMs > 0 && endsAtMs <= now.elapsedMs) ||
+      ({ expiresAtMs, deadlineMs, lease }) =>
+        (expiresAtMs > 0 && expiresAtMs <= now.timeMs) || (deadlineMs > 0 && deadlineMs <= now.elapsedMs) ||
         (lease > 0 && !this.leases.has(lease)),
       "expired",
     );
   }
 
   grant(ttlMs: number): void {
-    this.leases.set(this.#now.index, { ttlMs, endsAtMs: this.#now.elapsedMs + ttlMs });
+    this.leases.set(this.#now.index, { ttlMs, deadlineMs: this.#now.elapsedMs + ttlMs });
   }
 
   renew(id: number): boolean {
     const lease = this.leases.get(id);
-    if (lease !== undefined) lease.endsAtMs = this.#now.elapsedMs + lease.ttlMs;
+    if (lease !== undefined) lease.deadlineMs = this.#now.elapsedMs + lease.ttlMs;
     return lease !== undefined;
   }
 
-  end(id: number): boolean {
-    const wasThere = this.leases.delete(id);
-    this.pass(this.#now);
-    return wasThere;
+  revoke(id: number): boolean {
+    const existed = this.leases.delete(id);
+    this.advanceTime(this.#now);
+    return existed;
   }
 
-  /** Returns how many pairs went. */
-  delete(isGone: (pair: ModelPair) => boolean): number {
-    return this.#remove(isGone, "deleted");
+  /** Returns the number of deleted keys. */
+  delete(shouldRemove: (entry: ModelEntry) => boolean): number {
+    return this.#remove(shouldRemove, "deleted");
   }
 
-  put(space: string, key: string, value: string): void {
+  put(database: string, key: string, value: string): void {
     const { index: version } = this.#now;
-    this.#set({ space, key, value, version, encoding: "bytes", expiresAtMs: 0, endsAtMs: 0, lease: 0 });
+    this.#set({ database, key, value, version, encoding: "bytes", expiresAtMs: 0, deadlineMs: 0, lease: 0 });
   }
 
-  atomic({ space, checks, mutations }: Atomic): Outcome {
+  atomic({ database, checks, mutations }: Atomic): Outcome {
     const failed = checks.flatMap(({ key, version }, at) =>
-      (this.get(space, key.toHex())?.version ?? 0) === version ? [] : [at]
+      (this.get(database, key.toHex())?.version ?? 0) === version ? [] : [at]
     );
     if (failed.length > 0) return { failed };
-    const before = this.pairs;
+    const before = this.entries;
     const changes = this.#changes;
     this.#changes = [];
-    let refused: Outcome | undefined;
+    let rejected: Outcome | undefined;
     for (const [at, mutation] of mutations.entries()) {
-      const refusal = this.#mutate(space, mutation);
-      if (refusal === undefined) continue;
-      refused = { refused: refusal, mutation: at };
+      const rejection = this.#mutate(database, mutation);
+      if (rejection === undefined) continue;
+      rejected = { rejected: rejection, mutation: at };
       break;
     }
-    if (refused !== undefined) {
-      this.pairs = before;
+    if (rejected !== undefined) {
+      this.entries = before;
       this.#changes = changes;
-      return refused;
+      return rejected;
     }
-    // Nobody could see the steps within the atomic. So each key is reported once, as it is in the end.
-    const wasThere = ({ key }: ModelChange) =>
-      before.some((pair) => pair.space === space && pair.key === key);
+    // Intermediate states of a transaction are invisible, so report only each key's final state.
+    const existed = ({ key }: ModelChange) =>
+      before.some((entry) => entry.database === database && entry.key === key);
     const last = new Map(this.#changes.map((change) => [change.key, change]));
-    const seen = [...last.values()].filter((change) => change.kind === "set" || wasThere(change));
+    const seen = [...last.values()].filter((change) => change.kind === "set" || existed(change));
     this.#changes = [...changes, ...seen];
-    return { done: before.filter((pair) => this.get(pair.space, pair.key) === undefined).length };
+    return { done: before.filter((entry) => this.get(entry.database, entry.key) === undefined).length };
   }
 
-  /** Returns why it cannot be done, if it cannot. */
-  #mutate(space: string, mutation: Mutation): string | undefined {
+  /** Returns the reason if the mutation is rejected. */
+  #mutate(database: string, mutation: Mutation): string | undefined {
     const { kind, before, expiresAtMs, ttlMs, lease, encoding } = mutation;
     const key = mutation.key.toHex();
     if (kind === "delete" || kind === "deleteRange") {
-      const isGone = (own: string) => kind === "delete" ? own === key : isIn(own, key, before.toHex());
-      this.delete((pair) => pair.space === space && isGone(pair.key));
+      const shouldRemove = (own: string) =>
+        kind === "delete" ? own === key : isInRange(own, key, before.toHex());
+      this.delete((entry) => entry.database === database && shouldRemove(entry.key));
       return undefined;
     }
     if (lease > 0 && !this.leases.has(lease)) return "noSuchLease";
-    const endsAtMs = ttlMs === 0 ? 0 : this.#now.elapsedMs + ttlMs;
+    const deadlineMs = ttlMs === 0 ? 0 : this.#now.elapsedMs + ttlMs;
     const value = mutation.value.toHex();
-    const pair = { space, key, value, encoding, version: this.#now.index, expiresAtMs, endsAtMs, lease };
-    if (kind === "set") return this.#set(pair);
+    const entry = {
+      database,
+      key,
+      value,
+      encoding,
+      version: this.#now.index,
+      expiresAtMs,
+      deadlineMs,
+      lease,
+    };
+    if (kind === "set") return this.#set(entry);
     if (kind === "setVersionstamped") {
-      const stamp = new TextEncoder().encode(versionstampOf(this.#now.index));
-      return this.#set({ ...pair, key: `${key}02${stamp.toHex()}00` });
+      const stamp = new TextEncoder().encode(formatVersionstamp(this.#now.index));
+      return this.#set({ ...entry, key: `${key}02${stamp.toHex()}00` });
     }
     if (encoding !== "u64") return "operandNotU64";
-    const old = this.get(space, key);
-    if (old === undefined) return this.#set(pair);
+    const old = this.get(database, key);
+    if (old === undefined) return this.#set(entry);
     if (old.encoding !== "u64") return "notU64";
-    const hasOwnEnd = expiresAtMs + ttlMs + lease > 0;
-    const { expiresAtMs: oldExpiresAtMs, endsAtMs: oldEndsAtMs, lease: oldLease } = old;
-    const ends = hasOwnEnd ? {} : { expiresAtMs: oldExpiresAtMs, endsAtMs: oldEndsAtMs, lease: oldLease };
-    return this.#set({ ...pair, ...ends, value: calculated(kind, old.value, value) });
+    const hasOwnExpiry = expiresAtMs + ttlMs + lease > 0;
+    const { expiresAtMs: oldExpiresAtMs, deadlineMs: oldDeadlineMs, lease: oldLease } = old;
+    const expiry = hasOwnExpiry
+      ? {}
+      : { expiresAtMs: oldExpiresAtMs, deadlineMs: oldDeadlineMs, lease: oldLease };
+    return this.#set({ ...entry, ...expiry, value: applyArithmetic(kind, old.value, value) });
   }
 
-  get(space: string, key: string): ModelPair | undefined {
-    return this.pairs.find((pair) => pair.space === space && pair.key === key);
+  get(database: string, key: string): ModelEntry | undefined {
+    return this.entries.find((entry) => entry.database === database && entry.key === key);
   }
 
-  /** Setting a pair that has already expired deletes it. */
-  #set(pair: ModelPair): undefined {
-    const isSame = ({ space, key }: ModelPair) => space === pair.space && key === pair.key;
-    if (pair.expiresAtMs > 0 && pair.expiresAtMs <= this.#now.timeMs) {
+  /** Setting an already expired entry deletes the key. */
+  #set(entry: ModelEntry): undefined {
+    const isSame = ({ database, key }: ModelEntry) => database === entry.database && key === entry.key;
+    if (entry.expiresAtMs > 0 && entry.expiresAtMs <= this.#now.timeMs) {
       this.delete(isSame);
       return;
     }
-    const others = this.pairs.filter((other) => !isSame(other));
-    this.pairs = [...others, pair].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
-    this.#changes.push({ kind: "set", space: pair.space, key: pair.key, value: pair.value });
+    const others = this.entries.filter((other) => !isSame(other));
+    this.entries = [...others, entry].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
+    this.#changes.push({ kind: "set", database: entry.database, key: entry.key, value: entry.value });
   }
 
-  #remove(isGone: (pair: ModelPair) => boolean, kind: "deleted" | "expired"): number {
-    const gone = this.pairs.filter(isGone);
-    if (gone.length === 0) return 0;
-    this.pairs = this.pairs.filter((pair) => !gone.includes(pair));
-    for (const { space, key } of gone) this.#changes.push({ kind, space, key, value: "" });
-    return gone.length;
+  #remove(shouldRemove: (entry: ModelEntry) => boolean, kind: "deleted" | "expired"): number {
+    const removed = this.entries.filter(shouldRemove);
+    if (removed.length === 0) return 0;
+    this.entries = this.entries.filter((entry) => !removed.includes(entry));
+    for (const { database, key } of removed) this.#changes.push({ kind, database, key, value: "" });
+    return removed.length;
   }
 }
 
-/** The pairs of a range, as they are reported at the given elapsed time. */
-export function rangeOf(
-  pairs: readonly ModelPair[],
-  space: string,
+/** Reads a range at the given elapsed time, in the format of `serializeEntry`. */
+export function readRange(
+  entries: readonly ModelEntry[],
+  database: string,
   { from, before, limit, reverse, select }: Range,
   elapsedMs: number,
-): { told: string[]; hasMore: boolean } {
-  const found = pairs.filter((pair) => pair.space === space && isIn(pair.key, from.toHex(), before.toHex()));
+): { serialized: string[]; hasMore: boolean } {
+  const found = entries.filter((entry) =>
+    entry.database === database && isInRange(entry.key, from.toHex(), before.toHex())
+  );
   if (reverse) found.reverse();
   const taken = limit === 0 ? found : found.slice(0, limit);
-  const told = taken.map(({ key, value, encoding, version, expiresAtMs, endsAtMs, lease }) => {
-    const ttlMs = endsAtMs === 0 ? 0 : endsAtMs - elapsedMs;
-    return [key, select === "pairs" ? value : "", encoding, version, expiresAtMs, ttlMs, lease].join();
+  const serialized = taken.map(({ key, value, encoding, version, expiresAtMs, deadlineMs, lease }) => {
+    const ttlMs = deadlineMs === 0 ? 0 : deadlineMs - elapsedMs;
+    return [key, select === "entries" ? value : "", encoding, version, expiresAtMs, ttlMs, lease].join();
   });
-  return { told, hasMore: taken.length < found.length };
+  return { serialized, hasMore: taken.length < found.length };
 }
 
-/** The same for a pair that was read. */
-export function toldOf(pair: StoredPair): string {
-  const { key, value, encoding, version, expiresAtMs, ttlMs, lease } = pair;
+/** Serializes an entry for comparison with the model. */
+export function serializeEntry(entry: StoredEntry): string {
+  const { key, value, encoding, version, expiresAtMs, ttlMs, lease } = entry;
   return [key.toHex(), value.toHex(), encoding, version, expiresAtMs, ttlMs, lease].join();
 }
 
-function isIn(key: string, from: string, before: string): boolean {
+function isInRange(key: string, from: string, before: string): boolean {
   return key >= from && (before === "" || key < before);
 }
 
-/** Of 8 bytes in hex, the lowest first. */
-function calculated(kind: string, a: string, b: string): string {
+/** Operands and result are little-endian u64 values in hex. */
+function applyArithmetic(kind: string, a: string, b: string): string {
   const [x = 0n, y = 0n] = [a, b].map((hex) => new BigUint64Array(Uint8Array.fromHex(hex).buffer)[0]);
   const result = kind === "sum" ? x + y : (kind === "min") === (x < y) ? x : y;
   return new Uint8Array(BigUint64Array.of(result).buffer).toHex();

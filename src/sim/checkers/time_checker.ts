@@ -1,49 +1,49 @@
 /**
- * Judges the time that state machines are told. No single clock may decide it.
+ * Checks the replicated time that state machines see. No single clock may determine it.
  *
  * @module
  */
-import { type Entry, timeStampIn } from "../../../packraft/mod.ts";
+import { decodeTimestamp, type Entry } from "../../../packraft/mod.ts";
 import { CLOCK_JITTER_MS, type LoggedTime } from "../../state_machine/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { formatDuration } from "../../replica/mod.ts";
 import { Violation } from "./violation.ts";
-import { BEGINNING_MS, WRONG_BY_MS } from "../../platform/virtual/mod.ts";
+import { MAX_WALL_SKEW_MS, SIM_EPOCH_MS } from "../../platform/virtual/mod.ts";
 
-interface Told {
+interface NodeTime {
   readonly lastApplied: number;
   readonly time: LoggedTime;
 }
 
-export class TimeJudge {
-  /** By node: its time and its last entry after the turn before. */
-  readonly #told = new Map<NodeId, Told>();
+export class TimeChecker {
+  /** Each node's time and applied index after its previous event loop iteration. */
+  readonly #previous = new Map<NodeId, NodeTime>();
   /** By index: the latest majority clock reading in the log. */
   readonly #readingsMs: (number | undefined)[] = [];
 
   /** Called when an entry is applied for the first time on any node. */
   applied({ index, headers }: Pick<Entry, "index" | "headers">): void {
-    this.#readingsMs[index] = (headers && timeStampIn(headers)?.timeMs) || this.#readingsMs[index - 1];
+    this.#readingsMs[index] = (headers && decodeTimestamp(headers)?.timeMs) || this.#readingsMs[index - 1];
   }
 
-  /** A node has done something; `trueMs` have passed since the beginning. */
-  check(node: NodeId, { lastApplied, time }: Told, trueMs: number): void {
-    const before = this.#told.get(node);
+  /** Called after each step of a node. `trueMs` is the time since the run started. */
+  check(node: NodeId, { lastApplied, time }: NodeTime, trueMs: number): void {
+    const before = this.#previous.get(node);
     if (before?.time === time) return;
-    this.#told.set(node, { lastApplied, time });
+    this.#previous.set(node, { lastApplied, time });
     const { timeMs, elapsedMs } = time;
     if (elapsedMs > trueMs) {
       throw new Violation(
-        "time-passes-once",
-        `node ${node} was told that ${elapsedMs} ms have passed, after ${Math.floor(trueMs)} ms`,
+        "bounded-elapsed-time",
+        `elapsed time on node ${node} is ${elapsedMs} ms after only ${Math.floor(trueMs)} ms`,
       );
     }
-    if (timeMs > BEGINNING_MS + trueMs + WRONG_BY_MS) {
+    if (timeMs > SIM_EPOCH_MS + trueMs + MAX_WALL_SKEW_MS) {
       throw new Violation(
         "time-by-majority",
-        `node ${node} was told that it is ${
-          formatDuration(timeMs - BEGINNING_MS - trueMs)
-        } later than it really is, which one clock alone shows`,
+        `replicated time on node ${node} is ${
+          formatDuration(timeMs - SIM_EPOCH_MS - trueMs)
+        } ahead, which only one clock reports`,
       );
     }
     const aheadMs = timeMs - (this.#readingsMs[lastApplied] ?? timeMs);
@@ -54,12 +54,12 @@ export class TimeJudge {
         `after entry ${lastApplied}, the replicated time on node ${node} is ${offset} the clocks of the majority`,
       );
     }
-    // A node that has started again is back at its snapshot.
+    // A restarted node falls back to its snapshot.
     if (before === undefined || lastApplied < before.lastApplied) return;
     const backMs = before.time.elapsedMs - elapsedMs;
     if (backMs <= 0) return;
     throw new Violation(
-      "time-goes-on",
+      "monotonic-time",
       `elapsed time on node ${node} decreased by ${formatDuration(backMs)}`,
     );
   }

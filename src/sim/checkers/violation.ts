@@ -1,5 +1,5 @@
 /**
- * An invariant that does not hold. Thrown by the checkers, caught by the runner.
+ * An invariant violation. Thrown by the checkers and caught by the runner.
  *
  * @module
  */
@@ -16,8 +16,8 @@ export class Violation extends Error {
   }
 }
 
-/** A node failed with an error that did not come from its disk. */
-export function crashOf(node: NodeId, error: unknown): Violation {
+/** Wraps an unexpected (non-storage) error thrown by a node. */
+export function crashViolation(node: NodeId, error: unknown): Violation {
   const detail = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
   return new Violation("no-crash", `node ${node} failed with ${detail}`);
 }

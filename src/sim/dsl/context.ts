@@ -1,80 +1,78 @@
 /**
- * What a scenario can do and see: the steps of the scenario language (`scenario.ts`). Nodes are named by their
- * ids, from 1; times are milliseconds of simulated time.
+ * The steps and assertions of the scenario DSL (`scenario.ts`). Node ids start at 1; times are simulated
+ * milliseconds.
  *
  * @module
  */
 import { appendPacket, ByteWriter, type ClientResponse } from "../../../packraft/mod.ts";
-import { shown } from "../../observability/mod.ts";
-import { BEGINNING_MS, type DiskFaults, type NetworkDials, Random } from "../../platform/virtual/mod.ts";
+import { previewBytes } from "../../observability/mod.ts";
+import { type DiskFaults, type NetworkConditions, Random, SIM_EPOCH_MS } from "../../platform/virtual/mod.ts";
 import type { NodeId, RaftView } from "../../raft/mod.ts";
 import { formatDuration } from "../../replica/mod.ts";
 import { addressAt } from "../bootstrap.ts";
 import { Violation } from "../checkers/violation.ts";
-import { planOf } from "../faults/actions.ts";
-import type { Machine } from "../host.ts";
+import { generatePlan } from "../faults/actions.ts";
+import type { Host } from "../host.ts";
 import { type FaultRates, NO_FAULTS } from "../settings.ts";
 import type { SimClient } from "../workload/client.ts";
 import { type SingleRequest, SingleRequests } from "../workload/single_requests.ts";
 import type { World } from "../world.ts";
-import { StageDirectories } from "./directory_steps.ts";
-import { StageMembers } from "./member_steps.ts";
+import { DirectorySteps } from "./directory_steps.ts";
+import { MemberSteps } from "./member_steps.ts";
 import {
   type Drop,
   type Hold,
-  LetterBox,
-  type MessageChange,
   type MessageFilter,
+  MessageInterceptor,
+  type MessageRewrite,
 } from "./message_interceptor.ts";
-import { StageStore } from "./store_steps.ts";
+import { StoreSteps } from "./store_steps.ts";
 
-/** Longer than a scenario takes, so that the true time does not make up for it. */
-const LEAST_OFF_MS = 120_000;
+/** Longer than any scenario, so true time cannot catch up with the offset. */
+const MIN_CLOCK_OFFSET_MS = 120_000;
 
-/** How long `elect`, `until` and a client's operation may take. */
-const LIMIT_MS = 20_000;
-/** A clock that stands still; not quite, for a rate of zero has no inverse. */
-const STOPPED_CLOCK = 1e-6;
+/** Timeout for `elect`, `until` and client operations. */
+const TIMEOUT_MS = 20_000;
+/** Not exactly zero, because the rate must be invertible. */
+const STOPPED_CLOCK_RATE = 1e-6;
 
-/** Which node a client asks first. */
-export interface At {
+/** The node a client tries first. */
+export interface RequestTarget {
   readonly at?: NodeId;
 }
 
-export class Stage {
-  /** Requests that go to one node once. */
+export class ScenarioContext {
+  /** Requests that are sent to one node, without retries. */
   readonly requests: SingleRequests;
-  /** What has to do with members. */
-  readonly members: StageMembers;
-  /** What people do to data directories. */
-  readonly directories: StageDirectories;
-  /** Atomics, leases and watches. */
-  readonly store: StageStore;
-  readonly programs: StagePrograms;
-  readonly wallClocks: StageWallClocks;
-  /** For what a scenario leaves to chance itself. */
+  readonly members: MemberSteps;
+  readonly directories: DirectorySteps;
+  /** Transactions, leases and watches. */
+  readonly store: StoreSteps;
+  readonly clients: ClientSteps;
+  readonly wallClocks: WallClockSteps;
+  /** For the scenario's own random choices. */
   readonly random: Random;
   readonly #world: World;
   readonly #seed: number;
   readonly #client: SimClient;
-  readonly #letters = new LetterBox();
+  readonly #interceptor = new MessageInterceptor();
   readonly #keys = new Set<string>();
-  readonly #unmet: (detail: string) => void; // told of an expectation that does not hold; may throw
+  readonly #onFailedExpectation: (detail: string) => void; // may throw
 
-  constructor(world: World, seed: number, unmet: (detail: string) => void) {
+  constructor(world: World, seed: number, onFailedExpectation: (detail: string) => void) {
     this.#world = world;
-    this.#unmet = unmet;
+    this.#onFailedExpectation = onFailedExpectation;
     this.#seed = seed;
     this.requests = new SingleRequests(world);
-    this.members = new StageMembers(world);
-    this.directories = new StageDirectories(world);
+    this.members = new MemberSteps(world);
+    this.directories = new DirectorySteps(world);
     this.random = new Random(seed, "scenario");
     this.#client = world.addClient();
-    this.store = new StageStore(world, this.#client, this);
-    this.programs = new StagePrograms(world);
-    this.wallClocks = new StageWallClocks(world);
+    this.store = new StoreSteps(world, this.#client, this);
+    this.clients = new ClientSteps(world);
+    this.wallClocks = new WallClockSteps(world);
     world.setRestarts(false);
-    world.streams.watch = this.#letters.watch;
+    world.streams.interceptor = this.#interceptor.watch;
   }
 
   // ------------------------------------------------------------------------------------------ network
@@ -84,7 +82,7 @@ export class Stage {
     this.#world.apply({ kind: "partition", groups });
   }
 
-  /** Nothing passes from `from` to `to`; the other way stays open. 0 stands for the clients. */
+  /** Cuts the link in one direction. Node 0 means the clients. */
   cut(from: NodeId, to: NodeId): void {
     this.#world.apply({ kind: "cut", from, to });
   }
@@ -95,69 +93,69 @@ export class Stage {
     this.cut(b, a);
   }
 
-  /** None of these reaches any of those, nor they them. */
+  /** Cuts every link between the two groups. */
   isolateFrom(these: readonly NodeId[], those: readonly NodeId[]): void {
     for (const one of these) for (const other of those) this.cutBoth(one, other);
   }
 
-  /** No other node reaches this one, nor it them. Its clients do. */
+  /** Cuts a node off from its peers, but not from clients. */
   isolate(node: NodeId): void {
     for (const other of this.#world.nodes) if (other !== node) this.cutBoth(node, other);
   }
 
-  /** Mends all links. */
+  /** Restores all links. */
   heal(): void {
     this.#world.apply({ kind: "heal" });
   }
 
-  /** Loses exactly these messages between nodes, until the end of it. */
+  /** Drops matching peer messages until stopped. */
   drop(filter: MessageFilter): Drop {
-    return this.#letters.drop(filter);
+    return this.#interceptor.drop(filter);
   }
 
-  /** Replaces messages with others, such as a node with damaged memory would send. */
-  distort(change: MessageChange): Drop {
-    return this.#letters.distort(change);
+  /** Rewrites peer messages, for example to simulate memory corruption on the sender. */
+  rewrite(change: MessageRewrite): Drop {
+    return this.#interceptor.rewrite(change);
   }
 
-  /** Keeps these messages, to deliver them later. */
+  /** Holds matching messages for later delivery. */
   hold(filter: MessageFilter): Hold {
-    return this.#letters.hold(filter);
+    return this.#interceptor.hold(filter);
   }
 
-  /** Changes the dials of the network. */
-  network(dials: Partial<NetworkDials>): void {
-    this.#world.network.dials = { ...this.#world.network.dials, ...dials };
+  /** Changes the network's delay and fault settings. */
+  network(conditions: Partial<NetworkConditions>): void {
+    this.#world.network.conditions = { ...this.#world.network.conditions, ...conditions };
   }
 
   // ---------------------------------------------------------------------------------- nodes and clocks
 
-  /** Ends the process at once; what it has written stays. */
+  /** Kills the process. Unsynced writes survive. */
   crash(...nodes: readonly NodeId[]): void {
     for (const node of nodes) this.#world.apply({ kind: "kill", node });
   }
 
-  /** Cuts the power: what was not synced may be lost. */
+  /** Cuts the power. Unsynced writes may be lost. */
   cutPower(...nodes: readonly NodeId[]): void {
     for (const node of nodes) this.#world.apply({ kind: "powerCut", node });
   }
 
-  /** Cuts the power before the disk operation number `operation` from now. */
+  /** Cuts the power before the `operation`-th disk operation from now. */
   cutPowerAt(node: NodeId, operation: number): void {
     this.#world.apply({ kind: "cutInOperation", node, operations: operation });
   }
 
-  /** Starts nodes; those that run are ended first. */
+  /** Starts the nodes, first killing those that are running. */
   restart(...nodes: readonly NodeId[]): void {
-    for (const node of nodes) this.#machine(node).kill();
-    for (const node of nodes) this.#machine(node).start();
+    for (const node of nodes) this.#host(node).kill();
+    for (const node of nodes) this.#host(node).start();
   }
 
-  /** The process takes nothing in for a while. With `clock: "stops"` the whole machine sleeps, and does not know. */
-  pause(node: NodeId, forMs: number, options: { readonly clock?: "goes on" | "stops" } = {}): void {
+  /** Pauses the process. `clock: "stops"` also stops its clock, as when the host is suspended. */
+  pause(node: NodeId, forMs: number, options: { readonly clock?: "runs" | "stops" } = {}): void {
     this.#world.apply({ kind: "pause", node, forMs });
     if (options.clock !== "stops") return;
-    this.setClockRate(node, STOPPED_CLOCK);
+    this.setClockRate(node, STOPPED_CLOCK_RATE);
     this.#world.queue.after(forMs, () => this.setClockRate(node, 1));
   }
 
@@ -165,17 +163,17 @@ export class Stage {
     this.#world.apply({ kind: "clockStep", node, byMs });
   }
 
-  /** Lets a clock run at `rate` times the true speed. */
+  /** Runs a node's clock at `rate` times true speed. */
   setClockRate(node: NodeId, rate: number): void {
     this.#world.apply({ kind: "clockDrift", node, rate });
   }
 
-  /** Faults by chance, at these rates per minute, with clients at work, for a while. */
-  mayhem(rates: Partial<FaultRates>, forMs: number): void {
+  /** Injects random faults at the given rates per minute, under client load. */
+  injectRandomFaults(rates: Partial<FaultRates>, forMs: number): void {
     const world = this.#world;
     const startMs = world.queue.nowMs;
     const faults = { ...NO_FAULTS, ...rates };
-    for (const { atMs, fault } of planOf(this.#seed, { ...world.settings, faults, safetyMs: forMs })) {
+    for (const { atMs, fault } of generatePlan(this.#seed, { ...world.settings, faults, safetyMs: forMs })) {
       world.queue.at(startMs + atMs, () => world.apply(fault));
     }
     world.setRestarts(true);
@@ -189,40 +187,40 @@ export class Stage {
 
   // -------------------------------------------------------------------------------------------- disks
 
-  /** Sets what goes wrong on a disk by chance, from now on. */
+  /** Sets a disk's fault probabilities. */
   disk(node: NodeId, faults: Partial<DiskFaults>): void {
-    Object.assign(this.#machine(node).disk.faults, faults);
+    Object.assign(this.#host(node).disk.faults, faults);
   }
 
-  /** Each sync takes long, by chance up to `upToMs`; 0 ends it. */
+  /** Delays each fsync by a random time up to `upToMs`; 0 clears the fault. */
   stall(node: NodeId, upToMs: number): void {
     this.#world.apply({ kind: "diskStall", node, upToMs });
     if (upToMs > 0) this.disk(node, { stall: 1 });
   }
 
-  /** No more bytes fit. */
+  /** Makes the disk full. */
   fill(node: NodeId): void {
     this.#world.apply({ kind: "diskFull", node, isFull: true });
   }
 
-  /** There is room again. */
+  /** Undoes `fill`. */
   free(node: NodeId): void {
     this.#world.apply({ kind: "diskFull", node, isFull: false });
   }
 
-  /** Flips a bit on the disk and ends the process; `at` is a part of the log's length, from 0 to 1. */
+  /** Flips a bit in the log and kills the process. `at` is a fraction of the log's length, from 0 to 1. */
   corrupt(node: NodeId, at: number): void {
     this.#world.flipBit(node, { kind: "log", offsetOf: (durableBytes) => Math.floor(durableBytes * at) });
   }
 
-  /** Flips a bit of one byte of the newest segment of the log, or of the snapshot, and ends the process. */
+  /** Flips a bit in the newest log segment or the snapshot, and kills the process. */
   corruptByte(node: NodeId, kind: "log" | "snapshot", offset: number): void {
     this.#world.flipBit(node, { kind, offsetOf: () => offset });
   }
 
-  /** The disk operation number `operation` from now fails. */
+  /** Fails the `operation`-th disk operation from now. */
   failAt(node: NodeId, operation: number): void {
-    this.#machine(node).trouble.failAfter = operation;
+    this.#host(node).diskFaults.failAfter = operation;
   }
 
   wipe(node: NodeId): void {
@@ -231,19 +229,19 @@ export class Stage {
 
   // ---------------------------------------------------------------------------------------- snapshots
 
-  /** Asks a node to take a snapshot, and lets no time pass. */
-  beginSnapshot(node: NodeId): void {
-    this.#world.ask(0, node, { type: "SnapshotRequest" }, () => {});
+  /** Requests a snapshot without advancing time. */
+  startSnapshot(node: NodeId): void {
+    this.#world.send(0, node, { type: "SnapshotRequest" }, () => {});
   }
 
-  /** Lets a node take a snapshot of all that it has applied. */
+  /** Requests a snapshot and waits until it covers everything applied so far. */
   snapshot(node: NodeId): void {
     const upTo = this.view(node)?.lastApplied ?? 0;
-    this.beginSnapshot(node);
+    this.startSnapshot(node);
     this.until(`node ${node} has a snapshot`, () => this.snapshotIndex(node) >= upTo);
   }
 
-  /** The last entry that the newest snapshot of a node stands for; 0 for none, and while it does not run. */
+  /** Last index of the node's newest snapshot; 0 if there is none or the node is down. */
   snapshotIndex(node: NodeId): number {
     return this.view(node)?.snapshot.index ?? 0;
   }
@@ -254,25 +252,27 @@ export class Stage {
     this.#world.advance(forMs);
   }
 
-  /** Lets time pass until `condition` holds, and fails if that takes too long. */
-  until(what: string, condition: () => boolean, limitMs = LIMIT_MS): void {
-    if (this.#world.advanceUntil(condition, limitMs)) return;
-    throw new Violation("expectation", `did not come about within ${limitMs} ms: ${what}`);
+  /** Advances time until `condition` holds. Fails on timeout. */
+  until(description: string, condition: () => boolean, timeoutMs = TIMEOUT_MS): void {
+    if (this.#world.advanceUntil(condition, timeoutMs)) return;
+    throw new Violation("expectation", `timed out after ${timeoutMs} ms waiting for: ${description}`);
   }
 
   /**
-   * Lets time pass until a majority follows one leader, and returns it. With a node given, until they follow that
-   * one: meanwhile the network loses what the other leaders and candidates send.
+   * Advances time until a majority follows one leader, and returns it. If `node` is given, drops the messages
+   * of other leaders and candidates until `node` wins.
    */
   elect(node?: NodeId): NodeId {
     const others = node === undefined ? undefined : this.silenceAllBut(node);
-    const who = node === undefined ? "a leader that a majority follows" : `node ${node} leads a majority`;
-    this.until(who, () => node === undefined ? this.leader !== 0 : this.leader === node);
-    others?.end();
+    const description = node === undefined
+      ? "a leader that a majority follows"
+      : `node ${node} leads a majority`;
+    this.until(description, () => node === undefined ? this.leader !== 0 : this.leader === node);
+    others?.stop();
     return this.leader;
   }
 
-  /** Lets time pass until every node that runs has the leader's log, and has applied all of it. */
+  /** Advances time until every running node has applied the leader's entire log. */
   settle(): void {
     this.until(
       "all nodes have the leader's log",
@@ -280,7 +280,7 @@ export class Stage {
     );
   }
 
-  /** Loses what leaders and candidates other than `node` send: in time, only it can lead. */
+  /** Drops the requests of other leaders and candidates, so that eventually only `node` can lead. */
   silenceAllBut(node: NodeId): Drop {
     return this.drop((message, from) =>
       from !== node &&
@@ -291,56 +291,63 @@ export class Stage {
 
   // ------------------------------------------------------------------------------------------ clients
 
-  /** Writes as an ordinary client does, with retries, until it is done. */
-  put(key: string, value: string, options: At = {}): void {
-    this.#operate(
-      `a client puts ${key} = ${shown(new TextEncoder().encode(value))}`,
+  /** Writes through the regular client, with retries, and waits for the result. */
+  put(key: string, value: string, options: RequestTarget = {}): void {
+    this.#runOperation(
+      `a client puts ${key} = ${previewBytes(new TextEncoder().encode(value))}`,
       key,
       options,
       (done) => this.#client.put(key, done, value),
     );
   }
 
-  /** Deletes as an ordinary client does; whether there was something to delete. */
-  delete(key: string, options: At = {}): boolean {
-    const answer = this.#operate(
+  /** Deletes through the regular client. Returns whether the key existed. */
+  delete(key: string, options: RequestTarget = {}): boolean {
+    const response = this.#runOperation(
       `a client deletes ${key}`,
       key,
       options,
       (done) => this.#client.delete(key, done),
     );
-    return answer.type === "DeleteResponse" && answer.found;
+    return response.type === "DeleteResponse" && response.found;
   }
 
-  /** Reads as an ordinary client does; undefined for a missing key. */
-  get(key: string, options: At = {}): string | undefined {
-    const answer = this.#operate(`a client gets ${key}`, key, options, (done) => this.#client.get(key, done));
-    return answer.type === "GetResponse" && answer.found ? new TextDecoder().decode(answer.value) : undefined;
+  /** Reads through the regular client. Returns undefined for a missing key. */
+  get(key: string, options: RequestTarget = {}): string | undefined {
+    const response = this.#runOperation(
+      `a client gets ${key}`,
+      key,
+      options,
+      (done) => this.#client.get(key, done),
+    );
+    return response.type === "GetResponse" && response.found
+      ? new TextDecoder().decode(response.value)
+      : undefined;
   }
 
-  /** Sends a write to one node, once, and lets no time pass. */
-  beginPut(key: string, value: string, { at }: Required<At>): SingleRequest {
+  /** Sends a write to one node, without retrying or advancing time. */
+  startPut(key: string, value: string, { at }: Required<RequestTarget>): SingleRequest {
     this.#keys.add(key);
     return this.requests.put(key, value, at);
   }
 
-  /** Sends a read to one node, once, and lets no time pass. */
-  beginGet(key: string, { at }: Required<At>): SingleRequest {
+  /** Sends a read to one node, without retrying or advancing time. */
+  startGet(key: string, { at }: Required<RequestTarget>): SingleRequest {
     this.#keys.add(key);
     return this.requests.get(key, at);
   }
 
-  /** Sends a request again as it was. */
-  retry(request: SingleRequest, { at }: Required<At>): void {
+  /** Resends a request unchanged. */
+  retry(request: SingleRequest, { at }: Required<RequestTarget>): void {
     this.requests.send(request, at);
   }
 
-  /** How often the ordinary client has had to try again. */
+  /** Number of retries by the regular client. */
   get retryCount(): number {
     return this.#client.counts.retries;
   }
 
-  // ------------------------------------------------------------------------------------------- seeing
+  // --------------------------------------------------------------------------------------- inspection
 
   get nodes(): readonly NodeId[] {
     return this.#world.nodes;
@@ -359,12 +366,12 @@ export class Stage {
     return followers.length > voters.length / 2 ? leader : 0;
   }
 
-  /** What can be seen of a node from outside; undefined while it does not run. */
+  /** A node's Raft state; undefined while it is down. */
   view(node: NodeId): RaftView | undefined {
-    return this.#machine(node).view();
+    return this.#host(node).view();
   }
 
-  /** The currentTerm of a node, or 0 while it does not run. */
+  /** A node's currentTerm; 0 while it is down. */
   term(node: NodeId): number {
     return this.view(node)?.currentTerm ?? 0;
   }
@@ -378,146 +385,145 @@ export class Stage {
   }
 
   isUp(node: NodeId): boolean {
-    return this.#machine(node).isUp;
+    return this.#host(node).isUp;
   }
 
-  /** The role of a node; undefined while it does not run. */
+  /** Undefined while the node is down. */
   role(node: NodeId): RaftView["role"] | undefined {
     return this.view(node)?.role;
   }
 
-  /** Whether a node has all that the leader has, and has applied it. */
+  /** Whether a node has applied the leader's entire log. */
   hasCaughtUp(node: NodeId): boolean {
     const leader = this.leader === 0 ? undefined : this.view(this.leader);
     const view = this.view(node);
     return view !== undefined && view.leader === leader?.id && view.lastApplied === leader.lastLogIndex;
   }
 
-  /** The digest of what a node's store holds. */
+  /** Digest of a node's store. */
   digest(node: NodeId): number | undefined {
-    return this.#machine(node).replica?.store.digest;
+    return this.#host(node).replica?.store.digest;
   }
 
   /** Messages that were dropped or held so far. */
   get interceptedCount(): number {
-    return this.#letters.count;
+    return this.#interceptor.count;
   }
 
-  /** Adds a line to the story, for what no message shows. */
-  tell(text: string): void {
-    this.#world.trace.say(this.#world.queue.nowMs, () => text, "deed");
+  /** Adds a line to the report, for events that no message shows. */
+  log(text: string): void {
+    this.#world.trace.log(this.#world.queue.nowMs, () => text, "highlight");
   }
 
-  /** Fails unless it is so; `seen` is what there was instead. */
-  expect(what: string, isSo: boolean, seen?: unknown): void {
-    if (isSo) return;
-    const instead = seen === undefined ? "" : `; seen: ${JSON.stringify(seen)}`;
-    this.#unmet(`expected, and not so: ${what}${instead}`);
+  /** Fails unless `condition` is true. `seen` is included in the failure message. */
+  expect(description: string, condition: boolean, seen?: unknown): void {
+    if (condition) return;
+    const suffix = seen === undefined ? "" : `; got ${JSON.stringify(seen)}`;
+    this.#onFailedExpectation(`expectation failed: ${description}${suffix}`);
   }
 
-  /** Fails unless the two are the same, as JSON has it. */
-  expectSame(what: string, actual: unknown, expected: unknown): void {
+  /** Fails unless both values serialize to the same JSON. */
+  expectEqual(description: string, actual: unknown, expected: unknown): void {
     const [seen, wanted] = [JSON.stringify(actual), JSON.stringify(expected)];
-    if (seen !== wanted) this.#unmet(`${what} is ${seen}, and should be ${wanted}`);
+    if (seen !== wanted) this.#onFailedExpectation(`${description}: expected ${wanted}, got ${seen}`);
   }
 
-  // ------------------------------------------------------------------------------------------ the end
+  // ----------------------------------------------------------------------------------------- teardown
 
-  /** Ends all drops, and delivers what is held. */
+  /** Stops intercepting and delivers all held messages. */
   clear(): void {
-    this.#letters.clear();
+    this.#interceptor.clear();
   }
 
-  /** Reads every key once more, for the history to be judged by. */
+  /** Reads every key, so that the linearizability check covers the final values. */
   readAll(): void {
     for (const key of this.#keys) this.get(key);
   }
 
-  #machine(node: NodeId): Machine {
-    return this.#world.machine(node);
+  #host(node: NodeId): Host {
+    return this.#world.host(node);
   }
 
-  #operate(
-    what: string,
+  #runOperation(
+    description: string,
     key: string,
-    { at }: At,
-    begin: (done: (outcome: ClientResponse | "unknown") => void) => void,
+    { at }: RequestTarget,
+    start: (done: (outcome: ClientResponse | "unknown") => void) => void,
   ): ClientResponse {
     this.#keys.add(key);
     if (at !== undefined) this.#client.prefer(at);
     const outcomes: (ClientResponse | "unknown")[] = [];
-    begin((outcome) => outcomes.push(outcome));
-    this.until(what, () => outcomes.length > 0);
-    const [answer = "unknown"] = outcomes;
-    if (answer !== "unknown") return answer;
-    throw new Violation("expectation", `${what}, and gives up without an answer`);
+    start((outcome) => outcomes.push(outcome));
+    this.until(description, () => outcomes.length > 0);
+    const [response = "unknown"] = outcomes;
+    if (response !== "unknown") return response;
+    throw new Violation("expectation", `no response: ${description}`);
   }
 }
 
-/** What a node did with a burst of requests. */
-interface Burst {
-  /** How many it has read in all. */
+interface BurstResult {
+  /** Total number of requests the node read. */
   readonly readCount: number;
-  /** The most that it read before anything else could happen. */
-  readonly mostInOneTurn: number;
+  /** The most requests it read in one event loop iteration. */
+  readonly maxPerIteration: number;
 }
 
-/**
- * The steps of a scenario that concern programs: those that use the client and do not wait for its answers, and those
- * that have no manners.
- */
-class StagePrograms {
+/** Steps for clients that make concurrent calls or misbehave. */
+class ClientSteps {
   readonly #world: World;
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** A program whose connections behave as TCP does. Its calls let no time pass. */
+  /** Adds a client whose connections have TCP semantics. Its calls do not advance time. */
   add(): SimClient {
     return this.#world.addClient({ hasTcp: true });
   }
 
-  /** Sends `count` gets at once and reads no answer. Lets `forMs` pass, and closes the connection. */
-  burst(key: string, { at, count, forMs }: { readonly at: NodeId; count: number; forMs: number }): Burst {
+  /** Pipelines `count` gets without reading any response, then closes the connection after `forMs`. */
+  burst(
+    key: string,
+    { at, count, forMs }: { readonly at: NodeId; count: number; forMs: number },
+  ): BurstResult {
     const world = this.#world;
     const gets = new ByteWriter();
     const message = { type: "GetRequest", key: new TextEncoder().encode(key), mode: "leader" } as const;
     for (let i = 0; i < count; i++) {
       appendPacket(gets, { family: "request", envelope: { transactionId: "" }, message });
     }
-    const close = world.process("a stranger").connect("", addressAt(world.machine(at).port).clientPort, {
-      opened: (stream) => stream.write(gets.view()),
-      failed: () => {},
+    const close = world.process("a raw client").connect("", addressAt(world.host(at).port).clientPort, {
+      onConnect: (stream) => stream.write(gets.view()),
+      onError: () => {},
     });
     const [firstCount, untilMs] = [world.requestCount, world.queue.nowMs + forMs];
-    let mostInOneTurn = 0;
+    let maxPerIteration = 0;
     for (let before = firstCount; world.step(untilMs); before = world.requestCount) {
-      mostInOneTurn = Math.max(mostInOneTurn, world.requestCount - before);
+      maxPerIteration = Math.max(maxPerIteration, world.requestCount - before);
     }
     close();
-    return { readCount: world.requestCount - firstCount, mostInOneTurn };
+    return { readCount: world.requestCount - firstCount, maxPerIteration };
   }
 }
 
-/** What a scenario does to the time of day on its machines. */
-class StageWallClocks {
+/** Steps that change the hosts' wall clocks. */
+class WallClockSteps {
   readonly #world: World;
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** Sets all clocks wrong to one side. The seed says how far: one by years, the others by less than an hour. */
+  /** Skews all clocks in one direction by random amounts: one by years, the others by under an hour. */
   set(side: "ahead" | "behind"): void {
-    const { machines, queue: { nowMs }, trace } = this.#world;
-    for (const { id, wallClock } of machines) {
-      const offMs = () => (wallClock.nowMs - BEGINNING_MS - nowMs) * (side === "ahead" ? 1 : -1);
-      while (offMs() < LEAST_OFF_MS) wallClock.step();
-      trace.say(
+    const { hosts, queue: { nowMs }, trace } = this.#world;
+    for (const { id, wallClock } of hosts) {
+      const offsetMs = () => (wallClock.nowMs - SIM_EPOCH_MS - nowMs) * (side === "ahead" ? 1 : -1);
+      while (offsetMs() < MIN_CLOCK_OFFSET_MS) wallClock.step();
+      trace.log(
         nowMs,
-        () => `node ${id} has its clock set: it is ${formatDuration(offMs())} ${side}`,
-        "deed",
+        () => `node ${id} has its wall clock set ${formatDuration(offsetMs())} ${side}`,
+        "highlight",
       );
     }
   }

@@ -1,5 +1,5 @@
 /**
- * The steps of a scenario that have to do with data directories: what people do to them.
+ * Scenario steps that manipulate data directories.
  *
  * @module
  */
@@ -9,39 +9,39 @@ import type { NodeId } from "../../raft/mod.ts";
 import { DATA_PATH } from "../host.ts";
 import type { World } from "../world.ts";
 
-export class StageDirectories {
+export class DirectorySteps {
   readonly #world: World;
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** Copies the directory of a node that runs. */
+  /** Copies the directory of a running node. */
   backUp(node: NodeId): void {
     this.#world.force({ kind: "backUp", node });
   }
 
-  /** Flips a bit in the middle of a node's oldest segment, or its snapshot. The node runs on, and knows nothing of it. */
-  rot(node: NodeId, kind: "log" | "snapshot" = "log"): void {
-    const { disk } = this.#world.machine(node);
+  /** Silently flips a bit in the middle of a running node's oldest segment or its snapshot. */
+  injectBitRot(node: NodeId, kind: "log" | "snapshot" = "log"): void {
+    const { disk } = this.#world.host(node);
     const path = disk.paths().find((name) => name.includes(`/${kind}-`)) ?? "";
     disk.flipBit(path, (disk.durableBytes(path)?.length ?? 0) >>> 1);
   }
 
-  /** From now on the disk of a node holds no more than this. */
+  /** Limits the capacity of a node's disk. */
   limit(node: NodeId, capacityBytes: number): void {
-    this.#world.machine(node).disk.capacityBytes = capacityBytes;
+    this.#world.host(node).disk.capacityBytes = capacityBytes;
   }
 
-  /** The disk of a node is full as soon as it has the snapshot of a leader. */
+  /** Fills a node's disk as soon as it has received a snapshot from the leader. */
   fillAfterSnapshot(node: NodeId): void {
-    const { disk, trouble } = this.#world.machine(node);
+    const { disk, diskFaults } = this.#world.host(node);
     const { beforeOperation } = disk;
     disk.beforeOperation = (operation, path) => {
       beforeOperation?.(operation, path);
       if (operation !== "rename" || !path.includes(".received")) return;
       disk.beforeOperation = beforeOperation;
-      trouble.fill(true);
+      diskFaults.fill(true);
     };
   }
 
@@ -50,101 +50,103 @@ export class StageDirectories {
     this.#world.force({ kind: "fileLoss", node, files: "snapshot" });
   }
 
-  /** Stops a node and puts the copy back: over its files, as other files, or as an image that shows nothing. */
-  putBack(node: NodeId, as: "files" | "copies" | "image"): void {
-    this.#world.force({ kind: "putBack", node, as });
+  /**
+   * Stops a node and restores its backup: in place, as new files, or as a disk image, which leaves no trace.
+   */
+  restore(node: NodeId, as: "files" | "copies" | "image"): void {
+    this.#world.force({ kind: "restore", node, as });
   }
 
-  /** Stops a node that is to start with its other directory: an empty one at first, then the old one, and so on. */
-  exchange(node: NodeId): void {
+  /** Stops a node and swaps its directory with a second one, which is initially empty. */
+  swap(node: NodeId): void {
     this.#world.force({ kind: "otherDirectory", node });
   }
 
-  /** Stops all nodes, and gives them copies of their directories. */
+  /** Stops all nodes and replaces their directories with copies. */
   moveAll({ isClean }: { readonly isClean: boolean }): void {
     this.#world.force({ kind: "moveCluster", isClean });
   }
 
-  /** Stops a node and takes the last segment of its log away, until `putBack`. */
-  takeLastSegment(node: NodeId): { putBack(): void } {
-    const machine = this.#world.machine(node);
-    const { disk } = machine;
-    machine.kill();
+  /** Stops a node and removes its last log segment until `restore` is called. */
+  removeLastSegment(node: NodeId): { restore(): void } {
+    const host = this.#world.host(node);
+    const { disk } = host;
+    host.kill();
     const path = `${DATA_PATH}/${
       disk.list(DATA_PATH).filter((name) => /^log-\d+\.pack$/.test(name)).sort().at(-1)
     }`;
     const bytes = disk.read(path);
-    const change = (deed: string, act: () => void) => {
+    const change = (verb: string, act: () => void) => {
       act();
       disk.syncDirectory(DATA_PATH);
-      this.#world.soundness.forgets(node);
-      this.#world.checker.onOtherDisk(node);
-      this.#world.trace.say(this.#world.queue.nowMs, () => `${path} of node ${node} is ${deed}`, "fault");
+      this.#world.diskIntegrity.markDamaged(node);
+      this.#world.checker.onDiskReplaced(node);
+      this.#world.trace.log(this.#world.queue.nowMs, () => `${path} of node ${node} is ${verb}`, "fault");
     };
-    change("taken away", () => disk.remove(path));
+    change("removed", () => disk.remove(path));
     return {
-      putBack: () => {
-        machine.kill();
-        change("put back", () => disk.replaceFile(path, bytes));
-        machine.allowStart();
+      restore: () => {
+        host.kill();
+        change("restored", () => disk.replaceFile(path, bytes));
+        host.allowStart();
       },
     };
   }
 
-  /** Leaves an option in the unit file of a node, for each of its starts. */
-  leaveFlag(node: NodeId, flag: "isRejoining" | "isNewCluster"): void {
+  /** Leaves a flag in the node's unit file, so it applies to every start. */
+  leaveFlag(node: NodeId, flag: "rejoin" | "newCluster"): void {
     this.#world.force({ kind: "flagLeft", node, flag, isLeft: true });
   }
 
-  /** Stops a node that is to start with a copy of the directory of another; 0 is its own again. */
-  confuse(node: NodeId, of: NodeId): void {
+  /** Stops a node and gives it a copy of the directory of node `of`; 0 restores its own. */
+  useDirectoryOf(node: NodeId, of: NodeId): void {
     this.#world.force({ kind: "wrongDirectory", node, of });
   }
 
-  /** Stops a node, and starts one of another cluster in its place, until `goAway`. */
-  replaceByStranger(node: NodeId): { goAway(): void } {
+  /** Replaces a node with a node of another cluster until `stop`. */
+  replaceWithForeignNode(node: NodeId): { stop(): void } {
     const fault = { kind: "impostor", node } as const;
-    this.#world.force({ ...fault, isThere: true });
-    return { goAway: () => this.#world.force({ ...fault, isThere: false }) };
+    this.#world.force({ ...fault, isPresent: true });
+    return { stop: () => this.#world.force({ ...fault, isPresent: false }) };
   }
 
-  /** Another process under the id of `node`, with a directory that remembers nothing, asks `to` to let it begin. */
-  askElsewhere(node: NodeId, to: NodeId, round: number): void {
-    this.#world.soundness.forgets(node); // as soon as it is let begin
-    const nowhere = { host: "", peerPort: 0, addressIndex: 0 };
-    const speaker = { from: node, life: 0, wallMs: 0, level: FEATURE_LEVELS.length, luid: "elsewhere" };
-    const envelope = { clusterId: "sim", clusterUid: "", to, ...speaker, ...nowhere };
-    // As if it had just heard an answer: nobody listens at its address.
-    const { currentTerm: answerTerm = 0, part } = this.#world.machine(to).view() ?? {};
-    const readRound = part?.name === "leader" ? part.reads.round : 0;
-    const message = { type: "RejoinRequest", term: 0, round, answerTerm, readRound } as const;
-    const elsewhere = this.#world.process(`node ${node} elsewhere`, { end: node });
-    const stream = this.#world.streams.openLoosely(elsewhere, this.#world.machine(to).port);
-    stream.way?.carry(encodePacket({ family: "peer", envelope, message }));
+  /** Sends `to` a rejoin request from a second process that has the id of `node` and an empty directory. */
+  rejoinFromDuplicate(node: NodeId, to: NodeId, round: number): void {
+    this.#world.diskIntegrity.markDamaged(node); // fenced off once the duplicate is admitted
+    const noAddress = { host: "", peerPort: 0, addressIndex: 0 };
+    const sender = { from: node, incarnation: 0, wallMs: 0, level: FEATURE_LEVELS.length, luid: "elsewhere" };
+    const envelope = { clusterId: "sim", clusterUid: "", to, ...sender, ...noAddress };
+    // The duplicate has no listener, so fill in what a previous response would have contained.
+    const { currentTerm: responseTerm = 0, roleState } = this.#world.host(to).view() ?? {};
+    const readRound = roleState?.name === "leader" ? roleState.reads.round : 0;
+    const message = { type: "RejoinRequest", term: 0, round, responseTerm, readRound } as const;
+    const duplicate = this.#world.process(`duplicate of node ${node}`, { end: node });
+    const stream = this.#world.streams.openUnreliable(duplicate, this.#world.host(to).port);
+    stream.transport?.send(encodePacket({ family: "peer", envelope, message }));
   }
 
-  /** Which life of `node` another has in its log, committed or not. */
-  lifeOf(node: NodeId, { at }: { readonly at: NodeId }): number {
-    const members = this.#world.machine(at).view()?.configuration.members ?? [];
-    return members.find(({ id }) => id === node)?.life ?? 0;
+  /** The incarnation of `node` in the latest configuration of node `at`, committed or not. */
+  incarnationOf(node: NodeId, { at }: { readonly at: NodeId }): number {
+    const members = this.#world.host(at).view()?.configuration.members ?? [];
+    return members.find(({ id }) => id === node)?.incarnation ?? 0;
   }
 
-  /** Gives nodes these logs, by the terms of their entries, before anything else has happened. */
+  /** Initializes the nodes' logs, given as the term of each entry. Must be the first step. */
   writeLogs(logs: Readonly<Record<NodeId, readonly number[]>>, currentTerm: number): void {
     const nodes = Object.keys(logs).map(Number);
     for (const node of nodes) this.#world.apply({ kind: "kill", node });
     for (const node of nodes) {
-      const machine = this.#world.machine(node);
-      const directory = machine.open(new Store());
+      const host = this.#world.host(node);
+      const directory = host.open(new Store());
       const entries = (logs[node] ?? []).map((term, i) => (
         { index: i + 1, term, kind: "noop", data: new Uint8Array() } as const
       ));
       const persist = { sequence: 1, hardState: { currentTerm, votedFor: 0 }, entries };
       directory.append(persist);
       directory.sync();
-      machine.disk.killProcess();
+      host.disk.killProcess();
       this.#world.checker.onDurable(node, persist);
     }
-    for (const node of nodes) this.#world.machine(node).start();
+    for (const node of nodes) this.#world.host(node).start();
   }
 }

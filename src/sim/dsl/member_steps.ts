@@ -1,133 +1,136 @@
 /**
- * The steps of a scenario that have to do with members and with who leads: what an operator does.
+ * Scenario steps for membership changes and leadership transfers.
  *
  * @module
  */
 import type { ClientResponse } from "../../../packraft/mod.ts";
-import type { Configuration, MemberChange, NodeId, WishedRole } from "../../raft/mod.ts";
+import type { Configuration, MemberChange, NodeId, RequestedRole } from "../../raft/mod.ts";
 import { addressAt } from "../bootstrap.ts";
 import { votersIn } from "../checkers/committed_members.ts";
-import type { WishOutcome } from "../faults/operator.ts";
+import type { OperationOutcome } from "../faults/operator.ts";
 import { Violation } from "../checkers/violation.ts";
 import type { World } from "../world.ts";
 
-const LIMIT_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
-/** A wish that was sent to one node, once. */
-export interface SentWish {
-  answer: ClientResponse | "refused" | undefined;
+/** A membership change sent to one node, without retries. */
+export interface SentChange {
+  response: ClientResponse | "refused" | undefined;
 }
 
-export class StageMembers {
+export class MemberSteps {
   readonly #world: World;
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** Registers a node and starts it, like an operator that tries until it is done. */
-  add(node: NodeId, limitMs?: number): void {
-    const machine = this.#world.machine(node);
-    const answer = this.#wish(`node ${node} is registered`, (ended) => {
-      const change = { kind: "register", id: node, address: addressAt(machine.port) } as const;
-      this.#world.operator.change(change, ended, limitMs);
+  /** Registers a node, with retries, and starts it. */
+  add(node: NodeId, timeoutMs?: number): void {
+    const host = this.#world.host(node);
+    const response = this.#runOperation(`node ${node} is registered`, (onDone) => {
+      const change = { kind: "register", id: node, address: addressAt(host.port) } as const;
+      this.#world.operator.change(change, onDone, timeoutMs);
     });
-    if (answer.type !== "MembersResponse") {
+    if (response.type !== "MembersResponse") {
       throw new Violation("expectation", `node ${node} was not registered`);
     }
-    this.#world.soundness.forgive(node);
-    machine.join(answer);
+    this.#world.diskIntegrity.markIntact(node);
+    host.join(response);
   }
 
   remove(node: NodeId): void {
-    const answer = this.#wish(`node ${node} is deregistered`, (ended) => {
-      this.#world.operator.change({ kind: "deregister", id: node }, ended);
+    const response = this.#runOperation(`node ${node} is deregistered`, (onDone) => {
+      this.#world.operator.change({ kind: "deregister", id: node }, onDone);
     });
-    if (answer.type !== "MembersResponse") throw new Violation("expectation", `node ${node} was not removed`);
-    this.#world.trace.say(this.#world.queue.nowMs, () => `node ${node} is removed from the cluster`, "fault");
+    if (response.type !== "MembersResponse") {
+      throw new Violation("expectation", `node ${node} was not removed`);
+    }
+    this.#world.trace.log(this.#world.queue.nowMs, () => `node ${node} is removed from the cluster`, "fault");
   }
 
-  /** Starts a node that was removed, with the directory that it had. */
+  /** Starts a removed node with its old directory. */
   startRemoved(node: NodeId): void {
-    this.#world.machine(node).join(undefined);
+    this.#world.host(node).join(undefined);
   }
 
-  /** Starts a node that is told these members, and asks nobody: as from its configuration file. */
+  /** Starts a node as if its configuration file listed these members. */
   startWith(node: NodeId, members: Configuration): void {
-    this.#world.machine(node).join(members);
+    this.#world.host(node).join(members);
   }
 
-  /** Starts a node at another address, and tells the others. */
+  /** Restarts a node at a new address and updates the membership. */
   move(node: NodeId): void {
-    const machine = this.#world.machine(node);
-    machine.moveTo(machine.port + 1);
-    machine.start();
-    this.#wish(`node ${node} is known at its new address`, (ended) => {
-      this.#world.operator.change({ kind: "move", id: node, address: addressAt(machine.port) }, ended);
+    const host = this.#world.host(node);
+    host.moveTo(host.port + 1);
+    host.start();
+    this.#runOperation(`node ${node} is known at its new address`, (onDone) => {
+      this.#world.operator.change({ kind: "move", id: node, address: addressAt(host.port) }, onDone);
     });
   }
 
-  /** Tells a node to end, as SIGTERM does; no time passes. */
+  /** Starts a graceful shutdown, like SIGTERM, without advancing time. */
   stop(node: NodeId): void {
     this.#world.apply({ kind: "stop", node });
   }
 
-  /** Lets a node lead. Returns the answer. */
+  /** Requests a leadership transfer and waits for the response. */
   transfer(to: NodeId): ClientResponse {
-    return this.#wish(
-      "leadership is handed over, or not",
-      (ended) => this.#world.operator.transfer(to, ended),
+    return this.#runOperation(
+      "the leadership transfer succeeds or fails",
+      (onDone) => this.#world.operator.transfer(to, onDone),
     );
   }
 
-  /** Somebody at the console of a node wants it in this role; no time passes. */
-  wishFor(node: NodeId, role: WishedRole): void {
+  /** Runs the console command `new-state` without advancing time. */
+  requestRole(node: NodeId, role: RequestedRole): void {
     this.#world.apply({ kind: "newState", node, role });
   }
 
-  /** Sends a change to one node, once, and lets no time pass. */
-  begin(change: MemberChange, { at }: { readonly at: NodeId }): SentWish {
+  /** Sends a change to one node, without retrying or advancing time. */
+  startChange(change: MemberChange, { at }: { readonly at: NodeId }): SentChange {
     const address = change.kind === "deregister" ? { host: "", peerPort: 0, clientPort: 0 } : change.address;
-    const sent: SentWish = { answer: undefined };
-    this.#world.ask(
+    const sent: SentChange = { response: undefined };
+    this.#world.send(
       0,
       at,
       { type: "ChangeMembersRequest", change: change.kind, id: change.id, ...address },
-      (answer) => sent.answer = answer,
+      (response) => sent.response = response,
     );
     return sent;
   }
 
-  /** The voters as a node has them, committed or not. */
+  /** The voters in a node's latest configuration, committed or not. */
   votersOf(node: NodeId): NodeId[] {
-    if (node === 0) return []; // nobody leads
-    const configuration = this.#world.machine(node).view()?.configuration;
+    if (node === 0) return []; // no leader
+    const configuration = this.#world.host(node).view()?.configuration;
     return configuration === undefined ? [] : votersIn(configuration);
   }
 
-  /** Whether a node has ended because it is no member any more. */
-  isAway(node: NodeId): boolean {
-    return this.#world.machine(node).condition === "away";
+  /** Whether a node has exited because it is no longer a member. */
+  isRemoved(node: NodeId): boolean {
+    return this.#world.host(node).status === "nonMember";
   }
 
-  /** Lets time pass until a node counts exactly these voters. */
+  /** Advances time until a node's configuration has exactly these voters. */
   untilVoters(node: NodeId, voters: readonly NodeId[]): void {
     const wanted = voters.join();
-    if (this.#world.advanceUntil(() => this.votersOf(node).join() === wanted, LIMIT_MS)) return;
+    if (this.#world.advanceUntil(() => this.votersOf(node).join() === wanted, TIMEOUT_MS)) return;
     throw new Violation(
       "expectation",
-      `node ${node} counts ${this.votersOf(node).join(", ")} as voters, and should count ${
-        voters.join(", ")
-      }`,
+      `node ${node} has voters ${this.votersOf(node).join(", ")}; expected ${voters.join(", ")}`,
     );
   }
 
-  #wish(what: string, begin: (ended: (outcome: WishOutcome) => void) => void): ClientResponse {
-    let outcome: WishOutcome | undefined;
-    begin((answer) => outcome = answer);
-    this.#world.advanceUntil(() => outcome !== undefined, LIMIT_MS);
-    const answer = outcome as WishOutcome | undefined;
-    if (answer !== undefined && answer !== "unknown") return answer;
-    throw new Violation("expectation", `did not come about: ${what}`);
+  #runOperation(
+    description: string,
+    start: (onDone: (outcome: OperationOutcome) => void) => void,
+  ): ClientResponse {
+    let outcome: OperationOutcome | undefined;
+    start((response) => outcome = response);
+    this.#world.advanceUntil(() => outcome !== undefined, TIMEOUT_MS);
+    const response = outcome as OperationOutcome | undefined;
+    if (response !== undefined && response !== "unknown") return response;
+    throw new Violation("expectation", `timed out waiting for: ${description}`);
   }
 }

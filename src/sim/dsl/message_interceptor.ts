@@ -1,75 +1,73 @@
 /**
- * Takes messages out of the network while a scenario wants it: to lose exactly these, to deliver them later, or to
- * deliver others in their place.
+ * Intercepts peer messages so that a scenario can drop, delay or rewrite them.
  *
  * @module
  */
 import { encodePacket, type PeerMessage } from "../../../packraft/mod.ts";
-import type { WriteWatch } from "../../platform/virtual/mod.ts";
+import type { WriteInterceptor } from "../../platform/virtual/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
-import { packetsIn } from "../workload/raw_client.ts";
+import { decodePackets } from "../workload/raw_client.ts";
 
-/** A message between nodes that is about to enter the network. */
-export interface Letter {
+/** A peer message that is about to enter the network. */
+export interface InterceptedMessage {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly message: PeerMessage;
-  /** Puts it on its way after all, or another in its place. */
-  readonly send: (instead?: PeerMessage) => void;
+  /** Forwards the message or a replacement. */
+  readonly send: (replacement?: PeerMessage) => void;
 }
 
-/** Opens what nodes write to each other. `take` is shown each message, and says whether it takes it out of the network. */
-export function letterWatch(take: (letter: Letter) => boolean): WriteWatch {
+/** Decodes peer traffic and forwards each message unless `intercept` returns true. */
+export function interceptMessages(intercept: (intercepted: InterceptedMessage) => boolean): WriteInterceptor {
   return (from, to, bytes, send) => {
-    if (from === 0 || to === 0) return send(bytes); // of a client
-    for (const packet of packetsIn(bytes)) {
+    if (from === 0 || to === 0) return send(bytes); // client traffic
+    for (const packet of decodePackets(bytes)) {
       if (packet.family !== "peer") continue;
       const { message } = packet;
-      const sendOn = (instead = message) => send(encodePacket({ ...packet, message: instead }));
-      if (!take({ from, to, message, send: sendOn })) sendOn();
+      const forward = (replacement = message) => send(encodePacket({ ...packet, message: replacement }));
+      if (!intercept({ from, to, message, send: forward })) forward();
     }
   };
 }
 
-/** Which messages are meant. */
 export type MessageFilter = (message: PeerMessage, from: NodeId, to: NodeId) => boolean;
 
-/** What arrives instead of a message; undefined for the message itself. */
-export type MessageChange = (message: PeerMessage, from: NodeId, to: NodeId) => PeerMessage | undefined;
+/** Returns a replacement, or undefined to leave the message unchanged. */
+export type MessageRewrite = (message: PeerMessage, from: NodeId, to: NodeId) => PeerMessage | undefined;
 
-/** Messages that are lost from now on, until `end`. */
+/** Handle for a rule that drops or rewrites messages. */
 export interface Drop {
   readonly count: number;
-  end(): void;
+  stop(): void;
 }
 
-/** Messages that are kept from now on. */
+/** Handle for a rule that holds messages. */
 export interface Hold {
-  /** How many are kept at present. */
+  /** Number of messages currently held. */
   readonly count: number;
-  /** Keeps what it has and lets new ones pass. */
+  /** Lets new messages pass, but keeps those already held. */
   close(): void;
-  /** Puts what it has on its way, `copies` times, and lets new ones pass. */
+  /** Sends each held message `copies` times and lets new messages pass. */
   release(copies?: number): void;
 }
 
-export class LetterBox {
-  /** How many messages were taken out. */
+export class MessageInterceptor {
+  /** Total number of intercepted messages. */
   count = 0;
-  readonly #rules: ((letter: Letter) => boolean)[] = [];
-  readonly #kept: Letter[][] = [];
+  readonly #rules: ((intercepted: InterceptedMessage) => boolean)[] = [];
+  readonly #held: InterceptedMessage[][] = [];
 
-  /** Looks into what nodes write to each other, while there are rules. */
-  readonly watch: WriteWatch = (from, to, bytes, send) => {
+  /** Decodes traffic only while there are rules. */
+  readonly watch: WriteInterceptor = (from, to, bytes, send) => {
     if (this.#rules.length === 0) send(bytes);
-    else this.#open(from, to, bytes, send);
+    else this.#decode(from, to, bytes, send);
   };
-  readonly #open = letterWatch((letter) => this.#take(letter));
+  readonly #decode = interceptMessages((intercepted) => this.#intercept(intercepted));
 
-  /** Whether a rule took the letter; the newest is asked first. */
-  #take(letter: Letter): boolean {
+  /** Returns whether a rule matched. Newer rules take precedence. */
+  #intercept(intercepted: InterceptedMessage): boolean {
     for (let i = this.#rules.length - 1; i >= 0; i--) {
-      if (this.#rules[i]?.(letter) !== true) continue;
+      if (this.#rules[i]?.(intercepted) !== true) continue;
       this.count++;
       return true;
     }
@@ -78,68 +76,67 @@ export class LetterBox {
 
   drop(filter: MessageFilter): Drop {
     let count = 0;
-    const end = this.#addRule((letter) => {
-      const isMeant = filter(letter.message, letter.from, letter.to);
-      if (isMeant) count++;
-      return isMeant;
+    const stop = this.#addRule((intercepted) => {
+      const matches = filter(intercepted.message, intercepted.from, intercepted.to);
+      if (matches) count++;
+      return matches;
     });
     return {
       get count() {
         return count;
       },
-      end,
+      stop,
     };
   }
 
-  /** Changes messages on their way, until `end`. */
-  distort(change: MessageChange): Drop {
+  rewrite(change: MessageRewrite): Drop {
     let count = 0;
-    const end = this.#addRule((letter) => {
-      const instead = change(letter.message, letter.from, letter.to);
-      if (instead === undefined) return false;
+    const stop = this.#addRule((intercepted) => {
+      const replacement = change(intercepted.message, intercepted.from, intercepted.to);
+      if (replacement === undefined) return false;
       count++;
-      letter.send(instead);
+      intercepted.send(replacement);
       return true;
     });
     return {
       get count() {
         return count;
       },
-      end,
+      stop,
     };
   }
 
   hold(filter: MessageFilter): Hold {
-    const kept: Letter[] = [];
-    this.#kept.push(kept);
-    const close = this.#addRule((letter) => {
-      const isMeant = filter(letter.message, letter.from, letter.to);
-      if (isMeant) kept.push(letter);
-      return isMeant;
+    const held: InterceptedMessage[] = [];
+    this.#held.push(held);
+    const close = this.#addRule((intercepted) => {
+      const matches = filter(intercepted.message, intercepted.from, intercepted.to);
+      if (matches) held.push(intercepted);
+      return matches;
     });
     return {
       get count() {
-        return kept.length;
+        return held.length;
       },
       close,
       release: (copies = 1) => {
         close();
-        for (const letter of kept.splice(0)) for (let i = 0; i < copies; i++) letter.send();
+        for (const intercepted of held.splice(0)) for (let i = 0; i < copies; i++) intercepted.send();
       },
     };
   }
 
-  /** Ends all rules; what is kept goes on its way. */
+  /** Removes all rules and sends the held messages. */
   clear(): void {
     this.#rules.length = 0;
-    for (const kept of this.#kept) for (const letter of kept.splice(0)) letter.send();
+    for (const held of this.#held) for (const intercepted of held.splice(0)) intercepted.send();
   }
 
-  #addRule(rule: (letter: Letter) => boolean): () => void {
+  #addRule(rule: (intercepted: InterceptedMessage) => boolean): () => void {
     this.#rules.push(rule);
     return () => {
-      const place = this.#rules.indexOf(rule);
-      if (place >= 0) this.#rules.splice(place, 1);
+      const index = this.#rules.indexOf(rule);
+      if (index >= 0) this.#rules.splice(index, 1);
     };
   }
 }

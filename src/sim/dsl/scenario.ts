@@ -1,10 +1,10 @@
 /**
- * Scenarios: what may happen to a cluster, told step by step and given a name.
+ * Scenarios: named, scripted sequences of faults and client operations.
  *
  * ```ts
  * scenario("paused-leader", {
  *   nodes: 3,
- *   says: "a leader that slept serves no stale read",
+ *   description: "a paused leader serves no stale read",
  *   source: "Raft §8",
  * }, (c) => {
  *   c.elect(1);
@@ -13,56 +13,58 @@
  *   c.elect(2);
  *   c.put("x", "new", { at: 2 });
  *   c.advance(3_000);
- *   c.expectSame("x", c.get("x", { at: 1 }), "new");
+ *   c.expectEqual("x", c.get("x", { at: 1 }), "new");
  * });
  * ```
  *
- * The steps are methods of {@linkcode Stage}. Time passes only in a step that says so, and what a step leaves to
- * chance follows from the seed: a scenario holds on every seed. All invariants are checked after every event, and
- * unless a scenario says otherwise it ends as every run does: a healed majority must serve and agree, and what the
- * clients saw must be linearizable.
+ * The steps are methods of {@linkcode ScenarioContext}. Time advances only in steps that wait. All randomness
+ * derives from the seed, and a scenario must pass on every seed. Invariants are checked after every event. A
+ * scenario ends like any other run: a healed majority must serve requests and converge, and the client
+ * history must be linearizable.
  *
  * @module
  */
 import { type InvariantName, INVARIANTS } from "../checkers/invariants.ts";
 import type { Mutant } from "../mutant.ts";
-import { CALM_NETWORK, Random } from "../../platform/virtual/mod.ts";
-import { logsOf } from "../report/node_logs.ts";
+import { HEALTHY_NETWORK, Random } from "../../platform/virtual/mod.ts";
+import { collectLogs } from "../report/node_logs.ts";
 import {
+  catchFailure,
+  checkHistory,
+  countFaults,
+  countOperations,
   type Failure,
-  failureOf,
-  faultsOf,
-  judgeHistory,
   livenessPhase,
-  operationsOf,
   type RunResult,
 } from "../run.ts";
 import { NO_FAULTS, type Settings } from "../settings.ts";
-import { Stage } from "./context.ts";
+import { ScenarioContext } from "./context.ts";
 import { Violation } from "../checkers/violation.ts";
 import { World } from "../world.ts";
 import type { TraceLine } from "../report/trace.ts";
 
 export interface ScenarioOptions {
   readonly nodes: number;
-  /** What the scenario shows, in one sentence. */
-  readonly says: string;
-  /** Where it is stated, or where it went wrong. */
+  /** One-line statement of the property under test. */
+  readonly description: string;
+  /** The paper section or bug report it comes from. */
   readonly source: string;
-  /** Settings that differ from those of all scenarios. */
+  /** Overrides for {@linkcode SETTINGS}. */
   readonly settings?: Partial<Settings>;
-  /** The lines of the trace that its story must not leave out. */
-  readonly stresses?: (line: TraceLine) => boolean;
-  /** The promise that no server can keep here: the scenario fails unless the checker sees it broken. */
-  readonly breaks?: InvariantName;
+  /** Selects trace lines that the report must include. */
+  readonly highlights?: (line: TraceLine) => boolean;
+  /**
+   * An invariant that no implementation could uphold here. The scenario fails unless the checker detects the
+   * violation.
+   */
+  readonly violates?: InvariantName;
 }
 
 export interface Scenario extends ScenarioOptions {
   readonly name: string;
-  readonly play: (c: Stage) => void;
+  readonly run: (c: ScenarioContext) => void;
 }
 
-/** What came of a scenario. */
 export interface ScenarioResult extends RunResult {
   readonly scenario: string;
 }
@@ -70,14 +72,14 @@ export interface ScenarioResult extends RunResult {
 export interface ScenarioRunOptions {
   readonly mutant?: Mutant;
   /**
-   * Whether the play goes on when something is not as expected, to show which promise of Raft breaks as a result. By
-   * default it ends there.
+   * Continue after a failed expectation, to show which Raft invariant is violated as a result. Default:
+   * false.
    */
-  readonly goesOn?: boolean;
-  readonly records?: boolean;
+  readonly continueOnFailure?: boolean;
+  readonly recordTrace?: boolean;
 }
 
-/** Short timeouts, a calm network, and no fault that the scenario does not name. */
+/** Defaults for scenarios: short timeouts, a reliable network and no random faults. */
 export const SETTINGS: Omit<Settings, "nodes"> = {
   spares: 0,
   heartbeatMs: 50,
@@ -88,92 +90,98 @@ export const SETTINGS: Omit<Settings, "nodes"> = {
   thinkMs: 100,
   inFlight: 1,
   safetyMs: 0,
-  // Almost the same delay for all: what is sent first arrives first, unless a scenario sees to it.
-  network: { ...CALM_NETWORK, minDelayMs: 0.5, meanDelayMs: 0.02 },
+  // Nearly constant delay, so messages arrive in order unless the scenario reorders them.
+  network: { ...HEALTHY_NETWORK, minDelayMs: 0.5, meanDelayMs: 0.02 },
   faults: NO_FAULTS,
-  fileLossShare: 0,
-  ambush: 0,
+  fileLossRatio: 0,
+  leaderIsolation: 0,
   hasTls: false,
   lingerMs: 10_000,
   maxAppendBytes: 1_000_000,
   maxInflightAppends: 64,
-  maxCommandsAtOnce: 512,
+  maxBatchCommands: 512,
   shortWrite: 0,
   segmentBytes: 1_000_000,
   snapshotAfterBytes: 1_000_000_000,
   snapshotChunkBytes: 1_000,
   keptLogBytes: 0,
   loadedLogBytes: 1_000_000,
-  hasBegun: true,
+  isBootstrapped: true,
 };
 
-export function scenario(name: string, options: ScenarioOptions, play: (c: Stage) => void): Scenario {
-  return { name, ...options, play };
+export function scenario(
+  name: string,
+  options: ScenarioOptions,
+  run: (c: ScenarioContext) => void,
+): Scenario {
+  return { name, ...options, run };
 }
 
-/** Runs a scenario. Equal arguments give equal results. A mutant's settings are left out: the scenario has its own. */
+/** Runs a scenario deterministically. A mutant's settings are ignored in favour of the scenario's. */
 export function runScenario(
   scenario: Scenario,
   seed: number,
   options: ScenarioRunOptions = {},
 ): ScenarioResult {
   const settings: Settings = { ...SETTINGS, nodes: scenario.nodes, ...scenario.settings };
-  const { mutant, records = false, goesOn = false } = options;
-  const world = new World({ seed, settings, records, ...(mutant === undefined ? {} : { mutant }) });
+  const { mutant, recordTrace = false, continueOnFailure = false } = options;
+  const world = new World({ seed, settings, recordTrace, ...(mutant === undefined ? {} : { mutant }) });
   let unmet: Failure | undefined;
   let linesUpToUnmet = 0;
-  const stage = new Stage(world, seed, (detail) => {
-    if (!goesOn) throw new Violation("expectation", detail);
+  const context = new ScenarioContext(world, seed, (detail) => {
+    if (!continueOnFailure) throw new Violation("expectation", detail);
     if (unmet === undefined) linesUpToUnmet = world.trace.lines.length;
     unmet ??= { invariant: "expectation", detail, atMs: world.queue.nowMs };
   });
-  const end = failureOf(world, () => {
-    scenario.play(stage);
-    stage.clear();
+  const finalFailure = catchFailure(world, () => {
+    scenario.run(context);
+    context.clear();
     livenessPhase(world, new Random(seed, "liveness"));
-    stage.readAll();
-    judgeHistory(world);
+    context.readAll();
+    checkHistory(world);
   });
-  const failure = end === undefined || end.invariant === "expectation" ? unmet ?? end : end;
+  const failure = finalFailure === undefined || finalFailure.invariant === "expectation"
+    ? unmet ?? finalFailure
+    : finalFailure;
   const lines = failure !== undefined && failure === unmet
     ? world.trace.lines.slice(0, linesUpToUnmet)
     : world.trace.lines;
-  const operations = operationsOf(world);
+  const operations = countOperations(world);
   return {
     scenario: scenario.name,
     seed,
     settings,
     plan: [],
-    failure: scenario.breaks === undefined ? failure : failureToNotice(world, scenario.breaks, failure),
+    failure: scenario.violates === undefined ? failure : expectViolation(world, scenario.violates, failure),
     traceHash: world.trace.hash,
-    lines: lines.map((line) => scenario.stresses?.(line) ? { ...line, kind: "deed" } : line),
-    logs: records ? logsOf(world) : [],
+    lines: lines.map((line) => scenario.highlights?.(line) ? { ...line, kind: "highlight" } : line),
+    logs: recordTrace ? collectLogs(world) : [],
     simulatedMs: world.queue.nowMs,
     events: world.events,
-    faults: { ...faultsOf(world), intercepted: stage.interceptedCount },
+    faults: { ...countFaults(world), intercepted: context.interceptedCount },
     operations: {
       ...operations,
-      ok: operations.ok + stage.requests.doneCount,
-      unknown: operations.unknown + stage.requests.undoneCount,
+      ok: operations.ok + context.requests.doneCount,
+      unknown: operations.unknown + context.requests.pendingCount,
     },
   };
 }
 
-/** Where a promise must break, the failure is that it does not. */
-function failureToNotice(
+/** Inverts the result of a scenario that must violate an invariant. */
+function expectViolation(
   world: World,
-  breaks: InvariantName,
+  violates: InvariantName,
   failure: Failure | undefined,
 ): Failure | undefined {
   const { nowMs } = world.queue;
   if (failure === undefined) {
     return {
       invariant: "expectation",
-      detail: `the checker did not notice that this breaks: ${INVARIANTS[breaks].says}`,
+      detail: `the checker missed an expected violation of: ${INVARIANTS[violates].description}`,
       atMs: nowMs,
     };
   }
-  if (failure.invariant !== breaks) return failure;
-  world.trace.say(nowMs, () => `as expected, "${breaks}" is broken: ${failure.detail}`);
+  if (failure.invariant !== violates) return failure;
+  world.trace.log(nowMs, () => `"${violates}" is violated, as expected: ${failure.detail}`);
   return undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * The steps of a scenario that use all of the store. On the wire these are mere bytes, so each step tells the story what
- * it means. The answers go to the same judges as those of a seeded run.
+ * Scenario steps for transactions, leases and watches. These are opaque bytes on the wire, so each step logs
+ * a description for the report. Responses go through the same checkers as in a random run.
  *
  * @module
  */
@@ -9,18 +9,18 @@ import {
   type ClientResponse,
   FEATURE_LEVELS,
   type Mutation,
-  NEWS,
-  PLAIN_MUTATION,
-  READ_ANSWER,
+  MUTATION_DEFAULTS,
+  READ_RESULT,
   STORE_COMMANDS,
-  STORE_QUESTIONS,
+  STORE_QUERIES,
   type StoreCommands,
+  WATCH_EVENTS,
 } from "../../../packraft/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { SimClient } from "../workload/client.ts";
-import { encoded } from "../workload/store_client.ts";
-import { outcomeOf, WatchJudge } from "../checkers/store_checker.ts";
-import { wordsOfOutcome } from "../checkers/store_format.ts";
+import { encodeOperation } from "../workload/store_client.ts";
+import { decodeOutcome, WatchChecker } from "../checkers/store_checker.ts";
+import { formatOutcome } from "../checkers/store_format.ts";
 import { Violation } from "../checkers/violation.ts";
 import type { World } from "../world.ts";
 
@@ -28,27 +28,32 @@ const encoder = new TextEncoder();
 const ALL_KEYS = { from: new Uint8Array(), before: new Uint8Array() };
 
 interface Steps {
-  tell(text: string): void;
-  until(what: string, condition: () => boolean): void;
+  log(text: string): void;
+  until(description: string, condition: () => boolean): void;
 }
 
-export function setting(key: string, value: string, more: Partial<Mutation> = {}): Mutation {
-  return { ...PLAIN_MUTATION, kind: "set", key: encoder.encode(key), value: encoder.encode(value), ...more };
+export function setMutation(key: string, value: string, more: Partial<Mutation> = {}): Mutation {
+  return {
+    ...MUTATION_DEFAULTS,
+    kind: "set",
+    key: encoder.encode(key),
+    value: encoder.encode(value),
+    ...more,
+  };
 }
 
-/** What has come of a watch so far. */
-export interface BegunWatch {
+export interface WatchProgress {
   responseCount: number;
-  /** The code of the error that ended it, or "refused" if its connection broke. */
+  /** The error code that ended the watch, or "refused" if the connection failed. */
   endedWith: string | undefined;
 }
 
-function watchOfAll(afterVersion: number): Uint8Array {
-  const { number, schema } = STORE_QUESTIONS.watch;
-  return encoded(number, schema, { space: "", keys: [], ranges: [ALL_KEYS], afterVersion });
+function encodeWatchAll(afterVersion: number): Uint8Array {
+  const { number, schema } = STORE_QUERIES.watch;
+  return encodeOperation(number, schema, { database: "", keys: [], ranges: [ALL_KEYS], afterVersion });
 }
 
-export class StageStore {
+export class StoreSteps {
   readonly #world: World;
   readonly #client: SimClient;
   readonly #steps: Steps;
@@ -59,63 +64,67 @@ export class StageStore {
     this.#steps = steps;
   }
 
-  /** Has a command carried out, and returns the index of its entry. `what` is the command in words. */
-  submit<Name extends keyof StoreCommands>(what: string, name: Name, fields: StoreCommands[Name]): number {
+  /** Executes a command and returns its log index. `description` appears in the report. */
+  submit<Name extends keyof StoreCommands>(
+    description: string,
+    name: Name,
+    fields: StoreCommands[Name],
+  ): number {
     const { number, schema } = STORE_COMMANDS[name];
-    const judge = this.#world.checker.store;
-    const seenBefore = judge.answeredUpTo;
-    const { index, result } = this.#ask(
-      what,
+    const checker = this.#world.checker.store;
+    const minIndex = checker.acknowledgedUpTo;
+    const { index, result } = this.#call(
+      description,
       "SubmitResponse",
-      (done) => this.#client.submit(encoded(number, schema, fields), done),
+      (done) => this.#client.submit(encodeOperation(number, schema, fields), done),
     );
-    this.#tell(`is answered at entry ${index}: ${wordsOfOutcome(outcomeOf(result))}`);
-    judge.wrote(this.#client.id, seenBefore, index, result);
+    this.#log(`gets the result of entry ${index}: ${formatOutcome(decodeOutcome(result))}`);
+    checker.wrote(this.#client.id, minIndex, index, result);
     return index;
   }
 
-  /** Changes keys together, if those in `versions` are still at these. */
-  atomic(what: string, mutations: Mutation[], versions: Record<string, number> = {}): number {
+  /** Applies `mutations` atomically if the keys in `versions` still have those versions. */
+  atomic(description: string, mutations: Mutation[], versions: Record<string, number> = {}): number {
     const checks = Object.entries(versions).map(([key, version]) => ({ key: encoder.encode(key), version }));
-    return this.submit(what, "atomic", { space: "", checks, mutations });
+    return this.submit(description, "atomic", { database: "", checks, mutations });
   }
 
-  /** Reads all pairs, for the judge to compare with what should be there. */
+  /** Reads all keys and checks them against the model. */
   read(): void {
-    const { number, schema } = STORE_QUESTIONS.read;
-    const question = {
-      space: "",
-      ranges: [{ ...ALL_KEYS, limit: 0, reverse: false, select: "pairs" }],
+    const { number, schema } = STORE_QUERIES.read;
+    const query = {
+      database: "",
+      ranges: [{ ...ALL_KEYS, limit: 0, reverse: false, select: "entries" }],
     } as const;
-    const judge = this.#world.checker.store;
-    const seenBefore = judge.answeredUpTo;
-    const { appliedIndex, answers } = this.#ask(
-      "read all pairs",
+    const checker = this.#world.checker.store;
+    const minIndex = checker.acknowledgedUpTo;
+    const { appliedIndex, results } = this.#call(
+      "read all keys",
       "QueryResponse",
-      (done) => this.#client.query(encoded(number, schema, question), done),
+      (done) => this.#client.query(encodeOperation(number, schema, query), done),
     );
-    const read = answers.map((answer) => READ_ANSWER.read(new ByteReader(answer)));
-    judge.read(this.#client.id, seenBefore, appliedIndex, question, read);
+    const read = results.map((response) => READ_RESULT.read(new ByteReader(response)));
+    checker.read(this.#client.id, minIndex, appliedIndex, query, read);
   }
 
-  /** Watches all keys at a node, until it has told of the entry `upTo`. */
+  /** Watches all keys on a node until the watch reaches entry `upTo`. */
   watch({ at, after, upTo }: { readonly at: NodeId; readonly after: number; readonly upTo: number }): void {
-    const judge = new WatchJudge(this.#world.checker.store, this.#client.id, () => true, after);
-    this.#tell(`asks node ${at} for all changes after entry ${after}`);
-    const ear = this.#world.hear(this.#client.id, at, watchOfAll(after), (response) => {
+    const checker = new WatchChecker(this.#world.checker.store, this.#client.id, () => true, after);
+    this.#log(`watches all keys on node ${at} after entry ${after}`);
+    const connection = this.#world.watch(this.#client.id, at, encodeWatchAll(after), (response) => {
       if (response === "refused" || response.type !== "SubscribeResponse") return;
-      for (const news of response.news) judge.told(NEWS.read(new ByteReader(news)));
-      if (response.toldUpTo > 0) judge.toldAllUpTo(response.toldUpTo);
+      for (const event of response.events) checker.onEvent(WATCH_EVENTS.read(new ByteReader(event)));
+      if (response.progressVersion > 0) checker.onProgress(response.progressVersion);
     });
-    this.#steps.until(`node ${at} tells of entry ${upTo}`, () => judge.toldUpTo >= upTo);
-    ear.close();
+    this.#steps.until(`the watch on node ${at} reaches entry ${upTo}`, () => checker.progressVersion >= upTo);
+    connection.close();
   }
 
-  /** Watches all keys at a node from now on, and lets no time pass. */
-  beginWatch({ at }: { readonly at: NodeId }): BegunWatch {
-    const watch: BegunWatch = { responseCount: 0, endedWith: undefined };
-    this.#tell(`asks node ${at} for all changes from now on`);
-    this.#world.hear(this.#client.id, at, watchOfAll(0), (response) => {
+  /** Starts watching all keys on a node without advancing time. */
+  startWatch({ at }: { readonly at: NodeId }): WatchProgress {
+    const watch: WatchProgress = { responseCount: 0, endedWith: undefined };
+    this.#log(`watches all keys on node ${at}`);
+    this.#world.watch(this.#client.id, at, encodeWatchAll(0), (response) => {
       if (response === "refused") return void (watch.endedWith ??= response);
       watch.responseCount++;
       if (response.type === "ErrorResponse") watch.endedWith = response.code;
@@ -123,59 +132,59 @@ export class StageStore {
     return watch;
   }
 
-  /** How much time has passed, as the store of a node was told. */
+  /** Replicated elapsed time in a node's store. */
   elapsedMs(node: NodeId): number {
-    return this.#world.machine(node).replica?.store.time.elapsedMs ?? 0;
+    return this.#world.host(node).replica?.store.time.elapsedMs ?? 0;
   }
 
-  /** The state of a node goes wrong in its memory, from the next entry on and until it is made anew. */
-  spoil(node: NodeId): void {
-    this.#world.checker.wrongStates.spoil(node, this.#world.machine(node).view()?.lastApplied ?? 0);
-    this.#steps.tell(`the state of node ${node} goes wrong`);
+  /** Corrupts a node's in-memory state from the next entry until the state is rebuilt. */
+  corruptState(node: NodeId): void {
+    this.#world.checker.corruptedStates.corrupt(node, this.#world.host(node).view()?.lastApplied ?? 0);
+    this.#steps.log(`the state of node ${node} is corrupted`);
   }
 
-  isWrong(node: NodeId): boolean {
-    return this.#world.checker.wrongStates.has(node);
+  isCorrupted(node: NodeId): boolean {
+    return this.#world.checker.corruptedStates.has(node);
   }
 
-  /** Starts a node again, with a store that knows what `version` brings. */
+  /** Restarts a node with support for the feature level of `version`. */
   upgrade(node: NodeId, version: string): void {
-    const machine = this.#world.machine(node);
-    machine.kill();
-    machine.levels = [...FEATURE_LEVELS, version];
-    this.#steps.tell(`node ${node} is upgraded to version ${version}`);
-    machine.start();
+    const host = this.#world.host(node);
+    host.kill();
+    host.levels = [...FEATURE_LEVELS, version];
+    this.#steps.log(`node ${node} is upgraded to version ${version}`);
+    host.start();
   }
 
-  /** How many pairs a node has. It sends all of them, in as many pages as it takes. */
-  countPairs({ at }: { readonly at: NodeId }): number {
-    let [count, isWhole] = [0, false];
-    this.#world.ask(0, at, { type: "DataRequest", mode: "leader" }, (answer) => {
-      if (answer === "refused" || answer.type !== "DataResponse") return;
-      count += answer.pairs.length;
-      isWhole = !answer.more;
+  /** Counts a node's keys with a full, paginated scan. */
+  countKeys({ at }: { readonly at: NodeId }): number {
+    let [count, isComplete] = [0, false];
+    this.#world.send(0, at, { type: "DataRequest", mode: "leader" }, (response) => {
+      if (response === "refused" || response.type !== "DataResponse") return;
+      count += response.entries.length;
+      isComplete = !response.more;
     });
-    this.#steps.until(`node ${at} has sent all pairs`, () => isWhole);
+    this.#steps.until(`node ${at} has sent all keys`, () => isComplete);
     return count;
   }
 
-  #ask<Type extends ClientResponse["type"]>(
-    what: string,
+  #call<Type extends ClientResponse["type"]>(
+    description: string,
     type: Type,
-    begin: (done: (outcome: ClientResponse | "unknown") => void) => void,
+    start: (done: (outcome: ClientResponse | "unknown") => void) => void,
   ): Extract<ClientResponse, { type: Type }> {
     const outcomes: (ClientResponse | "unknown")[] = [];
-    this.#tell(`asks to ${what}`);
-    begin((outcome) => outcomes.push(outcome));
-    this.#steps.until(what, () => outcomes.length > 0);
-    const [answer = "unknown"] = outcomes;
-    if (answer !== "unknown" && answer.type === type) {
-      return answer as Extract<ClientResponse, { type: Type }>;
+    this.#log(`requests: ${description}`);
+    start((outcome) => outcomes.push(outcome));
+    this.#steps.until(description, () => outcomes.length > 0);
+    const [response = "unknown"] = outcomes;
+    if (response !== "unknown" && response.type === type) {
+      return response as Extract<ClientResponse, { type: Type }>;
     }
-    throw new Violation("expectation", `a client asks to ${what}, and gives up without an answer`);
+    throw new Violation("expectation", `no response to client request: ${description}`);
   }
 
-  #tell(text: string): void {
-    this.#steps.tell(`client ${this.#client.id} ${text}`);
+  #log(text: string): void {
+    this.#steps.log(`client ${this.#client.id} ${text}`);
   }
 }

@@ -1,10 +1,9 @@
 /**
- * What can be done to a simulated cluster, as data: a plan is a list of these, so it can be drawn from a seed,
- * printed, and shrunk to the few that matter.
+ * Faults as plain data, so that a fault plan can be generated from a seed, printed and shrunk.
  *
  * @module
  */
-import type { NodeId, WishedRole } from "../../raft/mod.ts";
+import type { NodeId, RequestedRole } from "../../raft/mod.ts";
 import { Random } from "../../platform/virtual/mod.ts";
 import type { FaultRates, Settings } from "../settings.ts";
 
@@ -18,74 +17,75 @@ const LOST_FILES = {
 
 export type LostFiles = keyof typeof LOST_FILES;
 
-/** One thing done to the cluster. */
 export type Fault =
   /** Nodes of different groups cannot reach each other; a node in two groups bridges them. */
   | { readonly kind: "partition"; readonly groups: readonly (readonly NodeId[])[] }
-  /** Nothing passes from one node to another; the other way is open. 0 stands for the clients. */
+  /** Cuts a link in one direction. Node 0 means the clients. */
   | { readonly kind: "cut"; readonly from: NodeId; readonly to: NodeId }
-  /** All links are mended. */
+  /** Restores all links. */
   | { readonly kind: "heal" }
   | { readonly kind: "clog"; readonly from: NodeId; readonly to: NodeId; readonly forMs: number }
   | { readonly kind: "kill"; readonly node: NodeId }
-  /** It is told to end, as by SIGTERM: it lets another lead, answers what waits, and seals its log. */
+  /**
+   * Graceful shutdown, as on SIGTERM: the node transfers leadership, responds to pending requests and seals
+   * its log.
+   */
   | { readonly kind: "stop"; readonly node: NodeId }
   | { readonly kind: "powerCut"; readonly node: NodeId }
   | { readonly kind: "cutInOperation"; readonly node: NodeId; readonly operations: number }
   | { readonly kind: "pause"; readonly node: NodeId; readonly forMs: number }
   | { readonly kind: "clockStep"; readonly node: NodeId; readonly byMs: number }
   | { readonly kind: "clockDrift"; readonly node: NodeId; readonly rate: number }
-  /** Applying takes this long from now on; 0 ends it. */
+  /** Slows down the state machine; 0 clears the fault. */
   | { readonly kind: "slowApply"; readonly node: NodeId; readonly msPerCommand: number }
-  /** Syncs take up to `upToMs` from now on; 0 ends it. */
+  /** Delays fsyncs by up to `upToMs`; 0 clears the fault. */
   | { readonly kind: "diskStall"; readonly node: NodeId; readonly upToMs: number }
-  /** The next sync, append or rename fails. */
+  /** The next fsync or append fails. */
   | { readonly kind: "diskError"; readonly node: NodeId; readonly operation: "sync" | "append" }
-  /** No more bytes fit; ended by `isFull: false`. */
   | { readonly kind: "diskFull"; readonly node: NodeId; readonly isFull: boolean }
-  /** A durable bit of its log flips. */
+  /** Flips a durable bit in one of the node's files. */
   | { readonly kind: "bitFlip"; readonly node: NodeId }
-  /** It is stopped, and somebody removes files from its directory. */
+  /** Stops the node and deletes files from its directory. */
   | { readonly kind: "fileLoss"; readonly node: NodeId; readonly files: LostFiles }
   | { readonly kind: "wipe"; readonly node: NodeId }
-  /** Its data directory is copied while it runs. */
+  /** Copies the data directory of a running node. */
   | { readonly kind: "backUp"; readonly node: NodeId }
-  /** The copy is put back: over the files that are there, in their place, or as an image of the disk, which shows nothing. */
-  | { readonly kind: "putBack"; readonly node: NodeId; readonly as: "files" | "copies" | "image" }
-  /** It starts with its other directory: an empty one at first, then the old one, and so on. */
+  /** Restores the backup: in place, as new files, or as a disk image, which leaves no trace. */
+  | { readonly kind: "restore"; readonly node: NodeId; readonly as: "files" | "copies" | "image" }
+  /** Swaps the node's directory with a second one, which is initially empty. */
   | { readonly kind: "otherDirectory"; readonly node: NodeId }
-  /** All nodes stop, and go on with copies of their directories. */
+  /** Restarts all nodes from copies of their directories. */
   | { readonly kind: "moveCluster"; readonly isClean: boolean }
-  /** It is started with a copy of another node's directory; 0 is its own again. */
+  /** Gives the node a copy of the directory of node `of`; 0 restores its own. */
   | { readonly kind: "wrongDirectory"; readonly node: NodeId; readonly of: NodeId }
-  /** A node of another cluster starts in its place, until that one has gone. */
-  | { readonly kind: "impostor"; readonly node: NodeId; readonly isThere: boolean }
-  /** An option that was meant for one start stays in the unit file, or is taken out. */
+  /** Starts or stops a node of another cluster at this node's address. */
+  | { readonly kind: "impostor"; readonly node: NodeId; readonly isPresent: boolean }
+  /** Adds a one-time flag to the node's unit file, or removes it. */
   | {
     readonly kind: "flagLeft";
     readonly node: NodeId;
-    readonly flag: "isRejoining" | "isNewCluster";
+    readonly flag: "rejoin" | "newCluster";
     readonly isLeft: boolean;
   }
-  /** An operator's wishes. */
+  /** Operator requests. */
   | { readonly kind: "addMember"; readonly node: NodeId }
   | { readonly kind: "removeMember"; readonly node: NodeId }
   | { readonly kind: "moveMember"; readonly node: NodeId }
-  /** To this node; 0 is whichever the leader picks. */
+  /** Transfers leadership to `node`; 0 lets the leader choose. */
   | { readonly kind: "transfer"; readonly node: NodeId }
-  /** Somebody asks a node all that `status`, `members`, `explain` and its page ask. */
+  /** Sends the requests used by `status`, `members`, `explain` and the dashboard. */
   | { readonly kind: "inquiry"; readonly node: NodeId }
-  /** A person at the console of a node wants it in this role. */
-  | { readonly kind: "newState"; readonly node: NodeId; readonly role: WishedRole };
+  /** Runs the console command `new-state`. */
+  | { readonly kind: "newState"; readonly node: NodeId; readonly role: RequestedRole };
 
-/** A fault with its time. */
+/** A scheduled fault. */
 export interface Action {
   readonly atMs: number;
   readonly fault: Fault;
 }
 
-/** The plan of faults that follows from a seed and its settings, in order of time. */
-export function planOf(seed: number, settings: Settings): Action[] {
+/** Generates the fault plan for a seed, sorted by time. */
+export function generatePlan(seed: number, settings: Settings): Action[] {
   const random = new Random(seed, "plan");
   const nodes = Array.from({ length: settings.nodes + settings.spares }, (_, i) => i + 1);
   const actions: Action[] = [];
@@ -94,31 +94,36 @@ export function planOf(seed: number, settings: Settings): Action[] {
     const meanGapMs = 60_000 / perMinute;
     const gapMs = () => -Math.log(1 - random.next()) * meanGapMs;
     for (let atMs = gapMs(); atMs < settings.safetyMs; atMs += gapMs()) {
-      for (const action of drawn(name, atMs, nodes, random)) actions.push(action);
+      for (const action of randomFault(name, atMs, nodes, random)) actions.push(action);
     }
   }
-  // Drawn separately, so that all else stays as it is for the seed.
+  // A separate random stream, so the rest of the plan is unaffected.
   const losses = new Random(seed, "file losses");
   return actions.sort((a, b) => a.atMs - b.atMs).map(({ atMs, fault }) => {
-    if (fault.kind !== "bitFlip" || !losses.chance(settings.fileLossShare)) return { atMs, fault };
+    if (fault.kind !== "bitFlip" || !losses.chance(settings.fileLossRatio)) return { atMs, fault };
     const files = losses.pick(Object.keys(LOST_FILES) as LostFiles[]);
     return { atMs, fault: { kind: "fileLoss", node: fault.node, files } };
   });
 }
 
-/** One occurrence of a kind of fault, with its end if it has one. */
-function drawn(name: keyof FaultRates, atMs: number, nodes: readonly NodeId[], random: Random): Action[] {
+/** Generates one fault and, if it is a lasting one, the action that clears it. */
+function randomFault(
+  name: keyof FaultRates,
+  atMs: number,
+  nodes: readonly NodeId[],
+  random: Random,
+): Action[] {
   const node = random.pick(nodes);
   const untilMs = atMs + random.between(100, 5_000);
   const lasting = (fault: Fault, end: Fault): Action[] => [{ atMs, fault }, { atMs: untilMs, fault: end }];
   const once = (fault: Fault): Action[] => [{ atMs, fault }];
   switch (name) {
     case "partition":
-      return lasting(drawnPartition(nodes, random), { kind: "heal" });
+      return lasting(randomPartition(nodes, random), { kind: "heal" });
     case "oneWay":
-      return lasting({ kind: "cut", from: node, to: anotherThan(node, nodes, random) }, { kind: "heal" });
+      return lasting({ kind: "cut", from: node, to: pickOtherNode(node, nodes, random) }, { kind: "heal" });
     case "clog": {
-      const to = anotherThan(node, nodes, random);
+      const to = pickOtherNode(node, nodes, random);
       return once({ kind: "clog", from: node, to, forMs: random.between(10, 5_000) });
     }
     case "kill":
@@ -126,7 +131,7 @@ function drawn(name: keyof FaultRates, atMs: number, nodes: readonly NodeId[], r
     case "inquiry":
       return once({ kind: name, node });
     case "powerCut":
-      // Now and then the whole house goes dark.
+      // Occasionally all hosts lose power together.
       return random.chance(0.15)
         ? nodes.map((each) => ({ atMs, fault: { kind: "powerCut", node: each } }))
         : once({ kind: "powerCut", node });
@@ -170,9 +175,9 @@ function drawn(name: keyof FaultRates, atMs: number, nodes: readonly NodeId[], r
       return once({ kind: name, node });
     case "transfer":
       return once({ kind: "transfer", node: random.chance(0.5) ? 0 : node });
-    case "putBack": {
+    case "restore": {
       const as = random.pick(["files", "copies", "image"] as const);
-      return lasting({ kind: "backUp", node }, { kind: "putBack", node, as });
+      return lasting({ kind: "backUp", node }, { kind: "restore", node, as });
     }
     case "otherDirectory":
       return lasting({ kind: "otherDirectory", node }, { kind: "otherDirectory", node });
@@ -180,15 +185,19 @@ function drawn(name: keyof FaultRates, atMs: number, nodes: readonly NodeId[], r
       return once({ kind: "moveCluster", isClean: random.chance(0.5) });
     case "wrongDirectory": {
       const wrong = { kind: "wrongDirectory", node } as const;
-      return lasting({ ...wrong, of: anotherThan(node, nodes, random) }, { ...wrong, of: 0 });
+      return lasting({ ...wrong, of: pickOtherNode(node, nodes, random) }, { ...wrong, of: 0 });
     }
     case "impostor":
-      return lasting({ kind: "impostor", node, isThere: true }, { kind: "impostor", node, isThere: false });
+      return lasting({ kind: "impostor", node, isPresent: true }, {
+        kind: "impostor",
+        node,
+        isPresent: false,
+      });
     case "flagLeft": {
       const left = {
         kind: "flagLeft",
         node,
-        flag: random.pick(["isRejoining", "isNewCluster"] as const),
+        flag: random.pick(["rejoin", "newCluster"] as const),
       } as const;
       return lasting({ ...left, isLeft: true }, { ...left, isLeft: false });
     }
@@ -197,8 +206,8 @@ function drawn(name: keyof FaultRates, atMs: number, nodes: readonly NodeId[], r
   }
 }
 
-/** Into two halves, one node alone, each alone, or two halves with a bridge between them. */
-function drawnPartition(nodes: readonly NodeId[], random: Random): Fault {
+/** One of: a single isolated node, two halves, all nodes isolated, or two halves joined by a bridge node. */
+function randomPartition(nodes: readonly NodeId[], random: Random): Fault {
   const [first, ...rest] = random.shuffled(nodes);
   if (first === undefined) return { kind: "heal" };
   const half = Math.ceil(rest.length / 2);
@@ -211,27 +220,27 @@ function drawnPartition(nodes: readonly NodeId[], random: Random): Fault {
   return { kind: "partition", groups };
 }
 
-function anotherThan(node: NodeId, nodes: readonly NodeId[], random: Random): NodeId {
+function pickOtherNode(node: NodeId, nodes: readonly NodeId[], random: Random): NodeId {
   const others = nodes.filter((other) => other !== node);
   return others.length === 0 ? node : random.pick(others);
 }
 
-const PUT_BACK = {
-  files: "over the files that are there",
-  copies: "in its place",
-  image: "as an image of the whole disk",
+const RESTORE_MODES = {
+  files: "in place",
+  copies: "as new files",
+  image: "as a disk image",
 } as const;
 
-/** What a fault does, to be read after "at 12.3 s: ". */
-export function sentenceOfFault(fault: Fault): string {
+/** Describes a fault for the trace. */
+export function formatFault(fault: Fault): string {
   const end = (id: NodeId) => id === 0 ? "the clients" : `node ${id}`;
   switch (fault.kind) {
     case "partition":
       return `the network splits into ${fault.groups.map((group) => `{${group.join(", ")}}`).join(" and ")}`;
     case "cut":
-      return `nothing passes from ${end(fault.from)} to ${end(fault.to)} any more`;
+      return `traffic from ${end(fault.from)} to ${end(fault.to)} is blocked`;
     case "heal":
-      return "all links are mended";
+      return "all links are restored";
     case "clog":
       return `the link from ${end(fault.from)} to ${end(fault.to)} is clogged for ${
         Math.round(fault.forMs)
@@ -239,9 +248,9 @@ export function sentenceOfFault(fault: Fault): string {
     case "kill":
       return `node ${fault.node} is killed`;
     case "stop":
-      return `node ${fault.node} is told to stop`;
+      return `node ${fault.node} receives SIGTERM`;
     case "inquiry":
-      return `somebody asks node ${fault.node} how it is`;
+      return `the operator queries the status of node ${fault.node}`;
     case "powerCut":
       return `node ${fault.node} loses power`;
     case "cutInOperation":
@@ -255,7 +264,7 @@ export function sentenceOfFault(fault: Fault): string {
     case "diskStall":
       return fault.upToMs === 0
         ? `the disk of node ${fault.node} is fast again`
-        : `syncs of node ${fault.node} take up to ${fault.upToMs} ms`;
+        : `fsyncs on node ${fault.node} take up to ${fault.upToMs} ms`;
     case "slowApply":
       return fault.msPerCommand === 0
         ? `node ${fault.node} applies commands quickly again`
@@ -263,44 +272,46 @@ export function sentenceOfFault(fault: Fault): string {
     case "diskError":
       return `the next ${fault.operation} of node ${fault.node} fails`;
     case "diskFull":
-      return `the disk of node ${fault.node} ${fault.isFull ? "is full" : "has room again"}`;
+      return `the disk of node ${fault.node} ${fault.isFull ? "is full" : "has free space again"}`;
     case "bitFlip":
       return `a bit flips on the disk of node ${fault.node}`;
     case "fileLoss":
-      return `node ${fault.node} is stopped, and loses ${LOST_FILES[fault.files]}`;
+      return `node ${fault.node} is stopped and loses ${LOST_FILES[fault.files]}`;
     case "wipe":
-      return `node ${fault.node} loses its disk, and gets an empty one`;
+      return `node ${fault.node} has its disk wiped`;
     case "backUp":
-      return `the directory of node ${fault.node} is copied while it runs`;
-    case "putBack":
-      return `node ${fault.node} is stopped, and the copy of its directory put back ${PUT_BACK[fault.as]}`;
+      return `the directory of node ${fault.node} is backed up while it runs`;
+    case "restore":
+      return `node ${fault.node} is stopped and its backup is restored ${RESTORE_MODES[fault.as]}`;
     case "otherDirectory":
-      return `node ${fault.node} is stopped, and starts with its other directory`;
+      return `node ${fault.node} is restarted with its other directory`;
     case "moveCluster":
       return `all nodes ${
-        fault.isClean ? "are stopped" : "lose power"
-      }, and go on with copies of their directories`;
+        fault.isClean ? "stop" : "lose power"
+      } and restart from copies of their directories`;
     case "wrongDirectory":
       return fault.of === 0
         ? `node ${fault.node} has its own directory again`
-        : `node ${fault.node} is stopped, and started with a copy of the directory of node ${fault.of}`;
+        : `node ${fault.node} is restarted with a copy of the directory of node ${fault.of}`;
     case "impostor":
-      return fault.isThere
-        ? `node ${fault.node} is stopped, and a node of another cluster starts in its place`
-        : `the node of another cluster in the place of node ${fault.node} has gone`;
+      return fault.isPresent
+        ? `node ${fault.node} is replaced by a node of another cluster`
+        : `the foreign node that replaced node ${fault.node} stops`;
     case "flagLeft": {
-      const option = fault.flag === "isRejoining" ? "--rejoin" : "--new-cluster";
-      return `${option} is ${fault.isLeft ? "put into" : "taken out of"} the unit file of node ${fault.node}`;
+      const option = fault.flag === "rejoin" ? "--rejoin" : "--new-cluster";
+      return `${option} is ${fault.isLeft ? "added to" : "removed from"} the unit file of node ${fault.node}`;
     }
     case "addMember":
       return `the operator registers node ${fault.node}`;
     case "removeMember":
       return `the operator deregisters node ${fault.node}`;
     case "moveMember":
-      return `node ${fault.node} gets another address`;
+      return `node ${fault.node} moves to a new address`;
     case "transfer":
-      return `the operator wants ${fault.node === 0 ? "another node" : `node ${fault.node}`} to lead`;
+      return `the operator transfers leadership to ${
+        fault.node === 0 ? "another node" : `node ${fault.node}`
+      }`;
     case "newState":
-      return `somebody at the console of node ${fault.node} wants it to be ${fault.role}`;
+      return `the operator runs "new-state ${fault.role}" on the console of node ${fault.node}`;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The nodes whose states have gone wrong in memory. Other nodes can tell: the hashes of such a node differ from some
- * entry on. Its pairs stay right, so that the judges of answers go on. Its files stay right too, so a start mends it.
+ * Simulates in-memory state corruption by altering a node's state hashes from some index on. Its data stays
+ * correct, so the other checkers still apply. So do its files, so a restart repairs it.
  *
  * @module
  */
@@ -9,54 +9,59 @@ import type { NodeId } from "../../raft/mod.ts";
 import type { DivergedError } from "../../replica/mod.ts";
 import { Violation } from "../checkers/violation.ts";
 
-export class WrongStates {
-  /** For each node that is wrong now, the last entry after which it was right. */
-  readonly #rightUpTo = new Map<NodeId, number>();
-  #wasAnyWrong = false;
+export class CorruptedStates {
+  /** For each corrupted node, the last index at which its state was correct. */
+  readonly #correctUpTo = new Map<NodeId, number>();
+  #wasAnyCorrupted = false;
 
   has(node: NodeId): boolean {
-    return this.#rightUpTo.has(node);
+    return this.#correctUpTo.has(node);
   }
 
-  /** The state of a node is wrong from the next entry on. */
-  spoil(node: NodeId, lastApplied: number): void {
-    if (!this.has(node)) this.#rightUpTo.set(node, lastApplied);
-    this.#wasAnyWrong = true;
+  /** Corrupts a node's state from the next entry on. */
+  corrupt(node: NodeId, lastApplied: number): void {
+    if (!this.has(node)) this.#correctUpTo.set(node, lastApplied);
+    this.#wasAnyCorrupted = true;
   }
 
-  /** A node has made its state anew, from its files or from the snapshot of another. */
-  mend(node: NodeId): void {
-    this.#rightUpTo.delete(node);
+  /** The node rebuilt its state from disk or from the leader's snapshot. */
+  repair(node: NodeId): void {
+    this.#correctUpTo.delete(node);
   }
 
   /**
-   * A message as a node sends it, or takes it in. To change the hashes that come to a wrong node is the same as to
-   * change those with which it compares them. Each node is wrong in its own way.
+   * Alters the hashes in a message that `node` sends or receives. Altering an incoming hash is equivalent to
+   * altering the local hash it is compared with. Each node is corrupted differently.
    */
   asSeenBy(node: NodeId, message: PeerMessage): PeerMessage {
-    if (message.type === "AppendEntriesResponse" && this.#isWrongAt(node, message.hashIndex)) {
+    if (message.type === "AppendEntriesResponse" && this.#isCorruptedAt(node, message.hashIndex)) {
       return { ...message, stateHash: (message.stateHash ^ node) >>> 0 };
     }
-    if (message.type === "AppendEntriesRequest" && this.#isWrongAt(node, message.divergesAt)) {
+    if (message.type === "AppendEntriesRequest" && this.#isCorruptedAt(node, message.divergesAt)) {
       return { ...message, wrongHash: (message.wrongHash ^ node) >>> 0 };
     }
     return message;
   }
 
-  /** A node may say that its state is wrong only if that is so. Any leader may stop in a dispute, if there is one. */
+  /**
+   * A node may stop as diverged only if it is corrupted. A leader may stop over a dispute if any node was.
+   */
   checkStop(node: NodeId, { code, index }: DivergedError): void {
-    if (code === "disputed" && !this.#wasAnyWrong) {
-      throw new Violation("only-the-wrong-stop", `node ${node} stops in a dispute, and all states are equal`);
-    }
-    if (code === "diverged" && !this.#isWrongAt(node, index)) {
+    if (code === "disputed" && !this.#wasAnyCorrupted) {
       throw new Violation(
-        "only-the-wrong-stop",
-        `node ${node} stops because its state is wrong since entry ${index}, and it is right there`,
+        "no-false-divergence",
+        `node ${node} stopped over a hash dispute, but all states are equal`,
+      );
+    }
+    if (code === "diverged" && !this.#isCorruptedAt(node, index)) {
+      throw new Violation(
+        "no-false-divergence",
+        `node ${node} stopped as diverged at entry ${index}, but its state is correct there`,
       );
     }
   }
 
-  #isWrongAt(node: NodeId, index: number): boolean {
-    return index > (this.#rightUpTo.get(node) ?? Infinity);
+  #isCorruptedAt(node: NodeId, index: number): boolean {
+    return index > (this.#correctUpTo.get(node) ?? Infinity);
   }
 }

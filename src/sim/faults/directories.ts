@@ -1,26 +1,26 @@
 /**
- * What people do to data directories: copy them and put an older state back, start a node with another directory for
- * once, move a whole cluster, and leave options in unit files that were meant for one start.
+ * Operator mistakes with data directories: restoring an old backup, starting with the wrong directory, moving
+ * a whole cluster, and leaving one-time flags in unit files.
  *
- * What drafty promises of a directory that is older than what its node promised: no acknowledged write is lost, no term
- * has two leaders, and the others go on, *if it is noticed*. It is noticed
+ * If a directory is older than what its node acknowledged, drafty guarantees that no acknowledged write is
+ * lost, no term has two leaders and the other nodes stay available, *provided the rollback is detected*. It
+ * is detected
  *
- * - by the file system, where files were written over or replaced by copies (`directory_opening.ts`);
- * - by any majority of the others, where the node has begun another life since (`incarnations.ts`).
+ * - from file metadata, if files were overwritten or replaced by copies (`directory_opening.ts`);
+ * - by any majority of the other nodes, if the node has had a later incarnation (`incarnations.ts`).
  *
- * An image of the disk that is put back within one life shows nothing, and nobody may be alive who could tell. So such
- * an image is put back only where there are witnesses: a majority of the others holds all that the node has forgotten,
- * and no vote is among that. Then its leader, if it still leads, must find out; and if it does not lead any more,
- * nothing may come of it. Without witnesses it is a lost disk that says it is whole, and drafty promises nothing for
- * that.
+ * Restoring a disk image within one incarnation leaves no local trace. The simulator does so only if there
+ * are witnesses: a majority, excluding the node, holds every lost entry, and no vote is lost. The leader must
+ * then detect the rollback or, if it was deposed, the rollback must be harmless. Without witnesses drafty
+ * guarantees nothing.
  *
  * @module
  */
-import { imageOf, type Random, type SimDirectory, type SimDisk } from "../../platform/virtual/mod.ts";
+import { imageDirectory, type Random, type SimDirectory, type SimDisk } from "../../platform/virtual/mod.ts";
 import type { Configuration, HardState, NodeId } from "../../raft/mod.ts";
-import { strangerMemoryMs } from "../../replica/mod.ts";
+import { foreignNodeRetentionMs } from "../../replica/mod.ts";
 import type { Checker } from "../checkers/checker.ts";
-import type { Soundness } from "../checkers/disk_integrity.ts";
+import type { DiskIntegrity } from "../checkers/disk_integrity.ts";
 import { DATA_PATH } from "../host.ts";
 import type { Fault } from "./actions.ts";
 import { Impostor, type ImpostorWorld } from "./impostor.ts";
@@ -28,7 +28,7 @@ import { isMajority } from "./membership.ts";
 
 const KINDS = [
   "backUp",
-  "putBack",
+  "restore",
   "otherDirectory",
   "wrongDirectory",
   "moveCluster",
@@ -44,40 +44,40 @@ export function isDirectoryFault(fault: Fault): fault is DirectoryFault {
 
 export interface DirectoriesWorld extends ImpostorWorld {
   readonly checker: Checker;
-  readonly soundness: Soundness;
-  readonly hasBegun: boolean;
-  /** Whether members are changing. */
+  readonly diskIntegrity: DiskIntegrity;
+  readonly isBootstrapped: boolean;
+  /** Whether a membership change is in progress. */
   readonly isChanging: boolean;
-  configurationsInPlay(): readonly Configuration[];
-  /** Whether the cluster can cope if this node forgets something. */
-  mayForget(node: NodeId): boolean;
+  activeConfigurations(): readonly Configuration[];
+  /** Whether the cluster can tolerate data loss on this node. */
+  mayLoseData(node: NodeId): boolean;
 }
 
 interface Backup {
   readonly atMs: number;
   readonly files: SavedFiles;
   readonly image: SimDirectory;
-  /** The vote of the node by then. */
+  /** Hard state at the time of the backup. */
   readonly hardState: HardState;
 }
 
-/** The time of a file reveals a change that came later than this after the last write (`directory_opening.ts`). */
-const NOTICED_AFTER_MS = 1_000;
-/** No message is under way for longer. */
-const NOTICES_ARRIVE_WITHIN_MS = 15_000;
+/** File timestamps reveal a restore only this long after the last write (`directory_opening.ts`). */
+const DETECTABLE_AFTER_MS = 1_000;
+/** Upper bound on the time a message is in flight. */
+const MAX_MESSAGE_DELAY_MS = 15_000;
 
 export class Directories {
   readonly #world: DirectoriesWorld;
   readonly #backups = new Map<NodeId, Backup>();
-  /** The other directory of a node that has two, and the life that it is of. */
-  readonly #aside = new Map<
+  /** Each node's swapped-out directory and its incarnation. */
+  readonly #swappedOut = new Map<
     NodeId,
-    { readonly directory: SimDirectory | undefined; readonly life: number }
+    { readonly directory: SimDirectory | undefined; readonly incarnation: number }
   >();
-  /** The own directory of a node that has been given a wrong one. */
-  readonly #own = new Map<NodeId, SimDirectory | undefined>();
+  /** The original directory of each node that was given another node's. */
+  readonly #originals = new Map<NodeId, SimDirectory | undefined>();
   readonly #impostors = new Map<NodeId, Impostor>();
-  /** The impostor that came or went last. */
+  /** The impostor that most recently started or stopped. */
   #lastImpostor: { readonly node: NodeId; readonly atMs: number } | undefined;
   readonly #random: Random;
 
@@ -86,229 +86,238 @@ export class Directories {
     this.#random = random;
   }
 
-  /** The node of another cluster that is in the place of this one. */
+  /** The foreign node running at this node's address, if any. */
   impostorOf(node: NodeId): Impostor | undefined {
     return this.#impostors.get(node);
   }
 
-  /** Whether a node is kept from starting with its own directory. */
-  isOut(node: NodeId): boolean {
-    return this.#impostors.has(node) || this.#own.has(node);
+  /** Whether a fault prevents the node from starting with its own directory. */
+  isDisplaced(node: NodeId): boolean {
+    return this.#impostors.has(node) || this.#originals.has(node);
   }
 
-  /** All nodes are where they belong again, with their own directories. */
-  end(): void {
-    for (const node of [...this.#own.keys()]) this.#giveBack(node);
-    for (const impostor of this.#impostors.values()) impostor.end();
+  /** Stops all impostors and gives every node its own directory back. */
+  clear(): void {
+    for (const node of [...this.#originals.keys()]) this.#restoreOriginal(node);
+    for (const impostor of this.#impostors.values()) impostor.stop();
     this.#impostors.clear();
   }
 
-  /** Whether drafty promises anything about what would follow. */
-  mayDo(fault: DirectoryFault): boolean {
-    const { nodes, soundness, hasBegun, isChanging, queue, settings } = this.#world;
+  /** Whether drafty's guarantees cover this fault in the current state. */
+  mayApply(fault: DirectoryFault): boolean {
+    const { nodes, diskIntegrity, isBootstrapped, isChanging, queue, settings } = this.#world;
     switch (fault.kind) {
       case "backUp": {
-        const { isUp, replica } = this.#world.machine(fault.node);
-        // A tail that was torn off, by a power cut or by a full disk, hides that the file was changed later.
+        const { isUp, replica } = this.#world.host(fault.node);
+        // A torn tail, from a power cut or a full disk, would hide the later modification of the file.
         return isUp && replica?.isBlocked === false;
       }
-      case "putBack": {
+      case "restore": {
         const backup = this.#backups.get(fault.node);
-        if (backup === undefined || queue.nowMs - backup.atMs < NOTICED_AFTER_MS) return false;
-        return this.#world.mayForget(fault.node) &&
+        if (backup === undefined || queue.nowMs - backup.atMs < DETECTABLE_AFTER_MS) return false;
+        return this.#world.mayLoseData(fault.node) &&
           (fault.as !== "image" || this.#hasWitnesses(fault.node, backup));
       }
       case "otherDirectory":
-        return this.#world.mayForget(fault.node);
+        return this.#world.mayLoseData(fault.node);
       case "wrongDirectory":
-        if (fault.of === 0) return this.#own.has(fault.node);
-        return fault.of !== fault.node && !this.isOut(fault.node) && soundness.knowsCluster(fault.of);
+        if (fault.of === 0) return this.#originals.has(fault.node);
+        return fault.of !== fault.node && !this.isDisplaced(fault.node) &&
+          diskIntegrity.knowsCluster(fault.of);
       case "moveCluster":
-        // Some may have forgotten something before: the others have it in their copies.
-        return hasBegun && !isChanging && this.#own.size === 0 &&
-          isMajority(soundness.sound, this.#world.configurationsInPlay());
+        // Some nodes may already have lost data; the copies of the intact majority contain it.
+        return isBootstrapped && !isChanging && this.#originals.size === 0 &&
+          isMajority(diskIntegrity.intact, this.#world.activeConfigurations());
       case "impostor":
-        // One at a time: two out of three would find that the third one is in the wrong place.
-        if (!fault.isThere) return this.#impostors.has(fault.node);
-        // The impostor of an only node is a whole cluster. It serves each client that has not told it a uid.
+        // One at a time: with two impostors out of three, the real node would look like the foreign one.
+        if (!fault.isPresent) return this.#impostors.has(fault.node);
+        // A single-node impostor is a complete cluster, and serves any client that sends no cluster uid.
         if (settings.nodes === 1) return false;
         if (this.#isOtherImpostorRemembered(fault.node)) return false;
-        if (isChanging || this.#impostors.size > 0 || !soundness.sound.includes(fault.node)) return false;
-        // A node that has never heard of its cluster would take any other for it.
+        if (isChanging || this.#impostors.size > 0 || !diskIntegrity.intact.includes(fault.node)) {
+          return false;
+        }
+        // A node that does not know its cluster uid would adopt the impostor's.
         return nodes.every((node) =>
-          this.#world.machine(node).condition === "away" || soundness.knowsCluster(node)
+          this.#world.host(node).status === "nonMember" || diskIntegrity.knowsCluster(node)
         );
       case "flagLeft": {
-        if (this.#world.machine(fault.node).flags[fault.flag] === fault.isLeft) return false;
-        // From its next start on it takes its disk for lost, each time.
-        return !fault.isLeft || fault.flag === "isNewCluster" || this.#world.mayForget(fault.node);
+        if (this.#world.host(fault.node).flags[fault.flag] === fault.isLeft) return false;
+        // With --rejoin, the node treats its disk as damaged on every start.
+        return !fault.isLeft || fault.flag === "newCluster" || this.#world.mayLoseData(fault.node);
       }
     }
   }
 
-  do(fault: DirectoryFault): void {
+  apply(fault: DirectoryFault): void {
     switch (fault.kind) {
       case "backUp":
         return this.#backUp(fault.node);
-      case "putBack":
-        return this.#putBack(fault.node, fault.as);
+      case "restore":
+        return this.#restore(fault.node, fault.as);
       case "otherDirectory":
-        return this.#exchange(fault.node);
+        return this.#swap(fault.node);
       case "wrongDirectory": {
-        if (fault.of === 0) return this.#giveBack(fault.node);
-        this.#world.machine(fault.node).kill();
-        const { disk } = this.#world.machine(fault.node);
-        this.#own.set(fault.node, disk.exchange(DATA_PATH, undefined));
-        return writeFiles(disk, saveDirectory(this.#world.machine(fault.of).disk, DATA_PATH));
+        if (fault.of === 0) return this.#restoreOriginal(fault.node);
+        this.#world.host(fault.node).kill();
+        const { disk } = this.#world.host(fault.node);
+        this.#originals.set(fault.node, disk.exchange(DATA_PATH, undefined));
+        return writeFiles(disk, saveDirectory(this.#world.host(fault.of).disk, DATA_PATH));
       }
       case "moveCluster":
         return this.#moveAll(fault.isClean);
       case "impostor":
-        this.#impostors.get(fault.node)?.end();
+        this.#impostors.get(fault.node)?.stop();
         this.#impostors.delete(fault.node);
         this.#lastImpostor = { node: fault.node, atMs: this.#world.queue.nowMs };
-        if (!fault.isThere) return;
-        this.#world.machine(fault.node).kill();
+        if (!fault.isPresent) return;
+        this.#world.host(fault.node).kill();
         this.#impostors.set(fault.node, new Impostor(fault.node, this.#world, this.#random));
         return;
       case "flagLeft":
-        if (fault.flag === "isRejoining") this.#world.soundness.forgets(fault.node);
-        this.#world.machine(fault.node).flags[fault.flag] = fault.isLeft;
+        if (fault.flag === "rejoin") this.#world.diskIntegrity.markDamaged(fault.node);
+        this.#world.host(fault.node).flags[fault.flag] = fault.isLeft;
     }
   }
 
-  /** Whether a node may still count an impostor in another place than this one. It cannot tell that a message is late. */
+  /**
+   * Whether a node may still count an earlier impostor at another address, possibly from a delayed message.
+   */
   #isOtherImpostorRemembered(node: NodeId): boolean {
     const { queue, settings } = this.#world;
     const last = this.#lastImpostor;
     return last !== undefined && last.node !== node &&
-      queue.nowMs - last.atMs < NOTICES_ARRIVE_WITHIN_MS + strangerMemoryMs(settings.electionTimeoutMs);
+      queue.nowMs - last.atMs < MAX_MESSAGE_DELAY_MS + foreignNodeRetentionMs(settings.electionTimeoutMs);
   }
 
-  #exchange(node: NodeId): void {
+  #swap(node: NodeId): void {
     const { checker, queue } = this.#world;
-    const machine = this.#world.machine(node);
-    machine.kill();
-    const { durable: { length: lastIndex }, hardState: { life = 0 } } = checker.diskOf(node);
-    const other = this.#aside.get(node);
-    this.#aside.set(node, { directory: machine.disk.exchange(DATA_PATH, other?.directory), life });
-    // After the cluster was moved, both directories can be of one life. The other is then like an image that was put back.
-    this.#forgets(
+    const host = this.#world.host(node);
+    host.kill();
+    const { durable: { length: lastIndex }, hardState: { incarnation = 0 } } = checker.diskOf(node);
+    const other = this.#swappedOut.get(node);
+    this.#swappedOut.set(node, { directory: host.disk.exchange(DATA_PATH, other?.directory), incarnation });
+    // After a cluster move, both directories can have the same incarnation. The swap then acts like restoring
+    // a disk image.
+    this.#markDamaged(
       node,
-      other?.life === life ? { lastIndex, untilMs: queue.nowMs + NOTICES_ARRIVE_WITHIN_MS } : undefined,
+      other?.incarnation === incarnation
+        ? { lastIndex, untilMs: queue.nowMs + MAX_MESSAGE_DELAY_MS }
+        : undefined,
     );
   }
 
-  #giveBack(node: NodeId): void {
-    this.#world.machine(node).kill();
-    this.#world.machine(node).disk.exchange(DATA_PATH, this.#own.get(node));
-    this.#own.delete(node);
+  #restoreOriginal(node: NodeId): void {
+    this.#world.host(node).kill();
+    this.#world.host(node).disk.exchange(DATA_PATH, this.#originals.get(node));
+    this.#originals.delete(node);
   }
 
   #backUp(node: NodeId): void {
-    const { disk } = this.#world.machine(node);
+    const { disk } = this.#world.host(node);
     const directory = disk.exchange(DATA_PATH, undefined);
     if (directory === undefined) throw new RangeError(`node ${node} has no directory`);
     disk.exchange(DATA_PATH, directory);
     this.#backups.set(node, {
       atMs: this.#world.queue.nowMs,
       files: saveDirectory(disk, DATA_PATH),
-      image: imageOf(directory),
+      image: imageDirectory(directory),
       hardState: this.#world.checker.diskOf(node).hardState,
     });
   }
 
-  #putBack(node: NodeId, as: "files" | "copies" | "image"): void {
+  #restore(node: NodeId, as: "files" | "copies" | "image"): void {
     const backup = this.#backups.get(node);
-    if (backup === undefined) throw new RangeError(`there is no copy of the directory of node ${node}`);
-    const { disk } = this.#world.machine(node);
-    this.#world.machine(node).kill();
+    if (backup === undefined) throw new RangeError(`node ${node} has no backup`);
+    const { disk } = this.#world.host(node);
+    this.#world.host(node).kill();
     if (as === "image") {
-      disk.exchange(DATA_PATH, imageOf(backup.image));
-      return setBackUnseen(this.#world, node);
+      disk.exchange(DATA_PATH, imageDirectory(backup.image));
+      return recordSilentRollback(this.#world, node);
     }
     if (as === "copies") disk.exchange(DATA_PATH, undefined);
     writeFiles(disk, backup.files);
-    this.#forgets(node);
+    this.#markDamaged(node);
   }
 
-  /** Whether others can make good all that an image of this node's disk would have forgotten. */
+  /** Whether the other nodes hold everything that restoring this image would lose. */
   #hasWitnesses(node: NodeId, { hardState }: Backup): boolean {
-    const { checker, soundness: { sound } } = this.#world;
+    const { checker, diskIntegrity: { intact } } = this.#world;
     const now = checker.diskOf(node);
     const last = now.durable.at(-1);
-    const isSameVote = (["currentTerm", "votedFor", "life"] as const).every((what) =>
+    const isSameVote = (["currentTerm", "votedFor", "incarnation"] as const).every((what) =>
       hardState[what] === now.hardState[what]
     );
     if (!isSameVote || last === undefined) return false;
-    const witnesses = sound.filter((other) =>
+    const witnesses = intact.filter((other) =>
       other !== node && checker.diskOf(other).durable[last.index - 1]?.term === last.term
     );
-    return isMajority(witnesses, this.#world.configurationsInPlay());
+    return isMajority(witnesses, this.#world.activeConfigurations());
   }
 
-  /** All machines are replaced, and get copies of the directories. */
+  /** Replaces every host's directory with a copy. */
   #moveAll(isClean: boolean): void {
-    const machines = this.#world.nodes.map((node) => this.#world.machine(node));
-    for (const machine of machines) {
-      if (isClean) machine.kill();
-      else machine.cutPower();
+    const hosts = this.#world.nodes.map((node) => this.#world.host(node));
+    for (const host of hosts) {
+      if (isClean) host.kill();
+      else host.cutPower();
     }
-    for (const { id, disk } of machines) {
+    for (const { id, disk } of hosts) {
       if (disk.kindOf(DATA_PATH) !== "directory") continue;
       const files = saveDirectory(disk, DATA_PATH);
       disk.exchange(DATA_PATH, undefined);
       writeFiles(disk, files);
-      // It has forgotten nothing. But nobody knows that before all have said what they have.
-      this.#world.soundness.forgets(id);
+      // No data is lost, but the nodes cannot know that until all have reported their logs.
+      this.#world.diskIntegrity.markDamaged(id);
     }
   }
 
-  #forgets(node: NodeId, gap?: { readonly lastIndex: number; readonly untilMs: number }): void {
-    this.#world.soundness.forgets(node, gap);
-    this.#world.checker.onOtherDisk(node);
+  #markDamaged(node: NodeId, target?: { readonly lastIndex: number; readonly untilMs: number }): void {
+    this.#world.diskIntegrity.markDamaged(node, target);
+    this.#world.checker.onDiskReplaced(node);
   }
 }
 
-/** The disk of a node is as on an earlier day, and nothing on it says so. Only a leader may tell the node. */
-export function setBackUnseen({ checker, soundness, queue }: DirectoriesWorld, node: NodeId): void {
+/** Records a rollback that left no trace on disk, which only a leader can detect. */
+export function recordSilentRollback(
+  { checker, diskIntegrity, queue }: DirectoriesWorld,
+  node: NodeId,
+): void {
   const lastIndex = checker.diskOf(node).durable.length;
-  soundness.forgets(node, { lastIndex, untilMs: queue.nowMs + NOTICES_ARRIVE_WITHIN_MS });
-  checker.onOtherDisk(node);
+  diskIntegrity.markDamaged(node, { lastIndex, untilMs: queue.nowMs + MAX_MESSAGE_DELAY_MS });
+  checker.onDiskReplaced(node);
 }
 
-/** What people do is not disturbed by what is wrong with the disk of a node. */
+/** Operator actions bypass injected disk faults. */
 function writeFiles(disk: SimDisk, files: SavedFiles): void {
   const { beforeOperation } = disk;
   disk.beforeOperation = undefined;
   disk.makeDirectory(DATA_PATH);
-  putBack(disk, DATA_PATH, files);
+  restoreFiles(disk, DATA_PATH, files);
   disk.beforeOperation = beforeOperation;
 }
 
 /** The bytes of files, by name. */
 type SavedFiles = ReadonlyMap<string, Uint8Array>;
 
-// What people do to data directories: copy them, and put an older state back.
-
-/** All files of a directory, as a backup has them. */
+/** Reads all files in a directory. */
 export function saveDirectory(disk: SimDisk, path: string): SavedFiles {
   return new Map(disk.list(path).map((name) => [name, disk.read(`${path}/${name}`)]));
 }
 
 /**
- * Puts files back over those that are there, in place: they keep their identity, as with `cp` or `rsync --inplace`. What
- * was not saved is removed. All of it is durable at once.
+ * Restores files in place, keeping their inodes, like `cp` or `rsync --inplace`. Removes files that are not
+ * in the backup. The result is immediately durable.
  */
-export function putBack(disk: SimDisk, path: string, files: SavedFiles): void {
+export function restoreFiles(disk: SimDisk, path: string, files: SavedFiles): void {
   for (const name of disk.list(path)) if (!files.has(name)) disk.remove(`${path}/${name}`);
   for (const [name, bytes] of files) disk.replaceFile(`${path}/${name}`, bytes);
   disk.syncDirectory(path);
 }
 
-/** Copies a directory, as a backup does: the same bytes in other files. */
+/** Copies a directory into new files. */
 export function copyDirectory(disk: SimDisk, from: string, to: string): void {
   disk.makeDirectory(to);
   for (const name of disk.list(to)) disk.remove(`${to}/${name}`);
-  putBack(disk, to, saveDirectory(disk, from));
+  restoreFiles(disk, to, saveDirectory(disk, from));
 }

@@ -1,27 +1,26 @@
 /**
- * A node of another cluster takes the place of a node of this one: somebody has started it with the wrong directory, or
- * another cluster has got its address. It has the same id, the same members at the same addresses, a longer log and a
- * higher term, so that it would win every election. The uid that its cluster was born with tells it apart.
+ * A node of another cluster at a member's address, as after a directory mix-up or address reuse. It has the
+ * same id and membership, a longer log and a higher term, so it would win any election. Only its cluster uid
+ * distinguishes it.
  *
- * The checker does not look at it: nothing is promised of that cluster here.
+ * No invariants are checked for the foreign cluster.
  *
  * @module
  */
 import { Store } from "../../kv/mod.ts";
 import type { Entry, NodeId } from "../../raft/mod.ts";
-import { beginningOf, MEMBERSHIP_CODEC } from "../bootstrap.ts";
+import { initialConfiguration, MEMBERSHIP_CODEC } from "../bootstrap.ts";
 import { Checker } from "../checkers/checker.ts";
 import { type EventQueue, LocalClock, Random, type Streams, WallClock } from "../../platform/virtual/mod.ts";
-import { Machine } from "../host.ts";
-import type { MachineWorld } from "../host_world.ts";
+import { Host } from "../host.ts";
+import type { HostWorld } from "../host_world.ts";
 import type { Settings } from "../settings.ts";
 
-const ITS_UID = "0123456789abcdef0123456789abcdef";
-const ITS_TERM = 1_000;
-const ITS_ENTRIES = 500;
+const FOREIGN_UID = "0123456789abcdef0123456789abcdef";
+const FOREIGN_TERM = 1_000;
+const FOREIGN_ENTRY_COUNT = 500;
 
-/** Lets everything pass. */
-class Blind extends Checker {
+class NoopChecker extends Checker {
   override onStart(): void {}
   override onDurable(): void {}
   override onSnapshot(): void {}
@@ -38,53 +37,53 @@ export interface ImpostorWorld {
   readonly streams: Streams;
   readonly settings: Settings;
   readonly nodes: readonly NodeId[];
-  machine(node: NodeId): Machine;
-  tell(node: NodeId, kind: number, text: () => string): void;
+  host(node: NodeId): Host;
+  traceHost(node: NodeId, kind: number, text: () => string): void;
 }
 
 export class Impostor {
-  readonly #machine: Machine;
+  readonly #host: Host;
 
-  constructor(node: NodeId, { queue, streams, settings, nodes, tell }: ImpostorWorld, random: Random) {
-    const itsWorld: MachineWorld = {
+  constructor(node: NodeId, { queue, streams, settings, nodes, traceHost }: ImpostorWorld, random: Random) {
+    const foreignWorld: HostWorld = {
       queue,
       streams,
-      settings: { ...settings, hasBegun: true },
-      checker: new Blind(nodes, beginningOf(settings.nodes)),
+      settings: { ...settings, isBootstrapped: true },
+      checker: new NoopChecker(nodes, initialConfiguration(settings.nodes)),
       mutant: undefined,
       isForeign: true,
       onMessage: () => {},
       onRequest: () => {},
-      onAnswer: () => {},
-      tell: (id, kind, text) => tell(id, kind, () => `(of another cluster) ${text()}`),
+      onResponse: () => {},
+      traceHost: (id, kind, text) => traceHost(id, kind, () => `(foreign) ${text()}`),
       onEvent: () => {},
     };
     const wall = new WallClock(queue, new Random(node, "wall clock of another cluster"), false);
-    this.#machine = new Machine(node, itsWorld, random, random, new LocalClock(queue, wall));
-    this.#machine.hasDisk = true;
+    this.#host = new Host(node, foreignWorld, random, random, new LocalClock(queue, wall));
+    this.#host.hasDisk = true;
     this.#writeHistory(node, settings.nodes);
-    this.#machine.join(undefined);
+    this.#host.join(undefined);
   }
 
-  end(): void {
-    this.#machine.kill();
+  stop(): void {
+    this.#host.kill();
   }
 
   #writeHistory(node: NodeId, nodeCount: number): void {
-    const { members } = beginningOf(nodeCount);
-    const data = MEMBERSHIP_CODEC.encode({ clusterUid: ITS_UID, hasAddresses: false, members });
-    const entries = Array.from({ length: ITS_ENTRIES }, (_, i): Entry => {
-      const entry = { index: i + 1, term: ITS_TERM } as const;
-      return i === ITS_ENTRIES - 2 // newer than any that this cluster has
+    const { members } = initialConfiguration(nodeCount);
+    const data = MEMBERSHIP_CODEC.encode({ clusterUid: FOREIGN_UID, hasAddresses: false, members });
+    const entries = Array.from({ length: FOREIGN_ENTRY_COUNT }, (_, i): Entry => {
+      const entry = { index: i + 1, term: FOREIGN_TERM } as const;
+      return i === FOREIGN_ENTRY_COUNT - 2 // newer than any configuration of the real cluster
         ? { ...entry, kind: "configuration", data }
         : { ...entry, kind: "noop", data: new Uint8Array() };
     });
-    const directory = this.#machine.open(new Store());
-    const hardState = { currentTerm: ITS_TERM, votedFor: node };
+    const directory = this.#host.open(new Store());
+    const hardState = { currentTerm: FOREIGN_TERM, votedFor: node };
     directory.append({ sequence: 1, hardState, entries });
     // A batch can only mark earlier batches as committed.
-    directory.append({ sequence: 2, hardState: undefined, entries: [], commitIndex: ITS_ENTRIES });
+    directory.append({ sequence: 2, hardState: undefined, entries: [], commitIndex: FOREIGN_ENTRY_COUNT });
     directory.sync();
-    this.#machine.disk.killProcess();
+    this.#host.disk.killProcess();
   }
 }

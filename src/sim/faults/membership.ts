@@ -1,19 +1,19 @@
 /**
- * The members of a simulated cluster over time: what the operator changes, and how much of the cluster may be damaged.
+ * Injects membership changes and limits how much of the cluster may be damaged.
  *
- * Nobody can lead a cluster of which a majority has lost its recall, and the nodes are not to blame for that. So before
- * the simulator damages a disk or removes a member, it makes sure that every configuration that any node may believe in
- * keeps a majority of sound voters, its learners counted as if they were voters already.
+ * A cluster cannot elect a leader once a majority has lost state. Before damaging a disk or removing a
+ * member, the simulator therefore checks that every configuration possibly in use keeps an intact majority,
+ * both with and without its learners.
  *
  * @module
  */
 import type { Configuration, NodeId } from "../../raft/mod.ts";
 import { addressAt } from "../bootstrap.ts";
 import type { Fault } from "./actions.ts";
-import type { Machine } from "../host.ts";
+import type { Host } from "../host.ts";
 import type { Operator } from "./operator.ts";
 import type { Random } from "../../platform/virtual/mod.ts";
-import type { Soundness } from "../checkers/disk_integrity.ts";
+import type { DiskIntegrity } from "../checkers/disk_integrity.ts";
 
 export type MembershipFault = Extract<
   Fault,
@@ -25,17 +25,17 @@ export function isMembershipFault(fault: Fault): fault is MembershipFault {
 }
 
 export interface MembershipWorld {
-  readonly machines: readonly Machine[];
-  /** Configurations that a node may believe in: the newest committed one first, and what is in any log after it. */
-  configurationsInPlay(): readonly Configuration[];
-  readonly soundness: Soundness;
-  machine(node: NodeId): Machine;
+  readonly hosts: readonly Host[];
+  /** Configurations that some node may be using: the latest committed one, then any later ones. */
+  activeConfigurations(): readonly Configuration[];
+  readonly diskIntegrity: DiskIntegrity;
+  host(node: NodeId): Host;
   /** Whether anything was ever committed. */
-  readonly hasBegun: boolean;
+  readonly isBootstrapped: boolean;
 }
 
-/** A lost disk under a fresh registration is as good as none: half of the nodes that come back have one. */
-const COMES_BACK_EMPTY = 0.5;
+/** Probability that a re-added node comes back with an empty disk, which registration makes safe. */
+const WIPE_PROBABILITY = 0.5;
 
 export class Membership {
   readonly #world: MembershipWorld;
@@ -43,8 +43,8 @@ export class Membership {
   readonly #random: Random;
   /** A node whose new address the others may not know yet. */
   #moving: NodeId = 0;
-  /** Removed nodes that were started once more. A second start would help no more than the first. */
-  readonly #calledBack = new Set<NodeId>();
+  /** Removed nodes that were already restarted. A second attempt would not help. */
+  readonly #restarted = new Set<NodeId>();
 
   constructor(world: MembershipWorld, operator: Operator, random: Random) {
     this.#world = world;
@@ -52,121 +52,124 @@ export class Membership {
     this.#random = random;
   }
 
-  /** Nodes that cannot be reached before the operator has finished. */
+  /** The node that is unreachable until its address update completes; 0 for none. */
   get moving(): NodeId {
     return this.#moving;
   }
 
-  /** Whether all voters, and learners that may become voters, leave a sound majority if `without` is not counted. */
-  isSound(without: readonly NodeId[]): boolean {
-    const sound = this.#world.soundness.sound.filter((node) =>
+  /** Whether every configuration keeps an intact majority when the nodes in `without` are excluded. */
+  hasIntactMajority(without: readonly NodeId[]): boolean {
+    const intact = this.#world.diskIntegrity.intact.filter((node) =>
       !without.includes(node) && node !== this.#moving
     );
-    return isMajority(sound, this.#world.configurationsInPlay());
+    return isMajority(intact, this.#world.activeConfigurations());
   }
 
-  /** Whether a change is under way, and it is not known yet which configurations will come of it. */
+  /** Whether a change is in progress, so the resulting configuration is unknown. */
   get isChanging(): boolean {
     return this.#operator.isBusy;
   }
 
-  /** Does a fault, if the operator has a hand free and the cluster can bear it. Returns whether it was done. */
+  /** Applies a fault if the operator is idle and the cluster can tolerate it. Returns whether it did. */
   apply(fault: MembershipFault): boolean {
-    // There is nobody to ask before the cluster has begun.
-    if (this.#operator.isBusy || !this.#world.hasBegun) return false;
+    // There is no leader before bootstrap.
+    if (this.#operator.isBusy || !this.#world.isBootstrapped) return false;
     if (fault.kind === "transfer") {
       this.#operator.transfer(fault.node);
       return true;
     }
-    const [committed] = this.#world.configurationsInPlay();
+    const [committed] = this.#world.activeConfigurations();
     const isMember = committed?.members.some(({ id }) => id === fault.node) ?? false;
-    const { sound, notBegun } = this.#world.soundness;
-    if (committed?.members.every(({ id }) => sound.includes(id)) !== true) return false;
+    const { intact, notBootstrapped } = this.#world.diskIntegrity;
+    if (committed?.members.every(({ id }) => intact.includes(id)) !== true) return false;
     switch (fault.kind) {
       case "addMember":
         if (isMember) return false;
         this.#add(fault.node);
         return true;
       case "removeMember":
-        if (!isMember || !this.isSound([fault.node])) return false;
+        if (!isMember || !this.hasIntactMajority([fault.node])) return false;
         this.#operator.change({ kind: "deregister", id: fault.node }, () => {});
         return true;
       case "moveMember":
-        // A node that has not begun needs an answer from all others, and is no help in telling them where this one is.
-        if (!isMember || !this.isSound([fault.node, ...notBegun])) return false;
+        // A node that has not bootstrapped needs responses from all others and cannot help commit the new
+        // address.
+        if (!isMember || !this.hasIntactMajority([fault.node, ...notBootstrapped])) return false;
         this.#move(fault.node);
         return true;
     }
   }
 
   /**
-   * A move needs a leader. If the others have lost their majority since it began, the operator does what
-   * `docs/operations.md` says: starts the node at its old address again. Returns whether that was the case.
+   * An address update needs a leader. If quorum was lost in the meantime, restarts the node at its old
+   * address, as `docs/operating/membership.md` advises. Returns whether it did.
    */
   maybeMoveBack(): boolean {
-    if (this.#moving === 0 || this.isSound([])) return false;
-    const machine = this.#world.machine(this.#moving);
+    if (this.#moving === 0 || this.hasIntactMajority([])) return false;
+    const host = this.#world.host(this.#moving);
     this.#operator.giveUp();
-    machine.moveTo(machine.port - 1);
-    machine.start();
+    host.moveTo(host.port - 1);
+    host.start();
     return true;
   }
 
   /**
-   * A moved cluster waits for a removed node as long as no member knows that the removal is committed. The operator
-   * does what `docs/operations.md` says: starts that node with the directory that it had. Returns whether there was one.
+   * A moved cluster waits for a removed node while no member knows that the removal is committed. Starts that
+   * node with its old directory, as `docs/operating/membership.md` advises. Returns whether there was one.
    */
   maybeStartRemoved(): boolean {
-    const views = this.#world.machines.flatMap((machine) => machine.view() ?? []);
+    const views = this.#world.hosts.flatMap((host) => host.view() ?? []);
     const isAwaited = (node: NodeId) =>
-      views.some(({ part }) =>
-        part.name === "rejoining" && part.recall === "copied" && !part.answers.has(node)
+      views.some(({ roleState }) =>
+        roleState.name === "rejoining" && roleState.diskState === "restored" && !roleState.responses.has(node)
       );
-    const [committed] = this.#world.configurationsInPlay();
+    const [committed] = this.#world.activeConfigurations();
     const isIn = (one: Configuration | undefined, node: NodeId) => one?.members.some(({ id }) => id === node);
-    const awaited = this.#world.machines.filter(({ id, isUp }) =>
-      !isUp && !isIn(committed, id) && !this.#calledBack.has(id) && isAwaited(id) &&
+    const awaited = this.#world.hosts.filter(({ id, isUp }) =>
+      !isUp && !isIn(committed, id) && !this.#restarted.has(id) && isAwaited(id) &&
       views.every(({ committedConfiguration }) => isIn(committedConfiguration, id))
     );
-    for (const machine of awaited) {
-      this.#calledBack.add(machine.id);
-      machine.recoverFully();
+    for (const host of awaited) {
+      this.#restarted.add(host.id);
+      host.heal();
     }
     return awaited.length > 0;
   }
 
   #add(node: NodeId): void {
-    const machine = this.#world.machine(node);
-    const isEmpty = machine.hasDisk && !machine.isUp && this.#random.chance(COMES_BACK_EMPTY);
-    if (isEmpty) machine.wipe();
-    const address = addressAt(machine.port);
+    const host = this.#world.host(node);
+    const isEmpty = host.hasDisk && !host.isUp && this.#random.chance(WIPE_PROBABILITY);
+    if (isEmpty) host.wipe();
+    const address = addressAt(host.port);
     this.#operator.change({ kind: "register", id: node, address }, (outcome) => {
-      // Also if nobody knows whether it was registered: it finds out by itself, and waits.
-      if (outcome === "unknown") return machine.join(undefined);
-      // An earlier attempt has succeeded, and its answer was lost. The real client takes that for success too.
+      // Start the node even if the outcome is unknown: if it is not registered, it waits.
+      if (outcome === "unknown") return host.join(undefined);
+      // An earlier attempt succeeded but its response was lost. The real client also treats this as success.
       if (outcome.type === "ErrorResponse" && outcome.reason === "alreadyMember") {
-        return machine.join(undefined);
+        return host.join(undefined);
       }
       if (outcome.type !== "MembersResponse") return;
-      this.#world.soundness.forgive(node);
-      machine.join(outcome);
+      this.#world.diskIntegrity.markIntact(node);
+      host.join(outcome);
     });
   }
 
-  /** Another address: the process ends, starts there, and the others are told. The operator asks until it is done. */
+  /** Moves a node to a new address and retries the membership update until it succeeds. */
   #move(node: NodeId): void {
-    const machine = this.#world.machine(node);
-    machine.moveTo(machine.port + 1);
+    const host = this.#world.host(node);
+    host.moveTo(host.port + 1);
     this.#moving = node;
     this.#operator.change(
-      { kind: "move", id: node, address: addressAt(machine.port) },
+      { kind: "move", id: node, address: addressAt(host.port) },
       () => this.#moving = 0,
       Infinity,
     );
   }
 }
 
-/** Whether nodes are a majority of all configurations: of the voters, and also once its learners have become voters. */
+/**
+ * Whether `nodes` form a majority in every configuration, both before and after its learners are promoted.
+ */
 export function isMajority(nodes: readonly NodeId[], configurations: readonly Configuration[]): boolean {
   return configurations.every(({ members }) =>
     [members.filter(({ role }) => role === "voter"), members].every((each) =>

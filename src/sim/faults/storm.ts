@@ -1,8 +1,8 @@
 /**
- * A storm: a run in which a few families of faults strike many times as often as `settings.ts` ever draws.
+ * A storm is a run in which a few fault families occur far more often than `settings.ts` allows.
  *
- * Some bugs need three or four faults of one family within a second or two. At the usual rates, campaigns of 20,000 seeds
- * did not meet them.
+ * Some bugs need three or four related faults within a second or two. At normal rates, campaigns of 20,000
+ * seeds missed them.
  *
  * @module
  */
@@ -12,10 +12,10 @@ import { type FaultRates, NO_FAULTS, type SettingsOverride } from "../settings.t
 type Family = readonly (keyof FaultRates)[];
 
 const MEMBERS: Family = ["addMember", "removeMember", "moveMember", "transfer"];
-/** Faults that meet in the same code. */
+/** Groups of faults that exercise the same code. */
 const FAMILIES: readonly Family[] = [
   MEMBERS,
-  ["putBack", "otherDirectory", "moveCluster", "flagLeft", "wipe", "bitFlip"],
+  ["restore", "otherDirectory", "moveCluster", "flagLeft", "wipe", "bitFlip"],
   ["kill", "stop", "powerCut", "cutInOperation"],
   ["diskStall", "diskError", "diskFull", "slowApply"],
   ["partition", "oneWay", "clog", "pause"],
@@ -24,14 +24,14 @@ const FAMILIES: readonly Family[] = [
 ];
 const RATES_PER_MINUTE = [10, 30, 100, 200];
 
-/** What the storm of `seed` changes of that seed's settings. */
-export function stormOf(seed: number): SettingsOverride {
+/** Generates the settings overrides for the storm of `seed`. */
+export function generateStorm(seed: number): SettingsOverride {
   const random = new Random(seed, "storm");
   const families = random.shuffled(FAMILIES).slice(0, 1 + random.below(3));
   if (random.chance(0.4)) families.push(MEMBERS);
   const rates: Partial<Record<keyof FaultRates, number>> = {};
   for (const name of families.flat()) if (random.chance(0.7)) rates[name] = random.pick(RATES_PER_MINUTE);
-  // A cluster that suffers nothing else gets more done between two strikes, and so reaches other states.
+  // Without background faults the cluster makes more progress between faults and reaches different states.
   const faults = random.chance(0.5) ? { ...NO_FAULTS, ...rates } : rates;
   return {
     faults,

@@ -1,15 +1,14 @@
 /**
- * The calls and returns of operations in the order in which they happened. Operations can be taken out and put back,
- * the last taken first. Both take a few steps whatever the length: an entry that was taken out still knows its
- * neighbours (Knuth's "dancing links").
+ * A chronological linked list of calls and returns. Operations can be removed and restored in LIFO order in
+ * constant time, because a removed entry keeps its links (Knuth's "dancing links").
  *
- * Operations are numbers from 0 in the order of their calls. Entry 0 is the head; operation i has its call at
- * entry 2i + 1 and its return at entry 2i + 2.
+ * Operations are numbered from 0 in call order. Entry 0 is the head; operation i has its call at entry 2i + 1
+ * and its return at entry 2i + 2.
  *
  * @module
  */
 
-/** When an operation was called and when it returned; an equal number means at the same time. */
+/** Call and return times of an operation. Equal times count as concurrent. */
 export interface Interval {
   readonly invokedAt: number;
   readonly returnedAt: number;
@@ -21,7 +20,7 @@ export class EventList {
   /** For each operation, how many were called before it returned. */
   readonly #callsBeforeReturn: Int32Array;
 
-  /** `intervals` in the order of their calls. */
+  /** `intervals` must be in call order. */
   constructor(intervals: readonly Interval[]) {
     const entryCount = 2 * intervals.length + 1;
     this.#next = new Int32Array(entryCount);
@@ -37,7 +36,7 @@ export class EventList {
     };
     let calls = 0;
     for (const { returnedAt, i } of returns) {
-      // A call at the moment of a return comes first, so that the two count as concurrent.
+      // On a tie the call comes first, so the two operations count as concurrent.
       while (calls < intervals.length && invokedAt(intervals, calls) <= returnedAt) append(2 * calls++ + 1);
       this.#callsBeforeReturn[i] = calls;
       append(2 * i + 2);
@@ -45,14 +44,14 @@ export class EventList {
     append(0);
   }
 
-  /** The operation whose call comes first; undefined if all are taken. */
+  /** The remaining operation with the earliest call, if any. */
   get first(): number | undefined {
     return this.after(undefined);
   }
 
   /**
-   * The next operation after `operation` (from the start without one) that was called before any return. Also works for
-   * an operation that was just taken.
+   * The next operation after `operation` (or the head) that was called before any remaining return. Also
+   * works for an operation that was just removed.
    */
   after(operation: number | undefined): number | undefined {
     const entry = this.#next[operation === undefined ? 0 : 2 * operation + 1] ?? 0;
@@ -67,19 +66,19 @@ export class EventList {
     return (entry - 2) / 2;
   }
 
-  /** How many operations, taken or not, were called before `operation` returned. */
+  /** How many operations, including removed ones, were called before `operation` returned. */
   callsBeforeReturn(operation: number): number {
     return this.#callsBeforeReturn[operation] ?? 0;
   }
 
   remove(operation: number): void {
-    // Unlink the return first. Then the call, which goes last, knows what really follows, and `after` works for it.
+    // Unlink the return first, so the call keeps a valid successor for `after`.
     this.#unlink(2 * operation + 2);
     this.#unlink(2 * operation + 1);
   }
 
-  /** Takes back the last `take()` that was not taken back. */
-  putBack(operation: number): void {
+  /** Undoes the most recent `remove()`. */
+  restore(operation: number): void {
     this.#link(2 * operation + 1);
     this.#link(2 * operation + 2);
   }

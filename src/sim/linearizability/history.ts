@@ -1,27 +1,26 @@
 /**
- * What clients saw: the calls and the answers, in the one order in which they happened. The simulator and the
- * chaos tests record it; `linearizability.ts` judges it.
+ * A totally ordered history of client invocations and responses. The simulator and the chaos tests record it;
+ * `linearizability.ts` checks it.
  *
- * Calls and answers are numbered by one counter instead of a clock. Two clocks, or one coarse one, would let
- * events tie or swap, and a stale read could then pass for a concurrent one.
+ * Events are numbered by a counter. With a coarse clock or several clocks, events could tie or swap, and a
+ * stale read could pass as concurrent.
  *
- * A scan of all pairs (`data`) is recorded as one get of every key, all invoked before its request goes out and
- * all completed when its answer is in. The judge then checks that each key by itself was current, but not that the scan
- * saw all keys at the same moment.
+ * A full scan (`data`) is recorded as one get per key, each spanning the whole request. This verifies that
+ * every key was current, but not that the scan was a point-in-time view.
  *
  * @module
  */
 
 interface Call {
-  /** Unique in a history, ascending in the order of the calls. */
+  /** Unique within a history and ascending in call order. */
   readonly id: number;
   readonly client: number;
   readonly key: string;
-  /** The number of the event of the call. */
+  /** Event number of the invocation. */
   readonly invokedAt: number;
   /**
-   * The number of the event of the answer. Undefined while the outcome is unknown: the operation may take effect
-   * at any time after its call, or never.
+   * Event number of the response. Undefined while the outcome is unknown: the operation may take effect at
+   * any time after its invocation, or never.
    */
   readonly returnedAt: number | undefined;
 }
@@ -33,30 +32,29 @@ export interface PutOperation extends Call {
 
 export interface GetOperation extends Call {
   readonly kind: "get";
-  /** The value that was read; undefined for a missing key. Says nothing without an answer. */
+  /** The value read; undefined for a missing key. Meaningless until the operation completes. */
   readonly output: string | undefined;
 }
 
 export interface DeleteOperation extends Call {
   readonly kind: "delete";
-  /** Whether there was something to delete; undefined without an answer. */
+  /** Whether the key existed; undefined until the operation completes. */
   readonly output: boolean | undefined;
 }
 
 /** One operation of one client on one key. */
 export type Operation = PutOperation | GetOperation | DeleteOperation;
 
-/** What a client calls. */
 export type Invocation =
   | { readonly client: number; readonly key: string; readonly kind: "put"; readonly input: string }
   | { readonly client: number; readonly key: string; readonly kind: "get" | "delete" };
 
-/** Records operations as they are called and answered. */
+/** Records invocations and responses. */
 export class HistoryRecorder {
   readonly #operations = new Map<number, Operation>();
   #nextEvent = 1;
 
-  /** Notes a call, before anything of it is sent, and returns its id. */
+  /** Records an invocation and returns its id. Call this before sending the request. */
   invoke(invocation: Invocation): number {
     const invokedAt = this.#nextEvent++;
     const id = invokedAt;
@@ -75,12 +73,12 @@ export class HistoryRecorder {
   }
 
   /**
-   * Notes the answer to a call. For a get that is the value, or undefined for a missing key. For a delete it is whether
-   * there was something to delete, and for a put it is undefined. Throws a RangeError for an id that does not wait for
-   * an answer and for an answer that its operation cannot have: a history with a hole in it would judge nothing.
+   * Records a response: the value (undefined if missing) for a get, whether the key existed for a delete, and
+   * undefined for a put. Throws a RangeError if the operation is not pending or the output has the wrong
+   * type, since a malformed history would invalidate the check.
    */
   complete(id: number, output: string | boolean | undefined): void {
-    const operation = this.waiting(id);
+    const operation = this.pending(id);
     const returnedAt = this.#nextEvent++;
     if (operation.kind === "get" && typeof output !== "boolean") {
       this.#operations.set(id, { ...operation, output, returnedAt });
@@ -89,26 +87,26 @@ export class HistoryRecorder {
     } else if (operation.kind === "put" && output === undefined) {
       this.#operations.set(id, { ...operation, returnedAt });
     } else {
-      throw new RangeError(`operation ${id}: a ${operation.kind} cannot answer ${JSON.stringify(output)}`);
+      throw new RangeError(`operation ${id}: a ${operation.kind} cannot return ${JSON.stringify(output)}`);
     }
   }
 
-  /** Takes out a call that surely took no effect and never will, such as one that no node accepted. */
+  /** Removes an operation that is known never to take effect, such as one that no node accepted. */
   drop(id: number): void {
-    this.waiting(id);
+    this.pending(id);
     this.#operations.delete(id);
   }
 
-  /** All operations in the order of their calls; those without an answer have an unknown outcome. */
+  /** All operations in call order. Those without a response have an unknown outcome. */
   operations(): Operation[] {
     return [...this.#operations.values()];
   }
 
-  /** The call with this id. Throws a RangeError unless it waits for its answer. */
-  waiting(id: number): Operation {
+  /** Throws a RangeError unless the operation is pending. */
+  pending(id: number): Operation {
     const operation = this.#operations.get(id);
     if (operation === undefined) throw new RangeError(`operation ${id}: never called, or dropped`);
-    if (operation.returnedAt !== undefined) throw new RangeError(`operation ${id}: answered before`);
+    if (operation.returnedAt !== undefined) throw new RangeError(`operation ${id}: already completed`);
     return operation;
   }
 }

@@ -1,31 +1,30 @@
 /**
- * The judge of what clients saw: whether each operation can have taken effect at one moment between its call and
- * its answer.
+ * The linearizability checker: could each operation have taken effect atomically between its invocation and
+ * its response?
  *
- * Each key is judged by itself: a history is linearizable if and only if its part on each object is (Herlihy and
- * Wing 1990), and keys are independent objects. Horn and Kroening call this P-compositionality; it turns one
- * search that is exponential in the concurrency of all clients into many short ones. `register_search.ts` explains the
- * search for one key.
+ * Keys are checked independently, since a history is linearizable if and only if each object's subhistory is
+ * (Herlihy and Wing 1990; Horn and Kroening's P-compositionality). This splits one search, exponential in the
+ * total concurrency, into many short ones. See `register_search.ts` for the per-key search.
  *
- * The shortest bad prefix explains a violation. Every prefix of a linearizable history is linearizable, so
- * there is one answer with which it first goes wrong, and bisection over the answers finds it. Operations that are
- * not answered within a prefix count as unknown there.
+ * A violation is reported as the shortest failing prefix. Linearizability is prefix-closed, so a binary
+ * search over the responses finds the first bad one. Operations still pending at the end of a prefix have an
+ * unknown outcome.
  *
- * A search that runs out of steps is "undecided", which is never a pass.
+ * A search that exhausts its step budget is "undecided", which never counts as a pass.
  *
- * Sources: M. Herlihy, J. Wing, "Linearizability", TOPLAS 12 (1990); A. Horn, D. Kroening, "Faster linearizability
- * checking via P-compositionality", FORTE 2015.
+ * Sources: M. Herlihy, J. Wing, "Linearizability", TOPLAS 12 (1990); A. Horn, D. Kroening, "Faster
+ * linearizability checking via P-compositionality", FORTE 2015.
  *
  * @module
  */
 import type { Operation } from "./history.ts";
 import { searchOrder } from "./register_search.ts";
 
-/** Enough for any history that the simulator makes; some seconds and some 100 MiB if all are used up. */
+/** Enough for any simulator history. Exhausting it takes a few seconds and on the order of 100 MiB. */
 const DEFAULT_MAX_STEPS = 500_000;
-/** How many operations of a kind a description lists. */
-const LISTED_UP_TO = 12;
-const SHOWN_VALUE_UP_TO_CHARS = 60;
+/** Maximum number of operations in each section of a violation message. */
+const MAX_LISTED = 12;
+const MAX_VALUE_CHARS = 60;
 
 export interface LinearizabilityOptions {
   /** How many placements the search may try for one key. */
@@ -35,14 +34,17 @@ export interface LinearizabilityOptions {
 export interface NotLinearizable {
   readonly outcome: "violation";
   readonly key: string;
-  /** An order that explains all answers before the first bad one; operations that were open then have no answer. */
+  /**
+   * A valid order for all responses before the first bad one. Operations pending at that point have no
+   * response.
+   */
   readonly explained: readonly Operation[];
   /**
-   * The operation whose answer no order explains. Several, in the order of their answers, if the budget did not
-   * suffice to say which of them is the first.
+   * The first operation that cannot be linearized. If the budget ran out before it was identified, all
+   * candidates in response order.
    */
   readonly unexplained: readonly Operation[];
-  /** Operations that were under way at the first bad answer and are in neither of the above. */
+  /** Other operations that were in flight at the first bad response. */
   readonly open: readonly Operation[];
 }
 
@@ -60,8 +62,8 @@ export type Verdict =
   | Undecided;
 
 /**
- * Judges a history. The keys start out missing. The first violation wins over keys that are undecided, these over
- * a pass. Operations come in any order; their ids must be unique.
+ * Checks a history in which all keys are initially missing. A violation takes precedence over an undecided
+ * key. Operations may be in any order but must have unique ids.
  */
 export function checkLinearizability(
   operations: readonly Operation[],
@@ -70,59 +72,61 @@ export function checkLinearizability(
   const maxSteps = options.maxSteps ?? DEFAULT_MAX_STEPS;
   let undecided: Undecided | undefined;
   let steps = 0;
-  for (const [key, ofKey] of byKey(operations)) {
-    const result = searchOrder(ofKey, maxSteps);
+  for (const [key, keyOperations] of byKey(operations)) {
+    const result = searchOrder(keyOperations, maxSteps);
     steps += result.steps;
-    if (result.outcome === "violation") return explainedViolation(key, ofKey, maxSteps);
+    if (result.outcome === "violation") return explainViolation(key, keyOperations, maxSteps);
     if (result.outcome === "undecided") {
-      undecided ??= { outcome: "undecided", key, operations: ofKey.length, maxSteps };
+      undecided ??= { outcome: "undecided", key, operations: keyOperations.length, maxSteps };
     }
   }
   return undecided ?? { outcome: "linearizable", steps };
 }
 
-/** Says in sentences what no order explains, or what was not decided. */
+/** Formats a violation or an undecided result. */
 export function describeViolation(verdict: NotLinearizable | Undecided): string {
   if (verdict.outcome === "undecided") {
-    return `whether the ${verdict.operations} operations on key ${shown(verdict.key)} are linearizable is ` +
-      `undecided: the search ended after ${verdict.maxSteps} steps`;
+    return `linearizability of the ${verdict.operations} operations on key ${quote(verdict.key)} is ` +
+      `undecided: the search reached its step limit of ${verdict.maxSteps}`;
   }
   const { key, explained, unexplained, open } = verdict;
-  const lines = [`no order of the operations on key ${shown(key)} explains what the clients saw`];
-  lines.push(unexplained.length === 1 ? "This answer does not fit:" : "One of these answers does not fit:");
-  lines.push(...listed(unexplained));
+  const lines = [`the operations on key ${quote(key)} are not linearizable`];
+  lines.push(
+    unexplained.length === 1 ? "First inconsistent response:" : "One of these responses is inconsistent:",
+  );
+  lines.push(...formatOperations(unexplained));
   if (explained.length > 0) {
-    lines.push("All answers before it fit this order, which began with the key missing:");
-    lines.push(...listed(explained));
+    lines.push("Valid order of the earlier operations (key initially missing):");
+    lines.push(...formatOperations(explained));
   }
-  if (open.length > 0) lines.push("Also under way, but no help:", ...listed(open));
+  if (open.length > 0) lines.push("Other operations in flight:", ...formatOperations(open));
   return lines.join("\n");
 }
 
 function byKey(operations: readonly Operation[]): Map<string, Operation[]> {
   const keys = new Map<string, Operation[]>();
   for (const operation of operations) {
-    const ofKey = keys.get(operation.key);
-    if (ofKey === undefined) keys.set(operation.key, [operation]);
-    else ofKey.push(operation);
+    const keyOperations = keys.get(operation.key);
+    if (keyOperations === undefined) keys.set(operation.key, [operation]);
+    else keyOperations.push(operation);
   }
   return keys;
 }
 
-function explainedViolation(
+function explainViolation(
   key: string,
   operations: readonly Operation[],
   maxSteps: number,
 ): NotLinearizable {
-  const answers = operations.flatMap((operation) =>
+  const responses = operations.flatMap((operation) =>
     operation.returnedAt === undefined ? [] : [{ operation, returnedAt: operation.returnedAt }]
   ).sort((a, b) => a.returnedAt - b.returnedAt);
-  const prefixOf = (answerCount: number) => {
-    const last = answers[answerCount - 1];
+  const prefixOf = (responseCount: number) => {
+    const last = responses[responseCount - 1];
     return last === undefined ? [] : cutAfter(operations, last.returnedAt);
   };
-  let fitting = 0; // so many answers fit
-  let failing = answers.length; // so many do not
+  let fitting = 0; // longest prefix known to be linearizable
+  let failing = responses.length; // shortest prefix known not to be
   let explained: readonly Operation[] = [];
   while (failing - fitting > 1) {
     const middle = (fitting + failing) >>> 1;
@@ -135,15 +139,15 @@ function explainedViolation(
       failing = middle;
     }
   }
-  const unexplained = answers.slice(fitting, failing).map(({ operation }) => operation);
-  const told = new Set([...explained, ...unexplained].map(({ id }) => id));
+  const unexplained = responses.slice(fitting, failing).map(({ operation }) => operation);
+  const reported = new Set([...explained, ...unexplained].map(({ id }) => id));
   const open = prefixOf(failing).filter((operation) =>
-    operation.returnedAt === undefined && !told.has(operation.id)
+    operation.returnedAt === undefined && !reported.has(operation.id)
   );
   return { outcome: "violation", key, explained, unexplained, open };
 }
 
-/** What was known right after an event: later calls are not there, later answers are not in. */
+/** The history as of `event`: later invocations are dropped and later responses are still pending. */
 function cutAfter(operations: readonly Operation[], event: number): Operation[] {
   return operations.filter(({ invokedAt }) => invokedAt <= event).map((operation) => {
     if (operation.returnedAt === undefined || operation.returnedAt <= event) return operation;
@@ -153,38 +157,38 @@ function cutAfter(operations: readonly Operation[], event: number): Operation[] 
   });
 }
 
-/** The last operations of a list, a line each. */
-function listed(operations: readonly Operation[]): string[] {
-  const left = operations.length - LISTED_UP_TO;
-  const lines = operations.slice(-LISTED_UP_TO).map((operation) => `  ${sentenceOf(operation)}`);
+/** Formats the last operations of a list, one per line. */
+function formatOperations(operations: readonly Operation[]): string[] {
+  const left = operations.length - MAX_LISTED;
+  const lines = operations.slice(-MAX_LISTED).map((operation) => `  ${formatOperation(operation)}`);
   return left > 0 ? [`  (${left} earlier ones)`, ...lines] : lines;
 }
 
-function sentenceOf(operation: Operation): string {
+function formatOperation(operation: Operation): string {
   const { client, invokedAt, returnedAt } = operation;
   const span = returnedAt === undefined
-    ? `called at step ${invokedAt}, not answered`
-    : `called at step ${invokedAt}, answered at step ${returnedAt}`;
-  return `client ${client} ${deedOf(operation)} (${span})`;
+    ? `called at step ${invokedAt}, no response`
+    : `called at step ${invokedAt}, returned at step ${returnedAt}`;
+  return `client ${client} ${formatAction(operation)} (${span})`;
 }
 
-function deedOf(operation: Operation): string {
-  const isAnswered = operation.returnedAt !== undefined;
+function formatAction(operation: Operation): string {
+  const isCompleted = operation.returnedAt !== undefined;
   switch (operation.kind) {
     case "put":
-      return `put ${shown(operation.input)}`;
+      return `put ${quote(operation.input)}`;
     case "get":
-      if (!isAnswered) return "asked for the value";
-      return operation.output === undefined ? "got nothing: missing" : `got ${shown(operation.output)}`;
+      if (!isCompleted) return "requested the value";
+      return operation.output === undefined ? "got nothing: missing" : `got ${quote(operation.output)}`;
     case "delete":
-      if (!isAnswered) return "deleted";
+      if (!isCompleted) return "deleted";
       return operation.output === true ? "deleted and found a value" : "deleted and found nothing";
   }
 }
 
-function shown(text: string): string {
-  const isLong = text.length > SHOWN_VALUE_UP_TO_CHARS;
+function quote(text: string): string {
+  const isLong = text.length > MAX_VALUE_CHARS;
   return isLong
-    ? `${JSON.stringify(text.slice(0, SHOWN_VALUE_UP_TO_CHARS))}... (${text.length} characters)`
+    ? `${JSON.stringify(text.slice(0, MAX_VALUE_CHARS))}... (${text.length} characters)`
     : JSON.stringify(text);
 }

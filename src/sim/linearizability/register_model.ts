@@ -1,23 +1,22 @@
 /**
- * The operations of one key as the search sees them: what each demands of the register and what it does to it.
+ * Models each operation on a key by the register value it requires and the value it writes.
  *
- * Values become numbers. Values that no get returned are all alike: they can be found by a delete or overwritten,
- * no more. They count as one value, so that the search need not tell them apart.
+ * Values are interned as numbers. Values that no get returned are indistinguishable, so they share one number
+ * to shrink the search space.
  *
  * @module
  */
 import type { Operation } from "./history.ts";
 
-/** Values by number. The values that gets returned follow from 2 on. */
+/** Reserved value numbers. Values returned by gets are numbered from 2. */
 export const MISSING = 0;
 const UNREAD = 1;
-/** What an operation needs of the value that it meets, other than to be a certain one. */
+/** Sentinels for `needs` and `writes`. */
 export const NEEDS_NOTHING = -1;
 export const NEEDS_ANY_VALUE = -2;
 export const WRITES_NOTHING = -1;
 
-/** An operation with an answer. */
-export interface Answered {
+export interface CompletedOperation {
   readonly operation: Operation;
   readonly invokedAt: number;
   readonly returnedAt: number;
@@ -26,24 +25,24 @@ export interface Answered {
 }
 
 export interface RegisterModel {
-  /** In the order of calls. */
-  readonly answered: Answered[];
-  /** For each value the writes of it whose outcome is unknown, in the order of calls. */
+  /** In call order. */
+  readonly completed: CompletedOperation[];
+  /** Writes with an unknown outcome, indexed by value and in call order. */
   readonly unknown: Operation[][];
 }
 
 /**
- * Gets without an answer are left out: they say nothing. Throws a RangeError if an operation returned before it was
- * called: such a history was recorded wrong, and any verdict on it would be too.
+ * Omits gets without a response, which constrain nothing. Throws a RangeError if an operation returned before
+ * it was called, which indicates a recording bug.
  */
-export function registerModelOf(operations: readonly Operation[]): RegisterModel {
+export function createRegisterModel(operations: readonly Operation[]): RegisterModel {
   const inOrder = [...operations].sort((a, b) => a.invokedAt - b.invokedAt);
   const numbers = numbersOfReadValues(inOrder);
   const unknown: Operation[][] = Array.from({ length: UNREAD + 1 + numbers.size }, () => []);
   for (const operation of inOrder) {
     if (operation.returnedAt === undefined) unknown[writtenBy(operation, numbers)]?.push(operation);
   }
-  return { answered: inOrder.flatMap((operation) => answeredOf(operation, numbers)), unknown };
+  return { completed: inOrder.flatMap((operation) => toCompleted(operation, numbers)), unknown };
 }
 
 function numbersOfReadValues(operations: readonly Operation[]): Map<string, number> {
@@ -55,8 +54,8 @@ function numbersOfReadValues(operations: readonly Operation[]): Map<string, numb
   return numbers;
 }
 
-/** The operation in a list of its own; an empty list if it has no answer. */
-function answeredOf(operation: Operation, numbers: ReadonlyMap<string, number>): Answered[] {
+/** Returns one element, or none if the operation has no response. */
+function toCompleted(operation: Operation, numbers: ReadonlyMap<string, number>): CompletedOperation[] {
   const { invokedAt, returnedAt } = operation;
   if (returnedAt === undefined) return [];
   if (returnedAt < invokedAt) {

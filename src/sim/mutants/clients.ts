@@ -1,63 +1,62 @@
 /**
- * Bugs in the client: in what it decides after an attempt, and in what it sends and understands.
+ * Bugs in the client's retry policy and message handling.
  *
  * @module
  */
 import { appendPacket, ByteWriter, type ClientRequest, type ClientResponse } from "../../../packraft/mod.ts";
-import { type Attempt, type Decision, RequestProgress } from "../../client/routing/retry_policy.ts";
+import { type Attempt, type Decision, RetryPolicy } from "../../client/routing/retry_policy.ts";
 import type { EventPlatform, EventStream } from "../../client/transport/event_platform.ts";
 import type { ServerAddress } from "../../client/transport/platform.ts";
 import type { ClientHooks, Mutant } from "../mutant.ts";
-import { packetsIn } from "../workload/raw_client.ts";
-import { withOther } from "./platforms.ts";
+import { decodePackets } from "../workload/raw_client.ts";
+import { withOverrides } from "./platforms.ts";
 
-/** A client that decides otherwise. `decide` gives the right decision for an attempt. */
-function deciding(
-  instead: (attempt: Attempt, decide: (attempt: Attempt) => Decision, server: ServerAddress) => Decision,
+/** Overrides the retry policy. `decide` is the correct policy. */
+function withRetryPolicy(
+  policy: (attempt: Attempt, decide: (attempt: Attempt) => Decision, server: ServerAddress) => Decision,
 ): ClientHooks {
   return {
-    Progress: class extends RequestProgress {
+    Policy: class extends RetryPolicy {
       override after(server: ServerAddress, attempt: Attempt): Decision {
-        return instead(attempt, (changed) => super.after(server, changed), server);
+        return policy(attempt, (changed) => super.after(server, changed), server);
       }
     },
   };
 }
 
-/** What a client sends, or understands, instead. */
-interface Changes {
+interface Rewrites {
   readonly request?: (request: ClientRequest) => ClientRequest;
   readonly response?: (response: ClientResponse, to: ClientRequest["type"] | undefined) => ClientResponse;
 }
 
-/** A client that changes messages. `changesOf` is called once for each client. */
-function changing(changesOf: (platform: EventPlatform) => Changes): ClientHooks {
+/** Rewrites a client's messages. `changesOf` is called once per client. */
+function withRewrites(createRewrites: (platform: EventPlatform) => Rewrites): ClientHooks {
   return {
     platform(platform) {
-      const changes = changesOf(platform);
-      return withOther(platform, {
-        connect: (host, port, { opened, failed }) =>
+      const changes = createRewrites(platform);
+      return withOverrides(platform, {
+        connect: (host, port, { onConnect, onError }) =>
           platform.connect(host, port, {
-            opened: (stream) => opened(changedStream(stream, changes)),
-            failed,
+            onConnect: (stream) => onConnect(changedStream(stream, changes)),
+            onError,
           }),
       });
     },
   };
 }
 
-/** Messages of a simulated client are short, and come whole. */
-function changedStream(stream: EventStream, { request, response }: Changes): EventStream {
-  const asked = new Map<string, ClientRequest["type"]>();
+/** Assumes whole frames, which holds for the short messages of simulated clients. */
+function changedStream(stream: EventStream, { request, response }: Rewrites): EventStream {
+  const requestTypes = new Map<string, ClientRequest["type"]>();
   let buffer: Uint8Array = new Uint8Array();
   const changed = (bytes: Uint8Array) => {
     const frames = new ByteWriter();
-    for (const packet of packetsIn(bytes)) {
+    for (const packet of decodePackets(bytes)) {
       if (packet.family === "request") {
-        asked.set(packet.envelope.transactionId, packet.message.type);
+        requestTypes.set(packet.envelope.transactionId, packet.message.type);
         appendPacket(frames, { ...packet, message: request?.(packet.message) ?? packet.message });
       } else if (packet.family === "response") {
-        const to = asked.get(packet.envelope.transactionId);
+        const to = requestTypes.get(packet.envelope.transactionId);
         appendPacket(frames, { ...packet, message: response?.(packet.message, to) ?? packet.message });
       }
     }
@@ -69,11 +68,11 @@ function changedStream(stream: EventStream, { request, response }: Changes): Eve
     return bytes.length;
   };
   return {
-    begin: (events) =>
-      stream.begin({
-        came: (byteCount) => events.came(byteCount === null ? null : changedInBuffer(byteCount)),
-        taken: (bytesLeft) => events.taken(bytesLeft),
-        ended: (reason) => events.ended(reason),
+    start: (events) =>
+      stream.start({
+        onRead: (byteCount) => events.onRead(byteCount === null ? null : changedInBuffer(byteCount)),
+        onWritten: (bytesLeft) => events.onWritten(bytesLeft),
+        onError: (reason) => events.onError(reason),
       }),
     read: (into) => stream.read(buffer = into),
     write: (bytes) => stream.write(changed(bytes)),
@@ -81,14 +80,14 @@ function changedStream(stream: EventStream, { request, response }: Changes): Eve
   };
 }
 
-function withNewIdForRetries(platform: EventPlatform): Changes {
+function withNewIdForRetries(platform: EventPlatform): Rewrites {
   const sent = new Set<string>();
   return {
     request(request) {
       if (!("sequence" in request)) return request;
       const write = `${request.clientId.toHex()}/${request.sequence}`;
       if (sent.has(write)) {
-        return { ...request, clientId: platform.randomBytes(16), sequence: 1, answeredUpTo: 0 };
+        return { ...request, clientId: platform.randomBytes(16), sequence: 1, acknowledgedUpTo: 0 };
       }
       sent.add(write);
       return request;
@@ -97,30 +96,30 @@ function withNewIdForRetries(platform: EventPlatform): Changes {
 }
 
 function isRedirect(attempt: Attempt): boolean {
-  return attempt.kind === "answered" && attempt.response.type === "RedirectResponse";
+  return attempt.kind === "responded" && attempt.response.type === "RedirectResponse";
 }
 
 export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
-    name: "retry-is-another-write",
-    summary: "a client sends a write again under a new id",
-    origin: "every retry loop around a call that draws its own id",
-    client: changing(withNewIdForRetries),
+    name: "retry-with-new-id",
+    summary: "a client retries a write under a new id",
+    origin: "any retry loop around a call that generates its own id",
+    client: withRewrites(withNewIdForRetries),
   },
   {
-    name: "silence-means-not-done",
-    summary: "a client that has heard no answer says that its write was not done",
-    origin: "a timeout that was taken for a refusal",
-    client: deciding((attempt, decide) =>
-      decide(attempt.kind === "unanswered" ? { ...attempt, kind: "unreachable" } : attempt)
+    name: "timeout-means-not-applied",
+    summary: "a client reports a timed-out write as not applied",
+    origin: "a timeout mistaken for a rejection",
+    client: withRetryPolicy((attempt, decide) =>
+      decide(attempt.kind === "noResponse" ? { ...attempt, kind: "unreachable" } : attempt)
     ),
     scenario: "outcome-unknown",
   },
   {
     name: "redirect-means-done",
-    summary: "a client takes a redirect for the word that its put is done",
-    origin: "a client that only looks whether an answer is an error",
-    client: changing(() => ({
+    summary: "a client treats a redirect as a successful put",
+    origin: "a client that only checks whether the response is an error",
+    client: withRewrites(() => ({
       response: (response, to) =>
         response.type === "RedirectResponse" && to === "PutRequest"
           ? { type: "PutResponse", index: 1 }
@@ -129,43 +128,43 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "redirect-ignored",
-    summary: "a client goes through its own list of servers, whichever one a node names",
-    origin: "a client that was written for clusters whose members never change",
-    client: deciding((attempt, decide) =>
-      decide(isRedirect(attempt) ? { kind: "unreachable", reason: "it does not lead" } : attempt)
+    summary: "a client ignores redirects and only tries its configured servers",
+    origin: "a client written for static membership",
+    client: withRetryPolicy((attempt, decide) =>
+      decide(isRedirect(attempt) ? { kind: "unreachable", reason: "not the leader" } : attempt)
     ),
     scenario: "leader-has-moved",
   },
   {
     name: "retries-at-one-node",
-    summary: "a client asks a node that does not answer again, and never another",
-    origin: "a connection pool that reconnects by itself",
-    client: deciding((attempt, decide, server) => {
+    summary: "a client keeps retrying an unresponsive node and never fails over",
+    origin: "a connection pool that reconnects automatically",
+    client: withRetryPolicy((attempt, decide, server) => {
       const decision = decide(attempt);
-      return attempt.kind === "answered" ? decision : { kind: "pause", pauseMs: 20, server };
+      return attempt.kind === "responded" ? decision : { kind: "pause", pauseMs: 20, server };
     }),
     scenario: "leader-is-gone",
   },
   {
-    name: "retries-without-a-pause",
-    summary: "a client that finds no leader asks again at once",
-    origin: "clients that took the processors which an election needed",
-    client: deciding((attempt, decide) => {
+    name: "retries-without-backoff",
+    summary: "a client that finds no leader retries without backoff",
+    origin: "a retry storm that starved an election of CPU",
+    client: withRetryPolicy((attempt, decide) => {
       const decision = decide(attempt);
       return decision.kind === "pause" ? { kind: "try", server: decision.server } : decision;
     }),
     scenario: "leader-is-gone",
   },
   {
-    name: "one-value-for-a-frame",
-    summary: "puts that travel together all get the value of the first",
-    origin: "a buffer that was used again before the frame had left",
-    client: changing(() => ({
+    name: "batched-puts-share-value",
+    summary: "all puts in a batch get the value of the first",
+    origin: "a buffer reused before its frame was sent",
+    client: withRewrites(() => ({
       request: (request) =>
         request.type === "PutManyRequest"
           ? {
             ...request,
-            pairs: request.pairs.map((pair, _, [first = pair]) => ({ ...pair, value: first.value })),
+            entries: request.entries.map((entry, _, [first = entry]) => ({ ...entry, value: first.value })),
           }
           : request,
     })),

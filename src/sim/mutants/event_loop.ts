@@ -1,17 +1,17 @@
 /**
- * Bugs in the turns of a node, around its replica: in which order it takes in, writes and sends, and what makes it go on.
+ * Bugs in a node's event loop: the order of receiving, persisting and sending, and backpressure.
  *
  * @module
  */
-import { LONG_ANSWER_PAUSE_MS } from "../../node/clients/client_listener.ts";
-import type { ByteStream, Platform, StreamUser } from "../../node/platform.ts";
+import { STREAMING_PAUSE_MS } from "../../node/clients/client_listener.ts";
+import type { ByteStream, Platform, StreamHandler } from "../../node/platform.ts";
 import type { SimDisk } from "../../platform/virtual/disk.ts";
 import type { Stream } from "../../platform/virtual/stream.ts";
 import type { Mutant } from "../mutant.ts";
 import { BUSY_CLIENTS } from "./settings.ts";
-import { withOther } from "./platforms.ts";
+import { withOverrides } from "./platforms.ts";
 
-/** Lets each sync of the log happen when all else of the turn is done. */
+/** Defers each log fsync to the end of the iteration. */
 function syncsLate(): (platform: Platform) => Platform {
   let openAppend: SimDisk["openAppend"] | undefined;
   return (platform) => {
@@ -23,7 +23,7 @@ function syncsLate(): (platform: Platform) => Platform {
         try {
           file.sync();
         } catch {
-          // Too late to tell the node; if the power was cut, its machine knows.
+          // Too late to report to the node. The host has already handled any power cut.
         }
       };
       return Object.create(file, { sync: { value: () => platform.soon(syncLate) } });
@@ -32,71 +32,73 @@ function syncsLate(): (platform: Platform) => Platform {
   };
 }
 
-/** Runs at once what a turn puts off when it has read the time of day: its flush. */
-function flushesAtOnce(platform: Platform): Platform {
-  let isTurnBeginning = false;
-  return withOther(platform, {
+/**
+ * Runs the flush synchronously. It is the first callback an iteration defers after reading the wall clock.
+ */
+function flushesEarly(platform: Platform): Platform {
+  let isIterationStart = false;
+  return withOverrides(platform, {
     wallNow: () => {
-      isTurnBeginning = true;
+      isIterationStart = true;
       return platform.wallNow();
     },
     soon: (run) => {
-      const isFlush = isTurnBeginning;
-      isTurnBeginning = false;
+      const isFlush = isIterationStart;
+      isIterationStart = false;
       if (isFlush) run();
       else platform.soon(run);
     },
   });
 }
 
-/** Says that each write is over, whether the client has read anything or not. */
-function takesWritesForGranted(stream: ByteStream): ByteStream {
-  let user: StreamUser | undefined;
-  return withOther(stream, {
-    begin(given) {
+/** Reports every write as complete, even if the client has read nothing. */
+function ignoresBackpressure(stream: ByteStream): ByteStream {
+  let user: StreamHandler | undefined;
+  return withOverrides(stream, {
+    start(given) {
       user = given;
-      stream.begin(withOther(given, { taken: () => {} }));
+      stream.start(withOverrides(given, { onWritten: () => {} }));
     },
     write(bytes) {
       stream.write(bytes);
-      (stream as Stream).process.soon(() => user?.taken(0));
+      (stream as Stream).process.soon(() => user?.onWritten(0));
     },
   });
 }
 
-export const TURN_MUTANTS: readonly Mutant[] = [
+export const EVENT_LOOP_MUTANTS: readonly Mutant[] = [
   {
     name: "syncs-after-sending",
-    summary: "a turn sends what it has to say, and syncs then what that promises",
-    origin: "a sync that was put off to the end of the turn, so that fewer are needed",
+    summary: "messages are sent before the fsync they depend on",
+    origin: "an fsync deferred to the end of the iteration for better batching",
     hooks: () => ({ platform: syncsLate() }),
     settings: { ...BUSY_CLIENTS, faults: { cutInOperation: 60 } },
   },
   {
-    name: "flushes-before-taking-in",
-    summary: "a turn ends before what began it was taken in: what follows from that waits for the next one",
-    origin: "a microtask that was taken for a call",
-    hooks: () => ({ platform: flushesAtOnce }),
+    name: "flushes-before-input",
+    summary: "an iteration flushes before processing its input, so the output waits for the next one",
+    origin: "a microtask replaced by a direct call",
+    hooks: () => ({ platform: flushesEarly }),
   },
   {
     name: "budget-not-renewed",
-    summary: "a long answer that has used up the room of a turn does not go on when there is room again",
-    origin: "a timer that was cancelled with the connection before",
+    summary: "a large response never resumes after exhausting an iteration's budget",
+    origin: "a timer cancelled along with the previous connection",
     hooks: () => ({
       platform: (platform) =>
-        withOther(platform, {
-          after: (delayMs, run) => delayMs === LONG_ANSWER_PAUSE_MS ? () => {} : platform.after(delayMs, run),
+        withOverrides(platform, {
+          after: (delayMs, run) => delayMs === STREAMING_PAUSE_MS ? () => {} : platform.after(delayMs, run),
         }),
     }),
-    scenario: "long-answer",
+    scenario: "large-response",
   },
   {
-    name: "budget-renewed-at-once",
-    summary: "the budget of a turn is renewed within the same turn, so nobody else is heard meanwhile",
-    origin: "a microtask in the place of a timer",
+    name: "budget-renewed-early",
+    summary: "an iteration's budget is renewed immediately, starving other connections",
+    origin: "a microtask used instead of a timer",
     hooks: () => ({
       platform: (platform) =>
-        withOther(platform, {
+        withOverrides(platform, {
           after: (delayMs, run) =>
             delayMs > 0 ? platform.after(delayMs, run) : (platform.soon(run), () => {}),
         }),
@@ -104,10 +106,10 @@ export const TURN_MUTANTS: readonly Mutant[] = [
     scenario: "burst-of-reads",
   },
   {
-    name: "answers-pile-up",
-    summary: "a node reads on while its answers wait for a client that reads none",
-    origin: "a write whose end nobody waited for",
-    hooks: () => ({ clientStream: takesWritesForGranted }),
+    name: "no-response-backpressure",
+    summary: "a node keeps reading requests from a client that reads no responses",
+    origin: "a write that was never awaited",
+    hooks: () => ({ clientStream: ignoresBackpressure }),
     scenario: "burst-of-reads",
   },
 ];

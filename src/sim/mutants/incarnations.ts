@@ -1,130 +1,135 @@
 /**
- * Bugs in how a node comes back after it may have forgotten something. Each takes an exact schedule to do harm, so each
- * has a scenario.
+ * Bugs in rejoining after possible data loss. Each needs an exact schedule, so each has a scenario.
  *
  * @module
  */
 import type { Configuration, NodeId, Persist } from "../../raft/mod.ts";
 import type { Mutant } from "../mutant.ts";
 
-function lifeIn({ members }: Configuration, node: NodeId): number | undefined {
-  return members.find(({ id }) => id === node)?.life;
+function findIncarnation({ members }: Configuration, node: NodeId): number | undefined {
+  return members.find(({ id }) => id === node)?.incarnation;
 }
 
-function withoutDoubt(persist: Persist): Persist {
+function withoutSuspicion(persist: Persist): Persist {
   if (persist.hardState === undefined) return persist;
-  const { doubt: _, ...hardState } = persist.hardState;
+  const { suspicion: _, ...hardState } = persist.hardState;
   return { ...persist, hardState };
 }
 
-export const LIFE_MUTANTS: readonly Mutant[] = [
+export const INCARNATION_MUTANTS: readonly Mutant[] = [
   {
-    name: "earlier-life-counts",
-    summary: "votes and acknowledgements count in whatever life of a node they are given",
+    name: "old-incarnation-counts",
+    summary: "votes and acknowledgements count regardless of the sender's incarnation",
     origin: "a volume that was not mounted for one start",
-    rules: { countsForLife: () => true },
-    scenario: "old-directory-back",
+    rules: { countsForIncarnation: () => true },
+    scenario: "stale-directory-remounted",
   },
   {
-    name: "begins-twice",
-    summary: "a member that has begun anew once begins by itself when it loses its disk again",
+    name: "rejoins-without-admission",
+    summary: "a member that has rejoined once skips admission when it loses its disk again",
     origin: "etcd: a member with an empty directory under its old id",
-    rules: { mayBegin: () => true },
-    scenario: "begins-once",
+    rules: { matchesAdmission: () => true },
+    scenario: "wiped-twice",
   },
   {
-    name: "begins-before-committed",
-    summary: "a node is told that it begins anew before that is committed",
-    origin: "an answer that is sent when the entry is written",
+    name: "admitted-before-commit",
+    summary: "a rejoining node is admitted before its new incarnation is committed",
+    origin: "a response sent on append instead of on commit",
     hooks: () => ({
       send: (message, to, { configuration }) => {
         if (message.type !== "RejoinResponse") return message;
         const member = configuration.members.find(({ id }) => id === to);
         if (member === undefined || member.admission !== message.round) return message;
-        return { ...message, isAdmitted: true, life: member.life };
+        return { ...message, isAdmitted: true, incarnation: member.incarnation };
       },
     }),
-    scenario: "begins-once",
+    scenario: "wiped-twice",
   },
   {
-    name: "late-question-counts",
-    summary: "a question that nobody asks any more ends the life of a node that is whole",
-    origin: "drafty: a seed, in which a second node lost its disk in that moment",
-    rules: { isQuestionHeeded: () => true },
-    scenario: "late-question",
+    name: "stale-rejoin-accepted",
+    summary: "a stale rejoin request fences off a healthy incarnation",
+    origin: "drafty: a seed in which a second node lost its disk at the same time",
+    rules: { acceptsRejoinRequest: () => true },
+    scenario: "delayed-rejoin-request",
   },
   {
-    name: "uncommitted-life-silences",
-    summary: "a node ignores an earlier life of another, though the entry that ends it was never committed",
+    name: "uncommitted-incarnation-fences",
+    summary: "a node ignores a peer's incarnation although the entry superseding it was never committed",
     origin: "drafty: an old leader that never followed the new one",
-    rules: { mayAsk: (life, _committedLife, knownLife) => life >= knownLife },
-    scenario: "life-that-never-began",
+    rules: {
+      acceptsRequestFrom: (incarnation, _committedIncarnation, knownIncarnation) =>
+        incarnation >= knownIncarnation,
+    },
+    scenario: "uncommitted-rejoin",
   },
   {
-    name: "old-word-commits-new-life",
-    summary: "that a node begins anew is committed with what it acknowledges in its old life",
-    origin: "a majority of which one has forgotten what makes it one",
+    name: "old-ack-commits-new-incarnation",
+    summary: "acknowledgements from a node's old incarnation help commit its new one",
+    origin: "a quorum that relies on a node that has lost its data",
     hooks: () => ({
-      lifeOf: (life, from, { configuration, committedConfiguration }) =>
-        life === lifeIn(committedConfiguration, from) ? lifeIn(configuration, from) ?? life : life,
+      incarnationOf: (incarnation, from, { configuration, committedConfiguration }) =>
+        incarnation === findIncarnation(committedConfiguration, from)
+          ? findIncarnation(configuration, from) ?? incarnation
+          : incarnation,
     }),
-    scenario: "new-life-needs-the-others",
+    scenario: "rejoin-needs-quorum",
   },
   {
-    name: "stands-without-its-life",
-    summary: "a node that has begun anew stands for election before it has the entry with which it did",
-    origin: "drafty: a seed, after two nodes had forgotten something one after the other",
-    rules: { mayCountBy: () => true },
-    scenario: "begun-and-behind",
+    name: "campaigns-before-rejoin-entry",
+    summary: "a rejoined node campaigns before it has the entry that admitted it",
+    origin: "drafty: a seed in which two nodes lost data in succession",
+    rules: { mayCountVotes: () => true },
+    scenario: "rejoined-but-lagging",
   },
   {
-    name: "copies-are-believed",
-    summary: "files that were copied or put back are taken for the newest",
-    origin: "every store that asks its directory only for a name",
+    name: "restored-files-trusted",
+    summary: "copied or restored files are trusted as current",
+    origin: "any store that only checks the identity of its directory",
     hooks: () => ({
-      recover: (recovered) => recovered.recall === "copied" ? { ...recovered, recall: "whole" } : recovered,
+      recover: (recovered) =>
+        recovered.diskState === "restored" ? { ...recovered, diskState: "intact" } : recovered,
     }),
-    scenario: "backup-put-back",
+    scenario: "backup-restored",
   },
   {
-    name: "rollback-is-not-told",
-    summary: "a leader finds that a follower lacks what it has acknowledged, and keeps it to itself",
-    origin: "a virtual machine that is set back to a snapshot",
-    hooks: () => ({ send: (message) => message.type === "LifeNotice" ? undefined : message }),
-    scenario: "image-put-back",
+    name: "rollback-not-reported",
+    summary: "a leader detects that a follower lost acknowledged entries but does not notify it",
+    origin: "a virtual machine reverted to a snapshot",
+    hooks: () => ({ send: (message) => message.type === "IncarnationNotice" ? undefined : message }),
+    scenario: "disk-image-restored",
   },
   {
-    name: "operator-is-believed",
-    summary: "--new-cluster counts for more than what the others remember",
-    origin: "an option that was left in a unit file",
-    rules: { mayBeNew: (isVouchedFor, isToldOfPast) => isVouchedFor || !isToldOfPast },
+    name: "new-cluster-flag-trusted",
+    summary: "--new-cluster overrides evidence of an existing cluster",
+    origin: "a flag left in a unit file",
+    rules: { mayBootstrap: (isForced, hasSeenHistory) => isForced || !hasSeenHistory },
     scenario: "flags-left",
   },
   {
-    name: "vouching-forgotten",
-    summary: "a node that began by --new-cluster forgets that when it restarts, and votes like the others",
-    origin: "drafty: it knew that only in memory",
-    hooks: () => ({ persist: withoutDoubt }),
-    scenario: "vouched-for-and-restarted",
+    name: "forced-bootstrap-not-persisted",
+    summary: "a node bootstrapped with --new-cluster loses its voting restriction on restart",
+    origin: "drafty: the state was kept only in memory",
+    hooks: () => ({ persist: withoutSuspicion }),
+    scenario: "forced-bootstrap-restart",
   },
   {
-    name: "notice-forgotten",
-    summary: "a node that was told that it has forgotten something forgets that too, when it restarts",
-    origin: "drafty: it knew that only in memory",
-    hooks: () => ({ persist: withoutDoubt }),
-    scenario: "told-and-restarted",
+    name: "rollback-notice-not-persisted",
+    summary: "a node notified of a rollback loses the notice on restart",
+    origin: "drafty: the state was kept only in memory",
+    hooks: () => ({ persist: withoutSuspicion }),
+    scenario: "restart-after-rollback",
   },
   {
-    name: "rejoin-asks-a-majority",
-    summary: "a cluster that was moved goes on when a majority has said what it has",
-    origin: "Viewstamped Replication Revisited, 4.3, taken over to Raft as it stands",
-    rules: { rejoinAnswers: (voterCount) => Math.floor(voterCount / 2) },
+    name: "move-needs-only-majority",
+    summary: "a moved cluster resumes after only a majority has reported its logs",
+    origin: "Viewstamped Replication Revisited, 4.3, applied to Raft unchanged",
+    rules: { requiredRejoinResponses: (voterCount) => Math.floor(voterCount / 2) },
     scenario: "moved-cluster",
   },
   {
     name: "rejoins-in-the-newest-term",
-    summary: "copied files are taken up in a term in which they may lack a vote",
-    origin: "Protocol-Aware Recovery (FAST 2018): why term and vote are kept twice there",
+    summary: "a node with copied files resumes in a term in which it may have lost a vote",
+    origin: "Protocol-Aware Recovery (FAST 2018): why it stores term and vote twice",
     rules: { rejoinTerm: (newestTerm) => newestTerm },
     scenario: "vote-before-a-move",
   },

@@ -1,5 +1,5 @@
 /**
- * Bugs in changes of the members, in handing over, and in reads that followers serve.
+ * Bugs in membership changes, leadership transfer and follower reads.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { Mutant } from "../mutant.ts";
 import type { SettingsOverride } from "../settings.ts";
 import { BUSY_CLIENTS } from "./settings.ts";
 
-/** Members come and go while the network falls apart. */
+/** Frequent membership changes during partitions. */
 const CHURN: SettingsOverride = {
   ...BUSY_CLIENTS,
   nodes: 3,
@@ -18,99 +18,99 @@ const CHURN: SettingsOverride = {
   faults: { addMember: 40, removeMember: 40, partition: 40, kill: 15, transfer: 20 },
 };
 
-/** The operator asks for a change at nearly every moment, so also while a new leader is cut off. Writes play no part. */
-const HASTY_CHANGES: SettingsOverride = {
+/** Near-constant membership changes, including while a new leader is isolated. Writes are irrelevant. */
+const RAPID_CHANGES: SettingsOverride = {
   ...CHURN,
   clients: 1,
   storeClients: 0,
   thinkMs: 1_000,
-  ambush: 0.6,
+  leaderIsolation: 0.6,
   faults: { ...CHURN.faults, addMember: 200, removeMember: 200, transfer: 60 },
 };
 
 export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "level-raised-early",
-    summary: "the log takes what a new version brings as soon as one node has it",
-    origin: "rolling upgrades: the others cannot go on",
+    summary: "the feature level is raised as soon as one node supports it",
+    origin: "rolling upgrades: older nodes cannot apply the log",
     rules: { levelToRaise: (known) => Math.max(...known) },
     hooks: (node) => ({
-      makeStore: () => Object.assign(new Store(), node === 1 ? { levels: [...FEATURE_LEVELS, "9.0.0"] } : {}),
+      createStore: () =>
+        Object.assign(new Store(), node === 1 ? { levels: [...FEATURE_LEVELS, "9.0.0"] } : {}),
     }),
   },
   {
     name: "old-configuration-used",
-    summary: "a configuration counts only when it is committed",
-    origin: "section 6: two majorities that do not meet",
+    summary: "a configuration takes effect only once it is committed",
+    origin: "section 6: two disjoint majorities",
     rules: { configurationInForce: (_newest, committed) => committed },
     settings: CHURN,
   },
   {
     name: "configuration-not-rolled-back",
-    summary: "a configuration goes on counting when its entry is removed from the log",
+    summary: "a configuration stays in effect after its entry is truncated",
     origin: "chelseatroy: the cached view that was not invalidated",
     rules: { keepsConfiguration: () => true },
     scenario: "remove-in-partition",
   },
   {
     name: "learner-counts",
-    summary: "votes and confirmations of learners count",
-    origin: "chelseatroy: a server that is not voting yet counted in the majority",
-    rules: { counts: (role) => role !== undefined },
-    scenario: "learner-counts-for-nothing",
+    summary: "learners count toward quorums",
+    origin: "chelseatroy: a non-voting server counted toward the majority",
+    rules: { countsTowardsQuorum: (role) => role !== undefined },
+    scenario: "learner-not-in-quorum",
   },
   {
     name: "removed-counts",
-    summary: "votes and confirmations of servers that are no members any more count",
+    summary: "removed servers count toward quorums",
     origin: "redisraft #17",
-    rules: { counts: (role) => role !== "learner" },
-    scenario: "removed-counts-for-nothing",
+    rules: { countsTowardsQuorum: (role) => role !== "learner" },
+    scenario: "removed-not-in-quorum",
   },
   {
     name: "promoted-too-early",
-    summary: "a learner becomes a voter with its first answer",
-    origin: "thesis, 4.2.1: a new server that has everything still to load",
+    summary: "a learner is promoted on its first response",
+    origin: "thesis, 4.2.1: a new server that has yet to catch up",
     rules: { isCaughtUp: () => true, trustsState: () => true },
     settings: CHURN,
   },
   {
     name: "changes-before-own-commit",
-    summary: "a new leader changes members before it has committed an entry of its term",
+    summary: "a new leader changes membership before committing an entry of its term",
     origin: "the bug that Ongaro published in 2015",
     rules: {
       mayChangeMembers: (commitIndex, _termStartIndex, configurationIndex) =>
         commitIndex >= configurationIndex,
     },
-    settings: HASTY_CHANGES,
+    settings: RAPID_CHANGES,
   },
   {
     name: "changes-while-changing",
-    summary: "a leader begins a change of the members before the last one is committed",
+    summary: "a leader starts a membership change before the previous one is committed",
     origin: "thesis, 4.1",
     rules: { mayChangeMembers: (commitIndex, termStartIndex) => commitIndex >= termStartIndex },
-    settings: HASTY_CHANGES,
+    settings: RAPID_CHANGES,
   },
   {
-    name: "stale-life-counts",
-    summary:
-      "an acknowledgement of a member's earlier life counts for the one that begins with an empty disk",
+    name: "ack-survives-reregistration",
+    summary: "an acknowledgement from a member's old incarnation counts for the new one, whose disk is empty",
     origin: "the same id registered again",
-    rules: { isOfThisLife: () => true, countsForLife: () => true },
-    scenario: "word-of-an-earlier-life",
+    rules: { isFromCurrentIncarnation: () => true, countsForIncarnation: () => true },
+    scenario: "stale-incarnation-ack",
   },
   {
-    name: "old-read-answer",
-    summary: "a follower takes the answer to an earlier question for the answer to its present one",
+    name: "old-read-index-accepted",
+    summary: "a follower accepts the response to an earlier ReadIndex request for the current one",
     origin: "etcd's ReadIndex retries",
-    rules: { answersRound: () => true },
+    rules: { matchesRound: () => true },
     scenario: "follower-read-race",
   },
   {
     name: "follower-reads-alone",
-    summary: "a follower serves a read for any node without asking its leader",
+    summary: "a follower serves a linearizable read without contacting the leader",
     origin: "chelseatroy #26: stale reads",
     hooks: () => ({
-      answer: (request, replica) => {
+      serveLocally: (request, replica) => {
         if (request.type !== "GetRequest" || request.mode !== "any") return undefined;
         const value = replica.store.get(request.key);
         const age = { appliedIndex: replica.store.lastApplied, isAgeKnown: true, ageMs: 0 };
@@ -121,26 +121,26 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "skips-pre-vote",
-    summary: "a server stands for election without asking whether it could win",
-    origin: "thesis, 9.6: a server that comes back deposes the leader",
-    rules: { asksBeforeStanding: () => false },
+    summary: "a server starts an election without a pre-vote",
+    origin: "thesis, 9.6: a reconnecting server deposes the leader",
+    rules: { usesPreVote: () => false },
     scenario: "returning-node",
   },
   {
     name: "votes-while-leader-lives",
-    summary: "a vote is given though the leader was heard from a moment ago",
-    origin: "thesis, 4.2.3: a server that was removed disturbs the others",
-    rules: { refusesWhileLeaderAlive: () => false },
+    summary: "a vote is granted despite recent contact with the leader",
+    origin: "thesis, 4.2.3: a removed server disrupts the cluster",
+    rules: { rejectsWhileLeaderAlive: () => false },
     scenario: "quorum-bridge",
   },
   {
-    name: "wish-not-told",
+    name: "transfer-flag-omitted",
     summary:
-      "a node that stands because the leader wishes it does not say so, and is refused because a leader is alive",
+      "a transfer target omits the transfer flag, so its vote requests are rejected while the leader is alive",
     origin: "thesis, 3.10",
     hooks: () => ({
       send: (message) => message.type === "RequestVoteRequest" ? { ...message, isTransfer: false } : message,
     }),
-    scenario: "handed-over",
+    scenario: "leader-transfer",
   },
 ];

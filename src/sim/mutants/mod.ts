@@ -1,23 +1,23 @@
 /**
- * The museum: every bug that the simulator must notice, by name.
+ * All mutants that the simulator must detect.
  *
  * @module
  */
 import type { Mutant } from "../mutant.ts";
-import { AGE_MUTANTS } from "./staleness.ts";
+import { STALENESS_MUTANTS } from "./staleness.ts";
 import { CLIENT_MUTANTS } from "./clients.ts";
-import { LEFTOVER_MUTANTS } from "./stale_state.ts";
-import { LIFE_MUTANTS } from "./incarnations.ts";
+import { STALE_STATE_MUTANTS } from "./stale_state.ts";
+import { INCARNATION_MUTANTS } from "./incarnations.ts";
 import { MEMBER_MUTANTS } from "./members.ts";
 import { QUEUE_MUTANTS } from "./queues.ts";
 import { REPLICATION_MUTANTS } from "./replication.ts";
 import { SERVICE_MUTANTS } from "./service.ts";
 import { STATE_MUTANTS } from "./states.ts";
-import { STOP_MUTANTS } from "./shutdown.ts";
+import { SHUTDOWN_MUTANTS } from "./shutdown.ts";
 import { STORAGE_MUTANTS } from "./storage.ts";
 import { STORE_MUTANTS } from "./store.ts";
 import { TIME_MUTANTS } from "./time.ts";
-import { TURN_MUTANTS } from "./event_loop.ts";
+import { EVENT_LOOP_MUTANTS } from "./event_loop.ts";
 import { VOTE_MUTANTS } from "./votes.ts";
 
 export const MUTANTS: readonly Mutant[] = [
@@ -29,15 +29,15 @@ export const MUTANTS: readonly Mutant[] = [
   ...STORE_MUTANTS,
   ...STATE_MUTANTS,
   ...MEMBER_MUTANTS,
-  ...LIFE_MUTANTS,
-  ...AGE_MUTANTS,
+  ...INCARNATION_MUTANTS,
+  ...STALENESS_MUTANTS,
   ...TIME_MUTANTS,
-  ...TURN_MUTANTS,
-  ...STOP_MUTANTS,
+  ...EVENT_LOOP_MUTANTS,
+  ...SHUTDOWN_MUTANTS,
   ...CLIENT_MUTANTS,
-  ...LEFTOVER_MUTANTS,
+  ...STALE_STATE_MUTANTS,
 ];
 
-export function mutantNamed(name: string): Mutant | undefined {
+export function findMutant(name: string): Mutant | undefined {
   return MUTANTS.find((mutant) => mutant.name === name);
 }

@@ -1,14 +1,17 @@
 /**
- * Platforms and streams with a bug.
+ * A helper for injecting bugs into platforms and streams.
  *
  * @module
  */
 
-/** The same as `original`, but for the members of `other`. Its own methods still run on the original. */
-export function withOther<Original extends object>(original: Original, other: Partial<Original>): Original {
+/** Returns a proxy of `original` with some members overridden. Methods stay bound to `original`. */
+export function withOverrides<Original extends object>(
+  original: Original,
+  overrides: Partial<Original>,
+): Original {
   return new Proxy(original, {
     get(_, name) {
-      const member: unknown = Reflect.get(name in other ? other : original, name);
+      const member: unknown = Reflect.get(name in overrides ? overrides : original, name);
       return typeof member === "function" ? member.bind(original) : member;
     },
   });

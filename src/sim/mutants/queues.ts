@@ -1,13 +1,13 @@
 /**
- * Bugs at the edges of queues, batches, blocks and tables: all goes well until so many wait that the next buffer, page or
- * turn begins. The sizes are small here, so that a short run comes to the edges often.
+ * Bugs at the boundaries of queues, batches, blocks and tables. Sizes are small here, so that short runs
+ * cross the boundaries often.
  *
  * @module
  */
-import { CLIENT_ID_BYTES, type ClientResponse, type Entry, singlesOf } from "../../../packraft/mod.ts";
+import { CLIENT_ID_BYTES, type ClientResponse, type Entry, splitBatch } from "../../../packraft/mod.ts";
 import { Store } from "../../kv/mod.ts";
 import {
-  type Done,
+  type AppliedWrite,
   type OnApplied,
   Sessions,
   type SessionWrite,
@@ -16,11 +16,11 @@ import {
 import type { Mutant, MutantHooks } from "../mutant.ts";
 import { BUSY_CLIENTS } from "./settings.ts";
 
-/** Where the next buffer, block or turn begins. */
-const EDGE = 8;
+/** Number of items between boundaries. */
+const BOUNDARY = 8;
 
-/** At each edge a request gets the answer of the request before it. */
-function slips(type: ClientResponse["type"]): MutantHooks {
+/** At each boundary, a request gets the previous request's response. */
+function repeatsPreviousResponse(type: ClientResponse["type"]): MutantHooks {
   let count = 0;
   let last: ClientResponse | undefined;
   return {
@@ -28,28 +28,31 @@ function slips(type: ClientResponse["type"]): MutantHooks {
       if (response?.type !== type) return undefined;
       const before = last;
       last = response;
-      return ++count % EDGE === 0 && before !== undefined ? [before] : undefined;
+      return ++count % BOUNDARY === 0 && before !== undefined ? [before] : undefined;
     },
   };
 }
 
-/** Has room for fewer results than one client has under way, and forgets the oldest without noting that it did. */
+/** Caches fewer results than a client can have in flight, and silently evicts the oldest. */
 class ShortRing extends Sessions {
   readonly #results = new Map<string, WriteResult>();
 
-  override once<Write extends SessionWrite>(write: Write, execute: (write: Write) => Done): WriteResult {
+  override once<Write extends SessionWrite>(
+    write: Write,
+    execute: (write: Write) => AppliedWrite,
+  ): WriteResult {
     const name = `${write.clientId}/${write.sequence}`;
     const known = this.#results.get(name);
     if (known !== undefined) return known;
     const result = execute(write);
     this.#results.set(name, result);
     const [oldest] = this.#results.keys();
-    if (this.#results.size > EDGE && oldest !== undefined) this.#results.delete(oldest);
+    if (this.#results.size > BOUNDARY && oldest !== undefined) this.#results.delete(oldest);
     return result;
   }
 }
 
-/** Hands out the pages of a snapshot when the next one begins; so nobody hands out the last. */
+/** Yields each snapshot page when the next one starts, and so drops the last. */
 class LastPageLost extends Store {
   override *snapshotPages(): Generator<Uint8Array> {
     let before: Uint8Array | undefined;
@@ -60,27 +63,27 @@ class LastPageLost extends Store {
   }
 }
 
-/** The entry at an edge has the data of its neighbour. */
+/** Gives the entry at each boundary its predecessor's data. */
 function withNeighbours(entries: readonly Entry[]): Entry[] {
   return entries.map((entry, at) => {
     const before = entries[at - 1];
-    const isAtEdge = entry.index % EDGE < (entry.count ?? 1) && before?.kind === entry.kind;
-    return isAtEdge && before.count === entry.count ? { ...entry, data: before.data } : entry;
+    const isAtBoundary = entry.index % BOUNDARY < (entry.count ?? 1) && before?.kind === entry.kind;
+    return isAtBoundary && before.count === entry.count ? { ...entry, data: before.data } : entry;
   });
 }
 
-/** The same entries, but a batch of several commands without its last one. */
+/** Drops the last command from each batch of three or more. */
 function withShortBatches(entries: readonly Entry[]): readonly Entry[] {
   return entries.map((entry) => {
     const { count = 1, data } = entry;
-    const last = singlesOf(entry).at(-1);
+    const last = splitBatch(entry).at(-1);
     if (count < 3 || last === undefined) return entry;
     return { ...entry, count: count - 1, data: data.subarray(0, last.data.byteOffset - data.byteOffset - 4) };
   });
 }
 
-/** What was received last is overwritten by what comes next, though the log holds on to it. */
-function readsOverTheLog(): MutantHooks {
+/** Overwrites the previous message's data while the log still references it. */
+function reusesReceiveBuffer(): MutantHooks {
   let held: Uint8Array | undefined;
   return {
     receive: (message) => {
@@ -94,37 +97,36 @@ function readsOverTheLog(): MutantHooks {
   };
 }
 
-/** Takes all writes that follow each other in a batch for those of the client of the first. */
+/** Attributes every write in a batch to the client of the first. */
 class OneClientForEachBatch extends Store {
   override apply(entry: Entry, onApplied?: OnApplied): WriteResult | undefined {
     const own = { ...entry, data: entry.data.slice() };
-    const [first, ...others] = singlesOf(own);
+    const [first, ...others] = splitBatch(own);
     for (const { data } of others) data.set(first?.data.subarray(0, CLIENT_ID_BYTES) ?? []);
     return super.apply(own, onApplied);
   }
 }
 
-const TOGETHER = { ...BUSY_CLIENTS, thinkMs: 10, safetyMs: 5_000 } as const;
+const BATCHED_WRITES = { ...BUSY_CLIENTS, thinkMs: 10, safetyMs: 5_000 } as const;
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
-    name: "waiting-writes-slip",
-    summary:
-      "when the queue of waiting writes is moved up, one is answered with the result of the write before",
-    origin: "an index that was not moved with its queue; found by none of drafty's tests",
-    hooks: () => slips("PutResponse"),
+    name: "pending-writes-off-by-one",
+    summary: "when the queue of pending writes is compacted, a write gets the previous write's result",
+    origin: "an index not adjusted with its queue; missed by drafty's tests",
+    hooks: () => repeatsPreviousResponse("PutResponse"),
     settings: BUSY_CLIENTS,
   },
   {
-    name: "slow-reader-gets-an-old-answer",
-    summary: "of several answers that wait for one reader, one leaves with the bytes of the answer before",
-    origin: "a buffer filled again while it was being written; found by none of drafty's tests",
-    hooks: () => slips("GetResponse"),
+    name: "response-buffer-reused",
+    summary: "a response queued for a slow reader is sent with the previous response's bytes",
+    origin: "a buffer reused during a write; missed by drafty's tests",
+    hooks: () => repeatsPreviousResponse("GetResponse"),
     settings: BUSY_CLIENTS,
   },
   {
     name: "block-edge-shows-neighbour",
-    summary: "the first entry of a block is sent with the data of the last entry of the block before",
+    summary: "the first entry of a block is sent with the data of the previous block's last entry",
     origin: "a log whose older entries are packed in blocks",
     hooks: () => ({
       send: (message) =>
@@ -132,22 +134,21 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
           ? { ...message, entries: withNeighbours(message.entries) }
           : message,
     }),
-    settings: TOGETHER,
+    settings: BATCHED_WRITES,
   },
   {
     name: "full-batch-written-short",
-    summary: "a batch is written without its last command, and reported as durable",
+    summary: "a batch is written without its last command but reported as durable",
     origin: "a buffer that was flushed one command too early",
     hooks: () => ({
       persist: (persist) => ({ ...persist, entries: withShortBatches(persist.entries) }),
     }),
-    settings: { ...TOGETHER, faults: { kill: 20, partition: 20 } },
+    settings: { ...BATCHED_WRITES, faults: { kill: 20, partition: 20 } },
   },
   {
-    name: "batch-parted-on-its-way",
-    summary:
-      "a follower is sometimes sent a batch without its last command, and takes the whole for known later",
-    origin: "messages of a greatest length, filled command by command",
+    name: "batch-split-in-transit",
+    summary: "a follower sometimes receives a batch without its last command and later treats it as complete",
+    origin: "size-limited messages, filled command by command",
     hooks: () => {
       let count = 0;
       return {
@@ -157,35 +158,34 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
             : message,
       };
     },
-    settings: TOGETHER,
+    settings: BATCHED_WRITES,
   },
   {
     name: "log-shares-the-read-buffer",
-    summary: "the next message is read into the memory in which the log has the last one",
-    origin: "what keeping the bytes of a message as they came tempts to",
-    hooks: readsOverTheLog,
-    settings: TOGETHER,
+    summary: "the receive buffer is reused while the log still references it",
+    origin: "a pitfall of zero-copy decoding",
+    hooks: reusesReceiveBuffer,
+    settings: BATCHED_WRITES,
   },
   {
     name: "one-session-for-a-batch",
-    summary: "the session is looked up once for a batch, though it has writes of several clients",
-    origin: "what applying a batch in one go tempts to",
-    hooks: () => ({ makeStore: () => new OneClientForEachBatch() }),
-    settings: TOGETHER,
+    summary: "the session is looked up once per batch, although it has writes from several clients",
+    origin: "a pitfall of applying commands in batches",
+    hooks: () => ({ createStore: () => new OneClientForEachBatch() }),
+    settings: BATCHED_WRITES,
   },
   {
-    name: "ring-of-results-too-short",
-    summary:
-      "fewer results are kept than may have to be repeated, and a write whose result is gone is done again",
-    origin: "a window of the client larger than the table of the server",
-    hooks: () => ({ makeStore: () => new Store(new ShortRing()) }),
+    name: "result-cache-too-small",
+    summary: "the result cache is too small, so a retried write whose result was evicted runs again",
+    origin: "a client window larger than the server's table",
+    hooks: () => ({ createStore: () => new Store(new ShortRing()) }),
     settings: { ...BUSY_CLIENTS, network: { loss: 0.2, duplicate: 0.2, replayUpToMs: 5_000 } },
   },
   {
     name: "last-page-lost",
-    summary: "a snapshot lacks its last page, which was not full",
-    origin: "pages that are handed out when the next one begins",
-    hooks: () => ({ makeStore: () => new LastPageLost() }),
+    summary: "a snapshot lacks its last, partial page",
+    origin: "pages emitted only when the next one starts",
+    hooks: () => ({ createStore: () => new LastPageLost() }),
     settings: { ...BUSY_CLIENTS, faults: { kill: 20 }, snapshotAfterBytes: 500 },
   },
 ];

@@ -1,5 +1,5 @@
 /**
- * Bugs in the replication of the log and in commitment.
+ * Bugs in log replication and commitment.
  *
  * @module
  */
@@ -19,14 +19,14 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "no-consistency-check",
-    summary: "entries are appended whatever the entry before them is",
-    origin: "what section 5.3 is there to prevent",
+    summary: "entries are appended without checking prevLogTerm",
+    origin: "section 5.3",
     rules: { prevMatches: (ownTerm) => ownTerm !== undefined },
     settings: { faults: LAGGING },
   },
   {
     name: "always-truncates",
-    summary: "every append removes what follows, so a delayed one removes newer entries",
+    summary: "every append truncates the log, so a delayed one removes newer entries",
     origin: "chelseatroy #26",
     rules: { conflicts: () => true },
     settings: { network: { duplicate: 0.3, replayUpToMs: 500, straggle: 0.2, straggleUpToMs: 500 } },
@@ -34,7 +34,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   {
     name: "keeps-conflicts",
     summary: "entries that conflict with the leader's are kept",
-    origin: "what Figure 7 is there to show",
+    origin: "Figure 7",
     rules: { conflicts: () => false },
     settings: { faults: LAGGING },
   },
@@ -73,14 +73,14 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "commits-unverified",
-    summary: "a follower commits up to leaderCommit as far as its own log reaches, verified or not",
+    summary: "a follower commits up to leaderCommit, including entries not verified against the leader's log",
     origin: "a well-known C library caps by its own last index",
     rules: { followerCommitIndex: (leaderCommit) => leaderCommit },
     settings: { maxAppendBytes: 64, maxInflightAppends: 1, faults: LAGGING },
   },
   {
     name: "failed-replies-count",
-    summary: "a reply counts towards commitment without a look at whether it says success",
+    summary: "a failed reply counts toward commitment",
     origin: "drafty #4, chelseatroy #26: heartbeat replies counted as commits",
     hooks: () => ({
       receive: (message) =>
@@ -92,21 +92,21 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "ack-before-sync",
-    summary: "entries are acknowledged before they are on the disk",
+    summary: "entries are acknowledged before they are durable",
     origin: "drafty #5, etcd #14370",
     hooks: () => ({ skipsSync: (persist) => persist.entries.length > 0 }),
   },
   {
     name: "counts-itself-too-early",
-    summary: "a leader counts itself for entries that its disk does not have yet",
-    origin: "what sending before the own sync tempts to",
+    summary: "a leader counts itself for entries it has not yet persisted",
+    origin: "a pitfall of replicating in parallel with the leader's fsync",
     rules: { ownMatchIndex: (_durableIndex, lastLogIndex) => lastLogIndex },
     settings: { faults: { diskFull: 40, kill: 20, powerCut: 20, partition: 20 } },
   },
   {
     name: "sends-a-truncated-batch",
-    summary: "entries that were encoded once are sent for others that have taken their place",
-    origin: "what encoding entries once tempts to",
+    summary: "cached entries are sent after they were overwritten in the log",
+    origin: "a pitfall of caching encoded entries",
     hooks: () => {
       const encoded = new Map<number, Entry>();
       return {
@@ -124,9 +124,9 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     settings: FIGURE_8,
   },
   {
-    name: "never-backs-up",
-    summary: "a leader sends the same entries again after a refusal",
-    origin: "drafty #12: backing up went wrong at the beginning of the log",
+    name: "never-backtracks",
+    summary: "a leader resends the same entries after a rejection",
+    origin: "drafty #12: backtracking failed at the start of the log",
     rules: { nextIndexAfter: (conflict) => conflict.prevLogIndex + 1 },
     settings: { faults: LAGGING },
   },
@@ -139,14 +139,14 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "commits-on-one",
-    summary: "what any one node has is committed",
+    summary: "an entry is committed as soon as one node has it",
     origin: "chelseatroy #26: uncommitted entries were applied",
     rules: { quorumIndex: (matchIndexes) => Math.max(...matchIndexes) },
   },
   {
     name: "snapshot-needed-one-too-late",
-    summary: "a follower that lacks exactly the first entry behind the snapshot is sent nothing",
-    origin: "section 7: an off-by-one at the edge of the log",
+    summary: "a follower whose next entry is the last compacted one is sent nothing",
+    origin: "section 7: an off-by-one at the start of the log",
     rules: { needsSnapshot: (nextIndex, baseIndex) => nextIndex < baseIndex },
     settings: { faults: LAGGING, snapshotAfterBytes: 500, keptLogBytes: 0 },
   },
@@ -159,7 +159,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "snapshot-acknowledged-in-part",
-    summary: "a follower says that it has a snapshot when its first piece has arrived",
+    summary: "a follower acknowledges a snapshot after its first chunk",
     origin: "redisraft #43",
     hooks: () => ({
       send: (message) =>

@@ -1,21 +1,26 @@
 /**
- * Bugs in what clients see: reads, retries, answers.
+ * Client-visible bugs in reads, retries and responses.
  *
  * @module
  */
 import { Store } from "../../kv/mod.ts";
-import { type Done, type LoggedCommand, Sessions, type WriteResult } from "../../state_machine/mod.ts";
+import {
+  type AppliedWrite,
+  type LoggedCommand,
+  Sessions,
+  type WriteResult,
+} from "../../state_machine/mod.ts";
 import type { Mutant } from "../mutant.ts";
 import { BUSY_CLIENTS } from "./settings.ts";
 
-/** Remembers nobody: every retry is a new write. */
+/** No deduplication: every retry is a new write. */
 class NoSessions extends Sessions {
-  override once<Write>(write: Write, execute: (write: Write) => Done): WriteResult {
+  override once<Write>(write: Write, execute: (write: Write) => AppliedWrite): WriteResult {
     return execute(write);
   }
 }
 
-/** Comes back from a snapshot with the pairs, but without the sessions whose writes made them. */
+/** Restores keys from a snapshot, but not sessions. */
 class SessionsLostWithSnapshot extends Store {
   override restore(pages: Iterable<Uint8Array>): void {
     super.restore(pages);
@@ -23,20 +28,20 @@ class SessionsLostWithSnapshot extends Store {
   }
 }
 
-/** Takes a snapshot not of the state at that moment but of whatever it is when it is written. */
+/** Reads the state lazily while the snapshot is written, instead of when it was requested. */
 class LiveSnapshots extends Store {
   override *snapshotPages(): Generator<Uint8Array> {
     yield* super.snapshotPages();
   }
 }
 
-/** Fails on what it did not expect. */
+/** Throws when deleting a missing key. */
 class BrittleStore extends Store {
-  protected override execute(write: LoggedCommand): Done {
-    const before = this.pairCount;
+  protected override execute(write: LoggedCommand): AppliedWrite {
+    const before = this.keyCount;
     const done = super.execute(write);
     const isDelete = done.result.length > 0;
-    if (isDelete && this.pairCount === before) throw new Error("KeyError");
+    if (isDelete && this.keyCount === before) throw new Error("KeyError");
     return done;
   }
 }
@@ -46,7 +51,7 @@ const RETRIES = { loss: 0.2, duplicate: 0.2, replayUpToMs: 500 } as const;
 export const SERVICE_MUTANTS: readonly Mutant[] = [
   {
     name: "reads-without-quorum",
-    summary: "a leader answers reads without asking whether it still leads",
+    summary: "a leader serves reads without confirming its leadership",
     origin: "etcd #20418; the paused leader",
     rules: { readConfirmed: () => true },
     scenario: "paused-leader-read",
@@ -60,10 +65,10 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "local-reads",
-    summary: "every node answers reads from what it has applied",
+    summary: "every node serves reads from its local state",
     origin: "chelseatroy #26: stale reads",
     hooks: () => ({
-      answer: (request, replica) => {
+      serveLocally: (request, replica) => {
         if (request.type !== "GetRequest") return undefined;
         const value = replica.store.get(request.key);
         const age = { appliedIndex: replica.store.lastApplied, isAgeKnown: true, ageMs: 0 };
@@ -75,38 +80,38 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     name: "retry-applies-again",
     summary: "a retried write takes effect again",
     origin: "jetcd; Raft section 8",
-    hooks: () => ({ makeStore: () => new Store(new NoSessions()) }),
+    hooks: () => ({ createStore: () => new Store(new NoSessions()) }),
     settings: { network: RETRIES },
   },
   {
     name: "retry-applies-on-one-node",
     summary: "one node applies a retried write again, the others do not",
     origin: "drafty #9: the leader applied it, its followers did not",
-    hooks: (node) => node === 1 ? { makeStore: () => new Store(new NoSessions()) } : {},
+    hooks: (node) => node === 1 ? { createStore: () => new Store(new NoSessions()) } : {},
     settings: { network: RETRIES },
   },
   {
     name: "sessions-lost-with-snapshot",
-    summary: "a node that starts from a snapshot does not remember whose writes it has applied",
+    summary: "a node restored from a snapshot loses its client sessions",
     origin: "sessions kept outside the replicated state",
-    hooks: () => ({ makeStore: () => new SessionsLostWithSnapshot() }),
+    hooks: () => ({ createStore: () => new SessionsLostWithSnapshot() }),
     settings: { network: RETRIES, faults: { kill: 20 }, snapshotAfterBytes: 500 },
   },
   {
-    name: "snapshot-of-a-moving-state",
-    summary: "a snapshot holds writes that came after the entry that it is said to end with",
-    origin: "a snapshot without copy on write",
-    hooks: () => ({ makeStore: () => new LiveSnapshots() }),
+    name: "snapshot-not-isolated",
+    summary: "a snapshot contains writes after its last included index",
+    origin: "a snapshot without copy-on-write",
+    hooks: () => ({ createStore: () => new LiveSnapshots() }),
     settings: { ...BUSY_CLIENTS, faults: { kill: 20 }, snapshotAfterBytes: 500 },
   },
   {
-    name: "lost-write-answered",
-    summary: "a retry is answered with success because the write was once in this node's log",
+    name: "lost-write-acknowledged",
+    summary: "a retry is acknowledged because the write was once in this node's log",
     origin: "drafty #10: the id of a removed entry stayed in the cache",
     hooks: () => {
       const seen = new Map<string, number>();
       return {
-        answer: (request, replica) => {
+        serveLocally: (request, replica) => {
           if (request.type !== "PutRequest" || replica.view().role !== "leader") return undefined;
           const write = `${request.clientId}/${request.sequence}`;
           const index = seen.get(write);
@@ -119,8 +124,8 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "odd-command-crashes",
-    summary: "deleting a key that is not there ends the node",
+    summary: "deleting a missing key crashes the node",
     origin: "chelseatroy #25, drafty #11",
-    hooks: () => ({ makeStore: () => new BrittleStore() }),
+    hooks: () => ({ createStore: () => new BrittleStore() }),
   },
 ];

@@ -1,11 +1,13 @@
 /**
- * Settings that more than one bug needs to show itself.
+ * Settings shared by several mutants.
  *
  * @module
  */
 import { NO_FAULTS, type SettingsOverride } from "../settings.ts";
 
-/** Clients that fill the log of any node that takes itself for the leader, and batches that soon drain it. */
+/**
+ * Clients that fill the log of any node acting as leader, with batches large enough to replicate it quickly.
+ */
 export const BUSY_CLIENTS = {
   thinkMs: 40,
   clients: 5,
@@ -15,21 +17,21 @@ export const BUSY_CLIENTS = {
   maxInflightAppends: 4,
 } as const satisfies SettingsOverride;
 
-/** Each new leader is cut off at a bad moment, and nothing else goes wrong. So logs get tails of different terms. */
-export const AMBUSHES = {
+/** Isolates every new leader, with no other faults, so logs get tails from different terms. */
+export const ISOLATED_LEADERS = {
   ...BUSY_CLIENTS,
   nodes: 3,
   clients: 2,
   thinkMs: 200,
   safetyMs: 20_000,
-  ambush: 1,
+  leaderIsolation: 1,
   network: { meanDelayMs: 2, loss: 0 },
   faults: NO_FAULTS,
 } as const satisfies SettingsOverride;
 
-/** The occasion of Figure 8: a leader replicates a tail of an earlier term entry by entry, and is cut off in the middle. */
+/** Triggers Figure 8: a leader replicates an earlier term's tail entry by entry and is isolated partway. */
 export const FIGURE_8: SettingsOverride = {
-  ...AMBUSHES,
+  ...ISOLATED_LEADERS,
   maxAppendBytes: 1,
   maxInflightAppends: 1,
   heartbeatMs: 50,

@@ -1,22 +1,23 @@
 /**
- * Bugs in a node that is told to end.
+ * Bugs in graceful shutdown.
  *
  * @module
  */
 import type { Mutant } from "../mutant.ts";
 
-export const STOP_MUTANTS: readonly Mutant[] = [
+export const SHUTDOWN_MUTANTS: readonly Mutant[] = [
   {
-    name: "stops-without-a-successor",
-    summary: "a leader that is told to stop tells nobody to lead, and all wait for an election timeout",
+    name: "stops-without-transfer",
+    summary:
+      "a leader shuts down without transferring leadership, so the cluster waits for an election timeout",
     origin: "thesis, 3.10",
     hooks: () => ({ send: (message) => message.type === "TimeoutNowRequest" ? undefined : message }),
     scenario: "leader-stops",
   },
   {
-    name: "stop-means-not-done",
-    summary: "a node that gives up its waiting writes says of all that they were not done",
-    origin: "one answer for all that wait, whether they are in the log or not",
+    name: "stop-means-not-applied",
+    summary: "a stopping node reports all pending writes as not applied",
+    origin: "one error for all pending writes, whether or not they are in the log",
     hooks: () => ({
       respond: ([first]) => first?.type === "ErrorResponse" ? [{ ...first, outcome: "notDone" }] : undefined,
     }),

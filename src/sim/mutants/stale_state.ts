@@ -1,6 +1,5 @@
 /**
- * Bugs in which a node keeps something that it must forget: from a former leader, or from before a snapshot took its
- * place.
+ * Bugs in which a node keeps state that a leader change or a snapshot has invalidated.
  *
  * @module
  */
@@ -8,60 +7,64 @@ import type { Persist } from "../../raft/mod.ts";
 import type { Mutant, MutantHooks } from "../mutant.ts";
 import { BUSY_CLIENTS } from "./settings.ts";
 
-/** Changes what is written of batches that waited for room when a snapshot came; `first` is the batch as it was then. */
-function overtaken(change: (now: Persist, first: Persist) => Persist): () => MutantHooks {
+/**
+ * Rewrites batches that were blocked on a full disk when a snapshot arrived. `first` is the original batch.
+ */
+function whenSuperseded(change: (now: Persist, first: Persist) => Persist): () => MutantHooks {
   return () => {
-    /** Tried, and not written yet. */
+    /** Batches attempted but not yet written. */
     const waiting = new Map<number, Persist>();
-    let isOvertaken = false;
-    const begin = () => {
+    let isSuperseded = false;
+    const reset = () => {
       waiting.clear();
-      isOvertaken = false;
+      isSuperseded = false;
     };
     return {
       recover: (recovered) => {
-        begin();
+        reset();
         return recovered;
       },
       receive: (message) => {
-        if (message.type === "InstallSnapshotRequest") isOvertaken = waiting.size > 0;
+        if (message.type === "InstallSnapshotRequest") isSuperseded = waiting.size > 0;
         return message;
       },
       persist: (persist) => {
-        if (isOvertaken) return change(persist, waiting.get(persist.sequence) ?? persist);
+        if (isSuperseded) return change(persist, waiting.get(persist.sequence) ?? persist);
         waiting.set(persist.sequence, persist);
         return persist;
       },
       skipsSync: () => {
-        begin(); // there was room
+        reset(); // the write succeeded
         return false;
       },
     };
   };
 }
 
-export const LEFTOVER_MUTANTS: readonly Mutant[] = [
+export const STALE_STATE_MUTANTS: readonly Mutant[] = [
   {
-    name: "heard-round-kept",
-    summary: "a follower tells the next leader of rounds that the last one had begun",
-    origin: "a bug that was planted and not noticed: heardRound outlived the term",
+    name: "read-round-kept",
+    summary: "a follower echoes the previous leader's read round to the next leader",
+    origin: "an injected bug that tests missed: the read round outlived the term",
     hooks: () => {
-      let heard = 0;
+      let highestRound = 0;
       return {
         receive: (message) => {
-          if (message.type === "AppendEntriesRequest") heard = Math.max(heard, message.readRound);
+          if (message.type === "AppendEntriesRequest") {
+            highestRound = Math.max(highestRound, message.readRound);
+          }
           return message;
         },
         send: (message) =>
-          message.type === "InstallSnapshotResponse" ? { ...message, readRound: heard } : message,
+          message.type === "InstallSnapshotResponse" ? { ...message, readRound: highestRound } : message,
       };
     },
     scenario: "snapshot-of-the-next-leader",
   },
   {
     name: "acknowledgement-kept",
-    summary: "a follower acknowledges to the next leader what it had acknowledged to the last",
-    origin: "a matchIndex that lives with the follower, not with the leadership",
+    summary: "a follower reports its matchIndex for the previous leader to the next leader",
+    origin: "a matchIndex that is not reset on a leader change",
     hooks: () => {
       let highest = 0;
       return {
@@ -76,8 +79,8 @@ export const LEFTOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "awaits-the-former-snapshot",
-    summary: "a follower takes no older snapshot than the one that a former leader had begun to send",
-    origin: "the rule against stragglers, without a look at whose they are",
+    summary: "a follower rejects snapshots older than one that a previous leader started sending",
+    origin: "a check for delayed chunks that ignores their sender",
     hooks: () => {
       let newest = 0;
       return {
@@ -94,8 +97,8 @@ export const LEFTOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "read-confirmation-kept",
-    summary: "a follower takes what a former leader said of reads for an answer to those under the next",
-    origin: "what asking once for many reads tempts to",
+    summary: "a follower reuses the previous leader's read index under the next leader",
+    origin: "a pitfall of batching ReadIndex requests",
     hooks: () => {
       let confirmed = { term: Infinity, readIndex: 0 };
       return {
@@ -105,7 +108,7 @@ export const LEFTOVER_MUTANTS: readonly Mutant[] = [
           }
           return message;
         },
-        answer: (request, replica) => {
+        serveLocally: (request, replica) => {
           if (request.type !== "GetRequest" || request.mode !== "any") return undefined;
           const { currentTerm, lastApplied } = replica.view();
           if (currentTerm <= confirmed.term || lastApplied < confirmed.readIndex) return undefined;
@@ -123,17 +126,17 @@ export const LEFTOVER_MUTANTS: readonly Mutant[] = [
     settings: { ...BUSY_CLIENTS, keys: 1, safetyMs: 20_000, faults: { partition: 40, pause: 15 } },
   },
   {
-    name: "waiting-entries-outlive-a-snapshot",
-    summary: "entries that waited for room are written though a snapshot has taken their place",
-    origin: "a bug that was planted and not noticed: a full disk, then a snapshot, then room",
-    hooks: overtaken((_now, first) => first),
+    name: "pending-entries-outlive-snapshot",
+    summary: "entries blocked on a full disk are written after a snapshot has superseded them",
+    origin: "an injected bug that tests missed: a full disk, then a snapshot, then free space",
+    hooks: whenSuperseded((_now, first) => first),
     scenario: "full-disk-then-snapshot",
   },
   {
-    name: "waiting-term-goes-with-the-entries",
-    summary: "a term that waited for room is dropped with the entries that a snapshot has taken the place of",
-    origin: "the same, mended with too broad a brush",
-    hooks: overtaken((now) => ({ ...now, hardState: undefined })),
+    name: "pending-term-dropped",
+    summary: "a term blocked on a full disk is dropped along with the entries that a snapshot superseded",
+    origin: "an overly broad fix for pending-entries-outlive-snapshot",
+    hooks: whenSuperseded((now) => ({ ...now, hardState: undefined })),
     scenario: "full-disk-then-snapshot",
   },
 ];

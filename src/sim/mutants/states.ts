@@ -1,5 +1,5 @@
 /**
- * Bugs in the comparison of states.
+ * Bugs in divergence detection.
  *
  * @module
  */
@@ -8,32 +8,32 @@ import type { Mutant } from "../mutant.ts";
 export const STATE_MUTANTS: readonly Mutant[] = [
   {
     name: "states-not-compared",
-    summary: "a leader never asks for the hash of a state, so a wrong one serves for ever",
-    origin: "etcd 3.5.0 to 3.5.2: members differed, and the check that tells so was off by default",
+    summary: "a leader never requests state hashes, so a corrupted node keeps serving",
+    origin: "etcd 3.5.0 to 3.5.2: members diverged, and the corruption check was off by default",
     hooks: () => ({
       send: (message) => message.type === "AppendEntriesRequest" ? { ...message, hashIndex: 0 } : message,
     }),
-    scenario: "wrong-follower",
+    scenario: "diverged-follower",
   },
   {
     name: "leader-is-always-right",
-    summary: "a leader calls a follower wrong without asking whom the majority agrees with",
-    origin: "one wrong leader ends all sound nodes",
+    summary: "a leader declares a follower diverged without a majority confirming its own hash",
+    origin: "one corrupted leader stops all healthy nodes",
     rules: { isBackedByMajority: () => true },
-    scenario: "wrong-leader",
+    scenario: "diverged-leader",
   },
   {
-    name: "old-verdict-believed",
-    summary: "a follower stops when it is told that its state is wrong, whichever state was meant",
-    origin: "a node that was started again at once",
-    rules: { isVerdictForThis: (ownHash) => ownHash !== undefined },
-    scenario: "late-verdict",
+    name: "old-divergence-notice-trusted",
+    summary: "a follower stops on a divergence notice that refers to an earlier state",
+    origin: "a node that was restarted immediately",
+    rules: { matchesDivergedHash: (ownHash) => ownHash !== undefined },
+    scenario: "late-divergence-notice",
   },
   {
     name: "learner-trusted",
-    summary: "a learner becomes a voter before anybody has looked at its state",
-    origin: "a faulty node joined a cluster of one, and stopped it",
+    summary: "a learner is promoted before its state hash is verified",
+    origin: "a faulty node joined a single-node cluster and stopped it",
     rules: { trustsState: () => true },
-    scenario: "wrong-learner",
+    scenario: "diverged-learner",
   },
 ];

@@ -1,5 +1,5 @@
 /**
- * Bugs in what survives a restart.
+ * Bugs in persistence and recovery.
  *
  * @module
  */
@@ -9,9 +9,8 @@ import type { Mutant } from "../mutant.ts";
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "read-back-unchecked",
-    summary:
-      "old entries are sent as the disk gives them, with a flipped bit, and get a new checksum on their way",
-    origin: "a checksum that is checked only when a node starts",
+    summary: "corrupted entries are read from disk unverified and sent with a fresh checksum",
+    origin: "a checksum verified only at startup",
     hooks: () => ({
       readBack: (entries) =>
         entries.map((entry) => {
@@ -29,7 +28,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
       afterStart: (replica, recovered) => {
         const last = recovered.entries.at(-1);
         if (last === undefined) return;
-        // As if its leader had said so. A node that was the leader itself takes any other node's word for it.
+        // Fake a heartbeat from the leader. If this node was the leader, any other sender will do.
         const { id } = replica.view();
         const { votedFor } = recovered.hardState;
         replica.receive(votedFor !== 0 && votedFor !== id ? votedFor : id === 1 ? 2 : 1, {
@@ -51,7 +50,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "sync-lies",
-    summary: "a sync returns before anything is on the disk",
+    summary: "fsync returns before the data is durable",
     origin: "drafty #15: no fsync; a disk with a volatile cache",
     lyingSync: true,
     settings: { faults: { powerCut: 20 } },
@@ -65,7 +64,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "vote-lost-at-restart",
-    summary: "a restarted node has forgotten its vote",
+    summary: "a node loses its vote on restart",
     origin: "drafty #1, #15",
     hooks: () => ({
       recover: (recovered) => ({ ...recovered, hardState: { ...recovered.hardState, votedFor: 0 } }),
@@ -74,7 +73,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "term-lost-at-restart",
-    summary: "a restarted node begins again in the term of its last entry",
+    summary: "a restarted node falls back to the term of its last entry",
     origin: "drafty #17",
     hooks: () => ({
       recover: (recovered) => {
@@ -85,15 +84,15 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     settings: { faults: { kill: 20 } },
   },
   {
-    name: "denies-its-loss",
-    summary: "a node whose disk was damaged or replaced goes on as if it remembered everything",
+    name: "data-loss-ignored",
+    summary: "a node treats a damaged or replaced disk as intact",
     origin: "etcd: a member with an empty directory must be replaced, not restarted",
-    hooks: () => ({ recover: (recovered) => ({ ...recovered, recall: "whole" }) }),
+    hooks: () => ({ recover: (recovered) => ({ ...recovered, diskState: "intact" }) }),
     settings: { faults: { wipe: 10, bitFlip: 10 } },
   },
   {
-    name: "last-segment-not-missed",
-    summary: "a node whose last segment was removed takes what is left for its whole log",
+    name: "missing-segment-undetected",
+    summary: "a node whose last segment was deleted treats the remaining log as complete",
     origin: "drafty, before it detected missing segments",
     hooks: () => ({
       disk: (disk) => {
@@ -101,6 +100,6 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
         disk.lock = (path) => Object.assign(lock(path), { lastSegment: undefined });
       },
     }),
-    settings: { faults: { bitFlip: 30 }, fileLossShare: 1, segmentBytes: 1_024, snapshotAfterBytes: 30_000 },
+    settings: { faults: { bitFlip: 30 }, fileLossRatio: 1, segmentBytes: 1_024, snapshotAfterBytes: 30_000 },
   },
 ];

@@ -1,5 +1,6 @@
 /**
- * Bugs of the key-value store, alike on every node: only a judge that knows what the store should do can notice them.
+ * Bugs in the key-value store. They affect all nodes equally, so only a comparison with the model detects
+ * them.
  *
  * @module
  */
@@ -9,7 +10,7 @@ import {
   ByteWriter,
   type Schema,
   STORE_COMMANDS,
-  STORE_QUESTIONS,
+  STORE_QUERIES,
   type Watch,
 } from "../../../packraft/mod.ts";
 import { type KeyValueMachine, Store } from "../../kv/mod.ts";
@@ -17,7 +18,7 @@ import type { Mutant } from "../mutant.ts";
 
 const STORE_CLIENTS = { storeClients: 3, thinkMs: 100, safetyMs: 10_000 } as const;
 
-/** A store whose machine was tampered with. */
+/** Returns a factory for stores with a patched state machine. */
 function storeWith(tamper: (machine: KeyValueMachine) => void): () => Store {
   return () => {
     const store = new Store();
@@ -26,21 +27,21 @@ function storeWith(tamper: (machine: KeyValueMachine) => void): () => Store {
   };
 }
 
-/** Does a different atomic from the one that was asked for. */
-function otherAtomics(change: (atomic: Atomic) => Atomic): () => Store {
+/** Rewrites each transaction before it is applied. */
+function rewriteAtomics(change: (atomic: Atomic) => Atomic): () => Store {
   const { number, schema } = STORE_COMMANDS.atomic;
   return storeWith((machine) => {
     const apply = machine.apply.bind(machine);
-    machine.apply = (command, place) => apply(changed(command, number, schema, change), place);
+    machine.apply = (command, context) => apply(changed(command, number, schema, change), context);
   });
 }
 
-/** Begins a watch at a different place from the one that was asked for. */
-function otherWatches(change: (watch: Watch) => Watch): () => Store {
-  const { number, schema } = STORE_QUESTIONS.watch;
+/** Rewrites each watch request. */
+function rewriteWatches(change: (watch: Watch) => Watch): () => Store {
+  const { number, schema } = STORE_QUERIES.watch;
   return storeWith((machine) => {
     const subscribe = machine.subscribe.bind(machine);
-    machine.subscribe = (question, told) => subscribe(changed(question, number, schema, change), told);
+    machine.subscribe = (query, listener) => subscribe(changed(query, number, schema, change), listener);
   });
 }
 
@@ -60,24 +61,24 @@ function changed<T>(
 export const STORE_MUTANTS: readonly Mutant[] = [
   {
     name: "atomic-without-checks",
-    summary: "an atomic is done though a key is no longer as its client saw it",
+    summary: "a transaction is applied although its version check fails",
     origin: "a lost update",
-    hooks: () => ({ makeStore: otherAtomics((atomic) => ({ ...atomic, checks: [] })) }),
+    hooks: () => ({ createStore: rewriteAtomics((atomic) => ({ ...atomic, checks: [] })) }),
     settings: STORE_CLIENTS,
   },
   {
-    name: "atomic-by-halves",
-    summary: "what an atomic did before the mutation that is refused stays done",
-    origin: "denokv, and Deno's own database: a set before a sum on what is no number",
+    name: "atomic-partly-applied",
+    summary: "a rejected transaction keeps its earlier mutations",
+    origin: "denokv and Deno's own database: a set followed by a sum on a non-numeric value",
     hooks: () => ({
-      makeStore: storeWith((machine) => {
+      createStore: storeWith((machine) => {
         const { number, schema } = STORE_COMMANDS.atomic;
         const apply = machine.apply.bind(machine);
-        machine.apply = (command, place) => {
-          const result = apply(command, place);
-          const isRefused = command[0] === 0 && command[1] === number && result[0] === 2;
+        machine.apply = (command, context) => {
+          const result = apply(command, context);
+          const isRejected = command[0] === 0 && command[1] === number && result[0] === 2;
           const first = (atomic: Atomic) => ({ ...atomic, mutations: atomic.mutations.slice(0, 1) });
-          if (isRefused) apply(changed(command, number, schema, first), place);
+          if (isRejected) apply(changed(command, number, schema, first), context);
           return result;
         };
       }),
@@ -86,10 +87,10 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "ttl-cut-short",
-    summary: "pairs go after half of the time that they were given",
-    origin: "a lease that ends while its holder works",
+    summary: "keys expire after half their TTL",
+    origin: "a lease that expires while its holder is working",
     hooks: () => ({
-      makeStore: otherAtomics((atomic) => ({
+      createStore: rewriteAtomics((atomic) => ({
         ...atomic,
         mutations: atomic.mutations.map((one) => ({ ...one, ttlMs: Math.ceil(one.ttlMs / 2) })),
       })),
@@ -97,16 +98,16 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     settings: STORE_CLIENTS,
   },
   {
-    name: "renewal-forgotten",
-    summary: "a lease that was renewed ends as if it had not been",
-    origin: "a keep-alive that is answered, and not carried out",
+    name: "renewal-ignored",
+    summary: "renewing a lease does not extend it",
+    origin: "a keep-alive that is acknowledged but not applied",
     hooks: () => ({
-      makeStore: storeWith((machine) => {
+      createStore: storeWith((machine) => {
         const apply = machine.apply.bind(machine);
-        machine.apply = (command, place) => {
+        machine.apply = (command, context) => {
           const isRenewal = command[0] === 0 && command[1] === STORE_COMMANDS.renewLease.number;
-          const { index, digest, timeMs } = place;
-          return apply(command, isRenewal ? { index, digest, timeMs, elapsedMs: 0 } : place);
+          const { index, digest, timeMs } = context;
+          return apply(command, isRenewal ? { index, digest, timeMs, elapsedMs: 0 } : context);
         };
       }),
     }),
@@ -114,19 +115,22 @@ export const STORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "watch-skips",
-    summary: "whoever goes on watching at another node misses the next change",
-    origin: "a revision counted from the wrong end",
+    summary: "a watch resumed on another node misses the next change",
+    origin: "an off-by-one in the start revision",
     hooks: () => ({
-      makeStore: otherWatches((watch) => ({ ...watch, afterVersion: watch.afterVersion + 1 })),
+      createStore: rewriteWatches((watch) => ({ ...watch, afterVersion: watch.afterVersion + 1 })),
     }),
     settings: STORE_CLIENTS,
   },
   {
     name: "watch-repeats",
-    summary: "whoever goes on watching at another node is told the last change again",
-    origin: "a revision counted from the wrong end",
+    summary: "a watch resumed on another node repeats the last change",
+    origin: "an off-by-one in the start revision",
     hooks: () => ({
-      makeStore: otherWatches((watch) => ({ ...watch, afterVersion: Math.max(1, watch.afterVersion - 1) })),
+      createStore: rewriteWatches((watch) => ({
+        ...watch,
+        afterVersion: Math.max(1, watch.afterVersion - 1),
+      })),
     }),
     settings: STORE_CLIENTS,
   },

@@ -4,13 +4,13 @@
  * @module
  */
 import type { Mutant } from "../mutant.ts";
-import { AMBUSHES } from "./settings.ts";
+import { ISOLATED_LEADERS } from "./settings.ts";
 
 export const VOTE_MUTANTS: readonly Mutant[] = [
   {
     name: "votes-twice",
-    summary: "a node votes for every candidate that asks, in the same term",
-    origin: "drafty #1, chelseatroy #21: the vote was kept where the guard did not look",
+    summary: "a node votes for several candidates in the same term",
+    origin: "drafty #1, chelseatroy #21: the vote was stored in one place and checked in another",
     rules: { mayVoteFor: () => true },
   },
   {
@@ -21,7 +21,7 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "vote-not-synced",
-    summary: "a vote leaves before it is on the disk",
+    summary: "a vote is sent before it is durable",
     origin: "drafty #1, #15: nothing was persisted before the reply",
     hooks: () => ({
       skipsSync: (persist) => persist.hardState !== undefined && persist.entries.length === 0,
@@ -29,7 +29,7 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "term-not-persisted",
-    summary: "a new term is written to the disk only together with a vote",
+    summary: "a new term is persisted only together with a vote",
     origin: "drafty #17",
     hooks: () => ({
       persist: (persist) =>
@@ -38,20 +38,21 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "vote-needs-both",
-    summary: "a candidate's log must be as long and as new; a newer but shorter log is refused",
+    summary: "a candidate with a newer but shorter log is rejected",
     origin: "drafty #2",
     rules: {
       isUpToDate: (candidate, own) =>
         candidate.lastLogTerm >= own.lastLogTerm && candidate.lastLogIndex >= own.lastLogIndex,
     },
-    // The last two nodes are one that led alone, with a long tail, and one that led later but not for long: neither
-    // may win. They must be apart when all is healed, for the later leader would bring the other up to date.
-    settings: AMBUSHES,
+    // Needs two survivors of which neither can win: an old leader with a long tail and a later leader with a
+    // short one. They must stay partitioned until the liveness phase, or the later leader would repair the
+    // other's log.
+    settings: ISOLATED_LEADERS,
   },
   {
     name: "vote-ignores-log",
-    summary: "a candidate's log is not looked at",
-    origin: "what section 5.4.1 is there to prevent",
+    summary: "votes are granted without checking the candidate's log",
+    origin: "section 5.4.1",
     rules: { isUpToDate: () => true },
   },
   {
@@ -59,12 +60,12 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
     summary: "the longer log wins, whatever its terms",
     origin: "chelseatroy #26",
     rules: { isUpToDate: (candidate, own) => candidate.lastLogIndex >= own.lastLogIndex },
-    // A leader without followers collects a long tail, and then beats one that has committed less.
-    settings: AMBUSHES,
+    // An isolated leader accumulates a long tail, then beats a node with a shorter, committed log.
+    settings: ISOLATED_LEADERS,
   },
   {
     name: "vote-carried-over",
-    summary: "the vote of the last term still counts in the next",
+    summary: "votedFor is not reset in a new term",
     origin: "drafty #17: state of an old term was kept",
     rules: { votedForInNewTerm: (votedFor) => votedFor },
   },
@@ -72,7 +73,7 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
     name: "counts-replies",
     summary: "votes are counted per reply, so a duplicate makes a majority",
     origin: "drafty #17",
-    rules: { votesOf: (granted) => granted.length },
+    rules: { countVotes: (granted) => granted.length },
     settings: { network: { duplicate: 0.4, replayUpToMs: 50 } },
   },
   {
@@ -85,16 +86,16 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
   {
     name: "counts-old-terms",
     summary: "replies to requests of an earlier term count in this one",
-    origin: "what an answer without its term invites",
+    origin: "a pitfall of responses that omit the request's term",
     rules: { countsForTerm: () => true },
-    // Two candidates must meet in one term, so the timeouts lie close together and answers are slow and late.
+    // Two candidates must compete in one term, so timeouts are close together and responses are delayed.
     settings: {
       nodes: 3,
       thinkMs: 200,
       safetyMs: 20_000,
       heartbeatMs: 50,
       electionTimeoutMs: { min: 300, max: 330 },
-      ambush: 1,
+      leaderIsolation: 1,
       maxInflightAppends: 4,
       network: {
         meanDelayMs: 20,
@@ -107,21 +108,21 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
     },
   },
   {
-    name: "candidate-deaf-to-leader",
-    summary: "a candidate ignores the leader of its own term and does not answer it",
+    name: "candidate-ignores-leader",
+    summary: "a candidate ignores the leader of its own term",
     origin: "drafty #7",
     hooks: () => ({
       receive: (message, _from, view) => {
-        const isDeaf = view.role === "candidate" || view.role === "preCandidate";
-        return isDeaf && message.type === "AppendEntriesRequest" && message.term === view.currentTerm
+        const isCampaigning = view.role === "candidate" || view.role === "preCandidate";
+        return isCampaigning && message.type === "AppendEntriesRequest" && message.term === view.currentTerm
           ? undefined
           : message;
       },
     }),
   },
   {
-    name: "stale-requests-unanswered",
-    summary: "a request of an old term is not answered, so its sender never learns that its term is over",
+    name: "stale-requests-ignored",
+    summary: "a request from an old term gets no response, so its sender never learns the new term",
     origin: "drafty #8",
     hooks: () => ({
       send: (message) =>
@@ -129,15 +130,15 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
     }),
   },
   {
-    name: "believes-any-number",
-    summary: "a term near the last that there is, made by a flipped bit, is taken over by all",
-    origin: "one message with the term 2^53-3 ended a cluster for good",
-    rules: { isBelievable: () => true },
+    name: "no-range-checks",
+    summary: "a near-maximum term caused by a bit flip spreads to all nodes",
+    origin: "one message with term 2^53-3 permanently disabled a cluster",
+    rules: { isPlausible: () => true },
     scenario: "damaged-numbers",
   },
   {
     name: "never-steps-down",
-    summary: "a larger term in a message is not taken over",
+    summary: "a higher term in a message is not adopted",
     origin: "chelseatroy #21: the voter did not adopt the term",
     rules: { adoptsTerm: () => false },
   },

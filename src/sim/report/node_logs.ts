@@ -1,5 +1,5 @@
 /**
- * The logs of all nodes at one moment, as Figure 7 of the paper draws them.
+ * Collects all nodes' logs for display in the style of the paper's Figure 7.
  *
  * @module
  */
@@ -8,18 +8,18 @@ import type { World } from "../world.ts";
 
 export interface NodeLog {
   readonly node: NodeId;
-  /** Whether the node runs. If it does not, the other fields are empty. */
+  /** If false, the other fields are empty. */
   readonly isUp: boolean;
-  /** A snapshot stands for all entries up to this one. */
+  /** Last index covered by the snapshot. */
   readonly snapshotUpTo: number;
-  /** The terms of the entries after it. */
+  /** Terms of the entries after the snapshot. */
   readonly terms: readonly number[];
   readonly commitIndex: number;
 }
 
-export function logsOf(world: World): NodeLog[] {
+export function collectLogs(world: World): NodeLog[] {
   return world.nodes.map((node) => {
-    const view = world.machine(node).view();
+    const view = world.host(node).view();
     if (view === undefined) return { node, isUp: false, snapshotUpTo: 0, terms: [], commitIndex: 0 };
     const { log, snapshot, commitIndex } = view;
     const first = log.lastIndex === 0 ? 0 : snapshot.index;

@@ -1,36 +1,35 @@
 /**
- * What a run was about, in a page of sentences: the faults, who voted for whom, what was written where, and the end. A
- * trace holds thousands of lines. A story keeps those without which the end would surprise: first those that speak of
- * the same term, entry or key as the promise that was broken, then what changed the cluster.
+ * Condenses a trace of thousands of lines into a one-screen report. It prefers lines that mention the same
+ * term, entry or key as the violation, then lines that change the cluster's state.
  *
  * @module
  */
 import { type InvariantName, INVARIANTS } from "../checkers/invariants.ts";
 import type { Failure, RunResult } from "../run.ts";
-import { groupedLines } from "./line_groups.ts";
+import { groupLines } from "./line_groups.ts";
 import type { TraceKind, TraceLine } from "./trace.ts";
 
-/** So many lines before the end fit on a screen. Only the faults of a plan make a story longer. */
+/** Fits on one screen. Only planned faults can make a report longer. */
 const MAX_LINES = 18;
-/** The most lines of the explanation at the end. For what clients saw, they show the answer that does not fit. */
+/** Enough for a linearizability violation to include the inconsistent response. */
 const MAX_DETAIL_LINES = 3;
-/** A story with fewer lines than this also tells what it would otherwise leave out. */
-const FEW_LINES = 8;
-/** The last lines before the end stay, whatever they are about: one of them is the deed. */
+/** Shorter reports include lines that would otherwise be omitted. */
+const MIN_LINES = 8;
+/** The last lines before a violation are always kept, since one of them triggered it. */
 const LAST_LINES = 3;
 
-/** Promises to clients: where one is broken, what the clients said matters. */
-const CLIENT_PROMISES: ReadonlySet<InvariantName> = new Set<InvariantName>([
+/** Invariants whose reports include client traffic. */
+const CLIENT_INVARIANTS: ReadonlySet<InvariantName> = new Set<InvariantName>([
   "linearizability",
   "sessions-apply-once",
   "acknowledged-is-committed",
   "expectation",
 ]);
 
-/** Promises that are judged when all is over: the last lines before that have nothing to do with it. */
-const IS_JUDGED_LATER: ReadonlySet<InvariantName> = new Set<InvariantName>(["durability", "determinism"]);
+/** Invariants checked after the run, so the last trace lines are unrelated to the violation. */
+const CHECKED_AFTER_RUN: ReadonlySet<InvariantName> = new Set<InvariantName>(["durability", "determinism"]);
 
-/** Decides which lines stay when there are too many: the greater the weight, the likelier. */
+/** When there are too many lines, those with higher weights are kept. */
 const WEIGHTS: Readonly<Record<TraceKind, number>> = {
   note: 0,
   message: 1,
@@ -39,86 +38,92 @@ const WEIGHTS: Readonly<Record<TraceKind, number>> = {
   client: 4,
   role: 2,
   log: 6,
-  life: 6,
+  lifecycle: 6,
   fault: 7,
-  deed: 100,
+  highlight: 100,
 };
 
-/** What a scenario is to show, and where that is stated. */
-export interface Lesson {
-  readonly says: string;
+/** The property that a scenario tests, and its source. */
+export interface TestedProperty {
+  readonly description: string;
   readonly source: string;
 }
 
 /**
- * The story of `result`, which was recorded: one line per entry. Without a failure it ends where the run does. Where a
- * scenario did not go as expected, `lesson` is what is broken.
+ * Formats the report of a recorded run. If a scenario's expectation failed, `property` is reported as
+ * violated.
  */
-export function storyOf(result: RunResult, failure: Failure | undefined, lesson?: Lesson): string[] {
-  const { lines, leftOut } = tellingLines(result, failure);
-  const lesser = leftOut === 1 ? "1 lesser line is" : `${leftOut} lesser lines are`;
-  const note = leftOut === 0 ? [] : [`            (${lesser} left out)`];
-  // A failure has the time at which its turn began; a message of that turn leaves later.
-  const atMs = Math.max(failure?.atMs ?? 0, lines.at(-1)?.atMs ?? 0);
-  const end = failure === undefined ? [] : sentencesOfEnd({ ...failure, atMs }, lesson);
-  return [...lines.map(sentenceOfLine), ...note, ...end];
-}
-
-/** The lines of a trace that matter for its end, and how many others there were. */
-export function tellingLines(
+export function formatReport(
   result: RunResult,
   failure: Failure | undefined,
-): { readonly lines: readonly TraceLine[]; readonly leftOut: number } {
-  const lines = groupedLines(upToTheCulprit(eventful(result.lines, failure), failure));
-  const kept = chosen(lines, failure, result.plan.length > 0);
-  return { lines: kept, leftOut: lines.length - kept.length };
+  property?: TestedProperty,
+): string[] {
+  const { lines, omittedCount } = selectLines(result, failure);
+  const omitted = omittedCount === 1 ? "1 minor line" : `${omittedCount} minor lines`;
+  const note = omittedCount === 0 ? [] : [`            (${omitted} omitted)`];
+  // A failure is stamped with the start of its iteration, but that iteration's messages are sent later.
+  const atMs = Math.max(failure?.atMs ?? 0, lines.at(-1)?.atMs ?? 0);
+  const end = failure === undefined ? [] : formatViolation({ ...failure, atMs }, property);
+  return [...lines.map(formatLine), ...note, ...end];
+}
+
+/** Selects the trace lines relevant to the outcome and counts the rest. */
+export function selectLines(
+  result: RunResult,
+  failure: Failure | undefined,
+): { readonly lines: readonly TraceLine[]; readonly omittedCount: number } {
+  const lines = groupLines(truncateAtBadResponse(dropNoise(result.lines, failure), failure));
+  const kept = topLines(lines, failure, result.plan.length > 0);
+  return { lines: kept, omittedCount: lines.length - kept.length };
 }
 
 /** Every line of the trace, with its time. */
-export function sentencesOfTrace(lines: readonly TraceLine[]): string[] {
-  return lines.map((line) => sentenceOfLine(line));
+export function formatTrace(lines: readonly TraceLine[]): string[] {
+  return lines.map((line) => formatLine(line));
 }
 
-/** An invariant as the paper calls it, where it has a name there. */
-export function titleOf(invariant: InvariantName): string {
-  const promise = INVARIANTS[invariant];
-  return "title" in promise ? promise.title : `"${invariant}"`;
+/** The paper's name for an invariant, or else its quoted id. */
+export function invariantTitle(invariant: InvariantName): string {
+  const definition = INVARIANTS[invariant];
+  return "title" in definition ? definition.title : `"${invariant}"`;
 }
 
-/** The end of a story: what was seen, and which promise that breaks. */
-export function sentencesOfEnd({ invariant, detail, atMs }: Failure, lesson?: Lesson): string[] {
-  const promise = invariant === "expectation" ? lesson : undefined;
-  const { says, source } = promise ?? INVARIANTS[invariant];
+/** Formats the end of a report: what was observed and which invariant it violates. */
+export function formatViolation({ invariant, detail, atMs }: Failure, property?: TestedProperty): string[] {
+  const definition = invariant === "expectation" ? property : undefined;
+  const { description, source } = definition ?? INVARIANTS[invariant];
   const shown = detail.split("\n").slice(0, MAX_DETAIL_LINES);
   return [
     ...shown.map((line, i) => i === 0 ? `${seconds(atMs)}  ${line}` : `            ${line}`),
-    `This breaks ${titleOf(invariant)}: ${says} (${source}).`,
+    `This violates ${invariantTitle(invariant)}: ${description} (${source}).`,
   ];
 }
 
-/** Leaves out lines that repeat or do not concern the end. */
-function eventful(lines: readonly TraceLine[], failure: Failure | undefined): TraceLine[] {
-  const withClients = failure === undefined || CLIENT_PROMISES.has(failure.invariant);
-  const key = failure?.invariant === "linearizability" ? keyOf(failure.detail) : undefined;
-  const lastSaid = new Map<string, string>();
+/** Drops repeated and irrelevant lines. */
+function dropNoise(lines: readonly TraceLine[], failure: Failure | undefined): TraceLine[] {
+  const withClients = failure === undefined || CLIENT_INVARIANTS.has(failure.invariant);
+  const key = failure?.invariant === "linearizability" ? parseKey(failure.detail) : undefined;
+  const lastSent = new Map<string, string>();
   let repeated = "";
   let previous = "";
-  // A message is noted when it is decided, at the time at which it leaves, after the disk.
-  const inOrder = [...lines].sort((a, b) => a.atMs - b.atMs || Number(isVictory(b)) - Number(isVictory(a)));
+  // Messages are recorded when created but stamped with their send time, after any fsync.
+  const inOrder = [...lines].sort((a, b) =>
+    a.atMs - b.atMs || Number(isElectionWin(b)) - Number(isElectionWin(a))
+  );
   return inOrder.filter(({ atMs, kind, text }) => {
     const stamped = `${atMs} ${text}`;
-    if (stamped === previous) return false; // the fault, and the node that it befell
+    if (stamped === previous) return false; // logged by both the fault and the host
     previous = stamped;
     switch (kind) {
       case "message": {
-        // A heartbeat says nothing new, nor does its answer; the number of its round does not count.
-        const news = text.replace(/; read round \d+$/, "");
-        const link = news.slice(0, news.indexOf(":") + 2 + WORDS_OF_KIND);
-        if (lastSaid.get(link) === news) {
+        // Drop repeated heartbeats and their responses, ignoring the read round.
+        const content = text.replace(/; read round \d+$/, "");
+        const link = LINK_AND_KIND.exec(content)?.[0] ?? content;
+        if (lastSent.get(link) === content) {
           repeated = text;
           return false;
         }
-        lastSaid.set(link, news);
+        lastSent.set(link, content);
         return true;
       }
       case "lost":
@@ -126,96 +131,110 @@ function eventful(lines: readonly TraceLine[], failure: Failure | undefined): Tr
       case "client":
         return withClients && (key === undefined || text.includes(key));
       case "note":
-        return false; // refusals and the like, which the messages tell too
+        return false; // rejections and the like, which the messages already show
       default:
         return true;
     }
   });
 }
 
-/** A node reports that it leads at the end of the turn, when it has sent its first entries. A story tells it before. */
-function isVictory({ kind, text }: TraceLine): boolean {
+/** A new leader emits its role change after sending its first entries. The report shows it first. */
+function isElectionWin({ kind, text }: TraceLine): boolean {
   return kind === "role" && /candidate to leader .*: (?!1 of 1)/.test(text);
 }
 
-/** Leaves out the lines after the answer that does not fit, where the failure names one. */
-function upToTheCulprit(lines: TraceLine[], failure: Failure | undefined): TraceLine[] {
-  const [, client, value] = /does not fit:\n *client (\d+) got (".*?"|nothing)/.exec(failure?.detail ?? "") ??
-    [];
+/** Drops the lines after the inconsistent response, if the failure identifies one. */
+function truncateAtBadResponse(lines: TraceLine[], failure: Failure | undefined): TraceLine[] {
+  const [, client, value] =
+    /inconsistent(?: response)?:\n *client (\d+) got (".*?"|nothing)/.exec(failure?.detail ?? "") ??
+      [];
   if (failure?.invariant !== "linearizability" || value === undefined) return lines;
-  const answer = `to client ${client}: ${value === "nothing" ? "no such key (" : `the value is ${value} `}`;
-  const culprit = lines.findLastIndex(({ kind, text }) => kind === "client" && text.includes(answer));
-  return culprit < 0 ? lines : lines.slice(0, culprit + 1);
+  const response = `to client ${client}: ${value === "nothing" ? "no such key (" : `the value is ${value} `}`;
+  const index = lines.findLastIndex(({ kind, text }) => kind === "client" && text.includes(response));
+  return index < 0 ? lines : lines.slice(0, index + 1);
 }
 
-/** This many letters after "node 1 to node 2: " tell a heartbeat from a vote. */
-const WORDS_OF_KIND = 6;
+/** Matches "node 1 to node 2: " and the kind of message. Accepted and rejected appends are one kind. */
+const LINK_AND_KIND = /^[^:]*: (?:append|\S+ \S+)/;
 
-/** The key that a linearizability failure is about, as requests write it. */
-function keyOf(detail: string): string | undefined {
+/** The key of a linearizability failure, quoted as in trace lines. */
+function parseKey(detail: string): string | undefined {
   return /on key ("(?:[^"\\]|\\.)*")/.exec(detail)?.[1];
 }
 
-/** The weightiest `MAX_LINES`, and beyond them each fault of a plan: the failure may need them all. */
-function chosen(
+/** The `MAX_LINES` highest-weighted lines, plus every planned fault, since the failure may need them all. */
+function topLines(
   lines: readonly TraceLine[],
   failure: Failure | undefined,
   isEachFaultNeeded: boolean,
 ): TraceLine[] {
-  const lastCount = failure === undefined || IS_JUDGED_LATER.has(failure.invariant) ? 0 : LAST_LINES;
-  const weightOf = weigher(failure, isEachFaultNeeded);
+  const lastCount = failure === undefined || CHECKED_AFTER_RUN.has(failure.invariant) ? 0 : LAST_LINES;
+  const weightOf = createScorer(failure, isEachFaultNeeded);
   const weights = lines.map(weightOf);
-  let telling = [...lines.keys()].filter((i) => (weights[i] ?? 0) > 0);
-  if (telling.length < FEW_LINES) telling = [...lines.keys()].slice(-FEW_LINES);
-  for (const i of telling.slice(telling.length - lastCount)) weights[i] = Infinity;
-  const kept = telling.sort((a, b) => (weights[b] ?? 0) - (weights[a] ?? 0) || b - a)
+  let relevant = [...lines.keys()].filter((i) => (weights[i] ?? 0) > 0);
+  if (relevant.length < MIN_LINES) relevant = [...lines.keys()].slice(-MIN_LINES);
+  for (const i of relevant.slice(relevant.length - lastCount)) weights[i] = Infinity;
+  const kept = relevant.sort((a, b) => (weights[b] ?? 0) - (weights[a] ?? 0) || b - a)
     .filter((i, rank) => rank < MAX_LINES || (isEachFaultNeeded && lines[i]?.kind === "fault"))
     .sort((a, b) => a - b);
   return kept.flatMap((i) => lines[i] ?? []);
 }
 
-/** How much a line matters for this end. */
-function weigher(failure: Failure | undefined, isEachFaultNeeded: boolean): (line: TraceLine) => number {
+/** Returns a function that scores a line's relevance to the failure. */
+function createScorer(failure: Failure | undefined, isEachFaultNeeded: boolean): (line: TraceLine) => number {
   const detail = failure?.detail ?? "";
   const [, term] = /\bterm (\d+)/.exec(detail) ?? [];
   const [, entry] = /\bentr(?:y|ies) (\d+)/.exec(detail) ?? [];
-  const isAboutVotes = /\bvote|\bstands for|\blead/.test(detail);
-  /** How often something of the kind was said: the tenth attempt tells less than the first. */
+  const isAboutVotes = /\bvote|\bcampaigns|\blead/.test(detail);
+  /** Occurrences of each line template. Repetitions score lower. */
   const counts = new Map<string, number>();
-  let isCommitTold = false;
-  return ({ kind, text }) => {
-    if (kind === "deed") return WEIGHTS.deed;
-    // Nodes ask who could win before each election, and what follows is the answer; heartbeats say that nothing
-    // happens.
-    if (/would (not )?(you )?vote|to preCandidate|preCandidate to follower|still lead/.test(text)) return 0;
-    // Where a client asked in vain it asks again.
-    if (/ask the leader|noLeader|leadershipLost/.test(text)) return 0.5;
+  let hasSeenCommit = false;
+  return (line) => {
+    const { kind, text, event } = line;
+    if (kind === "highlight") return WEIGHTS.highlight;
+    if (isRoutine(line)) return 0;
+    if (isRetried(line)) return 0.5;
     let weight = WEIGHTS[kind];
-    if (/ to leader /.test(text)) weight += 4;
-    if (isAboutVotes && /\bvote\b/.test(text)) weight += 2;
+    if (event?.kind === "role" && event.to === "leader") weight += 4;
+    if (isAboutVotes && /(?<!pre-)\bvoted?\b/.test(text)) weight += 2;
     if (isAboutVotes && term !== undefined && new RegExp(`term ${term}\\b`).test(text)) weight += 2;
     if (entry !== undefined && mentionsEntry(text, Number(entry))) weight += 3;
     if (kind === "fault" && isEachFaultNeeded) return weight;
-    // A later loss is measured by the first commit of the entry, however many others came before.
-    if (kind === "commit" && !isCommitTold && mentionsEntry(text, Number(entry))) {
-      isCommitTold = true;
+    // Boost the entry's first commit, which shows why losing it later is a violation.
+    if (kind === "commit" && !hasSeenCommit && mentionsEntry(text, Number(entry))) {
+      hasSeenCommit = true;
       return weight + 3;
     }
-    const manner = text.replace(/\d+/g, "#");
-    const count = (counts.get(manner) ?? 0) + 1;
-    counts.set(manner, count);
+    const template = text.replace(/\d+/g, "#");
+    const count = (counts.get(template) ?? 0) + 1;
+    counts.set(template, count);
     return Math.max(0.5, weight - Math.max(0, count - 2));
   };
 }
 
+/** Pre-votes precede every election, and heartbeats carry no information. */
+function isRoutine({ lostMessage, message = lostMessage, event }: TraceLine): boolean {
+  if (event?.kind === "role") {
+    return event.to === "preCandidate" || (event.from === "preCandidate" && event.to === "follower");
+  }
+  if (message?.type === "AppendEntriesRequest") return message.entries.length === 0;
+  return message?.type === "PreVoteRequest" || message?.type === "PreVoteResponse";
+}
+
+/** Whether the line is a response that only makes the client look for the leader. */
+function isRetried({ response }: TraceLine): boolean {
+  if (response?.type !== "ErrorResponse") return response?.type === "RedirectResponse";
+  return response.code === "noLeader" || response.code === "leadershipLost";
+}
+
 /** "append entries 3 to 5", "committed up to entry 4", "written at entry 4". */
 function mentionsEntry(text: string, entry: number): boolean {
-  const [, from, to = from] = /(?:append|removes) entr(?:y|ies) (\d+)(?: to (\d+))?/.exec(text) ?? [];
+  const [, from, to = from] = /(?:append|truncated) entr(?:y|ies) (\d+)(?: to (\d+))?/.exec(text) ?? [];
   if (from !== undefined) return Number(from) <= entry && entry <= Number(to);
   return new RegExp(`(?:committed up to|written at|deleted at) entry ${entry}\\b`).test(text);
 }
 
-function sentenceOfLine({ atMs, text }: TraceLine): string {
+function formatLine({ atMs, text }: TraceLine): string {
   return `${seconds(atMs)}  ${text}`;
 }
 

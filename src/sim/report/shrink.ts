@@ -1,73 +1,70 @@
 /**
- * Makes a failing run small: the fewest faults, the calmest network, the fewest clients and nodes that still break
- * the same promise.
+ * Shrinks a failing run to the fewest faults, clients and nodes and the most reliable network that still
+ * violate the same invariant.
  *
- * The faults are thinned out by delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating
- * Failure-Inducing Input", 2002): leave out ever smaller parts of the plan, and keep what still fails. It
- * works because a fault that is left out does not change the chances of all else (`random.ts`). The effort is
- * bounded by runs and events, not by time, so the same failure always shrinks to the same story.
+ * The fault plan is minimized by delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating
+ * Failure-Inducing Input", 2002). This works because removing a fault does not affect the other random
+ * streams (`random.ts`). The budget counts runs and events rather than time, so shrinking is deterministic.
  *
  * @module
  */
 import type { Action } from "../faults/actions.ts";
-import { CALM_NETWORK } from "../../platform/virtual/mod.ts";
+import { HEALTHY_NETWORK } from "../../platform/virtual/mod.ts";
 import { type RunOptions, type RunResult, runSeed } from "../run.ts";
 import type { Settings } from "../settings.ts";
 
 export interface ShrinkLimits {
   readonly maxRuns: number;
-  /** The most simulated events in all runs together: events are the cost of a run. */
+  /** Limit on simulated events across all runs, as a proxy for CPU time. */
   readonly maxEvents: number;
 }
 
 const LIMITS: ShrinkLimits = { maxRuns: 400, maxEvents: 6_000_000 };
 
-export interface Shrunk {
-  /** Runs the small failure again. */
+export interface ShrinkResult {
+  /** Options that reproduce the minimized failure. */
   readonly options: RunOptions;
-  /** Its result, with the trace as sentences. */
+  /** Includes the recorded trace. */
   readonly result: RunResult;
   /** How many runs it took. */
   readonly runs: number;
 }
 
-/** How far it has come. */
 export interface ShrinkStep {
   readonly runs: number;
-  /** The most runs that there will be. */
   readonly maxRuns: number;
   readonly faultsLeft: number;
 }
 
-/** Shrinks `failed`, which `options` gave. Equal arguments give equal results. */
-export function shrink(options: RunOptions, failed: RunResult, limits: ShrinkLimits = LIMITS): Shrunk {
-  const steps = shrinking(options, failed, limits);
+/** Deterministically shrinks `failed`, the result of running `options`. */
+export function shrink(options: RunOptions, failed: RunResult, limits: ShrinkLimits = LIMITS): ShrinkResult {
+  const steps = shrinkSteps(options, failed, limits);
   for (let step = steps.next();; step = steps.next()) if (step.done === true) return step.value;
 }
 
-/** The same, run by run. A caller that answers a step with "enough" gets the result so far. */
-export function* shrinking(
+/** Like `shrink`, but yields after each run. Pass "stop" to `next()` to get the best result so far. */
+export function* shrinkSteps(
   options: RunOptions,
   failed: RunResult,
   limits: ShrinkLimits = LIMITS,
-): Generator<ShrinkStep, Shrunk, "enough" | undefined> {
+): Generator<ShrinkStep, ShrinkResult, "stop" | undefined> {
   const search = new Search(options, failed, limits);
   yield* search.dropLaterFaults();
-  yield* search.thinOut();
-  // A calmer world may need fewer faults still.
-  if (yield* search.calmDown()) yield* search.thinOut();
+  yield* search.minimizePlan();
+  // Simpler settings may need even fewer faults.
+  if (yield* search.simplifySettings()) yield* search.minimizePlan();
   const small = search.options;
-  const result = runSeed({ ...small, records: true });
+  const result = runSeed({ ...small, recordTrace: true });
   return { options: small, result, runs: search.runs + 1 };
 }
 
-/** Something that takes runs, and comes to a result. */
-type Steps<Result> = Generator<ShrinkStep, Result, "enough" | undefined>;
+/** A computation that yields after each run. */
+type Steps<Result> = Generator<ShrinkStep, Result, "stop" | undefined>;
 
 class Search {
   runs = 0;
   #events = 0;
-  #isEnough = false;
+  #isStopped = false;
   #settings: Settings;
   #plan: readonly Action[];
   #failed: RunResult;
@@ -86,7 +83,7 @@ class Search {
     return this.#optionsWith(this.#settings, this.#plan);
   }
 
-  /** Faults that were planned for after the failure have no part in it. */
+  /** Faults scheduled after the failure cannot have caused it. */
   *dropLaterFaults(): Steps<void> {
     const atMs = this.#failed.failure?.atMs ?? Infinity;
     const plan = this.#plan.filter((action) => action.atMs <= atMs);
@@ -94,8 +91,8 @@ class Search {
     yield* this.#try({ ...this.#settings, safetyMs }, plan);
   }
 
-  /** Leaves out parts of the plan, first halves, and in the end single faults. */
-  *thinOut(): Steps<void> {
+  /** Removes ever smaller chunks of the plan, from halves down to single faults. */
+  *minimizePlan(): Steps<void> {
     let parts = 2;
     while (this.#plan.length > 0 && !this.#isExhausted) {
       const size = Math.ceil(this.#plan.length / parts);
@@ -110,24 +107,26 @@ class Search {
     }
   }
 
-  /** Turns the dials back, one by one. Returns whether anything could be. */
-  *calmDown(): Steps<boolean> {
-    let isCalmer = false;
-    for (const change of CALMING) {
+  /** Simplifies the settings one at a time. Returns whether any changed. */
+  *simplifySettings(): Steps<boolean> {
+    let isSimpler = false;
+    for (const change of SIMPLIFICATIONS) {
       for (;;) {
-        const calmer = change(this.#settings);
-        if (calmer === undefined || !(yield* this.#try({ ...this.#settings, ...calmer }, this.#plan))) break;
-        isCalmer = true;
+        const simpler = change(this.#settings);
+        if (simpler === undefined || !(yield* this.#try({ ...this.#settings, ...simpler }, this.#plan))) {
+          break;
+        }
+        isSimpler = true;
       }
     }
-    return isCalmer;
+    return isSimpler;
   }
 
   get #isExhausted(): boolean {
-    return this.#isEnough || this.runs >= this.#limits.maxRuns || this.#events >= this.#limits.maxEvents;
+    return this.#isStopped || this.runs >= this.#limits.maxRuns || this.#events >= this.#limits.maxEvents;
   }
 
-  /** Keeps the change if the same promise is still broken. */
+  /** Keeps the change if the same invariant is still violated. */
   *#try(settings: Settings, plan: readonly Action[]): Steps<boolean> {
     if (this.#isExhausted) return false;
     this.runs++;
@@ -142,29 +141,29 @@ class Search {
       this.#failed = result;
     }
     const { runs } = this;
-    const answer = yield { runs, maxRuns: this.#limits.maxRuns, faultsLeft: this.#plan.length };
-    this.#isEnough ||= answer === "enough";
+    const response = yield { runs, maxRuns: this.#limits.maxRuns, faultsLeft: this.#plan.length };
+    this.#isStopped ||= response === "stop";
     return isSame;
   }
 
   #optionsWith(override: Settings, plan: readonly Action[]): RunOptions {
-    return { ...this.#given, override, plan, records: false };
+    return { ...this.#given, override, plan, recordTrace: false };
   }
 }
 
-/** A step towards a calmer world, or undefined where it is as calm as can be. Repeated while it succeeds. */
-type Calming = (settings: Settings) => Partial<Settings> | undefined;
+/** Returns simpler settings, or undefined at the minimum. Repeated while the run still fails. */
+type Simplification = (settings: Settings) => Partial<Settings> | undefined;
 
-const CALMING: readonly Calming[] = [
+const SIMPLIFICATIONS: readonly Simplification[] = [
   ({ nodes }) => nodes > 3 ? { nodes: nodes % 2 === 1 ? nodes - 2 : nodes - 1 } : undefined,
   ({ network }) => network.loss > 0 ? { network: { ...network, loss: 0 } } : undefined,
   ({ network }) => network.duplicate > 0 ? { network: { ...network, duplicate: 0 } } : undefined,
   ({ network }) => network.straggle > 0 ? { network: { ...network, straggle: 0 } } : undefined,
   ({ network }) =>
-    network.meanDelayMs > CALM_NETWORK.meanDelayMs
-      ? { network: { ...network, meanDelayMs: CALM_NETWORK.meanDelayMs } }
+    network.meanDelayMs > HEALTHY_NETWORK.meanDelayMs
+      ? { network: { ...network, meanDelayMs: HEALTHY_NETWORK.meanDelayMs } }
       : undefined,
-  ({ ambush }) => ambush > 0 ? { ambush: 0 } : undefined,
+  ({ leaderIsolation }) => leaderIsolation > 0 ? { leaderIsolation: 0 } : undefined,
   ({ shortWrite }) => shortWrite > 0 ? { shortWrite: 0 } : undefined,
   ({ lingerMs }) => lingerMs === 0 ? { lingerMs: 10_000 } : undefined,
   ({ clients }) => clients > 1 ? { clients: clients - 1 } : undefined,

@@ -1,17 +1,17 @@
 /**
- * The trace of a run: a hash over all that happened, to compare two runs by, and on demand the same as sentences.
+ * The trace of a run: a hash of all events for determinism checks and, optionally, human-readable lines.
  *
  * @module
  */
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../../packraft/mod.ts";
 import type { ReplicaEvent } from "../../replica/mod.ts";
 
-/** What a line is about, for a story to choose by. */
+/** The category of a line, used to rank it for the report. */
 export type TraceKind =
-  /** Done to the cluster by the plan or the scenario. */
+  /** Injected by the plan or the scenario. */
   | "fault"
-  /** A process starts or ends. */
-  | "life"
+  /** A process starts or exits. */
+  | "lifecycle"
   /** A node changes its role. */
   | "role"
   /** Entries are removed from a log. */
@@ -24,22 +24,24 @@ export type TraceKind =
   | "lost"
   /** Between a client and a node. */
   | "client"
-  /** What a scenario is about: a story keeps it before all else. */
-  | "deed"
+  /** Marked by a scenario as essential to its report. */
+  | "highlight"
   | "note";
 
-/** The kinds of the events of a replica that are more than notes. */
+/** Replica events not listed here are notes. */
 export const KIND_OF_EVENT: { readonly [Kind in ReplicaEvent["kind"]]?: TraceKind } = {
   role: "role",
   truncated: "log",
   committed: "commit",
 };
 
-/** What a line describes, so that scenarios can select lines without parsing their text. */
+/** Structured data of a line, so that scenarios and reports need not parse its text. */
 interface TraceSubject {
   /** The sender of `message`. */
   readonly from?: number;
   readonly message?: PeerMessage;
+  /** Set instead of `message` on lines of kind "lost". */
+  readonly lostMessage?: PeerMessage;
   /** Also set on the line for its response. */
   readonly request?: ClientRequest;
   readonly response?: ClientResponse;
@@ -48,7 +50,6 @@ interface TraceSubject {
   readonly error?: unknown;
 }
 
-/** One thing that happened, for people. */
 export interface TraceLine extends TraceSubject {
   readonly atMs: number;
   readonly kind: TraceKind;
@@ -56,7 +57,7 @@ export interface TraceLine extends TraceSubject {
 }
 
 export class Trace {
-  /** Whether lines are kept; if not, `say` costs nothing but the hash. */
+  /** If false, only the hash is computed. */
   readonly isRecording: boolean;
   readonly lines: TraceLine[] = [];
   #low = 0x811c9dc5;
@@ -66,7 +67,7 @@ export class Trace {
     this.isRecording = isRecording;
   }
 
-  /** Takes numbers into the hash. */
+  /** Mixes numbers into the hash. */
   mix(a: number, b: number, c: number, d: number): void {
     this.#mixOne(a);
     this.#mixOne(b);
@@ -74,18 +75,18 @@ export class Trace {
     this.#mixOne(d);
   }
 
-  /** A line for people; `text` is not called unless lines are kept. */
-  say(atMs: number, text: () => string, kind: TraceKind = "note", subject?: TraceSubject): void {
+  /** Adds a line. `text` is called only when recording. */
+  log(atMs: number, text: () => string, kind: TraceKind = "note", subject?: TraceSubject): void {
     if (this.isRecording) this.lines.push({ atMs, kind, text: text(), ...subject });
   }
 
-  /** The hash of all that was mixed in, as 16 hex digits. */
+  /** The hash as 16 hex digits. */
   get hash(): string {
     return hex(this.#high) + hex(this.#low);
   }
 
   #mixOne(value: number): void {
-    // Times have fractions: 1/4096 ms is enough to tell any two events of two different runs apart.
+    // Times are fractional; a resolution of 1/4096 ms is enough to distinguish runs.
     const whole = Math.floor(value * 4096);
     this.#low = Math.imul(this.#low ^ whole, 0x01000193) >>> 0;
     this.#high = (Math.imul(this.#high ^ Math.floor(whole / 0x1_0000_0000) ^ this.#low, 0x85ebca6b) >>> 0) ^
@@ -102,7 +103,7 @@ export function isClientRequest({ request, response }: TraceLine): boolean {
   return request !== undefined && response === undefined;
 }
 
-/** A hello begins every connection, and explains nothing: stories leave it out. */
+/** Every connection starts with a hello, so reports omit it. */
 export function kindOfRequest({ type }: ClientRequest): TraceKind {
   return type === "HelloRequest" ? "note" : "client";
 }

@@ -1,21 +1,20 @@
 /**
- * Scenarios of disks and power.
+ * Disk fault and power failure scenarios.
  *
  * @module
  */
 import type { ClientResponse } from "../../../packraft/mod.ts";
 import { scenario } from "../dsl/scenario.ts";
 
-/** Whether an answer refuses a request for this reason. */
-function isRefusal(answer: ClientResponse | "refused" | undefined, code: string): boolean {
-  return answer !== undefined && answer !== "refused" && answer.type === "ErrorResponse" &&
-    answer.code === code;
+function isRejection(response: ClientResponse | "refused" | undefined, code: string): boolean {
+  return response !== undefined && response !== "refused" && response.type === "ErrorResponse" &&
+    response.code === code;
 }
 
 export const DISK_SCENARIOS = [
   scenario("ack-before-fsync", {
     nodes: 3,
-    says: "what a client was told survives a power cut of the whole house at that very moment",
+    description: "a write survives a cluster-wide power failure immediately after it is acknowledged",
     source: "Raft Figure 2; etcd #14370, drafty #5",
   }, (c) => {
     c.elect(1);
@@ -23,71 +22,76 @@ export const DISK_SCENARIOS = [
       c.put("x", `${i}`);
       c.cutPower(1, 2, 3);
       c.restart(1, 2, 3);
-      c.expectSame("x", c.get("x"), `${i}`);
+      c.expectEqual("x", c.get("x"), `${i}`);
     }
   }),
 
   scenario("power-off-all", {
     nodes: 5,
-    says: "a whole cluster that loses power in the middle of its work keeps what it has acknowledged",
+    description: "a cluster that loses power under load keeps all acknowledged writes",
     source: "Raft Figure 2; drafty #15",
   }, (c) => {
     for (let round = 0; round < 5; round++) {
       c.elect();
       c.put("x", `${round}`);
-      for (let i = 0; i < 20; i++) c.beginPut("y", `${round}.${i}`, { at: c.leader });
+      for (let i = 0; i < 20; i++) c.startPut("y", `${round}.${i}`, { at: c.leader });
       c.advance(0.2 * round);
       c.cutPower(...c.nodes);
       c.restart(...c.nodes);
-      c.expectSame("nodes that run", c.nodes.filter((node) => c.isUp(node)), c.nodes);
-      c.expectSame("x", c.get("x"), `${round}`);
+      c.expectEqual("the set of running nodes", c.nodes.filter((node) => c.isUp(node)), c.nodes);
+      c.expectEqual("x", c.get("x"), `${round}`);
     }
   }),
 
   scenario("torn-tail", {
     nodes: 3,
-    says: "a log whose last record is cut anywhere loses that record and no other",
+    description: "a torn final log record is discarded, and no other record is lost",
     source: "drafty #15; etcd's Repair",
   }, (c) => {
     c.elect(1);
     c.disk(3, { loseTail: 1, loseSector: 0 });
     for (let round = 0; round < 40; round++) {
       c.put("x", `${round}`, { at: 1 });
-      c.until("node 3 has it", () => c.terms(3).length === c.terms(1).length);
-      const whole = c.terms(3).length;
-      c.cutPowerAt(3, 2); // written, not synced
-      c.beginPut("y", `${round}`, { at: 1 });
+      c.until("node 3 has the write", () => c.terms(3).length === c.terms(1).length);
+      const intactCount = c.terms(3).length;
+      c.cutPowerAt(3, 2); // after the write, before the fsync
+      c.startPut("y", `${round}`, { at: 1 });
       c.until("node 3 loses power", () => !c.isUp(3));
       c.restart(3);
       c.expect("node 3 starts", c.isUp(3));
-      c.expect("it keeps what was whole", c.terms(3).length >= whole, [c.terms(3).length, whole]);
+      c.expect("node 3 keeps all intact entries", c.terms(3).length >= intactCount, [
+        c.terms(3).length,
+        intactCount,
+      ]);
     }
   }),
 
   scenario("reordered-append", {
     nodes: 3,
-    says: "a batch of which the disk wrote a later block and not an earlier one is cut at the hole",
+    description: "a batch whose blocks were persisted out of order is truncated at the hole",
     source: "etcd #6378",
   }, (c) => {
     c.elect(1);
     c.disk(3, { loseTail: 0, loseSector: 0.5 });
     for (let round = 0; round < 40; round++) {
       c.put("x", `${round}`, { at: 1 });
-      c.until("node 3 has it", () => c.terms(3).length === c.terms(1).length);
-      const whole = c.terms(3).length;
+      c.until("node 3 has the write", () => c.terms(3).length === c.terms(1).length);
+      const intactCount = c.terms(3).length;
       c.cutPowerAt(3, 2);
-      for (let i = 0; i < 3; i++) c.beginPut("y", `${round}.${i} `.padEnd(700, "\0"), { at: 1 });
+      for (let i = 0; i < 3; i++) c.startPut("y", `${round}.${i} `.padEnd(700, "\0"), { at: 1 });
       c.until("node 3 loses power", () => !c.isUp(3));
       c.restart(3);
       c.expect("node 3 starts", c.isUp(3));
-      c.expect("it keeps what was whole", c.terms(3).length >= whole, [c.terms(3).length, whole]);
+      c.expect("node 3 keeps all intact entries", c.terms(3).length >= intactCount, [
+        c.terms(3).length,
+        intactCount,
+      ]);
     }
   }),
 
   scenario("mid-log-flip", {
     nodes: 3,
-    says:
-      "a node whose log was damaged in the middle cuts nothing and does not vote, and fetches what it lacks again",
+    description: "a node with mid-log corruption neither truncates nor votes, and resyncs from the cluster",
     source: "Protocol-Aware Recovery (FAST 2018); etcd's Repair",
   }, (c) => {
     c.elect(1);
@@ -97,19 +101,19 @@ export const DISK_SCENARIOS = [
     c.crash(1);
     c.restart(3);
     c.advance(3_000);
-    c.expectSame("the part that node 3 takes while another is away", c.role(3), "rejoining");
-    c.expectSame("the leader of one sound node out of two", c.leader, 0);
+    c.expectEqual("the role of node 3 while node 1 is down", c.role(3), "rejoining");
+    c.expectEqual("the leader while only one running node is intact", c.leader, 0);
     c.restart(1);
-    c.until("node 3 has everything again", () => c.hasCaughtUp(3));
-    c.expectSame("x", c.get("x"), "19");
-    // And it counts again.
+    c.until("node 3 has caught up", () => c.hasCaughtUp(3));
+    c.expectEqual("x", c.get("x"), "19");
+    // Node 3 counts towards the quorum again.
     c.crash(c.leader === 1 ? 1 : 2);
     c.put("x", "20");
   }),
 
   scenario("length-field-flip", {
     nodes: 3,
-    says: "a length that leads past the end of the log is damage, and not the end of the log",
+    description: "a record length that points past the end of the log is corruption, not a torn tail",
     source: "etcd's Repair hazard",
   }, (c) => {
     c.elect(1);
@@ -118,16 +122,16 @@ export const DISK_SCENARIOS = [
     for (const offset of [516, 517, 518, 519]) {
       c.corruptByte(3, "log", offset);
       c.restart(3);
-      c.expectSame("the part that node 3 takes", c.role(3), "rejoining");
-      c.until("node 3 has everything again", () => c.hasCaughtUp(3));
+      c.expectEqual("the role of node 3", c.role(3), "rejoining");
+      c.until("node 3 has caught up", () => c.hasCaughtUp(3));
     }
-    c.expectSame("x", c.get("x"), "19");
+    c.expectEqual("x", c.get("x"), "19");
   }),
 
   scenario("wiped-disk", {
     nodes: 3,
-    says:
-      "a node that comes back with an empty disk has forgotten its votes, and does not vote as if it had none",
+    description:
+      "a node that restarts with an empty disk has lost its votes and must not vote until it rejoins",
     source: "etcd: a member with an empty directory must not simply start",
   }, (c) => {
     c.elect(1);
@@ -136,34 +140,33 @@ export const DISK_SCENARIOS = [
     c.crash(1);
     c.restart(3);
     c.advance(3_000);
-    c.expectSame("the leader of one sound node out of two", c.leader, 0);
+    c.expectEqual("the leader while only one running node is intact", c.leader, 0);
     c.restart(1);
-    c.until("node 3 has everything again", () => c.hasCaughtUp(3));
+    c.until("node 3 has caught up", () => c.hasCaughtUp(3));
     c.crash(1);
     c.put("x", "5");
-    c.expectSame("x", c.get("x"), "5");
+    c.expectEqual("x", c.get("x"), "5");
   }),
 
   scenario("new-cluster", {
     nodes: 3,
-    says: "a cluster that nobody vouches for begins when all its nodes have been there once, and not before",
+    description: "without --new-cluster, a cluster bootstraps only after all its nodes have started",
     source: "drafty",
-    settings: { hasBegun: false },
+    settings: { isBootstrapped: false },
   }, (c) => {
     c.crash(3);
     c.advance(3_000);
-    c.expectSame("the leader of two nodes out of three that have no past", c.leader, 0);
+    c.expectEqual("the leader while only two of three new nodes are running", c.leader, 0);
     c.restart(3);
     c.put("x", "1");
     c.crash(1);
     c.put("x", "2");
-    c.expectSame("x", c.get("x"), "2");
+    c.expectEqual("x", c.get("x"), "2");
   }),
 
   scenario("eio-everywhere", {
     nodes: 3,
-    says:
-      "whichever operation of the disk fails, the node ends at once and has promised nothing that it cannot keep",
+    description: "any disk I/O error stops the node immediately, without losing acknowledged state",
     source: "fsyncgate; Can Applications Recover from fsync Failures? (ATC 2020)",
     settings: { segmentBytes: 2_000 },
   }, (c) => {
@@ -173,18 +176,18 @@ export const DISK_SCENARIOS = [
       c.settle();
       c.failAt(3, operation);
       for (let i = 0; i < 12; i++) c.put("y", `${operation}.${i}`.padEnd(300, "."));
-      if (c.isUp(3)) c.beginSnapshot(3);
+      if (c.isUp(3)) c.startSnapshot(3);
       c.until("node 3 ends", () => !c.isUp(3), 3_000);
       c.restart(3);
       c.expect("node 3 starts", c.isUp(3));
-      c.expectSame("x", c.get("x"), `${operation}`);
+      c.expectEqual("x", c.get("x"), `${operation}`);
     }
   }),
 
   scenario("missing-dirfsync", {
     nodes: 3,
-    says:
-      "a new log file does not vanish with the power: its directory is synced before anything is promised",
+    description:
+      "a new log file survives a power failure: its directory is fsynced before any acknowledgement",
     source: "etcd #6368",
   }, (c) => {
     for (const node of c.nodes) c.disk(node, { loseNameChange: 1 });
@@ -192,96 +195,100 @@ export const DISK_SCENARIOS = [
     c.put("x", "1");
     c.cutPower(...c.nodes);
     c.restart(...c.nodes);
-    c.expectSame("x", c.get("x"), "1");
+    c.expectEqual("x", c.get("x"), "1");
   }),
 
   scenario("hung-disk-leader", {
     nodes: 3,
-    says: "a leader whose disk hangs, without an error, is replaced",
+    description: "a leader whose disk hangs, without an error, is replaced",
     source: "hashicorp/raft #503",
   }, (c) => {
     c.elect(1);
     c.put("x", "1");
     c.stall(1, 3_600_000);
-    const hung = c.beginPut("x", "hung", { at: 1 });
-    c.until("another node leads", () => c.leader > 1, 3_000);
+    const hung = c.startPut("x", "hung", { at: 1 });
+    c.until("another node is the leader", () => c.leader > 1, 3_000);
     c.put("x", "2");
     c.advance(2_000);
-    c.expectSame("x", c.get("x"), "2");
-    c.expect("the write at the hung leader is not done", !hung.isDone || c.leader === 1);
+    c.expectEqual("x", c.get("x"), "2");
+    c.expect("the hung leader does not acknowledge the write", !hung.isDone || c.leader === 1);
     c.stall(1, 0);
   }),
 
   scenario("disk-full", {
     nodes: 3,
-    says: "a leader without room refuses writes and answers reads, and goes on when there is room",
+    description: "a leader with a full disk rejects writes, serves reads, and recovers when space is freed",
     source: "etcd's NOSPACE alarm",
   }, (c) => {
     c.elect(1);
     c.put("x", "1");
     c.settle();
     c.fill(1);
-    const last = c.beginPut("x", "2", { at: 1 });
+    const last = c.startPut("x", "2", { at: 1 });
     c.advance(100);
-    const refused = c.beginPut("x", "3", { at: 1 });
+    const rejected = c.startPut("x", "3", { at: 1 });
     c.advance(100);
-    c.expect("the others have room for what was under way", last.isDone);
-    c.expect("a write is refused", !refused.isDone && isRefusal(refused.answer, "noSpace"), refused.answer);
-    c.expectSame("x", c.get("x", { at: 1 }), "2");
-    c.expectSame("the leader", c.leader, 1);
+    c.expect("the followers commit the in-flight write", last.isDone);
+    c.expect(
+      "a new write is rejected",
+      !rejected.isDone && isRejection(rejected.response, "noSpace"),
+      rejected.response,
+    );
+    c.expectEqual("x", c.get("x", { at: 1 }), "2");
+    c.expectEqual("the leader", c.leader, 1);
     c.free(1);
     c.advance(500);
     c.put("x", "4", { at: 1 });
     c.cutPower(1);
     c.restart(1);
-    c.until("node 1 has everything", () => c.hasCaughtUp(1));
-    c.expectSame("x", c.get("x"), "4");
+    c.until("node 1 has caught up", () => c.hasCaughtUp(1));
+    c.expectEqual("x", c.get("x"), "4");
   }),
 
-  scenario("disk-full-hands-over", {
+  scenario("disk-full-transfer", {
     nodes: 5,
-    says: "a leader that stays without room lets one lead that has some, and writes go on",
+    description: "a leader whose disk stays full transfers leadership to a node with free space",
     source: "drafty",
   }, (c) => {
     c.elect(1);
     c.put("x", "1");
     c.settle();
-    for (const node of [1, 2]) c.fill(node); // the first successor has no room either
-    c.beginPut("x", "2", { at: 1 });
-    c.until("a node with room leads", () => c.leader > 2);
+    for (const node of [1, 2]) c.fill(node); // the first successor's disk is full too
+    c.startPut("x", "2", { at: 1 });
+    c.until("a node with free space is the leader", () => c.leader > 2);
     c.put("x", "3");
-    c.expectSame("x", c.get("x"), "3");
+    c.expectEqual("x", c.get("x"), "3");
     for (const node of [1, 2]) c.free(node);
   }),
 
   scenario("disk-full-everywhere", {
     nodes: 3,
-    says:
-      "with no room on any disk nothing is lost and reads go on; with room again the cluster goes on by itself",
+    description:
+      "with every disk full, nothing is lost and reads continue; writes resume when space is freed",
     source: "drafty",
   }, (c) => {
     c.elect(1);
     c.put("x", "1");
     c.settle();
     for (const node of c.nodes) c.fill(node);
-    const stuck = c.beginPut("x", "2", { at: 1 });
+    const stuck = c.startPut("x", "2", { at: 1 });
     c.advance(2_000);
-    c.expect("what no disk has is not done", !stuck.isDone);
-    c.expectSame("x", c.get("x"), "1");
+    c.expect("an unpersisted write is not acknowledged", !stuck.isDone);
+    c.expectEqual("x", c.get("x"), "1");
     for (const node of c.nodes) c.free(node);
-    c.until("the write that was under way is done", () => stuck.isDone);
+    c.until("the pending write succeeds", () => stuck.isDone);
     c.put("x", "3");
-    c.expectSame("x", c.get("x"), "3");
+    c.expectEqual("x", c.get("x"), "3");
   }),
 
   scenario("lying-sync", {
     nodes: 3,
-    says: "a disk that says it has synced and has not breaks the promise, and it is noticed",
-    source: "docs/correctness.md: what is assumed",
-    breaks: "recovery-is-exact",
+    description: "a disk that lies about fsync violates durability, and the checker detects it",
+    source: "docs/concepts/guarantees.md: assumptions",
+    violates: "recovery-is-exact",
   }, (c) => {
     c.elect();
-    // Only the ends of files are lost. A hole is damage, which the nodes notice themselves.
+    // Lose only file tails. The nodes would detect a hole as corruption themselves.
     for (const node of c.nodes) {
       c.disk(node, { lyingSync: 1, loseTail: 1, loseSector: 0, tearInsideSector: 0 });
     }

@@ -1,31 +1,31 @@
 /**
- * What a node does in one turn: which writes make a batch, who gets which result, and what comes before the answer.
+ * Scenarios for one event loop iteration: write batching, result routing, and persisting before responding.
  *
  * @module
  */
 import { scenario } from "../dsl/scenario.ts";
-import type { Stage } from "../dsl/context.ts";
+import type { ScenarioContext } from "../dsl/context.ts";
 import { hasEntries } from "./filters.ts";
 import { isClientRequest } from "../report/trace.ts";
 
-/** Writes that wait while node 1 pauses are taken in together, and become one batch. */
-function putTogether(c: Stage, ...keys: readonly string[]): void {
+/** Pauses node 1 so that the writes queue up and form one batch. */
+function putTogether(c: ScenarioContext, ...keys: readonly string[]): void {
   c.pause(1, 5);
-  const writes = keys.map((key) => c.beginPut(key, "1", { at: 1 }));
-  c.until("the writes are answered", () => writes.every(({ answer }) => answer !== undefined));
-  c.expectSame(
-    "the number of writes that are done",
+  const writes = keys.map((key) => c.startPut(key, "1", { at: 1 }));
+  c.until("all writes get a response", () => writes.every(({ response }) => response !== undefined));
+  c.expectEqual(
+    "the number of successful writes",
     writes.filter(({ isDone }) => isDone).length,
     keys.length,
   );
 }
 
-export const TURN_SCENARIOS = [
+export const EVENT_LOOP_SCENARIOS = [
   scenario("whole-batch", {
     nodes: 3,
-    says: "a batch reaches each follower whole, so that all logs become equal",
+    description: "a batch is replicated in full to every follower",
     source: "Raft §5.3",
-    stresses: ({ request, response, message, text }) =>
+    highlights: ({ request, response, message, text }) =>
       (request?.type === "PutRequest" && response === undefined && /"[xyz]"/.test(text)) ||
       (message?.type === "AppendEntriesRequest" && message.prevLogIndex === 2 &&
         message.entries.length > 0) ||
@@ -36,13 +36,13 @@ export const TURN_SCENARIOS = [
     putTogether(c, "x", "y", "z");
     c.advance(200);
     for (const node of [2, 3]) {
-      c.expectSame(`the last entry of node ${node}`, c.view(node)?.lastLogIndex, c.view(1)?.lastLogIndex);
+      c.expectEqual(`the last entry of node ${node}`, c.view(node)?.lastLogIndex, c.view(1)?.lastLogIndex);
     }
   }),
 
   scenario("batch-of-two-clients", {
     nodes: 3,
-    says: "each write of a batch counts in the session of its own client",
+    description: "each write in a batch is recorded in its own client's session",
     source: "thesis §6.3",
   }, (c) => {
     c.elect(1);
@@ -52,7 +52,7 @@ export const TURN_SCENARIOS = [
 
   scenario("each-write-its-own-result", {
     nodes: 3,
-    says: "of many writes that wait together, each is answered with its own entry",
+    description: "each of many concurrent writes gets the result of its own entry",
     source: "Raft §8",
   }, (c) => {
     c.elect(1);
@@ -62,29 +62,29 @@ export const TURN_SCENARIOS = [
 
   scenario("one-append-after-another", {
     nodes: 3,
-    says: "an entry stays as it came when the next message is read",
+    description: "reading the next message does not overwrite a received entry",
     source: "Raft §5.3",
-    stresses: isClientRequest,
+    highlights: isClientRequest,
   }, (c) => {
-    // The followers get their first entries together with a write, so that only writes end a message.
+    // Deliver the initial entries together with a write, so that every message ends in a write.
     const early = c.drop(hasEntries);
     const others = c.silenceAllBut(1);
     c.until("node 1 leads", () => c.role(1) === "leader");
-    const first = c.beginPut("x", "1", { at: 1 });
+    const first = c.startPut("x", "1", { at: 1 });
     c.advance(5);
-    early.end();
-    others.end();
-    c.until("the first write is done", () => first.isDone);
-    c.tell("nodes 2 and 3 have entry 3 in memory, not yet applied, when they read the next message");
+    early.stop();
+    others.stop();
+    c.until("the first write succeeds", () => first.isDone);
+    c.log("nodes 2 and 3 have entry 3 in memory, not yet applied, when they read the next message");
     c.put("y", "2", { at: 1 });
     c.settle();
   }),
 
-  scenario("power-cut-before-the-sync", {
+  scenario("power-cut-before-fsync", {
     nodes: 3,
-    says: "a follower that loses power between write and sync has acknowledged nothing",
+    description: "a follower that loses power between write and fsync has acknowledged nothing",
     source: "Raft Figure 2",
-    stresses: ({ from, message }) =>
+    highlights: ({ from, message }) =>
       from === 2 && message?.type === "AppendEntriesResponse" && message.matchIndex === 3,
   }, (c) => {
     c.elect(1);
@@ -93,18 +93,18 @@ export const TURN_SCENARIOS = [
     c.cutPowerAt(2, 2); // the first operation is the write
     c.put("x", "1", { at: 1 });
     c.until("node 2 has lost power", () => !c.isUp(2));
-    c.tell("node 2 had written entry 3, and not yet synced it");
+    c.log("node 2 had written entry 3 but not fsynced it");
     c.restart(2);
     c.settle();
   }),
 
-  scenario("nothing-waits-for-a-turn", {
+  scenario("input-before-output", {
     nodes: 3,
-    says: "a turn takes in what has come, and only then writes and sends",
+    description: "an iteration processes its input before it writes and sends",
     source: "drafty",
   }, (c) => {
     c.elect(1);
-    const write = c.beginPut("x", "1", { at: 1 });
-    c.until("the write is done before the next heartbeat", () => write.isDone, 20);
+    const write = c.startPut("x", "1", { at: 1 });
+    c.until("the write succeeds before the next heartbeat", () => write.isDone, 20);
   }),
 ];

@@ -1,15 +1,15 @@
 /**
- * Each of these scenarios shows one bug of the museum. It is as short as possible, to make the effect plain.
+ * Minimal scenarios, each of which exposes one known bug.
  *
  * @module
  */
 import { scenario } from "../dsl/scenario.ts";
 import { hasEntries } from "./filters.ts";
 
-export const EXHIBIT_SCENARIOS = [
+export const KNOWN_BUG_SCENARIOS = [
   scenario("one-entry-behind", {
     nodes: 3,
-    says: "a follower that lacks only the last entry of the snapshot is sent the snapshot",
+    description: "a follower that lacks only the last entry of the snapshot is sent the snapshot",
     source: "Raft §7",
     settings: { keptLogBytes: 0 },
   }, (c) => {
@@ -19,29 +19,29 @@ export const EXHIBIT_SCENARIOS = [
     const lost = c.drop((message, _from, to) => hasEntries(message) && to === 3);
     c.put("x", "2", { at: 1 });
     c.snapshot(1);
-    lost.end();
+    lost.stop();
     c.until("node 3 has caught up", () => c.hasCaughtUp(3), 5_000);
   }),
 
   scenario("leader-counts-its-disk", {
     nodes: 3,
-    says: "a leader counts itself for an entry when its own disk has it, not when it has sent it",
+    description: "a leader counts itself towards an entry's quorum only after persisting the entry",
     source: "thesis §10.2.1",
   }, (c) => {
     c.elect(1);
     c.settle();
     c.crash(3);
     c.fill(1);
-    const write = c.beginPut("x", "1", { at: 1 });
+    const write = c.startPut("x", "1", { at: 1 });
     c.advance(20);
-    c.expect("what one disk has is not committed", !write.isDone, write.answer);
+    c.expect("an entry persisted on one node is not committed", !write.isDone, write.response);
     c.free(1);
-    c.until("it is done", () => write.isDone);
+    c.until("the write succeeds", () => write.isDone);
   }),
 
   scenario("sent-by-the-next-leader", {
     nodes: 5,
-    says: "a leader sends the log that it has, not what it once sent for those places",
+    description: "a re-elected leader sends its current entries, not those it once sent for the same indexes",
     source: "Raft §5.3",
   }, (c) => {
     c.elect(1);
@@ -49,7 +49,7 @@ export const EXHIBIT_SCENARIOS = [
     c.settle();
     c.crash(5);
     c.isolate(1);
-    for (let i = 0; i < 3; i++) c.beginPut("x", `lost ${i}`, { at: 1 });
+    for (let i = 0; i < 3; i++) c.startPut("x", `lost ${i}`, { at: 1 });
     c.elect(2);
     for (let i = 0; i < 3; i++) c.put("x", `kept ${i}`, { at: 2 });
     c.heal();
@@ -57,45 +57,50 @@ export const EXHIBIT_SCENARIOS = [
     c.elect(1);
     c.restart(5);
     c.until("node 5 has caught up", () => c.hasCaughtUp(5), 5_000);
-    c.expectSame("x", c.get("x"), "kept 2");
+    c.expectEqual("x", c.get("x"), "kept 2");
   }),
 
-  scenario("together-or-not-at-all", {
+  scenario("atomic-batch", {
     nodes: 3,
-    says: "writes that came together are one entry, and on the disk of whoever acknowledges it as a whole",
+    description: "batched writes form one entry, which a node persists in full before acknowledging it",
     source: "Raft §5.1, Figure 2",
   }, (c) => {
     c.elect(1);
     c.settle();
-    const writes = Array.from({ length: 12 }, (_, i) => c.beginPut(`x${i}`, `${i}`, { at: 1 }));
-    c.until("all are answered", () => writes.every((write) => write.isDone), 1_000);
+    const writes = Array.from({ length: 12 }, (_, i) => c.startPut(`x${i}`, `${i}`, { at: 1 }));
+    c.until("all requests succeed", () => writes.every((write) => write.isDone), 1_000);
     for (const node of c.nodes) c.crash(node);
     for (const node of c.nodes) c.restart(node);
-    c.until("somebody leads again", () => c.leader !== 0, 20_000);
-    c.expectSame("what they wrote", writes.map((_, i) => c.get(`x${i}`)), writes.map((_, i) => `${i}`));
+    c.until("a new leader is elected", () => c.leader !== 0, 20_000);
+    c.expectEqual(
+      "the list of stored values",
+      writes.map((_, i) => c.get(`x${i}`)),
+      writes.map((_, i) => `${i}`),
+    );
   }),
 
   scenario("acknowledged-to-the-last-leader", {
     nodes: 5,
-    says: "what a follower acknowledged to one leader counts for no other: it may have been replaced since",
+    description:
+      "an acknowledgement to one leader does not carry over to the next, which may replace those entries",
     source: "Raft §5.3",
   }, (c) => {
     c.elect(1);
     c.put("x", "1");
     c.settle();
     c.partition([1, 3], [2, 4, 5]);
-    for (let i = 0; i < 6; i++) c.beginPut("x", `lost ${i}`, { at: 1 });
+    for (let i = 0; i < 6; i++) c.startPut("x", `lost ${i}`, { at: 1 });
     c.advance(20);
     c.crash(1);
     c.elect(2);
     c.heal();
     c.until("node 3 has the log of node 2", () => c.hasCaughtUp(3), 5_000);
-    c.expectSame("x", c.get("x"), "1");
+    c.expectEqual("x", c.get("x"), "1");
   }),
 
   scenario("read-under-the-next-leader", {
     nodes: 3,
-    says: "what one leader said of reads confirms none under the next",
+    description: "a read index from one leader confirms no reads under the next",
     source: "thesis §6.4",
   }, (c) => {
     c.elect(1);
@@ -109,15 +114,14 @@ export const EXHIBIT_SCENARIOS = [
     const second = c.requests.get("x", 3, "any");
     c.advance(200);
     c.expect("node 3, which lacks the write, has not served the read", !second.isDone, second.value);
-    entries.end();
+    entries.stop();
     c.until("node 3 has caught up", () => c.hasCaughtUp(3));
-    c.expectSame("x", c.get("x", { at: 3 }), "new");
+    c.expectEqual("x", c.get("x", { at: 3 }), "new");
   }),
 
-  scenario("answer-to-an-earlier-life", {
+  scenario("response-from-before-restart", {
     nodes: 3,
-    says:
-      "a node that has started again does not take what it is told of an earlier question for an answer to its own",
+    description: "a restarted node ignores responses to requests that it sent before the restart",
     source: "drafty",
   }, (c) => {
     c.elect(1);
@@ -128,14 +132,14 @@ export const EXHIBIT_SCENARIOS = [
     c.restart(3);
     c.put("x", "new", { at: 1 });
     c.advance(1_500);
-    late.release(); // now it hears that it was current when it asked
+    late.release(); // delivers freshness confirmations from before the restart
     c.until("node 3 has caught up", () => c.hasCaughtUp(3));
-    c.expectSame("x", c.get("x", { at: 3 }), "new");
+    c.expectEqual("x", c.get("x", { at: 3 }), "new");
   }),
 
   scenario("age-by-a-slow-clock", {
     nodes: 3,
-    says: "a node whose clock of elections runs slow does not call its state younger than it is",
+    description: "a node with a slow election clock does not understate its staleness",
     source: "drafty",
   }, (c) => {
     c.elect(1);
@@ -147,56 +151,56 @@ export const EXHIBIT_SCENARIOS = [
     c.put("x", "new", { at: 1 });
     c.advance(1_000);
     const read = c.requests.get("x", 3, "stale");
-    c.until("node 3 has told what it has, and how old that is", () => read.isDone);
+    c.until("node 3 has served the stale read", () => read.isDone);
     c.setClockRate(3, 1);
-    fromLeader.end();
+    fromLeader.stop();
   }),
 
   scenario("restart-with-a-tail", {
     nodes: 5,
-    says: "a follower that starts again applies nothing that its leader had not committed",
+    description: "a restarted follower does not apply uncommitted entries",
     source: "Raft §5.3, Figure 2",
   }, (c) => {
     c.elect(1);
     c.put("x", "1");
     c.settle();
     c.partition([1, 3], [2, 4, 5]);
-    c.beginPut("x", "lost", { at: 1 });
+    c.startPut("x", "lost", { at: 1 });
     c.advance(10);
     c.crash(1);
-    c.restart(3); // with an entry that two of five have
+    c.restart(3); // with an entry that only two of five nodes have
     c.elect(2);
     c.put("x", "2", { at: 2 });
     c.heal();
     c.until("node 3 has the log of node 2", () => c.hasCaughtUp(3));
-    c.expectSame("x", c.get("x", { at: 3 }), "2");
+    c.expectEqual("x", c.get("x", { at: 3 }), "2");
   }),
 
   scenario("snapshot-while-writing", {
     nodes: 3,
-    says: "a snapshot holds the state after its last entry, and nothing that was written while it was taken",
+    description: "a snapshot contains the state as of its last entry and no concurrent writes",
     source: "Raft §7",
     settings: { keptLogBytes: 0 },
   }, (c) => {
     c.elect(1);
     c.settle();
     const writes = Array.from({ length: 20 }, (_, i) => {
-      const write = c.beginPut("x", `${i}`, { at: 1 });
+      const write = c.startPut("x", `${i}`, { at: 1 });
       c.advance(0.2);
-      if (i === 10) c.beginSnapshot(1);
+      if (i === 10) c.startSnapshot(1);
       return write;
     });
     c.until(
-      "there is a snapshot, and all is written",
+      "the snapshot and all writes are complete",
       () => c.snapshotIndex(1) > 0 && writes.every((write) => write.isDone),
     );
     c.restart(1);
-    c.expectSame("x", c.get("x"), "19");
+    c.expectEqual("x", c.get("x"), "19");
   }),
 
   scenario("learner-catches-up-first", {
     nodes: 3,
-    says: "a new member becomes a voter when it has everything, not with the first entry",
+    description: "a learner is promoted only after it has caught up",
     source: "thesis §4.2.1",
     settings: { spares: 1, maxAppendBytes: 1, maxInflightAppends: 1 },
   }, (c) => {
@@ -208,32 +212,38 @@ export const EXHIBIT_SCENARIOS = [
 
   scenario("one-change-at-a-time", {
     nodes: 3,
-    says: "the members are changed again when the last change is committed, for two majorities must meet",
+    description: "a membership change requires the previous one to be committed, so that quorums overlap",
     source: "thesis §4.1",
   }, (c) => {
     c.elect(1);
     c.settle();
-    const answers = c.drop((message) => message.type === "AppendEntriesResponse");
-    const changes = ([2, 3] as const).map((id) => c.members.begin({ kind: "deregister", id }, { at: 1 }));
+    const responses = c.drop((message) => message.type === "AppendEntriesResponse");
+    const changes = ([2, 3] as const).map((id) =>
+      c.members.startChange({ kind: "deregister", id }, { at: 1 })
+    );
     c.advance(20);
-    c.expectSame("how many voters there are", c.members.votersOf(1).length, 2);
-    answers.end();
+    c.expectEqual("the number of voters", c.members.votersOf(1).length, 2);
+    responses.stop();
     c.until(
-      "the first is done, the other refused",
-      () => changes.every(({ answer }) => answer !== undefined),
+      "both changes get a response",
+      () => changes.every(({ response }) => response !== undefined),
     );
   }),
 
-  scenario("each-its-own-answer", {
+  scenario("concurrent-read-results", {
     nodes: 3,
-    says: "each of many reads gets the value of its own key",
+    description: "each of many reads gets the value of its own key",
     source: "drafty",
   }, (c) => {
     c.elect(1);
     const keys = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
     for (const key of keys) c.put(key, `of ${key}`);
-    const reads = keys.map((key) => c.beginGet(key, { at: 1 }));
-    c.until("all are answered", () => reads.every((read) => read.isDone));
-    c.expectSame("what was read", reads.map((read) => read.value), keys.map((key) => `of ${key}`));
+    const reads = keys.map((key) => c.startGet(key, { at: 1 }));
+    c.until("all requests succeed", () => reads.every((read) => read.isDone));
+    c.expectEqual(
+      "the list of read results",
+      reads.map((read) => read.value),
+      keys.map((key) => `of ${key}`),
+    );
   }),
 ];

@@ -1,10 +1,10 @@
 /**
- * All scenarios by name. How to write one is in `../dsl/scenario.ts`.
+ * The scenario registry. See `../dsl/scenario.ts` for how to write a scenario.
  *
  * @module
  */
 import type { Scenario } from "../dsl/scenario.ts";
-import { DEPARTURE_SCENARIOS } from "./removals.ts";
+import { REMOVAL_SCENARIOS } from "./removals.ts";
 import { DIRECTORY_SCENARIOS } from "./directories.ts";
 import { DISK_SCENARIOS } from "./disks.ts";
 import { FLAG_SCENARIOS } from "./flags.ts";
@@ -13,17 +13,17 @@ import { MOVE_SCENARIOS } from "./moves.ts";
 import { NETWORK_SCENARIOS } from "./networks.ts";
 import { NUMBER_SCENARIOS } from "./numbers.ts";
 import { CLIENT_SCENARIOS } from "./clients.ts";
-import { EXHIBIT_SCENARIOS } from "./known_bugs.ts";
-import { PROGRAM_SCENARIOS } from "./client_connections.ts";
-import { QUESTION_SCENARIOS } from "./stale_rejoins.ts";
+import { KNOWN_BUG_SCENARIOS } from "./known_bugs.ts";
+import { CLIENT_CONNECTION_SCENARIOS } from "./client_connections.ts";
+import { STALE_REJOIN_SCENARIOS } from "./stale_rejoins.ts";
 import { REPLICATION_SCENARIOS } from "./replication.ts";
 import { SEGMENT_SCENARIOS } from "./segments.ts";
 import { SNAPSHOT_SCENARIOS } from "./snapshots.ts";
 import { STATE_SCENARIOS } from "./states.ts";
-import { STOP_SCENARIOS } from "./shutdown.ts";
+import { SHUTDOWN_SCENARIOS } from "./shutdown.ts";
 import { STORE_SCENARIOS } from "./store.ts";
 import { TIME_SCENARIOS } from "./time.ts";
-import { TURN_SCENARIOS } from "./event_loop.ts";
+import { EVENT_LOOP_SCENARIOS } from "./event_loop.ts";
 import { TRANSFER_SCENARIOS } from "./transfers.ts";
 import { UNLOADED_SCENARIOS } from "./unloaded.ts";
 import { VOTE_SCENARIOS } from "./votes.ts";
@@ -34,28 +34,28 @@ export const SCENARIOS: readonly Scenario[] = [
   ...VOTE_SCENARIOS,
   ...REPLICATION_SCENARIOS,
   ...CLIENT_SCENARIOS,
-  ...PROGRAM_SCENARIOS,
+  ...CLIENT_CONNECTION_SCENARIOS,
   ...DISK_SCENARIOS,
   ...DIRECTORY_SCENARIOS,
   ...SEGMENT_SCENARIOS,
   ...FLAG_SCENARIOS,
-  ...QUESTION_SCENARIOS,
+  ...STALE_REJOIN_SCENARIOS,
   ...SNAPSHOT_SCENARIOS,
   ...UNLOADED_SCENARIOS,
   ...NETWORK_SCENARIOS,
   ...MEMBER_SCENARIOS,
-  ...DEPARTURE_SCENARIOS,
+  ...REMOVAL_SCENARIOS,
   ...MOVE_SCENARIOS,
   ...TRANSFER_SCENARIOS,
-  ...STOP_SCENARIOS,
+  ...SHUTDOWN_SCENARIOS,
   ...NUMBER_SCENARIOS,
   ...STATE_SCENARIOS,
   ...STORE_SCENARIOS,
   ...TIME_SCENARIOS,
-  ...TURN_SCENARIOS,
-  ...EXHIBIT_SCENARIOS,
+  ...EVENT_LOOP_SCENARIOS,
+  ...KNOWN_BUG_SCENARIOS,
 ];
 
-export function scenarioNamed(name: string): Scenario | undefined {
+export function findScenario(name: string): Scenario | undefined {
   return SCENARIOS.find((scenario) => scenario.name === name);
 }

@@ -1,5 +1,5 @@
 /**
- * Scenarios of moves that go wrong: one that was never committed, and addresses at which nobody listens.
+ * Scenarios for failed address changes: uncommitted ones and wrong addresses.
  *
  * @module
  */
@@ -9,14 +9,15 @@ import { scenario } from "../dsl/scenario.ts";
 export const MOVE_SCENARIOS = [
   scenario("move-that-was-lost", {
     nodes: 3,
-    says: "a node whose log moves another in vain still answers that one where it is",
+    description:
+      "a node with an uncommitted address change for a peer still replies to the peer's actual address",
     source: "drafty",
   }, (c) => {
     c.elect(1);
     c.settle();
-    c.advance(2_000); // the disks know what is committed
+    c.advance(2_000); // let the nodes persist the commit index
     c.isolate(1);
-    c.members.begin({ kind: "move", id: 2, address: addressAt(2_001) }, { at: 1 });
+    c.members.startChange({ kind: "move", id: 2, address: addressAt(2_001) }, { at: 1 });
     c.advance(20);
     c.crash(1);
     c.heal();
@@ -30,7 +31,7 @@ export const MOVE_SCENARIOS = [
 
   scenario("move-without-a-majority", {
     nodes: 3,
-    says: "a member that the majority needs is not moved: nobody could take a wrong address back",
+    description: "a member needed for quorum cannot be moved, because a wrong address could not be reverted",
     source: "drafty",
   }, (c) => {
     c.elect(1);
@@ -38,12 +39,12 @@ export const MOVE_SCENARIOS = [
     c.crash(3);
     c.advance(2_000);
     for (const id of [1, 2]) {
-      const wish = c.members.begin({ kind: "move", id, address: addressAt(2_001) }, { at: 1 });
+      const change = c.members.startChange({ kind: "move", id, address: addressAt(2_001) }, { at: 1 });
       c.advance(100);
-      const { answer } = wish;
-      const isRefused = typeof answer === "object" && answer.type === "ErrorResponse" &&
-        answer.reason === "noMajority";
-      c.expect(`the move of node ${id} is refused`, isRefused, answer);
+      const { response } = change;
+      const isRejected = typeof response === "object" && response.type === "ErrorResponse" &&
+        response.reason === "noMajority";
+      c.expect(`moving node ${id} is rejected`, isRejected, response);
     }
     c.put("x", "1", { at: 1 });
     c.restart(3);
@@ -51,15 +52,15 @@ export const MOVE_SCENARIOS = [
 
   scenario("two-wrong-moves", {
     nodes: 3,
-    says: "a member that was moved counts as answering only when it has answered at its new address",
+    description: "a moved member counts as reachable only after it responds from its new address",
     source: "drafty",
   }, (c) => {
     c.elect(1);
     c.settle();
-    const wrong = c.members.begin({ kind: "move", id: 2, address: addressAt(2_001) }, { at: 1 });
-    c.until("node 2 is moved to where it is not", () => wrong.answer !== undefined);
+    const wrong = c.members.startChange({ kind: "move", id: 2, address: addressAt(2_001) }, { at: 1 });
+    c.until("node 2 is moved to a wrong address", () => wrong.response !== undefined);
     for (let attempt = 0; attempt < 20; attempt++) {
-      c.members.begin({ kind: "move", id: 3, address: addressAt(3_001) }, { at: 1 });
+      c.members.startChange({ kind: "move", id: 3, address: addressAt(3_001) }, { at: 1 });
       c.advance(100);
     }
     c.put("x", "1", { at: 1 });
@@ -68,15 +69,15 @@ export const MOVE_SCENARIOS = [
 
   scenario("leader-moved-wrongly", {
     nodes: 3,
-    says: "a leader that was moved counts nobody as answering before an answer has come to its new address",
+    description: "a moved leader counts a peer as reachable only after a response arrives at its new address",
     source: "drafty",
   }, (c) => {
     c.elect(1);
     c.settle();
-    const wrong = c.members.begin({ kind: "move", id: 1, address: addressAt(1_001) }, { at: 1 });
-    c.until("node 1 is moved to where it is not", () => wrong.answer !== undefined);
-    c.members.begin({ kind: "deregister", id: 2 }, { at: 1 });
-    c.until("another node leads", () => c.leader > 1);
+    const wrong = c.members.startChange({ kind: "move", id: 1, address: addressAt(1_001) }, { at: 1 });
+    c.until("node 1 is moved to a wrong address", () => wrong.response !== undefined);
+    c.members.startChange({ kind: "deregister", id: 2 }, { at: 1 });
+    c.until("another node is the leader", () => c.leader > 1);
     c.put("x", "1", { at: c.leader });
     c.members.move(1);
   }),

@@ -1,5 +1,5 @@
 /**
- * The time that state machines are told, whatever the clocks show.
+ * Scenarios for the time that state machines observe when clocks are wrong.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { isClientRequest } from "../report/trace.ts";
 export const TIME_SCENARIOS = [
   scenario("clock-years-ahead", {
     nodes: 3,
-    says: "one clock that is years ahead does not move the time of day in the log",
+    description: "one clock that is years ahead does not advance the log's wall-clock time",
     source: "drafty",
   }, (c) => {
     c.wallClocks.set("ahead");
@@ -20,9 +20,9 @@ export const TIME_SCENARIOS = [
 
   scenario("clocks-set-back", {
     nodes: 3,
-    says: "when the clocks are set back, wall-clock time follows them and elapsed time does not",
+    description: "when the clocks are set back, wall-clock time follows them and elapsed time does not",
     source: "drafty",
-    stresses: isClientRequest,
+    highlights: isClientRequest,
   }, (c) => {
     c.wallClocks.set("ahead");
     c.elect(1);
@@ -32,17 +32,17 @@ export const TIME_SCENARIOS = [
     c.put("x", "2", { at: 1 });
   }),
 
-  scenario("time-told-once", {
+  scenario("elapsed-time-counted-once", {
     nodes: 3,
-    says: "each entry tells only of the time that has passed since the one before",
+    description: "each entry records only the time elapsed since the previous one",
     source: "drafty",
-    stresses: isClientRequest,
+    highlights: isClientRequest,
   }, (c) => {
     c.elect(1);
     c.advance(2_000);
     for (const value of ["1", "2"]) {
       c.put("x", value, { at: 1 });
-      c.tell(`node 1 has been told by its log that ${c.store.elapsedMs(1)} ms have passed`);
+      c.log(`node 1's log records ${c.store.elapsedMs(1)} ms of elapsed time`);
       c.advance(100);
     }
   }),

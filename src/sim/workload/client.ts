@@ -1,8 +1,8 @@
 /**
- * A simulated program. It chooses what to ask, and notes what it is told in the history that is judged at the end.
+ * A simulated application that issues random operations and records them for the linearizability check.
  *
- * The client that ships does all the rest: connections, sessions, redirects, retries and deadlines. The program calls
- * it just beneath the promises of `RpcClient`, because a simulated world cannot wait for those.
+ * The production client handles connections, sessions, redirects, retries and deadlines. It is called through
+ * the callback layer below `RpcClient`, because the simulator is synchronous and cannot await promises.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import {
   type EventPlatform,
   OutcomeUnknownError,
   PUT,
-  RequestProgress,
+  RetryPolicy,
   type ServerAddress,
   submitTo,
   Write,
@@ -34,15 +34,15 @@ const DEADLINE_MS = 4_000;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** What an operator would write into the configuration of a program now. */
+/** Up-to-date connection settings, as an operator would supply them. */
 export interface ClientConfiguration {
-  /** By node, from node 1. */
+  /** Indexed by node id minus 1. */
   readonly servers: readonly ServerAddress[];
   /** Empty while the cluster has none. */
   readonly clusterUid: string;
 }
 
-/** What a client needs of its world. */
+/** The part of the simulated world that a client depends on. */
 export interface ClientWorld {
   readonly queue: EventQueue;
   readonly history: HistoryRecorder;
@@ -57,21 +57,21 @@ export interface ClientSettings {
   readonly thinkMs: number;
   readonly inFlight: number;
   /**
-   * Whether its connections behave as TCP does. If not, a request may arrive twice, so a write that one node has refused
-   * may still be done.
+   * Whether connections have TCP semantics. If not, requests can be duplicated, so a rejected write may still
+   * take effect.
    */
   readonly hasTcp: boolean;
 }
 
-/** Hears the answer, or that none came in time. */
-export type OnOver = (outcome: ClientResponse | "unknown") => void;
+/** Receives the response, or "unknown" if the call failed. */
+export type OnDone = (outcome: ClientResponse | "unknown") => void;
 
-/** The client with one configuration, and how many calls it has under way. */
-interface Started {
+/** A production client for one configuration. */
+interface ClientInstance {
   readonly configuration: ClientConfiguration;
   readonly caller: Caller;
   readonly writer: Writer;
-  underWay: number;
+  inFlight: number;
 }
 
 export class SimClient {
@@ -82,8 +82,8 @@ export class SimClient {
   readonly #random: Random;
   readonly #process: Process;
   readonly #platform: EventPlatform;
-  #started: Started;
-  #underWay = 0;
+  #instance: ClientInstance;
+  #inFlight = 0;
   #valueCount = 0;
   #isStopped = false;
   #isForLeader = false;
@@ -95,173 +95,175 @@ export class SimClient {
     this.#random = random;
     this.#process = process;
     this.#platform = world.mutant?.client?.platform?.(process) ?? process;
-    this.#started = this.#startClient(world.clientConfiguration());
+    this.#instance = this.#startClient(world.clientConfiguration());
   }
 
-  /** Goes on with operations until stopped. */
+  /** Issues random operations until stopped. */
   start(): void {
-    this.#think();
+    this.#scheduleNext();
   }
 
-  /** Begins nothing new. What is under way goes on. */
+  /** Stops issuing operations. Those in flight continue. */
   stop(): void {
     this.#isStopped = true;
   }
 
   get isIdle(): boolean {
-    return this.#underWay === 0;
+    return this.#inFlight === 0;
   }
 
-  put(key: string, onOver?: OnOver, value = this.#newValue()): void {
+  put(key: string, onDone?: OnDone, value = this.#newValue()): void {
     const historyId = this.#world.history.invoke({ client: this.id, key, kind: "put", input: value });
-    this.#write(PUT, encoder.encode(key), encoder.encode(value), historyId, onOver);
+    this.#write(PUT, encoder.encode(key), encoder.encode(value), historyId, onDone);
   }
 
-  delete(key: string, onOver?: OnOver): void {
+  delete(key: string, onDone?: OnDone): void {
     const historyId = this.#world.history.invoke({ client: this.id, key, kind: "delete" });
-    this.#write(DELETE, encoder.encode(key), undefined, historyId, onOver);
+    this.#write(DELETE, encoder.encode(key), undefined, historyId, onDone);
   }
 
-  get(key: string, onOver?: OnOver): void {
+  get(key: string, onDone?: OnDone): void {
     const historyId = this.#world.history.invoke({ client: this.id, key, kind: "get" });
-    this.#read({ type: "GetRequest", key: encoder.encode(key), mode: this.#readMode() }, historyId, onOver);
+    this.#read({ type: "GetRequest", key: encoder.encode(key), mode: this.#readMode() }, historyId, onDone);
   }
 
-  /** Any other command, or question, to the store. The caller judges what comes of it. */
-  submit(command: Uint8Array, onOver: OnOver): void {
-    this.#write(submitTo({ machine: KEY_VALUE_NAME }), command, undefined, undefined, onOver);
+  /** `submit` and `query` bypass the history; the caller checks their results. */
+  submit(command: Uint8Array, onDone: OnDone): void {
+    this.#write(submitTo({ machine: KEY_VALUE_NAME }), command, undefined, undefined, onDone);
   }
 
-  query(question: Uint8Array, onOver: OnOver): void {
-    this.#read({ type: "QueryRequest", question, mode: this.#readMode() }, undefined, onOver);
+  query(query: Uint8Array, onDone: OnDone): void {
+    this.#read({ type: "QueryRequest", query, mode: this.#readMode() }, undefined, onDone);
   }
 
-  /** Makes the calls of `begin` in one turn of the program, so that their puts travel together. */
-  together(begin: () => void): void {
-    this.#process.handle(begin);
+  /** Runs the callback in one event loop iteration, so that its puts are batched. */
+  batch(run: () => void): void {
+    this.#process.handle(run);
   }
 
   /** The next request goes to this node first. */
   prefer(node: NodeId): void {
     this.#process.handle(() => {
       this.#maybeRestart();
-      const { caller, configuration } = this.#started;
+      const { caller, configuration } = this.#instance;
       caller.expectLeaderAt(configuration.servers[node - 1] as ServerAddress);
     });
     this.#isForLeader = true;
   }
 
-  // ------------------------------------------------------------------------------------- what it chooses
+  // ---------------------------------------------------------------------------------------- workload
 
-  #think(): void {
+  #scheduleNext(): void {
     const pauseMs = -Math.log(1 - this.#random.next()) * this.#settings.thinkMs;
     this.#world.queue.after(pauseMs, () => {
       if (this.#isStopped) return;
-      if (this.#underWay < this.#settings.inFlight) this.#beginAny();
-      this.#think();
+      if (this.#inFlight < this.#settings.inFlight) this.#startRandomOperation();
+      this.#scheduleNext();
     });
   }
 
-  #beginAny(): void {
-    const anyKey = () => `k${this.#random.below(this.#settings.keys)}`;
-    const dice = this.#random.next();
-    if (dice < 0.45) this.get(anyKey());
-    else if (dice < 0.8) this.put(anyKey());
-    else if (dice < 0.85) this.together(() => [anyKey(), anyKey()].forEach((key) => this.put(key)));
-    else this.delete(anyKey());
+  #startRandomOperation(): void {
+    const randomKey = () => `k${this.#random.below(this.#settings.keys)}`;
+    const roll = this.#random.next();
+    if (roll < 0.45) this.get(randomKey());
+    else if (roll < 0.8) this.put(randomKey());
+    else if (roll < 0.85) this.batch(() => [randomKey(), randomKey()].forEach((key) => this.put(key)));
+    else this.delete(randomKey());
   }
 
-  /** Any node may serve a read, or only the leader: both must see every write that was answered before. */
+  /** Both modes must be linearizable. */
   #readMode(): "any" | "leader" {
     return !this.#isForLeader && this.#random.chance(0.4) ? "any" : "leader";
   }
 
-  /** Every value is written once only, so that a read says which write it saw. */
+  /** Values are unique, so each read identifies the write it observed. */
   #newValue(): string {
     return `v${this.id}.${++this.#valueCount}`;
   }
 
-  // ----------------------------------------------------------------------------------------- its calls
+  // ------------------------------------------------------------------------------------------- calls
 
   #write(
-    { requestOf }: WriteKind<unknown>,
+    { createRequest }: WriteKind<unknown>,
     subject: Uint8Array,
     value: Uint8Array | undefined,
     historyId: number | undefined,
-    onOver: OnOver | undefined,
+    onDone: OnDone | undefined,
   ): void {
-    this.#call(historyId, onOver, ({ caller, writer }, answered, failed) => {
-      const kind = { requestOf, resultOf: (response: ClientResponse | undefined) => response };
-      new Write(writer, kind, caller.limits(), answered, failed).send(subject, value);
+    this.#call(historyId, onDone, ({ caller, writer }, onResponse, onError) => {
+      const kind = { createRequest, parseResponse: (response: ClientResponse | undefined) => response };
+      new Write(writer, kind, caller.limits(), onResponse, onError).send(subject, value);
     });
   }
 
-  #read(request: ClientRequest, historyId: number | undefined, onOver: OnOver | undefined): void {
-    this.#call(historyId, onOver, ({ caller }, answered, failed) => {
-      caller.call(request, caller.limits(), { answered: ([response]) => answered(response), failed });
+  #read(request: ClientRequest, historyId: number | undefined, onDone: OnDone | undefined): void {
+    this.#call(historyId, onDone, ({ caller }, onResponse, onError) => {
+      caller.call(request, caller.limits(), { onResponse: ([response]) => onResponse(response), onError });
     });
   }
 
   #call(
     historyId: number | undefined,
-    onOver: OnOver | undefined,
-    begin: (
-      started: Started,
-      answered: (response: ClientResponse | undefined) => void,
-      failed: (error: unknown) => void,
+    onDone: OnDone | undefined,
+    run: (
+      instance: ClientInstance,
+      onResponse: (response: ClientResponse | undefined) => void,
+      onError: (error: unknown) => void,
     ) => void,
   ): void {
-    const started = this.#started;
+    const instance = this.#instance;
     const end = (outcome: ClientResponse | "unknown") => {
-      this.#underWay--;
-      if (--started.underWay === 0 && started !== this.#started) started.caller.close();
-      onOver?.(outcome);
+      this.#inFlight--;
+      if (--instance.inFlight === 0 && instance !== this.#instance) instance.caller.close();
+      onDone?.(outcome);
     };
-    const answered = (response: ClientResponse | undefined) => {
+    const onResponse = (response: ClientResponse | undefined) => {
       this.counts.ok++;
       if (historyId !== undefined) this.#world.history.complete(historyId, outputOf(response));
       end(response ?? "unknown");
     };
-    const failed = (error: unknown) => {
-      this.#noteFailure(historyId, error);
+    const onError = (error: unknown) => {
+      this.#recordFailure(historyId, error);
       this.#maybeRestart();
       end("unknown");
     };
-    this.#underWay++;
-    started.underWay++;
+    this.#inFlight++;
+    instance.inFlight++;
     this.#isForLeader = false;
-    this.#process.handle(() => begin(started, answered, failed));
+    this.#process.handle(() => run(instance, onResponse, onError));
   }
 
-  /** A client that says that nothing was done must be right: the call is taken out of the history. */
-  #noteFailure(historyId: number | undefined, error: unknown): void {
-    if (!(error instanceof ClientError)) throw new Violation("no-crash", `client ${this.id} fails: ${error}`);
+  /** A call reported as not applied is dropped from the history, so any visible effect is a violation. */
+  #recordFailure(historyId: number | undefined, error: unknown): void {
+    if (!(error instanceof ClientError)) {
+      throw new Violation("no-crash", `client ${this.id} failed with ${error}`);
+    }
     this.counts.unknown++;
-    const isSurelyNotDone = this.#settings.hasTcp && !(error instanceof OutcomeUnknownError);
+    const isNotApplied = this.#settings.hasTcp && !(error instanceof OutcomeUnknownError);
     if (historyId === undefined) return;
     const { history, queue, trace } = this.#world;
-    const { kind, key } = history.waiting(historyId);
-    const verdict = isSurelyNotDone ? "it was not done" : "the outcome is unknown";
-    trace.say(
+    const { kind, key } = history.pending(historyId);
+    const outcome = isNotApplied ? "not applied" : "outcome unknown";
+    trace.log(
       queue.nowMs,
-      () => `client ${this.id} gives up its ${kind} of "${key}", and says: ${verdict}`,
+      () => `client ${this.id} gives up on its ${kind} of "${key}": ${outcome}`,
       "client",
     );
-    if (isSurelyNotDone) history.drop(historyId);
+    if (isNotApplied) history.drop(historyId);
   }
 
-  /** All nodes may have moved, or the client may have met another cluster first. Then only a new configuration helps. */
+  /** Reconfigures the client, in case all nodes have moved or it has pinned another cluster's uid. */
   #maybeRestart(): void {
-    const before = this.#started;
+    const before = this.#instance;
     const configuration = this.#world.clientConfiguration();
     if (JSON.stringify(configuration) === JSON.stringify(before.configuration)) return;
-    this.#started = this.#startClient(configuration);
-    if (before.underWay === 0) before.caller.close();
+    this.#instance = this.#startClient(configuration);
+    if (before.inFlight === 0) before.caller.close();
   }
 
-  #startClient(configuration: ClientConfiguration): Started {
+  #startClient(configuration: ClientConfiguration): ClientInstance {
     const platform = this.#platform;
-    const { Progress = RequestProgress } = this.#world.mutant?.client ?? {};
+    const { Policy = RetryPolicy } = this.#world.mutant?.client ?? {};
     const caller = new Caller({
       servers: this.#random.shuffled(configuration.servers),
       cluster: { id: "", uid: configuration.clusterUid },
@@ -271,13 +273,13 @@ export class SimClient {
       onRedirect: undefined,
       onRetry: () => this.counts.retries++,
       platform,
-      Progress,
+      Policy,
     });
-    return { configuration, caller, writer: new Writer(caller, undefined, platform), underWay: 0 };
+    return { configuration, caller, writer: new Writer(caller, undefined, platform), inFlight: 0 };
   }
 }
 
-/** What the history holds of an answer. */
+/** The part of a response that the history records. */
 function outputOf(response: ClientResponse | undefined): string | boolean | undefined {
   if (response?.type === "GetResponse") return response.found ? decoder.decode(response.value) : undefined;
   return response?.type === "DeleteResponse" ? response.found : undefined;

@@ -1,5 +1,5 @@
 /**
- * A program that uses the real client library in a simulated world. What it sees goes into the history.
+ * A simulated application that uses the client's promise API and records its operations in the history.
  *
  * @module
  */
@@ -9,15 +9,15 @@ import { addressAt } from "../bootstrap.ts";
 import { VirtualClientPlatform } from "./library_platform.ts";
 import type { World } from "../world.ts";
 
-/** The longest chain of promises between an event and what a client makes of it. */
-const PROMISES_DEEP = 40;
+/** Upper bound on the promise chain between an event and the client's reaction. */
+const MAX_PROMISE_DEPTH = 40;
 
 export class LibraryClient {
   readonly counts = { ok: 0, unknown: 0 };
   isStopped = false;
   isServed = false;
   #isClosed = false;
-  #underWay = 0;
+  #inFlight = 0;
   #valueCount = 0;
   readonly #id: number;
   readonly #world: World;
@@ -37,7 +37,7 @@ export class LibraryClient {
     const clientId = new Uint8Array(16).fill(start);
     new DataView(clientId.buffer).setUint32(0, this.#id);
     return new RpcClient({
-      servers: this.#world.machines.map(({ port }) => ({ host: "sim", port: addressAt(port).clientPort })),
+      servers: this.#world.hosts.map(({ port }) => ({ host: "sim", port: addressAt(port).clientPort })),
       platform: this.#platform,
       attemptTimeoutMs: 400,
       clientId,
@@ -45,24 +45,24 @@ export class LibraryClient {
   }
 
   get isIdle(): boolean {
-    return this.#underWay === 0;
+    return this.#inFlight === 0;
   }
 
-  /** Whether something was told that promises may wait for. */
-  get isTold(): boolean {
-    return this.#platform.isTold;
+  /** Whether an event may have resolved a promise since the last `settle`. */
+  get hasPendingEvents(): boolean {
+    return this.#platform.hasPendingEvents;
   }
 
-  /** Gives promises their turns: as many as they want, and always as many. */
+  /** Drains pending microtasks, using a fixed number of ticks for determinism. */
   async settle(): Promise<void> {
-    while (this.#platform.isTold) {
-      this.#platform.isTold = false;
-      for (let i = 0; i < PROMISES_DEEP; i++) await undefined;
+    while (this.#platform.hasPendingEvents) {
+      this.#platform.hasPendingEvents = false;
+      for (let i = 0; i < MAX_PROMISE_DEPTH; i++) await undefined;
       this.#platform.process.handle(() => {});
     }
   }
 
-  /** One thing after the other, until it is stopped. */
+  /** Issues operations sequentially until stopped. */
   async work(): Promise<void> {
     const { keys, thinkMs } = this.#world.settings;
     while (!this.isStopped) {
@@ -70,17 +70,17 @@ export class LibraryClient {
       const key = `k${this.#random.below(keys)}`;
       if (this.#random.chance(0.5)) await this.#get(key);
       else if (this.#random.chance(0.7)) await this.#put(key);
-      else await Promise.all([this.#put(key), this.#put(`k${this.#random.below(keys)}`)]); // they travel together
+      else await Promise.all([this.#put(key), this.#put(`k${this.#random.below(keys)}`)]); // batched
     }
   }
 
-  async proveService(): Promise<void> {
-    // A client holds on to the first uid that it hears. That may be an impostor's: then its program has to start anew.
+  async probeAvailability(): Promise<void> {
+    // A client pins the first cluster uid it sees. That may be an impostor's, so create a new client.
     if ("impostor" in this.#world.faultCounts) {
       this.#client.close();
       this.#client = this.#connect(1);
     }
-    this.#platform.isTold = true;
+    this.#platform.hasPendingEvents = true;
     while (!this.isServed && !this.#isClosed) this.isServed = await this.#put("probe");
   }
 
@@ -106,9 +106,9 @@ export class LibraryClient {
     });
   }
 
-  /** A client that says that nothing was done must be right: the call is taken out of the history. */
+  /** A call reported as not applied is dropped from the history, so any visible effect is a violation. */
   async #call(id: number, run: () => Promise<void>): Promise<boolean> {
-    this.#underWay++;
+    this.#inFlight++;
     try {
       await run();
       this.counts.ok++;
@@ -119,7 +119,7 @@ export class LibraryClient {
       else throw error;
       return false;
     } finally {
-      this.#underWay--;
+      this.#inFlight--;
     }
   }
 }

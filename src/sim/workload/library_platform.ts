@@ -1,5 +1,5 @@
 /**
- * A simulated process as the client library wants it: with promises.
+ * Adapts a simulated process to the client library's promise-based platform interface.
  *
  * @module
  */
@@ -9,8 +9,8 @@ import type { Process } from "../../platform/virtual/mod.ts";
 
 export class VirtualClientPlatform implements ClientPlatform {
   readonly process: Process;
-  /** Whether something was told that promises may wait for. */
-  isTold = true;
+  /** Set when an event may have resolved a promise. */
+  hasPendingEvents = true;
 
   constructor(process: Process) {
     this.process = process;
@@ -21,7 +21,7 @@ export class VirtualClientPlatform implements ClientPlatform {
 
   after(delayMs: number, run: () => void): () => void {
     return this.process.after(delayMs, () => {
-      this.isTold = true;
+      this.hasPendingEvents = true;
       run();
     });
   }
@@ -29,12 +29,12 @@ export class VirtualClientPlatform implements ClientPlatform {
   connect({ host, port }: ServerAddress, signal: AbortSignal): Promise<ByteStream> {
     return new Promise((resolve, reject) => {
       const cancel = this.process.connect(host, port, {
-        opened: (stream) => {
-          this.isTold = true;
-          resolve(new PromisedStream(stream, () => this.isTold = true));
+        onConnect: (stream) => {
+          this.hasPendingEvents = true;
+          resolve(new PromisedStream(stream, () => this.hasPendingEvents = true));
         },
-        failed: (error) => {
-          this.isTold = true;
+        onError: (error) => {
+          this.hasPendingEvents = true;
           reject(error);
         },
       });
@@ -43,26 +43,26 @@ export class VirtualClientPlatform implements ClientPlatform {
   }
 }
 
-/** A stream of the virtual platform as the client library wants it. */
+/** Adapts a callback-based virtual stream to promises. */
 class PromisedStream implements ByteStream {
   readonly #stream: NodeStream;
   #read = Promise.withResolvers<number | null>();
   #write = Promise.withResolvers<number>();
   #writtenBytes = 0;
 
-  constructor(stream: NodeStream, told: () => void) {
+  constructor(stream: NodeStream, onEvent: () => void) {
     this.#stream = stream;
-    stream.begin({
-      came: (byteCount) => {
-        told();
+    stream.start({
+      onRead: (byteCount) => {
+        onEvent();
         this.#read.resolve(byteCount);
       },
-      taken: () => {
-        told();
+      onWritten: () => {
+        onEvent();
         this.#write.resolve(this.#writtenBytes);
       },
-      ended: (error) => {
-        told();
+      onError: (error) => {
+        onEvent();
         for (const { promise, reject } of [this.#read, this.#write]) {
           promise.catch(() => {});
           reject(error);

@@ -1,6 +1,6 @@
 /**
- * A seed whose programs use `RpcClient` itself, through its promises. Other seeds call the client just beneath them.
- * This run lets promises have their turns after each event that has told a client something.
+ * A run whose clients use the promise API of `RpcClient` instead of the callback layer below it. Microtasks
+ * are drained after each event that reaches a client.
  *
  * @module
  */
@@ -8,23 +8,23 @@ import { Random } from "../../platform/virtual/mod.ts";
 import { firstPort } from "../bootstrap.ts";
 import { LibraryClient } from "./library_client.ts";
 import {
-  failureFrom,
-  judgeHistory,
+  buildResult,
+  checkHistory,
   livenessPhase,
   prepareRun,
-  resultOf,
   type RunOptions,
   type RunResult,
+  toFailure,
 } from "../run.ts";
 import { Violation } from "../checkers/violation.ts";
 import type { World } from "../world.ts";
 
-/** How long a client may take to write something when a majority is well. */
+/** Time allowed for a client's write once a majority is healthy. */
 const SERVICE_LIMIT_MS = 20_000;
-/** The clients that probe the healed cluster have lower numbers. */
+/** Lower ids belong to the clients of the liveness phase. */
 const FIRST_CLIENT = 101;
 
-/** Equal arguments give equal results. */
+/** Runs one seed deterministically. */
 export async function runWithLibrary(options: RunOptions): Promise<RunResult> {
   const { seed } = options;
   const { world, plan } = prepareRun(options);
@@ -34,9 +34,9 @@ export async function runWithLibrary(options: RunOptions): Promise<RunResult> {
   );
   const failure = await runPhases(world, clients, seed).then(
     () => undefined,
-    (error) => failureFrom(error, world),
+    (error) => toFailure(error, world),
   );
-  const result = resultOf(world, seed, plan, failure);
+  const result = buildResult(world, seed, plan, failure);
   const operations = { ...result.operations };
   for (const client of clients) {
     operations.ok += client.counts.ok;
@@ -50,27 +50,27 @@ async function runPhases(world: World, clients: readonly LibraryClient[], seed: 
   const advance = async (forMs: number, isReached: () => boolean) => {
     const untilMs = world.queue.nowMs + forMs;
     do {
-      for (const client of clients) if (client.isTold) await client.settle();
+      for (const client of clients) if (client.hasPendingEvents) await client.settle();
     } while (!isReached() && world.step(untilMs));
     return isReached();
   };
   for (const client of clients) void client.work();
   await advance(world.settings.safetyMs, () => false);
   for (const client of clients) client.isStopped = true;
-  livenessPhase(world, new Random(seed, "liveness")); // to the clients this is a pause
+  livenessPhase(world, new Random(seed, "liveness")); // synchronous, so the clients are paused
   if (isAtKnownAddress(world)) {
-    for (const client of clients) void client.proveService();
+    for (const client of clients) void client.probeAvailability();
     if (!await advance(SERVICE_LIMIT_MS, () => clients.every(({ isServed, isIdle }) => isServed && isIdle))) {
       throw new Violation("availability", `a client was not served within ${SERVICE_LIMIT_MS} ms`);
     }
   }
-  judgeHistory(world);
+  checkHistory(world);
 }
 
-/** Whether a member runs where the clients were told to look. All may have moved. */
+/** Whether any member is still running at an address the clients know. */
 function isAtKnownAddress(world: World): boolean {
-  return world.machines.some(({ id, port, isUp }) =>
+  return world.hosts.some(({ id, port, isUp }) =>
     isUp && port === firstPort(id) &&
-    world.configurationsInPlay().every(({ members }) => members.some((member) => member.id === id))
+    world.activeConfigurations().every(({ members }) => members.some((member) => member.id === id))
   );
 }

@@ -1,5 +1,5 @@
 /**
- * Sends single requests to single nodes, like a program without a client library.
+ * Sends individual requests to specific nodes, bypassing the client library.
  *
  * @module
  */
@@ -13,40 +13,42 @@ import {
 } from "../../../packraft/mod.ts";
 import type { Process, Stream, Streams } from "../../platform/virtual/mod.ts";
 
-type Answered = (response: ClientResponse | "refused") => void;
+type OnResponse = (response: ClientResponse | "refused") => void;
 
 const BUFFER_BYTES = 16 * 1024;
 
-export class Questions {
-  /** Makes the process of a client. */
+export class RawClient {
   readonly #newProcess: (client: number) => Process;
   readonly #streams: Streams;
   readonly #clients = new Map<number, Process>();
   /** One for each client and port. */
-  readonly #conversations = new Map<number, Conversation>();
+  readonly #connections = new Map<number, Connection>();
 
   constructor(streams: Streams, newProcess: (client: number) => Process) {
     this.#streams = streams;
     this.#newProcess = newProcess;
   }
 
-  /** With `isOpen`, the question has a connection of its own, and counts only if that is open when it arrives. */
-  ask(
+  /**
+   * With `isOpen`, the request uses its own connection and is delivered only if that is still open on
+   * arrival.
+   */
+  send(
     client: number,
     port: number,
     request: ClientRequest,
-    answered: Answered,
+    onResponse: OnResponse,
     isOpen?: () => boolean,
   ): void {
     const name = client * (MAX_PORT + 1) + port;
-    let conversation = isOpen === undefined ? this.#conversations.get(name) : undefined;
-    if (conversation === undefined) {
-      conversation = new Conversation(this.#streams.openLoosely(this.#processOf(client), port), isOpen);
-      if (isOpen === undefined) this.#conversations.set(name, conversation);
+    let connection = isOpen === undefined ? this.#connections.get(name) : undefined;
+    if (connection === undefined) {
+      connection = new Connection(this.#streams.openUnreliable(this.#processOf(client), port), isOpen);
+      if (isOpen === undefined) this.#connections.set(name, connection);
     }
-    const transactionId = conversation.ask(answered);
+    const transactionId = connection.register(onResponse);
     const frame = encodePacket({ family: "request", envelope: { transactionId }, message: request });
-    this.#streams.writeLoosely(conversation.stream, port, frame, () => answered("refused"));
+    this.#streams.writeUnreliable(connection.stream, port, frame, () => onResponse("refused"));
   }
 
   #processOf(client: number): Process {
@@ -56,47 +58,47 @@ export class Questions {
   }
 }
 
-/** What one client asks one node. */
-class Conversation {
+/** A connection from one client to one node. */
+class Connection {
   readonly stream: Stream;
-  readonly #answered: Answered[] = [];
+  readonly #handlers: OnResponse[] = [];
   readonly #buffer = new Uint8Array(BUFFER_BYTES);
   readonly #reader = new PacketReader({ families: ["response"], copiesPackets: true });
 
   constructor(stream: Stream, isOpen: (() => boolean) | undefined) {
     this.stream = stream;
-    if (isOpen !== undefined) stream.isWanted = isOpen;
-    stream.begin({
-      came: (byteCount) => this.#handle(byteCount ?? 0),
-      taken: () => {},
-      ended: () => {},
+    if (isOpen !== undefined) stream.shouldDeliver = isOpen;
+    stream.start({
+      onRead: (byteCount) => this.#handle(byteCount ?? 0),
+      onWritten: () => {},
+      onError: () => {},
     });
     stream.read(this.#buffer);
   }
 
-  /** Returns the transaction id for a new question. */
-  ask(answered: Answered): string {
-    return String(this.#answered.push(answered));
+  /** Registers a response handler and returns its transaction id. */
+  register(onResponse: OnResponse): string {
+    return String(this.#handlers.push(onResponse));
   }
 
   #handle(byteCount: number): void {
     this.#reader.push(this.#buffer.subarray(0, byteCount));
-    for (const { envelope, message } of packetsOf(this.#reader)) {
+    for (const { envelope, message } of readPackets(this.#reader)) {
       if ("transactionId" in envelope) {
-        this.#answered[Number(envelope.transactionId) - 1]?.(message as ClientResponse);
+        this.#handlers[Number(envelope.transactionId) - 1]?.(message as ClientResponse);
       }
     }
     this.stream.read(this.#buffer);
   }
 }
 
-/** The packets in whole frames. */
-export function packetsIn(bytes: Uint8Array): Iterable<Packet> {
+/** `bytes` must consist of whole frames. */
+export function decodePackets(bytes: Uint8Array): Iterable<Packet> {
   const reader = new PacketReader({ copiesPackets: true });
   reader.push(bytes);
-  return packetsOf(reader);
+  return readPackets(reader);
 }
 
-function* packetsOf(reader: PacketReader): Generator<Packet> {
+function* readPackets(reader: PacketReader): Generator<Packet> {
   for (let packet = reader.next(); packet !== undefined; packet = reader.next()) yield packet;
 }

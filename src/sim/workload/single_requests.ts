@@ -1,6 +1,6 @@
 /**
- * Requests that go to one node, once, and are retried only when a scenario says so. What comes of them goes into
- * the history like the operations of any other client.
+ * Requests sent to one node and retried only when the scenario asks. They are recorded in the history like
+ * any other operation.
  *
  * @module
  */
@@ -8,24 +8,23 @@ import type { ClientRequest, ClientResponse, ReadMode } from "../../../packraft/
 import type { NodeId } from "../../raft/mod.ts";
 import type { World } from "../world.ts";
 
-/** The clients' ids in the history and the trace: out of the way of the ordinary ones. */
+/** High enough not to collide with regular client ids. */
 const FIRST_CLIENT = 1_000;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** A request on its way, and what has come of it so far. */
+/** A sent request and its result so far. */
 export class SingleRequest {
   readonly request: ClientRequest;
   readonly client: number;
   readonly historyId: number;
-  /** The last answer, of whichever kind. */
-  answer: ClientResponse | "refused" | undefined;
-  /** How many answers have come. */
-  answerCount = 0;
-  /** Whether it was done: anything else says "not here" or "not known". */
+  /** The latest response of any kind. */
+  response: ClientResponse | "refused" | undefined;
+  responseCount = 0;
+  /** Whether it succeeded. Redirects and errors leave this false. */
   isDone = false;
-  /** What a read saw. */
+  /** The value that a read returned. */
   value: string | undefined;
 
   constructor(request: ClientRequest, client: number, historyId: number) {
@@ -47,15 +46,15 @@ export class SingleRequests {
     return this.#all.filter((request) => request.isDone).length;
   }
 
-  get undoneCount(): number {
+  get pendingCount(): number {
     return this.#all.length - this.doneCount;
   }
 
-  /** Every write has a client of its own: only a retry shares its session. */
+  /** Each write gets its own session, shared only with its retries. */
   put(key: string, value: string, node: NodeId): SingleRequest {
     const client = this.#nextClient();
     const historyId = this.#world.history.invoke({ client, key, kind: "put", input: value });
-    return this.#begin(
+    return this.#start(
       { type: "PutRequest", ...sessionOf(client), key: encoder.encode(key), value: encoder.encode(value) },
       client,
       historyId,
@@ -66,7 +65,7 @@ export class SingleRequests {
   delete(key: string, node: NodeId): SingleRequest {
     const client = this.#nextClient();
     const historyId = this.#world.history.invoke({ client, key, kind: "delete" });
-    return this.#begin(
+    return this.#start(
       { type: "DeleteRequest", ...sessionOf(client), key: encoder.encode(key) },
       client,
       historyId,
@@ -77,27 +76,27 @@ export class SingleRequests {
   get(key: string, node: NodeId, mode: ReadMode = "leader"): SingleRequest {
     const client = this.#nextClient();
     const historyId = this.#world.history.invoke({ client, key, kind: "get" });
-    return this.#begin({ type: "GetRequest", key: encoder.encode(key), mode }, client, historyId, node);
+    return this.#start({ type: "GetRequest", key: encoder.encode(key), mode }, client, historyId, node);
   }
 
   /** Sends the same request, byte for byte, to `node`. */
   send(single: SingleRequest, node: NodeId): void {
-    this.#world.ask(single.client, node, single.request, (answer) => {
-      single.answer = answer;
-      single.answerCount++;
-      if (answer === "refused" || single.isDone) return;
-      if (answer.type === "GetResponse") {
-        single.value = answer.found ? decoder.decode(answer.value) : undefined;
+    this.#world.send(single.client, node, single.request, (response) => {
+      single.response = response;
+      single.responseCount++;
+      if (response === "refused" || single.isDone) return;
+      if (response.type === "GetResponse") {
+        single.value = response.found ? decoder.decode(response.value) : undefined;
         this.#finish(single, single.value);
-      } else if (answer.type === "PutResponse") {
+      } else if (response.type === "PutResponse") {
         this.#finish(single, undefined);
-      } else if (answer.type === "DeleteResponse") {
-        this.#finish(single, answer.found);
+      } else if (response.type === "DeleteResponse") {
+        this.#finish(single, response.found);
       }
     });
   }
 
-  #begin(request: ClientRequest, client: number, historyId: number, node: NodeId): SingleRequest {
+  #start(request: ClientRequest, client: number, historyId: number, node: NodeId): SingleRequest {
     const single = new SingleRequest(request, client, historyId);
     this.#all.push(single);
     this.send(single, node);
@@ -108,7 +107,7 @@ export class SingleRequests {
     single.isDone = true;
     const { history } = this.#world;
     const { request } = single;
-    // An old value is not wrong there: its stated age is judged when it leaves the node.
+    // Stale reads need not be linearizable; `ReadChecker` verifies their staleness bound instead.
     if (request.type === "GetRequest" && request.mode === "stale") history.drop(single.historyId);
     else history.complete(single.historyId, output);
   }
@@ -118,8 +117,8 @@ export class SingleRequests {
   }
 }
 
-function sessionOf(client: number): { clientId: Uint8Array; sequence: number; answeredUpTo: number } {
+function sessionOf(client: number): { clientId: Uint8Array; sequence: number; acknowledgedUpTo: number } {
   const clientId = new Uint8Array(16);
   new DataView(clientId.buffer).setUint32(0, client);
-  return { clientId, sequence: 1, answeredUpTo: 0 };
+  return { clientId, sequence: 1, acknowledgedUpTo: 0 };
 }

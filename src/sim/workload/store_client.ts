@@ -1,6 +1,6 @@
 /**
- * A simulated client of the whole store: it changes several keys together, if they are as it saw them, reads ranges, holds a
- * lease, and watches, from one node after the other. All that it is told is judged at once.
+ * A simulated client that runs conditional transactions and range reads, holds a lease, and resumes a watch
+ * across nodes. Every response is checked immediately.
  *
  * @module
  */
@@ -10,71 +10,70 @@ import {
   ByteWriter,
   type ClientResponse,
   type Mutation,
-  NEWS,
-  PLAIN_MUTATION,
+  MUTATION_DEFAULTS,
   type Range,
-  READ_ANSWER,
+  READ_RESULT,
   type Schema,
   STORE_COMMANDS,
-  STORE_QUESTIONS,
+  STORE_QUERIES,
   type StoreCommands,
+  WATCH_EVENTS,
 } from "../../../packraft/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { ClientWorld, SimClient } from "./client.ts";
-import { BEGINNING_MS, type Random, WRONG_BY_MS } from "../../platform/virtual/mod.ts";
-import { type StoreJudge, WatchJudge } from "../checkers/store_checker.ts";
+import { MAX_WALL_SKEW_MS, type Random, SIM_EPOCH_MS } from "../../platform/virtual/mod.ts";
+import { type StoreChecker, WatchChecker } from "../checkers/store_checker.ts";
 import type { ModelChange } from "../checkers/store_model.ts";
 
-/** Few, so that clients meet; and none that the registers of other clients have. */
+/** Few keys, for contention. Disjoint from the keys of the single-key clients. */
 const KEYS = ["s0", "s1", "s2", "s3"];
-const SPACES = ["", "db"];
+const DATABASES = ["", "db"];
 const FIRST_KEY = "s", LAST_KEY = "t";
-/** How long a client hears one node, at most. */
-const WATCHED_FOR_MS = 5_000;
-/** A node says something at least this often; otherwise it is gone. */
-const SILENCE_MS = 6_000;
-const PAUSE_MS = 100;
+/** Upper bound on the delay before a watch voluntarily switches nodes. */
+const MAX_WATCH_MS = 5_000;
+/** A node that sends nothing for this long is considered down. */
+const WATCH_TIMEOUT_MS = 6_000;
+const RETRY_DELAY_MS = 100;
 
 const encoder = new TextEncoder();
-/** What such a client needs of its world, beside what any does. */
 export interface StoreWorld extends ClientWorld {
-  /** Asks a node to tell what happens. `told` is given `"refused"` when nothing more will come. */
-  hear(
+  /** Opens a watch on a node. The callback receives `"refused"` when the connection ends. */
+  watch(
     client: number,
     node: NodeId,
-    question: Uint8Array,
-    told: (response: ClientResponse | "refused") => void,
+    query: Uint8Array,
+    onResponse: (response: ClientResponse | "refused") => void,
   ): { close(): void };
 }
 
 export class StoreClient {
   readonly #world: StoreWorld;
-  readonly #judge: StoreJudge;
+  readonly #checker: StoreChecker;
   readonly #client: SimClient;
   readonly #random: Random;
   readonly #thinkMs: number;
-  readonly #space: string;
-  /** The versions that it saw last. */
+  readonly #database: string;
+  /** Last version read for each key. */
   readonly #versions = new Map<string, number>();
   #lease = 0;
-  #watch: WatchJudge | undefined;
-  /** Counts the nodes at which it has watched, so that it can ignore what an earlier one says. */
-  #hearing = 0;
+  #watch: WatchChecker | undefined;
+  /** Incremented on each reconnect, so callbacks from earlier connections are ignored. */
+  #watchGeneration = 0;
   #isBusy = false;
   #isStopped = false;
 
-  constructor(world: StoreWorld, judge: StoreJudge, client: SimClient, random: Random, thinkMs: number) {
+  constructor(world: StoreWorld, checker: StoreChecker, client: SimClient, random: Random, thinkMs: number) {
     this.#world = world;
-    this.#judge = judge;
+    this.#checker = checker;
     this.#client = client;
     this.#random = random;
     this.#thinkMs = thinkMs;
-    this.#space = random.pick(SPACES);
+    this.#database = random.pick(DATABASES);
   }
 
-  /** Goes on until stopped. Its watch goes on for ever. */
+  /** Issues operations until stopped. The watch keeps running after that. */
   start(): void {
-    this.#think();
+    this.#scheduleNext();
     this.#readToWatch();
   }
 
@@ -82,30 +81,31 @@ export class StoreClient {
     this.#isStopped = true;
   }
 
-  /** Whether it has been told all that happened to what it watches. */
+  /** Whether the watch has delivered every change so far. */
   get isUpToDate(): boolean {
     const watch = this.#watch;
-    return watch !== undefined && this.#judge.nextChange(watch.toldUpTo, this.#isWatched) === undefined;
+    return watch !== undefined &&
+      this.#checker.nextChange(watch.progressVersion, this.#isWatched) === undefined;
   }
 
-  #think(): void {
+  #scheduleNext(): void {
     this.#world.queue.after(-Math.log(1 - this.#random.next()) * this.#thinkMs, () => {
       if (this.#isStopped) return;
-      if (!this.#isBusy) this.#beginAny();
-      this.#think();
+      if (!this.#isBusy) this.#startRandomOperation();
+      this.#scheduleNext();
     });
   }
 
-  #beginAny(): void {
-    const dice = this.#random.next();
-    if (dice < 0.5) this.#submit("atomic", this.#anyAtomic());
-    else if (dice < 0.8) this.#read(this.#anyRanges());
+  #startRandomOperation(): void {
+    const roll = this.#random.next();
+    if (roll < 0.5) this.#submit("atomic", this.#randomAtomic());
+    else if (roll < 0.8) this.#read(this.#randomRanges());
     else if (this.#lease === 0) {
       const ttlMs = Math.ceil(this.#random.between(200, 5_000));
       this.#submit("grantLease", { ttlMs }, (index) => this.#lease = index);
-    } else if (dice < 0.95) this.#submit("renewLease", { lease: this.#lease });
+    } else if (roll < 0.95) this.#submit("renewLease", { lease: this.#lease });
     else {
-      this.#submit("endLease", { lease: this.#lease });
+      this.#submit("revokeLease", { lease: this.#lease });
       this.#lease = 0;
     }
   }
@@ -118,71 +118,73 @@ export class StoreClient {
     done: (index: number) => void = () => {},
   ): void {
     const { number, schema } = STORE_COMMANDS[name];
-    const seenBefore = this.#judge.answeredUpTo;
+    const minIndex = this.#checker.acknowledgedUpTo;
     this.#isBusy = true;
-    this.#client.submit(encoded(number, schema, fields), (response) => {
+    this.#client.submit(encodeOperation(number, schema, fields), (response) => {
       this.#isBusy = false;
       if (response === "unknown" || response.type !== "SubmitResponse") return;
-      this.#judge.wrote(this.#client.id, seenBefore, response.index, response.result);
+      this.#checker.wrote(this.#client.id, minIndex, response.index, response.result);
       done(response.index);
     });
   }
 
-  #anyAtomic(): Atomic {
+  #randomAtomic(): Atomic {
     const key = this.#random.pick(KEYS);
     const checks = this.#random.chance(0.6)
       ? [{ key: encoder.encode(key), version: this.#versions.get(key) ?? 0 }]
       : [];
-    const mutations = Array.from({ length: 1 + this.#random.below(3) }, () => this.#anyMutation());
-    return { space: this.#space, checks, mutations };
+    const mutations = Array.from({ length: 1 + this.#random.below(3) }, () => this.#randomMutation());
+    return { database: this.#database, checks, mutations };
   }
 
-  #anyMutation(): Mutation {
+  #randomMutation(): Mutation {
     const key = encoder.encode(this.#random.pick(KEYS));
-    const dice = this.#random.next();
-    if (dice < 0.1) return { ...PLAIN_MUTATION, kind: "delete", key };
-    if (dice < 0.15) {
-      return { ...PLAIN_MUTATION, kind: "deleteRange", key, before: encoder.encode(LAST_KEY) };
+    const roll = this.#random.next();
+    if (roll < 0.1) return { ...MUTATION_DEFAULTS, kind: "delete", key };
+    if (roll < 0.15) {
+      return { ...MUTATION_DEFAULTS, kind: "deleteRange", key, before: encoder.encode(LAST_KEY) };
     }
-    if (dice < 0.2) return { ...PLAIN_MUTATION, kind: "setVersionstamped", key, ttlMs: 1_000 };
+    if (roll < 0.2) return { ...MUTATION_DEFAULTS, kind: "setVersionstamped", key, ttlMs: 1_000 };
     const value = Uint8Array.of(this.#random.below(256), 0, 0, 0, 0, 0, 0, 0);
     const kind = this.#random.pick(["set", "set", "sum", "max"] as const);
-    // Now and then it sets a value that is not a number. An atomic that calculates with it is refused whole.
+    // Occasionally set a non-numeric value, so that a later sum or max rejects its whole transaction.
     const encoding = kind !== "set" || this.#random.chance(0.9) ? "u64" : "bytes";
-    return { ...PLAIN_MUTATION, kind, key, value, encoding, ...this.#anyEnd() };
+    return { ...MUTATION_DEFAULTS, kind, key, value, encoding, ...this.#randomExpiry() };
   }
 
-  #anyEnd(): Partial<Mutation> {
-    const dice = this.#random.next();
-    if (dice < 0.2) return { ttlMs: Math.ceil(this.#random.between(100, 5_000)) };
+  #randomExpiry(): Partial<Mutation> {
+    const roll = this.#random.next();
+    if (roll < 0.2) return { ttlMs: Math.ceil(this.#random.between(100, 5_000)) };
     // Within the error of the simulated clocks, so that clock steps cross the deadline in both directions.
-    if (dice > 0.85) {
-      return { expiresAtMs: BEGINNING_MS + Math.ceil(this.#random.between(-WRONG_BY_MS, WRONG_BY_MS)) };
+    if (roll > 0.85) {
+      return {
+        expiresAtMs: SIM_EPOCH_MS + Math.ceil(this.#random.between(-MAX_WALL_SKEW_MS, MAX_WALL_SKEW_MS)),
+      };
     }
-    return dice < 0.4 ? { lease: this.#lease } : {};
+    return roll < 0.4 ? { lease: this.#lease } : {};
   }
 
-  #anyRanges(): Range[] {
+  #randomRanges(): Range[] {
     return Array.from({ length: 1 + this.#random.below(2) }, () => ({
       from: encoder.encode(this.#random.pick([FIRST_KEY, ...KEYS])),
       before: encoder.encode(LAST_KEY),
       limit: this.#random.below(4),
       reverse: this.#random.chance(0.5),
-      select: this.#random.pick(["pairs", "pairs", "keys", "count"] as const),
+      select: this.#random.pick(["entries", "entries", "keys", "count"] as const),
     }));
   }
 
   #read(ranges: readonly Range[], done: (index: number | undefined) => void = () => {}): void {
-    const question = { space: this.#space, ranges };
-    const { number, schema } = STORE_QUESTIONS.read;
-    const seenBefore = this.#judge.answeredUpTo;
+    const query = { database: this.#database, ranges };
+    const { number, schema } = STORE_QUERIES.read;
+    const minIndex = this.#checker.acknowledgedUpTo;
     this.#isBusy = true;
-    this.#client.query(encoded(number, schema, question), (response) => {
+    this.#client.query(encodeOperation(number, schema, query), (response) => {
       this.#isBusy = false;
       if (response === "unknown" || response.type !== "QueryResponse") return done(undefined);
-      const answers = response.answers.map((answer) => READ_ANSWER.read(new ByteReader(answer)));
-      this.#judge.read(this.#client.id, seenBefore, response.appliedIndex, question, answers);
-      for (const { key, version } of answers.flatMap(({ pairs }) => pairs)) {
+      const results = response.results.map((response) => READ_RESULT.read(new ByteReader(response)));
+      this.#checker.read(this.#client.id, minIndex, response.appliedIndex, query, results);
+      for (const { key, version } of results.flatMap(({ entries }) => entries)) {
         this.#versions.set(new TextDecoder().decode(key), version);
       }
       done(response.appliedIndex);
@@ -191,76 +193,76 @@ export class StoreClient {
 
   // ---------------------------------------------------------------------------------------------- watching
 
-  readonly #isWatched = ({ space, key }: ModelChange): boolean =>
-    space === this.#space && key >= encoder.encode(FIRST_KEY).toHex() &&
+  readonly #isWatched = ({ database, key }: ModelChange): boolean =>
+    database === this.#database && key >= encoder.encode(FIRST_KEY).toHex() &&
     key < encoder.encode(LAST_KEY).toHex();
 
-  /** Reads first, to learn where the watch has to begin. */
+  /** Reads first to get the version to watch from. */
   #readToWatch(): void {
-    this.#read(this.#anyRanges(), (index) => {
+    this.#read(this.#randomRanges(), (index) => {
       if (index === undefined) return this.#later(() => this.#readToWatch());
-      this.#watch = new WatchJudge(this.#judge, this.#client.id, this.#isWatched, index);
-      this.#hear(this.#watch);
+      this.#watch = new WatchChecker(this.#checker, this.#client.id, this.#isWatched, index);
+      this.#openWatch(this.#watch);
     });
   }
 
-  /** Asks a node to tell what happens, until it ends or falls silent, or just for a while. */
-  #hear(watch: WatchJudge): void {
-    const hearing = ++this.#hearing;
+  /** Watches on a random node. Switches nodes when the watch ends or times out, and sometimes at random. */
+  #openWatch(watch: WatchChecker): void {
+    const generation = ++this.#watchGeneration;
     const end = () => {
-      this.#hearing++;
-      ear.close();
+      this.#watchGeneration++;
+      connection.close();
     };
     const next = () => {
-      if (hearing !== this.#hearing) return;
+      if (generation !== this.#watchGeneration) return;
       end();
-      this.#later(() => this.#hear(watch));
+      this.#later(() => this.#openWatch(watch));
     };
     const { queue, nodes } = this.#world;
-    let heardMs = queue.nowMs;
-    const listen = () => {
-      if (hearing !== this.#hearing) return;
-      if (queue.nowMs - heardMs >= SILENCE_MS) next();
-      else queue.after(SILENCE_MS / 4, listen);
+    let lastContactMs = queue.nowMs;
+    const checkTimeout = () => {
+      if (generation !== this.#watchGeneration) return;
+      if (queue.nowMs - lastContactMs >= WATCH_TIMEOUT_MS) next();
+      else queue.after(WATCH_TIMEOUT_MS / 4, checkTimeout);
     };
     const ranges = [{ from: encoder.encode(FIRST_KEY), before: encoder.encode(LAST_KEY) }];
-    const { number, schema } = STORE_QUESTIONS.watch;
-    const question = encoded(number, schema, {
-      space: this.#space,
+    const { number, schema } = STORE_QUERIES.watch;
+    const query = encodeOperation(number, schema, {
+      database: this.#database,
       keys: [],
       ranges,
-      afterVersion: watch.toldUpTo,
+      afterVersion: watch.progressVersion,
     });
     const node = this.#random.pick(nodes);
-    const ear = this.#world.hear(this.#client.id, node, question, (response) => {
-      if (hearing !== this.#hearing) return;
-      heardMs = queue.nowMs;
+    const connection = this.#world.watch(this.#client.id, node, query, (response) => {
+      if (generation !== this.#watchGeneration) return;
+      lastContactMs = queue.nowMs;
       const outcome = this.#handle(watch, response);
-      if (outcome === "over") next();
-      if (outcome !== "gone") return;
+      if (outcome === "ended") next();
+      if (outcome !== "compacted") return;
       end();
       this.#readToWatch();
     });
-    listen();
-    if (this.#random.chance(0.5)) queue.after(this.#random.next() * WATCHED_FOR_MS, next);
+    checkTimeout();
+    if (this.#random.chance(0.5)) queue.after(this.#random.next() * MAX_WATCH_MS, next);
   }
 
-  #handle(watch: WatchJudge, response: ClientResponse | "refused"): "more" | "over" | "gone" {
-    if (response === "refused" || response.type !== "SubscribeResponse") return "over";
-    for (const news of response.news) {
-      if (!watch.told(NEWS.read(new ByteReader(news)))) return "gone";
+  #handle(watch: WatchChecker, response: ClientResponse | "refused"): "more" | "ended" | "compacted" {
+    if (response === "refused" || response.type !== "SubscribeResponse") return "ended";
+    for (const event of response.events) {
+      if (!watch.onEvent(WATCH_EVENTS.read(new ByteReader(event)))) return "compacted";
     }
-    if (response.toldUpTo > 0) watch.toldAllUpTo(response.toldUpTo);
-    return response.isOver ? "over" : "more";
+    if (response.progressVersion > 0) watch.onProgress(response.progressVersion);
+    return response.done ? "ended" : "more";
   }
 
   #later(run: () => void): void {
-    this.#world.queue.after(PAUSE_MS * (0.5 + this.#random.next()), run);
+    this.#world.queue.after(RETRY_DELAY_MS * (0.5 + this.#random.next()), run);
   }
 }
 
-/** A command or question of the store: what it is, and its fields. */
-export function encoded<T>(number: number, schema: Schema<T>, fields: T): Uint8Array {
+/** Encodes a store command or query. */
+export function encodeOperation<T>(number: number, schema: Schema<T>, fields: T): Uint8Array {
   const writer = new ByteWriter();
   writer.u8(0);
   writer.u8(number);

@@ -1,5 +1,5 @@
 /**
- * A connection on which a node tells one client what happens, for as long as both want.
+ * A client connection that carries one watch.
  *
  * @module
  */
@@ -14,46 +14,45 @@ import type { ByteStream, Platform } from "../../node/mod.ts";
 
 const BUFFER_BYTES = 16 * 1024;
 
-export class Hearing {
-  readonly #told: (response: ClientResponse | "refused") => void;
+export class WatchConnection {
+  readonly #onResponse: (response: ClientResponse | "refused") => void;
   readonly #buffer = new Uint8Array(BUFFER_BYTES);
   readonly #reader = new PacketReader({ families: ["response"], copiesPackets: true });
   readonly #cancel: () => void;
   #stream: ByteStream | undefined;
-  #isOver = false;
+  #isClosed = false;
 
-  /** @param told is given each response, and `"refused"` when nothing more will come */
+  /** @param onResponse receives each response, then `"refused"` when the connection ends */
   constructor(
     platform: Pick<Platform, "connect">,
     port: number,
-    { clusterUid, question }: { readonly clusterUid: string; readonly question: Uint8Array },
-    told: (response: ClientResponse | "refused") => void,
+    { clusterUid, query }: { readonly clusterUid: string; readonly query: Uint8Array },
+    onResponse: (response: ClientResponse | "refused") => void,
   ) {
-    this.#told = told;
+    this.#onResponse = onResponse;
     this.#cancel = platform.connect("", port, {
-      opened: (stream) =>
-        this.#begin(stream, [
-          // Any node tells what happens where it is: it has to be the right cluster.
+      onConnect: (stream) =>
+        this.#start(stream, [
+          // Any node would serve the watch, so verify that it belongs to the right cluster.
           { type: "HelloRequest", clusterId: "", clusterUid },
-          { type: "SubscribeRequest", question },
+          { type: "SubscribeRequest", query },
         ]),
-      failed: () => this.#end(),
+      onError: () => this.#end(),
     });
   }
 
-  /** The client wants to hear no more. */
   close(): void {
-    this.#isOver = true;
+    this.#isClosed = true;
     this.#cancel();
     this.#stream?.close();
   }
 
-  #begin(stream: ByteStream, requests: readonly ClientRequest[]): void {
+  #start(stream: ByteStream, requests: readonly ClientRequest[]): void {
     this.#stream = stream;
-    stream.begin({
-      came: (byteCount) => this.#handle(byteCount),
-      taken: () => {},
-      ended: () => this.#end(),
+    stream.start({
+      onRead: (byteCount) => this.#handle(byteCount),
+      onWritten: () => {},
+      onError: () => this.#end(),
     });
     stream.write(
       concat(
@@ -69,15 +68,15 @@ export class Hearing {
     if (byteCount === null) return this.#end();
     this.#reader.push(this.#buffer.subarray(0, byteCount));
     for (let packet = this.#reader.next(); packet !== undefined; packet = this.#reader.next()) {
-      if (packet.family !== "response" || this.#isOver) continue;
-      if (packet.message.type !== "HelloResponse") this.#told(packet.message);
+      if (packet.family !== "response" || this.#isClosed) continue;
+      if (packet.message.type !== "HelloResponse") this.#onResponse(packet.message);
     }
-    if (!this.#isOver) this.#stream?.read(this.#buffer);
+    if (!this.#isClosed) this.#stream?.read(this.#buffer);
   }
 
   #end(): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.close();
-    this.#told("refused");
+    this.#onResponse("refused");
   }
 }

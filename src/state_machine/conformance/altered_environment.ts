@@ -1,10 +1,10 @@
 /**
- * Another time and other chance: code that reads a clock, or throws dice, behaves differently there.
+ * Patches the clocks and `Math.random` to expose nondeterministic code.
  *
  * @module
  */
 
-/** Another year, day of the week, hour and minute. */
+/** Changes the year, weekday, hour and minute. */
 const LATER_MS = 86_400_000 * 400 + 19_000_000;
 const TEMPORAL_CLOCKS = [
   "instant",
@@ -14,14 +14,14 @@ const TEMPORAL_CLOCKS = [
   "plainTimeISO",
 ] as const;
 
-/** Runs `run` as if it were more than a year later, and with luck of another kind. */
-export function inAnotherWorld<Result>(run: () => Result): Result {
+/** Calls `run` with the clocks over a year ahead and `Math.random` inverted. */
+export function withAlteredEnvironment<Result>(run: () => Result): Result {
   const { Date: ThisDate, Math: { random } } = globalThis;
   const { now } = performance;
   const laterMs = () => ThisDate.now() + LATER_MS;
   const LaterDate = new Proxy(ThisDate, {
-    construct: (target, given, made) =>
-      Reflect.construct(target, given.length === 0 ? [laterMs()] : given, made),
+    construct: (target, values, newTarget) =>
+      Reflect.construct(target, values.length === 0 ? [laterMs()] : values, newTarget),
     apply: () => new ThisDate(laterMs()).toString(),
     get: (target, name) => name === "now" ? laterMs : Reflect.get(target, name),
   });

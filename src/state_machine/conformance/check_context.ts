@@ -1,51 +1,51 @@
 /**
- * What a rule is tried on, and how it compares and shows what it finds.
+ * The input to a conformance rule, and helpers that compare and format states.
  *
  * @module
  */
-import { digestOf } from "../mod.ts";
-import type { Lend, MachineHost } from "./machine_host.ts";
+import { hashBytes } from "../mod.ts";
+import type { CopyInput, MachineHost } from "./machine_host.ts";
 
-export interface Trial {
-  /** A new machine, in its first state. Without `lend` it gets its bytes as on a node. */
-  readonly make: (lend?: Lend) => MachineHost;
-  readonly questions: readonly Uint8Array[];
-  readonly watched: readonly Uint8Array[];
+export interface CheckContext {
+  /** Creates a state machine in its initial state. By default, inputs are views into larger buffers. */
+  readonly create: (copyInput?: CopyInput) => MachineHost;
+  readonly queries: readonly Uint8Array[];
+  readonly subscriptionQueries: readonly Uint8Array[];
   readonly commands: readonly Uint8Array[];
 }
 
-/** What can be seen of a state. */
-interface SeenState {
+/** Hashes of everything observable about a state. */
+interface ObservedState {
   readonly pages: number;
   readonly digest: number;
-  readonly answers: readonly number[];
+  readonly results: readonly number[];
 }
 
-export function stateOf(host: MachineHost, { questions }: Trial): SeenState {
-  const answers = questions.map((question) => digestOfAll(host.query(question)));
-  return { pages: pagesOf(host), digest: host.machine.digest >>> 0, answers };
+export function observeState(host: MachineHost, { queries }: CheckContext): ObservedState {
+  const results = queries.map((query) => hashChunks(host.query(query)));
+  return { pages: hashSnapshot(host), digest: host.machine.digest >>> 0, results };
 }
 
-export function differenceOf(a: SeenState, b: SeenState, when: string): string | undefined {
-  if (a.answers.join() !== b.answers.join()) return `${when} its answers were different`;
-  if (a.pages !== b.pages) return `${when} its pages were different`;
-  return a.digest === b.digest ? undefined : `${when} its digest was different`;
+export function diffStates(a: ObservedState, b: ObservedState, when: string): string | undefined {
+  if (a.results.join() !== b.results.join()) return `query results differed ${when}`;
+  if (a.pages !== b.pages) return `snapshot pages differed ${when}`;
+  return a.digest === b.digest ? undefined : `the digest differed ${when}`;
 }
 
-export function pagesOf({ machine }: MachineHost): number {
-  return digestOfAll(machine.capture());
+export function hashSnapshot({ machine }: MachineHost): number {
+  return hashChunks(machine.snapshot());
 }
 
-/** One number for pieces of bytes, their lengths included. */
-export function digestOfAll(pieces: Iterable<Uint8Array>): number {
-  const numbers = [...pieces].flatMap((piece) => [piece.length, digestOf(piece)]);
-  return digestOf(new Uint8Array(Float64Array.from(numbers).buffer));
+/** Hashes the contents and lengths of all chunks. */
+export function hashChunks(chunks: Iterable<Uint8Array>): number {
+  const numbers = [...chunks].flatMap((chunk) => [chunk.length, hashBytes(chunk)]);
+  return hashBytes(new Uint8Array(Float64Array.from(numbers).buffer));
 }
 
 const MAX_SHOWN_BYTES = 32;
 
-export function shown(bytes: Uint8Array = new Uint8Array()): string {
-  if (bytes.length === 0) return "no bytes";
+export function formatBytes(bytes: Uint8Array = new Uint8Array()): string {
+  if (bytes.length === 0) return "(empty)";
   const cut = bytes.length > MAX_SHOWN_BYTES ? `… (${bytes.length} B)` : "";
   return `0x${bytes.subarray(0, MAX_SHOWN_BYTES).toHex()}${cut}`;
 }

@@ -1,23 +1,23 @@
 /**
- * How the check of a state machine fails.
+ * The error thrown by `checkStateMachine`.
  *
  * @module
  */
 import { DraftyError, type Fault } from "../../../packraft/mod.ts";
 
-/** The check got no samples, or the machine breaks a rule of its contract. */
-export class MachineCheckError extends DraftyError {
-  /** Tells it from other errors where the class is not at hand. */
-  override readonly name = "MachineCheckError";
-  /** What is wrong, in one word for programs. */
+/** The samples are unusable, or the state machine violates its contract. */
+export class ConformanceError extends DraftyError {
+  /** Identifies the error where `instanceof` is not an option. */
+  override readonly name = "ConformanceError";
+  /** Machine-readable error code. */
   override readonly code: "noSamples" | "brokenMachine";
-  /** Who can do something about it. */
+  /** Who can fix the error. */
   override readonly fault: Fault;
-  /** The rule that the machine breaks; empty if there were no samples. */
+  /** The violated rule; empty for `noSamples`. */
   readonly rule: string;
 
-  /** The message is one line for people. */
-  constructor(code: MachineCheckError["code"], message: string, rule: string = "") {
+  /** Creates an error with a one-line message. */
+  constructor(code: ConformanceError["code"], message: string, rule: string = "") {
     super(message);
     this.code = code;
     this.fault = code === "noSamples" ? "caller" : "program";

@@ -1,6 +1,6 @@
 /**
- * The commands that a machine lives through: its samples, the same damaged, and noise. Seeds decide, so whatever is
- * found is found again.
+ * Generates command histories from samples, corrupted samples and random bytes. They are seeded, so failures
+ * are reproducible.
  *
  * @module
  */
@@ -8,45 +8,49 @@ import { MAX_COMMAND_BYTES, MAX_RESULT_BYTES } from "../../../packraft/mod.ts";
 
 const MAX_HISTORY_COMMANDS = 60;
 const MAX_NOISE_BYTES = 40;
-/** Too long to be repeated in a result. */
+/** Too long to echo in a result. */
 const LONG_BYTES = 2 * MAX_RESULT_BYTES;
-/** More than 16 bits can count, and more than a function takes as arguments. */
+/** Overflows a 16-bit length and the limit on function arguments. */
 const VERY_LONG_BYTES = 192 * 1024;
 /** Bounds the number of padded variants of a long sample. */
 const MAX_PADDING_OFFSETS = 32;
 
-type Dice = (limit: number) => number;
+type RandomInt = (limit: number) => number;
 
-/** `count` histories of many commands, and then one of few and very long ones: in each history they would be slow. */
-export function* historiesOf(samples: readonly Uint8Array[], count: number): Generator<Uint8Array[]> {
+/** Yields `count` mixed histories, then a single one with very long commands, which are slow to check. */
+export function* generateHistories(samples: readonly Uint8Array[], count: number): Generator<Uint8Array[]> {
   for (let seed = 1; seed <= count; seed++) yield mixedHistory(samples, seed);
   yield longHistory(samples, count + 1);
 }
 
-/** Some of the samples, whole and damaged, and noise. It begins with all samples as they are. */
+/** All samples in order, followed by a mix of intact samples, corrupted samples and random bytes. */
 function mixedHistory(samples: readonly Uint8Array[], seed: number): Uint8Array[] {
-  const below = diceOf(seed);
+  const randomInt = createRandom(seed);
   const history = [...samples];
   while (history.length < Math.max(MAX_HISTORY_COMMANDS, 2 * samples.length)) {
-    const sample = oneOf(samples, below);
-    const kind = below(8);
+    const sample = oneOf(samples, randomInt);
+    const kind = randomInt(8);
     if (kind > 2) history.push(sample);
-    else if (kind === 2) history.push(sample.slice(0, below(sample.length + 1)));
-    else if (kind === 1) history.push(sample.map((byte, at) => at === seed % 8 ? below(256) : byte));
-    else history.push(noise(below(MAX_NOISE_BYTES), below));
+    else if (kind === 2) history.push(sample.slice(0, randomInt(sample.length + 1)));
+    else if (kind === 1) history.push(sample.map((byte, at) => at === seed % 8 ? randomInt(256) : byte));
+    else history.push(randomBytes(randomInt(MAX_NOISE_BYTES), randomInt));
   }
-  return [...history, noise(below(LONG_BYTES), below), stretched(oneOf(samples, below), below(LONG_BYTES))];
+  return [
+    ...history,
+    randomBytes(randomInt(LONG_BYTES), randomInt),
+    pad(oneOf(samples, randomInt), randomInt(LONG_BYTES)),
+  ];
 }
 
-/** Each sample is made very long, because a machine may read each kind of command in its own way. */
+/** Pads every sample, because each kind of command may have its own parser. */
 function longHistory(samples: readonly Uint8Array[], seed: number): Uint8Array[] {
-  const below = diceOf(seed);
+  const randomInt = createRandom(seed);
   return [
     ...samples,
-    noise(LONG_BYTES, below),
-    ...samples.map((sample) => stretched(sample, VERY_LONG_BYTES)),
-    noise(MAX_COMMAND_BYTES, below),
-    stretched(oneOf(samples, below), MAX_COMMAND_BYTES),
+    randomBytes(LONG_BYTES, randomInt),
+    ...samples.map((sample) => pad(sample, VERY_LONG_BYTES)),
+    randomBytes(MAX_COMMAND_BYTES, randomInt),
+    pad(oneOf(samples, randomInt), MAX_COMMAND_BYTES),
   ];
 }
 
@@ -68,23 +72,23 @@ export function* largeResultHistories(samples: readonly Uint8Array[]): Generator
   }
 }
 
-function oneOf(samples: readonly Uint8Array[], below: Dice): Uint8Array {
-  return samples[below(samples.length)] ?? new Uint8Array();
+function oneOf(samples: readonly Uint8Array[], randomInt: RandomInt): Uint8Array {
+  return samples[randomInt(samples.length)] ?? new Uint8Array();
 }
 
-function noise(length: number, below: Dice): Uint8Array {
-  return new Uint8Array(length).map(() => below(256));
+function randomBytes(length: number, randomInt: RandomInt): Uint8Array {
+  return new Uint8Array(length).map(() => randomInt(256));
 }
 
-/** A sample with its last byte repeated up to a length. So it begins as it should, and text stays text. */
-function stretched(sample: Uint8Array, length: number): Uint8Array {
+/** Pads a sample by repeating its last byte, so that its header stays valid and text stays text. */
+function pad(sample: Uint8Array, length: number): Uint8Array {
   const bytes = new Uint8Array(Math.max(length, sample.length)).fill(sample.at(-1) ?? 0);
   bytes.set(sample);
   return bytes;
 }
 
-/** Whole numbers below a limit, the same for one seed each time (xorshift32). */
-function diceOf(seed: number): Dice {
+/** A seeded xorshift32 generator of integers below a limit. */
+function createRandom(seed: number): RandomInt {
   let state = Math.imul(seed, 0x9e3779b1) | 1;
   return (limit) => {
     state ^= state << 13;

@@ -1,124 +1,139 @@
 /**
- * The rules about moments: a capture or a query shows the state at its beginning, whatever happens while it is read.
+ * Isolation rules: a snapshot or query must reflect the state at its start, whatever happens while it is
+ * being read.
  *
  * @module
  */
 import type { MachineHost } from "./machine_host.ts";
-import { differenceOf, digestOfAll, pagesOf, shown, stateOf, type Trial } from "./check_context.ts";
+import {
+  type CheckContext,
+  diffStates,
+  formatBytes,
+  hashChunks,
+  hashSnapshot,
+  observeState,
+} from "./check_context.ts";
 
-export function movingCapture({ make, commands }: Trial): string | undefined {
-  const host = make();
+export function checkSnapshotIsolation({ create, commands }: CheckContext): string | undefined {
+  const host = create();
   const half = commands.length >>> 1;
   host.applyAll(commands.slice(0, half));
-  const then = pagesOf(host);
-  const [walk, abandoned] = [host.machine.capture(), host.machine.capture()].map((pages) =>
+  const expected = hashSnapshot(host);
+  const [iterator, abandoned] = [host.machine.snapshot(), host.machine.snapshot()].map((pages) =>
     pages[Symbol.iterator]()
   );
-  const first = walk?.next();
+  const first = iterator?.next();
   abandoned?.next();
   abandoned?.return?.();
   host.applyAll(commands.slice(half));
-  const pages = first === undefined || first.done === true || walk === undefined
+  const pages = first === undefined || first.done === true || iterator === undefined
     ? []
-    : [first.value, ...restOf(walk)];
-  if (digestOfAll(pages) !== then) return "its pages changed when commands were applied during the capture";
+    : [first.value, ...drain(iterator)];
+  if (hashChunks(pages) !== expected) {
+    return "its pages changed when commands were applied during the snapshot";
+  }
   host.applyAll(commands);
-  if (digestOfAll(pages) !== then) return "pages that it had given changed later";
+  if (hashChunks(pages) !== expected) return "pages changed after they were returned";
 }
 
-export function movingAnswers({ make, commands, questions }: Trial): string | undefined {
+export function checkQueryIsolation({ create, commands, queries }: CheckContext): string | undefined {
   const half = commands.length >>> 1;
-  for (const question of questions) {
-    const host = make();
+  for (const query of queries) {
+    const host = create();
     host.applyAll(commands.slice(0, half));
-    if (!changesAnswers(host, question, () => host.applyAll(commands.slice(half)))) continue;
-    return `the answers to ${shown(question)} changed when commands were applied during the query`;
+    if (!changesResults(host, query, () => host.applyAll(commands.slice(half)))) continue;
+    return `the results of query ${formatBytes(query)} changed when commands were applied during it`;
   }
 }
 
-/** A follower may answer a long query while its leader sends it a snapshot. */
-export function queryAcrossRestore(trial: Trial): string | undefined {
-  const { make, commands, questions } = trial;
+/** A follower may install a snapshot while it is serving a long query. */
+export function checkQueryAcrossRestore(context: CheckContext): string | undefined {
+  const { create, commands, queries } = context;
   const half = commands.length >>> 1;
-  const leader = make();
+  const leader = create();
   leader.applyAll(commands);
-  const restored = stateOf(leader, trial);
-  for (const question of questions) {
-    const host = make();
+  const restored = observeState(leader, context);
+  for (const query of queries) {
+    const host = create();
     host.applyAll(commands.slice(0, half));
-    const hasChanged = changesAnswers(host, question, () => {
+    const hasChanged = changesResults(host, query, () => {
       host.applyAll(commands.slice(half, half + (half >>> 1)));
-      host.restore(leader.machine.capture(), commands.length);
+      host.restore(leader.machine.snapshot(), commands.length);
     });
     if (hasChanged) {
-      return `the answers to ${shown(question)} changed when the state was restored during the query`;
+      return `the results of query ${formatBytes(query)} changed when restore() ran during it`;
     }
-    const difference = differenceOf(restored, stateOf(host, trial), "when that query had ended");
+    const difference = diffStates(restored, observeState(host, context), "after that query finished");
     if (difference !== undefined) return difference;
   }
 }
 
-/** Whether a query has other answers if `meanwhile` runs after the first of them. */
-function changesAnswers(host: MachineHost, question: Uint8Array, meanwhile: () => void): boolean {
-  const then = digestOfAll(host.query(question));
-  const walk = host.query(question)[Symbol.iterator]();
-  const first = walk.next();
-  meanwhile();
-  return first.done !== true && digestOfAll([first.value, ...restOf(walk)]) !== then;
+/** Whether running `interleave` after a query's first result changes its results. */
+function changesResults(host: MachineHost, query: Uint8Array, interleave: () => void): boolean {
+  const expected = hashChunks(host.query(query));
+  const iterator = host.query(query)[Symbol.iterator]();
+  const first = iterator.next();
+  interleave();
+  return first.done !== true && hashChunks([first.value, ...drain(iterator)]) !== expected;
 }
 
-/** A capture, or the answers to one question. */
+/** A snapshot or a query. */
 interface Reader {
   readonly name: string;
   readonly read: (host: MachineHost) => Iterable<Uint8Array>;
 }
 
-/** A snapshot may begin while a client reads. If it shows that client's moment, it lacks writes that were answered. */
-export function overlappingReaders(trial: Trial): string | undefined {
-  const capture: Reader = { name: "a capture", read: ({ machine }) => machine.capture() };
-  const queries = trial.questions.map((question): Reader => ({
-    name: `the query ${shown(question)}`,
-    read: (host) => host.query(question),
+/** A snapshot may start during a query. If it shared the query's view, it would miss acknowledged writes. */
+export function checkConcurrentReaders(context: CheckContext): string | undefined {
+  const snapshot: Reader = { name: "a snapshot", read: ({ machine }) => machine.snapshot() };
+  const queries = context.queries.map((query): Reader => ({
+    name: `query ${formatBytes(query)}`,
+    read: (host) => host.query(query),
   }));
-  // Not every two questions: there may be many.
-  const pairs = queries.flatMap((query) => [[query, capture], [capture, query], [query, query]] as const);
+  // Trying every combination of two queries would take quadratic time.
+  const pairs = queries.flatMap((query) => [[query, snapshot], [snapshot, query], [query, query]] as const);
   for (const [older, newer] of pairs) {
-    const problem = problemOfOverlap(trial, older, newer, "older") ??
-      problemOfOverlap(trial, older, newer, "newer");
-    if (problem !== undefined) return `${newer.name} began during ${older.name}, and ${problem}`;
+    const problem = checkOverlap(context, older, newer, "older") ??
+      checkOverlap(context, older, newer, "newer");
+    if (problem !== undefined) return `${newer.name} started during ${older.name}, and ${problem}`;
   }
 }
 
-/** Commands come before, between and after all beginnings and ends. A twin that nobody reads meanwhile tells the truth. */
-function problemOfOverlap(
-  trial: Trial,
+/**
+ * Applies commands around each reader's start and end, and compares with an instance that has no open
+ * readers.
+ */
+function checkOverlap(
+  context: CheckContext,
   older: Reader,
   newer: Reader,
   endsFirst: "older" | "newer",
 ): string | undefined {
-  const [host, twin] = [trial.make(), trial.make()];
-  const commands = [...trial.commands];
+  const [host, reference] = [context.create(), context.create()];
+  const commands = [...context.commands];
   const partLength = Math.ceil(commands.length / 5);
   const applyPart = () => {
     const part = commands.splice(0, partLength);
-    for (const one of [host, twin]) one.applyAll(part);
+    for (const one of [host, reference]) one.applyAll(part);
   };
-  const walks = ([["older", older], ["newer", newer]] as const).map(([age, { read }]) => {
+  const iterators = ([["older", older], ["newer", newer]] as const).map(([age, { read }]) => {
     applyPart();
-    const walk = read(host)[Symbol.iterator]();
-    return { age, walk, first: walk.next(), truth: digestOfAll(read(twin)) };
+    const iterator = read(host)[Symbol.iterator]();
+    return { age, iterator, first: iterator.next(), expected: hashChunks(read(reference)) };
   });
-  for (const { age, walk, first, truth } of endsFirst === "older" ? walks : walks.toReversed()) {
+  for (
+    const { age, iterator, first, expected } of endsFirst === "older" ? iterators : iterators.toReversed()
+  ) {
     applyPart();
-    const pieces = first.done === true ? [] : [first.value, ...restOf(walk)];
-    if (digestOfAll(pieces) !== truth) return `the ${age} one did not show the state at its beginning`;
+    const chunks = first.done === true ? [] : [first.value, ...drain(iterator)];
+    if (hashChunks(chunks) !== expected) return `the ${age} one did not reflect the state at its start`;
   }
   applyPart();
-  return differenceOf(stateOf(twin, trial), stateOf(host, trial), "when both had ended");
+  return diffStates(observeState(reference, context), observeState(host, context), "after both finished");
 }
 
-function restOf(walk: Iterator<Uint8Array>): Uint8Array[] {
+function drain(iterator: Iterator<Uint8Array>): Uint8Array[] {
   const rest: Uint8Array[] = [];
-  for (let one = walk.next(); one.done !== true; one = walk.next()) rest.push(one.value);
+  for (let one = iterator.next(); one.done !== true; one = iterator.next()) rest.push(one.value);
   return rest;
 }

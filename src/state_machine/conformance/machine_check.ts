@@ -1,89 +1,112 @@
 /**
- * Tries a state machine on the rules of its contract (`src/state_machine/state_machine.ts`).
- *
- * It lives through many short histories (`histories.ts`), and each rule (`machine_rules.ts`) is tried on each.
+ * The state machine conformance test: checks each rule (`machine_rules.ts`) against many short histories
+ * (`histories.ts`).
  *
  * @module
  */
 import type { StateMachine } from "../mod.ts";
-import { MachineCheckError } from "./errors.ts";
-import { historiesOf, largeResultHistories } from "./histories.ts";
-import { type Lend, MachineHost } from "./machine_host.ts";
+import { ConformanceError } from "./errors.ts";
+import { generateHistories, largeResultHistories } from "./histories.ts";
+import { type CopyInput, MachineHost } from "./machine_host.ts";
 import { APPLY_RULES, MACHINE_RULES, type MachineRule } from "./machine_rules.ts";
-import type { Trial } from "./check_context.ts";
+import type { CheckContext } from "./check_context.ts";
 
 const THREW = "it threw";
 
-/** What a machine understands. */
-export interface MachineSamples {
-  /** Commands that change the state, best in different ways. */
+/** Valid inputs from which {@linkcode checkStateMachine} generates its test cases. */
+export interface StateMachineSamples {
+  /** At least one command that changes the state. Ideally, include every kind of command. */
   readonly commands: readonly Uint8Array[];
-  /** Questions whose answers show the state. */
-  readonly questions: readonly Uint8Array[];
-  /** Questions for `subscribe`, if they differ. */
-  readonly watched?: readonly Uint8Array[];
-  /** How many histories it lives through; by default 20. One with very long commands follows them. */
+  /** At least one query. Together, their results should expose the whole state. */
+  readonly queries: readonly Uint8Array[];
+  /** Queries for `subscribe`. Defaults to `queries`. */
+  readonly subscriptionQueries?: readonly Uint8Array[];
+  /** The number of random histories. Defaults to 20. Histories with oversized inputs always run as well. */
   readonly histories?: number;
 }
 
 /**
- * Checks a machine, and throws an error that names the rule which it breaks, and how.
+ * Tests a state machine against the {@linkcode StateMachine} contract: determinism, snapshots, read
+ * isolation, buffer ownership and malformed input. Runs synchronously, without a cluster.
  *
- * @param make makes a new one, in its first state, at each call
- * @throws {MachineCheckError}
+ * @example
+ * ```ts
+ * import { checkStateMachine } from "@drafty/drafty/testing";
+ *
+ * checkStateMachine(() => {
+ *   let value = 0;
+ *   return {
+ *     name: "register",
+ *     sizeBytes: 1,
+ *     get digest() {
+ *       return value;
+ *     },
+ *     apply: (command) => Uint8Array.of(value = command[0] ?? value),
+ *     query: () => [Uint8Array.of(value)],
+ *     snapshot: () => [Uint8Array.of(value)],
+ *     restore([page]) {
+ *       value = page?.[0] ?? 0;
+ *     },
+ *   };
+ * }, { commands: [Uint8Array.of(1), Uint8Array.of(2)], queries: [new Uint8Array()] });
+ * ```
+ *
+ * @param create returns a new state machine in its initial state on each call
+ * @throws {ConformanceError} with code `brokenMachine` for the first violated rule, or `noSamples` if the
+ * samples are missing or invalid
  */
-export function checkStateMachine(make: () => StateMachine, samples: MachineSamples): void {
-  const { commands, questions, watched = questions, histories = 20 } = samples;
-  for (const [name, given] of Object.entries({ commands, questions, watched })) {
-    const at = given.findIndex((sample) => !(sample instanceof Uint8Array));
+export function checkStateMachine(create: () => StateMachine, samples: StateMachineSamples): void {
+  const { commands, queries, subscriptionQueries = queries, histories = 20 } = samples;
+  for (const [name, values] of Object.entries({ commands, queries, subscriptionQueries })) {
+    const at = values.findIndex((sample) => !(sample instanceof Uint8Array));
     if (at < 0) continue;
-    throw new MachineCheckError(
+    throw new ConformanceError(
       "noSamples",
-      `${name}[${at}] is no Uint8Array; give bytes, as TextEncoder makes them`,
+      `${name}[${at}] must be a Uint8Array; encode strings with TextEncoder`,
     );
   }
   if (commands.length === 0) {
-    throw new MachineCheckError("noSamples", "commands is empty; give some that change the state");
+    throw new ConformanceError("noSamples", "commands is empty; add a command that changes the state");
   }
-  if (questions.length === 0) {
-    throw new MachineCheckError("noSamples", "questions is empty; give some whose answers tell of it");
+  if (queries.length === 0) {
+    throw new ConformanceError("noSamples", "queries is empty; add a query that reads the state");
   }
-  const makeHost = (lend?: Lend) => new MachineHost(make(), lend);
+  const createHost = (copyInput?: CopyInput) => new MachineHost(create(), copyInput);
   let number = 0;
   const check = (history: readonly Uint8Array[], rules: readonly MachineRule[]) => {
     number++;
-    const trial = { make: makeHost, questions, watched, commands: history };
-    for (const { rule, problemOf } of rules) {
-      const problem = tried(problemOf, trial);
+    const context = { create: createHost, queries, subscriptionQueries, commands: history };
+    for (const { rule, findViolation } of rules) {
+      const problem = attempt(findViolation, context);
       if (problem === undefined) continue;
-      const mayBeSamples = samples.watched === undefined && rule.startsWith("subscribe()") &&
+      const mayBeSamples = samples.subscriptionQueries === undefined && rule.startsWith("subscribe()") &&
         problem.startsWith(THREW);
       const hint = mayBeSamples
-        ? ". If subscribe() takes other questions than query(), give those as watched"
+        ? ". If subscribe() and query() accept different queries, set subscriptionQueries"
         : "";
-      throw new MachineCheckError(
+      throw new ConformanceError(
         "brokenMachine",
-        `the state machine "${make().name}" breaks its contract: ${rule}. In history ${number}, ${problem}${hint}`,
+        `state machine "${create().name}" violates its contract: ${rule}. In history ${number}, ${problem}${hint}`,
         rule,
       );
     }
   };
-  for (const history of historiesOf(commands, histories)) check(history, MACHINE_RULES);
+  for (const history of generateHistories(commands, histories)) check(history, MACHINE_RULES);
   for (const history of largeResultHistories(commands)) check(history, APPLY_RULES);
-  // Last, because a machine that throws here should hear of its rule.
-  const host = makeHost();
-  if (commands.every((command) => host.levelOf(command) === Infinity)) {
-    throw new MachineCheckError(
+  // Checked last, so that a `requiredLevel()` that throws is reported as a rule violation.
+  const host = createHost();
+  if (commands.every((command) => host.requiredLevel(command) === Infinity)) {
+    throw new ConformanceError(
       "noSamples",
-      "levelOf() knows none of commands, so nothing was tried; give some that it knows",
+      "requiredLevel() returned Infinity for every sample command; add a command that it accepts",
     );
   }
 }
 
-/** A machine that throws in a trial has not kept its rule. The stack says in which of its methods. */
-function tried(problemOf: MachineRule["problemOf"], trial: Trial): string | undefined {
+/** Treats an exception as a violation. The top stack frame identifies the failing method. */
+function attempt(findViolation: MachineRule["findViolation"], context: CheckContext): string | undefined {
   try {
-    return problemOf(trial);
+    return findViolation(context);
   } catch (error) {
     const where = error instanceof Error ? /^\s*(at .*)$/m.exec(error.stack ?? "")?.[1] : undefined;
     return `${THREW}: ${error}${where === undefined ? "" : `, ${where}`}`;

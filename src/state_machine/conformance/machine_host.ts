@@ -1,31 +1,30 @@
 /**
- * Calls a state machine as a node does (`src/state_machine/replicated_state.ts`). Every rule goes through it: a machine that
- * got handier arguments here than on a node would pass the check, and fail in a cluster.
- *
- * The machine gets only copies, so it cannot change the samples.
+ * Calls a state machine the way a node does (`src/state_machine/replicated_state.ts`). Every rule uses this
+ * host, because more convenient arguments would hide bugs that appear in a cluster. Inputs are copied to
+ * protect the samples.
  *
  * @module
  */
 import {
-  digestOf,
-  dueOf,
-  type EntryPlace,
+  advanceTimeSync,
+  type EntryContext,
+  hashBytes,
   NO_TIME,
-  passTimeAtOnce,
-  restoreAtOnce,
+  readDeadline,
+  restoreSync,
   type StateMachine,
   type Subscription,
 } from "../mod.ts";
 import { PageSource } from "../page_source.ts";
 
-/** Makes the copy of a command, a question or a page that a machine gets. */
-export type Lend = (bytes: Uint8Array) => Uint8Array;
+/** Copies a command, query or page before it is passed to the state machine. */
+export type CopyInput = (bytes: Uint8Array) => Uint8Array;
 
-/** Odd, because a node aligns nothing. */
+/** Odd, because a node does not align its buffers. */
 const MARGIN_BYTES = 19;
 const FOREIGN_BYTE = 0x5a;
 
-/** On a node a command is a part of an entry, a question lies among others, and a page in a piece of a file. */
+/** On a node, commands, queries and pages may be views into larger buffers. */
 export function inLargerBuffer(bytes: Uint8Array): Uint8Array {
   const end = MARGIN_BYTES + bytes.length;
   const buffer = new Uint8Array(end + MARGIN_BYTES).fill(FOREIGN_BYTE, 0, MARGIN_BYTES).fill(
@@ -36,110 +35,115 @@ export function inLargerBuffer(bytes: Uint8Array): Uint8Array {
   return buffer.subarray(MARGIN_BYTES, end);
 }
 
-const BEGINNING: EntryPlace = { index: 0, ...NO_TIME };
+const INITIAL_CONTEXT: EntryContext = { index: 0, ...NO_TIME };
 
 export class MachineHost {
-  /** For what takes no arguments. */
-  readonly machine: Pick<StateMachine, "name" | "digest" | "sizeBytes" | "due" | "capture">;
+  /** Direct access to the members that take no arguments. */
+  readonly machine: Pick<StateMachine, "name" | "digest" | "sizeBytes" | "nextDeadline" | "snapshot">;
   readonly #machine: StateMachine;
-  readonly #lend: Lend;
+  readonly #copyInput: CopyInput;
   #appliedCount = 0;
-  /** Of the last command. */
-  #place = BEGINNING;
+  /** The context of the last entry. */
+  #context = INITIAL_CONTEXT;
 
-  constructor(machine: StateMachine, lend: Lend = inLargerBuffer) {
+  constructor(machine: StateMachine, copyInput: CopyInput = inLargerBuffer) {
     this.machine = this.#machine = machine;
-    this.#lend = lend;
+    this.#copyInput = copyInput;
   }
 
-  /** Applies a command as the next entry, and returns the result. Time passes before the first of a batch. */
+  /** Applies a command as the next entry. Time advances before the first command of each batch. */
   apply(command: Uint8Array): Uint8Array {
     this.wait();
-    return this.#applyHere(command);
+    return this.#callApply(command);
   }
 
-  /** The next entry has no command: a leader has only logged the time. */
+  /** Applies an entry that has a timestamp but no command. */
   wait(): void {
-    const { elapsedMs } = this.#place;
-    this.#goTo(this.#appliedCount + 1);
-    const due = this.#place.elapsedMs === elapsedMs ? undefined : dueOf(this.#machine);
-    if (due !== undefined && (due.timeMs <= this.#place.timeMs || due.elapsedMs <= this.#place.elapsedMs)) {
-      passTimeAtOnce(this.#machine, { ...this.#place });
+    const { elapsedMs } = this.#context;
+    this.#seek(this.#appliedCount + 1);
+    const deadline = this.#context.elapsedMs === elapsedMs ? undefined : readDeadline(this.#machine);
+    if (
+      deadline !== undefined &&
+      (deadline.timeMs <= this.#context.timeMs || deadline.elapsedMs <= this.#context.elapsedMs)
+    ) {
+      advanceTimeSync(this.#machine, { ...this.#context });
     }
   }
 
-  /** No time passes since the last command, so only this one can change the state. */
-  applyAtOnce(command: Uint8Array): Uint8Array {
-    this.#place = { ...this.#place, index: placeOf(this.#appliedCount++).index };
-    return this.#applyHere(command);
+  /** Does not advance time, so any state change comes from the command. */
+  applyWithoutTime(command: Uint8Array): Uint8Array {
+    this.#context = { ...this.#context, index: entryContextAt(this.#appliedCount++).index };
+    return this.#callApply(command);
   }
 
   applyAll(commands: readonly Uint8Array[]): Uint8Array[] {
     return commands.map((command) => this.apply(command));
   }
 
-  prepare(commands: readonly Uint8Array[]): void {
-    this.#machine.prepare?.(commands.map((command) => this.#lend(command)));
+  prefetch(commands: readonly Uint8Array[]): void {
+    this.#machine.prefetch?.(commands.map((command) => this.#copyInput(command)));
   }
 
-  /** 0 if the machine has no levels. */
-  levelOf(command: Uint8Array): number {
-    return this.#machine.levelOf === undefined ? 0 : this.#machine.levelOf(this.#lend(command));
+  requiredLevel(command: Uint8Array): number {
+    return this.#machine.requiredLevel === undefined
+      ? 0
+      : this.#machine.requiredLevel(this.#copyInput(command));
   }
 
-  query(question: Uint8Array): Iterable<Uint8Array> {
-    return this.#machine.query(this.#lend(question));
+  query(query: Uint8Array): Iterable<Uint8Array> {
+    return this.#machine.query(this.#copyInput(query));
   }
 
-  /** A node gives this question a buffer of its own, because the machine may keep it for long. */
-  subscribe(question: Uint8Array, changed: () => void): Subscription | undefined {
-    return this.#machine.subscribe?.(new Uint8Array(question), changed);
+  /** As on a node, the query gets its own buffer, because the state machine may retain it. */
+  subscribe(query: Uint8Array, changed: () => void): Subscription | undefined {
+    return this.#machine.subscribe?.(new Uint8Array(query), changed);
   }
 
   /**
-   * Hands over pages that can be walked once. Returns whether the machine took them all: a node refuses the snapshot
-   * if it did not.
+   * Restores from a single-use iterable. Returns whether all pages were consumed, which a node requires.
    *
-   * @param appliedCount after how many commands the pages were captured
+   * @param appliedCount the number of commands that the snapshot covers
    */
   restore(pages: Iterable<Uint8Array>, appliedCount: number): boolean {
-    const source = new PageSource(this.#lent(pages));
-    this.#goTo(appliedCount);
-    restoreAtOnce(this.#machine, source, this.#place.index);
+    const source = new PageSource(this.#copyPages(pages));
+    this.#seek(appliedCount);
+    restoreSync(this.#machine, source, this.#context.index);
     return source.next() === undefined;
   }
 
-  /** What a node does after `restore` has failed. */
+  /** Restores the initial state, as a node does after `restore` fails. */
   reset(): void {
-    this.#goTo(0);
-    restoreAtOnce(this.#machine, []);
+    this.#seek(0);
+    restoreSync(this.#machine, []);
   }
 
-  #goTo(appliedCount: number): void {
+  #seek(appliedCount: number): void {
     this.#appliedCount = appliedCount;
-    this.#place = appliedCount === 0 ? BEGINNING : placeOf(appliedCount - 1);
+    this.#context = appliedCount === 0 ? INITIAL_CONTEXT : entryContextAt(appliedCount - 1);
   }
 
-  #applyHere(command: Uint8Array): Uint8Array {
-    return this.#machine.apply(this.#lend(command), { ...this.#place, digest: digestOf(command) });
+  #callApply(command: Uint8Array): Uint8Array {
+    return this.#machine.apply(this.#copyInput(command), { ...this.#context, digest: hashBytes(command) });
   }
 
-  *#lent(pages: Iterable<Uint8Array>): Generator<Uint8Array> {
-    for (const page of pages) yield this.#lend(page);
+  *#copyPages(pages: Iterable<Uint8Array>): Generator<Uint8Array> {
+    for (const page of pages) yield this.#copyInput(page);
   }
 }
 
-/** Pauses grow by this factor, from a millisecond to some weeks, and then begin anew. So short and long timers ring. */
+/**
+ * Gaps between commands grow from 1 ms to several weeks and then repeat, so that short and long timers fire.
+ */
 const PAUSES = { factor: 1.45, count: 60 };
 
-/** Of every so many commands, the last few are one batch: they have the same time, and only their order differs. */
+/** The last `length` of each `every` commands form a batch and share a timestamp. */
 const BATCHES = { every: 7, length: 3 };
 
 /** Wall-clock time moves back once in this many commands, as it does when clocks are corrected. */
 const CLOCK_SET_BACK_EVERY = 23;
 
-/** Where the command with this number stands in the log, counted from 0, and what time it is there. */
-function placeOf(number: number): EntryPlace {
+/** The log index and time of the command with this zero-based number. */
+function entryContextAt(number: number): EntryContext {
   const { factor, count } = PAUSES;
   const inBatch = Math.max(0, number % BATCHES.every - (BATCHES.every - BATCHES.length));
   const first = number - inBatch;

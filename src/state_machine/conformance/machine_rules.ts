@@ -1,447 +1,506 @@
 /**
- * What the contract of a state machine says, as trials: each returns what is wrong, if anything is.
+ * The state machine contract as executable rules. Each check returns a description of the violation, or
+ * undefined.
  *
  * @module
  */
 import {
-  MAX_ANSWER_BYTES,
   MAX_MACHINE_NAME_BYTES,
   MAX_PAGE_BYTES,
-  MAX_QUESTION_BYTES,
+  MAX_QUERY_BYTES,
+  MAX_QUERY_RESULT_BYTES,
   MAX_RESULT_BYTES,
 } from "../../../packraft/mod.ts";
-import { digestOf, shownKind, type Subscription } from "../mod.ts";
-import { inAnotherWorld } from "./altered_environment.ts";
-import { differenceOf, digestOfAll, pagesOf, shown, stateOf, type Trial } from "./check_context.ts";
-import { movingAnswers, movingCapture, overlappingReaders, queryAcrossRestore } from "./isolation_rules.ts";
+import { describeType, hashBytes, type Subscription } from "../mod.ts";
+import { withAlteredEnvironment } from "./altered_environment.ts";
+import {
+  type CheckContext,
+  diffStates,
+  formatBytes,
+  hashChunks,
+  hashSnapshot,
+  observeState,
+} from "./check_context.ts";
+import {
+  checkConcurrentReaders,
+  checkQueryAcrossRestore,
+  checkQueryIsolation,
+  checkSnapshotIsolation,
+} from "./isolation_rules.ts";
 import type { MachineHost } from "./machine_host.ts";
-import { changesCommand, ignoresOffset, keepsCommand, sharedAnswer } from "./memory_rules.ts";
+import {
+  checkByteOffset,
+  checkCommandNotRetained,
+  checkCommandUnmodified,
+  checkResultBuffers,
+} from "./memory_rules.ts";
 
-/** Something happens before each run of so many commands. Before each command it would make the check slow. */
+/** Node-local calls are interleaved once per this many commands, to keep the check fast. */
 const RUN_COMMANDS = 16;
 
 export interface MachineRule {
-  /** What it is that must hold. */
+  /** The requirement, as shown in errors. */
   readonly rule: string;
-  readonly problemOf: (trial: Trial) => string | undefined;
+  readonly findViolation: (context: CheckContext) => string | undefined;
 }
 
 /** The rules that only call `apply()`, and are cheap enough for many more histories. */
 export const APPLY_RULES: readonly MachineRule[] = [{
-  rule: "no bytes make apply() throw, and no time passTime()",
-  problemOf: whatApplyThrows,
-}, { rule: `a result has at most ${MAX_RESULT_BYTES} B, in a Uint8Array`, problemOf: wrongResult }];
+  rule: "apply() and advanceTime() must not throw",
+  findViolation: checkApplyDoesNotThrow,
+}, {
+  rule: `apply() must return a Uint8Array of at most ${MAX_RESULT_BYTES} B`,
+  findViolation: checkResults,
+}];
 
-/** In the best order for mending them. */
+/** In the order in which violations are best fixed. */
 export const MACHINE_RULES: readonly MachineRule[] = [
-  { rule: `name is a text of 1 to ${MAX_MACHINE_NAME_BYTES} B`, problemOf: wrongName },
+  { rule: `name must be a string of 1 to ${MAX_MACHINE_NAME_BYTES} B`, findViolation: checkName },
   {
-    rule: "commands, questions and pages are read from their byteOffset, and only to their length",
-    problemOf: ignoresOffset,
+    rule: "the byteOffset and length of commands, queries and pages must be respected",
+    findViolation: checkByteOffset,
   },
   ...APPLY_RULES,
-  { rule: "pages have 1 B to 2 MiB, and answers at most 1 MiB, each in a Uint8Array", problemOf: wrongPiece },
-  { rule: "each answer has memory of its own", problemOf: sharedAnswer },
-  { rule: "the bytes of a command are not changed", problemOf: changesCommand },
   {
-    rule: "the same commands make the same state and have the same results, at any time and with any luck",
-    problemOf: dependsOnWorld,
+    rule: "pages (1 B to 2 MiB) and query results (at most 1 MiB) must be Uint8Arrays",
+    findViolation: checkOutputLimits,
   },
-  { rule: "a result stays as it was given", problemOf: changedResult },
-  { rule: "the bytes of a command are read while it is applied, and not kept", problemOf: keepsCommand },
-  { rule: "digest is equal where states are equal, and different where they differ", problemOf: wrongDigest },
-  { rule: "sizeBytes is about what capture() gives", problemOf: wrongSize },
+  { rule: "query results must not reuse a buffer", findViolation: checkResultBuffers },
+  { rule: "commands must not be modified", findViolation: checkCommandUnmodified },
   {
-    rule: "capture() gives the state at the moment at which its first page was taken",
-    problemOf: movingCapture,
+    rule: "apply() must be deterministic, independent of clocks and random numbers",
+    findViolation: checkDeterminism,
   },
-  { rule: "restore() brings back all that was captured, and nothing else", problemOf: badRestore },
-  { rule: "restore() without pages brings back the beginning", problemOf: badBeginning },
-  { rule: "query() answers from the moment at which its first answer was taken", problemOf: movingAnswers },
-  { rule: "queries and captures that overlap show each its own moment", problemOf: overlappingReaders },
-  { rule: "a query outlasts restore(), and its end changes nothing", problemOf: queryAcrossRestore },
-  { rule: "prepare() changes nothing, whatever the commands", problemOf: changingPreparation },
-  { rule: "levelOf() gives a whole number from 0, or Infinity, for any bytes", problemOf: noLevel },
+  { rule: "a result must not change after it is returned", findViolation: checkResultsImmutable },
+  { rule: "a command's buffer must not be retained after apply()", findViolation: checkCommandNotRetained },
   {
-    rule: "levelOf() goes by the bytes alone, and a command that it does not know changes nothing",
-    problemOf: wrongLevel,
+    rule: "digest must be equal for equal states and differ for different states",
+    findViolation: checkDigest,
   },
-  { rule: "query() changes nothing, whatever the question", problemOf: changingQuestion },
-  { rule: "subscribe() changes nothing, whatever the question", problemOf: changingSubscription },
+  { rule: "sizeBytes must approximate the snapshot size", findViolation: checkSize },
   {
-    rule: "subscribe() tells all that happens, once, in Uint8Arrays, and says when there is something",
-    problemOf: badSubscription,
+    rule: "snapshot() must reflect the state when its first page was read",
+    findViolation: checkSnapshotIsolation,
   },
-  { rule: "results and states do not depend on what one node alone is asked", problemOf: localTrace },
-  { rule: "restore() brings back what is due", problemOf: lostTimer },
-  { rule: "subscribers do not disturb each other", problemOf: disturbedSubscriber },
+  { rule: "restore() must reproduce exactly the state in the snapshot", findViolation: checkRestore },
+  { rule: "restore() with no pages must reset to the initial state", findViolation: checkReset },
+  {
+    rule: "query() must reflect the state when its first result was read",
+    findViolation: checkQueryIsolation,
+  },
+  {
+    rule: "concurrent queries and snapshots must be isolated from each other",
+    findViolation: checkConcurrentReaders,
+  },
+  {
+    rule: "an open query must survive restore() without affecting the new state",
+    findViolation: checkQueryAcrossRestore,
+  },
+  { rule: "prefetch() must not change the state", findViolation: checkPrefetchReadOnly },
+  {
+    rule: "requiredLevel() must return a non-negative integer or Infinity for any input",
+    findViolation: checkLevelRange,
+  },
+  {
+    rule: "requiredLevel() must depend only on the command, and unknown commands must have no effect",
+    findViolation: checkLevelConsistency,
+  },
+  { rule: "query() must not change the state", findViolation: checkQueryReadOnly },
+  { rule: "subscribe() must not change the state", findViolation: checkSubscribeReadOnly },
+  {
+    rule: "subscribe() must deliver each event once, as a Uint8Array, and signal it with changed()",
+    findViolation: checkEventDelivery,
+  },
+  { rule: "results and state must not depend on node-local calls", findViolation: checkNodeLocalCalls },
+  { rule: "restore() must restore nextDeadline", findViolation: checkDeadlineRestored },
+  { rule: "subscribers must not affect each other", findViolation: checkSubscriberIsolation },
 ];
 
-// ------------------------------------------------------------------------------------------- the rules
-
-function wrongName({ make }: Trial): string | undefined {
-  const { name } = make().machine;
-  if (typeof name !== "string") return `it was ${shownKind(name)}`;
-  if (!name.isWellFormed()) return "it had half of a surrogate pair, which UTF-8 cannot hold";
+function checkName({ create }: CheckContext): string | undefined {
+  const { name } = create().machine;
+  if (typeof name !== "string") return `it was ${describeType(name)}`;
+  if (!name.isWellFormed()) return "it contained a lone surrogate, which UTF-8 cannot encode";
   const { length } = new TextEncoder().encode(name);
-  return length >= 1 && length <= MAX_MACHINE_NAME_BYTES ? undefined : `it had ${length} B`;
+  return length >= 1 && length <= MAX_MACHINE_NAME_BYTES ? undefined : `it was ${length} B long`;
 }
 
-function whatApplyThrows({ make, commands }: Trial): string | undefined {
-  const host = make();
+function checkApplyDoesNotThrow({ create, commands }: CheckContext): string | undefined {
+  const host = create();
   for (const command of commands) {
     try {
       host.apply(command);
     } catch (error) {
-      return `${shown(command)}, or the time that passed before it, made it throw: ${error}`;
+      return `it threw on command ${formatBytes(command)} or while advancing time before it: ${error}`;
     }
   }
 }
 
-function wrongResult({ make, commands }: Trial): string | undefined {
-  for (const [at, result] of make().applyAll(commands).entries()) {
-    if (!(result instanceof Uint8Array)) return `for ${shown(commands[at])} it gave ${shownKind(result)}`;
+function checkResults({ create, commands }: CheckContext): string | undefined {
+  for (const [at, result] of create().applyAll(commands).entries()) {
+    if (!(result instanceof Uint8Array)) {
+      return `it returned ${describeType(result)} for ${formatBytes(commands[at])}`;
+    }
     if (result.length > MAX_RESULT_BYTES) {
-      return `the result of ${shown(commands[at])} had ${result.length} B`;
+      return `the result of ${formatBytes(commands[at])} was ${result.length} B long`;
     }
   }
 }
 
-function wrongPiece({ make, commands, questions }: Trial): string | undefined {
-  const host = make();
+function checkOutputLimits({ create, commands, queries }: CheckContext): string | undefined {
+  const host = create();
   host.applyAll(commands);
-  for (const page of host.machine.capture()) {
-    if (!(page instanceof Uint8Array)) return `capture() gave ${shownKind(page)} as a page`;
-    if (page.length < 1 || page.length > MAX_PAGE_BYTES) return `there was a page of ${page.length} B`;
+  for (const page of host.machine.snapshot()) {
+    if (!(page instanceof Uint8Array)) return `snapshot() returned ${describeType(page)} as a page`;
+    if (page.length < 1 || page.length > MAX_PAGE_BYTES) return `a page was ${page.length} B long`;
   }
-  for (const answer of questions.flatMap((question) => [...host.query(question)])) {
-    if (!(answer instanceof Uint8Array)) return `query() gave ${shownKind(answer)} as an answer`;
-    if (answer.length > MAX_ANSWER_BYTES) return `there was an answer of ${answer.length} B`;
+  for (const result of queries.flatMap((query) => [...host.query(query)])) {
+    if (!(result instanceof Uint8Array)) return `query() returned ${describeType(result)} as a result`;
+    if (result.length > MAX_QUERY_RESULT_BYTES) return `a query result was ${result.length} B long`;
   }
 }
 
-function dependsOnWorld(trial: Trial): string | undefined {
-  const live = () => {
-    const host = trial.make();
-    const results = host.applyAll(trial.commands).map(digestOf);
-    return { results, state: stateOf(host, trial) };
+function checkDeterminism(context: CheckContext): string | undefined {
+  const run = () => {
+    const host = context.create();
+    const results = host.applyAll(context.commands).map(hashBytes);
+    return { results, state: observeState(host, context) };
   };
-  const [first, second] = [live(), inAnotherWorld(live)];
-  const at = first.results.findIndex((result, place) => result !== second.results[place]);
-  if (at >= 0) return `the result of ${shown(trial.commands[at])} was different in a second run`;
-  return differenceOf(first.state, second.state, "in a second run");
+  const [first, second] = [run(), withAlteredEnvironment(run)];
+  const at = first.results.findIndex((result, index) => result !== second.results[index]);
+  if (at >= 0) return `the result of ${formatBytes(context.commands[at])} was different in a second run`;
+  return diffStates(first.state, second.state, "in a second run");
 }
 
-function changedResult({ make, commands }: Trial): string | undefined {
-  const host = make();
-  const kept: { readonly result: Uint8Array; readonly digest: number }[] = [];
+function checkResultsImmutable({ create, commands }: CheckContext): string | undefined {
+  const host = create();
+  const cached: { readonly result: Uint8Array; readonly digest: number }[] = [];
   for (const command of commands) {
     const result = host.apply(command);
-    kept.push({ result, digest: digestOf(result) });
+    cached.push({ result, digest: hashBytes(result) });
   }
-  const changed = kept.findIndex(({ result, digest }) => digestOf(result) !== digest);
+  const changed = cached.findIndex(({ result, digest }) => hashBytes(result) !== digest);
   return changed < 0
     ? undefined
-    : `the result of ${shown(commands[changed])} changed when later commands were applied`;
+    : `the result of ${formatBytes(commands[changed])} changed when later commands were applied`;
 }
 
-function wrongDigest({ make, commands }: Trial): string | undefined {
-  const host = make();
-  const statesByDigest = new Map([[host.machine.digest >>> 0, pagesOf(host)]]);
-  const digestsByState = new Map([[pagesOf(host), host.machine.digest >>> 0]]);
+function checkDigest({ create, commands }: CheckContext): string | undefined {
+  const host = create();
+  const statesByDigest = new Map([[host.machine.digest >>> 0, hashSnapshot(host)]]);
+  const digestsByState = new Map([[hashSnapshot(host), host.machine.digest >>> 0]]);
   for (const command of commands) {
     host.apply(command);
-    const [digest, state] = [host.machine.digest >>> 0, pagesOf(host)];
+    const [digest, state] = [host.machine.digest >>> 0, hashSnapshot(host)];
     if ((statesByDigest.get(digest) ?? state) !== state) {
-      return `after ${shown(command)} the digest was that of an earlier, different state`;
+      return `after ${formatBytes(command)}, the digest matched that of an earlier, different state`;
     }
     if ((digestsByState.get(state) ?? digest) !== digest) {
-      return `after ${shown(command)} the pages were those of an earlier state, but the digest was different`;
+      return `after ${formatBytes(command)}, the pages matched an earlier state but the digest did not`;
     }
     statesByDigest.set(digest, state);
     digestsByState.set(state, digest);
   }
 }
 
-/** A difference of this size does not matter. */
-const SMALL_BYTES = 64 * 1024;
+const SIZE_TOLERANCE_BYTES = 64 * 1024;
 
-function wrongSize({ make, commands }: Trial): string | undefined {
-  const host = make();
+function checkSize({ create, commands }: CheckContext): string | undefined {
+  const host = create();
   host.applyAll(commands);
   const { sizeBytes } = host.machine;
-  const captured = [...host.machine.capture()].reduce((sum, { length }) => sum + length, 0);
-  const isNear = sizeBytes >= 0 && 4 * sizeBytes + SMALL_BYTES >= captured &&
-    sizeBytes <= 4 * captured + SMALL_BYTES;
-  return isNear ? undefined : `it was ${sizeBytes}, and ${captured} B were captured`;
+  const snapshotBytes = [...host.machine.snapshot()].reduce((sum, { length }) => sum + length, 0);
+  const isNear = sizeBytes >= 0 && 4 * sizeBytes + SIZE_TOLERANCE_BYTES >= snapshotBytes &&
+    sizeBytes <= 4 * snapshotBytes + SIZE_TOLERANCE_BYTES;
+  return isNear ? undefined : `it was ${sizeBytes} for a snapshot of ${snapshotBytes} B`;
 }
 
-function badRestore(trial: Trial): string | undefined {
-  const { make, commands } = trial;
-  const [host, copy] = [make(), make()];
+function checkRestore(context: CheckContext): string | undefined {
+  const { create, commands } = context;
+  const [host, copy] = [create(), create()];
   const half = commands.length >>> 1;
   host.applyAll(commands.slice(0, half));
-  copy.applyAll(commands.toReversed()); // all of which has to go
-  const hint = "the pages are no array, and can be walked only once";
-  if (!copy.restore(host.machine.capture(), half)) return `it did not take all pages (${hint})`;
-  const difference = differenceOf(stateOf(host, trial), stateOf(copy, trial), "after restore()");
-  if (difference !== undefined) return `${difference} (does it restore all fields? And ${hint})`;
-  const [own, copied] = [host, copy].map((one) => one.applyAll(commands.slice(half)).map(digestOf));
-  if (own?.join() !== copied?.join()) return "after restore() the same commands had different results";
-  return differenceOf(stateOf(host, trial), stateOf(copy, trial), "after restore() and the same commands");
+  copy.applyAll(commands.toReversed()); // state that restore() must discard
+  const hint = "pages is not an array and can be iterated only once";
+  if (!copy.restore(host.machine.snapshot(), half)) return `it did not consume all pages (${hint})`;
+  const difference = diffStates(observeState(host, context), observeState(copy, context), "after restore()");
+  if (difference !== undefined) return `${difference} (check that every field is restored; ${hint})`;
+  const [mutable, copied] = [host, copy].map((one) => one.applyAll(commands.slice(half)).map(hashBytes));
+  if (mutable?.join() !== copied?.join()) return "after restore() the same commands had different results";
+  return diffStates(
+    observeState(host, context),
+    observeState(copy, context),
+    "after restore() and the same commands",
+  );
 }
 
-/** No command follows, because one might set the timer again. */
-function lostTimer({ make, commands }: Trial): string | undefined {
-  // Also right after the first timer is set: later pauses are so long that a short one is seldom running.
-  const scout = make();
+/** Applies no commands after the restore, because one might set the timer again. */
+function checkDeadlineRestored({ create, commands }: CheckContext): string | undefined {
+  // Also test right after the first timer is set: later gaps are so long that a short timer is rarely
+  // pending.
+  const probe = create();
   const firstDue = 1 + commands.findIndex((command) => {
-    scout.apply(command);
-    const { timeMs = Infinity, elapsedMs = Infinity } = scout.machine.due ?? {};
+    probe.apply(command);
+    const { timeMs = Infinity, elapsedMs = Infinity } = probe.machine.nextDeadline ?? {};
     return Math.min(timeMs, elapsedMs) < Infinity;
   });
   if (firstDue === 0) return undefined;
   for (const appliedCount of [firstDue, commands.length >>> 1]) {
-    const [host, copy] = [make(), make()];
+    const [host, copy] = [create(), create()];
     host.applyAll(commands.slice(0, appliedCount));
-    copy.restore(host.machine.capture(), appliedCount);
+    copy.restore(host.machine.snapshot(), appliedCount);
     for (let count = appliedCount; count < commands.length; count++) {
       for (const one of [host, copy]) one.wait();
       if (host.machine.digest >>> 0 === copy.machine.digest >>> 0) continue;
-      return "when only time passed after restore(), its digest was different; set due from the pages";
+      return "the digest differed when time advanced after restore(); derive nextDeadline from the pages";
     }
   }
 }
 
-function badBeginning(trial: Trial): string | undefined {
-  const { make, commands } = trial;
-  const beginning = stateOf(make(), trial);
-  const host = make();
+function checkReset(context: CheckContext): string | undefined {
+  const { create, commands } = context;
+  const initial = observeState(create(), context);
+  const host = create();
   host.applyAll(commands);
-  const pages = [...host.machine.capture()];
+  const pages = [...host.machine.snapshot()];
   host.restore([], 0);
-  const difference = differenceOf(beginning, stateOf(host, trial), "after restore([])");
+  const difference = diffStates(initial, observeState(host, context), "after restore([])");
   if (difference !== undefined) return difference;
   try {
-    host.restore(breakingOff(pages), commands.length);
+    host.restore(failBeforeLastPage(pages), commands.length);
   } catch {
-    // The pages threw, as they were meant to.
+    // The injected read error.
   }
   host.reset();
-  return differenceOf(beginning, stateOf(host, trial), "after a failed restore() and then restore([])");
+  return diffStates(initial, observeState(host, context), "after a failed restore() and then restore([])");
 }
 
-function* breakingOff(pages: readonly Uint8Array[]): Generator<Uint8Array> {
+function* failBeforeLastPage(pages: readonly Uint8Array[]): Generator<Uint8Array> {
   yield* pages.slice(0, -1);
-  throw new Error("the disk failed");
+  throw new Error("simulated disk failure");
 }
 
-function changingPreparation(trial: Trial): string | undefined {
-  const { make, commands } = trial;
-  const host = make();
+function checkPrefetchReadOnly(context: CheckContext): string | undefined {
+  const { create, commands } = context;
+  const host = create();
   const half = commands.length >>> 1;
   host.applyAll(commands.slice(0, half));
-  const before = stateOf(host, trial);
-  host.prepare(commands);
-  return differenceOf(before, stateOf(host, trial), "after prepare()");
+  const before = observeState(host, context);
+  host.prefetch(commands);
+  return diffStates(before, observeState(host, context), "after prefetch()");
 }
 
-function noLevel({ make, commands }: Trial): string | undefined {
-  const host = make();
+function checkLevelRange({ create, commands }: CheckContext): string | undefined {
+  const host = create();
   for (const command of commands) {
     try {
-      const level = host.levelOf(command);
+      const level = host.requiredLevel(command);
       if (level === Infinity || (Number.isInteger(level) && level >= 0)) continue;
-      return `for ${shown(command)} it gave ${typeof level === "number" ? level : shownKind(level)}`;
+      return `it returned ${typeof level === "number" ? level : describeType(level)} for ${
+        formatBytes(command)
+      }`;
     } catch (error) {
-      return `it threw at ${shown(command)}: ${error}`;
+      return `it threw on ${formatBytes(command)}: ${error}`;
     }
   }
 }
 
-function wrongLevel({ make, commands }: Trial): string | undefined {
-  const [host, untouched] = [make(), make()];
+function checkLevelConsistency({ create, commands }: CheckContext): string | undefined {
+  const [host, untouched] = [create(), create()];
   for (const command of commands) {
-    const level = host.levelOf(command);
-    if (level !== untouched.levelOf(command)) return `the level of ${shown(command)} depended on the state`;
+    const level = host.requiredLevel(command);
+    if (level !== untouched.requiredLevel(command)) {
+      return `the level of ${formatBytes(command)} depended on the state`;
+    }
     if (level !== Infinity) host.apply(command);
-    else if (changesState(host, command)) return `${shown(command)} changed the state`;
+    else if (changesState(host, command)) return `${formatBytes(command)} changed the state`;
   }
 }
 
 function changesState(host: MachineHost, command: Uint8Array): boolean {
-  const before = [host.machine.digest, pagesOf(host)].join();
-  host.applyAtOnce(command);
-  return [host.machine.digest, pagesOf(host)].join() !== before;
+  const before = [host.machine.digest, hashSnapshot(host)].join();
+  host.applyWithoutTime(command);
+  return [host.machine.digest, hashSnapshot(host)].join() !== before;
 }
 
-function changingQuestion(trial: Trial): string | undefined {
-  return changeByAsking(trial, trial.questions, (host, question) => {
-    const walk = host.query(question)[Symbol.iterator]();
-    if (walk.next().done !== true) walk.return?.();
-    for (const _ of host.query(question));
+function checkQueryReadOnly(context: CheckContext): string | undefined {
+  return checkReadOnly(context, context.queries, (host, query) => {
+    const iterator = host.query(query)[Symbol.iterator]();
+    if (iterator.next().done !== true) iterator.return?.();
+    for (const _ of host.query(query));
   });
 }
 
-function changingSubscription(trial: Trial): string | undefined {
-  const { make, commands, watched } = trial;
-  const [host, unwatched] = [make(), make()];
-  const subscriptions = watched.flatMap((question) => host.subscribe(question, () => {}) ?? []);
+function checkSubscribeReadOnly(context: CheckContext): string | undefined {
+  const { create, commands, subscriptionQueries } = context;
+  const [host, unwatched] = [create(), create()];
+  const subscriptions = subscriptionQueries.flatMap((query) => host.subscribe(query, () => {}) ?? []);
   if (subscriptions.length === 0) return undefined;
   for (const one of [host, unwatched]) one.applyAll(commands);
-  for (const subscription of subscriptions) newsOf(subscription);
-  return differenceOf(stateOf(unwatched, trial), stateOf(host, trial), "with a subscriber") ??
-    changeByAsking(trial, watched, (asked, question) => asked.subscribe(question, () => {})?.end());
+  for (const subscription of subscriptions) drainEvents(subscription);
+  return diffStates(observeState(unwatched, context), observeState(host, context), "with a subscriber") ??
+    checkReadOnly(
+      context,
+      subscriptionQueries,
+      (target, query) => target.subscribe(query, () => {})?.close(),
+    );
 }
 
-/** Asks the questions, and the commands as well: a client can send any bytes. */
-function changeByAsking(
-  trial: Trial,
-  questions: readonly Uint8Array[],
-  ask: (host: MachineHost, question: Uint8Array) => void,
+/** Also sends the commands as queries, because a client can send arbitrary bytes. */
+function checkReadOnly(
+  context: CheckContext,
+  queries: readonly Uint8Array[],
+  send: (host: MachineHost, query: Uint8Array) => void,
 ): string | undefined {
-  const host = trial.make();
-  host.applyAll(trial.commands);
-  const before = stateOf(host, trial);
+  const host = context.create();
+  host.applyAll(context.commands);
+  const before = observeState(host, context);
   for (
-    const question of [
-      ...questions,
-      ...trial.commands.map((bytes) => bytes.subarray(0, MAX_QUESTION_BYTES)),
+    const query of [
+      ...queries,
+      ...context.commands.map((bytes) => bytes.subarray(0, MAX_QUERY_BYTES)),
     ]
   ) {
     try {
-      ask(host, question);
+      send(host, query);
     } catch {
-      // That is how it says that this is not a question.
+      // Throwing is the correct way to reject an invalid query.
     }
-    const difference = differenceOf(before, stateOf(host, trial), `after the question ${shown(question)}`);
+    const difference = diffStates(before, observeState(host, context), `after query ${formatBytes(query)}`);
     if (difference !== undefined) return difference;
   }
 }
 
-function badSubscription({ make, commands, watched }: Trial): string | undefined {
-  for (const question of watched) {
-    const [prompt, late] = [make(), make()].map((host) => {
+function checkEventDelivery({ create, commands, subscriptionQueries }: CheckContext): string | undefined {
+  for (const query of subscriptionQueries) {
+    const [fast, slow] = [create(), create()].map((host) => {
       const subscriber = { host, isCalled: false };
       return Object.assign(subscriber, {
-        subscription: host.subscribe(question, () => subscriber.isCalled = true),
+        subscription: host.subscribe(query, () => subscriber.isCalled = true),
       });
     });
-    if (prompt?.subscription === undefined || late?.subscription === undefined) return undefined;
-    // A node looks once without being called.
-    const told = newsOf(prompt.subscription, copyOf);
+    if (fast?.subscription === undefined || slow?.subscription === undefined) return undefined;
+    // A node polls once without waiting for changed().
+    const received = drainEvents(fast.subscription, copyBytes);
     for (const command of commands) {
-      prompt.isCalled = false;
-      prompt.host.apply(command);
-      const news = newsOf(prompt.subscription, copyOf);
-      told.push(...news);
-      const wrong = told.findIndex((one) => !(one instanceof Uint8Array));
-      if (wrong >= 0) return `next() gave ${shownKind(told[wrong])} as news; give bytes, or undefined`;
-      const long = news.find(({ length }) => length > MAX_ANSWER_BYTES);
-      if (long !== undefined) return `there was news of ${long.length} B; give at most 1 MiB`;
-      if (news.length > 0 && !prompt.isCalled) {
-        const orTime = "passTime" in prompt.host.machine ? ", or after passTime() before it" : "";
-        return `there was news after ${shown(command)}${orTime}, and changed() was not called`;
+      fast.isCalled = false;
+      fast.host.apply(command);
+      const events = drainEvents(fast.subscription, copyBytes);
+      received.push(...events);
+      const wrong = received.findIndex((one) => !(one instanceof Uint8Array));
+      if (wrong >= 0) {
+        return `next() returned ${describeType(received[wrong])}; expected a Uint8Array or undefined`;
+      }
+      const long = events.find(({ length }) => length > MAX_QUERY_RESULT_BYTES);
+      if (long !== undefined) return `an event was ${long.length} B long; the limit is 1 MiB`;
+      if (events.length > 0 && !fast.isCalled) {
+        const orTime = "advanceTime" in fast.host.machine ? " or the preceding advanceTime()" : "";
+        return `${formatBytes(command)}${orTime} produced an event without calling changed()`;
       }
     }
-    late.host.applyAll(commands);
-    // A machine may end the subscription of a slow reader instead of keeping all news for it.
-    if (digestOfAll(told) !== digestOfAll(newsOf(late.subscription)) && late.subscription.isOver !== true) {
-      return `two subscribers to ${
-        shown(question)
-      } got different news: one read after each command, one at the end (has each its own memory?)`;
+    slow.host.applyAll(commands);
+    // A state machine may drop a slow subscriber instead of buffering all its events.
+    if (
+      hashChunks(received) !== hashChunks(drainEvents(slow.subscription)) && slow.subscription.done !== true
+    ) {
+      return `a fast and a slow subscriber to ${formatBytes(query)} received different events; ` +
+        "check that events do not reuse a buffer";
     }
-    late.isCalled = false;
-    late.subscription.end();
-    late.host.applyAll(commands);
-    if (late.isCalled) return "changed() was called after end()";
+    slow.isCalled = false;
+    slow.subscription.close();
+    slow.host.applyAll(commands);
+    if (slow.isCalled) return "changed() was called after close()";
   }
 }
 
-function disturbedSubscriber({ make, commands, watched }: Trial): string | undefined {
-  for (const question of watched) {
-    const [quiet, busy] = [make(), make()];
+function checkSubscriberIsolation(
+  { create, commands, subscriptionQueries }: CheckContext,
+): string | undefined {
+  for (const query of subscriptionQueries) {
+    const [quiet, busy] = [create(), create()];
     const readers = [quiet, busy, busy].map((host) => {
-      const reader = { isCalled: true, told: [] as Uint8Array[] };
-      return Object.assign(reader, { subscription: host.subscribe(question, () => reader.isCalled = true) });
+      const reader = { isCalled: true, received: [] as Uint8Array[] };
+      return Object.assign(reader, { subscription: host.subscribe(query, () => reader.isCalled = true) });
     });
     if (readers[0]?.subscription === undefined) return undefined;
-    busy.subscribe(question, () => {})?.end();
-    // As on a node, each looks once at the beginning, and then when it is called.
-    const look = () => {
+    busy.subscribe(query, () => {})?.close();
+    // As on a node, each subscriber polls once at the start and then after each changed().
+    const poll = () => {
       for (const reader of readers.filter(({ isCalled }) => isCalled)) {
         reader.isCalled = false;
-        if (reader.subscription !== undefined) reader.told.push(...newsOf(reader.subscription, copyOf));
+        if (reader.subscription !== undefined) {
+          reader.received.push(...drainEvents(reader.subscription, copyBytes));
+        }
       }
     };
-    look();
+    poll();
     for (const command of commands) {
       for (const host of [quiet, busy]) host.apply(command);
-      look();
+      poll();
     }
-    if (new Set(readers.map(({ told }) => digestOfAll(told))).size === 1) continue;
-    return `of three subscribers to ${shown(question)} one left, and another got other news than one alone`;
+    if (new Set(readers.map(({ received }) => hashChunks(received))).size === 1) continue;
+    return `a subscriber to ${formatBytes(query)} received different events when others joined and left`;
   }
 }
 
-// --------------------------------------------------------------------------------------------- helpers
-
-/** Far more than a trial can cause. Without a limit, a subscription that never runs dry would hang the check. */
+/** Far more events than a history can produce. Keeps an endless subscription from hanging the check. */
 const MAX_NEXT_CALLS = 100_000;
 
-/** All that there is to take. It ends with the first that is not bytes: a `null` for "no news" would come for ever. */
-function newsOf(subscription: Subscription, keep = (news: Uint8Array) => news): Uint8Array[] {
-  const news: Uint8Array[] = [];
+/**
+ * Stops at the first value that is not a Uint8Array, because a `null` meaning "no event" would repeat
+ * forever.
+ */
+function drainEvents(subscription: Subscription, keep = (events: Uint8Array) => events): Uint8Array[] {
+  const events: Uint8Array[] = [];
   for (let one = subscription.next(), calls = 1; one !== undefined; one = subscription.next(), calls++) {
     if (calls > MAX_NEXT_CALLS) {
       throw new RangeError(
-        `next() gave bytes ${MAX_NEXT_CALLS} times in a row; give undefined if there is no news`,
+        `next() returned bytes ${MAX_NEXT_CALLS} times in a row; return undefined when no event is pending`,
       );
     }
-    if (!(one instanceof Uint8Array)) return [...news, one];
-    // No bytes are no news: they only say that the machine is still looking.
-    if (one.length > 0) news.push(keep(one));
+    if (!(one instanceof Uint8Array)) return [...events, one];
+    // An empty array means that the state machine is still scanning.
+    if (one.length > 0) events.push(keep(one));
   }
-  return news;
+  return events;
 }
 
-/** Beside news that was kept as it came, this shows a machine that uses one buffer for all. */
-function copyOf(bytes: Uint8Array): Uint8Array {
-  return new Uint8Array(bytes); // not slice(): that of a Buffer shares its memory
+/** Comparing copied events with uncopied ones exposes buffer reuse. */
+function copyBytes(bytes: Uint8Array): Uint8Array {
+  return new Uint8Array(bytes); // Buffer.slice() would not copy
 }
 
-/** `at` is the place of the first command of the run. */
+/** `at` is the index of the run's first command. */
 type BeforeRun = (host: MachineHost, at: number) => unknown;
 
 /**
- * The trials of what happens on one node only. Each has its own readers, subscribers and snapshots. If a later command
- * shows a trace of them, that node differs from the others, and stops.
+ * Queries, subscriptions and snapshots are local to a node. If they influence a later command, that node
+ * diverges.
  */
-function localTrace(trial: Trial): string | undefined {
-  const { make, commands, questions, watched } = trial;
-  const live = (beforeRun?: BeforeRun) => {
-    const host = make();
+function checkNodeLocalCalls(context: CheckContext): string | undefined {
+  const { create, commands, queries, subscriptionQueries } = context;
+  const run = (beforeRun?: BeforeRun) => {
+    const host = create();
     const results = commands.map((command, at) => {
       if (at % RUN_COMMANDS === 0) beforeRun?.(host, at);
-      return digestOf(host.apply(command));
+      return hashBytes(host.apply(command));
     });
-    return { results, state: stateOf(host, trial) };
+    return { results, state: observeState(host, context) };
   };
-  const doings: Record<string, BeforeRun> = {
+  const interleavings: Record<string, BeforeRun> = {
     "with subscribers": (host, at) =>
-      at === 0 && watched.map((question) => host.subscribe(question, () => {})),
-    "with queries in between": (host) => questions.map((question) => [...host.query(question)]),
-    "with captures in between": pagesOf,
-    // A node prepares a retry too, and only then finds that it was done.
-    "with prepare() for a retry that was then not applied": (host, at) =>
-      host.prepare([...commands.slice(0, 1), ...commands.slice(at, at + RUN_COMMANDS)]),
+      at === 0 && subscriptionQueries.map((query) => host.subscribe(query, () => {})),
+    "with interleaved queries": (host) => queries.map((query) => [...host.query(query)]),
+    "with interleaved snapshots": hashSnapshot,
+    // A node prefetches commands before it deduplicates them.
+    "after prefetch() of a duplicate that was not applied": (host, at) =>
+      host.prefetch([...commands.slice(0, 1), ...commands.slice(at, at + RUN_COMMANDS)]),
   };
-  const plain = live();
-  for (const [when, beforeRun] of Object.entries(doings)) {
-    const { results, state } = live(beforeRun);
-    const at = results.findIndex((result, place) => result !== plain.results[place]);
-    if (at >= 0) return `${when} the result of ${shown(commands[at])} was different`;
-    const difference = differenceOf(plain.state, state, when);
+  const plain = run();
+  for (const [when, beforeRun] of Object.entries(interleavings)) {
+    const { results, state } = run(beforeRun);
+    const at = results.findIndex((result, index) => result !== plain.results[index]);
+    if (at >= 0) return `the result of ${formatBytes(commands[at])} differed ${when}`;
+    const difference = diffStates(plain.state, state, when);
     if (difference !== undefined) return difference;
   }
 }

@@ -1,102 +1,118 @@
 /**
- * The trials of what a machine does with the memory that a node lends it. Each returns what is wrong, if anything is.
+ * Buffer ownership rules. Each check returns a description of the violation, or undefined.
  *
  * @module
  */
-import { digestOf } from "../mod.ts";
-import { inLargerBuffer, type Lend } from "./machine_host.ts";
-import { differenceOf, digestOfAll, pagesOf, shown, stateOf, type Trial } from "./check_context.ts";
+import { hashBytes } from "../mod.ts";
+import { type CopyInput, inLargerBuffer } from "./machine_host.ts";
+import {
+  type CheckContext,
+  diffStates,
+  formatBytes,
+  hashChunks,
+  hashSnapshot,
+  observeState,
+} from "./check_context.ts";
 
-/** What a command is overwritten with as soon as it was applied, as the log's memory may be. */
+/** Fills a command after it is applied, to simulate buffer reuse. */
 const OVERWRITTEN = 0xa5;
 
-export function ignoresOffset(trial: Trial): string | undefined {
-  const inOwnBuffer: Lend = (bytes) => new Uint8Array(bytes);
-  const [alone, inside] = [outcomesOf(trial, inOwnBuffer), outcomesOf(trial, inLargerBuffer)];
+export function checkByteOffset(context: CheckContext): string | undefined {
+  const inOwnBuffer: CopyInput = (bytes) => new Uint8Array(bytes);
+  const [alone, inside] = [recordOutcomes(context, inOwnBuffer), recordOutcomes(context, inLargerBuffer)];
   const different = alone.find(({ outcome }, at) => outcome !== inside[at]?.outcome);
   if (different === undefined) return undefined;
-  // A machine that differs from itself breaks another rule.
-  const isSteady = outcomesOf(trial, inOwnBuffer).every(({ outcome }, at) => outcome === alone[at]?.outcome);
-  return isSteady ? `${different.what} changed when the bytes were a view into a larger buffer` : undefined;
+  // Nondeterminism is reported by another rule.
+  const isDeterministic = recordOutcomes(context, inOwnBuffer).every(({ outcome }, at) =>
+    outcome === alone[at]?.outcome
+  );
+  return isDeterministic
+    ? `${different.what} changed when the bytes were a view into a larger buffer`
+    : undefined;
 }
 
-/** What comes of each call that takes bytes. To throw is an outcome too: other rules say whether it may. */
-function outcomesOf({ make, commands, questions }: Trial, lend: Lend): { what: string; outcome: string }[] {
-  const tried = (what: string, call: () => unknown) => {
+/** Records the outcome of each call that takes bytes. Other rules decide whether throwing is allowed. */
+function recordOutcomes(
+  { create, commands, queries }: CheckContext,
+  copyInput: CopyInput,
+): { what: string; outcome: string }[] {
+  const attempt = (what: string, call: () => unknown) => {
     try {
       return { what, outcome: `${call()}` };
     } catch {
       return { what, outcome: "it threw" };
     }
   };
-  const [host, copy] = [make(lend), make(lend)];
+  const [host, copy] = [create(copyInput), create(copyInput)];
   return [
     ...commands.flatMap((command) => [
-      tried(`the level of ${shown(command)}`, () => host.levelOf(command)),
-      tried(
-        `what apply() did with ${shown(command)}`,
-        () => [digestOf(host.apply(command)), host.machine.digest],
+      attempt(`the level of ${formatBytes(command)}`, () => host.requiredLevel(command)),
+      attempt(
+        `the effect of applying ${formatBytes(command)}`,
+        () => [hashBytes(host.apply(command)), host.machine.digest],
       ),
     ]),
-    ...questions.map((question) =>
-      tried(`the answers to ${shown(question)}`, () => digestOfAll(host.query(question)))
+    ...queries.map((query) =>
+      attempt(`the results of query ${formatBytes(query)}`, () => hashChunks(host.query(query)))
     ),
-    tried("the state after restore()", () => {
-      // Pages that are not bytes break another rule.
-      const pages = [...host.machine.capture()].filter((page) => page instanceof Uint8Array);
-      return [copy.restore(pages, commands.length), pagesOf(copy)];
+    attempt("the state after restore()", () => {
+      // Pages of the wrong type are reported by another rule.
+      const pages = [...host.machine.snapshot()].filter((page) => page instanceof Uint8Array);
+      return [copy.restore(pages, commands.length), hashSnapshot(copy)];
     }),
   ];
 }
 
-/** The command is the log's own memory: a leader would send the changed bytes to the other nodes. */
-export function changesCommand({ make, commands }: Trial): string | undefined {
-  let lent: Uint8Array | undefined;
-  const host = make((bytes) => lent = inLargerBuffer(bytes));
+/** If a command shares the log's memory, a leader would replicate the modified bytes. */
+export function checkCommandUnmodified({ create, commands }: CheckContext): string | undefined {
+  let input: Uint8Array | undefined;
+  const host = create((bytes) => input = inLargerBuffer(bytes));
   for (const command of commands) {
-    const digest = digestOf(command);
+    const digest = hashBytes(command);
     const calls = {
-      levelOf: () => host.levelOf(command),
-      prepare: () => host.prepare([command]),
+      requiredLevel: () => host.requiredLevel(command),
+      prefetch: () => host.prefetch([command]),
       apply: () => host.apply(command),
     };
     for (const [method, call] of Object.entries(calls)) {
-      lent = undefined;
+      input = undefined;
       try {
         call();
       } catch {
-        // Other rules say that it must not throw.
+        // Exceptions are reported by other rules.
       }
-      if (lent !== undefined && digestOf(lent) !== digest) return `${method}() wrote into ${shown(command)}`;
+      if (input !== undefined && hashBytes(input) !== digest) {
+        return `${method}() modified ${formatBytes(command)}`;
+      }
     }
   }
 }
 
-export function keepsCommand(trial: Trial): string | undefined {
-  let lent: Uint8Array = new Uint8Array();
-  const [host, other] = [trial.make((bytes) => lent = inLargerBuffer(bytes)), trial.make()];
-  for (const command of trial.commands) {
-    // The contract lets a node keep a result as it is. A view would change with the memory of the command.
-    if (host.apply(command).buffer === lent.buffer) {
-      return `the result of ${shown(command)} was a view of the command; give a copy`;
+export function checkCommandNotRetained(context: CheckContext): string | undefined {
+  let input: Uint8Array = new Uint8Array();
+  const [host, other] = [context.create((bytes) => input = inLargerBuffer(bytes)), context.create()];
+  for (const command of context.commands) {
+    // A node may keep a result without copying it, so it must not alias the command.
+    if (host.apply(command).buffer === input.buffer) {
+      return `the result of ${formatBytes(command)} was a view of the command; return a copy`;
     }
-    lent.fill(OVERWRITTEN);
+    input.fill(OVERWRITTEN);
   }
-  other.applyAll(trial.commands);
-  return differenceOf(
-    stateOf(other, trial),
-    stateOf(host, trial),
+  other.applyAll(context.commands);
+  return diffStates(
+    observeState(other, context),
+    observeState(host, context),
     "when commands were overwritten afterwards",
   );
 }
 
-/** A node takes several answers before it sends them. */
-export function sharedAnswer({ make, commands, questions }: Trial): string | undefined {
-  const host = make();
+/** A node pulls several results before sending them. */
+export function checkResultBuffers({ create, commands, queries }: CheckContext): string | undefined {
+  const host = create();
   host.applyAll(commands);
-  for (const question of questions) {
-    const taken = Array.from(host.query(question), (answer) => ({ answer, digest: digestOf(answer) }));
-    if (taken.every(({ answer, digest }) => digestOf(answer) === digest)) continue;
-    return `an answer to ${shown(question)} changed when the next ones were taken`;
+  for (const query of queries) {
+    const taken = Array.from(host.query(query), (result) => ({ result, digest: hashBytes(result) }));
+    if (taken.every(({ result, digest }) => hashBytes(result) === digest)) continue;
+    return `a result of query ${formatBytes(query)} changed when later results were read`;
   }
 }

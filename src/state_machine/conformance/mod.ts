@@ -1,9 +1,16 @@
 /**
- * For the tests of programs that use drafty.
+ * Conformance testing for custom state machines. See {@linkcode checkStateMachine}.
  *
  * @module
  */
 export { DraftyError, type Fault } from "../../../packraft/mod.ts";
-export { MachineCheckError } from "./errors.ts";
-export { checkStateMachine, type MachineSamples } from "./machine_check.ts";
-export type { CommandPlace, EntryPlace, LoggedTime, Principal, StateMachine, Subscription } from "../mod.ts";
+export { ConformanceError } from "./errors.ts";
+export { checkStateMachine, type StateMachineSamples } from "./machine_check.ts";
+export type {
+  CommandContext,
+  EntryContext,
+  LoggedTime,
+  Principal,
+  StateMachine,
+  Subscription,
+} from "../mod.ts";

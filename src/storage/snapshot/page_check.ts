@@ -1,6 +1,5 @@
 /**
- * Checks the body of a snapshot that arrives in pieces of any length: a state machine that keeps a few bytes, so that
- * nothing has to be read twice.
+ * Validates a snapshot body incrementally, in chunks of any size and in constant memory.
  *
  * @module
  */
@@ -10,18 +9,17 @@ import { BadSnapshotError } from "../errors.ts";
 import { beginPageCrc, PAGE_HEADER_BYTES } from "./snapshot_format.ts";
 
 export class PageCheck {
-  /** The header of the current page, as far as it has arrived. */
+  /** The current page's header, possibly incomplete. */
   readonly #header = new Uint8Array(PAGE_HEADER_BYTES);
   readonly #headerView = new DataView(this.#header.buffer);
   #headerBytes = 0;
-  /** How much of the current page's payload is still to come. */
-  #payloadLeft = 0;
-  /** The CRC of everything so far. */
+  #remainingPayloadBytes = 0;
+  /** The running CRC. */
   #crc = 0;
   #totalBytes = 0;
   #isComplete = false;
 
-  /** Whether the end has arrived. */
+  /** Whether the terminator has been read. */
   get isComplete(): boolean {
     return this.#isComplete;
   }
@@ -35,15 +33,15 @@ export class PageCheck {
     return this.#crc;
   }
 
-  /** @throws BadSnapshotError as soon as it cannot be a snapshot any more */
+  /** @throws BadSnapshotError as soon as the data is known to be invalid */
   push(data: Uint8Array): void {
     let at = 0;
     while (at < data.length) {
-      if (this.#isComplete) throw this.#bad(at, `${data.length - at} B after its end`);
+      if (this.#isComplete) throw this.#error(at, `${data.length - at} B of trailing data`);
       at += this.#headerBytes < PAGE_HEADER_BYTES
         ? this.#handleHeader(data.subarray(at))
         : this.#handlePayload(data.subarray(at));
-      if (this.#headerBytes === PAGE_HEADER_BYTES && this.#payloadLeft === 0) this.#endPage(at);
+      if (this.#headerBytes === PAGE_HEADER_BYTES && this.#remainingPayloadBytes === 0) this.#endPage(at);
     }
     this.#totalBytes += data.length;
   }
@@ -55,32 +53,32 @@ export class PageCheck {
     if (this.#headerBytes === PAGE_HEADER_BYTES) {
       const length = this.#headerView.getUint32(0);
       if (length > MAX_PAGE_BYTES) {
-        throw this.#bad(part.length, `a page of ${length} B, which exceeds ${MAX_PAGE_BYTES}`);
+        throw this.#error(part.length, `page size ${length} B exceeds the limit of ${MAX_PAGE_BYTES} B`);
       }
-      this.#payloadLeft = length;
+      this.#remainingPayloadBytes = length;
       this.#crc = beginPageCrc(length, this.#crc);
     }
     return part.length;
   }
 
   #handlePayload(data: Uint8Array): number {
-    const part = data.subarray(0, this.#payloadLeft);
+    const part = data.subarray(0, this.#remainingPayloadBytes);
     this.#crc = crc32(part, this.#crc);
-    this.#payloadLeft -= part.length;
+    this.#remainingPayloadBytes -= part.length;
     return part.length;
   }
 
   #endPage(at: number): void {
     if (this.#crc !== this.#headerView.getUint32(4)) {
-      throw this.#bad(at, "a page that does not match its checksum");
+      throw this.#error(at, "page checksum mismatch");
     }
     this.#isComplete = this.#headerView.getUint32(0) === 0;
     this.#headerBytes = 0;
   }
 
-  #bad(at: number, problem: string): BadSnapshotError {
+  #error(at: number, problem: string): BadSnapshotError {
     return new BadSnapshotError(
-      `the snapshot that was sent holds, before byte ${this.#totalBytes + at}, ${problem}`,
+      `received snapshot is invalid before byte ${this.#totalBytes + at}: ${problem}`,
     );
   }
 }

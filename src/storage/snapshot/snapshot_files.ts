@@ -1,7 +1,7 @@
 /**
- * The snapshots of a directory: the newest one, and those that are on their way to be it. A snapshot is in use when
- * its name is durable; only then are the older one and the superfluous segments removed. Those removals are not
- * made durable: recovery copes if any of these files comes back.
+ * Manages a directory's newest snapshot and those being written or received. The previous snapshot and the
+ * covered segments are removed only after the new snapshot's rename is durable. The removals are not fsynced,
+ * because recovery tolerates any of those files reappearing.
  *
  * @module
  */
@@ -17,10 +17,10 @@ import type {
 import { BadSnapshotError, DataDirectoryError } from "../errors.ts";
 import { FileSystemError, type ReadFile } from "../file_system.ts";
 import { snapshotName } from "./snapshot_format.ts";
-import { type BodySum, readPages, SnapshotDamage, SnapshotFileReader } from "./snapshot_reader.ts";
+import { type BodySummary, readPages, SnapshotDamage, SnapshotFileReader } from "./snapshot_reader.ts";
 import { SnapshotFileReceiver } from "./snapshot_receiver.ts";
 import { SnapshotFileWriter, type SnapshotSettings } from "./snapshot_writer.ts";
-import type { UnfinishedFile } from "../atomic_file.ts";
+import type { AtomicFile } from "../atomic_file.ts";
 import type { WriteAheadLog } from "../wal/write_ahead_log.ts";
 
 export class SnapshotFiles {
@@ -45,9 +45,9 @@ export class SnapshotFiles {
     const newest = this.#newest;
     if (newest === undefined) return undefined;
     const path = this.#pathOf(newest);
-    // No failure of the disk: that would end the node, whose memory may hold the last copy of the state.
+    // Not a fatal disk failure: the node's memory may hold the last copy of the state.
     if (guard.attempt(() => fileSystem.kindOf(path)) === "nothing") {
-      throw new SnapshotDamage(0, `${path} was removed while the node ran`);
+      throw new SnapshotDamage(0, `${path} was removed while the node was running`);
     }
     return new SnapshotFileReader(
       guard,
@@ -57,7 +57,7 @@ export class SnapshotFiles {
   }
 
   beginWriting(position: LogPosition): SnapshotWriter {
-    if (this.#isWriting) throw new Error("a snapshot is being taken already");
+    if (this.#isWriting) throw new Error("a snapshot is already being written");
     const writer = new SnapshotFileWriter(
       this.#settings,
       position,
@@ -69,7 +69,7 @@ export class SnapshotFiles {
   }
 
   beginReceiving(info: SnapshotInfo): SnapshotReceiver {
-    if (this.#isReceiving) throw new Error("a snapshot is being received already");
+    if (this.#isReceiving) throw new Error("a snapshot is already being received");
     const receiver = new SnapshotFileReceiver(
       this.#settings,
       info,
@@ -80,35 +80,36 @@ export class SnapshotFiles {
     return receiver;
   }
 
-  #installWritten(info: SnapshotInfo, file: UnfinishedFile, wantedAfter: number): SnapshotInfo {
-    // One that was received meanwhile stands for more. One that stands for as much was found damaged.
+  #installWritten(info: SnapshotInfo, file: AtomicFile, retainAfter: number): SnapshotInfo {
+    // A newer snapshot was received meanwhile. An equal index is allowed, because that replaces a damaged
+    // file.
     if (this.#newest !== undefined && this.#newest.index > info.index) {
       file.discard();
       return this.#newest;
     }
     this.#publish(info, file);
-    this.#log.dropUpTo(Math.min(info.index, wantedAfter));
+    this.#log.dropUpTo(Math.min(info.index, retainAfter));
     return info;
   }
 
   #installReceived(
     info: SnapshotInfo,
-    file: UnfinishedFile,
+    file: AtomicFile,
     state: RestorableState,
     keepsLog: boolean,
   ): void {
     if (this.#newest !== undefined && this.#newest.index >= info.index) {
       throw new BadSnapshotError(
-        `the snapshot up to entry ${info.index} is not newer than the one up to ${this.#newest.index}`,
+        `snapshot at entry ${info.index} is not newer than the current one at entry ${this.#newest.index}`,
       );
     }
     const path = this.#publish(info, file);
     this.#restore(path, state);
     if (keepsLog) this.#log.dropUpTo(info.index);
-    else this.#log.beginAfter({ index: info.index, term: info.term });
+    else this.#log.resetAfter({ index: info.index, term: info.term });
   }
 
-  #publish(info: SnapshotInfo, file: UnfinishedFile): string {
+  #publish(info: SnapshotInfo, file: AtomicFile): string {
     const { fileSystem, guard } = this.#settings;
     const older = this.#newest;
     const path = file.publish();
@@ -120,7 +121,7 @@ export class SnapshotFiles {
     return path;
   }
 
-  /** From here there is no way back: the disk already says that this is the state. */
+  /** Any failure here is fatal, because the snapshot is already published. */
   #restore(path: string, state: RestorableState): void {
     const { fileSystem, guard } = this.#settings;
     guard.attempt(() => {
@@ -133,7 +134,7 @@ export class SnapshotFiles {
           "io",
           "read",
           path,
-          `not what was written: byte ${error.offset}: ${error.message}`,
+          `corrupt at byte ${error.offset}: ${error.message}`,
         );
       } finally {
         file.close();
@@ -147,27 +148,27 @@ export class SnapshotFiles {
 }
 
 /**
- * Restores a state from the file of a snapshot whose header has been checked.
+ * Restores `state` from a snapshot file whose header has been validated.
  *
- * @throws SnapshotDamage if it is not what was written: then the state has forgotten what it took in
+ * @throws SnapshotDamage if the file is corrupt; the partial state is discarded
  */
-export function restoreFrom(file: ReadFile, state: RestorableState): BodySum {
-  let sum: BodySum | undefined;
+export function restoreFrom(file: ReadFile, state: RestorableState): BodySummary {
+  let summary: BodySummary | undefined;
   function* pages(): Generator<Uint8Array> {
-    sum = yield* readPages(file);
+    summary = yield* readPages(file);
   }
   try {
     state.restore(pages());
   } catch (error) {
     if (!(error instanceof PackraftError)) throw error;
-    const refusal = new DataDirectoryError(
+    const unreadable = new DataDirectoryError(
       file.path,
-      `${file.path}: every byte is what was written, and this build cannot read it (${error.message}): ` +
+      `${file.path}: checksums are valid, but this build cannot decode the snapshot (${error.message}); ` +
         "use the build that wrote it",
     );
-    refusal.cause = error.cause ?? error; // what a machine has thrown shows where to mend it
-    throw refusal;
+    unreadable.cause = error.cause ?? error; // keeps the state machine's stack trace
+    throw unreadable;
   }
-  if (sum === undefined) throw new Error("the state was restored from a part of its pages");
-  return sum;
+  if (summary === undefined) throw new Error("restore() did not consume all snapshot pages");
+  return summary;
 }

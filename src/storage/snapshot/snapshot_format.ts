@@ -1,22 +1,22 @@
 /**
- * The file of a snapshot, byte by byte. Numbers are big-endian.
+ * The snapshot file format. Integers are big-endian.
  *
  * ```
  * header, 512 bytes
- *   0   48  as `file_header.ts` says; magic "draftysn"
- *   48   8  index: the snapshot stands for all entries up to this one
- *   56   8  term: of that entry; then the cluster id
+ *   0   48  common fields (`file_header.ts`); magic "draftysn"
+ *   48   8  last included index
+ *   56   8  last included term; followed by the common strings
  *
- * body, from 512 on: the same on all nodes, and what is sent from one to another
- *   pages:  4  length of the payload, 1 to MAX_PAGE_BYTES
- *           4  CRC-32 of the length and the payload, seeded by the CRC of the page before (0 for the first)
- *           n  payload: a piece of the state, of the state machine's own making
+ * body, from offset 512: identical on all nodes, and the part that is sent to peers
+ *   pages:  4  payload length, 1 to MAX_PAGE_BYTES
+ *           4  CRC-32 of the length and payload, seeded with the previous page's CRC (0 for the first)
+ *           n  payload, produced by the state machine
  *   end:    4  zero
- *           4  CRC-32 of that zero, seeded in the same way: the checksum of the whole body
+ *           4  CRC-32 of that zero, seeded the same way: the checksum of the whole body
  * ```
  *
- * The pages are a chain, so that none can be missing, doubled or in another's place, and the end tells that there is
- * nothing after it. Every byte is covered.
+ * The chained CRCs cover every byte and detect missing, duplicated or reordered pages. The terminator detects
+ * truncation.
  *
  * @module
  */
@@ -27,7 +27,7 @@ import {
   decodeFileHeader,
   encodeFileHeader,
   type FileOwner,
-  numberInName,
+  formatFileNumber,
   readU64,
   writeU64,
 } from "../file_header.ts";
@@ -35,7 +35,7 @@ import {
 const MAGIC = "draftysn";
 const NAME = /^snapshot-(\d{16})\.pack$/;
 
-/** What stands before each payload, and at the end of the body. */
+/** Also the size of the terminator. */
 export const PAGE_HEADER_BYTES = 8;
 
 export interface SnapshotHeader {
@@ -44,10 +44,10 @@ export interface SnapshotHeader {
 }
 
 export function snapshotName(index: number): string {
-  return `snapshot-${numberInName(index)}.pack`;
+  return `snapshot-${formatFileNumber(index)}.pack`;
 }
 
-/** The index in the name of a snapshot, or undefined for any other name. */
+/** Returns the index, or undefined if `name` is not a snapshot file name. */
 export function snapshotIndex(name: string): number | undefined {
   const index = Number(NAME.exec(name)?.[1] ?? 0);
   return index > 0 ? index : undefined;
@@ -60,7 +60,7 @@ export function encodeSnapshotHeader({ owner, position }: SnapshotHeader): Uint8
   });
 }
 
-/** `bytes` is the start of a file of any length. */
+/** `bytes` is a prefix of the file, of any length. */
 export function decodeSnapshotHeader(bytes: Uint8Array): DecodedHeader<SnapshotHeader> {
   return decodeFileHeader(bytes, MAGIC, (reader) => {
     const index = readU64(reader);
@@ -71,7 +71,7 @@ export function decodeSnapshotHeader(bytes: Uint8Array): DecodedHeader<SnapshotH
 const lengthBytes = new Uint8Array(4);
 const lengthView = new DataView(lengthBytes.buffer);
 
-/** The CRC of a page, as far as its length goes: the payload is to follow. */
+/** The CRC of a page's length field, which seeds the CRC of its payload. */
 export function beginPageCrc(payloadBytes: number, previousCrc: number): number {
   lengthView.setUint32(0, payloadBytes);
   return crc32(lengthBytes, previousCrc);

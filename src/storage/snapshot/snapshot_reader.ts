@@ -1,5 +1,5 @@
 /**
- * Reads the file of a snapshot in pieces, so that it never stands in memory as a whole.
+ * Streams a snapshot file without loading all of it into memory.
  *
  * @module
  */
@@ -12,12 +12,11 @@ import type { ReadFile } from "../file_system.ts";
 import { PageCheck } from "./page_check.ts";
 import { beginPageCrc, PAGE_HEADER_BYTES } from "./snapshot_format.ts";
 
-/** How much is read at once. */
-const PIECE_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 
-/** The bytes of a snapshot are not what was written. */
+/** A local snapshot file is corrupt or missing. */
 export class SnapshotDamage extends Error {
-  /** Where in the file. */
+  /** The file offset. */
   readonly offset: number;
 
   constructor(offset: number, problem: string) {
@@ -26,48 +25,49 @@ export class SnapshotDamage extends Error {
   }
 }
 
-/** What makes two bodies the same. */
-export interface BodySum {
+/** Identifies a snapshot body. */
+export interface BodySummary {
   readonly totalBytes: number;
   readonly checksum: number;
 }
 
 /**
- * The payloads of all pages, each a view into memory that is not used again; returns the sum at the end.
+ * Yields each page's payload as a view into a buffer that is never reused, then returns the body's size and
+ * checksum.
  *
- * @throws SnapshotDamage at the first page that is not what was written; those before it are sound
+ * @throws SnapshotDamage at the first corrupt page; earlier pages are valid
  */
-export function* readPages(file: ReadFile): Generator<Uint8Array, BodySum> {
-  let piece = new Uint8Array(0);
-  let view = new DataView(piece.buffer);
-  /** Where in the file the piece starts, and where in the piece the next page does. */
+export function* readPages(file: ReadFile): Generator<Uint8Array, BodySummary> {
+  let chunk = new Uint8Array(0);
+  let view = new DataView(chunk.buffer);
+  /** The chunk's file offset; `at` is the next page's offset within the chunk. */
   let start = FILE_HEADER_BYTES;
   let at = 0;
   let crc = 0;
   const load = (neededBytes: number) => {
-    if (at + neededBytes <= piece.length) return;
+    if (at + neededBytes <= chunk.length) return;
     start += at;
     at = 0;
-    const wanted = Math.min(Math.max(PIECE_BYTES, neededBytes), Math.max(0, file.sizeBytes - start));
+    const wanted = Math.min(Math.max(CHUNK_BYTES, neededBytes), Math.max(0, file.sizeBytes - start));
     const loaded = new Uint8Array(wanted);
-    piece = loaded.subarray(0, file.read(start, loaded));
-    view = new DataView(piece.buffer, 0, piece.length);
-    if (neededBytes > piece.length) {
-      throw new SnapshotDamage(start, `the file ends inside the page at byte ${start}`);
+    chunk = loaded.subarray(0, file.read(start, loaded));
+    view = new DataView(chunk.buffer, 0, chunk.length);
+    if (neededBytes > chunk.length) {
+      throw new SnapshotDamage(start, `unexpected end of file in the page at byte ${start}`);
     }
   };
   for (;;) {
     load(PAGE_HEADER_BYTES);
     const length = view.getUint32(at);
     if (length > MAX_PAGE_BYTES) {
-      throw new SnapshotDamage(start + at, `page of ${length} B is not within 1 to ${MAX_PAGE_BYTES}`);
+      throw new SnapshotDamage(start + at, `page size must be 1 to ${MAX_PAGE_BYTES} B, got ${length} B`);
     }
     load(PAGE_HEADER_BYTES + length);
-    const payload = piece.subarray(at + PAGE_HEADER_BYTES, at + PAGE_HEADER_BYTES + length);
+    const payload = chunk.subarray(at + PAGE_HEADER_BYTES, at + PAGE_HEADER_BYTES + length);
     crc = beginPageCrc(length, crc);
     if (length > 0) crc = crc32(payload, crc);
     if (crc !== view.getUint32(at + 4)) {
-      throw new SnapshotDamage(start + at, "the page does not match its checksum");
+      throw new SnapshotDamage(start + at, "page checksum mismatch");
     }
     at += PAGE_HEADER_BYTES + length;
     if (length === 0) break;
@@ -75,17 +75,17 @@ export function* readPages(file: ReadFile): Generator<Uint8Array, BodySum> {
   }
   const end = start + at;
   if (end !== file.sizeBytes) {
-    throw new SnapshotDamage(end, `${file.sizeBytes - end} B after the end of the snapshot`);
+    throw new SnapshotDamage(end, `${file.sizeBytes - end} B of trailing data after the snapshot`);
   }
   return { totalBytes: end - FILE_HEADER_BYTES, checksum: crc };
 }
 
-/** The body of a snapshot as it is sent. */
+/** Reads a snapshot's body for sending to peers. */
 export class SnapshotFileReader implements SnapshotReader {
   readonly info: SnapshotInfo;
   readonly #guard: DiskGuard;
   readonly #file: ReadFile;
-  /** A check goes along with each transfer. It waits here, by the offset of the next piece. */
+  /** One validator per transfer, keyed by the offset of its next chunk. */
   readonly #checks = new Map<number, PageCheck>();
 
   constructor(guard: DiskGuard, info: SnapshotInfo, file: ReadFile) {
@@ -94,19 +94,23 @@ export class SnapshotFileReader implements SnapshotReader {
     this.#file = file;
   }
 
-  /** A follower would refuse damaged bytes, and ask for the same ones again, for ever. So they are checked here too. */
+  /**
+   * Validates on the sender too; otherwise a follower would reject and re-request the same corrupt data
+   * forever.
+   */
   read(offset: number, maxBytes: number): Uint8Array {
     const bytes = new Uint8Array(Math.max(0, Math.min(maxBytes, this.info.totalBytes - offset)));
     const start = FILE_HEADER_BYTES + offset;
     const count = this.#guard.attempt(() => this.#file.read(start, bytes));
-    if (count === bytes.length && this.#isSound(offset, bytes)) return bytes;
+    if (count === bytes.length && this.#isValid(offset, bytes)) return bytes;
     const end = start + bytes.length;
-    throw new SnapshotDamage(end, `${this.#file.path} is not what was written, before byte ${end}`);
+    throw new SnapshotDamage(end, `${this.#file.path} is corrupt before byte ${end}`);
   }
 
-  #isSound(offset: number, bytes: Uint8Array): boolean {
+  #isValid(offset: number, bytes: Uint8Array): boolean {
     const check = offset === 0 ? new PageCheck() : this.#checks.get(offset);
-    // A piece that is sent again, or a transfer that another leader began. One that is refused begins again at 0.
+    // A retransmission, or a transfer started by another leader. If rejected, it restarts at 0 and is
+    // validated then.
     if (check === undefined) return true;
     this.#checks.delete(offset);
     try {

@@ -1,5 +1,5 @@
 /**
- * Receives a snapshot from another node: its bytes go to the disk as they come, and are checked on the way.
+ * Streams a peer's snapshot to disk, validating it as it arrives.
  *
  * @module
  */
@@ -8,36 +8,36 @@ import { BadSnapshotError } from "../errors.ts";
 import { PageCheck } from "./page_check.ts";
 import { encodeSnapshotHeader, snapshotName } from "./snapshot_format.ts";
 import type { SnapshotSettings } from "./snapshot_writer.ts";
-import { UnfinishedFile } from "../atomic_file.ts";
+import { AtomicFile } from "../atomic_file.ts";
 
-/** This much is synced at once, so that the last sync has little left to do. */
+/** Fsync after this many bytes, to keep the final fsync short. */
 const SYNC_BYTES = 4 * 1024 * 1024;
 
-/** What makes a received file the newest snapshot. */
+/** Publishes a received file as the newest snapshot. */
 export type InstallReceived = (
   info: SnapshotInfo,
-  file: UnfinishedFile,
+  file: AtomicFile,
   state: RestorableState,
   keepsLog: boolean,
 ) => void;
 
 export class SnapshotFileReceiver implements SnapshotReceiver {
   readonly info: SnapshotInfo;
-  readonly #file: UnfinishedFile;
+  readonly #file: AtomicFile;
   readonly #install: InstallReceived;
-  readonly #onEnd: () => void;
+  readonly #onClose: () => void;
   readonly #check = new PageCheck();
   #unsyncedBytes = 0;
   #isOpen = true;
 
-  constructor(settings: SnapshotSettings, info: SnapshotInfo, install: InstallReceived, onEnd: () => void) {
+  constructor(settings: SnapshotSettings, info: SnapshotInfo, install: InstallReceived, onClose: () => void) {
     const { owner } = settings;
     this.info = info;
     this.#install = install;
-    this.#onEnd = onEnd;
-    // Not the name of one that is being taken here meanwhile.
+    this.#onClose = onClose;
+    // Must not collide with a local snapshot in progress at the same index.
     const suffix = ".received.tmp";
-    this.#file = new UnfinishedFile(settings, snapshotName(info.index), suffix);
+    this.#file = new AtomicFile(settings, snapshotName(info.index), suffix);
     try {
       this.#file.append(encodeSnapshotHeader({ owner, position: info }));
     } catch (error) {
@@ -54,7 +54,9 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     this.#requireOpen();
     if (this.receivedBytes + data.length > this.info.totalBytes) {
       const count = this.receivedBytes + data.length;
-      throw new BadSnapshotError(`${count} B of a snapshot of ${this.info.totalBytes} B were sent`);
+      throw new BadSnapshotError(
+        `snapshot too long: received ${count} B, expected ${this.info.totalBytes} B`,
+      );
     }
     this.#check.push(data);
     this.#file.append(data);
@@ -68,29 +70,29 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     this.#requireOpen();
     const { totalBytes, checksum } = this.info;
     if (!this.#check.isComplete || this.receivedBytes !== totalBytes) {
-      throw new BadSnapshotError(`the snapshot ends at byte ${this.receivedBytes} of ${totalBytes}`);
+      throw new BadSnapshotError(`incomplete snapshot: received ${this.receivedBytes} of ${totalBytes} B`);
     }
     if (this.#check.checksum !== checksum) {
       throw new BadSnapshotError(
-        `the snapshot has the checksum ${this.#check.checksum}, and ${checksum} was announced`,
+        `snapshot checksum mismatch: expected ${checksum}, got ${this.#check.checksum}`,
       );
     }
     this.#install(this.info, this.#file, state, keepsLog);
-    this.#end();
+    this.#close();
   }
 
   abort(): void {
     if (!this.#isOpen) return;
-    this.#end();
+    this.#close();
     this.#file.discard();
   }
 
-  #end(): void {
+  #close(): void {
     this.#isOpen = false;
-    this.#onEnd();
+    this.#onClose();
   }
 
   #requireOpen(): void {
-    if (!this.#isOpen) throw new Error(`${this.#file.path}: the snapshot has ended`);
+    if (!this.#isOpen) throw new Error(`${this.#file.path}: the snapshot is closed`);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Writes the file of a snapshot, page by page, under a temporary name.
+ * Writes a snapshot file page by page under a temporary name.
  *
  * @module
  */
@@ -8,25 +8,24 @@ import type { LogPosition } from "../../raft/mod.ts";
 import { MAX_PAGE_BYTES, type SnapshotInfo, type SnapshotWriter } from "../durable_storage.ts";
 import type { FileOwner } from "../file_header.ts";
 import { beginPageCrc, encodeSnapshotHeader, snapshotName } from "./snapshot_format.ts";
-import { type FilePlace, UnfinishedFile } from "../atomic_file.ts";
+import { AtomicFile, type DirectoryContext } from "../atomic_file.ts";
 
-/** Small pages are gathered until there is this much to write. */
+/** Small pages are buffered up to this size. */
 const FLUSH_BYTES = 256 * 1024;
-/** Most snapshots of a young cluster are no longer; the buffer of a long one grows soon. */
-const FIRST_BUFFER_BYTES = 8 * 1024;
+/** Enough for most snapshots of a new cluster; the buffer grows on demand. */
+const INITIAL_BUFFER_BYTES = 8 * 1024;
 
-/** Where the snapshots of a directory live. */
-export interface SnapshotSettings extends FilePlace {
+export interface SnapshotSettings extends DirectoryContext {
   readonly owner: FileOwner;
 }
 
 export class SnapshotFileWriter implements SnapshotWriter {
   readonly position: LogPosition;
-  readonly #file: UnfinishedFile;
-  /** Makes the file, which is whole, the newest snapshot: or says which one is newer. */
-  readonly #install: (info: SnapshotInfo, file: UnfinishedFile, wantedAfter: number) => SnapshotInfo;
-  readonly #onEnd: () => void;
-  readonly #buffer = new ByteWriter(FIRST_BUFFER_BYTES);
+  readonly #file: AtomicFile;
+  /** Publishes the completed file unless a newer snapshot exists. Returns whichever is newest. */
+  readonly #install: (info: SnapshotInfo, file: AtomicFile, retainAfter: number) => SnapshotInfo;
+  readonly #onClose: () => void;
+  readonly #buffer = new ByteWriter(INITIAL_BUFFER_BYTES);
   #crc = 0;
   #writtenBytes = 0;
   #isOpen = true;
@@ -34,15 +33,15 @@ export class SnapshotFileWriter implements SnapshotWriter {
   constructor(
     settings: SnapshotSettings,
     position: LogPosition,
-    install: (info: SnapshotInfo, file: UnfinishedFile, wantedAfter: number) => SnapshotInfo,
-    onEnd: () => void,
+    install: (info: SnapshotInfo, file: AtomicFile, retainAfter: number) => SnapshotInfo,
+    onClose: () => void,
   ) {
     const { owner } = settings;
     this.position = position;
     this.#install = install;
-    this.#onEnd = onEnd;
+    this.#onClose = onClose;
     this.#buffer.raw(encodeSnapshotHeader({ owner, position }));
-    this.#file = new UnfinishedFile(settings, snapshotName(position.index));
+    this.#file = new AtomicFile(settings, snapshotName(position.index));
   }
 
   get writtenBytes(): number {
@@ -52,7 +51,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
   write(page: Uint8Array): void {
     this.#requireOpen();
     if (page.length < 1 || page.length > MAX_PAGE_BYTES) {
-      throw new RangeError(`page of ${page.length} B is not within 1 to ${MAX_PAGE_BYTES}`);
+      throw new RangeError(`page size must be 1 to ${MAX_PAGE_BYTES} B, got ${page.length} B`);
     }
     this.#crc = crc32(page, beginPageCrc(page.length, this.#crc));
     this.#buffer.u32(page.length);
@@ -68,7 +67,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     this.#file.sync();
   }
 
-  finish(wantedAfter = Infinity): SnapshotInfo {
+  finish(retainAfter = Infinity): SnapshotInfo {
     this.#requireOpen();
     this.#crc = beginPageCrc(0, this.#crc);
     this.#buffer.u32(0);
@@ -76,30 +75,30 @@ export class SnapshotFileWriter implements SnapshotWriter {
     this.#writtenBytes += 8;
     this.#flush();
     const info = { ...this.position, totalBytes: this.#writtenBytes, checksum: this.#crc };
-    const installed = this.#install(info, this.#file, wantedAfter);
-    this.#end();
+    const installed = this.#install(info, this.#file, retainAfter);
+    this.#close();
     return installed;
   }
 
   abort(): void {
     if (!this.#isOpen) return;
-    this.#end();
+    this.#close();
     this.#file.discard();
   }
 
   #flush(): void {
     if (this.#buffer.length === 0) return;
-    // If there is no room for it, nobody knows how much of it is on the disk: only abort() is left.
+    // A blocked append may be partial, so the caller can only abort.
     this.#file.append(this.#buffer.view());
     this.#buffer.reset();
   }
 
-  #end(): void {
+  #close(): void {
     this.#isOpen = false;
-    this.#onEnd();
+    this.#onClose();
   }
 
   #requireOpen(): void {
-    if (!this.#isOpen) throw new Error(`${this.#file.path}: the snapshot has ended`);
+    if (!this.#isOpen) throw new Error(`${this.#file.path}: the snapshot is closed`);
   }
 }

@@ -1,12 +1,13 @@
 /**
- * Knows where in the segments the entries of the log are, and reads them back for followers that are far behind.
+ * A sparse index from log entries to file offsets, used to read evicted entries for lagging followers.
  *
- * A place for each entry would take much of the memory that this file is meant to save. So places are noted for
- * *stretches*: records that follow each other in one segment, with entries that follow each other in the log. A stretch
- * is read from its start, or from where the last read ended. An entry that replaces others always begins a new one, and
- * ends the one that it falls into.
+ * One offset per entry would use much of the memory that eviction saves, so the index tracks *extents*:
+ * consecutive entries stored consecutively in one segment. A read scans from the start of an extent or from
+ * where the previous read stopped. An entry that overwrites others truncates the extent that it falls in and
+ * starts a new one.
  *
- * Every record is checked again. What is read here gets a new checksum on its way, so nobody else could find its damage.
+ * Reads verify every record. The entries get a new checksum on the wire, so the receiver could not detect
+ * corruption.
  *
  * @module
  */
@@ -16,39 +17,38 @@ import type { EntriesRead } from "../durable_storage.ts";
 import { type FileSystem, FileSystemError } from "../file_system.ts";
 import { RECORD_TYPE, recordBytes, type RecordFormat } from "./log_format.ts";
 
-/** A stretch that has reached this size is followed by a new one. */
-const STRETCH_BYTES = 128 * 1024;
+/** The size at which a new extent starts. */
+const EXTENT_BYTES = 128 * 1024;
 
-interface Stretch {
+interface Extent {
   readonly path: string;
   readonly format: RecordFormat;
-  /** Its bytes in the file. */
   readonly offset: number;
   end: number;
-  /** The entries in it that count. */
+  /** The range of entries that have not been overwritten. */
   readonly firstIndex: number;
   lastIndex: number;
-  /** The entry at which the last read ended. A follower that gets few entries at a time goes on from there. */
+  /** Where the last read stopped, so that small sequential reads don't rescan the extent. */
   bookmark: { readonly index: number; readonly offset: number } | undefined;
 }
 
-export class EntryPlaces {
-  /** In the order of the log. */
-  #stretches: Stretch[] = [];
+export class EntryOffsets {
+  /** In log order. */
+  #extents: Extent[] = [];
 
-  /** Notes that the record of `entry` lies from `offset` to `end`. It replaces the entries from its index on. */
-  note(entry: Entry, path: string, format: RecordFormat, offset: number, end: number): void {
+  /** Indexes the record at [`offset`, `end`). The entry replaces all entries at or after its index. */
+  add(entry: Entry, path: string, format: RecordFormat, offset: number, end: number): void {
     const lastIndex = lastIndexOf(entry);
-    const last = this.#stretches.at(-1);
-    if (last?.path === path && last.lastIndex + 1 === entry.index && offset - last.offset < STRETCH_BYTES) {
+    const last = this.#extents.at(-1);
+    if (last?.path === path && last.lastIndex + 1 === entry.index && offset - last.offset < EXTENT_BYTES) {
       last.end = end;
       last.lastIndex = lastIndex;
       return;
     }
-    while ((this.#stretches.at(-1)?.firstIndex ?? 0) >= entry.index) this.#stretches.pop();
-    const before = this.#stretches.at(-1);
+    while ((this.#extents.at(-1)?.firstIndex ?? 0) >= entry.index) this.#extents.pop();
+    const before = this.#extents.at(-1);
     if (before !== undefined) before.lastIndex = Math.min(before.lastIndex, entry.index - 1);
-    this.#stretches.push({
+    this.#extents.push({
       path,
       format,
       offset,
@@ -59,47 +59,46 @@ export class EntryPlaces {
     });
   }
 
-  /** Forgets segments. */
-  forget(paths: ReadonlySet<string>): void {
-    this.#stretches = this.#stretches.filter(({ path }) => !paths.has(path));
+  removeSegments(paths: ReadonlySet<string>): void {
+    this.#extents = this.#extents.filter(({ path }) => !paths.has(path));
   }
 
-  /** The entries that have an index after `after`, up to `upTo`: all of them, or why not. */
+  /** Returns all entries in (`after`, `upTo`], or the reason why they cannot be read. */
   read(fileSystem: FileSystem, after: number, upTo: number): EntriesRead {
     const entries: Entry[] = [];
     let next = after + 1;
     try {
-      for (const stretch of this.#stretches) {
-        if (next > upTo || stretch.firstIndex > next) break;
-        if (stretch.lastIndex < next) continue;
-        for (const entry of entriesIn(fileSystem, stretch, next)) {
+      for (const extent of this.#extents) {
+        if (next > upTo || extent.firstIndex > next) break;
+        if (extent.lastIndex < next) continue;
+        for (const entry of readExtent(fileSystem, extent, next)) {
           if (lastIndexOf(entry) < next) continue;
           entries.push(entry);
           next = lastIndexOf(entry) + 1;
-          if (next > Math.min(upTo, stretch.lastIndex)) break;
+          if (next > Math.min(upTo, extent.lastIndex)) break;
         }
       }
     } catch (error) {
       if (error instanceof FileSystemError) return { problem: error.message };
       throw error;
     }
-    return next > upTo ? { entries } : { problem: `entry ${next} is not on the disk any more` };
+    return next > upTo ? { entries } : { problem: `entry ${next} is no longer on disk` };
   }
 }
 
 /**
- * The entries of a stretch from index `from` on, and maybe earlier ones.
+ * Yields an extent's entries, starting at or before index `from`.
  *
- * @throws FileSystemError, also for bytes that are not what was written
+ * @throws FileSystemError on an I/O error or a checksum mismatch
  */
-function* entriesIn(fileSystem: FileSystem, stretch: Stretch, from: number): Generator<Entry> {
-  const { path, format, end, bookmark } = stretch;
-  const { offset } = bookmark !== undefined && bookmark.index <= from ? bookmark : stretch;
+function* readExtent(fileSystem: FileSystem, extent: Extent, from: number): Generator<Entry> {
+  const { path, format, end, bookmark } = extent;
+  const { offset } = bookmark !== undefined && bookmark.index <= from ? bookmark : extent;
   const bytes = new Uint8Array(end - offset);
   const view = new DataView(bytes.buffer);
   const file = fileSystem.openRead(path);
   try {
-    file.read(offset, bytes); // what is missing stays zeros, which are no record
+    file.read(offset, bytes); // a short read leaves zeros, which fail validation
   } finally {
     file.close();
   }
@@ -111,12 +110,12 @@ function* entriesIn(fileSystem: FileSystem, stretch: Stretch, from: number): Gen
         "io",
         "read",
         path,
-        `the record at byte ${offset + at} does not match its checksum`,
+        `record checksum mismatch at byte ${offset + at}`,
       );
     }
     if (header.type === RECORD_TYPE.entry) {
       const entry = ENTRY.read(new ByteReader(format.readBody(bytes, at, header, offset)));
-      stretch.bookmark = { index: entry.index, offset: offset + at };
+      extent.bookmark = { index: entry.index, offset: offset + at };
       yield entry;
     }
     at = next;

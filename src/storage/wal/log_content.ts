@@ -1,32 +1,36 @@
 /**
- * What the records of a log add up to, and the rules that each of them must keep. A record that is valid and breaks
- * one was written by a bug or is not where it belongs: that is damage, and never cut.
+ * Replays records into the log's state and checks their invariants. A violation with a valid checksum
+ * indicates a bug or a misplaced record, so it is reported as damage and never truncated.
  *
  * @module
  */
 import { ByteReader, ENTRY, type Entry, PackraftError } from "../../../packraft/mod.ts";
-import { type Doubt, type HardState, lastIndexAfter, lastIndexOf, type LogPosition } from "../../raft/mod.ts";
-import { DOUBT_KIND, type Mark, RECORD_TYPE } from "./log_format.ts";
+import {
+  type HardState,
+  lastIndexAfter,
+  lastIndexOf,
+  type LogPosition,
+  type Suspicion,
+} from "../../raft/mod.ts";
+import { type Mark, RECORD_TYPE, SUSPICION_KIND } from "./log_format.ts";
 
-/** A record as a reader may want to see it. */
+/** A decoded record. */
 export type RecordContent =
   | { readonly type: "hardState"; readonly hardState: HardState }
   | { readonly type: "entry"; readonly entry: Entry }
   | { readonly type: "mark"; readonly mark: Mark }
   | { readonly type: "sealed"; readonly lastIndex: number; readonly mark: Mark };
 
-/** Why a record cannot be taken. */
-class Contradiction extends Error {}
+class InvalidRecordError extends Error {}
 
 export class LogContent {
   hardState: HardState = { currentTerm: 0, votedFor: 0 };
-  /** Whether there was any record of it. */
   hasHardState = false;
-  /** What the last mark says. */
+  /** The last mark. */
   mark: Mark = { commitIndex: 0, writtenMs: 0 };
   /** The CRC of the record that precedes the last mark (`LogTails`). */
   tail: number | undefined;
-  /** Whether the last record says that the node stopped in good order. */
+  /** Whether the last record is a seal, which indicates a clean shutdown. */
   isSealed = false;
   base: LogPosition;
   entries: Entry[] = [];
@@ -43,13 +47,12 @@ export class LogContent {
     return this.entries.at(-1)?.term ?? this.base.term;
   }
 
-  /** The term of the entry at `index`, if that is known. */
   termAt(index: number): number | undefined {
     if (index === this.base.index) return this.base.term;
-    return index > this.lastIndex ? undefined : this.entries[this.#placeOf(index)]?.term;
+    return index > this.lastIndex ? undefined : this.entries[this.#findPosition(index)]?.term;
   }
 
-  /** Takes in a record; returns why it cannot be, or undefined. */
+  /** Replays a record. Returns the problem if it is invalid. */
   add(type: number, body: Uint8Array): string | undefined {
     try {
       const content = decodeRecord(type, body);
@@ -66,21 +69,21 @@ export class LogContent {
           return `sealed at index ${content.lastIndex}, but the log ends at ${this.lastIndex}`;
       }
     } catch (error) {
-      if (error instanceof Contradiction || error instanceof PackraftError) return error.message;
+      if (error instanceof InvalidRecordError || error instanceof PackraftError) return error.message;
       throw error;
     }
   }
 
   #handleMark(mark: Mark): string | undefined {
     if (mark.commitIndex > this.lastIndex) {
-      return `entry ${mark.commitIndex} committed, but the log ends at ${this.lastIndex}`;
+      return `commit index ${mark.commitIndex} is beyond the last entry, ${this.lastIndex}`;
     }
     this.mark = { ...mark, commitIndex: Math.max(this.mark.commitIndex, mark.commitIndex) };
   }
 
   #handleHardState(state: HardState): string | undefined {
     if (state.currentTerm < this.hardState.currentTerm) {
-      return `term ${state.currentTerm} after term ${this.hardState.currentTerm}`;
+      return `term decreased from ${this.hardState.currentTerm} to ${state.currentTerm}`;
     }
     this.hardState = state;
     this.hasHardState = true;
@@ -89,43 +92,48 @@ export class LogContent {
   #handleEntry(entry: Entry): string | undefined {
     const { base, lastIndex } = this;
     if (entry.index < 1 || entry.index > lastIndex + 1) {
-      return `entry ${entry.index} where ${lastIndex + 1} was next`;
+      return `gap in the log: expected entry ${lastIndex + 1}, got ${entry.index}`;
     }
     if (entry.index <= base.index) {
-      // It replaces entries of a segment that is gone, because a snapshot stands for them. What stood before it is
-      // not known, so the log goes on from it.
+      // This overwrites entries in a compacted segment. Its predecessor is unknown, so it becomes the new
+      // base.
       this.base = { index: lastIndexOf(entry), term: entry.term };
       this.entries = [];
       return;
     }
     const previousTerm = this.termAt(entry.index - 1) ?? 0;
     if (entry.term < previousTerm) {
-      return `entry ${entry.index} of term ${entry.term} after one of term ${previousTerm}`;
+      return `term decreased from ${previousTerm} to ${entry.term} at entry ${entry.index}`;
     }
     if (entry.index <= lastIndex) {
-      const place = this.#placeOf(entry.index);
-      const replaced = this.entries[place];
+      const position = this.#findPosition(entry.index);
+      const replaced = this.entries[position];
       if (replaced?.index !== entry.index) {
-        return `entry ${entry.index} in the middle of the batch that begins with entry ${replaced?.index}`;
+        return `entry ${entry.index} splits the batch that starts at entry ${replaced?.index}`;
       }
-      this.entries.length = place;
+      this.entries.length = position;
     }
     this.entries.push(entry);
   }
 
-  /** Where the entry is that has `index`, or -1. It is near the end: few entries are replaced, and those are the newest. */
-  #placeOf(index: number): number {
-    let place = this.entries.length - 1;
-    while (place >= 0 && (this.entries[place]?.index ?? 0) > index) place--;
-    return place;
+  /**
+   * The array position of the entry that contains `index`, or -1. Scans backward, as only recent entries are
+   * overwritten.
+   */
+  #findPosition(index: number): number {
+    let position = this.entries.length - 1;
+    while (position >= 0 && (this.entries[position]?.index ?? 0) > index) position--;
+    return position;
   }
 }
 
-/** What a record's body says. @throws Error with one line for a body that no writer writes */
+/** @throws Error if the body is malformed */
 export function decodeRecord(type: number, body: Uint8Array): RecordContent {
   const reader = new ByteReader(body);
   const content = readContent(type, reader);
-  if (reader.remaining > 0) throw new Contradiction(`${reader.remaining} B after the record's content`);
+  if (reader.remaining > 0) {
+    throw new InvalidRecordError(`${reader.remaining} B of trailing data in the record`);
+  }
   return content;
 }
 
@@ -140,27 +148,29 @@ function readContent(type: number, reader: ByteReader): RecordContent {
     case RECORD_TYPE.mark:
       return { type: "mark", mark: readMark(reader) };
     default:
-      throw new Contradiction(`record type ${type} is not known`);
+      throw new InvalidRecordError(`unknown record type ${type}`);
   }
 }
 
 function readHardState(reader: ByteReader): HardState {
-  const [currentTerm, votedFor, life] = [reader.varint(), reader.varint(), reader.varint()];
+  const [currentTerm, votedFor, incarnation] = [reader.varint(), reader.varint(), reader.varint()];
   const [index, term] = reader.remaining === 0 ? [0, 0] : [reader.varint(), reader.varint()];
   return {
     currentTerm,
     votedFor,
-    ...(life === 0 ? {} : { life }),
-    ...(index === 0 ? {} : { owedEnd: { index, term } }),
-    ...(reader.remaining === 0 ? {} : { doubt: readDoubt(reader) }),
+    ...(incarnation === 0 ? {} : { incarnation }),
+    ...(index === 0 ? {} : { requiredLogEnd: { index, term } }),
+    ...(reader.remaining === 0 ? {} : { suspicion: readSuspicion(reader) }),
   };
 }
 
-function readDoubt(reader: ByteReader): Doubt {
+function readSuspicion(reader: ByteReader): Suspicion {
   const kind = reader.varint();
-  if (kind === DOUBT_KIND.putBack) return { kind: "putBack" };
-  if (kind === DOUBT_KIND.vouchedFor) return { kind: "vouchedFor", firstVoteTerm: reader.varint() };
-  throw new Contradiction(`a doubt of the unknown kind ${kind}`);
+  if (kind === SUSPICION_KIND.rolledBack) return { kind: "rolledBack" };
+  if (kind === SUSPICION_KIND.forcedBootstrap) {
+    return { kind: "forcedBootstrap", firstVoteTerm: reader.varint() };
+  }
+  throw new InvalidRecordError(`unknown suspicion kind ${kind}`);
 }
 
 function readMark(reader: ByteReader): Mark {

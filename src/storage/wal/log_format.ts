@@ -1,41 +1,40 @@
 /**
- * The records of a log, byte by byte. Numbers are big-endian; varints and entries are encoded as packraft does. The
- * records of a segment stand behind its header (`segment_format.ts`), each right behind the one before.
+ * The log record format. Integers are big-endian; varints and entries use packraft's encoding. Records are
+ * stored contiguously after the segment header (`segment_format.ts`).
  *
  * ```
- * record, at an offset that is a multiple of 8
+ * record, aligned to 8 bytes
  *   0    3  magic f0 9d a7
  *   3    1  type: 1 hard state, 2 entry, 3 sealed, 4 mark
- *   4    4  length of the body, 1 to MAX_BODY_BYTES
+ *   4    4  body length, 1 to MAX_BODY_BYTES
  *   8    8  syncedBytes: the segment was durable up to this offset when the record was written
- *   16   4  the body CRC of the record before this one; for the first of a segment, the header's previousCrc
- *   20   4  CRC-32 of bytes 0 to 19, seeded by the directory id, the segment's sequence and the record's offset
+ *   16   4  body CRC of the previous record; for a segment's first record, the segment header's previousCrc
+ *   20   4  CRC-32 of bytes 0 to 19, seeded with the directory id, the segment's sequence and the record's offset
  *   24   n  body
- *        p  zeros, until the record's length is a multiple of 8
- *        4  end mark 5a a5 c3 3c
- *        4  body CRC: CRC-32 of body, zeros and end mark, seeded by the CRC at 20 (and so by the header)
+ *        p  zero padding to a multiple of 8
+ *        4  end marker 5a a5 c3 3c
+ *        4  body CRC: CRC-32 of the body, padding and end marker, seeded with the header CRC
  *
- * body of a hard state: varint currentTerm, varint votedFor, varint life; if it has an owedEnd, varint index and
- *                       varint term of that; if it has a doubt, the same two (0 and 0 for none), then varint 1 for
- *                       "putBack", or varint 2 for "vouchedFor" and varint firstVoteTerm
- * body of an entry:     ENTRY of packraft; replaces the entry at its index and all after it
- * body of a sealed:     varint last index, then as a mark; written at a clean stop, when all before it was synced
- * body of a mark:       varint commitIndex, which the log reaches without what follows; varint the time by the clock that
- *                       stamps files, in milliseconds. It stands in front of each batch
+ * bodies (all integers are varints)
+ *   hard state  currentTerm, votedFor, incarnation
+ *               if either optional field is set: index and term of requiredLogEnd (0 and 0 if absent)
+ *               if there is a suspicion: 1 for "rolledBack", or 2 for "forcedBootstrap" followed by firstVoteTerm
+ *   entry       packraft's ENTRY; replaces the entry at its index and all later ones
+ *   sealed      last index, then a mark's fields; written on clean shutdown, after everything else is durable
+ *   mark        commitIndex (at most the last index before this record), then the file system's time in milliseconds;
+ *               precedes each batch
  * ```
  *
- * A record is valid if both CRCs match, it names the CRC of the record before it, and the length, the type and the
- * mark are possible. So the records of a log are a chain across its segments: one that is missing or stands in the
- * place of another is noticed at the next one. Recovery (`segment_reader.ts`) rests on two properties:
+ * A record is valid if both CRCs match, it contains the previous record's CRC, and its length, type and
+ * `syncedBytes` are in range. Records thus form a chain across segments, and a missing or misplaced record is
+ * detected at the next one. Recovery (`segment_reader.ts`) relies on two properties:
  *
- * 1. *Nothing but a record looks like one.* The header's CRC covers the place of the record, its segment and a
- *    secret of this directory. A record that a client put into a value, or a copy of one, fails it at any other
- *    place.
- * 2. *A sector that was written is never all zeros*, and no flip of one byte makes it so. A record starts
- *    with its magic and ends with the end mark, and is aligned, so that the first and the last sector of a
- *    record hold one of the two. A sector that lies wholly inside a record may hold nothing but a client's
- *    zeros: its bytes {@linkcode WHITENED_FROM} and following are stored XORed with the directory id, which
- *    a client cannot know. So a sector of zeros says: this sector never reached the disk.
+ * 1. *Records cannot be forged.* The header CRC covers the offset, the segment and the secret directory id,
+ *    so a record that is embedded in a client's value or copied elsewhere fails the check.
+ * 2. *A written sector is never all zeros*, even if one byte is corrupted. Alignment ensures that a record's
+ *    first sector contains its magic and its last sector the end marker. An interior sector could hold only a
+ *    client's zeros, so it is whitened: the bytes at {@linkcode WHITENED_FROM} are XORed with the directory
+ *    id. An all-zero sector therefore never reached the disk.
  *
  * @module
  */
@@ -50,25 +49,24 @@ import {
 import type { HardState } from "../../raft/mod.ts";
 import { DIRECTORY_ID_BYTES, SECTOR_BYTES, writeU64 } from "../file_header.ts";
 
-/** Where in a sector its whitened bytes start: too far from both ends to be a header or an end mark. */
+/**
+ * The offset of the whitened bytes in a sector, far enough from both ends to avoid headers and end markers.
+ */
 export const WHITENED_FROM = 256;
 
 export const RECORD_HEADER_BYTES = 24;
 const HEADER_CRC_OFFSET = 20;
 const RECORD_TRAILER_BYTES = 8;
-/** No record is shorter, and every record starts at a multiple of 8. */
 export const RECORD_ALIGNMENT = 8;
-/** The longest body: an entry with the most data and headers, and its index, term, kind and lengths. */
+/** The largest entry's data and headers, plus its index, term, kind and lengths. */
 export const MAX_BODY_BYTES = MAX_ENTRY_DATA_BYTES + MAX_HEADERS_BYTES + 32;
 
-/** The types of a record, by the byte that stands for them. */
 export const RECORD_TYPE = { hardState: 1, entry: 2, sealed: 3, mark: 4 } as const;
-export const DOUBT_KIND = { putBack: 1, vouchedFor: 2 } as const;
+export const SUSPICION_KIND = { rolledBack: 1, forcedBootstrap: 2 } as const;
 /** The first word of a record without its type byte. */
 const RECORD_MAGIC = 0xf09da700;
 const END_MARK = 0x5aa5c33c;
 
-/** The header of a record. */
 export interface RecordHeader {
   readonly type: number;
   readonly bodyBytes: number;
@@ -77,28 +75,27 @@ export interface RecordHeader {
   readonly crc: number;
 }
 
-/** What was known when a batch was written. */
+/** Metadata written before each batch. */
 export interface Mark {
-  /** Entries up to this one are committed. */
   readonly commitIndex: number;
-  /** The time by the clock that stamps files. */
+  /** On the file system's clock. */
   readonly writtenMs: number;
 }
 
-/** Where a record is written: what its header says besides its content. */
-export interface RecordPlace {
+/** The header inputs that depend on a record's position in the log. */
+export interface RecordPosition {
   readonly fileOffset: number;
   readonly syncedBytes: number;
   readonly previousCrc: number;
 }
 
-/** How many bytes a record with a body of `bodyBytes` takes. */
+/** The size of a record on disk. */
 export function recordBytes(bodyBytes: number): number {
   const unpadded = RECORD_HEADER_BYTES + bodyBytes + RECORD_TRAILER_BYTES;
   return Math.ceil(unpadded / RECORD_ALIGNMENT) * RECORD_ALIGNMENT;
 }
 
-/** Writes and checks the records of one segment. Each `write` returns the record's body CRC. */
+/** Encodes and validates one segment's records. Each `write` method returns the record's body CRC. */
 export class RecordFormat {
   readonly #directoryId: Uint8Array;
   readonly #seed: number;
@@ -110,45 +107,45 @@ export class RecordFormat {
     this.#seed = crc32(writer.view(), crc32(directoryId));
   }
 
-  writeHardState(writer: ByteWriter, place: RecordPlace, state: HardState): number {
-    const start = begin(writer, place, RECORD_TYPE.hardState);
+  writeHardState(writer: ByteWriter, position: RecordPosition, state: HardState): number {
+    const start = startRecord(writer, position, RECORD_TYPE.hardState);
     writer.varint(state.currentTerm);
     writer.varint(state.votedFor);
-    writer.varint(state.life ?? 0);
-    const { owedEnd, doubt } = state;
-    if (owedEnd !== undefined || doubt !== undefined) {
-      writer.varint(owedEnd?.index ?? 0);
-      writer.varint(owedEnd?.term ?? 0);
+    writer.varint(state.incarnation ?? 0);
+    const { requiredLogEnd, suspicion } = state;
+    if (requiredLogEnd !== undefined || suspicion !== undefined) {
+      writer.varint(requiredLogEnd?.index ?? 0);
+      writer.varint(requiredLogEnd?.term ?? 0);
     }
-    if (doubt !== undefined) writer.varint(DOUBT_KIND[doubt.kind]);
-    if (doubt?.kind === "vouchedFor") writer.varint(doubt.firstVoteTerm);
-    return this.#finish(writer, start, place.fileOffset);
+    if (suspicion !== undefined) writer.varint(SUSPICION_KIND[suspicion.kind]);
+    if (suspicion?.kind === "forcedBootstrap") writer.varint(suspicion.firstVoteTerm);
+    return this.#finish(writer, start, position.fileOffset);
   }
 
-  writeEntry(writer: ByteWriter, place: RecordPlace, entry: Entry): number {
-    const start = begin(writer, place, RECORD_TYPE.entry);
+  writeEntry(writer: ByteWriter, position: RecordPosition, entry: Entry): number {
+    const start = startRecord(writer, position, RECORD_TYPE.entry);
     ENTRY.write(writer, entry);
-    return this.#finish(writer, start, place.fileOffset);
+    return this.#finish(writer, start, position.fileOffset);
   }
 
-  writeSealed(writer: ByteWriter, place: RecordPlace, lastIndex: number, mark: Mark): number {
-    const start = begin(writer, place, RECORD_TYPE.sealed);
+  writeSealed(writer: ByteWriter, position: RecordPosition, lastIndex: number, mark: Mark): number {
+    const start = startRecord(writer, position, RECORD_TYPE.sealed);
     writer.varint(lastIndex);
     writeMarkBody(writer, mark);
-    return this.#finish(writer, start, place.fileOffset);
+    return this.#finish(writer, start, position.fileOffset);
   }
 
-  writeMark(writer: ByteWriter, place: RecordPlace, mark: Mark): number {
-    const start = begin(writer, place, RECORD_TYPE.mark);
+  writeMark(writer: ByteWriter, position: RecordPosition, mark: Mark): number {
+    const start = startRecord(writer, position, RECORD_TYPE.mark);
     writeMarkBody(writer, mark);
-    return this.#finish(writer, start, place.fileOffset);
+    return this.#finish(writer, start, position.fileOffset);
   }
 
   /**
-   * The header at `offset`, or undefined where there is no valid one. What a valid header says was written
-   * by this segment's writer at this place; that it makes sense is still to be checked.
+   * Returns the header at `offset`, or undefined if its magic or CRC is wrong. A match proves that the header
+   * was written at this position; the caller must still range-check its fields.
    *
-   * @param base where in the file `bytes` begin
+   * @param base the file offset of `bytes[0]`
    */
   readHeader(bytes: Uint8Array, view: DataView, offset: number, base = 0): RecordHeader | undefined {
     if (offset + RECORD_HEADER_BYTES > bytes.length) return undefined;
@@ -167,19 +164,19 @@ export class RecordFormat {
     };
   }
 
-  /** The body CRC that is stored with the record at `offset`. The record must lie within `bytes`. */
-  bodyCrcOf(view: DataView, offset: number, header: RecordHeader): number {
+  /** The stored body CRC. The record must lie within `bytes`. */
+  readBodyCrc(view: DataView, offset: number, header: RecordHeader): number {
     return view.getUint32(offset + recordBytes(header.bodyBytes) - 4);
   }
 
-  /** Whether the body of the record at `offset` is what was written. The record must lie within `bytes`. */
+  /** Verifies the body CRC. The record must lie within `bytes`. */
   isBodyIntact(bytes: Uint8Array, view: DataView, offset: number, header: RecordHeader): boolean {
     const crcOffset = offset + recordBytes(header.bodyBytes) - 4;
-    return this.bodyCrcOf(view, offset, header) ===
+    return this.readBodyCrc(view, offset, header) ===
       crc32(bytes, header.crc, offset + RECORD_HEADER_BYTES, crcOffset);
   }
 
-  /** The body of an intact record as it was before it was whitened: shared with `bytes` where it can be. */
+  /** Returns an intact record's body with whitening removed. Shares memory with `bytes` where possible. */
   readBody(bytes: Uint8Array, offset: number, header: RecordHeader, base = 0): Uint8Array {
     const start = offset + RECORD_HEADER_BYTES;
     const end = offset + recordBytes(header.bodyBytes);
@@ -190,12 +187,12 @@ export class RecordFormat {
     return copy;
   }
 
-  /** Completes the record at `start` of the writer, whose body was written. Returns its body CRC. */
+  /** Completes the record at `start` after its body has been written. Returns the body CRC. */
   #finish(writer: ByteWriter, start: number, fileOffset: number): number {
     const bodyStart = start + RECORD_HEADER_BYTES;
     const bodyBytes = writer.length - bodyStart;
     if (bodyBytes < 1 || bodyBytes > MAX_BODY_BYTES) {
-      throw new RangeError(`record body of ${bodyBytes} B is not within 1 to ${MAX_BODY_BYTES}`);
+      throw new RangeError(`record body must be 1 to ${MAX_BODY_BYTES} B, got ${bodyBytes} B`);
     }
     const endBytes = recordBytes(bodyBytes);
     writer.zeros(endBytes - RECORD_TRAILER_BYTES - RECORD_HEADER_BYTES - bodyBytes);
@@ -211,14 +208,16 @@ export class RecordFormat {
     return bodyCrc;
   }
 
-  /** A CRC takes each seed to another value, so equal headers at two places (within 32 GiB) differ. */
+  /**
+   * Distinct seeds give distinct CRCs, so identical headers at different offsets (within 32 GiB) never match.
+   */
   #seedAt(fileOffset: number): number {
     return (this.#seed + fileOffset / RECORD_ALIGNMENT) >>> 0;
   }
 
   /**
-   * Whitens the whole sectors of the record from file offset `from` to `end`; a second time undoes it.
-   * `bytes[0]` is at file offset `base`.
+   * Whitens each full sector in the file range [`from`, `end`). The operation is its own inverse. `base` is
+   * the file offset of `bytes[0]`.
    */
   #whiten(bytes: Uint8Array, from: number, end: number, base: number): void {
     for (let sector = firstSectorFrom(from); sector + SECTOR_BYTES <= end; sector += SECTOR_BYTES) {
@@ -235,18 +234,18 @@ function writeMarkBody(writer: ByteWriter, { commitIndex, writtenMs }: Mark): vo
   writer.varint(writtenMs);
 }
 
-/** The header of a record, as far as it is known before the body. Returns where it begins in the writer. */
-function begin(writer: ByteWriter, place: RecordPlace, type: number): number {
+/** Writes a record header with placeholders. Returns its offset in the writer. */
+function startRecord(writer: ByteWriter, position: RecordPosition, type: number): number {
   const start = writer.length;
   writer.u32(RECORD_MAGIC + type);
-  writer.u32(0); // the length of the body, known later
-  writeU64(writer, place.syncedBytes);
-  writer.u32(place.previousCrc);
-  writer.u32(0); // the header's CRC, known later
+  writer.u32(0); // body length, patched later
+  writeU64(writer, position.syncedBytes);
+  writer.u32(position.previousCrc);
+  writer.u32(0); // header CRC, patched later
   return start;
 }
 
-/** Whether a sector lies wholly inside the record from file offset `from` to `end`. */
+/** Whether the file range [`from`, `end`) contains a full sector. */
 function hasWhitened(from: number, end: number): boolean {
   return firstSectorFrom(from) + SECTOR_BYTES <= end;
 }

@@ -1,26 +1,26 @@
 /**
- * Which segments make up the log: from the newest one down, each header names the one before it.
+ * Finds the segments that make up the log by following each header's back pointer, from the newest segment to
+ * the one that contains the first entry after the snapshot.
  *
- * Segments that are not in the chain are void: a crash may bring back files whose removal was not durable, in any
- * selection, and a repair or a log that begins anew leaves files behind. A segment is superfluous, and not asked for,
- * if the next one begins at or before the entry after the snapshot.
+ * Segments outside the chain are obsolete. Repairs and log resets leave them behind, and a crash can
+ * resurrect any file whose removal was not durable.
  *
- * Where the chain breaks, at a needed segment that is missing or has no valid header, all above the break is lost, and
- * what is below it is looked at as if it were the end: it is a state that the log once had.
+ * If a required segment is missing or has an invalid header, all later ones are lost. The search then
+ * restarts before the break, which yields an earlier state of the log.
  *
  * @module
  */
 import type { SegmentFile } from "../directory_scan.ts";
 import { segmentName } from "./segment_format.ts";
 
-/** Where the chain breaks: the lowest place, so that all below is sound as far as headers tell. */
+/** The earliest break in the chain. All headers before it are valid. */
 export interface Break {
   readonly path: string;
   readonly problem: string;
 }
 
 export interface SegmentChain {
-  /** The oldest first; each follows the one before it. Empty if there is none that can be read. */
+  /** Oldest first. Empty if no segment is readable. */
   readonly segments: readonly ChainedSegment[];
   readonly break: Break | undefined;
 }
@@ -29,7 +29,7 @@ export interface ChainedSegment extends SegmentFile {
   readonly header: NonNullable<SegmentFile["header"]>;
 }
 
-/** @param files all segments of a directory, by sequence */
+/** @param files all segments in the directory, sorted by sequence */
 export function findChain(
   directory: string,
   files: readonly SegmentFile[],
@@ -41,7 +41,7 @@ export function findChain(
   while (file !== undefined) {
     const { header, sequence } = file;
     if (header === undefined) {
-      lowestBreak = { path: file.path, problem: file.problem ?? "the header cannot be read" };
+      lowestBreak = { path: file.path, problem: file.problem ?? "unreadable header" };
       segments = [];
       file = files.findLast((lower) => lower.sequence < sequence);
       continue;
@@ -54,9 +54,9 @@ export function findChain(
       const path = `${directory}/${segmentName(previousSequence)}`;
       segments = [];
       file = files.findLast((lower) => lower.sequence < previousSequence);
-      // The node itself removes the oldest segments when it has a snapshot. Then that is the file to look for.
+      // Compaction removes the oldest segments, so the lost file may be the snapshot.
       const orSnapshot = file === undefined
-        ? `, or a snapshot of entry ${header.firstIndex - 1} or later`
+        ? ` (or a snapshot at entry ${header.firstIndex - 1} or later)`
         : "";
       lowestBreak = { path, problem: `segment ${previousSequence} is missing${orSnapshot}` };
     } else file = previous;

@@ -1,20 +1,19 @@
 /**
- * The header of a segment, one of the files that the log consists of. Its records are specified in `log_format.ts`.
+ * The header format of a log segment. Records are specified in `log_format.ts`.
  *
  * ```
- *   0   48  as `file_header.ts` says; magic "drafty\r\n"
- *   48   8  sequence: 1 for the first segment of a directory, then one higher for each
- *   56   8  firstIndex: the index that the next entry had when the segment was made
- *   64   8  baseTerm: the term of the entry before that, 0 at the beginning
- *   72   8  previousSequence: the segment that the log comes from, or 0 if the log begins anew here
- *   80   8  previousBytes: where that segment ends; what follows there is void
- *   88   4  previousCrc: the body CRC of the last record there, or 0 if it holds none; then the cluster id
+ *   0   48  common fields (`file_header.ts`); magic "drafty\r\n"
+ *   48   8  sequence: starts at 1 and increases by 1 per segment
+ *   56   8  firstIndex: the next log index when the segment was created
+ *   64   8  baseTerm: the term of the entry before firstIndex, or 0 if there is none
+ *   72   8  previousSequence: the previous segment, or 0 if the log starts here
+ *   80   8  previousBytes: the valid length of the previous segment
+ *   88   4  previousCrc: the body CRC of its last record, or 0 if it has none; followed by the common strings
  * ```
  *
- * Segments form a chain: the one with the highest sequence is its end, and each header names the one before it and
- * how much of it counts. So a header both vouches for the segment before it (all of it was durable when this one was
- * made) and can declare parts of it void. Whatever is not in the chain is void; a repair, a log that begins anew
- * after a snapshot, and an ordinary new segment are all the same thing: one file that appears under its name.
+ * Segments form a chain that ends at the highest sequence. Each header certifies that the previous segment
+ * was durable up to `previousBytes`, and invalidates the rest of it. Anything outside the chain is obsolete.
+ * Rotation, repair and a log reset after a snapshot are therefore all the same operation: one atomic rename.
  *
  * @module
  */
@@ -24,7 +23,7 @@ import {
   encodeFileHeader,
   FILE_HEADER_BYTES,
   type FileOwner,
-  numberInName,
+  formatFileNumber,
   readU64,
   writeU64,
 } from "../file_header.ts";
@@ -43,10 +42,10 @@ export interface SegmentHeader {
 }
 
 export function segmentName(sequence: number): string {
-  return `log-${numberInName(sequence)}.pack`;
+  return `log-${formatFileNumber(sequence)}.pack`;
 }
 
-/** The sequence in the name of a segment, or undefined for any other name. */
+/** Returns the sequence, or undefined if `name` is not a segment file name. */
 export function segmentSequence(name: string): number | undefined {
   const sequence = Number(NAME.exec(name)?.[1] ?? 0);
   return sequence > 0 ? sequence : undefined;
@@ -63,7 +62,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array<ArrayBuff
   });
 }
 
-/** `bytes` is the start of a file of any length. */
+/** `bytes` is a prefix of the file, of any length. */
 export function decodeSegmentHeader(bytes: Uint8Array): DecodedHeader<SegmentHeader> {
   return decodeFileHeader(bytes, MAGIC, (reader) => ({
     sequence: readU64(reader),
@@ -75,10 +74,10 @@ export function decodeSegmentHeader(bytes: Uint8Array): DecodedHeader<SegmentHea
   }));
 }
 
-/** Why a header whose checksum is right cannot stand in the segment `sequence`, or undefined if it can. */
-export function contradictionOf(header: SegmentHeader, sequence: number): string | undefined {
+/** Returns the problem if a header with a valid checksum is inconsistent with itself or its file name. */
+export function validateSegmentHeader(header: SegmentHeader, sequence: number): string | undefined {
   if (header.sequence !== sequence) {
-    return `the file is named as segment ${sequence}, and its header is that of segment ${header.sequence}`;
+    return `segment sequence mismatch: ${sequence} in the file name, ${header.sequence} in the header`;
   }
   if (header.previousSequence >= sequence) {
     return `segment ${sequence} cannot follow segment ${header.previousSequence}`;
@@ -90,9 +89,9 @@ export function contradictionOf(header: SegmentHeader, sequence: number): string
 }
 
 /**
- * Whether a segment must begin with a hard state. All do but the one with which a directory begins: they are renamed
- * to their name when that record is durable.
+ * Every segment except a directory's first starts with a hard state, which is durable before the segment is
+ * published.
  */
-export function beginsWithHardState({ sequence, firstIndex }: SegmentHeader): boolean {
+export function startsWithHardState({ sequence, firstIndex }: SegmentHeader): boolean {
   return sequence > 1 || firstIndex > 1;
 }

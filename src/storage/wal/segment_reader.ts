@@ -1,42 +1,40 @@
 /**
- * Reads a segment back after whatever happened to it, and tells a torn tail from damage.
+ * Reads a segment and distinguishes a torn tail from damage.
  *
- * The two look alike (a record that is not valid) and want opposite answers. A *torn tail* is a batch that
- * a power loss caught on its way to the disk: nobody was told that it is durable, so it is cut, and it must
- * be, or a node could not start after a power loss. *Damage* is durable bytes that changed: somebody was
- * told that they are safe, so cutting them would forget votes and acknowledged writes, silently. It is
- * reported, and never cut.
+ * Both appear as an invalid record, but need opposite handling. A *torn tail* is a batch interrupted by a
+ * power failure. It was never acknowledged, and must be truncated so that the node can restart. *Damage* is
+ * corruption of durable data. Truncating it would silently lose votes and acknowledged writes, so it is only
+ * reported.
  *
- * What can be known: a batch is written, then synced, and only then is the next batch written, which
- * carries the mark `syncedBytes`: "when this was written, the segment was durable up to there". A disk may
- * write the sectors (of 512 bytes) of one batch in any order, and each of them whole or not at all; a
- * sector that was not written reads as zeros, or the file ends before it. So at the first invalid record,
+ * The fault model: each batch is fsynced before the next is written, and every record carries `syncedBytes`,
+ * the segment's durable length at that time. The disk writes a batch's 512-byte sectors atomically but in any
+ * order. An unwritten sector reads as zeros or lies beyond the end of the file. For the first invalid record,
  * at offset X:
  *
- * (a) A segment that has a successor was synced before that was made: damage.
+ * (a) If the segment has a successor, it was fsynced before the successor was created: damage.
  *
- * (b) In the last segment, a valid header after X with a mark above X proves that X was durable once: damage.
- *     Only headers are asked for, because a header's own CRC vouches for its mark even if its body is damaged
- *     too; and all places after X are asked, because the length in a damaged header leads nowhere.
+ * (b) If a valid header after X has `syncedBytes` above X, then X was once durable: damage. Such a *witness*
+ * needs only a valid header, which has its own CRC. Every aligned offset is tried, because a damaged header's
+ * length is unusable.
  *
- * (c) Otherwise X lies in the last batch. If the file ends inside the record, or a sector that holds a part
- *     of it is all zeros from X on, a sector is missing: torn. The tail from X on is cut, even where valid
- *     records follow: they are of the same batch, their sectors just happened to be written.
+ * (c) Otherwise X is in the last batch. If the file ends inside the record, or one of the record's sectors is
+ * all zeros from X on, a sector is missing: torn. Everything from X on is truncated, including later valid
+ * records, which belong to the same batch.
  *
- * (d) Otherwise every sector of the record reached the disk and one of them changed later: damage, since
- *     the batch may well have been synced and acknowledged before.
+ * (d) Otherwise all of the record's sectors were written and one changed later: damage, because the batch may
+ * have been fsynced and acknowledged.
  *
- * A valid header that names the wrong record before it is damage in any case: its writer
- * had written that other record before.
+ * A valid header with the wrong previous CRC is always damage, because it proves that a different record
+ * preceded it.
  *
- * Why a client cannot fool it: see the two properties in `log_format.ts`. Records are read one after the
- * other, so bytes in a value are never taken for a record; the search of (b) does look into values, but a
- * look-alike there would need a CRC over a secret, and could at worst turn a cut into a refusal. Zeros in a
- * value cannot pass for a missing sector.
+ * Client data cannot mislead these rules (see the two properties in `log_format.ts`). Records are read
+ * sequentially, so a value is never parsed as one. The search in (b) does scan values, but a forged header
+ * would need the secret directory id, and could at worst turn a truncation into a damage report. Zeros in a
+ * value never look like a missing sector.
  *
- * What cannot be known: if whole sectors of the *last* batch turn to zeros, or the last segment loses its end or is
- * removed, long after the sync and with no later record as witness, that is taken for a torn tail. A clean stop
- * writes a record that is such a witness (`sealed`).
+ * Limitation: without a witness, later loss of the *last* batch (zeroed sectors, or a truncated or removed
+ * segment) is indistinguishable from a torn tail. A clean shutdown therefore writes a `sealed` record as a
+ * witness.
  *
  * @module
  */
@@ -52,16 +50,16 @@ import {
   RecordFormat,
   type RecordHeader,
 } from "./log_format.ts";
-import { beginsWithHardState, type SegmentHeader } from "./segment_format.ts";
+import { type SegmentHeader, startsWithHardState } from "./segment_format.ts";
 
-/** What is wrong at the place where the valid records of a segment end. */
+/** Why a segment's valid records end early. */
 export interface Fault {
-  /** `torn`: nobody was told that it is durable. `damaged`: somebody may have been. */
+  /** `torn` data was never acknowledged; `damaged` data may have been. */
   readonly kind: "torn" | "damaged";
   readonly problem: string;
 }
 
-/** A record that is valid as far as its own segment tells, or where one is missing. */
+/** An undecoded record that passed the segment-level checks, or a fault. */
 export type RawRecord =
   | {
     readonly kind: "valid";
@@ -73,33 +71,32 @@ export type RawRecord =
   }
   | { readonly kind: "fault"; readonly offset: number; readonly fault: Fault };
 
-/** Goes through the records of one segment, in order. */
 export class SegmentReader {
   readonly #format: RecordFormat;
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
   readonly #header: SegmentHeader;
-  /** Where the next segment says that this one ends; undefined for the last segment. */
-  readonly #vouchedBytes: number | undefined;
+  /** The valid length according to the next segment's header; undefined for the last segment. */
+  readonly #validBytes: number | undefined;
   #offset = FILE_HEADER_BYTES;
   #syncedBytes = FILE_HEADER_BYTES;
   #crc: number;
 
-  constructor(bytes: Uint8Array, header: SegmentHeader, vouchedBytes?: number) {
+  constructor(bytes: Uint8Array, header: SegmentHeader, validBytes?: number) {
     this.#format = new RecordFormat(header.owner.directoryId, header.sequence);
     this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     this.#header = header;
-    this.#vouchedBytes = vouchedBytes;
+    this.#validBytes = validBytes;
     this.#crc = header.previousCrc;
   }
 
-  /** Where the next record starts: what is before it is valid. */
+  /** The offset of the next record. */
   get offset(): number {
     return this.#offset;
   }
 
-  /** The body CRC of the record before that. */
+  /** The body CRC of the previous record. */
   get crc(): number {
     return this.#crc;
   }
@@ -108,36 +105,35 @@ export class SegmentReader {
     return this.#offset === this.#endBytes;
   }
 
-  /** The next record, shared with the segment's bytes where it can be; undefined at the end. */
+  /** Returns the next record, or undefined at the end. The body may share memory with the segment's bytes. */
   next(): RawRecord | undefined {
     const offset = this.#offset;
     if (this.isAtEnd) {
-      // Unless a repair has declared all of it void.
-      const isCutShort = this.#vouchedBytes === undefined && this.#isCutShort();
-      return isCutShort ? this.#damaged("the segment does not hold its first record") : undefined;
+      // An empty segment is valid if a repair invalidated all of its records.
+      const isTruncated = this.#validBytes === undefined && this.#expectsHardState();
+      return isTruncated ? this.#damaged("the segment's first record is missing") : undefined;
     }
     const header = this.#format.readHeader(this.#bytes, this.#view, offset);
-    if (header === undefined) return { kind: "fault", offset, fault: this.#judge(undefined) };
-    const problem = this.#problemOf(header);
+    if (header === undefined) return { kind: "fault", offset, fault: this.#classifyFault(undefined) };
+    const problem = this.#validateHeader(header);
     if (problem !== undefined) return this.#damaged(problem);
     const end = offset + recordBytes(header.bodyBytes);
     if (end > this.#bytes.length || !this.#format.isBodyIntact(this.#bytes, this.#view, offset, header)) {
-      return { kind: "fault", offset, fault: this.#judge(end) };
+      return { kind: "fault", offset, fault: this.#classifyFault(end) };
     }
-    if (end > (this.#vouchedBytes ?? end)) {
-      return this.#damaged(`the next segment says that this one ends at byte ${this.#vouchedBytes}`);
+    if (end > (this.#validBytes ?? end)) {
+      return this.#damaged(
+        `the record extends past byte ${this.#validBytes}, the end recorded in the next segment`,
+      );
     }
     this.#offset = end;
     this.#syncedBytes = header.syncedBytes;
-    this.#crc = this.#format.bodyCrcOf(this.#view, offset, header);
+    this.#crc = this.#format.readBodyCrc(this.#view, offset, header);
     const body = this.#format.readBody(this.#bytes, offset, header);
     return { kind: "valid", offset, end, type: header.type, body, bodyCrc: this.#crc };
   }
 
-  /**
-   * To see what is behind damage: goes to the next valid header, or to the end, and takes what
-   * it says for granted.
-   */
+  /** For inspection: skips to the next valid header, or the end, and resumes the CRC chain from there. */
   skipFault(): void {
     const end = this.#endBytes;
     for (let at = this.#offset + RECORD_ALIGNMENT; at < end; at += RECORD_ALIGNMENT) {
@@ -151,27 +147,27 @@ export class SegmentReader {
   }
 
   get #endBytes(): number {
-    return this.#vouchedBytes ?? this.#bytes.length;
+    return this.#validBytes ?? this.#bytes.length;
   }
 
-  /** A segment gets its name when its first record is durable: if that record is missing, it was lost later. */
-  #isCutShort(): boolean {
-    return this.#offset === FILE_HEADER_BYTES && beginsWithHardState(this.#header);
+  /** A segment is published only after its initial hard state is durable, so that record cannot be torn. */
+  #expectsHardState(): boolean {
+    return this.#offset === FILE_HEADER_BYTES && startsWithHardState(this.#header);
   }
 
-  #problemOf(header: RecordHeader): string | undefined {
+  #validateHeader(header: RecordHeader): string | undefined {
     const { bodyBytes, syncedBytes, previousCrc } = header;
     if (bodyBytes < 1 || bodyBytes > MAX_BODY_BYTES) {
-      return `record body of ${bodyBytes} B is not within 1 to ${MAX_BODY_BYTES}`;
+      return `record body must be 1 to ${MAX_BODY_BYTES} B, got ${bodyBytes} B`;
     }
     if (syncedBytes < this.#syncedBytes || syncedBytes > this.#offset) {
-      return `mark ${syncedBytes} is not within ${this.#syncedBytes} to ${this.#offset}`;
+      return `synced offset must be ${this.#syncedBytes} to ${this.#offset}, got ${syncedBytes}`;
     }
     if (previousCrc !== this.#crc) {
-      return "the record does not follow the one before it: one is missing or misplaced";
+      return "broken checksum chain: a record is missing or misplaced";
     }
-    if (this.#isCutShort() && header.type !== RECORD_TYPE.hardState) {
-      return "the segment does not begin with a hard state";
+    if (this.#expectsHardState() && header.type !== RECORD_TYPE.hardState) {
+      return "the segment does not start with a hard state";
     }
   }
 
@@ -180,29 +176,27 @@ export class SegmentReader {
   }
 
   /**
-   * Rules (a) to (d).
+   * Applies rules (a) to (d).
    *
-   * @param end where the record ends, or undefined where its header is invalid
+   * @param end the record's end offset, or undefined if its header is invalid
    */
-  #judge(end: number | undefined): Fault {
+  #classifyFault(end: number | undefined): Fault {
     const offset = this.#offset;
     const what = end === undefined ? "record header" : "record";
-    if (this.#vouchedBytes !== undefined || this.#isCutShort()) {
+    if (this.#validBytes !== undefined || this.#expectsHardState()) {
       const problem = (end ?? offset + RECORD_HEADER_BYTES) > this.#bytes.length
-        ? `the file ends inside the ${what}`
-        : `the ${what} does not match its checksum`;
+        ? `unexpected end of file in the ${what}`
+        : `${what} checksum mismatch`;
       return { kind: "damaged", problem };
     }
     const witness = this.#findWitness();
     if (witness !== undefined) {
-      const problem =
-        `the ${what} does not match its checksum, but the record at byte ${witness} proves that it ` +
-        "was durable";
+      const problem = `${what} checksum mismatch; the record at byte ${witness} proves that it was durable`;
       return { kind: "damaged", problem };
     }
     const partEnd = end ?? offset + RECORD_HEADER_BYTES;
     if (partEnd > this.#bytes.length) {
-      return { kind: "torn", problem: `the file ends inside the ${what} at byte ${offset}` };
+      return { kind: "torn", problem: `unexpected end of file in the ${what} at byte ${offset}` };
     }
     const missing = findMissingSector(this.#bytes, offset, partEnd);
     if (missing !== undefined) {
@@ -211,11 +205,11 @@ export class SegmentReader {
         problem: `the sector at byte ${missing} of the ${what} at byte ${offset} is missing`,
       };
     }
-    const problem = `the ${what} does not match its checksum, and no sector of it is missing`;
+    const problem = `${what} checksum mismatch with no missing sector`;
     return { kind: "damaged", problem };
   }
 
-  /** The offset of the first valid header after the current place whose mark lies above that place. */
+  /** The offset of the first later header whose `syncedBytes` exceeds the current offset. */
   #findWitness(): number | undefined {
     const bytes = this.#bytes;
     for (let at = this.#offset + RECORD_ALIGNMENT; at < bytes.length; at += RECORD_ALIGNMENT) {
@@ -226,7 +220,7 @@ export class SegmentReader {
   }
 }
 
-/** Takes all valid records of a segment into `content`; returns what is wrong where they end, if anything is. */
+/** Replays a segment into `content`, stopping at the first fault. */
 export function replaySegment(
   reader: SegmentReader,
   content: LogContent,
@@ -245,7 +239,7 @@ export function replaySegment(
   }
 }
 
-/** The first sector with a part of `from` to `to` that is all zeros, from `from` to its or the file's end. */
+/** Finds the first all-zero sector that overlaps [`from`, `to`), ignoring any bytes before `from`. */
 function findMissingSector(bytes: Uint8Array, from: number, to: number): number | undefined {
   let start = from;
   while (start < to) {

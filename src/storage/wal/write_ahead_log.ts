@@ -1,11 +1,10 @@
 /**
- * The write-ahead log of one node: what Raft must not forget, in segments that only grow. Their bytes are specified in
- * `segment_format.ts` and `log_format.ts`, their recovery after a crash in `recovery.ts`.
+ * The write-ahead log: Raft's hard state and entries, in append-only segments. See `segment_format.ts` and
+ * `log_format.ts` for the format, and `recovery.ts` for crash recovery.
  *
- * A batch is encoded into one buffer and written with one call; one sync makes it durable. When a segment is as large
- * as it may be, the next batch begins a new one. One step, beginning a new segment, handles everything unusual: it
- * leaves damage behind (its header says how much of the old segments counts), and it begins the log anew after a
- * snapshot. That step is one rename, so a crash leaves the old log or the new one.
+ * A batch takes one write and one fsync. When a segment is full, the next batch starts a new one. Starting a
+ * segment is also how the log discards a damaged suffix and how it resets after a snapshot. That is a single
+ * rename, so a crash leaves either the old log or the new one.
  *
  * @module
  */
@@ -13,71 +12,71 @@ import { ByteWriter } from "../../../packraft/mod.ts";
 import { type HardState, lastIndexOf, type LogPosition, type Persist } from "../../raft/mod.ts";
 import { appendAll, type DiskGuard } from "../disk_guard.ts";
 import type { EntriesRead } from "../durable_storage.ts";
-import { EntryPlaces } from "./entry_offsets.ts";
+import { EntryOffsets } from "./entry_offsets.ts";
 import { StorageBlockedError } from "../errors.ts";
 import { FILE_HEADER_BYTES, type FileOwner } from "../file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "../file_system.ts";
 import { FileWatch } from "../file_watch.ts";
 import { type Mark, RecordFormat } from "./log_format.ts";
 import { encodeSegmentHeader, segmentName, segmentSequence } from "./segment_format.ts";
-import { UnfinishedFile } from "../atomic_file.ts";
+import { AtomicFile } from "../atomic_file.ts";
 
-/** A buffer that one huge batch made larger than this is given back afterwards. */
-const KEPT_BUFFER_BYTES = 4 * 1024 * 1024;
-const FIRST_BUFFER_BYTES = 64 * 1024;
+/** A write buffer that has grown beyond this size is released after use. */
+const MAX_RETAINED_BUFFER_BYTES = 4 * 1024 * 1024;
+const INITIAL_BUFFER_BYTES = 64 * 1024;
 
-/** Where the log lives, and by which rules. */
 export interface LogSettings {
   readonly fileSystem: FileSystem;
   readonly guard: DiskGuard;
   readonly directory: string;
-  readonly lock: Pick<DirectoryLock, "note" | "noteSegment" | "isReplaced">;
+  readonly lock: Pick<DirectoryLock, "recordTails" | "recordSegment" | "isReplaced">;
   readonly owner: FileOwner;
-  /** A segment that has reached this size is followed by a new one. */
+  /** The size at which the log rotates to a new segment. */
   readonly segmentBytes: number;
 }
 
-/** A segment that is complete, or the end of one that counts. */
+/** A segment that is no longer appended to. `bytes` is its valid length. */
 export interface ClosedSegment {
   readonly path: string;
   readonly firstIndex: number;
   readonly bytes: number;
 }
 
-/** The segment that is appended to. */
+/** The active segment. */
 export interface OpenSegment {
   readonly file: AppendFile;
   readonly sequence: number;
   readonly firstIndex: number;
-  /** How much of it counts: all of it, except where a new segment must follow. */
+  /** The valid length. Less than the file's size only if a new segment must follow. */
   readonly endBytes: number;
   readonly crc: number;
   readonly isSealed: boolean;
 }
 
-/** What the log goes on from. */
+/** The recovered state from which the log resumes. */
 export interface LogStart {
   readonly hardState: HardState;
   /** The last entry. */
   readonly last: LogPosition;
-  /** Entries up to this one are known to be committed. */
   readonly commitIndex: number;
-  /** The segments before the current one, the oldest first. */
+  /** Oldest first. */
   readonly closed: readonly ClosedSegment[];
-  /** Where their entries are, and those of the current one. */
-  readonly places: EntryPlaces;
-  /** Undefined if the log begins anew. */
+  readonly offsets: EntryOffsets;
+  /** Undefined if the log was reset. */
   readonly current: OpenSegment | undefined;
-  /** The highest sequence that any segment in the directory has. */
+  /** Includes obsolete and lost segments. */
   readonly highestSequence: number;
   /** See `LogTails`. Undefined for a log that may have been restored: the lock file must not certify it. */
   readonly tail: number | undefined;
-  /** The next batch must begin a new segment. */
-  readonly mustBegin: boolean;
-  /** The first batch must begin a new life: the recall of this one has holes, which the new segment would hide. */
+  /** The next batch must start a new segment. */
+  readonly mustRotate: boolean;
+  /**
+   * The first batch must start a new incarnation; otherwise the new segment would hide that this one lost
+   * data.
+   */
   readonly mustRejoin: boolean;
-  /** Files that the next new segment makes void. */
-  readonly voided: readonly string[];
+  /** Files to remove once the next segment is published. */
+  readonly obsolete: readonly string[];
 }
 
 export class WriteAheadLog {
@@ -87,7 +86,7 @@ export class WriteAheadLog {
   #last: LogPosition;
   #closed: ClosedSegment[];
   #current: OpenSegment | undefined;
-  #places: EntryPlaces;
+  #offsets: EntryOffsets;
   #format: RecordFormat;
   #crc: number;
   #endBytes: number;
@@ -96,15 +95,14 @@ export class WriteAheadLog {
   #syncedTail: number | undefined;
   #isSealed: boolean;
   #highestSequence: number;
-  #mustBegin: boolean;
+  #mustRotate: boolean;
   #mustRejoin: boolean;
-  #voided: string[];
-  /** What is known to be committed. */
+  #obsolete: string[];
   #commitIndex: number;
-  #writer = new ByteWriter(FIRST_BUFFER_BYTES);
+  #writer = new ByteWriter(INITIAL_BUFFER_BYTES);
   #isClosed = false;
 
-  /** All that `start` says is durable. */
+  /** Everything in `start` must be durable. */
   constructor(settings: LogSettings, start: LogStart) {
     this.#settings = settings;
     this.#watch = new FileWatch(settings);
@@ -112,7 +110,7 @@ export class WriteAheadLog {
     this.#last = start.last;
     this.#closed = [...start.closed];
     this.#current = start.current;
-    this.#places = start.places;
+    this.#offsets = start.offsets;
     this.#format = new RecordFormat(settings.owner.directoryId, start.current?.sequence ?? 0);
     this.#crc = start.current?.crc ?? 0;
     this.#endBytes = start.current?.endBytes ?? 0;
@@ -120,9 +118,9 @@ export class WriteAheadLog {
     this.#isSealed = start.current?.isSealed ?? false;
     this.#highestSequence = start.highestSequence;
     this.#tail = this.#syncedTail = start.tail;
-    this.#mustBegin = start.mustBegin;
+    this.#mustRotate = start.mustRotate;
     this.#mustRejoin = start.mustRejoin;
-    this.#voided = [...start.voided];
+    this.#obsolete = [...start.obsolete];
     this.#commitIndex = start.commitIndex;
   }
 
@@ -130,7 +128,7 @@ export class WriteAheadLog {
     return this.#last.index;
   }
 
-  /** The bytes of all segments that a start would read. */
+  /** The total size of the segments that a restart would replay. */
   get sizeBytes(): number {
     return this.#closed.reduce((sum, { bytes }) => sum + bytes, this.#endBytes);
   }
@@ -139,7 +137,7 @@ export class WriteAheadLog {
     return this.#closed.length + (this.#current === undefined ? 0 : 1);
   }
 
-  /** How much of the current segment is known to be durable. */
+  /** The durable length of the active segment. */
   get syncedBytes(): number {
     return this.#syncedBytes;
   }
@@ -147,9 +145,10 @@ export class WriteAheadLog {
   /**
    * Writes a batch: the hard state, then the entries. It is durable after {@linkcode WriteAheadLog.sync}.
    *
-   * @throws RangeError for an entry that leaves a gap (nothing was written)
-   * @throws StorageBlockedError if there is no room or no place for it: nothing was written, and it may be tried again
-   * @throws StorageIoError if the write failed, now or before
+   * @throws RangeError if an entry would leave a gap; nothing was written
+   * @throws StorageBlockedError if the disk is full or the files were moved; nothing was written, so it can
+   * be retried
+   * @throws StorageIoError if this or an earlier write failed
    */
   append(persist: Persist): void {
     this.#requireUsable();
@@ -161,21 +160,21 @@ export class WriteAheadLog {
     }
     this.#commitIndex = Math.max(this.#commitIndex, persist.commitIndex ?? 0);
     if (this.#mustRejoin) this.#requireRejoin(persist.hardState);
-    if (this.#mustBegin) {
-      // The new segment gets its name only when the hard state is in it. Otherwise a crash in between would leave a log
-      // that looks whole, and does not say that the node has forgotten something.
-      this.#beginSegment(persist.hardState ?? this.#hardState);
+    if (this.#mustRotate) {
+      // Publish the segment and the hard state atomically. Otherwise a crash in between would leave a log
+      // that looks intact and has no trace of the data loss.
+      this.#startSegment(persist.hardState ?? this.#hardState);
       this.#writeBatch({ ...persist, hardState: undefined });
     } else {
       if (this.#syncedBytes === this.#endBytes && this.#current !== undefined) {
         this.#watch.requireInPlace(this.#current.file);
       }
-      if (this.#endBytes >= this.#settings.segmentBytes) this.#beginSegment(this.#hardState);
+      if (this.#endBytes >= this.#settings.segmentBytes) this.#startSegment(this.#hardState);
       this.#writeBatch(persist);
     }
   }
 
-  /** Makes all that was appended durable; does nothing if it is. @throws StorageIoError */
+  /** Makes all appended batches durable; a no-op if they already are. @throws StorageIoError */
   sync(): void {
     this.#requireUsable();
     if (this.#current === undefined || this.#syncedBytes === this.#endBytes) return;
@@ -189,11 +188,11 @@ export class WriteAheadLog {
   }
 
   readEntries(after: number, upTo: number): EntriesRead {
-    return this.#places.read(this.#settings.fileSystem, after, upTo);
+    return this.#offsets.read(this.#settings.fileSystem, after, upTo);
   }
 
-  /** Writes the time, and what is committed, if there is room for it. */
-  markIfThereIsRoom(): void {
+  /** Durably writes a mark, unless writes are blocked. */
+  tryWriteMark(): void {
     try {
       this.#writeBatch({ hardState: undefined, entries: [] });
       this.sync();
@@ -202,61 +201,61 @@ export class WriteAheadLog {
     }
   }
 
-  /** A file that was void has been written anew, and is not to go with the others. */
+  /** Cancels the removal of an obsolete file that has since been rewritten. */
   keep(path: string): void {
-    this.#voided = this.#voided.filter((voided) => voided !== path);
+    this.#obsolete = this.#obsolete.filter((obsolete) => obsolete !== path);
   }
 
-  /** Lets the log begin anew after `position`: what it held is void, or a snapshot stands for it. */
-  beginAfter(position: LogPosition): void {
-    // A hard state that was appended counts, even if there is no room for a new segment now.
+  /** Discards the whole log and restarts it after a snapshot at `position`. */
+  resetAfter(position: LogPosition): void {
+    // An appended hard state must survive even if the new segment cannot be created yet.
     this.sync();
-    this.#voided.push(...this.#closed.map(({ path }) => path));
-    if (this.#current !== undefined) this.#voided.push(this.#current.file.path);
+    this.#obsolete.push(...this.#closed.map(({ path }) => path));
+    if (this.#current !== undefined) this.#obsolete.push(this.#current.file.path);
     this.#current?.file.close();
     this.#closed = [];
-    this.#places = new EntryPlaces();
+    this.#offsets = new EntryOffsets();
     this.#current = undefined;
     this.#crc = 0;
     this.#endBytes = 0;
     this.#syncedBytes = 0;
     this.#last = position;
-    this.#mustBegin = true;
-    // Not until the hard state for it is known: see `append`.
-    if (!this.#mustRejoin) this.#beginIfThereIsRoom();
+    this.#mustRotate = true;
+    // A rejoining node must wait for its new hard state; see `append`.
+    if (!this.#mustRejoin) this.#tryStartSegment();
   }
 
   /**
-   * Removes the segments that a durable snapshot of everything up to `index` makes superfluous. If that is all that
-   * the log holds, it goes on in a new segment, so that an idle node need not keep a log that nobody reads.
+   * Removes the segments covered by a durable snapshot at `index`. If it covers the whole log, rotates first,
+   * so that an idle node can reclaim the active segment too.
    */
   dropUpTo(index: number): void {
     this.#requireUsable();
     const { fileSystem, guard } = this.#settings;
     const isCovered = this.#last.index <= index &&
       (this.#current?.firstIndex ?? Infinity) <= this.#last.index;
-    if (isCovered && !this.#mustBegin) this.#beginIfThereIsRoom();
-    const followers = [...this.#closed.slice(1), this.#current];
-    const kept = followers.findIndex((next) => next === undefined || next.firstIndex > index + 1);
+    if (isCovered && !this.#mustRotate) this.#tryStartSegment();
+    const successors = [...this.#closed.slice(1), this.#current];
+    const kept = successors.findIndex((next) => next === undefined || next.firstIndex > index + 1);
     const dropped = this.#closed.splice(0, kept < 0 ? this.#closed.length : kept);
-    this.#places.forget(new Set(dropped.map(({ path }) => path)));
+    this.#offsets.removeSegments(new Set(dropped.map(({ path }) => path)));
     for (const { path } of dropped) {
       guard.removeIfPossible(() => fileSystem.remove(path, { isGarbage: true }));
     }
   }
 
   /**
-   * Syncs, and adds a record that bears witness that all before it was durable: damage to the last batch
-   * can then be told from a torn one. Called by {@linkcode WriteAheadLog.close}.
+   * Fsyncs, then appends a record that proves all earlier ones durable, so that recovery can distinguish
+   * damage in the last batch from a torn write.
    */
   seal(): void {
     this.sync();
-    if (this.#isSealed || this.#mustBegin || this.#current === undefined) return;
-    this.#noteTails(this.#crc);
+    if (this.#isSealed || this.#mustRotate || this.#current === undefined) return;
+    this.#recordTails(this.#crc);
     this.#writer.reset();
     const crc = this.#format.writeSealed(
       this.#writer,
-      this.#placeOf(this.#crc),
+      this.#nextPosition(this.#crc),
       this.#last.index,
       this.#mark(),
     );
@@ -264,7 +263,7 @@ export class WriteAheadLog {
     this.#crc = crc;
     this.sync();
     this.#isSealed = true;
-    this.#noteTails(undefined);
+    this.#recordTails(undefined);
   }
 
   /** Seals the log unless it has failed, and closes the file. */
@@ -273,7 +272,7 @@ export class WriteAheadLog {
     try {
       if (!this.#settings.guard.hasFailed) this.seal();
     } catch (error) {
-      // Without the witness the log is as whole as with it.
+      // The log is valid without the seal.
       if (!(error instanceof StorageBlockedError)) throw error;
     } finally {
       this.#isClosed = true;
@@ -285,9 +284,11 @@ export class WriteAheadLog {
    * Announces a change that will leave the log with the tail `pending`, or that no change is in progress. Call it
    * before `#mark`: the mark's time then bounds the lock file's ctime, however long the process stalls.
    */
-  #noteTails(pending: number | undefined, durable = false): void {
+  #recordTails(pending: number | undefined, durable = false): void {
     const { guard, lock } = this.#settings;
-    guard.attempt(() => lock.note({ synced: this.#syncedTail, written: this.#tail, pending }, durable));
+    guard.attempt(() =>
+      lock.recordTails({ synced: this.#syncedTail, written: this.#tail, pending }, durable)
+    );
   }
 
   #mark(): Mark {
@@ -296,21 +297,23 @@ export class WriteAheadLog {
   }
 
   #writeBatch({ hardState, entries }: Omit<Persist, "sequence">): void {
-    this.#noteTails(this.#crc);
+    this.#recordTails(this.#crc);
     const writer = this.#writer;
     writer.reset();
-    let crc = this.#format.writeMark(writer, this.#placeOf(this.#crc), this.#mark());
-    if (hardState !== undefined) crc = this.#format.writeHardState(writer, this.#placeOf(crc), hardState);
+    let crc = this.#format.writeMark(writer, this.#nextPosition(this.#crc), this.#mark());
+    if (hardState !== undefined) {
+      crc = this.#format.writeHardState(writer, this.#nextPosition(crc), hardState);
+    }
     const offsets: number[] = [];
     for (const entry of entries) {
       offsets.push(this.#endBytes + writer.length);
-      crc = this.#format.writeEntry(writer, this.#placeOf(crc), entry);
+      crc = this.#format.writeEntry(writer, this.#nextPosition(crc), entry);
     }
     this.#write();
-    // Only now: a write that finds no room replaces nothing.
+    // Update the index only after the write, because a blocked write overwrites no entries.
     const path = this.#current?.file.path ?? "";
     entries.forEach((entry, at) => {
-      this.#places.note(entry, path, this.#format, offsets[at] ?? 0, offsets[at + 1] ?? this.#endBytes);
+      this.#offsets.add(entry, path, this.#format, offsets[at] ?? 0, offsets[at + 1] ?? this.#endBytes);
     });
     this.#crc = crc;
     this.#hardState = hardState ?? this.#hardState;
@@ -318,16 +321,15 @@ export class WriteAheadLog {
     if (last !== undefined) this.#last = { index: lastIndexOf(last), term: last.term };
   }
 
-  #placeOf(previousCrc: number) {
+  #nextPosition(previousCrc: number) {
     return { fileOffset: this.#endBytes + this.#writer.length, syncedBytes: this.#syncedBytes, previousCrc };
   }
 
-  /** Writes what the writer holds, in as many calls as the file system needs. */
   #write(): void {
     const bytes = this.#writer.view();
     if (bytes.length === 0 || this.#current === undefined) return;
     const { file } = this.#current;
-    // Not through closures: this and the sync below are what each batch costs besides the disk.
+    // Hot path: like `sync`, this avoids the closures that the guard's wrappers would allocate.
     try {
       appendAll(file, bytes);
     } catch (error) {
@@ -336,30 +338,36 @@ export class WriteAheadLog {
     this.#isSealed = false;
     this.#tail = this.#crc;
     this.#endBytes += bytes.length;
-    if (bytes.length > KEPT_BUFFER_BYTES) this.#writer = new ByteWriter(FIRST_BUFFER_BYTES);
+    if (bytes.length > MAX_RETAINED_BUFFER_BYTES) this.#writer = new ByteWriter(INITIAL_BUFFER_BYTES);
   }
 
   #undoAppend(file: AppendFile): void {
     // Until the truncation, the log may end with the mark of the partly written batch.
-    this.#settings.lock.note({ synced: this.#syncedTail, written: this.#crc, pending: this.#tail }, false);
+    this.#settings.lock.recordTails(
+      { synced: this.#syncedTail, written: this.#crc, pending: this.#tail },
+      false,
+    );
     file.truncate(this.#endBytes);
-    this.#noteTails(undefined, true);
-    // Durable before anything else is written in that place, or a crash could bring back a mixture.
+    this.#recordTails(undefined, true);
+    // The truncation must be durable before the range is rewritten, or a crash could mix old and new bytes.
     file.sync();
     this.#syncedBytes = this.#endBytes;
     this.#syncedTail = this.#tail;
   }
 
-  #beginIfThereIsRoom(): void {
+  #tryStartSegment(): void {
     try {
-      this.#beginSegment(this.#hardState);
+      this.#startSegment(this.#hardState);
     } catch (error) {
       if (!(error instanceof StorageBlockedError)) throw error;
     }
   }
 
-  /** Goes on in a new segment, which begins with `hardState`. @throws StorageBlockedError: then nothing has changed */
-  #beginSegment(hardState: HardState): void {
+  /**
+   * Starts a segment whose first record is `hardState`. @throws StorageBlockedError; the log is then
+   * unchanged
+   */
+  #startSegment(hardState: HardState): void {
     this.sync();
     const { fileSystem, guard, owner } = this.#settings;
     const previous = this.#current;
@@ -376,11 +384,11 @@ export class WriteAheadLog {
       previousCrc: this.#crc,
     }));
     const format = new RecordFormat(owner.directoryId, sequence);
-    const place = { fileOffset: writer.length, syncedBytes: FILE_HEADER_BYTES, previousCrc: this.#crc };
-    const hardStateCrc = format.writeHardState(writer, place, hardState);
-    const markPlace = { ...place, fileOffset: writer.length, previousCrc: hardStateCrc };
-    this.#noteTails(hardStateCrc, true);
-    const crc = format.writeMark(writer, markPlace, this.#mark());
+    const position = { fileOffset: writer.length, syncedBytes: FILE_HEADER_BYTES, previousCrc: this.#crc };
+    const hardStateCrc = format.writeHardState(writer, position, hardState);
+    const markPosition = { ...position, fileOffset: writer.length, previousCrc: hardStateCrc };
+    this.#recordTails(hardStateCrc, true);
+    const crc = format.writeMark(writer, markPosition, this.#mark());
     const path = publishSegment(this.#settings, sequence, writer.view());
     const file = guard.attempt(() => fileSystem.openAppend(path, { create: false }));
     if (previous !== undefined) {
@@ -396,13 +404,13 @@ export class WriteAheadLog {
     this.#isSealed = false;
     this.#highestSequence = sequence;
     this.#hardState = hardState;
-    this.#mustBegin = false;
+    this.#mustRotate = false;
     this.#mustRejoin = false;
     this.#tail = this.#syncedTail = hardStateCrc;
-    this.#noteTails(undefined);
-    guard.attempt(() => this.#settings.lock.noteSegment(sequence));
-    for (const path of this.#voided.splice(0)) {
-      // The name of a snapshot may be used again soon, so that has to go at once.
+    this.#recordTails(undefined);
+    guard.attempt(() => this.#settings.lock.recordSegment(sequence));
+    for (const path of this.#obsolete.splice(0)) {
+      // A snapshot's name may be reused soon, so it must be removed synchronously.
       const isGarbage = segmentSequence(path.slice(path.lastIndexOf("/") + 1)) !== undefined;
       guard.removeIfPossible(() => fileSystem.remove(path, { isGarbage }));
     }
@@ -412,15 +420,15 @@ export class WriteAheadLog {
     let lastIndex = this.#last.index;
     for (const entry of entries) {
       if (entry.index < 1 || entry.index > lastIndex + 1) {
-        throw new RangeError(`entry ${entry.index} where ${lastIndex + 1} was next`);
+        throw new RangeError(`gap in the log: expected entry ${lastIndex + 1}, got ${entry.index}`);
       }
       lastIndex = lastIndexOf(entry);
     }
   }
 
   #requireRejoin(hardState: HardState | undefined): void {
-    if ((hardState?.life ?? 0) > (this.#hardState.life ?? 0)) return;
-    throw new Error("the first batch of a node whose recall is lost must begin a new life");
+    if ((hardState?.incarnation ?? 0) > (this.#hardState.incarnation ?? 0)) return;
+    throw new Error("the first batch after data loss must start a new incarnation");
   }
 
   #requireUsable(): void {
@@ -429,14 +437,14 @@ export class WriteAheadLog {
   }
 }
 
-/** Writes a segment's file and gives it its name. Returns its path. */
+/** Atomically creates a segment file and returns its path. */
 export function publishSegment(settings: LogSettings, sequence: number, bytes: Uint8Array): string {
-  const unfinished = new UnfinishedFile(settings, segmentName(sequence));
+  const file = new AtomicFile(settings, segmentName(sequence));
   try {
-    unfinished.append(bytes);
-    return unfinished.publish();
+    file.append(bytes);
+    return file.publish();
   } catch (error) {
-    unfinished.discard();
+    file.discard();
     throw error;
   }
 }

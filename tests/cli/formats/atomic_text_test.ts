@@ -1,5 +1,5 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { stepsOf } from "../../../src/cli/formats/atomic_text.ts";
+import { parseSteps } from "../../../src/cli/formats/atomic_text.ts";
 import { UsageError } from "../../../src/cli/errors.ts";
 import { runWith } from "../capture.ts";
 import { goldenFile } from "../../../tools/golden.ts";
@@ -27,12 +27,12 @@ const JSON_TEXT = `{
 }`;
 
 async function assertInvalid(text: string, options = NO_OPTIONS): Promise<void> {
-  const { message } = await assertRejects(() => stepsOf(text, options), UsageError);
+  const { message } = await assertRejects(() => parseSteps(text, options), UsageError);
   golden(text.replaceAll("\n", "; "), message);
 }
 
-Deno.test("an atomic operation is the same in lines and in JSON", async () => {
-  const steps = await stepsOf(TEXT, NO_OPTIONS);
+Deno.test("the line and JSON syntaxes parse to the same atomic operation", async () => {
+  const steps = await parseSteps(TEXT, NO_OPTIONS);
   assertEquals(steps.map(({ kind }) => kind), [
     "check",
     "check",
@@ -42,15 +42,15 @@ Deno.test("an atomic operation is the same in lines and in JSON", async () => {
     "deletePrefix",
     "sum",
   ]);
-  assertEquals(await stepsOf(JSON_TEXT, NO_OPTIONS), steps);
+  assertEquals(await parseSteps(JSON_TEXT, NO_OPTIONS), steps);
 });
 
-Deno.test("a key may live for days", async () => {
-  const [step] = await stepsOf("set session ada --ttl 30d", NO_OPTIONS);
-  assertEquals(step?.kind === "set" && step.lifetime, { ttlMs: 30 * 86_400_000 });
+Deno.test("--ttl accepts days", async () => {
+  const [step] = await parseSteps("set session ada --ttl 30d", NO_OPTIONS);
+  assertEquals(step?.kind === "set" && step.expiry, { ttlMs: 30 * 86_400_000 });
 });
 
-Deno.test("a line that is not understood is refused with its number and what is", async () => {
+Deno.test("an invalid line is rejected with its line number and the expected syntax", async () => {
   const inputs = [
     "set a 1\nswap a b",
     "set a",
@@ -67,7 +67,7 @@ Deno.test("a line that is not understood is refused with its number and what is"
   for (const text of inputs) await assertInvalid(text);
 });
 
-Deno.test("JSON that would do something else than it says is refused", async () => {
+Deno.test("JSON with ignored, conflicting or imprecise fields is rejected", async () => {
   const inShop = { ...NO_OPTIONS, values: new Map([["db", "shop"]]) };
   const inputs = [
     '{"writes":[{"db":"shop","delete_prefix":[]}]}',
@@ -84,12 +84,12 @@ Deno.test("JSON that would do something else than it says is refused", async () 
   for (const text of inputs) await assertInvalid(text);
   await assertInvalid('{"writes":[{"delete_prefix":"a"}]}', inShop);
   assertEquals(
-    await stepsOf('{"writes":[{"sum":["a"],"u64":7}]}', inShop),
-    await stepsOf('sum ["a"] 7', inShop),
+    await parseSteps('{"writes":[{"sum":["a"],"u64":7}]}', inShop),
+    await parseSteps('sum ["a"] 7', inShop),
   );
 });
 
-Deno.test("a text that is too long is refused, and not done up to where it was cut", async () => {
+Deno.test("oversized input is rejected rather than truncated and executed", async () => {
   const text = new TextEncoder().encode(`set a 1\n#${"x".repeat(8 * 2 ** 20)}\ncheck a absent\n`);
   const input = (_path: string, upToBytes: number) => text.subarray(0, upToBytes);
   const { exitCode, err } = await runWith({ input }, "client", "atomic", "--server", "127.0.0.1:1");

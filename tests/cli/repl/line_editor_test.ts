@@ -1,17 +1,17 @@
 import { stripVTControlCharacters } from "node:util";
 import { assertEquals } from "@std/assert";
 import { LineEditor, type LineEditorOptions } from "../../../src/cli/repl/line_editor.ts";
-import { TypedTerminal } from "../fake_terminal.ts";
+import { FakeTerminal } from "../fake_terminal.ts";
 
 function editorTest(
-  sentence: string,
+  name: string,
   options: LineEditorOptions,
-  body: (editor: LineEditor, terminal: TypedTerminal) => Promise<void>,
+  body: (editor: LineEditor, terminal: FakeTerminal) => Promise<void>,
 ): void {
   Deno.test({
-    name: sentence,
+    name,
     async fn() {
-      const terminal = new TypedTerminal(40);
+      const terminal = new FakeTerminal(40);
       {
         using editor = await LineEditor.open(terminal, options);
         assertEquals(terminal.isRaw, true);
@@ -22,8 +22,7 @@ function editorTest(
   });
 }
 
-/** What was shown, without what moves the cursor. */
-function textOf({ shown }: TypedTerminal): string {
+function visibleText({ shown }: FakeTerminal): string {
   return stripVTControlCharacters(shown);
 }
 
@@ -31,7 +30,7 @@ const UP = "\x1b[A";
 const LEFT = "\x1b[D";
 
 editorTest(
-  "a line is edited, and the last ones come back",
+  "supports line editing and history navigation",
   { history: ["second", "first"] },
   async (editor, terminal) => {
     terminal.type(`gte${LEFT}\x7f${LEFT}\x1b[C`);
@@ -44,7 +43,7 @@ editorTest(
   },
 );
 
-editorTest("a line that begins with a space does not come back", {}, async (editor, terminal) => {
+editorTest("a line starting with a space is not added to the history", {}, async (editor, terminal) => {
   terminal.type("get k\r put k secret\r");
   assertEquals(await editor.read("> "), "get k");
   assertEquals(await editor.read("> "), " put k secret");
@@ -62,27 +61,27 @@ editorTest("pasted lines are read one by one, each at its own prompt", {}, async
   terminal.type("\r");
   assertEquals(await editor.read("4> "), "four");
   const lines = ["1> one", "2> two", "3> three", "4> four"];
-  assertEquals(lines.filter((line) => !textOf(terminal).includes(line)), []);
+  assertEquals(lines.filter((line) => !visibleText(terminal).includes(line)), []);
 });
 
 editorTest(
-  "news is shown above the line that is being typed, however long that is",
+  "messages are printed above a wrapped input line",
   {},
   async (editor, terminal) => {
     const line = "x".repeat(90);
     const read = editor.read("> ");
     terminal.type(line);
     await terminal.until("x".repeat(78));
-    editor.print("node 2 leads now\n");
-    // Two rows up, where the line begins; then all of it again.
-    await terminal.until(`\x1b[2A\r\x1b[Jnode 2 leads now\n`);
+    editor.print("node 2 is the leader\n");
+    // Moves up two rows to the start of the input, prints the message, then redraws the input.
+    await terminal.until(`\x1b[2A\r\x1b[Jnode 2 is the leader\n`);
     await terminal.until(`> ${line}`);
     terminal.type("\r");
     assertEquals(await read, line);
   },
 );
 
-editorTest("a line that a narrower terminal has broken is shown once", {}, async (editor, terminal) => {
+editorTest("a line rewrapped by a resize is not duplicated", {}, async (editor, terminal) => {
   const line = "x".repeat(30);
   const read = editor.read("> ");
   terminal.type(line);
@@ -96,7 +95,7 @@ editorTest("a line that a narrower terminal has broken is shown once", {}, async
 });
 
 editorTest(
-  "Ctrl-D ends on an empty line only, and so does a terminal that hangs up",
+  "Ctrl-D signals EOF only on an empty line",
   {},
   async (editor, terminal) => {
     terminal.type("ab\x01\x04\r");
@@ -107,7 +106,7 @@ editorTest(
   },
 );
 
-editorTest("a terminal that hangs up ends it", {}, async (editor, terminal) => {
+editorTest("a terminal hangup signals EOF", {}, async (editor, terminal) => {
   const read = editor.read("> ");
   terminal.type("half a li");
   terminal.hangUp();
@@ -117,7 +116,7 @@ editorTest("a terminal that hangs up ends it", {}, async (editor, terminal) => {
 let interruptions = 0;
 let interrupted = () => {};
 editorTest(
-  "Ctrl-C drops a line; on an empty one, and while none is read, it interrupts",
+  "Ctrl-C discards the line, or interrupts if it is empty or no read is pending",
   { interrupted: () => (interruptions++, interrupted()) },
   async (editor, terminal) => {
     const read = editor.read("> ");
@@ -138,7 +137,7 @@ editorTest(
 );
 
 editorTest(
-  "Tab completes, and lists what there is to choose from",
+  "Tab completes and lists the candidates",
   {
     complete: (typed) => {
       const replaced = typed.split(" ").at(-1) ?? "";

@@ -1,11 +1,11 @@
 import { assertEquals } from "@std/assert";
-import { completionOf, type Known } from "../../../src/cli/repl/prompt_completion.ts";
+import { completeLine, type CompletionSource } from "../../../src/cli/repl/prompt_completion.ts";
 
 const encoder = new TextEncoder();
 const KEYS = ["colour", "comet", "it", "my key", "my kite", "x\ny", "é"];
 
-/** A cluster of nodes 1, 2 and 12 with these keys, one on each page; `sent` is told which have been asked for. */
-function known(sent: string[] = [], keys = KEYS): Known {
+/** A fake cluster of nodes 1, 2 and 12 that returns one key per page and records fetched keys in `sent`. */
+function createSource(sent: string[] = [], keys = KEYS): CompletionSource {
   return {
     members: () => Promise.resolve([{ id: 1 }, { id: 2 }, { id: 12 }]),
     client: {
@@ -13,7 +13,7 @@ function known(sent: string[] = [], keys = KEYS): Known {
         for (const key of keys) {
           sent.push(key);
           yield await Promise.resolve({
-            pairs: [{ key: encoder.encode(key), value: new Uint8Array() }],
+            entries: [{ key: encoder.encode(key), value: new Uint8Array() }],
           } as never);
         }
       },
@@ -21,7 +21,6 @@ function known(sent: string[] = [], keys = KEYS): Known {
   };
 }
 
-/** What is typed, what is replaced of it, and by what. */
 const COMPLETIONS: readonly (readonly [typed: string, replaced: string, choices: string[]])[] = [
   ["pu", "pu", ["put", "putrnd"]],
   ["mem", "mem", ["member "]],
@@ -52,22 +51,22 @@ const COMPLETIONS: readonly (readonly [typed: string, replaced: string, choices:
 
 for (const [typed, replaced, choices] of COMPLETIONS) {
   Deno.test(`Tab after "${typed}" offers ${choices.join(", ") || "nothing"}`, async () => {
-    assertEquals(await completionOf(typed, known()), { choices, replaced });
+    assertEquals(await completeLine(typed, createSource()), { choices, replaced });
   });
 }
 
-Deno.test("keys that come after those that fit are not waited for", async () => {
+Deno.test("completion stops fetching after the last matching key", async () => {
   const sent: string[] = [];
-  await completionOf("get co", known(sent));
+  await completeLine("get co", createSource(sent));
   assertEquals(sent, ["colour", "comet", "it"]);
-  await completionOf("get d", known(sent));
+  await completeLine("get d", createSource(sent));
   assertEquals(sent.slice(3), ["colour", "comet", "it"]);
 });
 
-Deno.test("where more keys begin so than are shown, nothing is completed that not all of them have", async () => {
+Deno.test("a truncated candidate list does not extend the common prefix", async () => {
   const keys = [..."123456789"].flatMap((digit) =>
     Array.from({ length: 120 }, (_, at) => `key${digit}${at}`)
   );
-  const { choices } = await completionOf("get k", known([], keys));
+  const { choices } = await completeLine("get k", createSource([], keys));
   assertEquals([choices.length, choices[0], choices.at(-1)], [101, "key10", "k…"]);
 });

@@ -5,7 +5,7 @@ import { permitted } from "../capture.ts";
 
 const { isAllowed, named } = await permitted("read", "write");
 
-Deno.test("the history is in the user's state folder, or where DRAFTY_HISTORY says", () => {
+Deno.test("the history path is DRAFTY_HISTORY or defaults to the XDG state directory", () => {
   const path = (variables: Record<string, string>) => historyPath((name) => variables[name]);
   assertEquals(path({ HOME: "/home/ann" }), "/home/ann/.local/state/drafty/history");
   assertEquals(path({ HOME: "/home/ann", XDG_STATE_HOME: "/s" }), "/s/drafty/history");
@@ -15,9 +15,9 @@ Deno.test("the history is in the user's state folder, or where DRAFTY_HISTORY sa
   assertEquals(path({}), undefined);
 });
 
-function historyTest(sentence: string, body: (folder: string) => void): void {
+function historyTest(name: string, body: (folder: string) => void): void {
   Deno.test({
-    name: named(sentence),
+    name: named(name),
     ignore: !isAllowed,
     fn() {
       const folder = Deno.makeTempDirSync();
@@ -30,25 +30,25 @@ function historyTest(sentence: string, body: (folder: string) => void): void {
   });
 }
 
-function modeOf(path: string): number {
+function fileMode(path: string): number {
   return (Deno.statSync(path).mode ?? 0) & 0o777;
 }
 
-historyTest("what was typed comes back the next time, and only its owner can read it", (folder) => {
+historyTest("history persists across sessions and is readable only by its owner", (folder) => {
   const path = `${folder}/state/drafty/history`;
   const history = new PromptHistory(path);
   for (const line of ["get a", " put password secret", "get a --token secret", "", "get b"]) {
     history.add(line);
   }
   assertEquals(new PromptHistory(path).lines, ["get b", "get a"]);
-  assertEquals([modeOf(path), modeOf(`${folder}/state/drafty`)], [0o600, 0o700]);
+  assertEquals([fileMode(path), fileMode(`${folder}/state/drafty`)], [0o600, 0o700]);
   Deno.chmodSync(path, 0o644);
   new PromptHistory(path);
-  assertEquals(modeOf(path), 0o600);
+  assertEquals(fileMode(path), 0o600);
 });
 
 historyTest(
-  "lines that nobody typed at the prompt are not brought back: they could steer the terminal",
+  "loading skips lines that the prompt would not have saved, such as terminal escapes",
   (folder) => {
     const path = `${folder}/history`;
     Deno.writeTextFileSync(path, "get a\r\n\u001b[2Jget b\n\n secret\nget c\u0007\nget d");
@@ -56,28 +56,31 @@ historyTest(
   },
 );
 
-historyTest("the history does not grow for ever", (folder) => {
+historyTest("the history file is trimmed to HISTORY_SIZE lines", (folder) => {
   const path = `${folder}/history`;
   const lines = Array.from({ length: 2 * HISTORY_SIZE + 1 }, (_, at) => `get ${at}`);
   Deno.writeTextFileSync(path, lines.map((line) => `${line}\n`).join(""));
   const newest = lines.slice(-HISTORY_SIZE).reverse();
   assertEquals(new PromptHistory(path).lines, newest);
   assertEquals(Deno.readTextFileSync(path).split("\n").length, HISTORY_SIZE + 1);
-  assertEquals(modeOf(path), 0o600);
+  assertEquals(fileMode(path), 0o600);
   assertEquals(new PromptHistory(path).lines, newest);
 });
 
-historyTest("a link is followed, and what it leads to stays as it is", (folder) => {
-  const [target, path] = [`${folder}/elsewhere`, `${folder}/history`];
-  Deno.writeTextFileSync(target, "get a\n".repeat(3 * HISTORY_SIZE));
-  Deno.chmodSync(target, 0o644);
-  Deno.symlinkSync(target, path);
-  new PromptHistory(path).add("get b");
-  assertEquals([modeOf(target), Deno.lstatSync(path).isSymlink], [0o644, true]);
-  assertEquals(Deno.readTextFileSync(target).endsWith("get a\nget b\n"), true);
-});
+historyTest(
+  "a symlinked history is appended to without replacing the link or changing the target's mode",
+  (folder) => {
+    const [target, path] = [`${folder}/elsewhere`, `${folder}/history`];
+    Deno.writeTextFileSync(target, "get a\n".repeat(3 * HISTORY_SIZE));
+    Deno.chmodSync(target, 0o644);
+    Deno.symlinkSync(target, path);
+    new PromptHistory(path).add("get b");
+    assertEquals([fileMode(target), Deno.lstatSync(path).isSymlink], [0o644, true]);
+    assertEquals(Deno.readTextFileSync(target).endsWith("get a\nget b\n"), true);
+  },
+);
 
-historyTest("where no history can be kept, there is none, and no error", (folder) => {
+historyTest("an unwritable history path is ignored", (folder) => {
   const path = `${folder}/file/history`;
   Deno.writeTextFileSync(`${folder}/file`, "");
   const history = new PromptHistory(path);
@@ -85,7 +88,7 @@ historyTest("where no history can be kept, there is none, and no error", (folder
   assertEquals(history.lines, []);
 });
 
-historyTest("a line with a token is not kept, wherever the token stands", (folder) => {
+historyTest("a line containing a token is never saved", (folder) => {
   const [path, token] = [`${folder}/history`, `drafty_${"Ab".repeat(21)}c`];
   const history = new PromptHistory(path);
   for (const line of [token, `get a --token-file ${token}`, "get drafty_a"]) history.add(line);

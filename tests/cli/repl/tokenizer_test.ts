@@ -7,7 +7,6 @@ import expected from "./testdata/tokenizer.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-/** What is typed, and the words that are meant. */
 const LINES: readonly (readonly [line: string, words: string[]])[] = [
   ["", []],
   ["  put  k\tv ", ["put", "k", "v"]],
@@ -23,16 +22,16 @@ const LINES: readonly (readonly [line: string, words: string[]])[] = [
 ];
 
 for (const [line, words] of LINES) {
-  Deno.test(`typed at the prompt, ${line} is ${JSON.stringify(words)}`, () => {
+  Deno.test(`splitWords() splits ${line} into ${JSON.stringify(words)}`, () => {
     assertEquals(splitWords(line), words);
   });
 }
 
-Deno.test("a quote that is not closed is an error that says how to close it", () => {
+Deno.test("an unclosed quote is a usage error with a hint", () => {
   golden("unclosed-quote", assertThrows(() => splitWords(`put k 'two words`), UsageError).message);
 });
 
-Deno.test("what is quoted is one word again, with either quote", () => {
+Deno.test("quoted words round-trip with either quote character", () => {
   const quotes = fc.constantFrom('"', "'");
   const texts = fc.oneof(
     fc.string(),
@@ -46,7 +45,7 @@ Deno.test("what is quoted is one word again, with either quote", () => {
   );
 });
 
-Deno.test("the longest value is one word: if each character cost as much as all before it, this would not end", () => {
+Deno.test("splitting a maximum-size value does not take quadratic time", () => {
   for (const value of ["x".repeat(2 ** 20), `[${'"x",'.repeat(2 ** 18)}`]) {
     assertEquals(splitWords(`put k ${value}`).at(-1), value);
   }

@@ -4,25 +4,25 @@ import { writeAllSync } from "../../../src/cli/terminal/io.ts";
 import { testOnProcesses } from "../../chaos/registration.ts";
 import { TEXTS } from "../long_output.ts";
 
-Deno.test("what is printed is whole where the reader is slow and the stream does not wait for him", () => {
-  const taken: number[] = [];
+Deno.test("writeAllSync() retries short writes and EAGAIN", () => {
+  const written: number[] = [];
   let tries = 0;
   const stream = {
     writeSync(bytes: Uint8Array): number {
       if (++tries % 3 !== 0) {
         throw new Deno.errors.WouldBlock("Resource temporarily unavailable (os error 11)");
       }
-      taken.push(...bytes.subarray(0, 4));
+      written.push(...bytes.subarray(0, 4));
       return Math.min(4, bytes.length);
     },
   };
   const bytes = Uint8Array.from({ length: 10 }, (_, at) => at);
   writeAllSync(stream, bytes);
-  assertEquals(taken, [...bytes]);
+  assertEquals(written, [...bytes]);
 });
 
 testOnProcesses(
-  "nothing is printed twice into a real pipe that does not block and is read slowly",
+  "output to a slow non-blocking pipe is not duplicated",
   async () => {
     const expected = TEXTS.join("");
     await using child = new Deno.Command(Deno.execPath(), {
@@ -30,8 +30,8 @@ testOnProcesses(
       stdout: "piped",
     }).spawn();
     let printed = "";
-    for await (const piece of child.stdout) {
-      printed += new TextDecoder().decode(piece);
+    for await (const chunk of child.stdout) {
+      printed += new TextDecoder().decode(chunk);
       if (printed.length > expected.length) break;
       await new Promise((resolve) => setTimeout(resolve, 30));
     }

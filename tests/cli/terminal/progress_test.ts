@@ -1,30 +1,30 @@
-/** What a person sees who waits for a command (src/cli/terminal/progress.ts). */
+/** Tests the spinner and the progress bar. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { Progress, showWaiting } from "../../../src/cli/terminal/progress.ts";
 import { SILENT_IO } from "../capture.ts";
-import { TypedTerminal } from "../fake_terminal.ts";
+import { FakeTerminal } from "../fake_terminal.ts";
 
-Deno.test("whoever waits sees that, and for how long, until there is something to read", async () => {
+Deno.test("a spinner shows the elapsed time until there is output", async () => {
   let shown = "";
-  const turned = Promise.withResolvers<void>();
+  const drawn = Promise.withResolvers<void>();
   const io = {
     ...SILENT_IO,
-    isColourful: true,
-    terminal: new TypedTerminal(),
+    useColour: true,
+    terminal: new FakeTerminal(),
     out: (text: string | Uint8Array) => void (shown += text),
     err(text: string) {
       shown += text;
-      turned.resolve();
+      drawn.resolve();
     },
   };
   using spinner = showWaiting(io, 0);
-  await turned.promise;
+  await drawn.promise;
   assertMatch(shown, /⠋ .*\d+ ms/);
-  spinner.io.out("the answer\n");
-  assertEquals(shown.endsWith("\r\x1b[Kthe answer\n"), true);
+  spinner.io.out("result\n");
+  assertEquals(shown.endsWith("\r\x1b[Kresult\n"), true);
 });
 
-Deno.test("in a file there is no spinner", async () => {
+Deno.test("there is no spinner without a terminal", async () => {
   let shown = "";
   using _spinner = showWaiting({ ...SILENT_IO, err: (text) => void (shown += text) }, 0);
   await new Promise((resolve) => setTimeout(resolve, 0));
@@ -34,7 +34,7 @@ Deno.test("in a file there is no spinner", async () => {
 Deno.test("progress is a bar that fits the terminal, a log line, or nothing", () => {
   const render = (options: { log?: boolean; quiet?: boolean }) => {
     let shown = "";
-    const io = { isColourful: true, columns: 28, err: (text: string) => void (shown += text) };
+    const io = { useColour: true, columns: 28, err: (text: string) => void (shown += text) };
     const progress = new Progress(io, { total: 4, delayMs: 0, ...options });
     progress.update(1, "abcdef");
     progress.stop();

@@ -1,14 +1,12 @@
-/**
- * `openKv` beside `Deno.openKv`: what the manual shows gives the same, and so does what is wrong.
- */
+/** Differential tests of `openKv` against `Deno.openKv`: results and errors must match. */
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { connect, ForbiddenError, type Kv, KvU64, openKv, RequestError } from "../../../src/client/mod.ts";
 import { denoKvTest } from "../../encodings/deno_kv.ts";
 import { errorResponse } from "../fake_server.ts";
 import { StoreCluster } from "../store_cluster.ts";
-import { withPlainVersions } from "./comparison.ts";
+import { normalizeVersions } from "./comparison.ts";
 import { MANUAL } from "./manual.ts";
-import { MISTAKES, prepare } from "./mistakes.ts";
+import { INVALID_CALLS, prepare } from "./invalid_calls.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/deno_kv.golden" with { type: "text" };
 
@@ -17,36 +15,36 @@ const golden = goldenFile(import.meta, expected);
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
 const problem = isAllowed ? undefined : "needs --allow-net";
 
-/** What a call throws, or rejects with. */
-async function mistakeOf(kv: Deno.Kv, make: (kv: Deno.Kv) => unknown): Promise<string> {
+/** Describes the error that a call throws or rejects with. */
+async function describeError(kv: Deno.Kv, call: (kv: Deno.Kv) => unknown): Promise<string> {
   try {
-    return `no mistake: ${Deno.inspect(await make(kv))}`;
+    return `no error: ${Deno.inspect(await call(kv))}`;
   } catch (error) {
     return error instanceof Error ? `${error.constructor.name}: ${error.message}` : `${error}`;
   }
 }
 
-for (const [sentence, program] of Object.entries(MANUAL)) {
-  denoKvTest(`as in Deno KV: ${sentence}`, async (openTheirs) => {
+for (const [name, program] of Object.entries(MANUAL)) {
+  denoKvTest(`matches Deno KV: ${name}`, async (openTheirs) => {
     await using cluster = new StoreCluster();
     using ours = await openKv(cluster.addresses);
     using theirs = await openTheirs(":memory:");
-    assertEquals(withPlainVersions(await program(ours)), withPlainVersions(await program(theirs)));
+    assertEquals(normalizeVersions(await program(ours)), normalizeVersions(await program(theirs)));
   }, problem);
 }
 
-denoKvTest("what Deno KV refuses is refused in the same words", async (openTheirs) => {
+denoKvTest("invalid calls fail with the same errors as in Deno KV", async (openTheirs) => {
   await using cluster = new StoreCluster();
   using ours = await openKv(cluster.addresses);
   using theirs = await openTheirs(":memory:");
   await Promise.all([prepare(ours), prepare(theirs)]);
-  for (const mistake of MISTAKES) {
-    assertEquals(await mistakeOf(ours, mistake), await mistakeOf(theirs, mistake), mistake.toString());
+  for (const call of INVALID_CALLS) {
+    assertEquals(await describeError(ours, call), await describeError(theirs, call), call.toString());
   }
 }, problem);
 
 Deno.test({
-  name: "what there is no queue for is refused, and a closed database says so",
+  name: "queue operations and calls on a closed database are rejected",
   ignore: !isAllowed,
   async fn() {
     await using cluster = new StoreCluster();
@@ -65,7 +63,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "databases of other names hold other pairs; a U64 is one of Deno's where there are any",
+  name: "databases are isolated, and KvU64 and byte values round-trip",
   ignore: !isAllowed,
   async fn() {
     await using cluster = new StoreCluster();
@@ -94,11 +92,11 @@ function kvTest(name: string, run: (kv: Kv, cluster: StoreCluster) => Promise<vo
   });
 }
 
-kvTest("a watch that is cancelled with a change unread ends its subscription", async (kv, cluster) => {
-  const [subscribed, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+kvTest("cancelling a watch with a buffered change unsubscribes", async (kv, cluster) => {
+  const [subscribed, unsubscribed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   cluster.intercept = ({ type }) => {
     if (type === "SubscribeRequest") subscribed.resolve();
-    if (type === "UnsubscribeRequest") ended.resolve();
+    if (type === "UnsubscribeRequest") unsubscribed.resolve();
   };
   const reader = kv.watch([["a"]]).getReader();
   await reader.read();
@@ -106,21 +104,21 @@ kvTest("a watch that is cancelled with a change unread ends its subscription", a
   await kv.set(["a"], 1);
   for (let i = 0; i < 3; i++) await kv.get(["a"]); // the watch has read the new state by now
   await reader.cancel();
-  await ended.promise;
+  await unsubscribed.promise;
 });
 
-kvTest("a watch that can never be served says so", async (kv, cluster) => {
+kvTest("a watch fails on a non-retryable error", async (kv, cluster) => {
   cluster.intercept = () => errorResponse("forbidden");
   await assertRejects(() => kv.watch([["a"]]).getReader().read(), ForbiddenError);
 });
 
-kvTest("a list that ends before all keys has none", async (kv) => {
+kvTest("a list whose end precedes all keys is empty", async (kv) => {
   await kv.set(["a"], 1);
   assertEquals(await Array.fromAsync(kv.list({ start: [], end: [] })), []);
 });
 
 kvTest(
-  "the name of a database counts among the options of the client too, and is checked",
+  "the database name is accepted in the client options and is validated",
   async (kv, cluster) => {
     await kv.set(["a"], 1);
     using other = await openKv({ servers: cluster.nodes.map(({ address }) => address), database: "other" });
@@ -146,7 +144,7 @@ kvTest("expireIn becomes a wall-clock deadline at commit, as in Deno.openKv", as
   assertEquals([entry?.ttlMs, (await kv.get(["b"])).value], [undefined, 1]);
 });
 
-kvTest("expireIn counts only for a set, as in Deno KV", async (kv, cluster) => {
+kvTest("expireIn applies only to set, as in Deno KV", async (kv, cluster) => {
   const sum = { type: "sum", key: ["a"], value: new KvU64(1n), expireIn: 3_600_000 } as const;
   await kv.atomic().mutate(sum).commit();
   await using client = await connect(cluster.addresses);
@@ -154,7 +152,7 @@ kvTest("expireIn counts only for a set, as in Deno KV", async (kv, cluster) => {
   assertEquals([entry?.key === undefined, entry?.expiresAt], [false, undefined]);
 });
 
-kvTest("a watch of one key without the list around it is refused", (kv) => {
+kvTest("watch() rejects a key that is not wrapped in an array", (kv) => {
   golden("watch-bare-key", assertThrows(() => kv.watch(["users", "ada"] as never), TypeError).message);
   return Promise.resolve();
 });

@@ -1,6 +1,6 @@
 /**
- * What the manual of Deno KV shows, as programs that give what they saw: the same whichever database runs them. Each begins
- * with an empty one. https://docs.deno.com/deploy/kv/
+ * Examples from the Deno KV manual (https://docs.deno.com/deploy/kv/). Each starts with an empty database and
+ * returns its observations, which must be the same for every implementation.
  */
 
 interface User {
@@ -13,7 +13,7 @@ interface User {
 const ADA: User = { id: "1", name: "Ada", email: "ada@example.com", favoriteColor: "green" };
 const BOB: User = { id: "2", name: "Bob", email: "bob@example.com", favoriteColor: "green" };
 
-async function valuesOf(list: AsyncIterable<{ readonly value: unknown }>): Promise<unknown[]> {
+async function collectValues(list: AsyncIterable<{ readonly value: unknown }>): Promise<unknown[]> {
   const values: unknown[] = [];
   for await (const { value } of list) values.push(value);
   return values;
@@ -49,14 +49,14 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
     return [found, await kv.get(found.value ?? [])];
   },
 
-  "quick start: new messages are read when a watch tells of them": async (kv) => {
+  "quick start: a watch triggers reading new messages": async (kv) => {
     const seen: unknown[] = [];
     await kv.set(["last_message_id", "room"], "1");
     await kv.set(["messages", "room", "1", ""], "hello");
     let last = "";
     for await (const [{ value: id }] of kv.watch<[string]>([["last_message_id", "room"]])) {
       const range = { start: ["messages", "room", last, "x"], end: ["messages", "room", id ?? "", "x"] };
-      seen.push(await valuesOf(kv.list(range)));
+      seen.push(await collectValues(kv.list(range)));
       last = id ?? "";
       if (seen.length === 2) break;
       await kv.atomic().set(["messages", "room", "2", ""], "again").set(["last_message_id", "room"], "2")
@@ -65,7 +65,7 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
     return seen;
   },
 
-  "operations: get, with both consistencies, and several at once": async (kv) => {
+  "operations: get at both consistency levels, and getMany": async (kv) => {
     await kv.set(["config"], "value");
     for (const name of ["sam", "taylor", "alex"]) await kv.set(["users", name], name);
     return [
@@ -77,16 +77,16 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
 
   "operations: lists by prefix, start, end and range, in both directions": async (kv) => {
     for (const name of ["sam", "taylor", "alex", "zoe"]) await kv.set(["users", name], name);
-    await kv.set(["users"], "not among them");
+    await kv.set(["users"], "excluded from the prefix");
     return [
       await Array.fromAsync(kv.list<string>({ prefix: ["users"] })),
-      await valuesOf(kv.list<string>({ prefix: ["users"] }, { limit: 2 })),
-      await valuesOf(kv.list<string>({ prefix: ["users"], start: ["users", "taylor"] })),
-      await valuesOf(kv.list<string>({ prefix: ["users"], end: ["users", "taylor"] })),
-      await valuesOf(kv.list<string>({ start: ["users", "a"], end: ["users", "n"] })),
-      await valuesOf(kv.list<string>({ prefix: ["users"], start: ["users", "sam"] }, { reverse: true })),
-      await valuesOf(kv.list<string>({ prefix: ["us"] })),
-      await valuesOf(kv.list<string>({ prefix: [] }, { batchSize: 1 })),
+      await collectValues(kv.list<string>({ prefix: ["users"] }, { limit: 2 })),
+      await collectValues(kv.list<string>({ prefix: ["users"], start: ["users", "taylor"] })),
+      await collectValues(kv.list<string>({ prefix: ["users"], end: ["users", "taylor"] })),
+      await collectValues(kv.list<string>({ start: ["users", "a"], end: ["users", "n"] })),
+      await collectValues(kv.list<string>({ prefix: ["users"], start: ["users", "sam"] }, { reverse: true })),
+      await collectValues(kv.list<string>({ prefix: ["us"] })),
+      await collectValues(kv.list<string>({ prefix: [] }, { batchSize: 1 })),
     ];
   },
 
@@ -117,7 +117,7 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
     return seen;
   },
 
-  "transactions: funds are transferred, never lost, never below nothing": async (kv) => {
+  "transactions: transfers never lose funds or overdraw an account": async (kv) => {
     const transfer = async (sender: string, receiver: string, amount: number): Promise<string> => {
       const [from, to] = [["account", sender], ["account", receiver]];
       for (;;) {
@@ -137,7 +137,7 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
       transfer("bob", "carol", 1),
       transfer("bob", "alice", 1_000),
     ]);
-    return [results, await valuesOf(kv.list({ prefix: ["account"] }))];
+    return [results, await collectValues(kv.list({ prefix: ["account"] }))];
   },
 
   "secondary indexes: one to one": async (kv) => {
@@ -160,10 +160,10 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
       await kv.atomic().check({ key: ["users", user.id], versionstamp: null }).set(["users", user.id], user)
         .set(["users_by_favorite_color", user.favoriteColor, user.id], user).commit();
     }
-    return await valuesOf(kv.list<User>({ prefix: ["users_by_favorite_color", "green"] }));
+    return await collectValues(kv.list<User>({ prefix: ["users_by_favorite_color", "green"] }));
   },
 
-  "key space: parts of all kinds are in their order": async (kv) => {
+  "key space: ordering of all key part types": async (kv) => {
     const keys: Deno.KvKey[] = [
       ["users", 42, "profile"],
       ["files", new Uint8Array([1, 2, 3]), "metadata"],
@@ -197,9 +197,9 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
     return await Array.fromAsync(kv.list({ prefix: [] }));
   },
 
-  "key space: values of all kinds": async (kv) => {
-    const circle: Record<string, unknown> = {};
-    circle["b"] = { a: circle };
+  "key space: all value types": async (kv) => {
+    const cyclic: Record<string, unknown> = {};
+    cyclic["b"] = { a: cyclic };
     const values = [
       undefined,
       null,
@@ -216,14 +216,14 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
       new Set([1, 2, 3]),
       new Date("2023-04-23"),
       /abc/,
-      circle,
+      cyclic,
       new Deno.KvU64(42n),
     ];
     for (const [i, value] of values.entries()) await kv.set([i], value);
-    return await valuesOf(kv.list({ prefix: [] }));
+    return await collectValues(kv.list({ prefix: [] }));
   },
 
-  "key space: all that an atomic operation writes has one versionstamp, which grows": async (kv) => {
+  "key space: each atomic operation has a single, increasing versionstamp": async (kv) => {
     const first = await kv.atomic().set(["a"], 1).set(["b"], 1).commit();
     const second = await kv.set(["c"], 1);
     const entries = await kv.getMany([["a"], ["b"], ["c"]]);
@@ -231,7 +231,7 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
     return [first.ok && first.versionstamp === a, a === b, c === second.versionstamp, (c ?? "") > (b ?? "")];
   },
 
-  "expiration: what has time left is there": async (kv) => {
+  "expiration: unexpired keys are visible": async (kv) => {
     const result = await kv.atomic().set(["users", 1], "x", { expireIn: 60_000 })
       .set(["verificationTokens", "t"], 1, { expireIn: 60_000 }).commit();
     return [result, await Array.fromAsync(kv.list({ prefix: [] }))];
@@ -247,7 +247,7 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
     return { ...value, author: by };
   },
 
-  "reference: a cursor goes on where another list stopped": async (kv) => {
+  "reference: a cursor resumes a list": async (kv) => {
     for (let i = 0; i < 7; i++) await kv.set(["n", i], i);
     const pages: unknown[] = [];
     for (const reverse of [false, true]) {
@@ -260,7 +260,7 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
         let cursor = "";
         do {
           const list = kv.list(selector, { limit: 3, cursor, reverse });
-          const values = await valuesOf(list);
+          const values = await collectValues(list);
           if (values.length < 3) await list.next();
           cursor = values.length === 0 ? "" : list.cursor;
           pages.push(values, cursor);
@@ -279,7 +279,7 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
     return [results.length, entries.map(({ key, value, versionstamp }) => [key[1] === versionstamp, value])];
   },
 
-  "reference: an operation of nothing has a versionstamp too": async (kv) => {
+  "reference: an empty atomic operation gets a versionstamp": async (kv) => {
     const [a, b] = [await kv.atomic().commit(), await kv.atomic().commit()];
     return a.ok && b.ok && a.versionstamp < b.versionstamp;
   },

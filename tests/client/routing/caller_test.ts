@@ -1,11 +1,11 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type ClientResponse, encodePacket, PacketReader } from "../../../packraft/mod.ts";
 import { Caller } from "../../../src/client/routing/caller.ts";
-import { eventPlatformOf } from "../../../src/client/transport/event_platform.ts";
+import { toEventPlatform } from "../../../src/client/transport/event_platform.ts";
 import { type ByteStream, NoLeaderError, NoSpaceError, TimeoutError } from "../../../src/client/mod.ts";
 import { errorResponse } from "../fake_server.ts";
 import { FakeTime } from "../fake_time.ts";
-import { slowTest } from "../../../tools/slow_test.ts";
+import { slowTest } from "../../../tools/slow.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/caller.golden" with { type: "text" };
 
@@ -18,38 +18,38 @@ const PUT = {
   value: KEY,
   clientId: new Uint8Array(16),
   sequence: 1,
-  answeredUpTo: 0,
+  acknowledgedUpTo: 0,
 } as const;
 const GET = { type: "GetRequest", key: KEY, mode: "leader" } as const;
 
-/** A node that answers, or is silent, at times of a clock that the test moves; notes when it was asked. */
+/** A scriptable node on a fake clock. Records the time of each request. */
 class FakeNode extends FakeTime {
-  readonly askedMs: number[] = [];
+  readonly requestTimesMs: number[] = [];
   respond: (type: string) => ClientResponse | undefined = () => errorResponse("noLeader");
 
   override connect(): Promise<ByteStream> {
     const reader = new PacketReader({ families: ["request"] });
-    const answers: Uint8Array[] = [];
+    const frames: Uint8Array[] = [];
     let wake = () => {};
     return Promise.resolve({
       write: (bytes) => {
         reader.push(bytes.slice());
         for (let packet = reader.next(); packet !== undefined; packet = reader.next()) {
           if (packet.family !== "request") continue;
-          this.askedMs.push(this.now());
+          this.requestTimesMs.push(this.now());
           const response = this.respond(packet.message.type);
           if (response === undefined) continue;
           const { transactionId } = packet.envelope;
-          answers.push(encodePacket({ family: "response", envelope: { transactionId }, message: response }));
+          frames.push(encodePacket({ family: "response", envelope: { transactionId }, message: response }));
         }
         wake();
         return Promise.resolve(bytes.length);
       },
       read: async (buffer) => {
-        while (answers.length === 0) await new Promise<void>((resolve) => wake = resolve);
-        const answer = answers.shift() ?? new Uint8Array(0);
-        buffer.set(answer);
-        return answer.length;
+        while (frames.length === 0) await new Promise<void>((resolve) => wake = resolve);
+        const frame = frames.shift() ?? new Uint8Array(0);
+        buffer.set(frame);
+        return frame.length;
       },
       close: () => {},
     });
@@ -63,55 +63,57 @@ class FakeNode extends FakeTime {
       oneShot: false,
       cluster: { id: "", uid: "" },
       onRedirect: undefined,
-      platform: eventPlatformOf(this),
+      platform: toEventPlatform(this),
     });
   }
 }
 
 function call(caller: Caller, request: typeof PUT | typeof GET): Promise<readonly ClientResponse[]> {
-  return new Promise((answered, failed) => caller.call(request, caller.limits(), { answered, failed }));
+  return new Promise((resolve, reject) =>
+    caller.call(request, caller.limits(), { onResponse: resolve, onError: reject })
+  );
 }
 
 slowTest(
-  "Caller makes no last attempt that the end of the time would cut short: a write that no node took is surely not done",
+  "Caller skips an attempt too close to the deadline, so a rejected write has a definite outcome",
   async () => {
     const node = new FakeNode();
     const caller = node.caller(1_000);
-    const refused = assertRejects(() => call(caller, PUT), NoLeaderError, "1 s");
+    const rejected = assertRejects(() => call(caller, PUT), NoLeaderError, "1 s");
     for (let ms = 0; ms < 1_000; ms++) await node.pass(1);
-    await refused;
-    assert(node.askedMs.length > 20, `asked at ${node.askedMs}`);
-    assert(Math.max(...node.askedMs) <= 950, `asked at ${node.askedMs}`);
+    await rejected;
+    assert(node.requestTimesMs.length > 20, `requests at ${node.requestTimesMs}`);
+    assert(Math.max(...node.requestTimesMs) <= 950, `requests at ${node.requestTimesMs}`);
     caller.close();
   },
 );
 
-slowTest("Caller that is cut short by the end of the time says what it knows from before", async () => {
+slowTest("Caller reports the previous error if the deadline cuts off the last attempt", async () => {
   const node = new FakeNode();
-  const unanswered: string[] = [];
-  node.respond = (type) => node.now() < 800 ? errorResponse("noLeader") : void unanswered.push(type);
+  const ignored: string[] = [];
+  node.respond = (type) => node.now() < 800 ? errorResponse("noLeader") : void ignored.push(type);
   const caller = node.caller(1_000);
-  // The first looks for the leader, the other waits for what it finds.
-  const scout = assertRejects(() => call(caller, GET), NoLeaderError);
+  // The first call probes for the leader while the second waits.
+  const prober = assertRejects(() => call(caller, GET), NoLeaderError);
   const other = assertRejects(() => call(caller, PUT), NoLeaderError);
   for (let ms = 0; ms < 1_100; ms++) await node.pass(1);
-  for (const { message } of await Promise.all([scout, other])) golden("no-leader", message);
-  assertEquals(unanswered, ["GetRequest", "PingRequest"]); // one attempt; then a look whether the connection is dead
+  for (const { message } of await Promise.all([prober, other])) golden("no-leader", message);
+  assertEquals(ignored, ["GetRequest", "PingRequest"]); // one attempt, then a liveness probe
   caller.close();
 });
 
-slowTest("Caller calls no disk full if the node names another obstacle", async () => {
+slowTest("Caller reports the node's write-block reason instead of assuming a full disk", async () => {
   const node = new FakeNode();
   node.respond = () => errorResponse("noSpace", { reason: "displacedFiles" });
   const caller = node.caller(500);
-  const refused = assertRejects(() => call(caller, PUT), NoSpaceError);
+  const rejected = assertRejects(() => call(caller, PUT), NoSpaceError);
   for (let ms = 0; ms < 600; ms++) await node.pass(1);
-  assertEquals((await refused).reason, "displacedFiles");
-  golden("displaced-files", (await refused).message);
+  assertEquals((await rejected).reason, "displacedFiles");
+  golden("displaced-files", (await rejected).message);
   caller.close();
 });
 
-slowTest("Caller tells nobody of trouble that was over before the request began", async () => {
+slowTest("Caller does not report errors that predate the request", async () => {
   const node = new FakeNode();
   node.respond = () => errorResponse("noSpace");
   const caller = node.caller(500);
@@ -126,22 +128,22 @@ slowTest("Caller tells nobody of trouble that was over before the request began"
 });
 
 slowTest(
-  "Caller that has waited for others to find the leader does not begin when it is too late",
+  "Caller does not send a request that waited for leader discovery until just before its deadline",
   async () => {
     const node = new FakeNode();
     const caller = node.caller(1_000);
-    const scout = assertRejects(() => call(caller, GET), NoLeaderError, "1 s");
+    const prober = assertRejects(() => call(caller, GET), NoLeaderError, "1 s");
     for (let ms = 0; ms < 20; ms++) await node.pass(1);
-    // It gets its time from 20 on, and 20 ms of it are left when the one that looks gives up.
-    const asked = node.askedMs.length;
+    // This call starts at 20 ms, so it has 20 ms left when the probing call times out.
+    const initialCount = node.requestTimesMs.length;
     const waiter = assertRejects(() => call(caller, PUT), NoLeaderError, "1 s");
     for (let ms = 0; ms < 980; ms++) await node.pass(1);
-    await scout;
-    const before = node.askedMs.length;
+    await prober;
+    const before = node.requestTimesMs.length;
     for (let ms = 0; ms < 100; ms++) await node.pass(1);
     await waiter;
-    assert(before > asked);
-    assertEquals(node.askedMs.length, before);
+    assert(before > initialCount);
+    assertEquals(node.requestTimesMs.length, before);
     caller.close();
   },
 );

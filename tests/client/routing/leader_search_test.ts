@@ -1,74 +1,79 @@
 import { assert, assertEquals } from "@std/assert";
-import { eventPlatformOf } from "../../../src/client/transport/event_platform.ts";
-import { LeaderSearch, type Seeker } from "../../../src/client/routing/leader_search.ts";
+import { toEventPlatform } from "../../../src/client/transport/event_platform.ts";
+import { type LeaderRequest, LeaderSearch } from "../../../src/client/routing/leader_search.ts";
 import { FakeTime } from "../fake_time.ts";
 
 const SERVER = { host: "a", port: 1 };
 
-function seeker(deadlineMs = 5_000, signal?: AbortSignal): Seeker {
+function createRequest(deadlineMs = 5_000, signal?: AbortSignal): LeaderRequest {
   return { limits: { deadlineMs, signal } };
 }
 
-/** Lets a request pause and notes when it goes on. */
-function paused(search: LeaderSearch, request: Seeker, pauseMs: number, maxMs: number): { isOver: boolean } {
-  const state = { isOver: false };
-  search.pause(request, pauseMs, maxMs, () => state.isOver = true);
+/** Starts a backoff and records whether the request has resumed. */
+function paused(
+  search: LeaderSearch,
+  request: LeaderRequest,
+  pauseMs: number,
+  maxMs: number,
+): { resumed: boolean } {
+  const state = { resumed: false };
+  search.pause(request, pauseMs, maxMs, () => state.resumed = true);
   return state;
 }
 
-Deno.test("LeaderSearch lets one request look and the others wait for what it finds", async () => {
+Deno.test("LeaderSearch lets one request probe while the others wait", async () => {
   const time = new FakeTime();
-  const search = new LeaderSearch(eventPlatformOf(time));
-  const [scout, other] = [seeker(), seeker()];
-  const first = paused(search, scout, 10, 5_000);
+  const search = new LeaderSearch(toEventPlatform(time));
+  const [prober, other] = [createRequest(), createRequest()];
+  const first = paused(search, prober, 10, 5_000);
   const second = paused(search, other, 10, 5_000);
-  assert(search.isUnderWay);
+  assert(search.isInProgress);
   await time.pass(10);
-  assertEquals([first.isOver, second.isOver], [true, false]);
+  assertEquals([first.resumed, second.resumed], [true, false]);
   search.found(SERVER);
   await time.pass(0);
-  assert(second.isOver);
+  assert(second.resumed);
   assertEquals(search.leader, SERVER);
-  assert(!search.isUnderWay);
+  assert(!search.isInProgress);
 });
 
-Deno.test("LeaderSearch lets another request look when the first has failed", async () => {
+Deno.test("LeaderSearch promotes a waiting request when the prober fails", async () => {
   const time = new FakeTime();
-  const search = new LeaderSearch(eventPlatformOf(time));
-  const [scout, other] = [seeker(), seeker()];
-  paused(search, scout, 10, 5_000);
+  const search = new LeaderSearch(toEventPlatform(time));
+  const [prober, other] = [createRequest(), createRequest()];
+  paused(search, prober, 10, 5_000);
   const second = paused(search, other, 10, 5_000);
-  search.ended(scout);
+  search.onRequestDone(prober);
   await time.pass(0);
-  assert(second.isOver);
+  assert(second.resumed);
   const again = paused(search, other, 10, 5_000);
   await time.pass(10);
-  assert(again.isOver, "it looks now, so it waits for its own pause only");
+  assert(again.resumed, "the new prober waits only for its own backoff");
 });
 
-Deno.test("LeaderSearch lets nobody wait longer than it may", async () => {
+Deno.test("LeaderSearch respects each request's maximum wait", async () => {
   const time = new FakeTime();
-  const search = new LeaderSearch(eventPlatformOf(time));
-  const first = paused(search, seeker(), 50, 20);
-  const second = paused(search, seeker(), 50, 30);
+  const search = new LeaderSearch(toEventPlatform(time));
+  const first = paused(search, createRequest(), 50, 20);
+  const second = paused(search, createRequest(), 50, 30);
   await time.pass(20);
-  assertEquals([first.isOver, second.isOver], [true, false]);
+  assertEquals([first.resumed, second.resumed], [true, false]);
   await time.pass(10);
-  assert(second.isOver);
+  assert(second.resumed);
 });
 
-Deno.test("LeaderSearch makes a request wait for its own pause only while the leader is known", async () => {
+Deno.test("LeaderSearch applies only a request's own backoff when the leader is known", async () => {
   const time = new FakeTime();
-  const search = new LeaderSearch(eventPlatformOf(time));
+  const search = new LeaderSearch(toEventPlatform(time));
   search.found(SERVER);
-  const busy = [paused(search, seeker(), 10, 5_000), paused(search, seeker(), 10, 5_000)];
-  assert(!search.isUnderWay);
+  const busy = [paused(search, createRequest(), 10, 5_000), paused(search, createRequest(), 10, 5_000)];
+  assert(!search.isInProgress);
   await time.pass(10);
-  assert(busy.every(({ isOver }) => isOver));
+  assert(busy.every(({ resumed }) => resumed));
 });
 
-Deno.test("LeaderSearch forgets a leader only by its own failure", () => {
-  const search = new LeaderSearch(eventPlatformOf(new FakeTime()));
+Deno.test("LeaderSearch keeps the cached leader when another server fails", () => {
+  const search = new LeaderSearch(toEventPlatform(new FakeTime()));
   search.found(SERVER);
   search.lost({ host: "b", port: 1 });
   assertEquals(search.leader, SERVER);
@@ -76,17 +81,26 @@ Deno.test("LeaderSearch forgets a leader only by its own failure", () => {
   assertEquals(search.leader, undefined);
 });
 
-Deno.test("LeaderSearch hands a search that was given up to the request with the most time, and ends aborted ones", async () => {
+Deno.test("LeaderSearch hands a timed-out search to the request with the latest deadline and wakes aborted ones", async () => {
   const time = new FakeTime();
-  const search = new LeaderSearch(eventPlatformOf(time));
-  const [scout, successor] = [seeker(100), seeker(900)];
-  const waits = [scout, seeker(200), successor, seeker(300), seeker(999, AbortSignal.abort())]
+  const search = new LeaderSearch(toEventPlatform(time));
+  const [prober, successor] = [createRequest(100), createRequest(900)];
+  const waits = [
+    prober,
+    createRequest(200),
+    successor,
+    createRequest(300),
+    createRequest(999, AbortSignal.abort()),
+  ]
     .map((request) => paused(search, request, 10, request.limits.deadlineMs));
   await time.pass(100);
-  search.ended(scout);
+  search.onRequestDone(prober);
   await time.pass(0);
-  assertEquals(waits.map(({ isOver }) => isOver), [true, false, true, false, true]);
-  search.ended(successor);
+  assertEquals(waits.map(({ resumed }) => resumed), [true, false, true, false, true]);
+  search.onRequestDone(successor);
   await time.pass(0);
-  assert(waits.every(({ isOver }) => isOver), "it had time left, so it has met what all should learn");
+  assert(
+    waits.every(({ resumed }) => resumed),
+    "a prober that finishes before its deadline wakes all waiters",
+  );
 });

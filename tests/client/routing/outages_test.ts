@@ -1,107 +1,105 @@
-/**
- * Whom a client asks, and how often, while a part of the cluster is out. All of it on virtual time.
- */
+/** Tests request routing and retry rates during partial outages, on virtual time. */
 import { assert, assertEquals } from "@std/assert";
-import { FakeCluster, GET, GET_ANY, GET_STALE, HASTY } from "../fake_cluster.ts";
+import { FakeCluster, GET, GET_ANY, GET_STALE, SHORT_TIMEOUT } from "../fake_cluster.ts";
 import { errorResponse } from "../fake_server.ts";
 
-const SESSION = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
+const SESSION = { clientId: new Uint8Array(16), sequence: 1, acknowledgedUpTo: 0 };
 const DELETE = { type: "DeleteRequest", ...SESSION, key: GET.key } as const;
 
-Deno.test("hasty calls of a new client get past frozen servers, and share the pings for that", () => {
+Deno.test("a new client's short-timeout calls share pings to skip frozen servers", () => {
   const cluster = new FakeCluster();
   cluster.frozen = [1, 2];
-  const ends = cluster.begin(20, GET, HASTY);
+  const results = cluster.start(20, GET, SHORT_TIMEOUT);
   cluster.pass(250);
-  assertEquals(ends, new Array(20).fill("done"));
-  assertEquals(cluster.takeAsked("PingRequest"), [1, 2, 3]);
+  assertEquals(results, new Array(20).fill("done"));
+  assertEquals(cluster.takeRecipients("PingRequest"), [1, 2, 3]);
 });
 
-Deno.test("a hasty call is served by nodes that need more time than a ping gets", () => {
+Deno.test("a short-timeout call succeeds on nodes slower than the ping timeout", () => {
   const cluster = new FakeCluster();
-  cluster.answerMs = 200;
-  assertEquals(cluster.call(1, GET_STALE, HASTY), ["done"]);
-  assertEquals(cluster.takeAsked(), [1]);
+  cluster.responseDelayMs = 200;
+  assertEquals(cluster.call(1, GET_STALE, SHORT_TIMEOUT), ["done"]);
+  assertEquals(cluster.takeRecipients(), [1]);
 });
 
-Deno.test("a slow leader whose answer the deadline has cut off is not taken for silent", () => {
+Deno.test("a slow leader is not marked unresponsive when the deadline cuts off its response", () => {
   const cluster = new FakeCluster();
-  cluster.answerMs = 300;
+  cluster.responseDelayMs = 300;
   cluster.leader = 1;
-  cluster.call(1, GET, HASTY); // the pings have taken half of its time
-  assertEquals(cluster.call(2, GET, HASTY), ["done", "done"]);
+  cluster.call(1, GET, SHORT_TIMEOUT); // the pings use half of the timeout
+  assertEquals(cluster.call(2, GET, SHORT_TIMEOUT), ["done", "done"]);
 });
 
 Deno.test("no call overtakes one that waits for pings", () => {
   const cluster = new FakeCluster();
-  cluster.begin(1, GET_STALE, HASTY);
-  cluster.begin(1, { type: "StatusRequest", includeActivity: false });
+  cluster.start(1, GET_STALE, SHORT_TIMEOUT);
+  cluster.start(1, { type: "StatusRequest", includeActivity: false });
   cluster.pass(10);
-  assertEquals(cluster.asked.map(({ type }) => type), ["PingRequest", "GetRequest", "StatusRequest"]);
+  assertEquals(cluster.requests.map(({ type }) => type), ["PingRequest", "GetRequest", "StatusRequest"]);
 });
 
-Deno.test("the pings keep up with the hastiest call that waits", () => {
+Deno.test("ping timing follows the shortest timeout among the waiting calls", () => {
   const cluster = new FakeCluster();
   cluster.frozen = [1];
-  cluster.begin(1, GET, { timeoutMs: 1_900 });
-  assertEquals(cluster.call(1, GET, HASTY), ["done"]);
+  cluster.start(1, GET, { timeoutMs: 1_900 });
+  assertEquals(cluster.call(1, GET, SHORT_TIMEOUT), ["done"]);
 });
 
-Deno.test("a call with time enough sends no ping", () => {
+Deno.test("a call with a long timeout sends no ping", () => {
   const cluster = new FakeCluster();
   cluster.call(1, GET);
-  assertEquals(cluster.takeAsked("PingRequest"), []);
+  assertEquals(cluster.takeRecipients("PingRequest"), []);
 });
 
-Deno.test("a leader that freezes fails one hasty call", () => {
+Deno.test("a frozen leader fails only one short-timeout call", () => {
   const cluster = new FakeCluster();
   cluster.leader = 1;
   cluster.call(1, GET);
   cluster.frozen = [1];
   cluster.leader = 3;
-  assertEquals(cluster.call(3, GET, HASTY), ["timeout", "done", "done"]);
+  assertEquals(cluster.call(3, GET, SHORT_TIMEOUT), ["timeout", "done", "done"]);
 });
 
-Deno.test("when all servers were silent, hasty calls find the one that is back", () => {
+Deno.test("after a total outage, short-timeout calls find the server that recovered", () => {
   const cluster = new FakeCluster();
   cluster.call(1, GET);
   cluster.frozen = [1, 2, 3];
   assertEquals(cluster.call(1, GET), ["timeout"]);
   cluster.frozen = [1, 2];
-  assertEquals(cluster.call(2, GET_ANY, HASTY), ["done", "done"]);
+  assertEquals(cluster.call(2, GET_ANY, SHORT_TIMEOUT), ["done", "done"]);
 });
 
-Deno.test("closing ends a call that waits for pings, and leaves no timer", () => {
+Deno.test("close() fails a call waiting for pings and leaves no timer", () => {
   const cluster = new FakeCluster();
   cluster.frozen = [1, 2, 3];
-  const ends = cluster.begin(1, GET, HASTY);
+  const results = cluster.start(1, GET, SHORT_TIMEOUT);
   cluster.pass(100);
   cluster.caller.close();
   cluster.pass(0);
-  assertEquals([ends.length, cluster.timers.size], [1, 0]);
+  assertEquals([results.length, cluster.timers.size], [1, 0]);
 });
 
 for (const read of [GET, GET_ANY]) {
-  Deno.test(`reads in mode "${read.mode}" that wait for a leader go on with the first page of another`, () => {
+  Deno.test(`reads in mode "${read.mode}" waiting for a leader resume when one gets its first page`, () => {
     const cluster = new FakeCluster();
     cluster.leader = 0;
     const queues = Array.from({ length: 100 }, () => cluster.stream(read.mode));
     cluster.pass(200);
     cluster.leader = 2;
     cluster.pass(50);
-    assertEquals(queues.filter(({ isBegun }) => isBegun).length, 100);
+    assertEquals(queues.filter(({ hasStarted }) => hasStarted).length, 100);
   });
 }
 
-Deno.test("a server that falls silent within a long answer is asked last", () => {
+Deno.test("a server that stalls during a paged response is tried last", () => {
   const cluster = new FakeCluster();
   cluster.stream("stale");
   cluster.pass(1_100);
   cluster.call(1, GET_STALE);
-  assertEquals(cluster.takeAsked(), [2]);
+  assertEquals(cluster.takeRecipients(), [2]);
 });
 
-Deno.test("a reader that gives up is not held against the server", () => {
+Deno.test("an aborted read does not penalize the server", () => {
   const cluster = new FakeCluster();
   const reader = new AbortController();
   const pages = cluster.stream("stale", { signal: reader.signal });
@@ -110,27 +108,27 @@ Deno.test("a reader that gives up is not held against the server", () => {
   pages.cancel?.();
   cluster.pass(10);
   cluster.call(1, GET_STALE);
-  assertEquals(cluster.takeAsked(), [1]);
+  assertEquals(cluster.takeRecipients(), [1]);
 });
 
-Deno.test("a long answer and a one-shot request are asked of the leader that is known", () => {
+Deno.test("paged and one-shot requests use the cached leader", () => {
   const cluster = new FakeCluster({ oneShot: true });
   cluster.call(3, GET);
-  assertEquals(cluster.takeAsked(), [1, 3, 3, 3]);
+  assertEquals(cluster.takeRecipients(), [1, 3, 3, 3]);
   cluster.stream("leader");
   cluster.pass(10);
-  assertEquals(cluster.takeAsked("DataRequest"), [3]);
+  assertEquals(cluster.takeRecipients("DataRequest"), [3]);
 });
 
-Deno.test("after the leader has failed, a server that was silent is asked last", () => {
+Deno.test("after a leader failure, a previously unresponsive server is tried last", () => {
   const cluster = new FakeCluster();
   cluster.frozen = [1];
   cluster.call(1, GET);
-  assertEquals(cluster.takeAsked(), [1, 2, 3]);
+  assertEquals(cluster.takeRecipients(), [1, 2, 3]);
   cluster.frozen = [1, 3];
   cluster.leader = 2;
   cluster.call(1, GET);
-  assertEquals(cluster.takeAsked(), [3, 2]);
+  assertEquals(cluster.takeRecipients(), [3, 2]);
 });
 
 for (const read of [GET_ANY, GET_STALE]) {
@@ -138,187 +136,187 @@ for (const read of [GET_ANY, GET_STALE]) {
     const cluster = new FakeCluster();
     cluster.frozen = [1];
     assertEquals(cluster.call(5_000, read), new Array(5_000).fill("done"));
-    const pingCount = cluster.asked.filter(({ type }) => type === "PingRequest").length;
+    const pingCount = cluster.requests.filter(({ type }) => type === "PingRequest").length;
     assert(pingCount <= cluster.now() / 1_000, `${pingCount} pings in ${cluster.now()} ms`);
-    assertEquals(cluster.takeAsked().filter((node) => node === 1).length, 1);
+    assertEquals(cluster.takeRecipients().filter((node) => node === 1).length, 1);
     cluster.frozen = [];
     cluster.call(2_100, read);
-    assertEquals(new Set(cluster.takeAsked().slice(-50)), new Set(read === GET_ANY ? [1, 2, 3] : [1]));
+    assertEquals(new Set(cluster.takeRecipients().slice(-50)), new Set(read === GET_ANY ? [1, 2, 3] : [1]));
   });
 }
 
-Deno.test("a snapshot, which may take all its time, is asked of a server that has answered a ping", () => {
+Deno.test("a snapshot request, which has no attempt timeout, is sent to a server that responded to a ping", () => {
   const cluster = new FakeCluster();
   cluster.frozen = [1];
   cluster.call(1, { type: "SnapshotRequest" });
-  assertEquals(cluster.takeAsked("SnapshotRequest"), [2]);
+  assertEquals(cluster.takeRecipients("SnapshotRequest"), [2]);
 });
 
-Deno.test("reads that wait for a leader ask one at a time, and all go on when there is one", () => {
+Deno.test("reads waiting for a leader retry one at a time and all resume after the election", () => {
   const cluster = new FakeCluster();
   cluster.leader = 0;
-  const ends = cluster.begin(500, GET_ANY);
+  const results = cluster.start(500, GET_ANY);
   cluster.pass(100);
-  cluster.takeAsked();
+  cluster.takeRecipients();
   cluster.pass(2_000);
-  const { length } = cluster.takeAsked();
+  const { length } = cluster.takeRecipients();
   assert(length <= 303, `${length} requests in 2 s`);
   cluster.leader = 2;
   cluster.pass(50);
-  assertEquals(ends, new Array(500).fill("done"));
+  assertEquals(results, new Array(500).fill("done"));
 });
 
-Deno.test("reads that wait for a leader end at their deadline, and say why", () => {
+Deno.test("reads waiting for a leader fail with noLeader at their deadline", () => {
   const cluster = new FakeCluster();
   cluster.leader = 0;
-  const ends = cluster.begin(500, GET_ANY, { timeoutMs: 300 });
+  const results = cluster.start(500, GET_ANY, { timeoutMs: 300 });
   cluster.pass(299);
-  assertEquals(ends, []);
+  assertEquals(results, []);
   cluster.pass(2);
-  assertEquals(ends, new Array(500).fill("noLeader"));
+  assertEquals(results, new Array(500).fill("noLeader"));
 });
 
 Deno.test("a read does not wait behind reads that were aborted", () => {
   const cluster = new FakeCluster();
   cluster.leader = 0;
   const others = new AbortController();
-  cluster.begin(500, GET_ANY, { signal: others.signal });
+  cluster.start(500, GET_ANY, { signal: others.signal });
   cluster.pass(100);
-  const ends = cluster.begin(1, GET_ANY);
+  const results = cluster.start(1, GET_ANY);
   cluster.pass(100);
   others.abort();
   cluster.leader = 2;
   cluster.pass(50);
-  assertEquals(ends, ["done"]);
+  assertEquals(results, ["done"]);
 });
 
-Deno.test("closing ends the reads that wait for a leader, and leaves no timer", () => {
+Deno.test("close() fails reads waiting for a leader and leaves no timer", () => {
   const cluster = new FakeCluster();
   cluster.leader = 0;
-  const ends = cluster.begin(500, GET_ANY);
+  const results = cluster.start(500, GET_ANY);
   cluster.pass(100);
   cluster.caller.close();
   cluster.pass(0);
-  assertEquals([ends.length, cluster.timers.size], [500, 0]);
+  assertEquals([results.length, cluster.timers.size], [500, 0]);
 });
 
-Deno.test("a closed client does not look for a server that was silent", () => {
+Deno.test("a closed client does not probe an unresponsive server", () => {
   const cluster = new FakeCluster();
   cluster.frozen = [1];
   cluster.call(1, GET_STALE);
   cluster.pass(2_000);
   cluster.caller.close();
   cluster.call(1, GET_STALE);
-  assertEquals(cluster.takeAsked("PingRequest"), []);
+  assertEquals(cluster.takeRecipients("PingRequest"), []);
 });
 
-for (const end of ["time is up", "signals are aborted"]) {
-  Deno.test(`calls that keep coming during a long outage do not all ask again as the first ones' ${end}`, () => {
+for (const outcome of ["time out", "are aborted"]) {
+  Deno.test(`there is no retry storm during a long outage when the oldest calls ${outcome}`, () => {
     const cluster = new FakeCluster();
     cluster.leader = 0;
-    const lastsMs = end === "time is up" ? 5_000 : 1_000;
-    cluster.call(Math.ceil(8_000 / lastsMs), GET, { timeoutMs: lastsMs });
-    const aloneCount = cluster.takeAsked().length;
+    const durationMs = outcome === "time out" ? 5_000 : 1_000;
+    cluster.call(Math.ceil(8_000 / durationMs), GET, { timeoutMs: durationMs });
+    const baselineCount = cluster.takeRecipients().length;
     const calls = Array.from({ length: 1_000 }, () => {
       cluster.pass(8);
-      const giveUp = new AbortController();
-      if (end === "signals are aborted") cluster.after(lastsMs, () => giveUp.abort());
-      return cluster.begin(1, GET, { signal: giveUp.signal });
+      const controller = new AbortController();
+      if (outcome === "are aborted") cluster.after(durationMs, () => controller.abort());
+      return cluster.start(1, GET, { signal: controller.signal });
     });
-    const askedCount = cluster.takeAsked().length;
+    const requestCount = cluster.takeRecipients().length;
     assert(
-      askedCount < 1.2 * aloneCount,
-      `${askedCount} requests, and ${aloneCount} with one call at a time`,
+      requestCount < 1.2 * baselineCount,
+      `${requestCount} requests, and ${baselineCount} with one call at a time`,
     );
-    if (end === "time is up") assertEquals(new Set(calls.slice(0, 300).flat()), new Set(["noLeader"]));
+    if (outcome === "time out") assertEquals(new Set(calls.slice(0, 300).flat()), new Set(["noLeader"]));
     cluster.leader = 2;
     cluster.pass(300);
     assertEquals(calls.slice(-50).flat(), Array(50).fill("done"));
   });
 }
 
-Deno.test("hasty calls give up connections that have died without a word", () => {
+Deno.test("short-timeout calls abandon half-open connections", () => {
   const cluster = new FakeCluster();
   cluster.call(1, GET);
   cluster.loseConnections();
   assertEquals(cluster.call(20, GET, { timeoutMs: 200 }).slice(10), Array(10).fill("done"));
 });
 
-for (const trouble of ["silence", "busy", "noSpace"] as const) {
-  Deno.test(`requests that get only ${trouble} from the leader do not keep other calls from it`, () => {
+for (const fault of ["silence", "busy", "noSpace"] as const) {
+  Deno.test(`requests that keep getting ${fault} from the leader do not block other calls`, () => {
     const cluster = new FakeCluster();
-    const response = trouble === "silence" ? trouble : errorResponse(trouble, { retryAfterMs: 100 });
+    const response = fault === "silence" ? fault : errorResponse(fault, { retryAfterMs: 100 });
     cluster.override = (node, { type }) => node === 3 && type === "DeleteRequest" ? response : undefined;
-    const troubled = [1_400, 1_100].map((passedMs) => {
-      const ends = cluster.begin(1, DELETE, { timeoutMs: 30_000 });
+    const stuck = [1_400, 1_100].map((passedMs) => {
+      const results = cluster.start(1, DELETE, { timeoutMs: 30_000 });
       cluster.pass(passedMs);
-      return ends;
+      return results;
     });
-    assertEquals(cluster.call(3_000, GET, HASTY).filter((end) => end !== "done"), []);
-    assertEquals(troubled.flat(), []);
+    assertEquals(cluster.call(3_000, GET, SHORT_TIMEOUT).filter((outcome) => outcome !== "done"), []);
+    assertEquals(stuck.flat(), []);
   });
 }
 
 for (const read of [GET_ANY, GET_STALE]) {
-  Deno.test(`reads in mode "${read.mode}" leave a busy follower`, () => {
+  Deno.test(`reads in mode "${read.mode}" fail over from a busy follower`, () => {
     const cluster = new FakeCluster();
     cluster.override = (node) => node === 1 ? errorResponse("busy", { retryAfterMs: 100 }) : undefined;
     assertEquals(cluster.call(30, read), Array(30).fill("done"));
   });
 }
 
-Deno.test("one refusal does not send a read on to a frozen node", () => {
+Deno.test("a single busy response does not divert a read to a frozen node", () => {
   const cluster = new FakeCluster();
   cluster.override = (_, { type }) =>
     cluster.now() < 50 && type === "GetRequest" ? errorResponse("busy", { retryAfterMs: 100 }) : undefined;
   cluster.frozen = [2];
-  assertEquals(cluster.call(1, GET_STALE, HASTY), ["done"]);
+  assertEquals(cluster.call(1, GET_STALE, SHORT_TIMEOUT), ["done"]);
 });
 
-Deno.test("a leader that answers pings and commits nothing gets no more writes than the one that looks for it", () => {
+Deno.test("a leader that responds to pings but never commits receives only the probing write", () => {
   const cluster = new FakeCluster();
   cluster.override = (node, { type }) => node === 3 && type === "DeleteRequest" ? "silence" : undefined;
-  cluster.begin(1, DELETE, { timeoutMs: 30_000 });
+  cluster.start(1, DELETE, { timeoutMs: 30_000 });
   cluster.pass(1_100);
-  assertEquals(cluster.call(3, DELETE).filter((end) => end === "outcomeUnknown"), []);
+  assertEquals(cluster.call(3, DELETE).filter((outcome) => outcome === "outcomeUnknown"), []);
 });
 
-Deno.test("a leader that answers pings and closes the connection at each get is asked with pauses", () => {
+Deno.test("retries back off if the leader responds to pings but disconnects on every get", () => {
   const cluster = new FakeCluster();
   cluster.override = (node, { type }) => node === 3 && type === "GetRequest" ? "close" : undefined;
-  cluster.begin(50, GET);
+  cluster.start(50, GET);
   cluster.pass(4_000);
-  assert(cluster.asked.length < 500, `${cluster.asked.length} requests`);
+  assert(cluster.requests.length < 500, `${cluster.requests.length} requests`);
 });
 
-Deno.test("a snapshot stays at its node when a hasty call finds that node silent", () => {
+Deno.test("a snapshot request stays on its node when a short-timeout call finds the node unresponsive", () => {
   const cluster = new FakeCluster();
   cluster.override = (_, { type }) => type === "SnapshotRequest" ? "silence" : undefined;
-  cluster.begin(1, { type: "SnapshotRequest" });
+  cluster.start(1, { type: "SnapshotRequest" });
   cluster.pass(10);
   cluster.frozen = [1];
-  cluster.begin(1, GET_STALE, HASTY);
+  cluster.start(1, GET_STALE, SHORT_TIMEOUT);
   cluster.pass(3_000);
-  assertEquals(cluster.takeAsked("SnapshotRequest"), [1]);
+  assertEquals(cluster.takeRecipients("SnapshotRequest"), [1]);
 });
 
-Deno.test("a snapshot leaves a node that answers only on the connections that it has", () => {
+Deno.test("a snapshot request skips a node that does not serve new connections", () => {
   const cluster = new FakeCluster();
   cluster.call(1, GET_STALE);
   cluster.full = [1];
   cluster.call(1, { type: "SnapshotRequest" });
-  assertEquals(cluster.takeAsked("SnapshotRequest"), [2]);
+  assertEquals(cluster.takeRecipients("SnapshotRequest"), [2]);
 });
 
-Deno.test("an aborted snapshot leaves nothing that waits, and the next one goes to the same node", () => {
+Deno.test("an aborted snapshot request leaves no timer, and the next one uses the same node", () => {
   const cluster = new FakeCluster();
   const abort = new AbortController();
   cluster.override = (_, { type }) => type === "SnapshotRequest" ? "silence" : undefined;
-  cluster.begin(1, { type: "SnapshotRequest" }, { timeoutMs: 600_000, signal: abort.signal });
+  cluster.start(1, { type: "SnapshotRequest" }, { timeoutMs: 600_000, signal: abort.signal });
   cluster.pass(10);
   abort.abort();
   cluster.pass(10);
   assertEquals(cluster.timers.size, 0);
   cluster.call(1, { type: "SnapshotRequest" });
-  assertEquals(cluster.takeAsked("SnapshotRequest"), [1, 1]);
+  assertEquals(cluster.takeRecipients("SnapshotRequest"), [1, 1]);
 });

@@ -1,10 +1,10 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { expected } from "../../../src/client/routing/response_types.ts";
+import { expectResponse } from "../../../src/client/routing/response_types.ts";
 import { ProtocolError } from "../../../src/client/mod.ts";
 
-Deno.test("an answer that does not fit has a code, and does not promise that nothing was done", () => {
+Deno.test("an unexpected response type is a ProtocolError with an unknown outcome", () => {
   const error = assertThrows(
-    () => expected({ type: "PutResponse", index: 1 }, "DataResponse"),
+    () => expectResponse({ type: "PutResponse", index: 1 }, "DataResponse"),
     ProtocolError,
   );
   assertEquals([error.code, error.fault, error.mayHaveTakenEffect], ["protocolError", "program", true]);

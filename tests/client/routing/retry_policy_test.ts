@@ -4,8 +4,8 @@ import { isWrite } from "../../../src/client/routing/response_types.ts";
 import {
   type Attempt,
   type Decision,
-  doesNotLead,
-  RequestProgress,
+  isNotLeader,
+  RetryPolicy,
 } from "../../../src/client/routing/retry_policy.ts";
 import {
   FailedPreconditionError,
@@ -19,22 +19,22 @@ const [A, B, C] = ["a", "b", "c"].map((host) => ({ host, port: 1 })) as [Server,
 type Server = { host: string; port: number };
 const SERVERS = [A, B, C];
 const REFUSED: Attempt = { kind: "unreachable", reason: "connection refused" };
-const SILENT: Attempt = { kind: "unanswered", reason: "no answer in 1000 ms" };
+const SILENT: Attempt = { kind: "noResponse", reason: "no response in 1000 ms" };
 
-function answered(response: ClientResponse): Attempt {
-  return { kind: "answered", response };
+function responded(response: ClientResponse): Attempt {
+  return { kind: "responded", response };
 }
 
 function redirectTo(server: Server): Attempt {
-  return answered({ type: "RedirectResponse", leader: 7, host: server.host, clientPort: server.port });
+  return responded({ type: "RedirectResponse", leader: 7, host: server.host, clientPort: server.port });
 }
 
-function write(servers = SERVERS): RequestProgress {
-  return new RequestProgress(true, servers, () => 0.5);
+function write(servers = SERVERS): RetryPolicy {
+  return new RetryPolicy(true, servers, () => 0.5);
 }
 
 /** "try b", "pause 7.5 then c", "done", "fail". */
-function told(decision: Decision): string {
+function formatDecision(decision: Decision): string {
   switch (decision.kind) {
     case "try":
       return `try ${decision.server.host}`;
@@ -45,85 +45,88 @@ function told(decision: Decision): string {
   }
 }
 
-Deno.test("RequestProgress ends with an answer to the request", () => {
-  assertEquals(told(write().after(A, answered({ type: "PutResponse", index: 3 }))), "done");
+Deno.test("RetryPolicy finishes on a successful response", () => {
+  assertEquals(formatDecision(write().after(A, responded({ type: "PutResponse", index: 3 }))), "done");
 });
 
-Deno.test("RequestProgress follows a redirect at once and names the leader", () => {
+Deno.test("RetryPolicy follows a redirect immediately and reports the leader", () => {
   const decision = write().after(A, redirectTo(C));
   assertEquals(decision, { kind: "try", server: C, leader: 7 });
 });
 
 for (const [name, attempt] of [["refused", REFUSED], ["silent", SILENT]] as const) {
-  Deno.test(`RequestProgress passes over ${name} servers without a pause, and pauses when all were tried`, () => {
-    const progress = write();
-    assertEquals(told(progress.after(A, attempt)), "try b");
-    assertEquals(told(progress.after(B, attempt)), "try c");
-    assertEquals(told(progress.after(C, attempt)), "pause 7.5 then a");
-    assertEquals(told(progress.after(A, attempt)), "try b");
+  Deno.test(`RetryPolicy skips ${name} servers immediately and backs off after trying all of them`, () => {
+    const policy = write();
+    assertEquals(formatDecision(policy.after(A, attempt)), "try b");
+    assertEquals(formatDecision(policy.after(B, attempt)), "try c");
+    assertEquals(formatDecision(policy.after(C, attempt)), "pause 7.5 then a");
+    assertEquals(formatDecision(policy.after(A, attempt)), "try b");
   });
 }
 
-Deno.test("RequestProgress pauses longer each time, up to 20 ms", () => {
-  const progress = write([A]);
-  const pauses = Array.from({ length: 5 }, () => told(progress.after(A, REFUSED)));
+Deno.test("RetryPolicy's initial backoff grows up to 20 ms", () => {
+  const policy = write([A]);
+  const pauses = Array.from({ length: 5 }, () => formatDecision(policy.after(A, REFUSED)));
   assertEquals(pauses, [7.5, 15, 15, 15, 15].map((ms) => `pause ${ms} then a`));
 });
 
-Deno.test("RequestProgress that has waited long asks seldom, and never a tenth of that too late", () => {
-  const progress = write([A]);
-  let [waitedMs, asked] = [0, 0];
-  for (; waitedMs < 5_000; asked++) {
-    const decision = progress.after(A, REFUSED);
+Deno.test("RetryPolicy backs off further in a long outage, by at most 10% of the time waited", () => {
+  const policy = write([A]);
+  let [waitedMs, attempts] = [0, 0];
+  for (; waitedMs < 5_000; attempts++) {
+    const decision = policy.after(A, REFUSED);
     assert(decision.kind === "pause");
     assert(decision.pauseMs <= Math.max(20, waitedMs / 10), `${decision.pauseMs} ms after ${waitedMs} ms`);
     waitedMs += decision.pauseMs;
   }
-  assert(asked < 80, `${asked} times in 5 s`);
+  assert(attempts < 80, `${attempts} times in 5 s`);
 });
 
-Deno.test("RequestProgress does not follow a redirect to a server that was tried since the last pause", () => {
-  const progress = write();
-  progress.after(A, REFUSED);
-  assertEquals(told(progress.after(B, redirectTo(A))), "try c");
-  assertEquals(told(progress.after(C, redirectTo(A))), "pause 7.5 then a");
-  // After the pause the leader may be back.
-  assertEquals(told(progress.after(B, redirectTo(A))), "try a");
+Deno.test("RetryPolicy ignores a redirect to a server tried since the last backoff", () => {
+  const policy = write();
+  policy.after(A, REFUSED);
+  assertEquals(formatDecision(policy.after(B, redirectTo(A))), "try c");
+  assertEquals(formatDecision(policy.after(C, redirectTo(A))), "pause 7.5 then a");
+  // The leader may have recovered during the backoff.
+  assertEquals(formatDecision(policy.after(B, redirectTo(A))), "try a");
 });
 
-Deno.test("RequestProgress does not follow a server that redirects to itself", () => {
-  assertEquals(told(write([A]).after(A, redirectTo(A))), "pause 7.5 then a");
+Deno.test("RetryPolicy does not follow a server that redirects to itself", () => {
+  assertEquals(formatDecision(write([A]).after(A, redirectTo(A))), "pause 7.5 then a");
 });
 
-Deno.test("RequestProgress follows at most ten redirects in a row, even to ever new servers", () => {
-  const progress = write([A]);
+Deno.test("RetryPolicy follows at most ten consecutive redirects, even to distinct servers", () => {
+  const policy = write([A]);
   let server = A;
   for (let i = 1; i <= 10; i++) {
     const next = { host: `new-${i}`, port: 1 };
-    assertEquals(told(progress.after(server, redirectTo(next))), `try new-${i}`);
+    assertEquals(formatDecision(policy.after(server, redirectTo(next))), `try new-${i}`);
     server = next;
   }
-  assertEquals(told(progress.after(server, redirectTo({ host: "new-11", port: 1 }))), "pause 7.5 then a");
+  assertEquals(
+    formatDecision(policy.after(server, redirectTo({ host: "new-11", port: 1 }))),
+    "pause 7.5 then a",
+  );
 });
 
-Deno.test("RequestProgress waits as long as a busy server asks, and asks it again", () => {
-  const decision = write().after(B, answered(errorResponse("busy", { retryAfterMs: 20 })));
-  assertEquals(told(decision), "pause 25 then b");
+Deno.test("RetryPolicy honours retryAfterMs and retries the same server", () => {
+  const decision = write().after(B, responded(errorResponse("busy", { retryAfterMs: 20 })));
+  assertEquals(formatDecision(decision), "pause 25 then b");
 });
 
 for (const code of ["noLeader", "leadershipLost", "shuttingDown"] as const) {
-  Deno.test(`RequestProgress asks the next server after ${code}`, () => {
-    assertEquals(told(write().after(A, answered(errorResponse(code)))), "try b");
-    assert(doesNotLead(answered(errorResponse(code))));
+  Deno.test(`RetryPolicy tries the next server after ${code}`, () => {
+    assertEquals(formatDecision(write().after(A, responded(errorResponse(code)))), "try b");
+    assert(isNotLeader(responded(errorResponse(code))));
   });
 }
 
-Deno.test("doesNotLead() is about leadership, not about whether the request was served", () => {
-  assert(doesNotLead(REFUSED));
-  assert(doesNotLead(redirectTo(B)));
-  assert(!doesNotLead(answered(errorResponse("busy"))));
-  assert(!doesNotLead(answered(errorResponse("badRequest"))));
-  assert(!doesNotLead(answered({ type: "PutResponse", index: 1 })));
+Deno.test("isNotLeader() is about leadership, not about whether the request was served", () => {
+  assert(isNotLeader(REFUSED));
+  assert(isNotLeader(redirectTo(B)));
+  assert(!isNotLeader(responded(errorResponse("busy"))));
+  assert(!isNotLeader(responded(errorResponse("badRequest"))));
+  assert(!isNotLeader(responded({ type: "PutResponse", index: 1 })));
 });
 
 /** An attempt, and whether a write may have taken effect after it. */
@@ -131,34 +134,38 @@ const EFFECTS: readonly (readonly [name: string, attempt: Attempt, mayHaveTakenE
   ["a refused connection", REFUSED, false],
   ["silence", SILENT, true],
   ["a redirect", redirectTo(B), false],
-  ["noLeader", answered(errorResponse("noLeader")), false],
-  ["busy", answered(errorResponse("busy")), false],
-  ["leadershipLost", answered(errorResponse("leadershipLost", { outcome: "unknown" })), true],
-  ["shuttingDown before it was proposed", answered(errorResponse("shuttingDown")), false],
-  ["shuttingDown after it", answered(errorResponse("shuttingDown", { outcome: "unknown" })), true],
+  ["noLeader", responded(errorResponse("noLeader")), false],
+  ["busy", responded(errorResponse("busy")), false],
+  ["leadershipLost", responded(errorResponse("leadershipLost", { outcome: "unknown" })), true],
+  ["shuttingDown before it was proposed", responded(errorResponse("shuttingDown")), false],
+  [
+    "shuttingDown after it was proposed",
+    responded(errorResponse("shuttingDown", { outcome: "unknown" })),
+    true,
+  ],
 ];
 
 for (const [name, attempt, expected] of EFFECTS) {
-  Deno.test(`RequestProgress: after ${name} a write ${expected ? "may" : "cannot"} have taken effect`, () => {
-    const progress = write();
-    progress.after(A, attempt);
-    assertEquals(progress.mayHaveTakenEffect, expected);
-    const read = new RequestProgress(false, SERVERS, () => 0.5);
+  Deno.test(`RetryPolicy: after ${name} a write ${expected ? "may" : "cannot"} have taken effect`, () => {
+    const policy = write();
+    policy.after(A, attempt);
+    assertEquals(policy.mayHaveTakenEffect, expected);
+    const read = new RetryPolicy(false, SERVERS, () => 0.5);
     read.after(A, attempt);
     assertEquals(read.mayHaveTakenEffect, false);
   });
 }
 
-Deno.test("RequestProgress remembers that a write may have taken effect through all that follows", () => {
-  const progress = write();
-  progress.after(A, SILENT);
-  progress.after(B, REFUSED);
-  progress.after(C, answered(errorResponse("noLeader")));
-  assert(progress.mayHaveTakenEffect);
+Deno.test("RetryPolicy keeps mayHaveTakenEffect set across later attempts", () => {
+  const policy = write();
+  policy.after(A, SILENT);
+  policy.after(B, REFUSED);
+  policy.after(C, responded(errorResponse("noLeader")));
+  assert(policy.mayHaveTakenEffect);
 });
 
-Deno.test("RequestProgress fails on a bad request, as unknown if an earlier attempt may have been taken", () => {
-  const bad = answered(errorResponse("badRequest"));
+Deno.test("RetryPolicy fails on a bad request, with an unknown outcome if an earlier attempt may have applied", () => {
+  const bad = responded(errorResponse("badRequest"));
   const [first, second] = [write(), write()];
   const decision = first.after(A, bad);
   assert(decision.kind === "fail");
@@ -170,22 +177,22 @@ Deno.test("RequestProgress fails on a bad request, as unknown if an earlier atte
   assertInstanceOf(later.error, OutcomeUnknownError);
 });
 
-Deno.test("RequestProgress tells what cannot be done now from what never can", () => {
-  const decision = write().after(A, answered(errorResponse("failedPrecondition")));
+Deno.test("RetryPolicy distinguishes a failed precondition from a bad request", () => {
+  const decision = write().after(A, responded(errorResponse("failedPrecondition")));
   assert(decision.kind === "fail");
   assertInstanceOf(decision.error, FailedPreconditionError);
   assertEquals(decision.error.code, "failedPrecondition");
 });
 
-function transfer(): RequestProgress {
-  return new RequestProgress(isWrite({ type: "TransferRequest", to: 2 }), SERVERS, () => 0.5);
+function transfer(): RetryPolicy {
+  return new RetryPolicy(isWrite({ type: "TransferRequest", to: 2 }), SERVERS, () => 0.5);
 }
 
-Deno.test("RequestProgress does not say that a transfer was not done, if the successor may still be elected", () => {
+Deno.test("RetryPolicy reports an unknown transfer outcome if the target may still be elected", () => {
   for (const outcome of ["unknown", "notDone"] as const) {
     const decision = transfer().after(
       A,
-      answered(errorResponse("failedPrecondition", { outcome, reason: "notInTime" })),
+      responded(errorResponse("failedPrecondition", { outcome, reason: "transferTimeout" })),
     );
     assert(decision.kind === "fail");
     assertInstanceOf(decision.error, FailedPreconditionError);
@@ -193,16 +200,16 @@ Deno.test("RequestProgress does not say that a transfer was not done, if the suc
   }
 });
 
-Deno.test("nor if an attempt without an answer may have told the successor to stand", () => {
-  const progress = transfer();
-  progress.after(A, SILENT);
-  const decision = progress.after(B, answered(errorResponse("failedPrecondition")));
+Deno.test("RetryPolicy reports an unknown transfer outcome if an earlier attempt timed out", () => {
+  const policy = transfer();
+  policy.after(A, SILENT);
+  const decision = policy.after(B, responded(errorResponse("failedPrecondition")));
   assert(decision.kind === "fail");
   assertInstanceOf(decision.error, OutcomeUnknownError);
 });
 
-Deno.test("RequestProgress fails on a session that the cluster has forgotten", () => {
-  const decision = write().after(A, answered(errorResponse("staleSequence", { outcome: "unknown" })));
+Deno.test("RetryPolicy fails with SessionLostError on an evicted session", () => {
+  const decision = write().after(A, responded(errorResponse("staleSequence", { outcome: "unknown" })));
   assert(decision.kind === "fail");
   assertInstanceOf(decision.error, SessionLostError);
 });

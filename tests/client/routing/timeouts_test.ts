@@ -1,5 +1,6 @@
 /**
- * A connection looks at its requests only when one is due. These tests hold that no limit is overslept that way.
+ * A connection scans its requests only when the earliest timeout is due. These tests check that it never
+ * misses one.
  */
 import { assert, assertEquals } from "@std/assert";
 import {
@@ -27,20 +28,19 @@ const NOT_FOUND: ClientResponse = {
   ageMs: 0,
 };
 
-/** How a call ended, and when. Empty while it goes on. */
-interface Ending {
+/** The result and completion time of a call. Empty while it is pending. */
+interface Outcome {
   atMs?: number;
-  how?: string;
+  result?: string;
 }
 
-/** Nodes on a network that takes time, and a clock that the test moves one millisecond at a time. */
+/** Fake nodes with network latency, on a clock that advances in 1 ms steps. */
 class SlowNetwork implements ClientPlatform {
   nowMs = 0;
   connectMs = 1;
   deadPort = 0;
   respond: (request: ClientRequest, port: number) => ClientResponse | undefined = () => undefined;
-  /** From a request to its answer. */
-  answerMs: () => number = () => ROUND_TRIP_MS;
+  responseDelayMs: () => number = () => ROUND_TRIP_MS;
   readonly #timers = new Set<{ atMs: number; run: () => void }>();
 
   now = () => this.nowMs;
@@ -56,7 +56,7 @@ class SlowNetwork implements ClientPlatform {
     await new Promise<void>((resolve) => this.after(this.connectMs, resolve));
     if (port === this.deadPort) throw new Error("connection refused");
     const reader = new PacketReader({ families: ["request"] });
-    const answers: Uint8Array[] = [];
+    const frames: Uint8Array[] = [];
     let wake = () => {};
     return {
       write: (bytes) => {
@@ -66,18 +66,18 @@ class SlowNetwork implements ClientPlatform {
           const message = this.respond(packet.message, port);
           if (message === undefined) continue;
           const envelope = { transactionId: packet.envelope.transactionId };
-          this.after(this.answerMs(), () => {
-            answers.push(encodePacket({ family: "response", envelope, message }));
+          this.after(this.responseDelayMs(), () => {
+            frames.push(encodePacket({ family: "response", envelope, message }));
             wake();
           });
         }
         return Promise.resolve(bytes.length);
       },
       read: async (buffer) => {
-        while (answers.length === 0) await new Promise<void>((resolve) => wake = resolve);
-        const answer = answers.shift() ?? new Uint8Array(0);
-        buffer.set(answer);
-        return answer.length;
+        while (frames.length === 0) await new Promise<void>((resolve) => wake = resolve);
+        const frame = frames.shift() ?? new Uint8Array(0);
+        buffer.set(frame);
+        return frame.length;
       },
       close: () => {},
     };
@@ -95,15 +95,15 @@ class SlowNetwork implements ClientPlatform {
     }
   }
 
-  endingOf(call: Promise<unknown>): Ending {
-    const ending: Ending = {};
-    const end = (how: string) => Object.assign(ending, { atMs: this.nowMs, how });
-    call.then(() => end("answered"), (error: Error) => end(error.name));
-    return ending;
+  track(call: Promise<unknown>): Outcome {
+    const outcome: Outcome = {};
+    const end = (result: string) => Object.assign(outcome, { atMs: this.nowMs, result });
+    call.then(() => end("ok"), (error: Error) => end(error.name));
+    return outcome;
   }
 }
 
-/** Lets chains of promises run out. A timer would do so too, but thousands of them take seconds. */
+/** Drains promise chains. A timer would also work, but thousands of timers take seconds. */
 async function settle(): Promise<void> {
   for (let link = 0; link < 60; link++) await Promise.resolve();
 }
@@ -112,249 +112,249 @@ function servers(...ports: number[]): ServerAddress[] {
   return ports.map((port) => ({ host: "node", port }));
 }
 
-Deno.test("a subscriber probes a quiet node after two seconds, and notices soon that it is dead", async () => {
+Deno.test("a subscriber probes an idle node after two seconds and promptly detects its failure", async () => {
   const network = new SlowNetwork();
   const pingsMs: number[] = [];
   network.respond = ({ type }) => {
     if (type === "PingRequest") return pingsMs.push(network.nowMs) === 1 ? errorResponse("busy") : undefined;
     return pingsMs.length > 0
       ? undefined
-      : { type: "SubscribeResponse", isOver: false, toldUpTo: 1, news: [] };
+      : { type: "SubscribeResponse", done: false, progressVersion: 1, events: [] };
   };
   using client = new RpcClient({ servers: servers(1), platform: network });
-  const ending = network.endingOf(Array.fromAsync(client.subscribe("query")));
+  const outcome = network.track(Array.fromAsync(client.subscribe("query")));
   await network.pass(10_000);
   const [first = NaN, second = NaN] = pingsMs;
   assert(first < 2_100 && second - first < 2_100, `probed at ${pingsMs}`);
-  assert((ending.atMs ?? Infinity) - first < 4_500, `noticed at ${ending.atMs}, last heard at ${first}`);
+  assert((outcome.atMs ?? Infinity) - first < 4_500, `detected at ${outcome.atMs}, last contact at ${first}`);
 });
 
-for (const scout of ["a one-shot get", "a read of all pages"]) {
-  Deno.test(`a call on a closed client fails at once, while ${scout} still looks for the leader`, async () => {
+for (const prober of ["a one-shot get", "a paged read"]) {
+  Deno.test(`a call on a closed client fails immediately while ${prober} is probing for the leader`, async () => {
     const network = new SlowNetwork();
-    let asked = 0;
-    network.respond = () => asked++ === 0 ? errorResponse("noLeader") : undefined;
-    const oneShot = scout === "a one-shot get";
+    let requests = 0;
+    network.respond = () => requests++ === 0 ? errorResponse("noLeader") : undefined;
+    const oneShot = prober === "a one-shot get";
     const client = new RpcClient({ servers: servers(1), platform: network, oneShot });
-    network.endingOf(oneShot ? client.get("a") : streamAll(client).next());
+    network.track(oneShot ? client.get("a") : streamAll(client).next());
     await network.pass(100);
     client.close();
-    const ending = network.endingOf(client.get("b"));
+    const outcome = network.track(client.get("b"));
     await network.pass(100);
-    assertEquals(ending, { atMs: 100, how: "ClientClosedError" });
+    assertEquals(outcome, { atMs: 100, result: "ClientClosedError" });
   });
 }
 
-Deno.test("a frozen node on a fresh connection is waited for once, not once for each request", async () => {
+Deno.test("requests on a new connection to a frozen node share one timeout", async () => {
   const network = new SlowNetwork();
   network.respond = (_request, port) => port === 2 ? NOT_FOUND : undefined;
   using client = new RpcClient({ servers: servers(1, 2), platform: network, attemptTimeoutMs: 990 });
-  network.endingOf(client.get("a"));
+  network.track(client.get("a"));
   await network.pass(900);
-  const second = network.endingOf(client.get("b"));
+  const second = network.track(client.get("b"));
   await network.pass(300);
-  assertEquals(second.how, "answered");
+  assertEquals(second.result, "ok");
 });
 
-Deno.test("a program that computes for long between two calls does not stretch the limits of later ones", async () => {
+Deno.test("an event loop stall between two calls does not extend later timeouts", async () => {
   const network = new SlowNetwork();
   network.respond = (request) => {
     if (request.type === "PutRequest") return { type: "PutResponse", index: 1 };
     return request.type === "GetRequest" && request.key.length === 1 ? NOT_FOUND : undefined;
   };
   using client = new RpcClient({ servers: servers(1), platform: network });
-  network.endingOf(client.get("a"));
+  network.track(client.get("a"));
   await network.pass(3_000);
-  network.endingOf(client.put("a", "value"));
+  network.track(client.put("a", "value"));
   network.nowMs += 950;
-  network.endingOf(client.get("a"));
+  network.track(client.get("a"));
   await network.pass(10);
-  const ending = network.endingOf(client.get("never answered", { timeoutMs: 50 }));
+  const outcome = network.track(client.get("no response", { timeoutMs: 50 }));
   await network.pass(100);
-  assert(ending.how !== undefined && ending.how !== "answered", `the call ended as ${ending.how}`);
+  assert(outcome.result !== undefined && outcome.result !== "ok", `unexpected result: ${outcome.result}`);
 });
 
-Deno.test("a write that is called not done does not leave when its connection opens after all", async () => {
+Deno.test("a write reported as not applied is not sent when its connection opens late", async () => {
   const network = new SlowNetwork();
   network.connectMs = 300;
-  const asked: string[] = [];
-  network.respond = ({ type }) => (asked.push(type), NOT_FOUND);
+  const requests: string[] = [];
+  network.respond = ({ type }) => (requests.push(type), NOT_FOUND);
   using client = new RpcClient({ servers: servers(1), platform: network });
-  const before = network.endingOf(client.get("a"));
-  const write = network.endingOf(client.put("a", "value", { timeoutMs: 100 }));
+  const before = network.track(client.get("a"));
+  const write = network.track(client.put("a", "value", { timeoutMs: 100 }));
   await network.pass(1);
-  const after = network.endingOf(client.get("a"));
+  const after = network.track(client.get("a"));
   await network.pass(400);
-  assertEquals([before.how, write.how, after.how], ["answered", "UnreachableError", "answered"]);
-  assertEquals(asked, ["GetRequest", "GetRequest"]);
+  assertEquals([before.result, write.result, after.result], ["ok", "UnreachableError", "ok"]);
+  assertEquals(requests, ["GetRequest", "GetRequest"]);
 });
 
-const ANSWER: ClientResponse = {
+const QUERY_RESPONSE: ClientResponse = {
   type: "QueryResponse",
   more: false,
   appliedIndex: 1,
   isAgeKnown: false,
   ageMs: 0,
-  answers: [],
+  results: [],
 };
 
-/** Asks ten questions at once of a node that answers one each 400 ms, in their order. */
-async function askInLine(timeoutMs: number): Promise<{ endings: Ending[]; askedCount: number }> {
+/** Sends ten concurrent queries to a node that responds to one every 400 ms, in order. */
+async function sendQueuedQueries(timeoutMs: number): Promise<{ outcomes: Outcome[]; requestCount: number }> {
   const network = new SlowNetwork();
-  let askedCount = 0;
-  network.respond = () => ANSWER;
-  network.answerMs = () => ++askedCount * 400 - network.nowMs;
+  let requestCount = 0;
+  network.respond = () => QUERY_RESPONSE;
+  network.responseDelayMs = () => ++requestCount * 400 - network.nowMs;
   using client = new RpcClient({ servers: servers(1), platform: network, timeoutMs });
-  const endings = Array.from({ length: 10 }, () => network.endingOf(client.query(Uint8Array.of(1))));
+  const outcomes = Array.from({ length: 10 }, () => network.track(client.query(Uint8Array.of(1))));
   await network.pass(4_100);
-  return { endings, askedCount };
+  return { outcomes, requestCount };
 }
 
-Deno.test("a question that waits behind the answers to earlier ones is not asked again", async () => {
-  const { endings, askedCount } = await askInLine(5_000);
-  assertEquals(endings.map(({ how }) => how), Array(10).fill("answered"));
-  assertEquals(askedCount, 10);
+Deno.test("a query queued behind earlier responses is not retried", async () => {
+  const { outcomes, requestCount } = await sendQueuedQueries(5_000);
+  assertEquals(outcomes.map(({ result }) => result), Array(10).fill("ok"));
+  assertEquals(requestCount, 10);
 });
 
-Deno.test("a write or a get that waits behind the answers to earlier ones is not sent again", async () => {
+Deno.test("a write or get queued behind earlier responses is not retried", async () => {
   const network = new SlowNetwork();
-  let askedCount = 0;
+  let requestCount = 0;
   network.respond = ({ type }) =>
     type === "GetRequest" ? NOT_FOUND : { type: "DeleteResponse", found: true, index: 1 };
-  network.answerMs = () => ++askedCount * 400 - network.nowMs;
+  network.responseDelayMs = () => ++requestCount * 400 - network.nowMs;
   using client = new RpcClient({ servers: servers(1), platform: network });
-  const endings = Array.from(
+  const outcomes = Array.from(
     { length: 10 },
-    (_, i) => network.endingOf(i < 5 ? client.delete("a") : client.get("a")),
+    (_, i) => network.track(i < 5 ? client.delete("a") : client.get("a")),
   );
   await network.pass(4_100);
-  assertEquals([endings.map(({ how }) => how), askedCount], [Array(10).fill("answered"), 10]);
+  assertEquals([outcomes.map(({ result }) => result), requestCount], [Array(10).fill("ok"), 10]);
 });
 
-Deno.test("a question that waits in line still ends when its own time is up", async () => {
-  const { endings } = await askInLine(2_200);
-  assertEquals(endings.map(({ how }) => how), [
-    ...Array(5).fill("answered"),
+Deno.test("a queued query still times out at its deadline", async () => {
+  const { outcomes } = await sendQueuedQueries(2_200);
+  assertEquals(outcomes.map(({ result }) => result), [
+    ...Array(5).fill("ok"),
     ...Array(5).fill("TimeoutError"),
   ]);
-  for (const { atMs = Infinity } of endings) assert(atMs <= 2_250, `one ended at ${atMs} ms`);
+  for (const { atMs = Infinity } of outcomes) assert(atMs <= 2_250, `a query finished at ${atMs} ms`);
 });
 
-Deno.test("answers to later questions do not keep a lost one waiting", async () => {
+Deno.test("responses to later queries do not delay the retry of a lost one", async () => {
   const network = new SlowNetwork();
-  let askedCount = 0;
-  network.respond = () => ++askedCount === 1 ? undefined : ANSWER;
+  let requestCount = 0;
+  network.respond = () => ++requestCount === 1 ? undefined : QUERY_RESPONSE;
   using client = new RpcClient({ servers: servers(1), platform: network });
-  const lost = network.endingOf(client.query(Uint8Array.of(1)));
+  const lost = network.track(client.query(Uint8Array.of(1)));
   for (let round = 0; round < 13; round++) {
     await network.pass(100);
-    network.endingOf(client.query(Uint8Array.of(2)));
+    network.track(client.query(Uint8Array.of(2)));
   }
-  assertEquals(lost.how, "answered", "by its second attempt");
+  assertEquals(lost.result, "ok", "the retry succeeds");
 });
 
 for (const isConnected of [true, false]) {
-  Deno.test(`a program that computes for long after a call does not blame the node (connected: ${isConnected})`, async () => {
+  Deno.test(`an event loop stall during a call does not cause a failover (connected: ${isConnected})`, async () => {
     const network = new SlowNetwork();
-    const asked: number[] = [];
-    network.respond = (_request, port) => (asked.push(port), NOT_FOUND);
+    const requests: number[] = [];
+    network.respond = (_request, port) => (requests.push(port), NOT_FOUND);
     using client = new RpcClient({ servers: servers(1, 2), platform: network });
     if (isConnected) await Promise.all([client.get("a"), network.pass(10)]);
     for (let round = 0; round < 2; round++) {
-      asked.length = 0;
+      requests.length = 0;
       network.connectMs = 1_510;
-      const ending = network.endingOf(client.get("a"));
+      const outcome = network.track(client.get("a"));
       network.nowMs += 1_500;
       await network.pass(100);
-      assertEquals([ending.how, asked], ["answered", [1]]);
+      assertEquals([outcome.result, requests], ["ok", [1]]);
     }
   });
 }
 
-Deno.test("a program that stands still again and again gets past a frozen node, and keeps its deadlines", async () => {
+Deno.test("a repeatedly stalling client still fails over from a frozen node and enforces deadlines", async () => {
   const network = new SlowNetwork();
   network.respond = (_request, port) => port === 2 ? NOT_FOUND : undefined;
   using client = new RpcClient({ servers: servers(1, 2), platform: network });
-  const patient = network.endingOf(client.get("a"));
+  const longCall = network.track(client.get("a"));
   await network.pass(10);
-  const hasty = network.endingOf(client.get("a", { timeoutMs: 1_200 }));
+  const shortCall = network.track(client.get("a", { timeoutMs: 1_200 }));
   for (let round = 0; round < 3; round++) {
     network.nowMs += 1_400;
     await network.pass(10);
-    assert(hasty.how !== undefined);
+    assert(shortCall.result !== undefined);
   }
-  assertEquals(patient.how, "answered");
+  assertEquals(longCall.result, "ok");
 });
 
-Deno.test("after a standstill a call keeps time for another node", async () => {
+Deno.test("after a stall, a call reserves time to try another node", async () => {
   const network = new SlowNetwork();
   network.respond = (_request, port) => port === 2 ? NOT_FOUND : undefined;
   using client = new RpcClient({ servers: servers(1, 2), platform: network });
-  const ending = network.endingOf(client.get("a"));
+  const outcome = network.track(client.get("a"));
   await network.pass(900);
   network.nowMs += 3_200;
   await network.pass(900);
-  assertEquals(ending.how, "answered");
+  assertEquals(outcome.result, "ok");
 });
 
 Deno.test("calls with time for two round trips find a distant leader, although the first server is dead", async () => {
   const network = new SlowNetwork();
   network.connectMs = 400;
-  network.answerMs = () => 400;
+  network.responseDelayMs = () => 400;
   network.deadPort = 1;
   network.respond = (_request, port) =>
     port === 3 ? NOT_FOUND : { type: "RedirectResponse", leader: 3, host: "node", clientPort: 3 };
   using client = new RpcClient({ servers: servers(1, 2, 3), platform: network, timeoutMs: 1_000 });
-  let ending: Ending = {};
+  let outcome: Outcome = {};
   for (let call = 0; call < 6; call++) {
-    ending = network.endingOf(client.get("a"));
+    outcome = network.track(client.get("a"));
     await network.pass(1_100);
   }
-  assertEquals(ending.how, "answered");
+  assertEquals(outcome.result, "ok");
 });
 
-Deno.test("a write that waits behind a thousand others keeps its own time limit, and is never sent", async () => {
+Deno.test("a write queued behind a full window times out on schedule and is never sent", async () => {
   const network = new SlowNetwork();
   const keys = new Map<number, number>();
   network.respond = (request) =>
     void (request.type === "PutRequest" && keys.set(request.key.length, request.sequence));
   using client = new RpcClient({ servers: servers(1), platform: network });
-  for (let i = 0; i < 1_024; i++) network.endingOf(client.put("a", "", { timeoutMs: 900 }));
-  const endings = [300, 200].map((timeoutMs) => network.endingOf(client.put("ccc", "", { timeoutMs })));
-  const patient = network.endingOf(client.put("bb", "", { timeoutMs: 2_000 }));
+  for (let i = 0; i < 1_024; i++) network.track(client.put("a", "", { timeoutMs: 900 }));
+  const outcomes = [300, 200].map((timeoutMs) => network.track(client.put("ccc", "", { timeoutMs })));
+  const longCall = network.track(client.put("bb", "", { timeoutMs: 2_000 }));
   await network.pass(1_500);
-  assertEquals(endings, [{ atMs: 300, how: "TimeoutError" }, { atMs: 200, how: "TimeoutError" }]);
-  // Their sequences are used up all the same.
-  assertEquals([patient, [...keys.keys()], keys.get(2)], [{}, [1, 2], 1_027]);
+  assertEquals(outcomes, [{ atMs: 300, result: "TimeoutError" }, { atMs: 200, result: "TimeoutError" }]);
+  // The expired writes still consume sequence numbers.
+  assertEquals([longCall, [...keys.keys()], keys.get(2)], [{}, [1, 2], 1_027]);
 });
 
-Deno.test("a call has all its time, however long the program has computed since its last call", async () => {
+Deno.test("a call gets its full timeout after an event loop stall", async () => {
   const network = new SlowNetwork();
   network.respond = ({ type }) => type === "GetRequest" ? NOT_FOUND : undefined;
   using client = new RpcClient({ servers: servers(1), platform: network });
-  network.endingOf(client.get("warm"));
+  network.track(client.get("warm"));
   await network.pass(100);
-  network.endingOf(client.get("before"));
+  network.track(client.get("before"));
   network.nowMs += 6_000;
-  network.answerMs = () => 100;
-  const ending = network.endingOf(client.get("after"));
+  network.responseDelayMs = () => 100;
+  const outcome = network.track(client.get("after"));
   await network.pass(200);
-  assertEquals(ending.how, "answered");
+  assertEquals(outcome.result, "ok");
 });
 
-Deno.test("a subscription whose first answer is late is ended at the node, which would keep it for ever", async () => {
+Deno.test("a subscription whose first response times out is cancelled, so the node does not leak it", async () => {
   const network = new SlowNetwork();
-  let endCount = 0;
+  let unsubscribeCount = 0;
   network.respond = ({ type }) => {
-    if (type === "UnsubscribeRequest") endCount++;
+    if (type === "UnsubscribeRequest") unsubscribeCount++;
     return type === "SubscribeRequest" ? undefined : NOT_FOUND;
   };
   using client = new RpcClient({ servers: servers(1), platform: network });
-  network.endingOf(client.get("a"));
+  network.track(client.get("a"));
   await network.pass(1_100);
-  network.endingOf(Array.fromAsync(client.subscribe("query")));
+  network.track(Array.fromAsync(client.subscribe("query")));
   await network.pass(500);
-  network.endingOf(client.get("a"));
+  network.track(client.get("a"));
   await network.pass(600);
-  assertEquals(endCount, 1);
+  assertEquals(unsubscribeCount, 1);
 });

@@ -4,97 +4,97 @@ import { NO_RESULT, Sessions } from "../../../src/state_machine/mod.ts";
 import { type WriteSession, WriteWindow } from "../../../src/client/session/write_window.ts";
 import { FakeTime } from "../fake_time.ts";
 
-/** Small, so that a few hundred steps come to the end of it often. */
-const MAX_SPAN_OF_TEST = 8;
+/** Small enough that a few hundred steps often fill the window. */
+const MAX_SPAN = 8;
 const CLIENT_ID = new Uint8Array(16).fill(7);
 
-function add(window: WriteWindow, begin: (session: WriteSession) => void): void {
+function add(window: WriteWindow, start: (session: WriteSession) => void): void {
   window.add({
     deadlineMs: 1_000,
     urgent: false,
     sizeBytes: 0,
-    begin,
+    start,
     expire: () => fail("no time has passed"),
   });
 }
 
-function begun(window: WriteWindow): WriteSession {
-  const [session] = beginning(window);
-  assert(session !== undefined, "there is room, so it begins at once");
+function startWrite(window: WriteWindow): WriteSession {
+  const [session] = queueWrite(window);
+  assert(session !== undefined, "the write starts immediately if the window is not full");
   return session;
 }
 
-/** Where the session of a write will be once there is room for it. */
-function beginning(window: WriteWindow): WriteSession[] {
+/** Queues a write. Its session is appended to the returned array when it starts. */
+function queueWrite(window: WriteWindow): WriteSession[] {
   const sessions: WriteSession[] = [];
   add(window, (session) => sessions.push(session));
   return sessions;
 }
 
-Deno.test("WriteWindow numbers writes from 1 and says up to which all are answered", () => {
+Deno.test("WriteWindow numbers writes from 1 and tracks acknowledgedUpTo", () => {
   const window = new WriteWindow(CLIENT_ID, new FakeTime());
-  assertEquals(begun(window), { clientId: CLIENT_ID, sequence: 1, answeredUpTo: 0 });
-  assertEquals(begun(window).sequence, 2);
-  assertEquals(begun(window).sequence, 3);
-  window.end(3, true);
-  assertEquals(begun(window), { clientId: CLIENT_ID, sequence: 4, answeredUpTo: 0 });
-  window.end(1, true);
-  assertEquals(begun(window).answeredUpTo, 1);
-  window.end(2, true);
-  assertEquals(begun(window).answeredUpTo, 3);
+  assertEquals(startWrite(window), { clientId: CLIENT_ID, sequence: 1, acknowledgedUpTo: 0 });
+  assertEquals(startWrite(window).sequence, 2);
+  assertEquals(startWrite(window).sequence, 3);
+  window.finish(3, true);
+  assertEquals(startWrite(window), { clientId: CLIENT_ID, sequence: 4, acknowledgedUpTo: 0 });
+  window.finish(1, true);
+  assertEquals(startWrite(window).acknowledgedUpTo, 1);
+  window.finish(2, true);
+  assertEquals(startWrite(window).acknowledgedUpTo, 3);
 });
 
-Deno.test("WriteWindow claims no answers before the cluster has acknowledged a write: it would be taken for forgotten", () => {
+Deno.test("WriteWindow keeps acknowledgedUpTo at 0 until a write succeeds, or the session would look evicted", () => {
   const window = new WriteWindow(CLIENT_ID, new FakeTime());
-  begun(window);
-  window.end(1, false);
-  assertEquals(begun(window), { clientId: CLIENT_ID, sequence: 2, answeredUpTo: 0 });
-  window.end(2, true);
-  assertEquals(begun(window).answeredUpTo, 2);
+  startWrite(window);
+  window.finish(1, false);
+  assertEquals(startWrite(window), { clientId: CLIENT_ID, sequence: 2, acknowledgedUpTo: 0 });
+  window.finish(2, true);
+  assertEquals(startWrite(window).acknowledgedUpTo, 2);
 });
 
-Deno.test("WriteWindow never gets more than 1,024 ahead of the oldest write that is not over; the others wait in order", () => {
+Deno.test("WriteWindow spans at most 1,024 sequences from the oldest pending write and queues the rest", () => {
   const window = new WriteWindow(CLIENT_ID, new FakeTime());
-  begun(window); // the straggler
+  startWrite(window); // the straggler
   for (let sequence = 2; sequence <= 1_024; sequence++) {
-    assertEquals(begun(window).sequence, sequence);
-    if (sequence <= 1_000) window.end(sequence, true);
+    assertEquals(startWrite(window).sequence, sequence);
+    if (sequence <= 1_000) window.finish(sequence, true);
   }
-  const [first, second, third] = [beginning(window), beginning(window), beginning(window)];
+  const [first, second, third] = [queueWrite(window), queueWrite(window), queueWrite(window)];
   assertEquals(first, [], "1,025 would be 1,024 ahead of 1");
-  window.end(1_002, true);
+  window.finish(1_002, true);
   assertEquals(first, []);
-  window.end(1, true);
-  assertEquals(first, [{ clientId: CLIENT_ID, sequence: 1_025, answeredUpTo: 1_000 }]);
+  window.finish(1, true);
+  assertEquals(first, [{ clientId: CLIENT_ID, sequence: 1_025, acknowledgedUpTo: 1_000 }]);
   assertEquals([second?.[0]?.sequence, third?.[0]?.sequence], [1_026, 1_027]);
 });
 
-Deno.test("WriteWindow begins what its end() lets begin in the order of the calls, even from within", () => {
+Deno.test("WriteWindow starts queued writes in FIFO order, even with reentrant add() calls", () => {
   const window = new WriteWindow(CLIENT_ID, new FakeTime());
-  for (let sequence = 1; sequence <= 1_024; sequence++) begun(window);
+  for (let sequence = 1; sequence <= 1_024; sequence++) startWrite(window);
   const order: string[] = [];
   add(window, ({ sequence }) => {
     order.push(`first ${sequence}`);
     add(window, ({ sequence }) => order.push(`third ${sequence}`));
   });
   add(window, ({ sequence }) => order.push(`second ${sequence}`));
-  for (let sequence = 1; sequence <= 3; sequence++) window.end(sequence, true);
+  for (let sequence = 1; sequence <= 3; sequence++) window.finish(sequence, true);
   assertEquals(order, ["first 1025", "second 1026", "third 1027"]);
 });
 
-Deno.test("WriteWindow keeps to what the cluster remembers: no write that may be repeated is ever stale", () => {
-  /** What a turn of the world does: a write begins, or one of those under way is applied (again), or ends. */
+Deno.test("WriteWindow stays within the server's deduplication window, so a retry is never stale", () => {
+  /** Each step starts a write, applies an in-flight write (possibly again), or finishes one. */
   const step = fc.record({
-    what: fc.constantFrom("begin", "begin", "begin", "apply", "apply", "end"),
-    which: fc.nat({ max: 100 }),
+    action: fc.constantFrom("begin", "begin", "begin", "apply", "apply", "end"),
+    choice: fc.nat({ max: 100 }),
     isAcknowledged: fc.boolean(),
   });
-  const limits = { maxClients: 4, maxResultsPerClient: MAX_SPAN_OF_TEST };
+  const limits = { maxClients: 4, maxResultsPerClient: MAX_SPAN };
   fc.assert(
     fc.property(fc.array(step, { maxLength: 400, size: "max" }), (steps) => {
-      const window = new WriteWindow(CLIENT_ID, new FakeTime(), MAX_SPAN_OF_TEST);
+      const window = new WriteWindow(CLIENT_ID, new FakeTime(), MAX_SPAN);
       const sessions = new Sessions(limits);
-      const underWay: WriteSession[] = [];
+      const inFlight: WriteSession[] = [];
       const indexes = new Map<number, number>();
       const apply = (write: WriteSession) => {
         const result = sessions.once(
@@ -105,15 +105,15 @@ Deno.test("WriteWindow keeps to what the cluster remembers: no write that may be
         assertEquals(indexes.get(write.sequence) ?? result.index, result.index, "applied twice");
         indexes.set(write.sequence, result.index);
       };
-      for (const { what, which, isAcknowledged } of steps) {
-        const write = underWay[which % Math.max(1, underWay.length)];
-        if (what === "begin") {
-          add(window, (session) => underWay.push(session));
+      for (const { action, choice, isAcknowledged } of steps) {
+        const write = inFlight[choice % Math.max(1, inFlight.length)];
+        if (action === "begin") {
+          add(window, (session) => inFlight.push(session));
         } else if (write !== undefined) {
-          if (what === "apply" || isAcknowledged) apply(write);
-          if (what !== "end") continue;
-          underWay.splice(underWay.indexOf(write), 1);
-          window.end(write.sequence, isAcknowledged);
+          if (action === "apply" || isAcknowledged) apply(write);
+          if (action !== "end") continue;
+          inFlight.splice(inFlight.indexOf(write), 1);
+          window.finish(write.sequence, isAcknowledged);
         }
       }
     }),
@@ -121,31 +121,31 @@ Deno.test("WriteWindow keeps to what the cluster remembers: no write that may be
   );
 });
 
-Deno.test("WriteWindow goes on however many writes end as soon as they begin", () => {
+Deno.test("WriteWindow does not overflow the stack when many writes finish synchronously", () => {
   const window = new WriteWindow(CLIENT_ID, new FakeTime(), 1);
-  begun(window);
+  startWrite(window);
   let count = 0;
   for (let i = 0; i < 100_000; i++) {
     add(window, ({ sequence }) => {
       count++;
-      window.end(sequence, false);
+      window.finish(sequence, false);
     });
   }
-  window.end(1, false);
+  window.finish(1, false);
   assertEquals(count, 100_000);
 });
 
-Deno.test("WriteWindow begins only urgent writes while 16 MiB are under way", () => {
+Deno.test("WriteWindow starts only urgent writes while 16 MiB are in flight", () => {
   const window = new WriteWindow(CLIENT_ID, new FakeTime());
   const sizeBytes = 8 * 1024 * 1024;
   const order: string[] = [];
   for (const name of ["a", "b", "c", "urgent"]) {
-    const begin = () => order.push(name);
-    window.add({ deadlineMs: 1_000, urgent: name === "urgent", sizeBytes, begin, expire: fail });
+    const start = () => order.push(name);
+    window.add({ deadlineMs: 1_000, urgent: name === "urgent", sizeBytes, start, expire: fail });
   }
   assertEquals(order, ["a", "b", "urgent"]);
-  window.end(3, true, sizeBytes);
+  window.finish(3, true, sizeBytes);
   assertEquals(order.length, 3);
-  window.end(2, false, sizeBytes);
+  window.finish(2, false, sizeBytes);
   assertEquals(order.at(-1), "c");
 });

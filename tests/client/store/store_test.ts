@@ -1,6 +1,4 @@
-/**
- * The store's client, beside the real state machine.
- */
+/** Tests the key-value client against the real state machine. */
 import { assert, assertEquals, assertInstanceOf, assertRejects, assertThrows } from "@std/assert";
 import { MAX_KEY_BYTES, MAX_USER_KEY_BYTES } from "../../../packraft/mod.ts";
 import {
@@ -24,13 +22,13 @@ const golden = goldenFile(import.meta, expected);
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
 
-/** A test with a client of a store of its own. */
+/** Runs a test with a client connected to an empty store. */
 function storeTest(
-  sentence: string,
+  name: string,
   run: (client: Client, cluster: StoreCluster) => Promise<void>,
 ): void {
   Deno.test({
-    name: isAllowed ? sentence : `${sentence} (ignored: needs --allow-net)`,
+    name: isAllowed ? name : `${name} (ignored: needs --allow-net)`,
     ignore: !isAllowed,
     async fn() {
       await using cluster = new StoreCluster();
@@ -41,9 +39,9 @@ function storeTest(
 }
 
 const ABSENT = null;
-const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
+const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-storeTest("an entry has the version of the write that made it", async (client) => {
+storeTest("an entry has the version of the write that set it", async (client) => {
   const { version } = await client.put("colour", "green");
   const entry = await client.get("colour");
   assertEquals([entry?.keyText, entry?.text, entry?.version], ["colour", "green", version]);
@@ -53,22 +51,25 @@ storeTest("an entry has the version of the write that made it", async (client) =
   assertEquals(await client.get("colour"), undefined);
 });
 
-storeTest("an atomic operation is done whole if its checks hold, and says which did not", async (client) => {
-  const created = await client.atomic().check("a", ABSENT).set("a", "1").set("b", "2").commit();
-  assertEquals(created.ok, true);
-  const { version } = await client.put("b", "3");
-  const refused = await client.atomic()
-    .check("a", created.ok ? created.version : ABSENT)
-    .check("b", ABSENT)
-    .check("c", version)
-    .set("a", "changed")
-    .commit();
-  assertEquals(refused, { ok: false, failed: [{ key: "b", version }, { key: "c", version: null }] });
-  assertEquals((await client.get("a"))?.text, "1");
-});
+storeTest(
+  "an atomic operation commits only if all checks pass, and reports the failed ones",
+  async (client) => {
+    const created = await client.atomic().check("a", ABSENT).set("a", "1").set("b", "2").commit();
+    assertEquals(created.ok, true);
+    const { version } = await client.put("b", "3");
+    const conflict = await client.atomic()
+      .check("a", created.ok ? created.version : ABSENT)
+      .check("b", ABSENT)
+      .check("c", version)
+      .set("a", "changed")
+      .commit();
+    assertEquals(conflict, { ok: false, failed: [{ key: "b", version }, { key: "c", version: null }] });
+    assertEquals((await client.get("a"))?.text, "1");
+  },
+);
 
 storeTest(
-  "numbers are added, and kept within bounds; what is none is refused, and nothing written",
+  "sum, min and max update a u64, and any other value rejects the whole operation",
   async (client) => {
     await client.atomic().sum("n", 5n).sum("n", 2n).min("least", 3n).max("n", 100n).commit();
     assertEquals([(await client.get("n"))?.data, (await client.get("least"))?.data], [100n, 3n]);
@@ -83,33 +84,33 @@ storeTest(
   },
 );
 
-storeTest("a list is in order, in pages, from either end, and of a part", async (client) => {
+storeTest("list() supports pagination, reverse order, limits and ranges", async (client) => {
   const names = Array.from({ length: 25 }, (_, i) => `k/${String(i).padStart(2, "0")}`);
   const all = client.atomic();
   for (const name of ["j", ...names, "l"]) all.set(name, name.toUpperCase());
   await all.commit();
-  const keysOf = async (...of: Parameters<Client["list"]>) => {
+  const listKeys = async (...of: Parameters<Client["list"]>) => {
     return (await client.list(...of).toArray()).map(({ keyText }) => keyText);
   };
   for (const pageSize of [1, 7, 25, 100]) {
-    assertEquals(await keysOf({ prefix: "k/" }, { pageSize }), names);
-    assertEquals(await keysOf({ prefix: "k/" }, { pageSize, reverse: true }), names.toReversed());
-    assertEquals(await keysOf({ prefix: "k/" }, { pageSize, limit: 8 }), names.slice(0, 8));
+    assertEquals(await listKeys({ prefix: "k/" }, { pageSize }), names);
+    assertEquals(await listKeys({ prefix: "k/" }, { pageSize, reverse: true }), names.toReversed());
+    assertEquals(await listKeys({ prefix: "k/" }, { pageSize, limit: 8 }), names.slice(0, 8));
   }
   assertEquals(
-    await keysOf({ prefix: "k/" }, { consistent: true, reverse: true, limit: 3 }),
+    await listKeys({ prefix: "k/" }, { consistent: true, reverse: true, limit: 3 }),
     names.slice(-3).reverse(),
   );
-  assertEquals(await keysOf({ start: "k/03", end: "k/05" }), ["k/03", "k/04"]);
-  assertEquals(await keysOf({ prefix: "k/", end: "k/02" }), ["k/00", "k/01"]);
-  assertEquals((await keysOf()).length, 27);
+  assertEquals(await listKeys({ start: "k/03", end: "k/05" }), ["k/03", "k/04"]);
+  assertEquals(await listKeys({ prefix: "k/", end: "k/02" }), ["k/00", "k/01"]);
+  assertEquals((await listKeys()).length, 27);
   const [first] = await client.list({}, { keysOnly: true, limit: 1 }).toArray();
   assertEquals([first?.keyText, first?.value.length], ["j", 0]);
   assertEquals([await client.count({ prefix: "k/" }), await client.count()], [25, 27]);
 });
 
 storeTest(
-  "the pages of a list go on where the last ended, whatever was written meanwhile",
+  "each list page resumes after the previous one despite concurrent writes",
   async (client) => {
     let version = "";
     for (const key of ["a", "b", "c", "d"]) ({ version } = await client.put(key, "1"));
@@ -128,7 +129,7 @@ storeTest(
       assertEquals(
         [kind, key],
         ["deleted", new TextEncoder().encode("a")],
-        "which is in no page that was read",
+        "the watch delivers the deletion that the list missed",
       );
       break;
     }
@@ -136,7 +137,7 @@ storeTest(
 );
 
 storeTest(
-  "whatever is listed can be read, written again and removed: the longest key with a version too",
+  "a maximum-length versionstamped key can be listed, read, overwritten and deleted",
   async (client) => {
     await client.atomic().setVersionstamped("k".repeat(MAX_USER_KEY_BYTES), "x").commit();
     const [entry] = await client.list().toArray();
@@ -154,19 +155,19 @@ storeTest(
   },
 );
 
-storeTest("a key in the place of what to watch is refused with what would be right", (client) => {
+storeTest("watch() rejects a bare key with a hint", (client) => {
   golden("watch-bare-key", assertThrows(() => client.watch("a" as never), RequestError).message);
   return Promise.resolve();
 });
 
-storeTest("several ranges are read at one moment", async (client) => {
+storeTest("getRanges() reads several ranges at one version", async (client) => {
   await client.atomic().set("a/1", "x").set("b/1", "y").set("b/2", "z").commit();
   const { version, ranges } = await client.getRanges([{ prefix: "b/" }, { prefix: "c/" }, { prefix: "a/" }]);
   assertEquals(ranges.map((entries) => entries.map(({ text }) => text)), [["y", "z"], [], ["x"]]);
   assertEquals(version >= (ranges[0]?.[0]?.version ?? ""), true);
 });
 
-storeTest("a prefix that ends with the last byte has all that begins with it", async (client) => {
+storeTest("a prefix ending in 0xff matches all its keys", async (client) => {
   const keys = [
     Uint8Array.of(1, 0xff),
     Uint8Array.of(1, 0xff, 0xff, 7),
@@ -183,7 +184,7 @@ storeTest("a prefix that ends with the last byte has all that begins with it", a
   ]);
 });
 
-storeTest("a range is deleted whole, however long it is", async (client) => {
+storeTest("deleteRange() deletes a range too large for one atomic operation", async (client) => {
   for (let page = 0; page < 5; page++) {
     const atomic = client.atomic();
     for (let i = 0; i < 1_000; i++) atomic.set(`x/${page}/${i}`, "");
@@ -200,20 +201,20 @@ storeTest("a range is deleted whole, however long it is", async (client) => {
 });
 
 storeTest(
-  "JavaScript that gives something else than a range or a value is told so, and deletes nothing",
+  "an invalid range, option or value is rejected and changes nothing",
   async (client) => {
     await client.put("a", "1");
     for (const range of ["b", "", ["b"], [], null, 7, { from: "b", to: "c" }, { prefix: "b", to: "c" }]) {
       await assertRejects(() => client.deleteRange(range as Selector), RequestError, "range", `${range}`);
     }
-    const forgotten = { prefix: undefined };
+    const undefinedPrefix = { prefix: undefined };
     golden(
       "undefined-prefix",
-      (await assertRejects(() => client.deleteRange(forgotten), RequestError)).message,
+      (await assertRejects(() => client.deleteRange(undefinedPrefix), RequestError)).message,
     );
     golden(
       "atomic-undefined-prefix",
-      assertThrows(() => client.atomic().deleteRange(forgotten), RequestError).message,
+      assertThrows(() => client.atomic().deleteRange(undefinedPrefix), RequestError).message,
     );
     for (const options of [{ ttl: 10 }, { expireIn: 10 }]) {
       await assertRejects(
@@ -235,7 +236,7 @@ storeTest(
   },
 );
 
-storeTest("entries go when their time has come", async (client, cluster) => {
+storeTest("entries expire according to ttlMs or expiresAt", async (client, cluster) => {
   await client.put("soon", "x", { ttlMs: 1_000 });
   await client.put("at", "x", { expiresAt: new Date(cluster.timeMs + 2_000) });
   assertEquals((await client.get("soon"))?.ttlMs, 1_000);
@@ -246,7 +247,7 @@ storeTest("entries go when their time has come", async (client, cluster) => {
   assertEquals(await client.count(), 0);
 });
 
-storeTest("a database has tuples for keys, and plain keys are none of its", async (client) => {
+storeTest("a database uses tuple keys and is separate from the plain keys", async (client) => {
   const users = client.database("users");
   await users.put(["ada", 1], "Ada");
   await users.put(["bob"], Uint8Array.of(1));
@@ -265,7 +266,7 @@ storeTest("a database has tuples for keys, and plain keys are none of its", asyn
   assertEquals([await users.count(), (await client.databases()).length, await client.count()], [0, 0, 1]);
 });
 
-storeTest("keys that end with the version of their write are in the order of the writes", async (client) => {
+storeTest("versionstamped keys sort in commit order", async (client) => {
   const { version: first } = await client.put("x", "");
   for (const text of ["one", "two"]) await client.atomic().setVersionstamped("log/", text).commit();
   const log = await client.list({ prefix: "log/" }).toArray();
@@ -275,41 +276,41 @@ storeTest("keys that end with the version of their write are in the order of the
 });
 
 storeTest(
-  "a watch tells each change once, in order, while nodes go away and come back",
+  "a watch delivers each change once and in order across reconnects",
   async (client, cluster) => {
     await client.put("k/0", "before");
     const writer = await connect(cluster.addresses);
     const watch = client.watch({ prefix: "k/", keys: ["other"] });
     const seen: string[] = [];
-    const walk = (async () => {
+    const consuming = (async () => {
       for await (const { kind, key, value } of watch) {
-        seen.push(`${kind} ${textOf(key)} ${textOf(value)}`);
-        if (textOf(key) === "other") return;
+        seen.push(`${kind} ${decode(key)} ${decode(value)}`);
+        if (decode(key) === "other") return;
       }
     })();
     while (cluster.subscriptionCount === 0) await new Promise((resolve) => setTimeout(resolve, 1));
-    const due: string[] = [];
+    const expectedEvents: string[] = [];
     for (let i = 1; i <= 300; i++) {
       await writer.atomic().set(`k/${i}`, `${i}`).set("unwatched", "").delete(`k/${i - 1}`).commit();
-      due.push(`set k/${i} ${i}`, `deleted k/${i - 1} `);
+      expectedEvents.push(`set k/${i} ${i}`, `deleted k/${i - 1} `);
       if (i % 60 === 0) cluster.nodes[0]?.breakConnections();
     }
     await writer.put("other", "end");
-    await walk;
-    assertEquals(seen, [...due, "set other end"]);
+    await consuming;
+    assertEquals(seen, [...expectedEvents, "set other end"]);
     writer.close();
   },
 );
 
-storeTest("a watch after a version tells what happened since; its signal ends it", async (client) => {
+storeTest("a watch replays the changes after a version and stops on abort", async (client) => {
   const { version } = await client.put("a", "1");
   await client.atomic().set("b", "2").delete("a").commit();
-  const enough = new AbortController();
+  const controller = new AbortController();
   const seen: string[] = [];
-  const watch = client.watch({}, { after: version, signal: enough.signal });
+  const watch = client.watch({}, { after: version, signal: controller.signal });
   for await (const { kind, key } of watch) {
-    seen.push(`${kind} ${textOf(key)}`);
-    if (seen.length === 2) setTimeout(() => enough.abort());
+    seen.push(`${kind} ${decode(key)}`);
+    if (seen.length === 2) setTimeout(() => controller.abort());
   }
   assertEquals(seen, ["set b", "deleted a"]);
   assertEquals(watch.resumeAfter, (await client.get("b"))?.version);
@@ -319,7 +320,7 @@ storeTest("a watch after a version tells what happened since; its signal ends it
   );
 });
 
-storeTest("a watch after version 0 begins with the first change, and not now", async (client, cluster) => {
+storeTest("a watch after version 0 replays from the first change", async (client, cluster) => {
   await client.put("a", "1");
   const changes = client.watch({}, { after: "0".repeat(20) })[Symbol.asyncIterator]();
   const first = changes.next();
@@ -327,10 +328,10 @@ storeTest("a watch after version 0 begins with the first change, and not now", a
   await client.put("b", "2");
   const { value: change } = await first;
   await changes.return();
-  assertEquals(change && textOf(change.key), "a");
+  assertEquals(change && decode(change.key), "a");
 });
 
-Deno.test("what is no address is refused before anything is sent", async () => {
+Deno.test("connect() rejects invalid addresses before sending anything", async () => {
   for (const to of ["", "a b", "host:port", ":9001"]) {
     golden(`address-${JSON.stringify(to)}`, (await assertRejects(() => connect(to), RequestError)).message);
   }
@@ -341,21 +342,21 @@ Deno.test("what is no address is refused before anything is sent", async () => {
 });
 
 storeTest(
-  "a long answer that has come whole is read no further after its client was closed",
+  "buffered pages are not delivered after the client is closed",
   async (client, cluster) => {
-    const page = { type: "QueryResponse", appliedIndex: 1, isAgeKnown: true, ageMs: 0, answers: [] } as const;
+    const page = { type: "QueryResponse", appliedIndex: 1, isAgeKnown: true, ageMs: 0, results: [] } as const;
     cluster.intercept = ({ type }) =>
       type === "QueryRequest" ? [{ ...page, more: true }, { ...page, more: false }] : undefined;
     using reader = new RpcClient({ servers: cluster.nodes.map(({ address }) => address) });
     const pages = reader.queryStream("all");
     await pages.next();
-    await Promise.all([reader.ping(), client.put("a", "x")]); // the second page has come by now
+    await Promise.all([reader.ping(), client.put("a", "x")]); // the second page has now arrived
     reader.close();
     await assertRejects(() => pages.next(), ClientClosedError);
   },
 );
 
-storeTest("what is too much, or says two things, is refused before it is sent", async (client) => {
+storeTest("oversized requests and conflicting options are rejected client-side", async (client) => {
   const many = client.atomic();
   for (let i = 0; i <= 1_000; i++) many.delete(`${i}`);
   await assertRejects(() => many.commit(), RequestError, "1000");
@@ -371,16 +372,16 @@ storeTest("what is too much, or says two things, is refused before it is sent", 
   );
 });
 
-storeTest("a list ends with its signal, though it has more entries at hand", async (client) => {
+storeTest("aborting stops a list even if entries are buffered", async (client) => {
   await client.atomic().set("a", "x").set("b", "x").commit();
-  const enough = new AbortController();
-  const entries = client.list({}, { signal: enough.signal })[Symbol.asyncIterator]();
+  const controller = new AbortController();
+  const entries = client.list({}, { signal: controller.signal })[Symbol.asyncIterator]();
   await entries.next();
-  enough.abort(new RangeError("enough"));
+  controller.abort(new RangeError("enough"));
   await assertRejects(() => entries.next(), RangeError, "enough");
 });
 
-storeTest("a range that is removed in part does not say that nothing was done", async (client, cluster) => {
+storeTest("a partially completed deleteRange() fails with OutcomeUnknownError", async (client, cluster) => {
   for (let thousand = 0; thousand < 3; thousand++) {
     const writes = client.atomic();
     for (let i = 0; i < 1_000; i++) writes.set(`k${thousand}.${i}`, "");
@@ -397,7 +398,7 @@ storeTest("a range that is removed in part does not say that nothing was done", 
   );
 });
 
-storeTest("close() ends a long answer for which no page has come", async (_client, cluster) => {
+storeTest("close() fails a stream that is waiting for its first page", async (_client, cluster) => {
   const servers = cluster.nodes.map(({ address }) => address);
   using reader = new RpcClient({ servers, platform: new SocketTime() });
   cluster.intercept = () => {
@@ -407,12 +408,12 @@ storeTest("close() ends a long answer for which no page has come", async (_clien
   await assertRejects(() => reader.queryStream("all").next(), ClientClosedError);
 });
 
-storeTest("a check for a version of zeros fails, and does not ask for an absent key", async (client) => {
+storeTest("a check for version 0 does not match an absent key", async (client) => {
   const { ok } = await client.atomic().check("absent", "0".repeat(20)).set("absent", "x").commit();
   assertEquals(ok, false);
 });
 
-storeTest("a list goes on where it was, though the loop changes the keys that it gets", async (client) => {
+storeTest("mutating a returned key does not affect pagination", async (client) => {
   for (const key of ["m1", "m2", "m3"]) await client.put(key, "");
   for (const [reverse, letter] of [[false, "z"], [true, "a"]] as const) {
     let count = 0;
@@ -424,7 +425,7 @@ storeTest("a list goes on where it was, though the loop changes the keys that it
   }
 });
 
-storeTest("a snapshot of no range gives the present version", async (client) => {
+storeTest("getRanges([]) returns the current version", async (client) => {
   const { version } = await client.put("colour", "green");
   assertEquals(await client.getRanges([]), { version, ranges: [] });
 });

@@ -1,34 +1,34 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { openConnection } from "../../../src/client/transport/runtimes.ts";
-import { openWithoutTls } from "../../../src/platform/deno/net/connecting.ts";
+import { dialPlaintext } from "../../../src/platform/deno/net/connecting.ts";
 import { HOST, testOnLoopback } from "../../node/loopback.ts";
 
 const OPENERS = {
   client: openConnection,
   node: (host: string, port: number, signal: AbortSignal) =>
-    openWithoutTls(host, port, signal, { receivedBytes: 0, sentBytes: 0 }),
+    dialPlaintext(host, port, signal, { receivedBytes: 0, sentBytes: 0 }),
 };
 
-for (const [who, open] of Object.entries(OPENERS)) {
+for (const [side, open] of Object.entries(OPENERS)) {
   testOnLoopback(
-    `a ${who}'s connection that is given up at the moment at which it stands is closed`,
+    `a ${side} connection aborted just as it is established is closed`,
     async () => {
       using listener = Deno.listen({ hostname: HOST, port: 0 });
-      const giveUp = new AbortController();
+      const controller = new AbortController();
       const { connect } = Deno;
-      // Deno has the connection, and looks at its signal once more.
+      // Mimics Deno, which checks the signal again after connecting.
       const late = async (options: Deno.ConnectOptions) => {
         const connection = await connect({ hostname: HOST, port: options.port });
-        giveUp.abort(new Error("too late"));
+        controller.abort(new Error("too late"));
         options.signal?.throwIfAborted();
         return connection;
       };
       Object.assign(Deno, { connect: late });
-      const opening = open(HOST, listener.addr.port, giveUp.signal);
+      const opening = open(HOST, listener.addr.port, controller.signal);
       Object.assign(Deno, { connect });
       await assertRejects(() => opening, Error, "too late");
-      using far = await listener.accept();
-      assertEquals(await far.read(new Uint8Array(1)), null);
+      using accepted = await listener.accept();
+      assertEquals(await accepted.read(new Uint8Array(1)), null);
     },
   );
 }

@@ -1,4 +1,4 @@
-/** What happens before a connection through `node:net` stands. */
+/** Tests connection establishment through `node:net`. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { connectSocket } from "../../../src/client/transport/node_socket.ts";
@@ -6,15 +6,18 @@ import { testOnProcesses } from "../../chaos/registration.ts";
 import { run } from "../../http/kv_clients.ts";
 import { HOST, testOnLoopback } from "../../node/loopback.ts";
 
-testOnProcesses("a program that may connect to one name only reaches its second address", async () => {
-  using listener = Deno.listen({ hostname: HOST, port: 0 });
-  const { port } = listener.addr;
-  const program = fileURLToPath(new URL("../second_address.ts", import.meta.url));
-  const flags = ["--quiet", "--no-lock", "--no-prompt", `--allow-net=localhost:${port},[::1]:${port}`];
-  assertEquals(await run(Deno.execPath(), ["run", ...flags, program, `${port}`]), "connected\n");
-});
+testOnProcesses(
+  "with --allow-net limited to a host name, connecting falls back to its second address",
+  async () => {
+    using listener = Deno.listen({ hostname: HOST, port: 0 });
+    const { port } = listener.addr;
+    const program = fileURLToPath(new URL("../second_address.ts", import.meta.url));
+    const flags = ["--quiet", "--no-lock", "--no-prompt", `--allow-net=localhost:${port},[::1]:${port}`];
+    assertEquals(await run(Deno.execPath(), ["run", ...flags, program, `${port}`]), "connected\n");
+  },
+);
 
-testOnLoopback("an attempt that is given up while the modules are loaded ends", async () => {
+testOnLoopback("aborting while modules are loading cancels the connection attempt", async () => {
   using listener = Deno.listen({ hostname: HOST, port: 0 });
   const attempt = new AbortController();
   const connecting = connectSocket({ host: HOST, port: listener.addr.port }, attempt.signal);

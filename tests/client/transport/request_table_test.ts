@@ -2,27 +2,29 @@ import { assertEquals } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import { RequestTable } from "../../../src/client/transport/connection.ts";
 
-Deno.test("a table of requests is a map by number, also for those that wait while thousands come and go", () => {
-  // How many requests come, and which of those that wait is over then: the oldest are over last, as watches are.
-  const steps = fc.array(fc.record({ come: fc.nat(400), over: fc.array(fc.nat(3_000), { maxLength: 300 }) }));
+Deno.test("RequestTable behaves like a Map, including for long-lived requests", () => {
+  // Each step adds requests and removes some by offset from the newest, so old ones linger as watches do.
+  const steps = fc.array(
+    fc.record({ addCount: fc.nat(400), removals: fc.array(fc.nat(3_000), { maxLength: 300 }) }),
+  );
   fc.assert(
     fc.property(steps, (steps) => {
       const table = new RequestTable<{ readonly number: number }>();
       const model = new Map<number, { readonly number: number }>();
       let last = 0;
-      for (const { come, over } of steps) {
-        for (let i = 0; i < come; i++) {
+      for (const { addCount, removals } of steps) {
+        for (let i = 0; i < addCount; i++) {
           const request = { number: ++last };
           table.add(request);
           model.set(last, request);
         }
-        for (const back of over) {
-          const number = last - back;
+        for (const offset of removals) {
+          const number = last - offset;
           const request = model.get(number);
           assertEquals(table.get(number), request);
           if (request === undefined) continue;
           table.delete(request);
-          table.delete(request); // the second time nothing is there
+          table.delete(request); // idempotent
           model.delete(number);
         }
         assertEquals(table.size, model.size);

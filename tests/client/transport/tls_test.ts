@@ -1,6 +1,6 @@
-/** Clients of real nodes over TLS, with and without certificates of their own. */
+/** Tests TLS and mutual TLS against real nodes. */
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
-import { tokenText } from "../../../src/auth/mod.ts";
+import { formatTokenTable } from "../../../src/auth/mod.ts";
 import {
   type ClientOptions,
   connect,
@@ -11,13 +11,19 @@ import {
   UnauthenticatedError,
 } from "../../../src/client/mod.ts";
 import { parseClusterConfig } from "../../../src/config/mod.ts";
-import { silenceAt } from "../../../src/diagnostics/explain/unreachable_reason.ts";
+import { diagnoseUnreachable } from "../../../src/diagnostics/explain/unreachable_reason.ts";
 import { startNode } from "../../../src/server/mod.ts";
 import type { RunningNode } from "../../../src/node/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../../chaos/registration.ts";
 import { HOST, pause, testOnLoopback, until } from "../../node/loopback.ts";
-import { certified, CLUSTER, FOREIGN, HOME, type Wish } from "../../platform/deno/certificates.ts";
+import {
+  type CertificateOptions,
+  CLUSTER,
+  FOREIGN_CA,
+  issueCertificate,
+  TRUSTED_CA,
+} from "../../platform/deno/certificates.ts";
 import { redact } from "../../node/redact.ts";
 import { RecordedLog } from "../../node/recorded_log.ts";
 import { goldenFile } from "../../../tools/golden.ts";
@@ -33,8 +39,8 @@ class TlsCluster implements AsyncDisposable {
   readonly ports = freePorts(HOST, 9);
 
   /** @param access the text of a token file */
-  async start(settings = "", wish: Wish = {}, access?: string): Promise<void> {
-    Deno.writeTextFileSync(`${this.directory}/ca.pem`, HOME.cert);
+  async start(settings = "", certOptions: CertificateOptions = {}, access?: string): Promise<void> {
+    Deno.writeTextFileSync(`${this.directory}/ca.pem`, TRUSTED_CA.cert);
     const text = [1, 2, 3].map((id) =>
       `[[nodes]]\nid = ${id}\nhost = "${HOST}"\npeer_port = ${this.port(id, 0)}\nclient_port = ${
         this.port(id, 1)
@@ -51,15 +57,15 @@ class TlsCluster implements AsyncDisposable {
       "the test",
     );
     await Promise.all([1, 2, 3].map(async (node) => {
-      await this.certify(node, wish);
+      await this.certify(node, certOptions);
       const dataDirectory = `${this.directory}/data/${node}`;
       const log = this.log.write;
-      this.nodes.push(await startNode({ config, node, dataDirectory, isNewCluster: true, log }));
+      this.nodes.push(await startNode({ config, node, dataDirectory, newCluster: true, log }));
     }));
   }
 
-  async certify(node: number, wish: Wish = {}): Promise<void> {
-    const { cert, key } = await certified({ cluster: CLUSTER, node }, wish);
+  async certify(node: number, certOptions: CertificateOptions = {}): Promise<void> {
+    const { cert, key } = await issueCertificate({ cluster: CLUSTER, node }, certOptions);
     Deno.writeTextFileSync(`${this.directory}/${node}.key`, key, { mode: 0o600 });
     Deno.writeTextFileSync(`${this.directory}/${node}.pem`, cert);
   }
@@ -81,48 +87,48 @@ class TlsCluster implements AsyncDisposable {
 }
 
 testOnLoopback(
-  "a cluster with TLS serves clients that trust its authority, and tells others what is missing",
+  "a TLS cluster serves clients that trust its CA, and misconfigured clients get a diagnosis",
   async () => {
     await using cluster = new TlsCluster();
     await cluster.start();
-    const store = await connect(cluster.options({ ca: HOME.cert }));
+    const store = await connect(cluster.options({ ca: TRUSTED_CA.cert }));
     await store.put("colour", "green");
     assertEquals((await store.get("colour"))?.text, "green");
     store.close();
 
-    const failureOf = async (options: ClientOptions) => {
+    const pingError = async (options: ClientOptions) => {
       using client = new RpcClient(options);
       return (await assertRejects(() => client.ping(), Error)).message;
     };
     const brief = { timeoutMs: 700 };
-    golden("plaintext", redact(await failureOf(cluster.options(undefined, brief))));
+    golden("plaintext", redact(await pingError(cluster.options(undefined, brief))));
     assertMatch(
-      await failureOf(cluster.options({ ca: FOREIGN.cert }, brief)),
+      await pingError(cluster.options({ ca: FOREIGN_CA.cert }, brief)),
       /tls\.ca/,
     );
     assertMatch(
-      await failureOf(cluster.options({ ca: HOME.cert }, { ...brief, cluster: { id: "away" } })),
+      await pingError(cluster.options({ ca: TRUSTED_CA.cert }, { ...brief, cluster: { id: "away" } })),
       /"home".*"away"/,
     );
 
-    const silence = await silenceAt(
+    const cause = await diagnoseUnreachable(
       { host: HOST, port: cluster.port(1, 1) },
-      tlsPlatform({ ca: FOREIGN.cert }),
+      tlsPlatform({ ca: FOREIGN_CA.cert }),
     );
-    assertEquals(silence, "untrusted");
+    assertEquals(cause, "untrusted");
 
-    using http = Deno.createHttpClient({ caCerts: [HOME.cert] });
+    using http = Deno.createHttpClient({ caCerts: [TRUSTED_CA.cert] });
     const url = `https://localhost:${cluster.port(2, 2)}/healthz`;
     assertEquals((await fetch(url, { client: http }).then((response) => response.text())).length > 0, true);
   },
 );
 
 testOnLoopback(
-  "nodes take new certificates while they run, of another authority too, at all three ports",
+  "nodes reload certificates and rotate the CA on all three ports without a restart",
   async () => {
     await using cluster = new TlsCluster();
     await cluster.start();
-    const both = HOME.cert + FOREIGN.cert;
+    const both = TRUSTED_CA.cert + FOREIGN_CA.cert;
     const store = await connect(cluster.options({ ca: both }));
     const reloads = () => cluster.log.count({ event: "certificate_reloaded" });
     const changeAll = async (what: string, change: (node: number) => Promise<void> | void) => {
@@ -131,62 +137,67 @@ testOnLoopback(
       await until(() => reloads() >= before + 3, what, 20_000);
       await store.put("step", what);
     };
-    await changeAll("they trust both", () => Deno.writeTextFileSync(`${cluster.directory}/ca.pem`, both));
-    await changeAll("they have new certificates", (node) => cluster.certify(node, { authority: FOREIGN }));
     await changeAll(
-      "they trust the new one",
-      () => Deno.writeTextFileSync(`${cluster.directory}/ca.pem`, FOREIGN.cert),
+      "nodes to trust both CAs",
+      () => Deno.writeTextFileSync(`${cluster.directory}/ca.pem`, both),
+    );
+    await changeAll("nodes to load new certificates", (node) => cluster.certify(node, { ca: FOREIGN_CA }));
+    await changeAll(
+      "nodes to drop the old CA",
+      () => Deno.writeTextFileSync(`${cluster.directory}/ca.pem`, FOREIGN_CA.cert),
     );
     store.close();
-    const after = await connect(cluster.options({ ca: FOREIGN.cert }));
-    assertEquals((await after.get("step"))?.text, "they trust the new one");
+    const after = await connect(cluster.options({ ca: FOREIGN_CA.cert }));
+    assertEquals((await after.get("step"))?.text, "nodes to drop the old CA");
     after.close();
-    using http = Deno.createHttpClient({ caCerts: [FOREIGN.cert] });
-    const answer = () => fetch(`https://localhost:${cluster.port(1, 2)}/healthz`, { client: http });
-    assertEquals((await (await answer()).text()).length > 0, true);
+    using http = Deno.createHttpClient({ caCerts: [FOREIGN_CA.cert] });
+    const fetchHealth = () => fetch(`https://localhost:${cluster.port(1, 2)}/healthz`, { client: http });
+    assertEquals((await (await fetchHealth()).text()).length > 0, true);
   },
 );
 
-Deno.test("tls takes the text of files and not their paths, and a certificate only with its key", () => {
+Deno.test("tls options require PEM text rather than paths, and cert requires key", () => {
   const servers = [{ host: HOST, port: 1 }];
   const open = (tls: TlsOptions) => () => new RpcClient({ servers, tls }).close();
   golden("ca-not-pem", assertThrows(open({ ca: "tls/ca.pem" }), Error).message);
-  golden("missing-key", assertThrows(open({ ca: HOME.cert, cert: HOME.cert }), Error).message);
+  golden("missing-key", assertThrows(open({ ca: TRUSTED_CA.cert, cert: TRUSTED_CA.cert }), Error).message);
 });
 
 testOnLoopback(
-  "a client that is known by its certificate is served, and another is told what is wrong with its own",
+  "a valid client certificate authenticates, and an invalid one is rejected with the reason",
   async () => {
     await using cluster = new TlsCluster();
     await cluster.start(
       "",
       {},
-      tokenText({ name: "web", role: "read", tokenHash: undefined, scope: undefined }),
+      formatTokenTable({ name: "web", role: "read", tokenHash: undefined, scope: undefined }),
     );
-    const pingAs = async (client: string | undefined, wish?: Wish) => {
-      const own = client === undefined ? {} : await certified({ cluster: CLUSTER, client }, wish);
-      using asker = new RpcClient(cluster.options({ ca: HOME.cert, ...own }));
-      await asker.ping();
+    const pingAs = async (client: string | undefined, certOptions?: CertificateOptions) => {
+      const own = client === undefined
+        ? {}
+        : await issueCertificate({ cluster: CLUSTER, client }, certOptions);
+      using rpc = new RpcClient(cluster.options({ ca: TRUSTED_CA.cert, ...own }));
+      await rpc.ping();
     };
-    const refusalOf = async (...who: Parameters<typeof pingAs>) =>
-      (await assertRejects(() => pingAs(...who), UnauthenticatedError)).message;
+    const authError = async (...identity: Parameters<typeof pingAs>) =>
+      (await assertRejects(() => pingAs(...identity), UnauthenticatedError)).message;
 
     await pingAs("web");
-    golden("expired", redact(await refusalOf("web", { fromDay: -5 })));
-    golden("untrusted-ca", redact(await refusalOf("web", { authority: FOREIGN })));
-    golden("unknown-client", redact(await refusalOf("shop")));
-    golden("no-certificate", redact(await refusalOf(undefined)));
+    golden("expired", redact(await authError("web", { validFromDay: -5 })));
+    golden("untrusted-ca", redact(await authError("web", { ca: FOREIGN_CA })));
+    golden("unknown-client", redact(await authError("shop")));
+    golden("no-certificate", redact(await authError(undefined)));
   },
 );
 
 testOnLoopback(
-  "a client whose key is not that of its certificate is told so, not to look at the nodes",
+  "a mismatched client key and certificate is a RequestError, not a connection failure",
   async () => {
     const owner = { cluster: CLUSTER, client: "web" };
-    const [own, other] = await Promise.all([certified(owner), certified(owner)]);
+    const [own, other] = await Promise.all([issueCertificate(owner), issueCertificate(owner)]);
     const servers = [{ host: HOST, port: 1 }];
     for (const pair of [{ cert: own.cert, key: other.key }, { cert: own.key, key: own.cert }]) {
-      using client = new RpcClient({ servers, tls: { ca: HOME.cert, ...pair } });
+      using client = new RpcClient({ servers, tls: { ca: TRUSTED_CA.cert, ...pair } });
       golden(
         "mismatched-key",
         redact((await assertRejects(() => client.put("k", "v"), RequestError)).message),
@@ -196,14 +207,14 @@ testOnLoopback(
 );
 
 testOnProcesses(
-  "a client checks its servers also where the environment switches that off for others",
+  "the client verifies servers even with NODE_TLS_REJECT_UNAUTHORIZED=0",
   async () => {
     await using cluster = new TlsCluster();
     await cluster.start();
     const program = `
     import { RpcClient } from ${JSON.stringify(import.meta.resolve("../../../src/client/mod.ts"))};
     using client = new RpcClient(${
-      JSON.stringify(cluster.options({ ca: FOREIGN.cert }, { timeoutMs: 2_000 }))
+      JSON.stringify(cluster.options({ ca: FOREIGN_CA.cert }, { timeoutMs: 2_000 }))
     });
     console.log(await client.ping().then(() => "served", (error) => error.code));`;
     const env = { NODE_TLS_REJECT_UNAUTHORIZED: "0" };

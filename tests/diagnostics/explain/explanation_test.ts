@@ -1,7 +1,7 @@
 import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { explainCluster } from "../../../src/diagnostics/explain/explanation.ts";
-import { explains, explainsNode } from "./explaining.ts";
-import { ASKING, cluster, follower, leader, member, report, UNANSWERED, voters } from "./node_reports.ts";
+import { testExplainCluster, testExplainNode } from "./golden_explanations.ts";
+import { cluster, follower, leader, member, NO_VOTE, PRE_CANDIDATE, report, voters } from "./node_reports.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/explanation.golden" with { type: "text" };
 
@@ -25,41 +25,41 @@ const CHANGE = {
   members: [member(1), member(2), member(4, { role: "learner", admission: 77 })],
 };
 
-explains(golden, "healthy", [leader(), report(2), report(3)]);
+testExplainCluster(golden, "healthy", [leader(), report(2), report(3)]);
 
-explains(golden, "deduplicated-warnings", [
+testExplainCluster(golden, "deduplicated-warnings", [
   leader({ warnings: ["insecure"] }),
   report(2, { warnings: ["insecure", "old"] }),
   report(3),
 ]);
 
-explains(golden, "single-node", [
+testExplainCluster(golden, "single-node", [
   leader({ followers: [], roleReason: formatRoleReason("elected", 1, 1), configuration: ONE }),
 ]);
 
-explains(golden, "quorum-lost", [
-  leader({ followers: [follower(2, { silentMs: 1_200 }), follower(3, { silentMs: 1_300 })] }),
+testExplainCluster(golden, "quorum-lost", [
+  leader({ followers: [follower(2, { sinceContactMs: 1_200 }), follower(3, { sinceContactMs: 1_300 })] }),
 ]);
 
-explains(golden, "stalled-follower", [
+testExplainCluster(golden, "stalled-follower", [
   leader({
     lastLogIndex: 60,
     waitingWrites: 3,
     oldestWriteIndex: 58,
     oldestWriteMs: 1_234,
     durableIndex: 60,
-    followers: [follower(2, { silentMs: 4_200, matchIndex: 50 }), follower(3)],
+    followers: [follower(2, { sinceContactMs: 4_200, matchIndex: 50 }), follower(3)],
   }),
   report(3),
 ]);
 
-explains(golden, "slow-leader-disk", [
+testExplainCluster(golden, "slow-leader-disk", [
   leader({ lastLogIndex: 58, waitingWrites: 1, oldestWriteIndex: 58, oldestWriteMs: 800 }),
   report(2),
   report(3),
 ]);
 
-explains(golden, "unapplied-writes", [
+testExplainCluster(golden, "unapplied-writes", [
   leader({
     lastLogIndex: 58,
     commitIndex: 58,
@@ -72,48 +72,48 @@ explains(golden, "unapplied-writes", [
   report(3),
 ]);
 
-explains(golden, "uncommitted-noop", [
+testExplainCluster(golden, "uncommitted-noop", [
   leader({
     lastLogIndex: 58,
     roleMs: 3,
-    followers: [follower(2, { matchIndex: 0, silentMs: 3, mode: "probe" }), follower(3)],
+    followers: [follower(2, { matchIndex: 0, sinceContactMs: 3, mode: "probe" }), follower(3)],
   }),
   report(2),
   report(3),
 ]);
 
-Deno.test("explainCluster() says under writes that all follow: what has just come may be on its way", () => {
+Deno.test("explainCluster() does not count in-flight entries as follower lag", () => {
   const now = { lastLogIndex: 900, commitIndex: 880, durableIndex: 900 };
   const followers = [follower(2, { matchIndex: 880 }), follower(3, { matchIndex: 850 })];
   const reports = [leader({ ...now, followers }), report(2), report(3)];
-  const said = (earlierLogIndex: number) =>
+  const explain = (earlierLogIndex: number) =>
     explainCluster({ ...cluster(reports), earlier: [leader({ lastLogIndex: earlierLogIndex })] });
-  golden("entries-in-flight", String(said(850)[2]));
-  golden("lagging-under-load", String(said(851)[2]));
-  // What another leader had says nothing.
+  golden("entries-in-flight", String(explain(850)[2]));
+  golden("lagging-under-load", String(explain(851)[2]));
+  // A sample from an earlier term is ignored.
   const before = [leader({ lastLogIndex: 100, term: 2 })];
   golden("sample-from-older-term", explainCluster({ ...cluster(reports), earlier: before })[2] ?? "");
 });
 
-explains(golden, "pending-reads", [
+testExplainCluster(golden, "pending-reads", [
   leader({ readsUnconfirmed: 4, readsUnapplied: 1 }),
   report(2, { readsUnconfirmed: 1 }),
   report(3, { readsUnapplied: 2, lastApplied: 55 }),
 ]);
 
-explains(golden, "blocked-writes", [
-  leader({ writeObstacle: "displacedFiles" }),
-  report(2, { writeObstacle: "noDescriptor" }),
-  report(3, { writeObstacle: "fileTooLarge" }),
+testExplainCluster(golden, "blocked-writes", [
+  leader({ writeBlock: "displacedFiles" }),
+  report(2, { writeBlock: "noDescriptor" }),
+  report(3, { writeBlock: "fileTooLarge" }),
 ]);
 
-explains(golden, "full-disks", [
-  leader({ writeObstacle: "noSpace" }),
+testExplainCluster(golden, "full-disks", [
+  leader({ writeBlock: "noSpace" }),
   report(2),
-  report(3, { writeObstacle: "noSpace" }),
+  report(3, { writeBlock: "noSpace" }),
 ]);
 
-explains(golden, "learners", [
+testExplainCluster(golden, "learners", [
   leader({
     configuration: LEARNERS,
     followers: [
@@ -121,26 +121,30 @@ explains(golden, "learners", [
       follower(3),
       follower(4, { role: "learner", matchIndex: 20 }),
       follower(5, { role: "learner", matchIndex: 0, mode: "snapshot" }),
-      follower(6, { role: "learner", matchIndex: 0, mode: "probe", silentMs: 60_000 }),
+      follower(6, { role: "learner", matchIndex: 0, mode: "probe", sinceContactMs: 60_000 }),
     ],
   }),
   ...[2, 3, 4, 5].map((node) => report(node, { configuration: LEARNERS })),
 ]);
 
-explains(golden, "learner-needs-newer-version", [
+testExplainCluster(golden, "learner-needs-newer-version", [
   leader({
     configuration: { ...LEARNERS, levels: ["0.3.0"] },
-    followers: [follower(2), follower(3), follower(6, { role: "learner", matchIndex: 0, silentMs: 60_000 })],
+    followers: [
+      follower(2),
+      follower(3),
+      follower(6, { role: "learner", matchIndex: 0, sinceContactMs: 60_000 }),
+    ],
   }),
   ...[2, 3, 4, 5].map((node) => report(node, { configuration: LEARNERS })),
 ]);
 
-explains(golden, "partitioned-old-leader", [
+testExplainCluster(golden, "partitioned-old-leader", [
   leader({
     term: 2,
     waitingWrites: 5,
     oldestWriteIndex: 60,
-    followers: [follower(2, { silentMs: 900 }), follower(3, { silentMs: 900 })],
+    followers: [follower(2, { sinceContactMs: 900 }), follower(3, { sinceContactMs: 900 })],
   }),
   report(2, {
     role: "leader",
@@ -148,24 +152,24 @@ explains(golden, "partitioned-old-leader", [
     leader: 2,
     roleMs: 400,
     followers: [
-      follower(1, { matchIndex: 0, mode: "probe", silentMs: 400 }),
+      follower(1, { matchIndex: 0, mode: "probe", sinceContactMs: 400 }),
       follower(3),
     ],
   }),
   report(3, { leader: 2 }),
 ]);
 
-explains(golden, "partitioned-follower", [
-  leader({ followers: [follower(2), follower(3, { silentMs: 2_500, matchIndex: 50 })] }),
+testExplainCluster(golden, "partitioned-follower", [
+  leader({ followers: [follower(2), follower(3, { sinceContactMs: 2_500, matchIndex: 50 })] }),
   report(2),
   report(3, {
-    ...ASKING,
+    ...PRE_CANDIDATE,
     roleMs: 2_200,
-    votes: [{ id: 1, ...UNANSWERED }, { id: 2, answer: "refused", refusal: "leaderAlive" }],
+    votes: [{ id: 1, ...NO_VOTE }, { id: 2, result: "rejected", rejection: "leaderAlive" }],
   }),
 ]);
 
-explains(golden, "transfer-and-membership-change", [
+testExplainCluster(golden, "transfer-and-membership-change", [
   leader({
     transferTo: 2,
     configuration: CHANGE,
@@ -177,15 +181,15 @@ explains(golden, "transfer-and-membership-change", [
   report(4, { configuration: CHANGE, isConfigurationCommitted: false }),
 ]);
 
-explainsNode(golden, "follower", 3, [
+testExplainNode(golden, "follower", 3, [
   leader(),
   report(2),
   report(3),
 ]);
 
-explainsNode(golden, "unreachable-node", 3, [
-  leader({ followers: [follower(2), follower(3, { silentMs: 12_000, matchIndex: 50 })] }),
+testExplainNode(golden, "unreachable-node", 3, [
+  leader({ followers: [follower(2), follower(3, { sinceContactMs: 12_000, matchIndex: 50 })] }),
   report(2),
 ]);
 
-explainsNode(golden, "leader", 1, [leader(), report(2), report(3)]);
+testExplainNode(golden, "leader", 1, [leader(), report(2), report(3)]);

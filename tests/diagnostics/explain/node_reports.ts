@@ -1,6 +1,4 @@
-/**
- * What nodes report of themselves, as a test wants it: node N is found at 127.0.0.1:900N.
- */
+/** Status report fixtures. Node N has the address 127.0.0.1:900N. */
 import type { Configuration, FollowerReport, Member } from "../../../packraft/mod.ts";
 import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import type {
@@ -9,11 +7,11 @@ import type {
   NodeReport,
   Target,
 } from "../../../src/diagnostics/explain/cluster_reports.ts";
-import type { Silence } from "../../../src/diagnostics/explain/unreachable_reason.ts";
+import type { UnreachableReason } from "../../../src/diagnostics/explain/unreachable_reason.ts";
 
 export function member(id: number, fields: Partial<Member> = {}): Member {
   const ports = { peerPort: 8000 + id, clientPort: 9000 + id };
-  return { id, host: "127.0.0.1", ...ports, role: "voter", life: 0, admission: 0, ...fields };
+  return { id, host: "127.0.0.1", ...ports, role: "voter", incarnation: 0, admission: 0, ...fields };
 }
 
 export function voters(count: number): Configuration {
@@ -36,12 +34,12 @@ export function report(node: number, fields: Partial<NodeReport> = {}): NodeRepo
     roleMs: 120_000,
     term: 3,
     leader: 1,
-    leaderSilentMs: 12,
+    sinceLeaderContactMs: 12,
     lastLogIndex: 57,
     durableIndex: 57,
     commitIndex: 57,
     lastApplied: 57,
-    writeObstacle: "none",
+    writeBlock: "none",
     configuration: voters(3),
     isConfigurationCommitted: true,
     oldestWriteIndex: 0,
@@ -53,7 +51,7 @@ export function report(node: number, fields: Partial<NodeReport> = {}): NodeRepo
     transferTo: 0,
     votes: [],
     electionTimeoutMs: 270,
-    isOutOfTouch: false,
+    isOutOfSync: false,
     version: "0.1.0",
     uptimeMs: 3_600_000,
     keyCount: 2,
@@ -66,22 +64,22 @@ export function report(node: number, fields: Partial<NodeReport> = {}): NodeRepo
     isAgeKnown: true,
     ageMs: 30,
     traffic: [],
-    paces: [],
+    rates: [],
     events: [],
     ...fields,
   };
 }
 
 export function follower(id: number, fields: Partial<FollowerReport> = {}): FollowerReport {
-  return { id, role: "voter", mode: "replicate", matchIndex: 57, silentMs: 12, ...fields };
+  return { id, role: "voter", mode: "replicate", matchIndex: 57, sinceContactMs: 12, ...fields };
 }
 
-/** Node 1, which leads term 3. */
+/** Node 1, the leader in term 3. */
 export function leader(fields: Partial<NodeReport> = {}): NodeReport {
   return report(1, {
     role: "leader",
     roleReason: formatRoleReason("elected", 2, 3),
-    leaderSilentMs: 0,
+    sinceLeaderContactMs: 0,
     followers: [follower(2), follower(3)],
     ...fields,
   });
@@ -91,12 +89,11 @@ export function target(node: number): Target {
   return { node, address: { host: "127.0.0.1", port: 9000 + node } };
 }
 
-/** A node that was looked for there, where nothing listens. */
-export function missingNode(node: number, silence: Silence = "refused"): MissingNode {
-  return { ...target(node), silence };
+export function missingNode(node: number, cause: UnreachableReason = "refused"): MissingNode {
+  return { ...target(node), cause };
 }
 
-/** These reports, where nodes 1 to 3 were asked: those of them without a report do not answer. */
+/** Builds a poll result. Configured nodes and members without a report are unreachable. */
 export function cluster(
   reports: readonly NodeReport[],
   configured: readonly number[] = [1, 2, 3],
@@ -109,17 +106,16 @@ export function cluster(
   return {
     reports,
     earlier: [],
-    answeredAt: new Map(reports.map(({ node }) => [node, target(node).address])),
+    respondedAt: new Map(reports.map(({ node }) => [node, target(node).address])),
     unreachable: missing.map((node) => missingNode(node)),
     configured,
   };
 }
 
-/** A node that has asked who would vote for it. */
-export const ASKING = {
+export const PRE_CANDIDATE = {
   role: "preCandidate",
   roleReason: formatRoleReason("electionTimeout"),
   leader: 0,
-  leaderSilentMs: 0,
+  sinceLeaderContactMs: 0,
 } as const;
-export const UNANSWERED = { answer: "none", refusal: "none" } as const;
+export const NO_VOTE = { result: "none", rejection: "none" } as const;

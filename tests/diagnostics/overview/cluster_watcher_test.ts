@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { type ClientPlatform, denoPlatform } from "../../../src/client/mod.ts";
 import { ClusterWatcher } from "../../../src/diagnostics/overview/mod.ts";
 
-Deno.test("a watcher that is closed during a look leaves no connection", async () => {
+Deno.test("closing a watcher during a poll leaks no connection", async () => {
   const counts = { opened: 0, closed: 0 };
   const platform: ClientPlatform = {
     ...denoPlatform(),
@@ -22,8 +22,8 @@ Deno.test("a watcher that is closed during a look leaves no connection", async (
   };
   const targets = [{ node: 1, address: { host: "10.0.0.1", port: 9001 } }];
   const watcher = new ClusterWatcher({ targets, platform, wallNow: () => 0 });
-  const picture = watcher.look();
+  const overview = watcher.getOverview();
   watcher.close();
-  await picture;
+  await overview;
   assertEquals([counts.opened > 0, counts.opened - counts.closed], [true, 0]);
 });

@@ -1,22 +1,22 @@
-/** What clients got, out of the intervals of all nodes (src/diagnostics/overview/overview_builder.ts). */
+/** Tests the aggregation of per-node rates into cluster load samples. */
 import { assertEquals } from "@std/assert";
-import type { PaceReport } from "../../../packraft/mod.ts";
-import { pacesOf } from "../../../src/diagnostics/overview/overview_builder.ts";
+import type { RateReport } from "../../../packraft/mod.ts";
+import { buildLoadSamples } from "../../../src/diagnostics/overview/overview_builder.ts";
 
 const NOW_MS = 1_700_000_000_000;
 
-function pace(agoMs: number, fields: Partial<PaceReport>): PaceReport {
-  const nothing = { reads: 0, writes: 0, readP50Us: 0, readP99Us: 0, writeP50Us: 0, writeP99Us: 0 };
-  return { wallMs: NOW_MS - agoMs, lastedMs: 5_000, ...nothing, ...fields };
+function rate(agoMs: number, fields: Partial<RateReport>): RateReport {
+  const zeros = { reads: 0, writes: 0, readP50Us: 0, readP99Us: 0, writeP50Us: 0, writeP99Us: 0 };
+  return { wallMs: NOW_MS - agoMs, durationMs: 5_000, ...zeros, ...fields };
 }
 
-Deno.test("the work of all nodes is added, and its latency is that of the one that did most", () => {
-  const paces = pacesOf([
-    [pace(5_000, { writes: 100 }), pace(0, { writes: 300, writeP50Us: 900, writeP99Us: 4_000 })],
-    [pace(0, { reads: 50, writes: 1, writeP50Us: 70_000, readP50Us: 300 })],
+Deno.test("throughput is summed over nodes, and latency comes from the busiest node", () => {
+  const samples = buildLoadSamples([
+    [rate(5_000, { writes: 100 }), rate(0, { writes: 300, writeP50Us: 900, writeP99Us: 4_000 })],
+    [rate(0, { reads: 50, writes: 1, writeP50Us: 70_000, readP50Us: 300 })],
   ], NOW_MS + 3_000);
-  assertEquals(paces.length, 60);
-  assertEquals(paces.at(-1), {
+  assertEquals(samples.length, 60);
+  assertEquals(samples.at(-1), {
     wallMs: NOW_MS,
     readsPerSecond: 5,
     writesPerSecond: 40.1,
@@ -25,10 +25,10 @@ Deno.test("the work of all nodes is added, and its latency is that of the one th
     readP50Ms: 0.3,
     readP99Ms: 0,
   });
-  assertEquals(paces.at(-2)?.writesPerSecond, 0);
+  assertEquals(samples.at(-2)?.writesPerSecond, 0);
 });
 
-Deno.test("a long interval, as a quiet node has them, counts in each step that it touches", () => {
-  const paces = pacesOf([[pace(0, { lastedMs: 20_000, reads: 200 })]], NOW_MS);
-  assertEquals(paces.slice(-3).map(({ readsPerSecond }) => readsPerSecond), [0, 10, 10]);
+Deno.test("an idle node's long interval is spread over every sample it overlaps", () => {
+  const samples = buildLoadSamples([[rate(0, { durationMs: 20_000, reads: 200 })]], NOW_MS);
+  assertEquals(samples.slice(-3).map(({ readsPerSecond }) => readsPerSecond), [0, 10, 10]);
 });

@@ -1,4 +1,4 @@
-/** What a real node says of itself over HTTP. */
+/** The health and status endpoints of a real node. */
 import { assertEquals } from "@std/assert";
 import type { StateMachine } from "../../../src/state_machine/mod.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
@@ -9,7 +9,7 @@ import expected from "./testdata/health.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-testOnLoopback("a node that leads is ready, and its status has the names of the command line", async () => {
+testOnLoopback("a leader is ready, and /status uses the CLI's field names", async () => {
   await using node = await HttpNode.start();
   using client = new RpcClient({ servers: [{ host: "127.0.0.1", port: node.clientPort }] });
   await client.put("colour", "green");
@@ -29,7 +29,7 @@ testOnLoopback("a node that leads is ready, and its status has the names of the 
     node: 1,
     reachable: true,
     rejection: null,
-    cluster: "sight",
+    cluster: "local",
     member: "voter",
     role: "leader",
     term,
@@ -37,32 +37,32 @@ testOnLoopback("a node that leads is ready, and its status has the names of the 
     commit_index: commitIndex,
     last_applied: commitIndex,
     leader: 1,
-    silent_followers: [],
+    unresponsive_followers: [],
     machine: null,
     machine_version: null,
     needs_version: null,
     keys: 1,
     bytes: 11,
-    write_obstacle: "none",
+    write_block: "none",
   });
 });
 
-testOnLoopback("a node without the others lives, and says why it is not ready", async () => {
-  await using node = await HttpNode.start(3, { isNewCluster: false });
+testOnLoopback("a node without peers is live, and reports why it is not ready", async () => {
+  await using node = await HttpNode.start(3, { newCluster: false });
   assertEquals((await node.get("/healthz")).status, 200);
   const { status, text } = await node.get("/readyz");
   assertEquals(status, 503);
   golden("empty-disk", text);
 });
 
-testOnLoopback("a node with another state machine has the port, and no databases", async () => {
+testOnLoopback("a node with a custom state machine serves health checks but not KV Connect", async () => {
   const machine: StateMachine = {
     name: "nothing",
     sizeBytes: 0,
     digest: 0,
     apply: () => new Uint8Array(),
     query: () => [],
-    capture: () => [],
+    snapshot: () => [],
     restore() {},
   };
   await using node = await HttpNode.start(1, { machine });

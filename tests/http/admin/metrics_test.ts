@@ -1,12 +1,12 @@
-/** The figures of a real node, as those read them who watch it. */
+/** The Prometheus metrics of a real node. */
 import { assert, assertEquals } from "@std/assert";
 import parsePrometheusTextFormat from "parse-prometheus-text-format";
 import { Counter } from "../../../examples/counter/counter.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
-import { testOnLoopback, untilLeads } from "../../node/loopback.ts";
+import { testOnLoopback, untilLeader } from "../../node/loopback.ts";
 import { HttpCluster, HttpNode } from "../http_node.ts";
 
-interface Parsed {
+interface MetricFamily {
   readonly name: string;
   readonly help: string;
   readonly type: string;
@@ -17,31 +17,31 @@ interface Parsed {
   }[];
 }
 
-testOnLoopback("a parser that others wrote reads /metrics, and finds there what was done", async () => {
+testOnLoopback("/metrics is accepted by a third-party parser and reflects the workload", async () => {
   await using node = await HttpNode.start();
   using client = new RpcClient({ servers: [{ host: "127.0.0.1", port: node.clientPort }] });
-  await untilLeads(node.log);
+  await untilLeader(node.log);
   for (let i = 0; i < 20; i++) await client.put(`key ${i}`, "value");
   const { text } = await node.get("/metrics");
-  const families: readonly Parsed[] = parsePrometheusTextFormat(text);
+  const families: readonly MetricFamily[] = parsePrometheusTextFormat(text);
   assertEquals(families.length, text.match(/^# TYPE /gm)?.length);
   const first = (name: string, labels = {}) =>
     families.find((family) => family.name === name)?.metrics.find((metric) =>
-      Object.entries(labels).every(([label, word]) => metric.labels?.[label] === word)
+      Object.entries(labels).every(([label, value]) => metric.labels?.[label] === value)
     );
   assertEquals(first("drafty_requests_total", { type: "put" })?.value, "20");
   assertEquals(first("drafty_role", { role: "leader" })?.value, "1");
   assertEquals(first("drafty_keys")?.value, "20");
-  // Of histograms with labels this parser keeps one only.
+  // This parser keeps only one series of a labelled histogram.
   assert(text.includes('\ndrafty_request_duration_seconds_count{kind="write"} 20\n'), text);
   for (const name of ["commit", "wal_fsync", "apply", "proposal_queue", "event_loop_iteration"]) {
     assert(Number(first(`drafty_${name}_duration_seconds`)?.count) >= 20, name);
   }
 });
 
-testOnLoopback("names and units follow the conventions of Prometheus", async () => {
+testOnLoopback("metric names and units follow Prometheus conventions", async () => {
   await using node = await HttpNode.start();
-  const families: readonly Parsed[] = parsePrometheusTextFormat((await node.get("/metrics")).text);
+  const families: readonly MetricFamily[] = parsePrometheusTextFormat((await node.get("/metrics")).text);
   const wrong = families.filter(({ name, help, type }) => {
     if (!/^(drafty|process)_[a-z_]+$/.test(name) || !help.endsWith(".")) return true;
     if ((type === "COUNTER") !== name.endsWith("_total")) return true;
@@ -51,14 +51,14 @@ testOnLoopback("names and units follow the conventions of Prometheus", async () 
   assertEquals(wrong.map(({ name }) => name), []);
 });
 
-testOnLoopback("the dashboard and the alerts ask for figures that there are", async () => {
+testOnLoopback("the Grafana dashboard and the alerts use only existing metrics", async () => {
   await using node = await HttpNode.start();
   const { text } = await node.get("/metrics");
   const known = new Set([...text.matchAll(/^# TYPE (\w+)/gm)].map(([, name]) => name));
-  known.add("drafty_certificate_expiration_timestamp_seconds"); // of nodes with TLS
+  known.add("drafty_certificate_expiration_timestamp_seconds"); // exported only with TLS
   for (const file of ["grafana.json", "alerts.yml"]) {
-    const asked = await Deno.readTextFile(new URL(`../../../deploy/${file}`, import.meta.url));
-    const names = [...asked.matchAll(/\b(?:drafty|process)_[a-z_]+(?=[{[\s)"]|$)/gm)].map(([name]) =>
+    const source = await Deno.readTextFile(new URL(`../../../deploy/${file}`, import.meta.url));
+    const names = [...source.matchAll(/\b(?:drafty|process)_[a-z_]+(?=[{[\s)"]|$)/gm)].map(([name]) =>
       name.replace(/_seconds_bucket$/, "_seconds")
     );
     assert(names.length > 5, file);
@@ -66,7 +66,17 @@ testOnLoopback("the dashboard and the alerts ask for figures that there are", as
   }
 });
 
-testOnLoopback("a state machine that counts nothing has no figure for keys", async () => {
+testOnLoopback("docs/reference/metrics.md lists every metric with its type", async () => {
+  await using node = await HttpNode.start();
+  const { text } = await node.get("/metrics");
+  const page = await Deno.readTextFile(new URL("../../../docs/reference/metrics.md", import.meta.url));
+  const exported = [...text.matchAll(/^# TYPE (\w+ \w+)/gm)].map(([, metric]) => metric);
+  exported.push("drafty_certificate_expiration_timestamp_seconds gauge"); // exported only with TLS
+  const documented = [...page.matchAll(/^\| `(\w+)` +\| (\w+)/gm)].map(([, name, type]) => `${name} ${type}`);
+  assertEquals(documented.sort(), exported.sort());
+});
+
+testOnLoopback("drafty_keys is omitted for a state machine without an item count", async () => {
   await using cluster = new HttpCluster(1);
   await cluster.start(1, { machine: new Counter() });
   const { text } = await cluster.get(1, "/metrics");

@@ -1,94 +1,94 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { Gathering } from "../../../src/http/kv_connect/cluster_store.ts";
-import { ManualClock } from "../test_server.ts";
+import { RequestBatcher } from "../../../src/http/kv_connect/cluster_store.ts";
+import { ManualClock } from "../test_gateway.ts";
 
-/** Requests that end when they are told to, and the order in which they begin. */
+/** Manually completed requests. Records the order in which they start. */
 class Requests {
   readonly clock = new ManualClock();
-  readonly begun: number[] = [];
-  readonly #gathering = new Gathering((delayMs, run) => this.clock.after(delayMs, run));
-  readonly #ends = new Map<number, PromiseWithResolvers<void>>();
+  readonly started: number[] = [];
+  readonly #batcher = new RequestBatcher((delayMs, run) => this.clock.after(delayMs, run));
+  readonly #completions = new Map<number, PromiseWithResolvers<void>>();
 
-  come(...numbers: readonly number[]): Promise<void>[] {
+  submit(...numbers: readonly number[]): Promise<void>[] {
     return numbers.map((number) => {
-      const end = Promise.withResolvers<void>();
-      this.#ends.set(number, end);
-      return this.#gathering.run(() => {
-        this.begun.push(number);
-        return end.promise;
+      const completion = Promise.withResolvers<void>();
+      this.#completions.set(number, completion);
+      return this.#batcher.run(() => {
+        this.started.push(number);
+        return completion.promise;
       });
     });
   }
 
-  end(number: number, error?: Error): void {
-    const end = this.#ends.get(number);
-    if (error === undefined) end?.resolve();
-    else end?.reject(error);
+  finish(number: number, error?: Error): void {
+    const completion = this.#completions.get(number);
+    if (error === undefined) completion?.resolve();
+    else completion?.reject(error);
   }
 }
 
-/** Lets everything go on that waits for no clock. */
+/** Drains the microtask queue. */
 function settled(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, 0));
 }
 
-Deno.test("a lone request begins at once; those that come meanwhile begin together, when it has its answer", async () => {
+Deno.test("the first request starts immediately, and later ones are batched until it completes", async () => {
   const requests = new Requests();
-  requests.come(1);
+  requests.submit(1);
   await settled();
-  assertEquals(requests.begun, [1]);
-  requests.come(2);
-  requests.come(3);
+  assertEquals(requests.started, [1]);
+  requests.submit(2);
+  requests.submit(3);
   await settled();
-  assertEquals(requests.begun, [1]);
-  requests.end(1);
+  assertEquals(requests.started, [1]);
+  requests.finish(1);
   await settled();
-  assertEquals(requests.begun, [1, 2, 3]);
+  assertEquals(requests.started, [1, 2, 3]);
 });
 
-Deno.test("one answer lets the next begin, also if it is an error: nobody waits for a slow request", async () => {
+Deno.test("the first completion or error releases the next batch, without waiting for slow requests", async () => {
   const requests = new Requests();
-  const [, second] = requests.come(1, 2, 3);
-  requests.come(4);
+  const [, second] = requests.submit(1, 2, 3);
+  requests.submit(4);
   await settled();
-  assertEquals(requests.begun, [1, 2, 3, 4]);
-  requests.come(5);
-  requests.clock.pass(1);
-  requests.end(2, new Error("gone"));
+  assertEquals(requests.started, [1, 2, 3, 4]);
+  requests.submit(5);
+  requests.clock.advance(1);
+  requests.finish(2, new Error("gone"));
   await assertRejects(() => second ?? Promise.resolve(), Error, "gone");
   await settled();
-  assertEquals(requests.begun, [1, 2, 3, 4, 5]);
-  // The late answers of the first batch say nothing about the second.
-  requests.come(6);
-  for (const number of [1, 3, 4]) requests.end(number);
+  assertEquals(requests.started, [1, 2, 3, 4, 5]);
+  // Late completions from the first batch must not release the third.
+  requests.submit(6);
+  for (const number of [1, 3, 4]) requests.finish(number);
   await settled();
-  assertEquals(requests.begun, [1, 2, 3, 4, 5]);
+  assertEquals(requests.started, [1, 2, 3, 4, 5]);
 });
 
-Deno.test("after many requests, the next gather for a millisecond at least", async () => {
+Deno.test("after a large batch, the next one is delayed by at least 1 ms", async () => {
   const requests = new Requests();
-  requests.come(1, 2, 3, 4);
+  requests.submit(1, 2, 3, 4);
   await settled();
-  requests.come(5);
-  for (const number of [1, 2, 3, 4]) requests.end(number);
+  requests.submit(5);
+  for (const number of [1, 2, 3, 4]) requests.finish(number);
   await settled();
-  assertEquals(requests.begun, [1, 2, 3, 4]);
-  requests.come(6);
-  requests.clock.pass(1);
+  assertEquals(requests.started, [1, 2, 3, 4]);
+  requests.submit(6);
+  requests.clock.advance(1);
   await settled();
-  assertEquals(requests.begun, [1, 2, 3, 4, 5, 6]);
+  assertEquals(requests.started, [1, 2, 3, 4, 5, 6]);
 });
 
-Deno.test("nobody waits long for an answer that does not come", async () => {
+Deno.test("a hung request delays the next batch by at most 20 ms", async () => {
   const requests = new Requests();
-  requests.come(1);
+  requests.submit(1);
   await settled();
-  requests.come(2);
+  requests.submit(2);
   await settled();
-  requests.clock.pass(19);
+  requests.clock.advance(19);
   await settled();
-  assertEquals(requests.begun, [1]);
-  requests.clock.pass(1);
+  assertEquals(requests.started, [1]);
+  requests.clock.advance(1);
   await settled();
-  assertEquals(requests.begun, [1, 2]);
+  assertEquals(requests.started, [1, 2]);
 });

@@ -1,11 +1,11 @@
 /**
- * The store of a cluster that cannot be reached, on a clock that the test moves.
+ * ClusterStore with an unreachable cluster and a fake clock.
  *
  * @module
  */
 import { assertEquals, assertInstanceOf, assertStringIncludes } from "@std/assert";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
-import { Refusal } from "../../../src/http/mod.ts";
+import { HttpError } from "../../../src/http/mod.ts";
 import { ClusterStore } from "../../../src/http/kv_connect/cluster_store.ts";
 import { NotDoneError } from "../../../src/http/kv_connect/mod.ts";
 import { FakeTime } from "../../client/fake_time.ts";
@@ -15,56 +15,56 @@ import expected from "./testdata/cluster_store.golden" with { type: "text" };
 const golden = goldenFile(import.meta, expected);
 
 const LIST = {
-  space: "default",
+  database: "default",
   ranges: [{
     from: Uint8Array.of(0),
     before: Uint8Array.of(255),
     limit: 100,
     reverse: false,
-    select: "pairs",
+    select: "entries",
   }],
 } as const;
 
-Deno.test("reads that wait for their turn give up after 20 s, as the first ones do", async () => {
+Deno.test("queued reads time out after 20 s, like those in flight", async () => {
   const time = new FakeTime();
   const store = new ClusterStore({ host: "node", port: 1 }, time);
   const errors: unknown[] = [];
   for (let count = 0; count < 40; count++) store.read(LIST).catch((error) => errors.push(error));
-  const passUpTo = async (ms: number) => {
+  const advanceTo = async (ms: number) => {
     while (time.now() < ms) await time.pass(250);
   };
-  await passUpTo(19_000);
+  await advanceTo(19_000);
   assertEquals(errors.length, 0);
-  await passUpTo(21_000);
+  await advanceTo(21_000);
   assertEquals(errors.length, 40);
   for (const error of errors) assertInstanceOf(error, NotDoneError);
   store.close();
 });
 
-Deno.test("a list that has little time left when its turn comes is not begun, and one that holds room goes first", async () => {
+Deno.test("a retried list takes priority, and a list dequeued close to its deadline is not started", async () => {
   const time = new FakeTime();
   const store = new ClusterStore({ host: "node", port: 1 }, time);
-  const whole = { ...LIST, ranges: [{ ...LIST.ranges[0], limit: 1_000 }] };
-  const ends: string[] = [];
-  const read = (name: string, isAgain = false) =>
-    store.read(whole, isAgain).catch(({ message }) => ends.push(`${name}: ${message}`));
+  const largeList = { ...LIST, ranges: [{ ...LIST.ranges[0], limit: 1_000 }] };
+  const results: string[] = [];
+  const read = (name: string, isRetry = false) =>
+    store.read(largeList, isRetry).catch(({ message }) => results.push(`${name}: ${message}`));
   void read("first");
   await time.pass(1_000);
   void read("plain");
-  void read("again", true);
+  void read("retry", true);
   while (time.now() < 22_000) await time.pass(250);
-  golden("queue-timeout", ends.slice(1));
+  golden("queue-timeout", results.slice(1));
   store.close();
 });
 
-Deno.test("a connection gets no more watches than the limits of the node let it have", async () => {
-  for (const lowered of [{ subscriptions: 2 }, { requestsInFlight: 3 }]) {
+Deno.test("watches are spread over connections according to the per-connection limits", async () => {
+  for (const overrides of [{ subscriptions: 2 }, { requestsInFlight: 3 }]) {
     const time = new FakeTime();
     let connectionCount = 0;
     time.connect = () => new Promise<never>(() => connectionCount++);
     const store = new ClusterStore({ host: "node", port: 1 }, time, undefined, {
       ...DEFAULT_LIMITS,
-      ...lowered,
+      ...overrides,
     });
     const { signal } = new AbortController();
     const watches = [1, 2, 3, 4, 5].map((key) => store.watch("default", [Uint8Array.of(key)], signal).next());
@@ -76,33 +76,33 @@ Deno.test("a connection gets no more watches than the limits of the node let it 
   }
 });
 
-Deno.test("the watches of all tokens together leave connections to reads, writes and other clients", async () => {
-  for (const lowered of [{ connectionsPerAddress: 8 }, { clientConnections: 8 }]) {
+Deno.test("watches of all tokens combined cannot use up the node's connections", async () => {
+  for (const overrides of [{ connectionsPerAddress: 8 }, { clientConnections: 8 }]) {
     const time = new FakeTime();
     let connectionCount = 0;
     time.connect = () => new Promise<never>(() => connectionCount++);
-    const limits = { ...DEFAULT_LIMITS, subscriptions: 1, ...lowered };
-    const further = { count: 0 };
-    const refusals: unknown[] = [];
-    const watching = async (token: string, count: number) => {
-      const store = new ClusterStore({ host: "node", port: 1 }, time, token, limits, further);
+    const limits = { ...DEFAULT_LIMITS, subscriptions: 1, ...overrides };
+    const extraConnections = { count: 0 };
+    const rejections: unknown[] = [];
+    const startWatches = async (token: string, count: number) => {
+      const store = new ClusterStore({ host: "node", port: 1 }, time, token, limits, extraConnections);
       const { signal } = new AbortController();
       const watches = Array.from({ length: count }, (_, key) => {
         return store.watch("default", [Uint8Array.of(key)], signal).next().catch((error) =>
-          refusals.push(error)
+          rejections.push(error)
         );
       });
       await time.pass(1);
       return () => (store.close(), Promise.all(watches));
     };
-    const ends = [await watching("a", 4), await watching("b", 4)];
-    assertEquals([connectionCount, refusals.length], [6, 2]);
-    assertInstanceOf(refusals[0], Refusal);
-    assertStringIncludes(refusals[0].message, "limits.subscriptions");
-    for (const end of ends) await end();
-    // Those that have ended have made room.
-    const end = await watching("c", 5);
+    const closers = [await startWatches("a", 4), await startWatches("b", 4)];
+    assertEquals([connectionCount, rejections.length], [6, 2]);
+    assertInstanceOf(rejections[0], HttpError);
+    assertStringIncludes(rejections[0].message, "limits.subscriptions");
+    for (const close of closers) await close();
+    // Closed watches have released their connections.
+    const close = await startWatches("c", 5);
     assertEquals(connectionCount, 11);
-    await end();
+    await close();
   }
 });

@@ -1,24 +1,24 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import type { Read } from "../../../packraft/mod.ts";
-import { JoinedReads } from "../../../src/http/kv_connect/cluster_store.ts";
-import { Refusal } from "../../../src/http/mod.ts";
+import { ReadCoalescer } from "../../../src/http/kv_connect/cluster_store.ts";
+import { HttpError } from "../../../src/http/mod.ts";
 
-/** A read of ranges that begin with these bytes. */
-function readOf(space: string, ...starts: readonly number[]): Read {
+/** Creates a read with one range per start byte. */
+function createRead(database: string, ...starts: readonly number[]): Read {
   const ranges = starts.map((start) => ({
     from: Uint8Array.of(start),
     before: Uint8Array.of(start, 0),
     limit: 1,
     reverse: false,
-    select: "pairs" as const,
+    select: "entries" as const,
   }));
-  return { space, ranges };
+  return { database, ranges };
 }
 
-/** Finds in each range its start. */
-function found({ ranges }: Read) {
+/** Returns each range's start key as its only entry. */
+function fakeResults({ ranges }: Read) {
   return ranges.map(({ from }) => ({
-    pairs: [{
+    entries: [{
       key: from,
       value: from,
       encoding: "bytes" as const,
@@ -30,42 +30,45 @@ function found({ ranges }: Read) {
   }));
 }
 
-Deno.test("reads of one turn share questions of up to ten ranges, and each gets its own ranges", async () => {
-  const asked: string[] = [];
-  const reads = new JoinedReads((read) => {
-    asked.push(`${read.space} ${read.ranges.map(({ from }) => from[0]).join(" ")}`);
-    return Promise.resolve(found(read));
+Deno.test("concurrent reads are coalesced into queries of up to ten ranges, and each gets its own results", async () => {
+  const queries: string[] = [];
+  const reads = new ReadCoalescer((read) => {
+    queries.push(`${read.database} ${read.ranges.map(({ from }) => from[0]).join(" ")}`);
+    return Promise.resolve(fakeResults(read));
   });
-  const wanted = [
-    readOf("a", 1),
-    readOf("a", 2, 3),
-    readOf("a"),
-    readOf("a", 4, 5, 6, 7, 8, 9, 10, 11),
-    readOf("b", 1),
+  const requests = [
+    createRead("a", 1),
+    createRead("a", 2, 3),
+    createRead("a"),
+    createRead("a", 4, 5, 6, 7, 8, 9, 10, 11),
+    createRead("b", 1),
   ];
-  const results = await Promise.all(wanted.map((read) => reads.read(read)));
-  assertEquals(results, wanted.map(found));
-  assertEquals(asked, ["a 1 2 3", "a 4 5 6 7 8 9 10 11", "b 1"]);
+  const results = await Promise.all(requests.map((read) => reads.read(read)));
+  assertEquals(results, requests.map(fakeResults));
+  assertEquals(queries, ["a 1 2 3", "a 4 5 6 7 8 9 10 11", "b 1"]);
 });
 
-Deno.test("an error is that of all reads of the question, and of no other", async () => {
-  const reads = new JoinedReads((read) =>
-    read.space === "bad" ? Promise.reject(new Error("gone")) : Promise.resolve(found(read))
+Deno.test("a failed query fails only the reads coalesced into it", async () => {
+  const reads = new ReadCoalescer((read) =>
+    read.database === "bad" ? Promise.reject(new Error("gone")) : Promise.resolve(fakeResults(read))
   );
-  const [good, ...bad] = [readOf("good", 1), readOf("bad", 1), readOf("bad", 2)].map((read) =>
+  const [good, ...bad] = [createRead("good", 1), createRead("bad", 1), createRead("bad", 2)].map((read) =>
     reads.read(read)
   );
   for (const read of bad) await assertRejects(() => read, Error, "gone");
-  assertEquals(await good, found(readOf("good", 1)));
+  assertEquals(await good, fakeResults(createRead("good", 1)));
 });
 
-Deno.test("a read that is refused is refused alone", async () => {
-  const reads = new JoinedReads((read) =>
+Deno.test("a forbidden read does not fail the reads coalesced with it", async () => {
+  const reads = new ReadCoalescer((read) =>
     read.ranges.some(({ from }) => from[0] === 2)
-      ? Promise.reject(new Refusal("forbidden", "not yours"))
-      : Promise.resolve(found(read))
+      ? Promise.reject(new HttpError("forbidden", "access denied"))
+      : Promise.resolve(fakeResults(read))
   );
-  const [first, second, third] = [1, 2, 3].map((start) => reads.read(readOf("a", start)));
-  await assertRejects(() => second ?? Promise.resolve(), Refusal, "not yours");
-  assertEquals(await Promise.all([first, third]), [found(readOf("a", 1)), found(readOf("a", 3))]);
+  const [first, second, third] = [1, 2, 3].map((start) => reads.read(createRead("a", start)));
+  await assertRejects(() => second ?? Promise.resolve(), HttpError, "access denied");
+  assertEquals(await Promise.all([first, third]), [
+    fakeResults(createRead("a", 1)),
+    fakeResults(createRead("a", 3)),
+  ]);
 });

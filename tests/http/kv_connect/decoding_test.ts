@@ -2,13 +2,13 @@ import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary }
 import { assertEquals, assertInstanceOf, assertThrows } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import { MAX_CHECKS, MAX_MUTATIONS, MAX_RANGES } from "../../../packraft/mod.ts";
-import { Refusal } from "../../../src/http/http_error.ts";
+import { HttpError } from "../../../src/http/http_error.ts";
 import {
   AtomicWriteSchema,
   SnapshotReadSchema,
   type ValueEncoding,
 } from "../../../src/http/kv_connect/datapath_pb.ts";
-import { decodedRead, decodedWrite } from "../../../src/http/kv_connect/messages.ts";
+import { decodeRead, decodeWrite } from "../../../src/http/kv_connect/messages.ts";
 
 const bytes = fc.uint8Array({ maxLength: 200 });
 const encoding = fc.constantFrom(...[0, 1, 2, 3] as ValueEncoding[]);
@@ -35,35 +35,35 @@ const writes = fc.record({
   ),
 });
 
-/** Bytes that are put into a message somewhere, in place of others: most of what comes out is no message any more. */
-const damage = fc.record({ at: fc.nat(400), remove: fc.nat(3), add: fc.uint8Array({ maxLength: 3 }) });
+/** Random splices, most of which make a message invalid. */
+const corruptions = fc.record({ at: fc.nat(400), remove: fc.nat(3), add: fc.uint8Array({ maxLength: 3 }) });
 
-function checkReading<Schema extends DescMessage>(
+function checkDecoder<Schema extends DescMessage>(
   schema: Schema,
   messages: fc.Arbitrary<MessageInitShape<Schema>>,
   read: (body: Uint8Array) => object,
 ): void {
-  fc.assert(fc.property(messages, damage, (message, harm) => {
-    const whole = toBinary(schema, create(schema, message));
-    assertEquals(plain(read(whole)), plain(fromBinary(schema, whole)));
+  fc.assert(fc.property(messages, corruptions, (message, corruption) => {
+    const encoded = toBinary(schema, create(schema, message));
+    assertEquals(normalize(read(encoded)), normalize(fromBinary(schema, encoded)));
     try {
-      read(damaged(whole, harm));
+      read(corrupt(encoded, corruption));
     } catch (error) {
-      assertInstanceOf(error, Refusal);
+      assertInstanceOf(error, HttpError);
     }
   }));
 }
 
-function damaged(
+function corrupt(
   bytes: Uint8Array,
   { at, remove, add }: { readonly at: number; readonly remove: number; readonly add: Uint8Array },
 ): Uint8Array {
-  const place = at % (bytes.length + 1);
-  return Uint8Array.of(...bytes.subarray(0, place), ...add, ...bytes.subarray(place + remove));
+  const offset = at % (bytes.length + 1);
+  return Uint8Array.of(...bytes.subarray(0, offset), ...add, ...bytes.subarray(offset + remove));
 }
 
-/** Without the names of types, and without fields that are not there. */
-function plain(message: unknown): unknown {
+/** Drops type names and absent fields. */
+function normalize(message: unknown): unknown {
   return JSON.parse(JSON.stringify(message, (key, value) => {
     if (key === "$typeName") return undefined;
     if (typeof value === "bigint") return `${value}`;
@@ -72,23 +72,23 @@ function plain(message: unknown): unknown {
 }
 
 Deno.test("read requests round-trip, and corrupt ones decode or are rejected", () => {
-  checkReading(SnapshotReadSchema, reads, decodedRead);
+  checkDecoder(SnapshotReadSchema, reads, decodeRead);
 });
 
 Deno.test("write requests round-trip, and corrupt ones decode or are rejected", () => {
-  checkReading(AtomicWriteSchema, writes, decodedWrite);
+  checkDecoder(AtomicWriteSchema, writes, decodeWrite);
 });
 
 Deno.test("decoding a huge list stops one element past its limit", () => {
   const repeat = (hex: string) => Uint8Array.fromHex(hex.repeat(500_000));
-  assertEquals(decodedRead(repeat("0a00")).ranges.length, MAX_RANGES + 1);
-  assertEquals(decodedWrite(repeat("0a00")).checks.length, MAX_CHECKS + 1);
-  assertEquals(decodedWrite(repeat("1200")).mutations.length, MAX_MUTATIONS + 1);
-  assertEquals(decodedWrite(repeat("1a00")).enqueues.length, 1);
+  assertEquals(decodeRead(repeat("0a00")).ranges.length, MAX_RANGES + 1);
+  assertEquals(decodeWrite(repeat("0a00")).checks.length, MAX_CHECKS + 1);
+  assertEquals(decodeWrite(repeat("1200")).mutations.length, MAX_MUTATIONS + 1);
+  assertEquals(decodeWrite(repeat("1a00")).enqueues.length, 1);
 });
 
 Deno.test("deeply nested groups and lengths beyond the body are rejected", () => {
   for (const hex of ["7b".repeat(500_000), "12ffffffff07", "12060affffffff07"]) {
-    assertThrows(() => decodedWrite(Uint8Array.fromHex(hex)), Refusal);
+    assertThrows(() => decodeWrite(Uint8Array.fromHex(hex)), HttpError);
   }
 });

@@ -1,179 +1,192 @@
-/** The room for frames of watches that have not left: who may make one, and who is woken. */
+/** The memory budget for unsent watch frames: admission, wakeups and eviction. */
 import { assertEquals } from "@std/assert";
-import type { ClientLine, Outflow } from "../../../src/http/mod.ts";
-import { FrameRoom, type Outlet, SHORT_FRAME_BYTES as FRAME } from "../../../src/http/limits/frame_budget.ts";
-import { ManualClock } from "../test_server.ts";
+import type { ConnectionHandle, SendProgress } from "../../../src/http/mod.ts";
+import {
+  FrameBudget,
+  SMALL_FRAME_BYTES as FRAME,
+  type WatchBudget,
+} from "../../../src/http/limits/frame_budget.ts";
+import { ManualClock } from "../test_gateway.ts";
 
 const TIMEOUT_MS = 5_000;
 
-function roomOf(frameCount = 4, clock = new ManualClock()): FrameRoom {
-  const mayClose = (line: ClientLine) => line instanceof Line && !line.isWriting;
-  return new FrameRoom({ limitBytes: frameCount * FRAME, clock, frameTimeoutMs: TIMEOUT_MS, mayClose });
+function createBudget(frameCount = 4, clock = new ManualClock()): FrameBudget {
+  const mayClose = (connection: ConnectionHandle) =>
+    connection instanceof FakeConnection && !connection.isWriting;
+  return new FrameBudget({ limitBytes: frameCount * FRAME, clock, frameTimeoutMs: TIMEOUT_MS, mayClose });
 }
 
-/** A connection of HTTP/2 whose client takes what the test says. */
-class Line implements ClientLine, Outflow {
-  readonly outflow = this;
+/** An HTTP/2 connection whose send progress the test controls. */
+class FakeConnection implements ConnectionHandle, SendProgress {
+  readonly sendProgress = this;
   isWriting = false;
   isClosed = false;
-  takenBytes = 0;
+  sentBytes = 0;
   spareBytes = Infinity;
-  onTaken: (() => void) | undefined;
+  onProgress: (() => void) | undefined;
   /** The names of the watches that were woken. */
   readonly woken: string[] = [];
 
-  constructor(readonly room: FrameRoom) {}
+  constructor(readonly budget: FrameBudget) {}
 
   closeAsStalled(): void {
     this.isClosed = true;
   }
 
-  watch(name = ""): Outlet {
-    return this.room.outletOn(this, () => this.woken.push(name));
+  watch(name = ""): WatchBudget {
+    return this.budget.register(this, () => this.woken.push(name));
   }
 
-  /** A new watch that has handed over a frame. */
-  sent(byteCount: number): Outlet {
+  /** Registers a watch and commits one frame. */
+  sendFrame(byteCount: number): WatchBudget {
     const watch = this.watch();
-    assertEquals(watch.mayMake(), true);
-    watch.handOver(byteCount);
+    assertEquals(watch.tryReserve(), true);
+    watch.commit(byteCount);
     this.woken.length = 0;
     return watch;
   }
 
-  take(byteCount: number): void {
-    this.takenBytes += byteCount;
-    this.onTaken?.();
+  consume(byteCount: number): void {
+    this.sentBytes += byteCount;
+    this.onProgress?.();
   }
 }
 
-Deno.test("a frame counts as a long one while it is made, then with its length, until it has left", () => {
-  const room = roomOf();
-  const line = new Line(room);
-  const watch = line.watch();
-  assertEquals([watch.mayMake(), watch.mayMake(), room.bytes], [true, true, FRAME]);
-  watch.handOver(100);
-  assertEquals(room.bytes, 100);
-  line.take(60);
-  assertEquals(room.bytes, 40);
-  // Of another answer.
-  line.take(1_000);
-  assertEquals(room.bytes, 0);
+Deno.test("a frame is charged an estimate while being built, then its actual size until sent", () => {
+  const budget = createBudget();
+  const connection = new FakeConnection(budget);
+  const watch = connection.watch();
+  assertEquals([watch.tryReserve(), watch.tryReserve(), budget.bytes], [true, true, FRAME]);
+  watch.commit(100);
+  assertEquals(budget.bytes, 100);
+  connection.consume(60);
+  assertEquals(budget.bytes, 40);
+  // Includes bytes of another response.
+  connection.consume(1_000);
+  assertEquals(budget.bytes, 0);
 });
 
-Deno.test("a change that all watch begins no more frames than the room holds", () => {
-  const line = new Line(roomOf());
-  const watches = Array.from({ length: 190 }, () => line.watch());
-  assertEquals(watches.filter((watch) => watch.mayMake()).length, 4);
-  for (const watch of watches.slice(0, 4)) watch.handOver(FRAME);
-  assertEquals(watches.filter((watch) => watch.mayMake()).length, 0);
+Deno.test("a change with many watchers starts only as many frames as the budget allows", () => {
+  const connection = new FakeConnection(createBudget());
+  const watches = Array.from({ length: 190 }, () => connection.watch());
+  assertEquals(watches.filter((watch) => watch.tryReserve()).length, 4);
+  for (const watch of watches.slice(0, 4)) watch.commit(FRAME);
+  assertEquals(watches.filter((watch) => watch.tryReserve()).length, 0);
 });
 
-Deno.test("with the room full, a client that reads gets its frames one by one, in their order", () => {
-  const room = roomOf();
-  for (let count = 0; count < 4; count++) new Line(room).sent(FRAME);
-  const line = new Line(room);
-  line.sent(FRAME);
-  const [first, second] = [line.watch("first"), line.watch("second")];
-  assertEquals([first.mayMake(), second.mayMake()], [false, false]);
-  line.take(FRAME);
-  assertEquals([line.woken, first.mayMake(), second.mayMake()], [["first"], true, false]);
-  // It had nothing new to say.
-  first.handOver(0);
-  assertEquals([line.woken, second.mayMake()], [["first", "second"], true]);
+Deno.test("with the budget exhausted, an active reader gets one frame at a time, in order", () => {
+  const budget = createBudget();
+  for (let count = 0; count < 4; count++) new FakeConnection(budget).sendFrame(FRAME);
+  const connection = new FakeConnection(budget);
+  connection.sendFrame(FRAME);
+  const [first, second] = [connection.watch("first"), connection.watch("second")];
+  assertEquals([first.tryReserve(), second.tryReserve()], [false, false]);
+  connection.consume(FRAME);
+  assertEquals([connection.woken, first.tryReserve(), second.tryReserve()], [["first"], true, false]);
+  // No change to send.
+  first.commit(0);
+  assertEquals([connection.woken, second.tryReserve()], [["first", "second"], true]);
 });
 
-Deno.test("a watch beside a paused one goes on as soon as others give room back", () => {
-  const room = roomOf();
-  const line = new Line(room);
-  line.sent(2 * FRAME);
-  const deaf = new Line(room).sent(2 * FRAME);
-  const [gone, watch] = [line.watch("gone"), line.watch("waiting")];
-  assertEquals([gone.mayMake(), watch.mayMake()], [false, false]);
-  gone.close();
-  deaf.close();
-  deaf.close();
-  assertEquals([line.woken, watch.mayMake(), room.bytes], [["waiting"], true, 3 * FRAME]);
+Deno.test("a watch sharing a connection with a paused one resumes when budget is released", () => {
+  const budget = createBudget();
+  const connection = new FakeConnection(budget);
+  connection.sendFrame(2 * FRAME);
+  const stalled = new FakeConnection(budget).sendFrame(2 * FRAME);
+  const [cancelled, watch] = [connection.watch("cancelled"), connection.watch("waiting")];
+  assertEquals([cancelled.tryReserve(), watch.tryReserve()], [false, false]);
+  cancelled.close();
+  stalled.close();
+  stalled.close();
+  assertEquals([connection.woken, watch.tryReserve(), budget.bytes], [["waiting"], true, 3 * FRAME]);
 });
 
-Deno.test("room that becomes free goes to one watch of each connection in turn", () => {
-  const room = roomOf();
-  const [greedy, modest] = [new Line(room), new Line(room)];
-  for (const line of [greedy, modest]) line.sent(FRAME);
-  const leaving = new Line(room).sent(2 * FRAME);
-  for (const line of [greedy, greedy, greedy, modest]) assertEquals(line.watch().mayMake(), false);
+Deno.test("released budget is distributed round-robin across connections", () => {
+  const budget = createBudget();
+  const [greedy, modest] = [new FakeConnection(budget), new FakeConnection(budget)];
+  for (const connection of [greedy, modest]) connection.sendFrame(FRAME);
+  const leaving = new FakeConnection(budget).sendFrame(2 * FRAME);
+  for (const connection of [greedy, greedy, greedy, modest]) {
+    assertEquals(connection.watch().tryReserve(), false);
+  }
   leaving.close();
   assertEquals([greedy.woken.length, modest.woken.length], [1, 1]);
 });
 
-Deno.test("when a watch waits in vain, those who hold most are closed, but nobody who writes or reads", () => {
+Deno.test("a starved watch evicts the largest holders, except active writers and readers", () => {
   const clock = new ManualClock();
-  const room = roomOf(20, clock);
-  const lines = [1, 2, 3, 4, 20].map((frameCount) => {
-    const line = new Line(room);
-    line.sent(frameCount * FRAME);
-    return line;
+  const budget = createBudget(20, clock);
+  const connections = [1, 2, 3, 4, 20].map((frameCount) => {
+    const connection = new FakeConnection(budget);
+    connection.sendFrame(frameCount * FRAME);
+    return connection;
   });
-  const [paused, , , , writer] = lines as [Line, Line, Line, Line, Line];
+  const [paused, , , , writer] = connections as [
+    FakeConnection,
+    FakeConnection,
+    FakeConnection,
+    FakeConnection,
+    FakeConnection,
+  ];
   writer.isWriting = true;
-  const closed = () => lines.map(({ isClosed }) => isClosed);
-  for (let count = 0; count < 3; count++) clock.pass(TIMEOUT_MS);
-  assertEquals(paused.watch().mayMake(), false);
-  clock.pass(TIMEOUT_MS);
+  const closed = () => connections.map(({ isClosed }) => isClosed);
+  for (let count = 0; count < 3; count++) clock.advance(TIMEOUT_MS);
+  assertEquals(paused.watch().tryReserve(), false);
+  clock.advance(TIMEOUT_MS);
   assertEquals(closed(), Array(5).fill(false));
-  const reader = new Line(room);
-  reader.sent(10 * FRAME);
-  clock.pass(TIMEOUT_MS);
+  const reader = new FakeConnection(budget);
+  reader.sendFrame(10 * FRAME);
+  clock.advance(TIMEOUT_MS);
   assertEquals([closed(), reader.isClosed], [[false, false, true, true, false], false]);
 });
 
-Deno.test("a slow client that reads on is not closed, though it holds most and begins no frame", () => {
+Deno.test("a slow reader is not evicted while it makes progress, even as the largest holder", () => {
   const clock = new ManualClock();
-  const room = roomOf(10, clock);
-  const [slow, paused] = [new Line(room), new Line(room)];
-  const beside = paused.sent(2 * FRAME);
-  const long = slow.sent(20 * FRAME);
-  assertEquals(paused.watch().mayMake(), false);
-  const passSweep = (pieceBytes: number) => {
-    long.handOver(pieceBytes);
-    slow.take(FRAME);
-    // A ping that leaves does not show that a client reads all its watches.
-    beside.handOver(4);
-    paused.take(4);
-    clock.pass(TIMEOUT_MS);
+  const budget = createBudget(10, clock);
+  const [slow, paused] = [new FakeConnection(budget), new FakeConnection(budget)];
+  const sibling = paused.sendFrame(2 * FRAME);
+  const long = slow.sendFrame(20 * FRAME);
+  assertEquals(paused.watch().tryReserve(), false);
+  const runSweep = (chunkBytes: number) => {
+    long.commit(chunkBytes);
+    slow.consume(FRAME);
+    // A sent keepalive does not prove that the client reads all its watches.
+    sibling.commit(4);
+    paused.consume(4);
+    clock.advance(TIMEOUT_MS);
   };
-  for (const pieceBytes of [0, 0, FRAME, FRAME]) passSweep(pieceBytes);
+  for (const chunkBytes of [0, 0, FRAME, FRAME]) runSweep(chunkBytes);
   assertEquals([slow.isClosed, paused.isClosed], [false, true]);
-  clock.pass(TIMEOUT_MS);
+  clock.advance(TIMEOUT_MS);
   assertEquals(slow.isClosed, true);
 });
 
-Deno.test("nobody is closed because the store is slow to give the frames", () => {
+Deno.test("a slow store causes no evictions", () => {
   const clock = new ManualClock();
-  const line = new Line(roomOf(4, clock));
-  const watches = Array.from({ length: 5 }, () => line.watch());
-  assertEquals(watches.filter((watch) => watch.mayMake()).length, 4);
-  for (let count = 0; count < 3; count++) clock.pass(TIMEOUT_MS);
+  const connection = new FakeConnection(createBudget(4, clock));
+  const watches = Array.from({ length: 5 }, () => connection.watch());
+  assertEquals(watches.filter((watch) => watch.tryReserve()).length, 4);
+  for (let count = 0; count < 3; count++) clock.advance(TIMEOUT_MS);
   for (const watch of watches) watch.close();
-  clock.pass(TIMEOUT_MS);
-  assertEquals([line.isClosed, clock.timerCount], [false, 0]);
+  clock.advance(TIMEOUT_MS);
+  assertEquals([connection.isClosed, clock.timerCount], [false, 0]);
 });
 
-Deno.test("frames leave the reserve of a client's window free, and nobody is closed for a watch that waits for that", () => {
+Deno.test("frames stay out of the flow-control window's reserve, and waiting for the window causes no evictions", () => {
   const clock = new ManualClock();
-  const room = roomOf(100, clock);
-  const [line, stalled] = [new Line(room), new Line(room)];
-  stalled.sent(2 * FRAME);
-  line.spareBytes = 2 * FRAME;
-  const watches = ["a", "b", "c"].map((name) => line.watch(name));
-  assertEquals(watches.map((watch) => watch.mayMake()), [true, true, false]);
-  line.spareBytes = 0;
-  for (const watch of watches.slice(0, 2)) watch.handOver(FRAME);
-  line.woken.length = 0;
-  line.take(2 * FRAME);
-  for (let i = 0; i < 3; i++) clock.pass(TIMEOUT_MS);
-  assertEquals([line.woken, line.isClosed, stalled.isClosed], [[], false, false]);
-  line.spareBytes = 1;
-  line.take(0);
-  assertEquals(line.woken, ["c"]);
+  const budget = createBudget(100, clock);
+  const [connection, stalled] = [new FakeConnection(budget), new FakeConnection(budget)];
+  stalled.sendFrame(2 * FRAME);
+  connection.spareBytes = 2 * FRAME;
+  const watches = ["a", "b", "c"].map((name) => connection.watch(name));
+  assertEquals(watches.map((watch) => watch.tryReserve()), [true, true, false]);
+  connection.spareBytes = 0;
+  for (const watch of watches.slice(0, 2)) watch.commit(FRAME);
+  connection.woken.length = 0;
+  connection.consume(2 * FRAME);
+  for (let i = 0; i < 3; i++) clock.advance(TIMEOUT_MS);
+  assertEquals([connection.woken, connection.isClosed, stalled.isClosed], [[], false, false]);
+  connection.spareBytes = 1;
+  connection.consume(0);
+  assertEquals(connection.woken, ["c"]);
 });

@@ -1,4 +1,4 @@
-/** What clients with a token can make Deno's server hold. */
+/** Limits on the memory that authenticated clients can pin in Deno's HTTP server. */
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { concat } from "@std/bytes";
 import { Http2Streams } from "../../../src/http/transport/http2_streams.ts";
@@ -21,25 +21,25 @@ const golden = goldenFile(import.meta, expected);
 const TOKEN = { authorization: "x" };
 const HEAD = "HTTP/1.1\r\nHost: localhost\r\nAuthorization: x\r\n";
 const MIB = 1024 * 1024;
-const bytesOf = (text: string) => new TextEncoder().encode(text);
+const encodeText = (text: string) => new TextEncoder().encode(text);
 const hello = () => new Response("hello");
 
-/** A port whose room holds 42 answers that are not taken. */
-function portOf(answer: (request: Request, exchange: Exchange) => Response | Promise<Response>) {
-  const said: string[] = [];
-  const listener = new HttpListener({ answer, close() {} }, {
+/** The backlog budget fits 42 unread responses. */
+function startListener(handle: (request: Request, exchange: Exchange) => Response | Promise<Response>) {
+  const warnings: string[] = [];
+  const listener = new HttpListener({ handle, close() {} }, {
     hostname: HOST,
     port: 0,
     backlogBytes: MIB,
-    isKnown: (request) => request.headers.has("authorization"),
-    onTrouble: (_kind, what) => said.push(what),
+    isAuthenticated: (request) => request.headers.has("authorization"),
+    onWarning: (_kind, message) => warnings.push(message),
   });
   const connect = () => Deno.connect({ hostname: HOST, port: listener.port });
   const url = `http://${HOST}:${listener.port}/`;
-  return { listener, said, url, connect, [Symbol.asyncDispose]: () => listener.close(() => {}) };
+  return { listener, warnings, url, connect, [Symbol.asyncDispose]: () => listener.close(() => {}) };
 }
 
-/** Returns whether all was taken before the connection ended. */
+/** Returns false if the connection closed before everything was written. */
 async function send(connection: Deno.Conn, bytes: Uint8Array): Promise<boolean> {
   try {
     for (let count = 0; count < bytes.length;) count += await connection.write(bytes.subarray(count));
@@ -49,57 +49,57 @@ async function send(connection: Deno.Conn, bytes: Uint8Array): Promise<boolean> 
   }
 }
 
-/** The beginning of a connection that asks so often, and takes no answer. */
-function deafRequests(count: number, headers: Record<string, string> = TOKEN): Uint8Array {
+/** An HTTP/2 preface and `count` requests, with a zero window so that no response body can be sent. */
+function zeroWindowRequests(count: number, headers: Record<string, string> = TOKEN): Uint8Array {
   const requests = Array.from({ length: count }, (_, number) => requestFrames(number, "/", headers));
   return concat([PREFACE, NO_WINDOW_FRAME, ...requests]);
 }
 
-/** Reads until so many answers of HTTP/2 have begun. */
-async function untilHeadsCame(connection: Deno.Conn, count: number): Promise<void> {
+/** Reads until `count` HTTP/2 responses have started. */
+async function untilHeadersReceived(connection: Deno.Conn, count: number): Promise<void> {
   const streams = new Http2Streams();
-  streams.came(deafRequests(count));
-  for (const buffer = new Uint8Array(100); streams.answeredCount < count;) {
+  streams.onRead(zeroWindowRequests(count));
+  for (const buffer = new Uint8Array(100); streams.respondedCount < count;) {
     const length = await connection.read(buffer);
-    assert(length !== null, "the connection has ended");
-    streams.left(buffer.subarray(0, length));
+    assert(length !== null, "connection closed early");
+    streams.onWritten(buffer.subarray(0, length));
   }
 }
 
 const FIRST_REQUESTS = {
   "no body": `GET / ${HEAD}\r\n`,
-  "a body in chunks": `POST / ${HEAD}Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n`,
+  "a chunked body": `POST / ${HEAD}Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n`,
 };
 
 for (const [name, first] of Object.entries(FIRST_REQUESTS)) {
-  testOnLoopback(`what follows a request with ${name} is not read while its answer is made`, async () => {
-    const [asked, late] = [Promise.withResolvers<void>(), Promise.withResolvers<Response>()];
-    await using port = portOf(async (request, exchange) => {
+  testOnLoopback(`bytes pipelined after a request with ${name} are not read until it completes`, async () => {
+    const [received, late] = [Promise.withResolvers<void>(), Promise.withResolvers<Response>()];
+    await using port = startListener(async (request, exchange) => {
       await request.bytes();
-      exchange.bodyCame?.();
-      asked.resolve();
+      exchange.onBodyRead?.();
+      received.resolve();
       return late.promise;
     });
     using client = await port.connect();
-    await send(client, bytesOf(first));
-    await asked.promise;
+    await send(client, encodeText(first));
+    await received.promise;
     let sentMib = 0;
     void (async () => {
       while (sentMib < 128 && await send(client, new Uint8Array(MIB))) sentMib++;
     })();
     for (let seenMib = -1; seenMib < sentMib; await pause(300)) seenMib = sentMib;
     late.resolve(hello());
-    assertLess(sentMib, 64, "more was taken than the buffers of the system hold");
+    assertLess(sentMib, 64, "the server accepted more than the socket buffers hold");
   });
 }
 
 testOnLoopback(
-  "requests in a row that are far ahead all get their answers, with bodies of any kind",
+  "deeply pipelined requests are all served, with any body encoding",
   async () => {
     const lengths: number[] = [];
-    await using port = portOf(async (request, exchange) => {
+    await using port = startListener(async (request, exchange) => {
       lengths.push((await request.bytes()).length);
-      exchange.bodyCame?.();
+      exchange.onBodyRead?.();
       return hello();
     });
     using client = await port.connect();
@@ -107,84 +107,87 @@ testOnLoopback(
     const round = `POST / ${HEAD}Content-Length: ${body.length}\r\n\r\n${body}` +
       `POST / ${HEAD}Transfer-Encoding: chunked\r\n\r\n30000\r\n${body}\r\n0\r\n\r\n` +
       `GET / ${HEAD}Cookie: ${"x".repeat(9_000)}\r\n\r\n`.repeat(10);
-    await send(client, bytesOf(round.repeat(3)));
+    await send(client, encodeText(round.repeat(3)));
     await until(() => lengths.length === 36, "all are served");
     assertEquals(lengths.filter((length) => length > 0), Array(6).fill(body.length));
   },
 );
 
-testOnLoopback("answers that are not taken fill a room, and then each connection has a few", async () => {
-  let count = 0;
-  await using port = portOf(() => (count++, hello()));
-  using stack = new DisposableStack();
-  const first = stack.use(await port.connect());
-  await send(first, deafRequests(43));
-  await untilHeadsCame(first, 43);
-  await send(stack.use(await port.connect()), deafRequests(100));
-  await until(() => port.said.length === 96, "the second is refused");
-  assertEquals(count, 47);
-  const [{ share, bytes = 0, limitBytes } = {}] = port.listener.memory;
-  assertEquals([share, limitBytes, bytes > MIB], ["http_streams", MIB, true]);
-  golden("too-many-requests", port.said[0] ?? "");
-  const client = stack.use(Deno.createHttpClient({ http1: false, http2: true }));
-  for (let i = 0; i < 10; i++) {
-    assertEquals(await (await fetch(port.url, { client, headers: TOKEN })).text(), "hello");
-  }
-  // Who takes its requests back gives the room back.
-  const resets = Array.from({ length: 43 }, (_, number) => resetFrame(number));
-  const more = Array.from({ length: 20 }, (_, number) => requestFrames(43 + number, "/", TOKEN));
-  await send(first, concat(resets));
-  await send(first, concat(more));
-  await until(() => count === 77, "it is served again");
-  assertEquals(port.listener.counts.open, 3);
-});
+testOnLoopback(
+  "once unread responses exhaust the budget, each connection gets only a small reserve",
+  async () => {
+    let count = 0;
+    await using port = startListener(() => (count++, hello()));
+    using stack = new DisposableStack();
+    const first = stack.use(await port.connect());
+    await send(first, zeroWindowRequests(43));
+    await untilHeadersReceived(first, 43);
+    await send(stack.use(await port.connect()), zeroWindowRequests(100));
+    await until(() => port.warnings.length === 96, "the second connection's requests are rejected");
+    assertEquals(count, 47);
+    const [{ pool, bytes = 0, limitBytes } = {}] = port.listener.memory;
+    assertEquals([pool, limitBytes, bytes > MIB], ["http_streams", MIB, true]);
+    golden("too-many-requests", port.warnings[0] ?? "");
+    const client = stack.use(Deno.createHttpClient({ http1: false, http2: true }));
+    for (let i = 0; i < 10; i++) {
+      assertEquals(await (await fetch(port.url, { client, headers: TOKEN })).text(), "hello");
+    }
+    // Resetting streams releases their budget.
+    const resets = Array.from({ length: 43 }, (_, number) => resetFrame(number));
+    const more = Array.from({ length: 20 }, (_, number) => requestFrames(43 + number, "/", TOKEN));
+    await send(first, concat(resets));
+    await send(first, concat(more));
+    await until(() => count === 77, "the first connection is served again");
+    assertEquals(port.listener.counts.open, 3);
+  },
+);
 
-testOnLoopback("strangers and watches take nothing of that room", async () => {
+testOnLoopback("unauthenticated requests and watches are not charged to the backlog", async () => {
   let count = 0;
-  await using port = portOf((request, exchange) => {
+  await using port = startListener((request, exchange) => {
     count++;
     if (!request.headers.has("authorization")) return hello();
     void exchange.whenSent();
     return new Response(new ReadableStream());
   });
-  using stranger = await port.connect();
-  await send(stranger, deafRequests(80, {}));
-  await until(() => count === 80, "the stranger has its answers");
+  using anonymous = await port.connect();
+  await send(anonymous, zeroWindowRequests(80, {}));
+  await until(() => count === 80, "the unauthenticated requests are served");
   using watcher = await port.connect();
-  await send(watcher, deafRequests(100));
-  await until(() => count === 180, "all watches have begun");
+  await send(watcher, zeroWindowRequests(100));
+  await until(() => count === 180, "all watches have started");
   await send(watcher, concat(Array.from({ length: 50 }, (_, at) => requestFrames(100 + at, "/", TOKEN))));
-  await until(() => count === 230, "more have begun");
-  assertEquals(port.said, []);
+  await until(() => count === 230, "more watches have started");
+  assertEquals(port.warnings, []);
 });
 
-testOnLoopback("a client who sends empty frames is closed, though it has a token", async () => {
-  await using port = portOf(hello);
+testOnLoopback("a flood of empty frames closes even an authenticated connection", async () => {
+  await using port = startListener(hello);
   using client = await port.connect();
   void send(client, concat([PREFACE, NO_WINDOW_FRAME, endlessRequest("/", TOKEN, 10_000)]));
-  await until(() => port.said.length > 0, "it is closed");
-  golden("control-frame-flood", port.said[0]!);
+  await until(() => port.warnings.length > 0, "the connection is closed");
+  golden("control-frame-flood", port.warnings[0]!);
 });
 
-Deno.test("the window of a connection is followed, however its frames are cut; a narrow one has no reserve", () => {
-  const asking = requestFrames(0, "/", {}, new Uint8Array(100));
+Deno.test("the flow-control window is tracked across any fragmentation, and a small window has no reserve", () => {
+  const request = requestFrames(0, "/", {}, new Uint8Array(100));
   const bytes = concat([
     PREFACE,
     WIDE_STREAMS_FRAME,
     windowFrame(5 * MIB - 65_535),
-    asking,
+    request,
     windowFrame(MIB, 0),
     windowFrame(7),
   ]);
-  for (const pieceBytes of [1, 2, 5, 11, bytes.length]) {
+  for (const chunkBytes of [1, 2, 5, 11, bytes.length]) {
     const streams = new Http2Streams();
-    for (let at = 0; at < bytes.length; at += pieceBytes) streams.came(bytes.subarray(at, at + pieceBytes));
-    streams.left(asking); // as an answer, it has 100 B of data too
+    for (let at = 0; at < bytes.length; at += chunkBytes) streams.onRead(bytes.subarray(at, at + chunkBytes));
+    streams.onWritten(request); // doubles as a response with 100 B of data
     assertEquals(streams.spareBytes, 5 * MIB + 7 - 100 - 192 * 1024);
   }
   for (const half of [WIDE_STREAMS_FRAME, windowFrame(5 * MIB)]) {
     const streams = new Http2Streams();
-    streams.came(concat([PREFACE, half]));
+    streams.onRead(concat([PREFACE, half]));
     assertEquals(streams.spareBytes, Infinity);
   }
 });

@@ -1,16 +1,16 @@
-/** What the relay before Deno's server keeps from it, and that real clients notice nothing of it. */
+/** The relay shields Deno's HTTP server from floods and is transparent to normal clients. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { concat } from "@std/bytes";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { type Exchange, HttpListener } from "../../../src/http/mod.ts";
 import { Handshakes } from "../../../src/http/transport/connections.ts";
-import { Refusal } from "../../../src/http/http_error.ts";
+import { HttpError } from "../../../src/http/http_error.ts";
 import { Relay } from "../../../src/http/transport/relay.ts";
 import { RELAY_HOST, SocketPairs } from "../../../src/http/transport/socket_pairs.ts";
-import { StrangerBytes } from "../../../src/http/transport/unauthenticated_bytes.ts";
+import { UnauthenticatedBytes } from "../../../src/http/transport/unauthenticated_bytes.ts";
 import { endlessRequest, NO_WINDOW_FRAME, PING_FRAME, PREFACE } from "../../chaos/http2_frames.ts";
 import { HOST, pause, testOnLoopback, until } from "../../node/loopback.ts";
-import { certified, CLUSTER, HOME } from "../../platform/deno/certificates.ts";
+import { CLUSTER, issueCertificate, TRUSTED_CA } from "../../platform/deno/certificates.ts";
 import { NUMBERS, redact } from "../../node/redact.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/relay.golden" with { type: "text" };
@@ -18,38 +18,37 @@ import expected from "./testdata/relay.golden" with { type: "text" };
 const golden = goldenFile(import.meta, expected);
 
 const TOKEN = { authorization: "x" };
-const bytesOf = (text: string) => new TextEncoder().encode(text);
+const encodeText = (text: string) => new TextEncoder().encode(text);
 
-type Answer = (request: Request, exchange: Exchange) => Response | Promise<Response>;
+type Handler = (request: Request, exchange: Exchange) => Response | Promise<Response>;
 
-/** A port that knows whoever sends `TOKEN`. `said` is what it has logged. */
-async function portOf(
-  answer: Answer,
+/** Starts a listener that authenticates `TOKEN` and records its warnings. */
+async function startListener(
+  handle: Handler,
   { hasTls = false, frameTimeoutMs = 60_000, httpConnections = DEFAULT_LIMITS.httpConnections } = {},
 ) {
-  const said: string[] = [];
-  const listener = new HttpListener({ answer, close() {} }, {
+  const warnings: string[] = [];
+  const listener = new HttpListener({ handle, close() {} }, {
     hostname: HOST,
     port: 0,
     limits: { ...DEFAULT_LIMITS, frameTimeoutMs, httpConnections },
-    certificate: hasTls ? await certified({ cluster: CLUSTER, node: 1 }) : undefined,
-    isKnown: (request) => request.headers.has("authorization"),
-    onTrouble: (_kind, what) => said.push(what),
+    certificate: hasTls ? await issueCertificate({ cluster: CLUSTER, node: 1 }) : undefined,
+    isAuthenticated: (request) => request.headers.has("authorization"),
+    onWarning: (_kind, message) => warnings.push(message),
   });
   const url = hasTls ? `https://localhost:${listener.port}/` : `http://${HOST}:${listener.port}/`;
   const connect = () => Deno.connect({ hostname: HOST, port: listener.port });
-  return { listener, said, url, connect, [Symbol.asyncDispose]: () => listener.close(() => {}) };
+  return { listener, warnings, url, connect, [Symbol.asyncDispose]: () => listener.close(() => {}) };
 }
 
-/** Sends all, or as much as is taken before the connection ends. */
+/** Writes until done or the connection closes. */
 async function send(connection: Deno.Conn, bytes: Uint8Array): Promise<void> {
   try {
     for (let count = 0; count < bytes.length;) count += await connection.write(bytes.subarray(count));
   } catch { /* it was closed */ }
 }
 
-/** All that comes until the connection ends. */
-async function rest(connection: Deno.Conn): Promise<string> {
+async function readRemaining(connection: Deno.Conn): Promise<string> {
   const buffer = new Uint8Array(4_096);
   for (let text = "";;) {
     const count = await connection.read(buffer).catch(() => null);
@@ -58,221 +57,242 @@ async function rest(connection: Deno.Conn): Promise<string> {
   }
 }
 
-const WAYS = [false, true].flatMap((hasTls) => [false, true].map((http2) => ({ hasTls, http2 })));
-const inEachWay = (run: (way: typeof WAYS[number]) => Promise<void>) => Promise.all(WAYS.map(run));
-const clientOf = (http2: boolean) => Deno.createHttpClient({ http1: !http2, http2, caCerts: [HOME.cert] });
+const TRANSPORTS = [false, true].flatMap((hasTls) => [false, true].map((http2) => ({ hasTls, http2 })));
+const forEachTransport = (run: (transport: typeof TRANSPORTS[number]) => Promise<void>) =>
+  Promise.all(TRANSPORTS.map(run));
+const createClient = (http2: boolean) =>
+  Deno.createHttpClient({ http1: !http2, http2, caCerts: [TRUSTED_CA.cert] });
 
 const FLOODS = {
   "empty frames": concat([PREFACE, NO_WINDOW_FRAME, endlessRequest("/", {}, 130_000)]),
-  "requests behind one that waits": bytesOf("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(33_000)),
+  "pipelined requests": encodeText("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(33_000)),
 };
 
 for (const [name, flood] of Object.entries(FLOODS)) {
-  testOnLoopback(`a stranger who sends ${name} is closed, for Deno would keep them all`, async () => {
-    const late = Promise.withResolvers<Response>();
-    await using port = await portOf(() => late.promise);
-    using stranger = await port.connect();
-    void send(stranger, flood);
-    await until(() => port.said.length > 0, "it is closed");
-    golden("unauthenticated-flood", port.said);
-    await rest(stranger);
-    late.resolve(new Response());
-  });
+  testOnLoopback(
+    `an unauthenticated flood of ${name}, which Deno would buffer, closes the connection`,
+    async () => {
+      const late = Promise.withResolvers<Response>();
+      await using port = await startListener(() => late.promise);
+      using anonymous = await port.connect();
+      void send(anonymous, flood);
+      await until(() => port.warnings.length > 0, "the connection is closed");
+      golden("unauthenticated-flood", port.warnings);
+      await readRemaining(anonymous);
+      late.resolve(new Response());
+    },
+  );
 }
 
 testOnLoopback(
-  "strangers who each send little meet the limit for all, and a probe does not",
+  "many small unauthenticated senders hit the shared limit without evicting a probe",
   async () => {
-    await using port = await portOf(() => new Response("hello"));
+    await using port = await startListener(() => new Response("hello"));
     using stack = new DisposableStack();
-    const client = stack.use(clientOf(false));
+    const client = stack.use(createClient(false));
     const probe = async () => assertEquals(await (await fetch(port.url, { client })).text(), "hello");
     await probe();
     const flood = concat([PREFACE, NO_WINDOW_FRAME, endlessRequest("/", {}, 3_000)]);
     for (let i = 0; i < 50; i++) await send(stack.use(await port.connect()), flood);
-    // Each has sent 27 KB, and 38 of those fit into a MiB.
-    await until(() => port.listener.counts.closed.capacity >= 12, "the others are closed");
-    golden("unauthenticated-connections", redact(port.said[0] ?? "", NUMBERS));
+    // Each sent 27 KB, so 38 fit in 1 MiB.
+    await until(() => port.listener.counts.closed.capacity >= 12, "the excess connections are closed");
+    golden("unauthenticated-connections", redact(port.warnings[0] ?? "", NUMBERS));
     await probe();
     assertEquals(port.listener.counts.accepted, 51);
   },
 );
 
-Deno.test("of the strangers, those go who have sent or asked most, and who is forgotten does not count", () => {
+Deno.test("UnauthenticatedBytes evicts the costliest connection by bytes and requests, ignoring removed ones", () => {
   const closed: string[] = [];
-  const bytes = new StrangerBytes<{ name: string }>(({ name }) => closed.push(name));
-  const [known, talker, asker, probe] = [{ name: "k" }, { name: "t" }, { name: "a" }, { name: "p" }];
-  bytes.note(known, 900_000, 1);
-  bytes.forget(known);
-  bytes.note(talker, 300_000, 1);
-  bytes.note(talker, 400_000, 1);
-  bytes.note(asker, 15_000, 4_000);
+  const bytes = new UnauthenticatedBytes<{ name: string }>(({ name }) => closed.push(name));
+  const [authenticated, heavySender, requester, probe] = [
+    { name: "authenticated" },
+    { name: "heavySender" },
+    { name: "requester" },
+    { name: "probe" },
+  ];
+  bytes.record(authenticated, 900_000, 1);
+  bytes.remove(authenticated);
+  bytes.record(heavySender, 300_000, 1);
+  bytes.record(heavySender, 400_000, 1);
+  bytes.record(requester, 15_000, 4_000);
   assertEquals(closed, []);
-  bytes.note(probe, 200_000, 1);
-  assertEquals(closed, ["a"]);
+  bytes.record(probe, 200_000, 1);
+  assertEquals(closed, ["requester"]);
 });
 
 testOnLoopback(
-  "a client with a token sends and gets any number of bytes, from its first request on",
+  "an authenticated client has no byte limit, even on its first request",
   async () => {
     const body = Uint8Array.from({ length: 3_000_000 }, (_, i) => i % 251);
-    await inEachWay(async ({ hasTls, http2 }) => {
-      await using port = await portOf(async (request) => new Response(await request.bytes()), { hasTls });
-      using client = clientOf(http2);
+    await forEachTransport(async ({ hasTls, http2 }) => {
+      await using port = await startListener(async (request) => new Response(await request.bytes()), {
+        hasTls,
+      });
+      using client = createClient(http2);
       const echo = await (await fetch(port.url, { client, method: "POST", headers: TOKEN, body })).bytes();
       assert(echo.length === body.length && echo.every((byte, i) => byte === body[i]));
-      assertEquals(port.said, []);
+      assertEquals(port.warnings, []);
     });
   },
 );
 
-testOnLoopback("a long request without a token still gets its refusal", async () => {
-  await inEachWay(async ({ hasTls, http2 }) => {
-    await using port = await portOf(() => new Response("no", { status: 401 }), { hasTls });
-    using client = clientOf(http2);
+testOnLoopback("a large unauthenticated request still receives its 401", async () => {
+  await forEachTransport(async ({ hasTls, http2 }) => {
+    await using port = await startListener(() => new Response("no", { status: 401 }), { hasTls });
+    using client = createClient(http2);
     const response = await fetch(port.url, { client, method: "POST", body: new Uint8Array(800_000) });
     assertEquals([response.status, await response.text()], [401, "no"]);
   });
 });
 
-testOnLoopback("a probe that keeps its connection gets every answer, on new ones", async () => {
-  await inEachWay(async ({ hasTls, http2 }) => {
-    await using port = await portOf(() => new Response("hello"), { hasTls });
-    using client = clientOf(http2);
+testOnLoopback("a keep-alive probe gets every response while its connections are recycled", async () => {
+  await forEachTransport(async ({ hasTls, http2 }) => {
+    await using port = await startListener(() => new Response("hello"), { hasTls });
+    using client = createClient(http2);
     for (let i = 0; i < 30; i++) {
       const headers = { cookie: `${i}`.padEnd(3_000, "!") };
       assertEquals(await (await fetch(port.url, { client, headers })).text(), "hello");
     }
     assert(port.listener.counts.accepted > 2);
-    assertEquals(port.said, []);
+    assertEquals(port.warnings, []);
   });
 });
 
 testOnLoopback(
-  "a browser gets all files of a page at once, though each request has long cookies",
+  "a browser can fetch all assets concurrently with large cookies",
   async () => {
-    await using port = await portOf(() => new Response("hello"), { hasTls: true });
-    using client = clientOf(true);
+    await using port = await startListener(() => new Response("hello"), { hasTls: true });
+    using client = createClient(true);
     await Promise.all(Array.from({ length: 20 }, async (_, i) => {
       const headers = { cookie: `${i}`.padEnd(12_000, "!") };
       assertEquals(await (await fetch(port.url, { client, headers })).text(), "hello");
     }));
-    assertEquals(port.said, []);
+    assertEquals(port.warnings, []);
   },
 );
 
-testOnLoopback("many probes are sent away before they fill the room of all", async () => {
-  await using port = await portOf(() => new Response("hello"));
+testOnLoopback("probe connections are recycled before they exhaust the shared budget", async () => {
+  await using port = await startListener(() => new Response("hello"));
   using probes = new DisposableStack();
   for (let i = 0; i < 80; i++) {
-    const client = probes.use(clientOf(false));
+    const client = probes.use(createClient(false));
     const headers = { cookie: "x".repeat(15_000) };
     assertEquals(await (await fetch(port.url, { client, headers })).text(), "hello");
   }
-  assertEquals(port.said, []);
+  assertEquals(port.warnings, []);
 });
 
-testOnLoopback("the longest head gets its answer, and not much more is read without a request", async () => {
-  await using port = await portOf(() => new Response("hello"));
-  using client = clientOf(false);
+testOnLoopback("maximum-size headers are served, and little more is read without a request", async () => {
+  await using port = await startListener(() => new Response("hello"));
+  using client = createClient(false);
   const headers = { ...TOKEN, cookie: "x".repeat(60_000) };
   assertEquals(await (await fetch(port.url, { client, headers })).text(), "hello");
-  using stranger = await port.connect();
-  void send(stranger, concat([PREFACE, ...Array(10_000).fill(PING_FRAME)]));
-  // Each ping is answered with as many bytes.
+  using anonymous = await port.connect();
+  void send(anonymous, concat([PREFACE, ...Array(10_000).fill(PING_FRAME)]));
+  // A ping's acknowledgement has the same size, so it measures what was read.
   const buffer = new Uint8Array(100_000);
   let count = 0;
-  while (count < 80_000) count += await stranger.read(buffer) ?? Infinity;
+  while (count < 80_000) count += await anonymous.read(buffer) ?? Infinity;
   const more = (async () => {
-    while (count < Infinity) count += await stranger.read(buffer).catch(() => null) ?? Infinity;
+    while (count < Infinity) count += await anonymous.read(buffer).catch(() => null) ?? Infinity;
   })();
   await pause(200);
-  assert(count < 90_000, `${count} B were answered`);
+  assert(count < 90_000, `${count} B were acknowledged`);
   await port.listener.close(() => {});
   await more;
 });
 
-const ANSWERS: Record<string, Answer> = {
-  "made at once": () => new Response("hello"),
-  "made later": () => Promise.resolve(new Response("hello")),
-  "a refusal": () => Promise.reject(new Refusal("unauthenticated", "no")),
+const HANDLERS: Record<string, Handler> = {
+  "synchronous": () => new Response("hello"),
+  "asynchronous": () => Promise.resolve(new Response("hello")),
+  "a rejection": () => Promise.reject(new HttpError("unauthenticated", "no")),
 };
 
-for (const [name, answer] of Object.entries(ANSWERS)) {
-  testOnLoopback(`the last answer to a stranger says that it is the last, if it is ${name}`, async () => {
-    await using port = await portOf(answer);
-    using probe = await port.connect();
-    await send(probe, bytesOf(`GET / HTTP/1.1\r\nHost: localhost\r\nCookie: ${"x".repeat(17_000)}\r\n\r\n`));
-    assertMatch(await rest(probe), /\r\nconnection: close\r\n/i);
-  });
+for (const [name, handle] of Object.entries(HANDLERS)) {
+  testOnLoopback(
+    `the last response to an unauthenticated client has Connection: close if it is ${name}`,
+    async () => {
+      await using port = await startListener(handle);
+      using probe = await port.connect();
+      await send(
+        probe,
+        encodeText(`GET / HTTP/1.1\r\nHost: localhost\r\nCookie: ${"x".repeat(17_000)}\r\n\r\n`),
+      );
+      assertMatch(await readRemaining(probe), /\r\nconnection: close\r\n/i);
+    },
+  );
 }
 
-testOnLoopback("a request has the address of its client, and not that of the relay", async () => {
+testOnLoopback("a request has the client's address, not the relay's", async () => {
   if (Deno.build.os !== "linux") return console.warn("ignored: only Linux has the address 127.0.0.2");
-  await using port = await portOf((_request, { peerHost }) => new Response(peerHost));
+  await using port = await startListener((_request, { peerHost }) => new Response(peerHost));
   using client = Deno.createHttpClient({ localAddress: "127.0.0.2" });
   assertEquals(await (await fetch(port.url, { client })).text(), "127.0.0.2");
 });
 
-testOnLoopback("a port that closes lets a long answer leave to its last byte", async () => {
-  const asked = Promise.withResolvers<void>();
-  await using port = await portOf(() => (asked.resolve(), new Response("x".repeat(100_000) + "end")));
+testOnLoopback("closing the listener drains a large response", async () => {
+  const received = Promise.withResolvers<void>();
+  await using port = await startListener(
+    () => (received.resolve(), new Response("x".repeat(100_000) + "end")),
+  );
   using client = await port.connect();
-  await send(client, bytesOf("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"));
-  await asked.promise;
+  await send(client, encodeText("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"));
+  await received.promise;
   await port.listener.close(() => {});
-  assertMatch(await rest(client), /\r\n\r\nx{100000}end$/);
+  assertMatch(await readRemaining(client), /\r\n\r\nx{100000}end$/);
 });
 
-testOnLoopback("each pair gets its own two ends, and another program that connects gets none", async () => {
+testOnLoopback("SocketPairs matches the ends of each pair and rejects outside connections", async () => {
   const pairs = new SocketPairs(() => {});
   using stack = new DisposableStack();
   stack.defer(() => pairs.close());
   const connect = async () => stack.use(await Deno.connect({ hostname: RELAY_HOST, port: pairs.port }));
   await Promise.all(Array.from({ length: 40 }, async (_, number) => {
-    if (number % 2 === 0) return assertEquals(await rest(await connect()), "");
+    if (number % 2 === 0) return assertEquals(await readRemaining(await connect()), "");
     const far = Promise.withResolvers<Deno.Conn>();
     const near = await pairs.open(far.resolve);
     const socket = stack.use(await far.promise);
-    await send(near.socket, bytesOf(`${number}`));
+    await send(near.socket, encodeText(`${number}`));
     near.close();
-    assertEquals(await rest(socket), `${number}`);
+    assertEquals(await readRemaining(socket), `${number}`);
   }));
 });
 
 testOnLoopback(
-  "strangers with TLS who take nothing keep no client out after they were closed",
+  "evicted TLS connections that never read do not lock out new clients",
   async () => {
     let chunkCount = 0;
     const pull = (
       body: ReadableStreamDefaultController,
     ) => (chunkCount++, body.enqueue(new Uint8Array(65_536)));
-    const answer: Answer = ({ method }) =>
+    const handle: Handler = ({ method }) =>
       new Response(method === "GET" ? new ReadableStream({ pull }) : "hello");
-    await using port = await portOf(answer, { hasTls: true, httpConnections: 1 });
-    using strangers = new DisposableStack();
-    // Each takes the place of the one before, whose goodbye cannot leave. The port keeps four of those.
+    await using port = await startListener(handle, { hasTls: true, httpConnections: 1 });
+    using anonymousClients = new DisposableStack();
+    // Each evicts the previous one, whose close_notify cannot be sent. The listener keeps four such
+    // connections.
     for (let i = 0; i < 6; i++) {
-      const options = { hostname: "localhost", caCerts: [HOME.cert] };
-      const stranger = strangers.use(await Deno.startTls(await port.connect(), options));
+      const options = { hostname: "localhost", caCerts: [TRUSTED_CA.cert] };
+      const anonymous = anonymousClients.use(await Deno.startTls(await port.connect(), options));
       let seenCount = chunkCount;
-      await send(stranger, bytesOf("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"));
-      await until(() => chunkCount > seenCount, "its answer begins");
+      await send(anonymous, encodeText("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"));
+      await until(() => chunkCount > seenCount, "the response starts");
       while (seenCount < chunkCount) {
         seenCount = chunkCount;
         await pause(100);
       }
     }
-    using client = clientOf(false);
+    using client = createClient(false);
     assertEquals(await (await fetch(port.url, { client, method: "POST" })).text(), "hello");
   },
 );
 
-Deno.test("of too many goodbyes that cannot leave, the oldest is closed", () => {
+Deno.test("the oldest stalled TLS shutdown is closed when there are too many", () => {
   const handshakes = new Handshakes({ ...DEFAULT_LIMITS, httpConnections: 1 });
   const closed: number[] = [];
   for (let i = 0; i < 6; i++) {
-    handshakes.end({ closeWrite: () => new Promise(() => {}), close: () => void closed.push(i) });
+    handshakes.shutdown({ closeWrite: () => new Promise(() => {}), close: () => void closed.push(i) });
   }
   assertEquals(closed, [0, 1]);
   handshakes.close();
@@ -280,9 +300,9 @@ Deno.test("of too many goodbyes that cannot leave, the oldest is closed", () => 
 });
 
 testOnLoopback(
-  "pairs that lack descriptors at the same moment make room once, and not once each",
+  "simultaneous EMFILE errors shed connections only once",
   async () => {
-    await using port = await portOf(() => new Response("hello"));
+    await using port = await startListener(() => new Response("hello"));
     using stack = new DisposableStack();
     const silent = [];
     for (let i = 0; i < 200; i++) silent.push(stack.use(await port.connect()));
@@ -290,81 +310,84 @@ testOnLoopback(
     const { connect } = Deno;
     stack.defer(() => Object.assign(Deno, { connect }));
     const shortage = Promise.withResolvers<never>();
-    let askedCount = 0;
-    Object.assign(Deno, { connect: () => (askedCount++, shortage.promise) });
-    for (const connection of silent.slice(-3)) await send(connection, bytesOf("G"));
-    await until(() => askedCount === 3, "each wants its pair");
+    let connectCount = 0;
+    Object.assign(Deno, { connect: () => (connectCount++, shortage.promise) });
+    for (const connection of silent.slice(-3)) await send(connection, encodeText("G"));
+    await until(() => connectCount === 3, "each connection requests a socket pair");
     shortage.reject(Object.assign(new Error("too many open files"), { code: "EMFILE" }));
-    await until(() => port.listener.counts.closed.capacity > 0, "room is made");
+    await until(() => port.listener.counts.closed.capacity > 0, "connections are shed");
     assertEquals(port.listener.counts.closed.capacity, 64);
   },
 );
 
 testOnLoopback(
-  "after a long request without a token, the next request is served",
+  "the next request is served after a large unauthenticated one",
   async () => {
-    await inEachWay(async ({ hasTls, http2 }) => {
-      await using port = await portOf(() => new Response("hello"), { hasTls, frameTimeoutMs: 5_000 });
-      using client = clientOf(http2);
+    await forEachTransport(async ({ hasTls, http2 }) => {
+      await using port = await startListener(() => new Response("hello"), { hasTls, frameTimeoutMs: 5_000 });
+      using client = createClient(http2);
       await (await fetch(port.url, { client, method: "POST", body: new Uint8Array(60_000) })).text();
-      await pause(200); // the rest is on its way by now
+      await pause(200); // let the rest of the body be sent
       assertEquals(await (await fetch(port.url, { client, headers: TOKEN })).text(), "hello");
     });
   },
 );
 
 testOnLoopback(
-  "a probe with tiny requests is sent away too, before a few of them fill the room of all",
+  "a probe's connection is also recycled after many tiny requests",
   async () => {
-    await using port = await portOf(() => new Response("hello"));
-    using client = clientOf(true);
+    await using port = await startListener(() => new Response("hello"));
+    using client = createClient(true);
     for (let i = 0; i < 150; i++) assertEquals(await (await fetch(port.url, { client })).text(), "hello");
-    assertEquals([port.listener.counts.accepted, port.said], [2, []]);
+    assertEquals([port.listener.counts.accepted, port.warnings], [2, []]);
   },
 );
 
-testOnLoopback("a client that ends its side without the goodbye of TLS still gets its answer", async () => {
-  let [readCount, answer] = [0, ""];
+testOnLoopback("a client that half-closes without a TLS close_notify still gets its response", async () => {
+  let [readCount, response] = [0, ""];
   const client = {
     remoteAddr: {},
     read: () => readCount++ === 0 ? Promise.resolve(1) : Promise.reject(new Deno.errors.UnexpectedEof()),
-    write: (bytes: Uint8Array) => (answer += new TextDecoder().decode(bytes), Promise.resolve(bytes.length)),
+    write: (
+      bytes: Uint8Array,
+    ) => (response += new TextDecoder().decode(bytes), Promise.resolve(bytes.length)),
   };
   const pairs = new SocketPairs(() => {});
   const ended = Promise.withResolvers<void>();
-  new Relay(client as unknown as Deno.Conn).begin(pairs, {
-    room: () => 1,
-    came() {},
-    hangUp() {},
-    serve: (far) => void rest(far).then(() => send(far, bytesOf("hello"))).then(() => far.close()),
-    failed: ended.reject,
-    ended: ended.resolve,
+  new Relay(client as unknown as Deno.Conn).start(pairs, {
+    readAllowance: () => 1,
+    onRead() {},
+    closeClient() {},
+    serve: (far) =>
+      void readRemaining(far).then(() => send(far, encodeText("hello"))).then(() => far.close()),
+    onError: ended.reject,
+    onClose: ended.resolve,
   });
   await ended.promise.finally(() => pairs.close());
-  assertEquals(answer, "hello");
+  assertEquals(response, "hello");
 });
 
-testOnLoopback("a connection that ends with an error of HTTP leaves nothing behind in Deno", async () => {
+testOnLoopback("an HTTP protocol error leaks no Deno resource", async () => {
   const { core } = Reflect.get(Deno, Reflect.get(Deno, "internal"));
   const before = core.resources();
   const serverCount = () =>
     Object.entries(core.resources()).filter(([id, kind]) => kind === "http" && !(id in before)).length;
-  await using port = await portOf(() => new Response("hello"));
-  using stranger = await port.connect();
-  await send(stranger, PREFACE);
-  await until(() => serverCount() === 1, "it has its server");
-  await send(stranger, new Uint8Array(9)); // a frame of data that belongs to no request
-  await rest(stranger);
-  await until(() => serverCount() === 0, "its server is gone");
+  await using port = await startListener(() => new Response("hello"));
+  using anonymous = await port.connect();
+  await send(anonymous, PREFACE);
+  await until(() => serverCount() === 1, "the server resource is created");
+  await send(anonymous, new Uint8Array(9)); // a DATA frame on stream 0
+  await readRemaining(anonymous);
+  await until(() => serverCount() === 0, "the server resource is released");
 });
 
-testOnLoopback("an answer that is under way when the port closes says that it is the last", async () => {
-  const [asked, late] = [Promise.withResolvers<void>(), Promise.withResolvers<Response>()];
-  await using port = await portOf(() => (asked.resolve(), late.promise));
+testOnLoopback("a response pending at shutdown has Connection: close", async () => {
+  const [received, late] = [Promise.withResolvers<void>(), Promise.withResolvers<Response>()];
+  await using port = await startListener(() => (received.resolve(), late.promise));
   using client = await port.connect();
-  await send(client, bytesOf("GET / HTTP/1.1\r\nHost: localhost\r\nAuthorization: x\r\n\r\n"));
-  await asked.promise;
+  await send(client, encodeText("GET / HTTP/1.1\r\nHost: localhost\r\nAuthorization: x\r\n\r\n"));
+  await received.promise;
   void port.listener.close(() => {});
   late.resolve(new Response("hello"));
-  assertMatch(await rest(client), /\r\nconnection: close\r\n/i);
+  assertMatch(await readRemaining(client), /\r\nconnection: close\r\n/i);
 });

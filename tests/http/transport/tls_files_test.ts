@@ -1,27 +1,27 @@
-/** Real nodes whose files for TLS change under them. */
+/** Reloading TLS files on running nodes. */
 import { fileURLToPath } from "node:url";
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { TlsFiles } from "../../../bench/tls_files.ts";
 import { clusterToml } from "../../../src/cli/commands/demo/local_cluster.ts";
 import { parseClusterConfig } from "../../../src/config/mod.ts";
-import { databaseIdOf } from "../../../src/http/kv_connect/mod.ts";
+import { deriveDatabaseId } from "../../../src/http/kv_connect/mod.ts";
 import { startNode } from "../../../src/server/mod.ts";
 import type { Log } from "../../../src/node/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../../chaos/registration.ts";
-import { eventually, PATIENCE_MS } from "../../chaos/waiting.ts";
-import { bytesOf, SET_A } from "../test_server.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../../chaos/waiting.ts";
+import { fromHex, SET_A } from "../test_gateway.ts";
 import { writeTokens } from "../token_files.ts";
 
 const HOST = "127.0.0.1";
 
-testOnProcesses("a node hands on writes of Deno KV although its new ca.pem cannot be used", async () => {
+testOnProcesses("a node still forwards Deno KV writes after ca.pem becomes invalid", async () => {
   await using stack = new AsyncDisposableStack();
   const folder = Deno.makeTempDirSync({ prefix: "drafty-tls-" });
   stack.defer(() => Deno.removeSync(folder, { recursive: true }));
   const tls = new TlsFiles(folder);
-  await tls.addAuthority();
-  await tls.certify(2);
+  await tls.addCa();
+  await tls.issueNodeCertificates(2);
   const ports = freePorts(HOST, 6);
   const nodes = [1, 2].map((id) => {
     const [peer, client, http] = ports.slice(3 * id - 3);
@@ -37,40 +37,40 @@ testOnProcesses("a node hands on writes of Deno KV although its new ca.pem canno
       config,
       node,
       dataDirectory: `${folder}/${node}`,
-      isNewCluster: true,
+      newCluster: true,
       log,
     });
     stack.defer(() => running.stop());
   }
   using client = Deno.createHttpClient({ caCerts: [tls.ca] });
   Deno.writeTextFileSync(`${folder}/tls/ca.pem`, "");
-  await eventually("both nodes to keep their certificates", PATIENCE_MS, () => levels.length >= 2);
+  await eventually("both certificate reloads to fail", WAIT_TIMEOUT_MS, () => levels.length >= 2);
   assertEquals(new Set(levels), new Set(["warn"]));
   const headers = {
     authorization: "Bearer any",
     "x-denokv-version": "3",
-    "x-denokv-database-id": await databaseIdOf("local"),
+    "x-denokv-database-id": await deriveDatabaseId("local"),
   };
-  // One of the two does not lead.
+  // One of the two is a follower.
   for (const port of [ports[2], ports[5]]) {
     const url = `https://localhost:${port}/kv/atomic_write`;
-    const response = await fetch(url, { method: "POST", headers, body: bytesOf(SET_A), client });
+    const response = await fetch(url, { method: "POST", headers, body: fromHex(SET_A), client });
     const text = await response.text();
     assertEquals(response.status, 200, text);
   }
 });
 
-testOnProcesses("a node follows its relative files when the program goes to another directory", async () => {
+testOnProcesses("files with relative paths are still reloaded after chdir", async () => {
   using stack = new DisposableStack();
   const folder = Deno.makeTempDirSync({ prefix: "drafty-tls-" });
   stack.defer(() => Deno.removeSync(folder, { recursive: true }));
   const tls = new TlsFiles(folder);
-  await tls.addAuthority();
-  await tls.certify(1);
-  await writeTokens(`${folder}/tokens.toml`, [{ name: "shop", role: "write", token: "taken back" }]);
+  await tls.addCa();
+  await tls.issueNodeCertificates(1);
+  await writeTokens(`${folder}/tokens.toml`, [{ name: "shop", role: "write", token: "revoked" }]);
   const access = '[access]\ntokens = "tokens.toml"\n';
   const toml = `${clusterToml(1, freePorts(HOST, 2))}\n${tls.table.replaceAll(`${folder}/`, "")}${access}`;
-  // In a process of its own: the tests of other files share the directory of this one.
+  // Use a subprocess, because other test files share this process's working directory.
   const program = `
     import { parseClusterConfig, startNode } from "${import.meta.resolve("../../../mod.ts")}";
     const [tokens, certificate] = [Promise.withResolvers(), Promise.withResolvers()];
@@ -87,7 +87,7 @@ testOnProcesses("a node follows its relative files when the program goes to anot
     console.log(await tokens.promise, await certificate.promise);
     await node.stop();`;
   const args = ["eval", "--config", fileURLToPath(import.meta.resolve("../../../deno.json")), program];
-  const signal = AbortSignal.timeout(PATIENCE_MS);
+  const signal = AbortSignal.timeout(WAIT_TIMEOUT_MS);
   const { stdout, stderr } = await new Deno.Command(Deno.execPath(), { args, cwd: folder, signal }).output();
   const text = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes)).join("");
   assertStringIncludes(text, "tokens_reloaded 0 certificate_reloaded");

@@ -1,4 +1,4 @@
-/** The page of a real node, as a browser fetches it. */
+/** The dashboard of a real node, over HTTP. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { testOnLoopback } from "../../node/loopback.ts";
 import { HttpCluster, HttpNode } from "../http_node.ts";
@@ -12,7 +12,7 @@ const ASSETS = new URL("../../../src/http/ui/assets/", import.meta.url);
 const AS_BROWSER = { headers: { accept: "text/html,application/xhtml+xml" } };
 
 testOnLoopback(
-  "the page and all that it is made of come from the node, and nothing may come from elsewhere",
+  "the node serves all dashboard assets, and the CSP forbids other sources",
   async () => {
     await using node = await HttpNode.start();
     const page = await node.fetch("/", AS_BROWSER);
@@ -23,25 +23,25 @@ testOnLoopback(
       name !== "index.html"
     );
     for (const name of files) {
-      const { status, text } = await node.get(`/page/${name}`);
+      const { status, text } = await node.get(`/dashboard/${name}`);
       assertEquals([status, text], [200, await Deno.readTextFile(new URL(name, ASSETS))], name);
     }
-    assertEquals((await node.get("/page/none.js")).status, 404);
+    assertEquals((await node.get("/dashboard/none.js")).status, 404);
   },
 );
 
-testOnLoopback("a node draws a picture of its cluster, with members that never answered", async () => {
-  await using node = await HttpNode.start(2, { adviseOnCluster: ({ code }) => `our words for ${code}` });
-  const { nodes, clusterId, sentences } = JSON.parse((await node.get("/page/picture")).text);
-  assertMatch(sentences.at(-1), /our words for onlyStaleReads/);
-  assertEquals(clusterId, "sight");
+testOnLoopback("the overview includes unreachable members", async () => {
+  await using node = await HttpNode.start(2, { adviseOnCluster: ({ code }) => `custom advice for ${code}` });
+  const { nodes, clusterId, explanation } = JSON.parse((await node.get("/dashboard/overview")).text);
+  assertMatch(explanation.at(-1), /custom advice for onlyStaleReads/);
+  assertEquals(clusterId, "local");
   assertEquals(nodes.map((one: { report: unknown }) => one.report !== null), [true, false]);
-  assertEquals(nodes[0].silence, "");
-  golden("unreachable", nodes[1].silence);
+  assertEquals(nodes[0].unreachableReason, "");
+  golden("unreachable", nodes[1].unreachableReason);
 });
 
 testOnLoopback(
-  "the page sees all nodes with the token of whoever looks, and does what his role may",
+  "the dashboard queries all nodes with the user's token and enforces its role",
   async () => {
     await using cluster = new HttpCluster(2);
     const tokensFile = await Deno.makeTempFile({ prefix: "drafty-tokens-" });
@@ -51,20 +51,20 @@ testOnLoopback(
     ]);
     const config = { ...cluster.config, tokensFile };
     await Promise.all([1, 2].map((node) => cluster.start(node, { config })));
-    const ask = async (path: string, token: string) => {
+    const get = async (path: string, token: string) => {
       const response = await cluster.fetch(1, path, { headers: { authorization: `Bearer ${token}` } });
       return { status: response.status, text: await response.text() };
     };
-    assertEquals((await ask("/page/picture", "a-stranger's-token")).status, 401);
-    const { nodes } = JSON.parse((await ask("/page/picture", "a-reader's-token")).text);
+    assertEquals((await get("/dashboard/overview", "an-unknown-token")).status, 401);
+    const { nodes } = JSON.parse((await get("/dashboard/overview", "a-reader's-token")).text);
     assertEquals(nodes.map(({ report }: { report: unknown }) => report !== null), [true, true]);
-    assertEquals((await ask("/page/admin", "a-reader's-token")).status, 403);
-    assertEquals((await ask("/page/admin", "an-admin's-token")).status, 204);
+    assertEquals((await get("/dashboard/admin", "a-reader's-token")).status, 403);
+    assertEquals((await get("/dashboard/admin", "an-admin's-token")).status, 204);
     await Deno.remove(tokensFile);
   },
 );
 
-testOnLoopback("an action whose wish never comes gives up its place", async () => {
+testOnLoopback("an action whose body never arrives times out", async () => {
   await using cluster = new HttpCluster(1);
   await cluster.start(1);
   using connection = await Deno.connect({
@@ -72,20 +72,20 @@ testOnLoopback("an action whose wish never comes gives up its place", async () =
     port: cluster.config.nodes[0]?.httpPort ?? 0,
   });
   const head =
-    "POST /page/transfer HTTP/1.1\r\nHost: localhost\r\nx-drafty-page: yes\r\ncontent-length: 9\r\n\r\n";
+    "POST /dashboard/transfer HTTP/1.1\r\nHost: localhost\r\nx-drafty-dashboard: yes\r\ncontent-length: 9\r\n\r\n";
   await connection.write(new TextEncoder().encode(head));
-  const answer = new Uint8Array(1_000);
-  await connection.read(answer);
-  assertMatch(new TextDecoder().decode(answer), /^HTTP\/1.1 400/);
+  const response = new Uint8Array(1_000);
+  await connection.read(response);
+  assertMatch(new TextDecoder().decode(response), /^HTTP\/1.1 400/);
 });
 
-testOnLoopback("a host that is no text is refused, and does not become a member", async () => {
+testOnLoopback("adding a member with a non-string host is rejected", async () => {
   await using node = await HttpNode.start();
   for (const host of [{ toString: 1 }, null, undefined]) {
     const body = JSON.stringify({ node: 2, host, peerPort: 1, clientPort: 2 });
-    const response = await node.fetch("/page/register", {
+    const response = await node.fetch("/dashboard/register", {
       method: "POST",
-      headers: { "x-drafty-page": "yes" },
+      headers: { "x-drafty-dashboard": "yes" },
       body,
     });
     assertMatch(`${response.status} ${await response.text()}`, /^400 .*\bhost\b/);

@@ -1,22 +1,24 @@
-/** The pairs as a map, in order, and as captures see them; and the memory that they take. */
+/** EntryStore: lookups, key order, read views and memory use. */
 import { assert, assertEquals } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import { MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
-import { OldData } from "../../../src/kv/engine/retained_data.ts";
-import { PairStore, type SeenPair } from "../../../src/kv/engine/entry_store.ts";
+import { RetainedData } from "../../../src/kv/engine/retained_data.ts";
+import { EntryStore, type EntryView } from "../../../src/kv/engine/entry_store.ts";
 import { bytes } from "../commands.ts";
-import { NOW, pairOf, put, putAll, remove } from "../pair_writes.ts";
+import { encodeKeyValue, NOW, put, putAll, remove } from "./entry_writes.ts";
 
-function hex(pairs: Iterable<SeenPair>): string[] {
-  return Array.from(pairs, ({ bytes }) => bytes.toHex());
+function hex(entries: Iterable<EntryView>): string[] {
+  return Array.from(entries, ({ bytes }) => bytes.toHex());
 }
 
 function sorted(model: Map<string, Uint8Array>): string[] {
-  return [...model].sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, value]) => pairOf(key, value).toHex());
+  return [...model].sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, value]) =>
+    encodeKeyValue(key, value).toHex()
+  );
 }
 
-/** A key by its number: some are longer than one byte of length says. */
-function keyOf(number: number): string {
+/** Every fifth key is long enough to need a two-byte length prefix. */
+function testKey(number: number): string {
   return number % 5 === 0 ? `${"long".repeat(40)}${number}` : `k${number}`;
 }
 
@@ -32,25 +34,25 @@ const STEP = fc.oneof(
     }),
   },
   { weight: 3, arbitrary: fc.record({ kind: fc.constant("delete" as const), key: fc.nat(29) }) },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant("capture" as const) }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant("openView" as const) }) },
   {
     weight: 2,
-    arbitrary: fc.record({ kind: fc.constant("walk" as const), which: fc.nat(3), count: fc.nat(12) }),
+    arbitrary: fc.record({ kind: fc.constant("read" as const), which: fc.nat(3), count: fc.nat(12) }),
   },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant("end" as const), which: fc.nat(3) }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant("closeView" as const), which: fc.nat(3) }) },
 );
 
-Deno.test("the pairs equal a plain map, and every capture equals the map when it began, whatever is done in between", () => {
+Deno.test("the store matches a plain map, and every read view matches the map at the time it was opened", () => {
   fc.assert(
     fc.property(fc.array(STEP, { maxLength: 150 }), fc.boolean(), (steps, isLoaded) => {
       const model = new Map<string, Uint8Array>();
-      let store = new PairStore();
-      const walks: { walk: Iterator<SeenPair>; expected: string[]; seen: string[] }[] = [];
-      const advance = (walk: typeof walks[number], count: number) => {
+      let store = new EntryStore();
+      const scans: { scan: Iterator<EntryView>; expected: string[]; seen: string[] }[] = [];
+      const advance = (scan: typeof scans[number], count: number) => {
         for (let i = 0; i < count; i++) {
-          const { value, done } = walk.walk.next();
+          const { value, done } = scan.scan.next();
           if (done) return;
-          walk.seen.push(value.bytes.toHex());
+          scan.seen.push(value.bytes.toHex());
         }
       };
       for (const [i, step] of steps.entries()) {
@@ -58,39 +60,39 @@ Deno.test("the pairs equal a plain map, and every capture equals the map when it
         switch (step.kind) {
           case "put": {
             const value = new Uint8Array(step.size).fill(step.fill);
-            put(store, keyOf(step.key), value);
-            model.set(keyOf(step.key), value);
+            put(store, testKey(step.key), value);
+            model.set(testKey(step.key), value);
             break;
           }
           case "delete":
-            assertEquals(remove(store, keyOf(step.key)), model.delete(keyOf(step.key)));
+            assertEquals(remove(store, testKey(step.key)), model.delete(testKey(step.key)));
             break;
-          case "capture":
-            walks.push({ walk: store.capture(), expected: sorted(model), seen: [] });
+          case "openView":
+            scans.push({ scan: store.scan(), expected: sorted(model), seen: [] });
             break;
-          case "walk": {
-            const walk = walks[step.which];
-            if (walk !== undefined) advance(walk, step.count);
+          case "read": {
+            const scan = scans[step.which];
+            if (scan !== undefined) advance(scan, step.count);
             break;
           }
-          case "end": {
-            const [walk] = walks.splice(step.which, 1);
-            if (walk !== undefined) {
-              walk.walk.return?.();
-              assertEquals(walk.seen, walk.expected.slice(0, walk.seen.length));
+          case "closeView": {
+            const [scan] = scans.splice(step.which, 1);
+            if (scan !== undefined) {
+              scan.scan.return?.();
+              assertEquals(scan.seen, scan.expected.slice(0, scan.seen.length));
             }
             break;
           }
         }
         assertEquals(store.size, model.size);
       }
-      for (const walk of walks) {
-        advance(walk, Infinity);
-        assertEquals(walk.seen, walk.expected);
+      for (const scan of scans) {
+        advance(scan, Infinity);
+        assertEquals(scan.seen, scan.expected);
       }
-      assertEquals(hex(store.capture()), sorted(model));
+      assertEquals(hex(store.scan()), sorted(model));
       for (const [key, value] of model) assertEquals(store.get(bytes(key), NOW)?.toHex(), value.toHex());
-      const fresh = new PairStore();
+      const fresh = new EntryStore();
       for (const [key, value] of model) put(fresh, key, value);
       assertEquals([store.digest, store.contentBytes], [fresh.digest, fresh.contentBytes]);
     }),
@@ -98,48 +100,48 @@ Deno.test("the pairs equal a plain map, and every capture equals the map when it
   );
 });
 
-/** The same pairs, as from the page of a snapshot. */
-function reloaded(store: PairStore): PairStore {
-  const pairs = Array.from(store.capture(), ({ bytes }) => bytes.slice());
-  const copy = new PairStore();
-  const page = new Uint8Array(pairs.reduce((sum, pair) => sum + pair.length, 0));
-  copy.beginPage(page, pairs.length);
+/** Copies a store through the snapshot loading path. */
+function reloaded(store: EntryStore): EntryStore {
+  const entries = Array.from(store.scan(), ({ bytes }) => bytes.slice());
+  const copy = new EntryStore();
+  const page = new Uint8Array(entries.reduce((sum, entry) => sum + entry.length, 0));
+  copy.beginPage(page, entries.length);
   let offset = 0;
-  for (const pair of pairs) {
-    page.set(pair, offset);
-    assert(copy.load(page, offset, pair.length, 1));
-    offset += pair.length;
+  for (const entry of entries) {
+    page.set(entry, offset);
+    assert(copy.load(page, offset, entry.length, 1));
+    offset += entry.length;
   }
   copy.endLoading(store.digest);
   return copy;
 }
 
-/** Some thousand keys in no order. */
+/** A fixed permutation of 0 to `count` - 1. */
 function* shuffled(count: number): Generator<number> {
   for (let i = 0; i < count; i++) yield i * 7_919 % count;
 }
 
-Deno.test("thousands of keys come and go in no order, and stay in order", () => {
-  const store = new PairStore();
+Deno.test("keys stay sorted across thousands of unordered inserts and deletes", () => {
+  const store = new EntryStore();
   const model = new Map<string, Uint8Array>();
   for (const i of shuffled(6_000)) {
-    put(store, keyOf(i), `${i}`);
-    model.set(keyOf(i), bytes(`${i}`));
+    put(store, testKey(i), `${i}`);
+    model.set(testKey(i), bytes(`${i}`));
   }
-  const walk = store.capture();
+  const scan = store.scan();
   const expected = sorted(model);
-  const first = Array.from({ length: 100 }, () => walk.next().value?.bytes.toHex());
+  const first = Array.from({ length: 100 }, () => scan.next().value?.bytes.toHex());
   for (const i of shuffled(6_000)) {
     if (i % 50 === 0) continue;
-    assert(remove(store, keyOf(i)));
-    model.delete(keyOf(i));
+    assert(remove(store, testKey(i)));
+    model.delete(testKey(i));
   }
-  assertEquals([...first, ...hex(walk)], expected);
-  assertEquals(hex(store.capture()), sorted(model));
+  assertEquals([...first, ...hex(scan)], expected);
+  assertEquals(hex(store.scan()), sorted(model));
 });
 
-Deno.test("values of any length up to the longest are what was put, and are overwritten by any other", () => {
-  const store = new PairStore();
+Deno.test("a value of any size can be overwritten by one of any other size", () => {
+  const store = new EntryStore();
   const sizes = [...SIZES, 32_768, 32_769, MAX_VALUE_BYTES - 1, MAX_VALUE_BYTES];
   for (const before of sizes) {
     for (const after of sizes) {
@@ -152,81 +154,81 @@ Deno.test("values of any length up to the longest are what was put, and are over
   }
 });
 
-Deno.test("overwriting takes no memory, whatever the sizes, and what is deleted is given back", () => {
-  const store = new PairStore();
+Deno.test("memory stays bounded under overwrites of varying sizes, and deletes release it", () => {
+  const store = new EntryStore();
   const count = 20_000;
   let seed = 1;
   const random = () => (seed = Math.imul(seed, 1_103_515_245) + 12_345 >>> 0) / 2 ** 32;
   for (let round = 0; round < 6; round++) {
-    // Each round has other sizes: what is left of a class must not stay for the sake of a few.
+    // Each round uses different sizes: a few surviving entries must not pin a size class's pages.
     const base = [256, 60, 700, 120, 400, 90][round] ?? 0;
     for (const i of shuffled(count)) {
       if (round === 0 || random() < 0.9) {
-        put(store, keyOf(i), new Uint8Array(base + Math.floor(random() * 20)));
+        put(store, testKey(i), new Uint8Array(base + Math.floor(random() * 20)));
       }
     }
-    // 40 B or so for what finds a pair, and half a page for each of the few classes.
+    // About 40 B of index per entry, plus half a page per size class.
     const allowed = store.contentBytes * 1.3 + store.size * 40 + 3 * 2 ** 20;
     assert(
       store.heldBytes < allowed,
       `${store.heldBytes} B held for ${store.contentBytes} B, in round ${round}`,
     );
   }
-  for (const i of shuffled(count)) remove(store, keyOf(i));
+  for (const i of shuffled(count)) remove(store, testKey(i));
   assertEquals([store.size, store.contentBytes, store.digest], [0, 0, 0]);
-  assert(store.heldBytes < 2 ** 20, `${store.heldBytes} B held for nothing`);
+  assert(store.heldBytes < 2 ** 20, `${store.heldBytes} B held by an empty store`);
 });
 
-Deno.test("the page of a snapshot goes when little of it is in use", () => {
-  const original = new PairStore();
-  for (let i = 0; i < 1_000; i++) put(original, keyOf(i), new Uint8Array(1_000).fill(i));
-  const expected = hex(original.capture());
+Deno.test("a snapshot page is released once it is mostly unused", () => {
+  const original = new EntryStore();
+  for (let i = 0; i < 1_000; i++) put(original, testKey(i), new Uint8Array(1_000).fill(i));
+  const expected = hex(original.scan());
   const store = reloaded(original);
-  for (let i = 0; i < 1_000; i++) if (i % 10 !== 0) remove(store, keyOf(i));
+  for (let i = 0; i < 1_000; i++) if (i % 10 !== 0) remove(store, testKey(i));
   assert(store.heldBytes < 500_000, `${store.heldBytes} B held for ${store.contentBytes} B`);
-  for (let i = 0; i < 1_000; i++) put(store, keyOf(i), new Uint8Array(1_000).fill(i));
-  assertEquals(hex(store.capture()), expected);
+  for (let i = 0; i < 1_000; i++) put(store, testKey(i), new Uint8Array(1_000).fill(i));
+  assertEquals(hex(store.scan()), expected);
   assertEquals(store.digest, original.digest);
 });
 
-Deno.test("what captures kept is released when they end, in whatever order", () => {
+Deno.test("data retained by read views is released when they close, in any order", () => {
   for (const order of [[0, 1, 2], [2, 1, 0], [1, 0, 2]]) {
-    const store = new PairStore();
+    const store = new EntryStore();
     const writeAll = () => {
-      for (let i = 0; i < 500; i++) put(store, keyOf(i), new Uint8Array(2_000));
+      for (let i = 0; i < 500; i++) put(store, testKey(i), new Uint8Array(2_000));
     };
     writeAll();
     const without = store.heldBytes;
-    const walks = [0, 1, 2].map(() => {
-      const walk = store.capture();
-      walk.next();
+    const scans = [0, 1, 2].map(() => {
+      const scan = store.scan();
+      scan.next();
       writeAll();
-      return walk;
+      return scan;
     });
-    assert(store.heldBytes > 3 * without, "each keeps a copy");
-    for (const which of order) walks[which]?.return(undefined);
-    assertEquals(store.captureCount, 0);
+    assert(store.heldBytes > 3 * without, "each view retains a copy");
+    for (const which of order) scans[which]?.return(undefined);
+    assertEquals(store.openViewCount, 0);
     writeAll();
     writeAll();
     assert(store.heldBytes < 1.5 * without + 300_000, `${store.heldBytes} B held, ${without} B before`);
   }
 });
 
-Deno.test("a capture that is given up ends at once, also before its first pair", () => {
-  const store = new PairStore();
+Deno.test("a read view can be closed before its first entry is read", () => {
+  const store = new EntryStore();
   put(store, "a", "1");
-  store.capture().return(undefined);
-  assertEquals(store.captureCount, 0);
+  store.scan().return(undefined);
+  assertEquals(store.openViewCount, 0);
 });
 
-Deno.test("after a capture under which everything was overwritten, writes empty few pages and not one each", () => {
-  const store = new PairStore();
+Deno.test("writes stay cheap after closing a read view under which every key was overwritten", () => {
+  const store = new EntryStore();
   const count = 40_000;
   const key = (i: number) => `key-${(i * 7_919) % count}`;
   for (let i = 0; i < count; i++) put(store, key(i), "x".repeat(100));
-  const walk = store.capture();
+  const scan = store.scan();
   for (let i = 0; i < count; i++) put(store, key(i * 3 + 1), "y".repeat(100));
-  walk.return(undefined);
+  scan.return(undefined);
   const heldBytes = store.heldBytes;
   // Quadratic work would take minutes here.
   for (let i = 0; i < 2 * count; i++) put(store, key(i * 5 + 2), "z".repeat(100));
@@ -234,89 +236,98 @@ Deno.test("after a capture under which everything was overwritten, writes empty 
   assertEquals(store.size, count);
 });
 
-Deno.test("a newer capture that ends hands over what the older one needs, whichever has kept more", () => {
+Deno.test("closing a newer read view hands over the data an older one needs, whichever retained more", () => {
   for (const [before, between] of [[1, 50], [50, 1]] as const) {
-    const store = new PairStore();
+    const store = new EntryStore();
     for (let i = 0; i < 100; i++) put(store, `k${i}`, "old");
-    const expected = hex(store.capture());
-    const older = store.capture();
+    const expected = hex(store.scan());
+    const older = store.scan();
     for (let i = 0; i < before; i++) put(store, `k${i}`, "newer");
-    const newer = store.capture();
-    const expectedOfNewer = hex(store.capture());
+    const newer = store.scan();
+    const expectedOfNewer = hex(store.scan());
     for (let i = 0; i < between; i++) put(store, `k${i + 20}`, "newest");
-    const third = store.capture();
+    const third = store.scan();
     put(store, "k0", "last");
     third.return(undefined);
     assertEquals(hex(newer), expectedOfNewer);
     put(store, "k1", "last");
     assertEquals(hex(older), expected);
-    assertEquals(store.captureCount, 0);
+    assertEquals(store.openViewCount, 0);
   }
 });
 
-Deno.test("a capture that is dropped, halfway or before its beginning, ends with the garbage", async () => {
+Deno.test("an abandoned read view, started or not, is closed by garbage collection", async () => {
   const collect = () => Array.from({ length: 30 }, () => new Array<number>(500_000).fill(1)).length;
-  const store = new PairStore();
-  for (let i = 0; i < 100; i++) put(store, keyOf(i), "v");
+  const store = new EntryStore();
+  for (let i = 0; i < 100; i++) put(store, testKey(i), "v");
   const drop = () => {
-    store.capture();
-    store.capture().next();
+    store.scan();
+    store.scan().next();
   };
   drop();
-  assertEquals(store.captureCount, 2);
-  for (let tries = 0; tries < 100 && store.captureCount > 0; tries++) {
+  assertEquals(store.openViewCount, 2);
+  for (let tries = 0; tries < 100 && store.openViewCount > 0; tries++) {
     collect();
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
-  assertEquals(store.captureCount, 0);
+  assertEquals(store.openViewCount, 0);
 });
 
-Deno.test("what captures keep beyond one copy is counted while they need it, also if the pairs are deleted", () => {
-  const oldData = new OldData<PairStore>();
-  const store = new PairStore(0, undefined, oldData);
-  const surplusPairs = () => Math.round(oldData.surplusBytes() / 100_000);
+Deno.test("data that read views retain beyond one copy is counted until they close, even for deleted keys", () => {
+  const retainedData = new RetainedData<EntryStore>();
+  const store = new EntryStore(0, undefined, retainedData);
+  const excessEntries = () => Math.round(retainedData.retainedBytes() / 100_000);
   putAll(store, 4, 100_000);
-  const oldest = store.capture();
+  const oldest = store.scan();
   putAll(store, 4, 100_000);
-  assertEquals(surplusPairs(), 0);
-  const middle = store.capture();
+  assertEquals(excessEntries(), 0);
+  const middle = store.scan();
   putAll(store, 2, 100_000);
-  const newest = store.capture();
+  const newest = store.scan();
   for (const key of "0123") remove(store, key);
-  assertEquals(surplusPairs(), 6);
-  for (const [capture, left] of [[newest, 4], [middle, 0], [oldest, 0]] as const) {
-    capture.return(undefined);
-    assertEquals(surplusPairs(), left);
+  assertEquals(excessEntries(), 6);
+  for (const [view, left] of [[newest, 4], [middle, 0], [oldest, 0]] as const) {
+    view.return(undefined);
+    assertEquals(excessEntries(), left);
   }
 });
 
-Deno.test("captures count for the objects of tiny pairs, and for their copies of the order", () => {
-  const comeAndGo = (store: PairStore) => {
+Deno.test("retained bytes include per-entry overhead and copies of the key order", () => {
+  const insertAndDelete = (store: EntryStore) => {
     for (const key of ["2x", "5x", "8x"]) {
       put(store, key, "");
       remove(store, key);
     }
   };
   for (
-    const [count, change] of [[3, (store: PairStore) => putAll(store, 1_000, 0)], [50, comeAndGo]] as const
+    const [count, change] of [[3, (store: EntryStore) => putAll(store, 1_000, 0)], [
+      50,
+      insertAndDelete,
+    ]] as const
   ) {
-    const oldData = new OldData<PairStore>();
-    const store = new PairStore(0, undefined, oldData);
+    const retainedData = new RetainedData<EntryStore>();
+    const store = new EntryStore(0, undefined, retainedData);
     putAll(store, 1_000, 0);
-    const captures = [];
-    while (captures.push(store.capture()) <= count) change(store);
-    assert(oldData.surplusBytes() > 200_000, `${oldData.surplusBytes()} B for ${count} captures`);
+    const views = [];
+    while (views.push(store.scan()) <= count) change(store);
+    assert(
+      retainedData.retainedBytes() > 200_000,
+      `${retainedData.retainedBytes()} B for ${count} read views`,
+    );
   }
 });
 
-Deno.test("what a capture has left in one store is freed by writes to another", () => {
-  const oldData = new OldData<PairStore>();
-  const [left, busy] = [new PairStore(0, undefined, oldData), new PairStore(0, undefined, oldData)];
+Deno.test("data left by a closed read view in one store is reclaimed by writes to another", () => {
+  const retainedData = new RetainedData<EntryStore>();
+  const [left, busy] = [
+    new EntryStore(0, undefined, retainedData),
+    new EntryStore(0, undefined, retainedData),
+  ];
   putAll(left, 40, 100_000);
   const { heldBytes } = left;
-  const capture = left.capture();
+  const view = left.scan();
   putAll(left, 40, 100_000);
-  capture.return(undefined);
+  view.return(undefined);
   putAll(busy, 3, 1);
-  assertEquals([left.heldBytes, oldData.untidy.size], [heldBytes, 0]);
+  assertEquals([left.heldBytes, retainedData.reclaimable.size], [heldBytes, 0]);
 });

@@ -1,8 +1,15 @@
-/** What slow readers keep is counted, in whichever way the data has gone. */
+/** Data retained by slow readers is counted, however it was removed from the store. */
 import { assertEquals } from "@std/assert";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
-import { digestOf } from "../../../src/state_machine/mod.ts";
-import { answersIn, atomic, commandOf, mutation, questionOf, range } from "../store_commands.ts";
+import { hashBytes } from "../../../src/state_machine/mod.ts";
+import {
+  atomic,
+  decodeReadResults,
+  encodeStoreCommand,
+  encodeStoreQuery,
+  mutation,
+  range,
+} from "../store_commands.ts";
 
 const KEYS = [..."abcdefghij"];
 const VALUE = new Uint8Array(100_000);
@@ -11,57 +18,59 @@ class Machine extends KeyValueMachine {
   #index = 0;
 
   do(command: Uint8Array): void {
-    this.apply(command, { index: ++this.#index, timeMs: 0, elapsedMs: 0, digest: digestOf(command) });
+    this.apply(command, { index: ++this.#index, timeMs: 0, elapsedMs: 0, digest: hashBytes(command) });
   }
 
   /** Writes 1 MB. */
-  fill(space: string): void {
-    for (const key of KEYS) this.do(atomic([mutation("set", key, VALUE)], { space }));
+  fill(database: string): void {
+    for (const key of KEYS) this.do(atomic([mutation("set", key, VALUE)], { database }));
   }
 
-  /** A reader that has taken the first pair. */
-  readerOf(space: string): Generator<Uint8Array> {
-    const reader = this.query(questionOf("read", { space, ranges: [range()] })) as Generator<Uint8Array>;
+  /** Starts a scan and reads its first entry. */
+  openReader(database: string): Generator<Uint8Array> {
+    const reader = this.query(encodeStoreQuery("read", { database, ranges: [range()] })) as Generator<
+      Uint8Array
+    >;
     reader.next();
     return reader;
   }
 }
 
-const deletes = (keys: string[], space: string) =>
-  atomic(keys.map((key) => mutation("delete", key)), { space });
-const ENDS: Readonly<Record<string, (machine: Machine, space: string) => void>> = {
-  "dropped": (machine, space) => machine.do(commandOf("dropSpace", { space })),
-  "emptied": (machine, space) => machine.do(deletes(KEYS, space)),
-  "nearly emptied": (machine, space) => {
-    machine.do(atomic([mutation("set", "stays")], { space }));
-    machine.do(deletes(KEYS, space));
+const deletes = (keys: string[], database: string) =>
+  atomic(keys.map((key) => mutation("delete", key)), { database });
+const REMOVALS: Readonly<Record<string, (machine: Machine, database: string) => void>> = {
+  "dropped": (machine, database) => machine.do(encodeStoreCommand("dropDatabase", { database })),
+  "emptied": (machine, database) => machine.do(deletes(KEYS, database)),
+  "nearly emptied": (machine, database) => {
+    machine.do(atomic([mutation("set", "stays")], { database }));
+    machine.do(deletes(KEYS, database));
   },
-  "replaced by a snapshot": (machine) => machine.restore(new KeyValueMachine().capture()),
+  "replaced by a snapshot": (machine) => machine.restore(new KeyValueMachine().snapshot()),
 };
-for (const [how, end] of Object.entries(ENDS)) {
-  Deno.test(`readers of four databases that were ${how} keep three copies too many`, () => {
+for (const [how, removeData] of Object.entries(REMOVALS)) {
+  Deno.test(`readers of four databases that were ${how} retain three excess copies`, () => {
     const machine = new Machine();
-    const readers = [..."wxyz"].map((space) => {
-      machine.fill(space);
-      const reader = machine.readerOf(space);
-      end(machine, space);
+    const readers = [..."wxyz"].map((database) => {
+      machine.fill(database);
+      const reader = machine.openReader(database);
+      removeData(machine, database);
       return reader;
     });
-    for (const [endedCount, reader] of readers.entries()) {
-      assertEquals(Math.round(machine.surplusBytes / 1e6), 3 - endedCount);
-      assertEquals(answersIn(reader).at(-1)?.count, KEYS.length);
+    for (const [closedCount, reader] of readers.entries()) {
+      assertEquals(Math.round(machine.retainedBytes / 1e6), 3 - closedCount);
+      assertEquals(decodeReadResults(reader).at(-1)?.count, KEYS.length);
     }
   });
 }
 
-Deno.test("readers may keep one copy of each database that still has its size", () => {
+Deno.test("one retained copy of each database that has not shrunk is not counted", () => {
   const machine = new Machine();
-  const readers = [..."wxyz"].map((space) => {
-    machine.fill(space);
-    const reader = machine.readerOf(space);
-    machine.fill(space);
+  const readers = [..."wxyz"].map((database) => {
+    machine.fill(database);
+    const reader = machine.openReader(database);
+    machine.fill(database);
     return reader;
   });
-  assertEquals(machine.surplusBytes, 0);
+  assertEquals(machine.retainedBytes, 0);
   for (const reader of readers) reader.return(undefined);
 });

@@ -1,13 +1,13 @@
-/** The tree of watched ranges finds what a plain list finds, and stays flat whatever the order of the ranges. */
+/** RangeTree matches a plain list and stays balanced for any insertion order. */
 import { assert, assertEquals } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import { isBetween } from "../../../packraft/bytes/byte_order.ts";
 import { disjoint, type KeyRange, type RangeNode, RangeTree } from "../../../src/kv/watch/range_tree.ts";
 
-/** Few and short, so that bounds are often equal, and often empty. */
+/** A tiny keyspace, so that bounds are often equal or empty. */
 const anyKey = fc.uint8Array({ maxLength: 2, max: 3 });
 
-Deno.test("a key is found in exactly those ranges that have it, while ranges come and go", () => {
+Deno.test("a key matches exactly the ranges that contain it, across inserts and removals", () => {
   const step = fc.oneof(
     { weight: 2, arbitrary: fc.record({ from: anyKey, before: anyKey }) },
     { weight: 1, arbitrary: fc.nat() },
@@ -21,15 +21,15 @@ Deno.test("a key is found in exactly those ranges that have it, while ranges com
       const [found, all]: [number[], number[]] = [[], []];
       tree.forEachAt(key, (value) => found.push(value));
       tree.forEach((value) => all.push(value));
-      const having = nodes.filter(({ from, before }) => isBetween(key, from, before));
-      assertEquals(found.sort((a, b) => a - b), having.map(({ value }) => value));
+      const containing = nodes.filter(({ from, before }) => isBetween(key, from, before));
+      assertEquals(found.sort((a, b) => a - b), containing.map(({ value }) => value));
       assertEquals(all.sort((a, b) => a - b), nodes.map(({ value }) => value));
       assertEquals(tree.isEmpty, nodes.length === 0);
     }
   }));
 });
 
-Deno.test("disjoint() keeps every key of the ranges, in exactly one", () => {
+Deno.test("disjoint() covers each key of the input ranges exactly once", () => {
   const anyRange = fc.record({ from: anyKey, before: anyKey }).filter(({ from, before }) =>
     isBetween(from, from, before)
   );
@@ -45,22 +45,22 @@ const ORDERS: Readonly<Record<string, (at: number) => number>> = {
   rising: (at) => at,
   falling: (at) => COUNT - at,
   equal: () => 1,
-  "from both ends inwards": (at) => at % 2 === 0 ? at : 2 * COUNT - at,
+  "converging from both ends": (at) => at % 2 === 0 ? at : 2 * COUNT - at,
 };
 
 for (const [order, firstAt] of Object.entries(ORDERS)) {
-  Deno.test(`the tree stays flat when the ranges are ${order}, and when most of them go`, () => {
+  Deno.test(`the tree stays balanced when the ranges are ${order}, and after most are removed`, () => {
     const tree = new RangeTree<number>();
     const nodes = Array.from({ length: COUNT }, (_, at) => {
       const from = Uint8Array.of(firstAt(at) >> 8, firstAt(at));
       return tree.add({ from, before: new Uint8Array() }, at);
     });
-    const assertFlat = (left: readonly RangeNode<number>[]) => {
+    const assertBalanced = (left: readonly RangeNode<number>[]) => {
       const height = Math.max(...left.map((node) => node.height));
-      assert(height <= 1.45 * Math.log2(left.length + 2), `${left.length} ranges stand ${height} high`);
+      assert(height <= 1.45 * Math.log2(left.length + 2), `height ${height} for ${left.length} ranges`);
     };
-    assertFlat(nodes);
+    assertBalanced(nodes);
     for (const node of nodes.filter(({ value }) => value % 100 !== 0)) tree.remove(node);
-    assertFlat(nodes.filter(({ value }) => value % 100 === 0));
+    assertBalanced(nodes.filter(({ value }) => value % 100 === 0));
   });
 }

@@ -1,16 +1,16 @@
 import { assertEquals } from "@std/assert";
 import { Counter } from "../../../examples/counter/counter.ts";
-import { ByteWriter, type ClientResponse, PacketReader, STORE_QUESTIONS } from "../../../packraft/mod.ts";
+import { ByteWriter, type ClientResponse, PacketReader, STORE_QUERIES } from "../../../packraft/mod.ts";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { Store } from "../../../src/kv/mod.ts";
 import { ReplicatedState } from "../../../src/state_machine/mod.ts";
-import { AnswerBuffers } from "../../../src/node/clients/response_buffers.ts";
+import { ResponseBuffers } from "../../../src/node/clients/response_buffers.ts";
 import { Semaphore } from "../../../src/node/net/semaphore.ts";
-import { ClientConnection, type SharedWriting } from "../../../src/node/clients/client_connection.ts";
-import { TurnBudget } from "../../../src/node/loop/loop_budget.ts";
-import { NewsStream } from "../../../src/replica/requests/watch_stream.ts";
-import { answersTo } from "../../../src/replica/requests/query_responses.ts";
-import { clientOn } from "../client_on.ts";
+import { ClientConnection, type WriteResources } from "../../../src/node/clients/client_connection.ts";
+import { LoopBudget } from "../../../src/node/loop/loop_budget.ts";
+import { WatchStream } from "../../../src/replica/requests/watch_stream.ts";
+import { respondToQuery } from "../../../src/replica/requests/query_responses.ts";
+import { createClientConnection } from "./connection_fixture.ts";
 import {
   countToEnd,
   pause,
@@ -18,35 +18,41 @@ import {
   readToEnd,
   SocketPair,
   testOnLoopback,
-  told,
   until,
+  untilCalled,
 } from "../loopback.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/client_connection.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-/** More than the sockets of both ends hold. */
+/** Exceeds the socket buffers of both ends. */
 const FLOOD_BYTES = 32 * 1024 * 1024;
 const MAX_IN_FLIGHT = 4_096;
-const UNWATCHED: SharedWriting["watch"] = { during: (_who, _what, step) => step() };
+const NO_STALL_DETECTOR: WriteResources["stallDetector"] = { measure: (_luid, _operation, step) => step() };
 
-function connectionOn(
+function createConnection(
   pair: SocketPair,
   {
-    budget = new TurnBudget(Infinity, PLATFORM),
-    unread = new Semaphore(Infinity),
-    buffers = new AnswerBuffers(),
-    watch = UNWATCHED,
+    budget = new LoopBudget(Infinity, PLATFORM),
+    unsent = new Semaphore(Infinity),
+    buffers = new ResponseBuffers(),
+    stallDetector = NO_STALL_DETECTOR,
   }: Partial<
-    SharedWriting
+    WriteResources
   > = {},
 ): ClientConnection {
-  return clientOn(pair.near, { budget, unread, buffers, limits: DEFAULT_LIMITS, watch });
+  return createClientConnection(pair.near, {
+    budget,
+    unsent,
+    buffers,
+    limits: DEFAULT_LIMITS,
+    stallDetector,
+  });
 }
 
-/** As the listener does it: what is answered in one turn leaves after it. */
-function answer(client: ClientConnection, id: string, responses: Iterable<ClientResponse>): void {
+/** Like the listener, flushes responses at the end of the iteration. */
+function respond(client: ClientConnection, id: string, responses: Iterable<ClientResponse>): void {
   if (client.enqueue(id, responses)) queueMicrotask(() => client.write());
 }
 
@@ -54,17 +60,17 @@ function pong(node: number): ClientResponse {
   return { type: "PingResponse", node, role: "leader", leader: 1 };
 }
 
-/** An answer of many responses, as a walk over all pairs is; `made` counts those that were asked for. */
-function* flood(made: { count: number }): Generator<ClientResponse> {
+/** A streamed response, as for a full scan. `generated` counts the pages pulled. */
+function* flood(generated: { count: number }): Generator<ClientResponse> {
   const value = new Uint8Array(64 * 1024);
   for (let bytes = 0; bytes < FLOOD_BYTES; bytes += value.length) {
-    made.count++;
+    generated.count++;
     yield { type: "GetResponse", found: true, value, appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
   }
 }
 
-/** Which node's PingResponses came under which transaction. */
-function pongsIn(bytes: Uint8Array): string[] {
+/** Returns "transaction id: node" for each PingResponse. */
+function parsePongs(bytes: Uint8Array): string[] {
   const reader = new PacketReader({ families: ["response"] });
   reader.push(bytes);
   const seen: string[] = [];
@@ -77,350 +83,366 @@ function pongsIn(bytes: Uint8Array): string[] {
 }
 
 testOnLoopback(
-  "ClientConnection.write() sends what was answered at once, and what follows by itself",
+  "ClientConnection.write() sends queued responses, then those enqueued during the write",
   async () => {
     using pair = await SocketPair.open();
-    const client = connectionOn(pair);
-    for (let i = 0; i < 3; i++) client.expectAnswer();
+    const client = createConnection(pair);
+    for (let i = 0; i < 3; i++) client.startRequest();
     assertEquals(client.enqueue("a", [pong(1)]), true);
-    assertEquals(client.enqueue("b", [pong(2)]), false, "it is to be written already");
+    assertEquals(client.enqueue("b", [pong(2)]), false, "a write is already scheduled");
     client.write();
-    assertEquals(client.enqueue("c", [pong(3)]), false, "it is being written");
-    await told((done) => client.whenAnswered(done));
+    assertEquals(client.enqueue("c", [pong(3)]), false, "a write is in progress");
+    await untilCalled((done) => client.whenIdle(done));
     pair.near.close();
-    assertEquals(pongsIn(await readToEnd(pair.far)), ["a: 1", "b: 2", "c: 3"]);
+    assertEquals(parsePongs(await readToEnd(pair.far)), ["a: 1", "b: 2", "c: 3"]);
   },
 );
 
-testOnLoopback("ClientConnection writes the frames of all answers", async () => {
+testOnLoopback("ClientConnection writes every frame of eager and streamed responses", async () => {
   using pair = await SocketPair.open();
-  const client = connectionOn(pair);
-  for (let i = 0; i < 3; i++) client.expectAnswer();
-  answer(client, "a", [pong(1), pong(2)]);
-  answer(client, "b", [].values());
-  answer(client, "c", [pong(3)].values());
-  answer(client, "d", [pong(4)]);
-  await told((done) => client.whenAnswered(done));
+  const client = createConnection(pair);
+  for (let i = 0; i < 3; i++) client.startRequest();
+  respond(client, "a", [pong(1), pong(2)]);
+  respond(client, "b", [].values());
+  respond(client, "c", [pong(3)].values());
+  respond(client, "d", [pong(4)]);
+  await untilCalled((done) => client.whenIdle(done));
   pair.near.close();
-  assertEquals(pongsIn(await readToEnd(pair.far)).sort(), ["a: 1", "a: 2", "c: 3", "d: 4"]);
+  assertEquals(parsePongs(await readToEnd(pair.far)).sort(), ["a: 1", "a: 2", "c: 3", "d: 4"]);
 });
 
-testOnLoopback("ClientConnection makes no frames before there is room for them, and then all", async () => {
+testOnLoopback("ClientConnection applies backpressure to a streamed response", async () => {
   using pair = await SocketPair.open();
-  const client = connectionOn(pair);
-  const made = { count: 0 };
-  client.expectAnswer();
-  answer(client, "a", flood(made));
+  const client = createConnection(pair);
+  const generated = { count: 0 };
+  client.startRequest();
+  respond(client, "a", flood(generated));
   await pause(50);
-  // Between two writes it may wait for its turn, and then no write is untaken.
-  await until(() => client.untakenSinceMs !== undefined, "a write waits");
-  const madeUnread = made.count;
+  // No write is pending while the connection waits for the next iteration.
+  await until(() => client.writeProgressMs !== undefined, "a write is pending");
+  const generatedCount = generated.count;
   assertEquals(
-    madeUnread * 64 * 1024 < FLOOD_BYTES / 2,
+    generatedCount * 64 * 1024 < FLOOD_BYTES / 2,
     true,
-    `${madeUnread} frames made for who reads nothing`,
+    `${generatedCount} frames generated for a stalled reader`,
   );
-  assertEquals(client.isOwedAnAnswer(), true);
+  assertEquals(client.hasPendingResponses(), true);
   const counted = countToEnd(pair.far);
-  await told((done) => client.whenDrained(done));
-  assertEquals([client.isOwedAnAnswer(), client.untakenSinceMs], [false, undefined]);
+  await untilCalled((done) => client.whenDrained(done));
+  assertEquals([client.hasPendingResponses(), client.writeProgressMs], [false, undefined]);
   pair.near.close();
-  assertEquals(await counted > FLOOD_BYTES, true, "all of it arrives");
+  assertEquals(await counted > FLOOD_BYTES, true, "all bytes arrive");
 });
 
 testOnLoopback(
-  "told((done) => ClientConnection.whenDrained(done)) and answered() wait for what they say",
+  "whenDrained() waits for queued responses, and whenIdle() for all requests",
   async () => {
     using pair = await SocketPair.open();
-    const client = connectionOn(pair);
+    const client = createConnection(pair);
     const log: string[] = [];
-    client.expectAnswer();
-    client.expectAnswer();
-    const answered = told((done) => client.whenAnswered(done)).then(() => log.push("answered"));
-    answer(client, "b", [pong(1)]);
-    await told((done) => client.whenDrained(done)).then(() => log.push("drained"));
+    client.startRequest();
+    client.startRequest();
+    const idle = untilCalled((done) => client.whenIdle(done)).then(() => log.push("idle"));
+    respond(client, "b", [pong(1)]);
+    await untilCalled((done) => client.whenDrained(done)).then(() => log.push("drained"));
     await pause(5);
-    assertEquals(log, ["drained"], "one request is unanswered yet");
-    answer(client, "b", [pong(2)]);
-    await answered;
-    assertEquals(log, ["drained", "answered"]);
-    await told((done) => client.whenAnswered(done)); // and at once from then on
+    assertEquals(log, ["drained"], "one request is still pending");
+    respond(client, "b", [pong(2)]);
+    await idle;
+    assertEquals(log, ["drained", "idle"]);
+    await untilCalled((done) => client.whenIdle(done)); // resolves immediately
   },
 );
 
 testOnLoopback(
-  "ClientConnection.whenRoomForMore() holds back whoever has too many requests under way",
+  "ClientConnection.whenCanRead() waits while too many requests are in flight",
   async () => {
     using pair = await SocketPair.open();
-    const client = connectionOn(pair);
-    for (let i = 1; i < MAX_IN_FLIGHT; i++) client.expectAnswer();
-    assertEquals(client.hasRoomForMore, true);
-    client.expectAnswer();
-    let hasRoom = false;
-    const room = told((done) => client.whenRoomForMore(done)).then(() => hasRoom = true);
+    const client = createConnection(pair);
+    for (let i = 1; i < MAX_IN_FLIGHT; i++) client.startRequest();
+    assertEquals(client.canRead, true);
+    client.startRequest();
+    let canRead = false;
+    const readable = untilCalled((done) => client.whenCanRead(done)).then(() => canRead = true);
     await pause(5);
-    assertEquals(hasRoom, false);
-    answer(client, "b", [pong(1)]);
-    await room;
-    assertEquals([hasRoom, client.hasRoomForMore], [true, true]);
-    await told((done) => client.whenDrained(done));
+    assertEquals(canRead, false);
+    respond(client, "b", [pong(1)]);
+    await readable;
+    assertEquals([canRead, client.canRead], [true, true]);
+    await untilCalled((done) => client.whenDrained(done));
   },
 );
 
-testOnLoopback("ClientConnection.close() ends all waiting, also in the middle of a write", async () => {
+testOnLoopback("ClientConnection.close() wakes all waiters, even during a write", async () => {
   using pair = await SocketPair.open();
-  const client = connectionOn(pair);
-  const made = { count: 0 };
-  for (let i = 0; i < MAX_IN_FLIGHT; i++) client.expectAnswer();
-  const waits = [told((done) => client.whenRoomForMore(done)), told((done) => client.whenAnswered(done))];
-  answer(client, "a", flood(made));
-  waits.push(told((done) => client.whenDrained(done)));
+  const client = createConnection(pair);
+  const generated = { count: 0 };
+  for (let i = 0; i < MAX_IN_FLIGHT; i++) client.startRequest();
+  const waits = [
+    untilCalled((done) => client.whenCanRead(done)),
+    untilCalled((done) => client.whenIdle(done)),
+  ];
+  respond(client, "a", flood(generated));
+  waits.push(untilCalled((done) => client.whenDrained(done)));
   await pause(20);
   client.close();
   await Promise.all(waits);
-  const madeThen = made.count;
-  answer(client, "b", [pong(1)]);
+  const countAtClose = generated.count;
+  respond(client, "b", [pong(1)]);
   await pause(5);
-  assertEquals(made.count, madeThen, "nothing more is made for a client that has gone");
-  assertEquals(client.hasRoomForMore, true);
-  await told((done) => client.whenAnswered(done)); // and at once from then on
-  await told((done) => client.whenDrained(done));
+  assertEquals(generated.count, countAtClose, "no frames are generated after close");
+  assertEquals(client.canRead, true);
+  await untilCalled((done) => client.whenIdle(done)); // resolves immediately
+  await untilCalled((done) => client.whenDrained(done));
 });
 
 testOnLoopback(
-  "ClientConnection closes itself when the client goes while it is being written to",
+  "ClientConnection closes when the client disconnects during a write",
   async () => {
     using pair = await SocketPair.open();
-    const client = connectionOn(pair);
-    client.expectAnswer();
-    answer(client, "a", flood({ count: 0 }));
+    const client = createConnection(pair);
+    client.startRequest();
+    respond(client, "a", flood({ count: 0 }));
     await pause(20);
-    pair.far.close(); // with unread bytes: a reset
-    await told((done) => client.whenAnswered(done));
+    pair.far.close(); // unread bytes make this a reset
+    await untilCalled((done) => client.whenIdle(done));
     let reading: unknown;
     await pair.near.read(new Uint8Array(1)).catch((error) => reading = error);
-    assertEquals(reading instanceof Deno.errors.BadResource, true, "its socket is given back");
-    await until(() => client.hasRoomForMore, "it holds nobody back");
+    assertEquals(reading instanceof Deno.errors.BadResource, true, "the socket is closed");
+    await until(() => client.canRead, "the reader is unblocked");
   },
 );
 
 testOnLoopback(
-  "ClientConnections make no more of long answers in a turn than their budget, all together",
+  "streamed responses of all connections share one budget per iteration",
   async () => {
-    const budget = new TurnBudget(256 * 1024, PLATFORM);
+    const budget = new LoopBudget(256 * 1024, PLATFORM);
     const pairs = [await SocketPair.open(), await SocketPair.open(), await SocketPair.open()];
-    const made = { count: 0 };
-    let most = 0;
+    const generated = { count: 0 };
+    let maxPerIteration = 0;
     let before = 0;
-    const turns = setInterval(() => {
-      most = Math.max(most, made.count - before);
-      before = made.count;
+    const iterations = setInterval(() => {
+      maxPerIteration = Math.max(maxPerIteration, generated.count - before);
+      before = generated.count;
     }, 0);
     const reading = pairs.map(({ far }) => countToEnd(far));
     await Promise.all(pairs.map(async (pair) => {
-      const client = connectionOn(pair, { budget });
-      client.expectAnswer();
-      answer(client, "a", flood(made));
-      await told((done) => client.whenAnswered(done));
+      const client = createConnection(pair, { budget });
+      client.startRequest();
+      respond(client, "a", flood(generated));
+      await untilCalled((done) => client.whenIdle(done));
       pair.near.close();
     }));
-    clearInterval(turns);
+    clearInterval(iterations);
     for (const count of await Promise.all(reading)) assertEquals(count > FLOOD_BYTES, true);
-    // What is made at once is a quarter of a MiB, in pages of 64 KiB; a turn of the test may be two of the loop.
-    assertEquals(most <= 16, true, `${most} pages of ${made.count} in one turn`);
+    // A write holds 256 KiB in 64 KiB pages, and one test interval may span two iterations.
+    assertEquals(
+      maxPerIteration <= 16,
+      true,
+      `${maxPerIteration} of ${generated.count} pages in one iteration`,
+    );
     for (const pair of pairs) pair[Symbol.dispose]();
   },
 );
 
 testOnLoopback(
-  "ClientConnection makes no more of long answers while too much is unread, and short ones pass by",
+  "an exhausted response pool pauses streamed responses but not small ones",
   async () => {
     using stalled = await SocketPair.open();
     using waiting = await SocketPair.open();
-    const shared = { unread: new Semaphore(1), budget: new TurnBudget(Infinity, PLATFORM) };
-    const [first, second] = [connectionOn(stalled, shared), connectionOn(waiting, shared)];
-    const [made, madeLater] = [{ count: 0 }, { count: 0 }];
-    first.expectAnswer();
-    answer(first, "stalled", flood(made));
-    await until(() => !shared.unread.hasCapacity && made.count > 0, "the first takes the room");
-    // Until its socket is full, it has the room again and again.
-    for (let before = -1; before < made.count; await pause(20)) before = made.count;
-    for (let i = 0; i < 2; i++) second.expectAnswer();
-    answer(second, "long", flood(madeLater));
-    answer(second, "short", [pong(7)]);
-    const got = new Uint8Array(1_000);
-    const count = await waiting.far.read(got) ?? 0;
-    assertEquals(pongsIn(got.subarray(0, count)), ["short: 7"]);
-    assertEquals([madeLater.count, second.hasRoomForMore], [0, true]);
+    const shared = { unsent: new Semaphore(1), budget: new LoopBudget(Infinity, PLATFORM) };
+    const [first, second] = [createConnection(stalled, shared), createConnection(waiting, shared)];
+    const [generated, generatedLater] = [{ count: 0 }, { count: 0 }];
+    first.startRequest();
+    respond(first, "stalled", flood(generated));
+    await until(
+      () => !shared.unsent.hasCapacity && generated.count > 0,
+      "the first client exhausts the pool",
+    );
+    // It keeps reacquiring the pool until its socket buffer is full.
+    for (let before = -1; before < generated.count; await pause(20)) before = generated.count;
+    for (let i = 0; i < 2; i++) second.startRequest();
+    respond(second, "long", flood(generatedLater));
+    respond(second, "short", [pong(7)]);
+    const buffer = new Uint8Array(1_000);
+    const count = await waiting.far.read(buffer) ?? 0;
+    assertEquals(parsePongs(buffer.subarray(0, count)), ["short: 7"]);
+    assertEquals([generatedLater.count, second.canRead], [0, true]);
     const all = countToEnd(waiting.far);
     stalled.near.close();
-    await told((done) => second.whenAnswered(done));
-    assertEquals(madeLater.count, FLOOD_BYTES / (64 * 1024));
-    assertEquals(shared.unread.hasCapacity, true, "nothing is left of either");
+    await untilCalled((done) => second.whenIdle(done));
+    assertEquals(generatedLater.count, FLOOD_BYTES / (64 * 1024));
+    assertEquals(shared.unsent.hasCapacity, true, "both clients released their memory");
     waiting.near.close();
     assertEquals(await all > FLOOD_BYTES, true);
   },
 );
 
-testOnLoopback("a client that has taken all, and waits for room that others hold, is not late", async () => {
+testOnLoopback("a client waiting for memory held by others is not considered stalled", async () => {
   using pair = await SocketPair.open();
-  const unread = new Semaphore(FLOOD_BYTES);
-  const client = connectionOn(pair, { unread });
+  const unsent = new Semaphore(FLOOD_BYTES);
+  const client = createConnection(pair, { unsent });
   const all = countToEnd(pair.far);
-  client.expectAnswer();
+  client.startRequest();
   client.enqueue("long", flood({ count: 0 }));
   client.write();
-  unread.adjust(FLOOD_BYTES);
-  await until(() => unread.hasWaiters, "it waits for room");
-  assertEquals([client.offeredSinceMs, client.untakenSinceMs], [undefined, undefined]);
+  unsent.adjust(FLOOD_BYTES);
+  await until(() => unsent.hasWaiters, "the client waits for memory");
+  assertEquals([client.writeStartMs, client.writeProgressMs], [undefined, undefined]);
   client.close();
   await all;
 });
 
-testOnLoopback("the refusal of a stranger is not owed, so it keeps no place", async () => {
+testOnLoopback("rejections of an unauthenticated client do not count as pending responses", async () => {
   using pair = await SocketPair.open();
-  const client = connectionOn(pair);
-  client.expectAnswer();
-  assertEquals(client.isOwedAnAnswer(), true);
+  const client = createConnection(pair);
+  client.startRequest();
+  assertEquals(client.hasPendingResponses(), true);
   client.identity = undefined;
-  assertEquals(client.isOwedAnAnswer(), false);
+  assertEquals(client.hasPendingResponses(), false);
   client.close();
 });
 
-testOnLoopback("ClientConnection has each piece of a long answer watched, under its own name", async () => {
+testOnLoopback("the stall detector measures every chunk of a streamed response", async () => {
   using pair = await SocketPair.open();
   const seen = new Set<string>();
-  let madeOutside = 0;
-  let isWatched = false;
-  const during: SharedWriting["watch"]["during"] = (who, what, step) => {
-    seen.add(`${who}: ${what}`);
-    isWatched = true;
+  let unmeasuredCount = 0;
+  let isMeasuring = false;
+  const measure: WriteResources["stallDetector"]["measure"] = (luid, operation, step) => {
+    seen.add(`${luid}: ${operation}`);
+    isMeasuring = true;
     const result = step();
-    isWatched = false;
+    isMeasuring = false;
     return result;
   };
-  const client = connectionOn(pair, { watch: { during } });
+  const client = createConnection(pair, { stallDetector: { measure } });
   const all = countToEnd(pair.far);
-  client.expectAnswer();
-  answer(
+  client.startRequest();
+  respond(
     client,
     "long",
     function* () {
       for (const response of flood({ count: 0 })) {
-        if (!isWatched) madeOutside++;
+        if (!isMeasuring) unmeasuredCount++;
         yield response;
       }
     }(),
   );
-  await told((done) => client.whenAnswered(done));
+  await untilCalled((done) => client.whenIdle(done));
   pair.near.close();
   await all;
-  assertEquals(madeOutside, 0);
+  assertEquals(unmeasuredCount, 0);
   golden("stall-context", [...seen].join("\n"));
 });
 
 testOnLoopback(
-  "a client that watches still gets one request at a time where others leave no room",
+  "a watching client can send one request at a time when the response pool is exhausted",
   async () => {
     using pair = await SocketPair.open();
-    const client = connectionOn(pair, { unread: new Semaphore(0) });
-    const question = new ByteWriter();
-    question.raw(Uint8Array.of(0, STORE_QUESTIONS.watch.number));
-    STORE_QUESTIONS.watch.schema.write(question, {
-      space: "",
+    const client = createConnection(pair, { unsent: new Semaphore(0) });
+    const query = new ByteWriter();
+    query.raw(Uint8Array.of(0, STORE_QUERIES.watch.number));
+    STORE_QUERIES.watch.schema.write(query, {
+      database: "",
       keys: [Uint8Array.of(1)],
       ranges: [],
       afterVersion: 0,
     });
-    client.expectAnswer();
-    client.tell("watch", new NewsStream(new Store(), question.finish()), () => {}, () => {});
-    assertEquals(client.hasRoomForMore, true);
-    client.expectAnswer();
-    assertEquals(client.hasRoomForMore, false);
+    client.startRequest();
+    client.subscribe("watch", new WatchStream(new Store(), query.finish()), () => {}, () => {});
+    assertEquals(client.canRead, true);
+    client.startRequest();
+    assertEquals(client.canRead, false);
     client.close();
   },
 );
 
 testOnLoopback(
-  "ClientConnection keeps no buffer when its answers have left, and the next one uses it",
+  "ClientConnection returns its buffer to the pool once drained",
   async () => {
     using pair = await SocketPair.open();
-    const shared = { buffers: new AnswerBuffers(), unread: new Semaphore(Infinity) };
-    const client = connectionOn(pair, shared);
+    const shared = { buffers: new ResponseBuffers(), unsent: new Semaphore(Infinity) };
+    const client = createConnection(pair, shared);
     for (let i = 0; i < 1_000; i++) {
-      client.expectAnswer();
-      answer(client, `${i}`, [pong(1)]);
+      client.startRequest();
+      respond(client, `${i}`, [pong(1)]);
     }
-    const { owedBytes } = client;
-    assertEquals(shared.unread.used >= owedBytes, true);
-    await told((done) => client.whenAnswered(done));
-    assertEquals([shared.unread.used, shared.buffers.take().capacity >= owedBytes], [0, true]);
+    const { bufferedBytes } = client;
+    assertEquals(shared.unsent.used >= bufferedBytes, true);
+    await untilCalled((done) => client.whenIdle(done));
+    assertEquals([shared.unsent.used, shared.buffers.acquire().capacity >= bufferedBytes], [0, true]);
     client.close();
   },
 );
 
-Deno.test("AnswerBuffers keeps 4 MiB of free buffers at most, and no very long one", () => {
-  const buffers = new AnswerBuffers();
+Deno.test("ResponseBuffers pools at most 4 MiB and drops oversized buffers", () => {
+  const buffers = new ResponseBuffers();
   const writers = [2_000_000, ...new Array(100).fill(100_000)].map((bytes) => {
-    const writer = buffers.take();
+    const writer = buffers.acquire();
     writer.zeros(bytes);
     return writer;
   });
-  for (const writer of writers) buffers.giveBack(writer);
-  const kept = writers.map(() => buffers.take().capacity).filter((bytes) => bytes > 0);
+  for (const writer of writers) buffers.release(writer);
+  const kept = writers.map(() => buffers.acquire().capacity).filter((bytes) => bytes > 0);
   assertEquals([kept.length, Math.max(...kept) < 200_000], [40, true]);
 });
 
-testOnLoopback("answers that are short and slow to make get a turn each, and all arrive", async () => {
+testOnLoopback("small responses that are slow to generate get one iteration each", async () => {
   using pair = await SocketPair.open();
-  let [nowMs, turn] = [0, 0];
+  let [nowMs, iteration] = [0, 0];
   const after = (ms: number, run: () => void) =>
     PLATFORM.after(ms, () => {
-      turn++;
+      iteration++;
       run();
     });
-  const client = connectionOn(pair, { budget: new TurnBudget(Infinity, { now: () => nowMs, after }) });
+  const client = createConnection(pair, { budget: new LoopBudget(Infinity, { now: () => nowMs, after }) });
   function* slowly(): Generator<ClientResponse> {
     nowMs += 5;
-    yield pong(turn);
+    yield pong(iteration);
   }
   for (const id of ["a", "b", "c"]) {
-    client.expectAnswer();
-    answer(client, id, slowly());
+    client.startRequest();
+    respond(client, id, slowly());
   }
-  await told((done) => client.whenAnswered(done));
+  await untilCalled((done) => client.whenIdle(done));
   pair.near.close();
-  assertEquals(pongsIn(await readToEnd(pair.far)), ["a: 0", "b: 1", "c: 2"]);
+  assertEquals(parsePongs(await readToEnd(pair.far)), ["a: 0", "b: 1", "c: 2"]);
 });
 
 testOnLoopback(
-  "of many short answers and much short news, a turn makes only as many as it has time for",
+  "the iteration's time budget bounds small query results and events",
   async () => {
-    let madeCount = 0;
-    const next = () => madeCount++ < 100_000 ? Uint8Array.of(1) : undefined;
+    let generatedCount = 0;
+    const next = () => generatedCount++ < 100_000 ? Uint8Array.of(1) : undefined;
     const machine = Object.assign(new Counter(), {
       *query() {
-        for (let answer = next(); answer !== undefined; answer = next()) yield answer;
+        for (let result = next(); result !== undefined; result = next()) yield result;
       },
-      subscribe: () => ({ next, end() {} }),
+      subscribe: () => ({ next, close() {} }),
     });
     const seen = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
-    const askings = [
-      (client: ClientConnection) => client.enqueue("a", answersTo(new Uint8Array(), machine, () => seen)),
+    const requests = [
       (client: ClientConnection) =>
-        client.tell("b", new NewsStream(new ReplicatedState(machine), new Uint8Array()), () => {}, () => {}),
+        client.enqueue("a", respondToQuery(new Uint8Array(), machine, () => seen)),
+      (client: ClientConnection) =>
+        client.subscribe(
+          "b",
+          new WatchStream(new ReplicatedState(machine), new Uint8Array()),
+          () => {},
+          () => {},
+        ),
     ];
-    for (const ask of askings) {
+    for (const request of requests) {
       using pair = await SocketPair.open();
-      // Each takes two microseconds.
-      const budget = new TurnBudget(Infinity, { now: () => madeCount / 500, after: () => () => {} });
-      const client = connectionOn(pair, { budget });
-      madeCount = 0;
-      client.expectAnswer();
-      ask(client);
+      // Each item takes two microseconds.
+      const budget = new LoopBudget(Infinity, { now: () => generatedCount / 500, after: () => () => {} });
+      const client = createConnection(pair, { budget });
+      generatedCount = 0;
+      client.startRequest();
+      request(client);
       client.write();
       client.close();
-      assertEquals(madeCount, 2_048);
+      assertEquals(generatedCount, 2_048);
     }
   },
 );

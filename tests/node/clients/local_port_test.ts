@@ -1,71 +1,70 @@
 /**
- * The way in for the process that a node runs in: whatever the client library asks over it is answered, in pieces of any
- * size, and its end is told on both sides.
+ * In-process connections to a node.
  *
  * @module
  */
 import { assertEquals, assertRejects } from "@std/assert";
 import { DraftyError } from "../../../packraft/mod.ts";
 import { LocalPort } from "../../../src/node/clients/local_port.ts";
-import type { ByteStream, Port, StreamUser } from "../../../src/node/platform.ts";
+import type { ByteStream, Port, StreamHandler } from "../../../src/node/platform.ts";
 
-const NOWHERE: Port = { begin() {}, close: (freed) => freed() };
+const NULL_PORT: Port = { start() {}, close: (freed) => freed() };
 
-/** The end that a node has, and what it was told. */
-class NodeEnd implements StreamUser {
-  readonly told: string[] = [];
+/** The node's end of a connection. Records its callbacks. */
+class NodeEndpoint implements StreamHandler {
+  readonly events: string[] = [];
   readonly buffer = new Uint8Array(4);
 
   constructor(readonly stream: ByteStream) {
-    stream.begin(this);
+    stream.start(this);
     stream.read(this.buffer);
   }
 
-  came(byteCount: number | null): void {
-    this.told.push(`came ${this.buffer.slice(0, byteCount ?? 0).toHex()}`);
+  onRead(byteCount: number | null): void {
+    this.events.push(`read ${this.buffer.slice(0, byteCount ?? 0).toHex()}`);
     this.stream.read(this.buffer);
   }
 
-  taken(bytesLeft: number): void {
-    this.told.push(`${bytesLeft} left`);
+  onWritten(bytesLeft: number): void {
+    this.events.push(`${bytesLeft} left`);
   }
 
-  ended(): void {
-    this.told.push("ended");
+  onError(): void {
+    this.events.push("closed");
   }
 }
 
 function connected() {
-  const port = new LocalPort(NOWHERE, { soon: queueMicrotask });
+  const port = new LocalPort(NULL_PORT, { soon: queueMicrotask });
   assertEquals(port.connect(), undefined);
-  let node: NodeEnd | undefined;
-  port.begin((stream) => node = new NodeEnd(stream), () => {});
+  let node: NodeEndpoint | undefined;
+  port.start((stream) => node = new NodeEndpoint(stream), () => {});
   const client = port.connect();
-  if (client === undefined || node === undefined) throw new Error("there is no connection");
+  if (client === undefined || node === undefined) throw new Error("connect failed");
   return { port, client, node };
 }
 
-Deno.test("what a client writes comes in pieces that fit the node's memory, and the other way round", async () => {
+Deno.test("writes in both directions are split to fit the reader's buffer", async () => {
   const { client, node } = connected();
   assertEquals(await client.write(Uint8Array.of(1, 2, 3, 4, 5)), 4);
   assertEquals(await client.write(Uint8Array.of(5)), 1);
-  assertEquals(node.told, ["came 01020304", "came 05"]);
+  assertEquals(node.events, ["read 01020304", "read 05"]);
 
   const buffer = new Uint8Array(2);
   const reading = client.read(buffer);
   node.stream.write(Uint8Array.of(7, 8, 9));
-  // Nothing is told before the call that began it has returned.
-  assertEquals(node.told.length, 2);
+  // Callbacks are never invoked synchronously.
+  assertEquals(node.events.length, 2);
   assertEquals([await reading, ...buffer], [2, 7, 8]);
   assertEquals([await client.read(buffer), buffer[0]], [1, 9]);
-  assertEquals(node.told.slice(2), ["1 left", "0 left"]);
+  assertEquals(node.events.slice(2), ["1 left", "0 left"]);
 });
 
-Deno.test("each end learns that the other has gone", async () => {
+Deno.test("each end detects that the other has closed", async () => {
   const first = connected();
   first.client.close();
   await Promise.resolve();
-  assertEquals(first.node.told, ["ended"]);
+  assertEquals(first.node.events, ["closed"]);
 
   const { client, node, port } = connected();
   const reading = client.read(new Uint8Array(1));

@@ -1,14 +1,14 @@
 import { assertEquals } from "@std/assert";
-import { LongReaders } from "../../../src/node/clients/slow_readers.ts";
+import { SlowReaders } from "../../../src/node/clients/slow_readers.ts";
 
-/** Who is closed if each of these readers keeps so many bytes, beside 100 B of data and a share of 50 B. */
-function closedOf(...keptByEach: number[]): number[] {
+/** Returns the readers that are evicted, given 100 B of live data and a 50 B limit. */
+function findEvicted(...retainedByReader: number[]): number[] {
   const closed: number[] = [];
-  const machine = { surplusBytes: keptByEach.reduce((sum, bytes) => sum + bytes) - 100 };
+  const machine = { retainedBytes: retainedByReader.reduce((sum, bytes) => sum + bytes) - 100 };
   let check = () => {};
-  const readers = new LongReaders<number>({
+  const readers = new SlowReaders<number>({
     machine,
-    shareBytes: 50,
+    limitBytes: 50,
     timers: {
       after(_delayMs, run) {
         check = run;
@@ -17,26 +17,26 @@ function closedOf(...keptByEach: number[]): number[] {
     },
     close(reader) {
       closed.push(reader);
-      machine.surplusBytes -= keptByEach[reader] ?? 0;
+      machine.retainedBytes -= retainedByReader[reader] ?? 0;
     },
   });
-  for (const reader of keptByEach.keys()) readers.add(reader);
-  readers.add(0); // to read on does not make it younger
+  for (const reader of retainedByReader.keys()) readers.add(reader);
+  readers.add(0); // adding a reader again does not reset its age
   check();
   return closed;
 }
 
-Deno.test("slow readers may keep a copy of the data and their share, and beyond that the oldest go", () => {
-  assertEquals(closedOf(100, 50), []);
-  assertEquals(closedOf(100, 51), [0]);
-  assertEquals(closedOf(70, 70, 70, 70), [0, 1]);
+Deno.test("the oldest slow readers are evicted once they retain more than a copy of the data plus the limit", () => {
+  assertEquals(findEvicted(100, 50), []);
+  assertEquals(findEvicted(100, 51), [0]);
+  assertEquals(findEvicted(70, 70, 70, 70), [0, 1]);
 });
 
-Deno.test("an estimate that is no number closes nobody", () => {
-  assertEquals(closedOf(NaN, 500), []);
+Deno.test("a NaN estimate evicts no reader", () => {
+  assertEquals(findEvicted(NaN, 500), []);
 });
 
-Deno.test("the last reader may finish, whatever it keeps", () => {
-  assertEquals(closedOf(500), []);
-  assertEquals(closedOf(500, 500), [0]);
+Deno.test("the last reader is never evicted", () => {
+  assertEquals(findEvicted(500), []);
+  assertEquals(findEvicted(500, 500), [0]);
 });

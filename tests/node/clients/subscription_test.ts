@@ -1,4 +1,4 @@
-/** News on its way to clients: from a node's state to a socket, and no faster than it is read. */
+/** Delivery of watch events from the state machine to a socket, with backpressure. */
 import { assert, assertEquals } from "@std/assert";
 import { Counter } from "../../../examples/counter/counter.ts";
 import {
@@ -8,42 +8,42 @@ import {
   type ClientResponse,
   type ClientResponseOf,
   encodePacket,
-  NEWS,
   PacketReader,
-  STORE_QUESTIONS,
+  STORE_QUERIES,
   type Watch,
+  WATCH_EVENTS,
 } from "../../../packraft/mod.ts";
-import { LEAST_MEMORY_BYTES } from "../../../src/config/limits.ts";
+import { MIN_MEMORY_BYTES } from "../../../src/config/limits.ts";
 import { parseClusterConfig } from "../../../src/config/mod.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
-import { digestOf, ReplicatedState } from "../../../src/state_machine/mod.ts";
-import { memorySharesOf } from "../../../src/node/mod.ts";
+import { hashBytes, ReplicatedState } from "../../../src/state_machine/mod.ts";
+import { computeMemoryPools } from "../../../src/node/mod.ts";
 import { Subscriptions } from "../../../src/node/clients/subscriptions.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import { startNode } from "../../../src/server/start.ts";
-import { NewsStream } from "../../../src/replica/requests/watch_stream.ts";
-import { questionOf } from "../../kv/store_commands.ts";
-import { HOST, testOnLoopback, until, untilLeads, writeAll } from "../loopback.ts";
+import { WatchStream } from "../../../src/replica/requests/watch_stream.ts";
+import { encodeStoreQuery } from "../../kv/store_commands.ts";
+import { HOST, testOnLoopback, until, untilLeader, writeAll } from "../loopback.ts";
 import { RecordedLog } from "../recorded_log.ts";
 
 const decoder = new TextDecoder();
 
-/** A state to which keys can be written, and a clock that stands until it is told. */
-class World {
+/** A key-value state machine with manual timers. */
+class Fixture {
   readonly state = new ReplicatedState(new KeyValueMachine(0, 1024 * 1024));
   readonly timers = {
     after: (delayMs: number, run: () => void) => {
-      const alarm = { atMs: this.#nowMs + delayMs, run };
-      this.#alarms.add(alarm);
-      return () => this.#alarms.delete(alarm);
+      const timer = { atMs: this.#nowMs + delayMs, run };
+      this.#pendingTimers.add(timer);
+      return () => this.#pendingTimers.delete(timer);
     },
   };
-  readonly #alarms = new Set<{ readonly atMs: number; readonly run: () => void }>();
+  readonly #pendingTimers = new Set<{ readonly atMs: number; readonly run: () => void }>();
   #nowMs = 0;
   #index = 0;
 
-  get alarmCount(): number {
-    return this.#alarms.size;
+  get timerCount(): number {
+    return this.#pendingTimers.size;
   }
 
   put(key: string, valueBytes = 1): void {
@@ -51,138 +51,141 @@ class World {
     writer.bytes(new TextEncoder().encode(key));
     writer.bytes(new Uint8Array(valueBytes));
     const command = writer.finish();
-    const place = { index: ++this.#index, digest: digestOf(command), timeMs: 0, elapsedMs: 0 };
-    this.state.machine.apply(command, place);
+    const position = { index: ++this.#index, digest: hashBytes(command), timeMs: 0, elapsedMs: 0 };
+    this.state.machine.apply(command, position);
   }
 
-  news(keys: string[] = []): NewsStream {
+  watch(keys: string[] = []): WatchStream {
     const writer = new ByteWriter();
     writer.u8(0);
-    writer.u8(STORE_QUESTIONS.watch.number);
+    writer.u8(STORE_QUERIES.watch.number);
     const watched = keys.map((key) => new TextEncoder().encode(key));
-    STORE_QUESTIONS.watch.schema.write(writer, { space: "", keys: watched, ranges: [], afterVersion: 0 });
-    return new NewsStream(this.state, writer.finish());
+    STORE_QUERIES.watch.schema.write(writer, { database: "", keys: watched, ranges: [], afterVersion: 0 });
+    return new WatchStream(this.state, writer.finish());
   }
 
-  pass(ms: number): void {
+  advance(ms: number): void {
     this.#nowMs += ms;
-    for (const alarm of [...this.#alarms]) {
-      if (alarm.atMs > this.#nowMs || !this.#alarms.delete(alarm)) continue;
-      alarm.run();
+    for (const timer of [...this.#pendingTimers]) {
+      if (timer.atMs > this.#nowMs || !this.#pendingTimers.delete(timer)) continue;
+      timer.run();
     }
   }
 }
 
-/** What there is to read, by transaction. */
-function told(subscriptions: Subscriptions, maxBytes = 1024 * 1024, hasTime = true): string[] {
+/** Returns the pending responses, each as its transaction id followed by the changed keys. */
+function drain(subscriptions: Subscriptions, maxBytes = 1024 * 1024, hasTime = true): string[] {
   const writer = new ByteWriter();
   subscriptions.fill(writer, maxBytes, () => hasTime);
-  return toldIn(writer.finish());
+  return parseResponses(writer.finish());
 }
 
-function toldIn(bytes: Uint8Array): string[] {
+function parseResponses(bytes: Uint8Array): string[] {
   const reader = new PacketReader({ families: ["response"] });
   reader.push(bytes);
   const all: string[] = [];
   for (let packet = reader.next(); packet !== undefined; packet = reader.next()) {
     if (packet.family !== "response" || packet.message.type !== "SubscribeResponse") continue;
-    const keys = packet.message.news.flatMap((news) => keysIn(news));
-    all.push([packet.envelope.transactionId, ...keys, ...(packet.message.isOver ? ["over"] : [])].join(" "));
+    const keys = packet.message.events.flatMap((event) => parseKeys(event));
+    all.push([packet.envelope.transactionId, ...keys, ...(packet.message.done ? ["done"] : [])].join(" "));
   }
   return all;
 }
 
-function keysIn(news: Uint8Array): string[] {
-  const { changes, goneUpTo } = NEWS.read(new ByteReader(news));
-  return goneUpTo > 0 ? ["gone"] : changes.map(({ key }) => decoder.decode(key));
+function parseKeys(event: Uint8Array): string[] {
+  const { changes, compactedVersion } = WATCH_EVENTS.read(new ByteReader(event));
+  return compactedVersion > 0 ? ["compacted"] : changes.map(({ key }) => decoder.decode(key));
 }
 
-Deno.test("without time, subscriptions are served one by one", () => {
-  const world = new World();
-  const subscriptions = new Subscriptions(world.timers);
-  for (const id of ["a", "b"]) subscriptions.add(id, world.news(), () => {});
-  assertEquals([1, 2, 3].map(() => told(subscriptions, Infinity, false)), [["a"], ["b"], []]);
+Deno.test("with no time budget, one subscription is served per call", () => {
+  const fixture = new Fixture();
+  const subscriptions = new Subscriptions(fixture.timers);
+  for (const id of ["a", "b"]) subscriptions.add(id, fixture.watch(), () => {});
+  assertEquals([1, 2, 3].map(() => drain(subscriptions, Infinity, false)), [["a"], ["b"], []]);
 });
 
-Deno.test("whoever subscribes is answered at once, then when something happens, and now and then if nothing does", () => {
-  const world = new World();
-  const subscriptions = new Subscriptions(world.timers);
+Deno.test("a subscriber gets an initial response, then events, and heartbeats when idle", () => {
+  const fixture = new Fixture();
+  const subscriptions = new Subscriptions(fixture.timers);
   let calls = 0;
-  subscriptions.add("a", world.news(["x"]), () => calls++);
-  subscriptions.add("b", world.news(), () => calls++);
-  assertEquals(told(subscriptions), ["a", "b"]);
-  world.put("y");
-  world.put("x");
+  subscriptions.add("a", fixture.watch(["x"]), () => calls++);
+  subscriptions.add("b", fixture.watch(), () => calls++);
+  assertEquals(drain(subscriptions), ["a", "b"]);
+  fixture.put("y");
+  fixture.put("x");
   assertEquals(calls, 2);
-  assertEquals(told(subscriptions), ["b y x", "a x"]);
-  assertEquals(subscriptions.hasNews, false);
-  world.pass(2_500);
-  world.put("y");
-  assertEquals(told(subscriptions), ["b y"]);
-  world.pass(2_500);
-  assertEquals(told(subscriptions), ["a"]);
+  assertEquals(drain(subscriptions), ["b y x", "a x"]);
+  assertEquals(subscriptions.hasEvents, false);
+  fixture.advance(2_500);
+  fixture.put("y");
+  assertEquals(drain(subscriptions), ["b y"]);
+  fixture.advance(2_500);
+  assertEquals(drain(subscriptions), ["a"]);
 
   const writer = new ByteWriter();
-  assertEquals([subscriptions.end("a", () => writer), subscriptions.end("a", () => writer)], [true, false]);
-  assertEquals(toldIn(writer.finish()), ["a over"]);
+  assertEquals([subscriptions.cancel("a", () => writer), subscriptions.cancel("a", () => writer)], [
+    true,
+    false,
+  ]);
+  assertEquals(parseResponses(writer.finish()), ["a done"]);
   subscriptions.close();
-  assertEquals([subscriptions.size, world.alarmCount], [0, 0]);
+  assertEquals([subscriptions.size, fixture.timerCount], [0, 0]);
 });
 
-Deno.test("a quiet subscription hears how far the store has got, before writes to other keys push it out of the history", () => {
-  const world = new World();
-  const subscriptions = new Subscriptions(world.timers);
-  subscriptions.add("quiet", world.news(["x"]), () => {});
-  told(subscriptions);
-  const heard = Array.from({ length: 10 }, () => {
-    world.put("y", 100_000);
-    return told(subscriptions).length;
+Deno.test("an idle subscription gets progress notifications before its version is compacted", () => {
+  const fixture = new Fixture();
+  const subscriptions = new Subscriptions(fixture.timers);
+  subscriptions.add("quiet", fixture.watch(["x"]), () => {});
+  drain(subscriptions);
+  const responseCounts = Array.from({ length: 10 }, () => {
+    fixture.put("y", 100_000);
+    return drain(subscriptions).length;
   });
-  assertEquals(heard, [0, 0, 1, 0, 0, 1, 0, 0, 1, 0]);
+  assertEquals(responseCounts, [0, 0, 1, 0, 0, 1, 0, 0, 1, 0]);
 });
 
-Deno.test("who reads slowly is told in pieces, others in between, and in the end that too much has happened", () => {
-  const world = new World();
-  const subscriptions = new Subscriptions(world.timers);
-  subscriptions.add("slow", world.news(), () => {});
-  subscriptions.add("other", world.news(["last"]), () => {});
-  told(subscriptions);
-  for (let i = 0; i < 20; i++) world.put(`${i}`, 20_000);
-  world.put("last");
-  const first = told(subscriptions, 1);
+Deno.test("a slow subscription is served in chunks, interleaved with others, until its history is compacted", () => {
+  const fixture = new Fixture();
+  const subscriptions = new Subscriptions(fixture.timers);
+  subscriptions.add("slow", fixture.watch(), () => {});
+  subscriptions.add("other", fixture.watch(["last"]), () => {});
+  drain(subscriptions);
+  for (let i = 0; i < 20; i++) fixture.put(`${i}`, 20_000);
+  fixture.put("last");
+  const first = drain(subscriptions, 1);
   assertEquals(first.length, 1);
   assert((first[0]?.split(" ").length ?? 0) < 10);
-  assertEquals(told(subscriptions, 1), ["other last"]);
-  for (let i = 0; i < 500; i++) world.put(`more ${i}`, 20_000);
-  assertEquals(told(subscriptions, 1), ["slow gone over"]);
+  assertEquals(drain(subscriptions, 1), ["other last"]);
+  for (let i = 0; i < 500; i++) fixture.put(`more ${i}`, 20_000);
+  assertEquals(drain(subscriptions, 1), ["slow compacted done"]);
   assertEquals(subscriptions.size, 1);
 });
 
-Deno.test("a subscription that the machine calls over is ended, once, and no later change brings it back", () => {
-  const counts = { machineEnds: 0, releases: 0 };
+Deno.test("a subscription finished by the state machine is closed once and ignores later changes", () => {
+  const counts = { closes: 0, releases: 0 };
   let changed = () => {};
-  const subscribe = (_question: Uint8Array, onChanged: () => void) => {
+  const subscribe = (_query: Uint8Array, onChanged: () => void) => {
     changed = onChanged;
-    return { next: () => undefined, isOver: true, end: () => void counts.machineEnds++ };
+    return { next: () => undefined, done: true, close: () => void counts.closes++ };
   };
   const state = new ReplicatedState(Object.assign(new Counter(), { subscribe }));
-  const subscriptions = new Subscriptions(new World().timers);
-  const news = new NewsStream(state, new Uint8Array());
-  subscriptions.add("once", news, () => {}, () => counts.releases++);
-  assertEquals(told(subscriptions), ["once over"]);
-  assertEquals(counts, { machineEnds: 1, releases: 1 });
+  const subscriptions = new Subscriptions(new Fixture().timers);
+  const stream = new WatchStream(state, new Uint8Array());
+  subscriptions.add("once", stream, () => {}, () => counts.releases++);
+  assertEquals(drain(subscriptions), ["once done"]);
+  assertEquals(counts, { closes: 1, releases: 1 });
   changed();
-  news.end();
-  assertEquals(told(subscriptions), []);
-  assertEquals(counts, { machineEnds: 1, releases: 1 });
+  stream.close();
+  assertEquals(drain(subscriptions), []);
+  assertEquals(counts, { closes: 1, releases: 1 });
 });
 
 // ------------------------------------------------------------------------------------- a real node
 
-/** A client that notes all that comes. */
+/** A raw client that records all responses. */
 class Client implements Disposable {
   readonly responses: { readonly id: string; readonly message: ClientResponse }[] = [];
-  isEnded = false;
+  isClosed = false;
   readonly #connection: Deno.TcpConn;
 
   constructor(connection: Deno.TcpConn) {
@@ -197,9 +200,9 @@ class Client implements Disposable {
     );
   }
 
-  async ask(transactionId: string, message: ClientRequest): Promise<ClientResponse> {
+  async request(transactionId: string, message: ClientRequest): Promise<ClientResponse> {
     await this.send(transactionId, message);
-    await until(() => this.#find(transactionId) !== undefined, `an answer to ${message.type}`);
+    await until(() => this.#find(transactionId) !== undefined, `a response to ${message.type}`);
     return this.#find(transactionId) as ClientResponse;
   }
 
@@ -207,7 +210,7 @@ class Client implements Disposable {
     return this.#connection.closeWrite();
   }
 
-  newsOf(transactionId: string): ClientResponseOf<"SubscribeResponse">[] {
+  responsesTo(transactionId: string): ClientResponseOf<"SubscribeResponse">[] {
     return this.responses.flatMap(({ id, message }) =>
       id === transactionId && message.type === "SubscribeResponse" ? [message] : []
     );
@@ -230,7 +233,7 @@ class Client implements Disposable {
         }
       }
     }
-    this.isEnded = true;
+    this.isClosed = true;
   }
 
   [Symbol.dispose](): void {
@@ -238,8 +241,8 @@ class Client implements Disposable {
   }
 }
 
-/** A cluster of one. `settings` are further tables of its configuration. */
-async function startedNode(settings = ""): Promise<AsyncDisposable & { readonly port: number }> {
+/** @param settings extra TOML tables */
+async function startSingleNode(settings = ""): Promise<AsyncDisposable & { readonly port: number }> {
   const [peerPort, port = 0] = freePorts(HOST, 2);
   const directory = Deno.makeTempDirSync({ prefix: "drafty-subscription-" });
   const text = `[cluster]\nid = "t"\n${settings}` +
@@ -249,10 +252,10 @@ async function startedNode(settings = ""): Promise<AsyncDisposable & { readonly 
     config: parseClusterConfig(text, "the test"),
     node: 1,
     dataDirectory: `${directory}/1`,
-    isNewCluster: true,
+    newCluster: true,
     log: log.write,
   });
-  await untilLeads(log);
+  await untilLeader(log);
   return {
     port,
     async [Symbol.asyncDispose]() {
@@ -263,42 +266,42 @@ async function startedNode(settings = ""): Promise<AsyncDisposable & { readonly 
 }
 
 testOnLoopback(
-  "a node tells its clients what happens, until they have heard enough or say no more",
+  "a node streams events until the client unsubscribes or half-closes",
   async () => {
-    await using node = await startedNode();
+    await using node = await startSingleNode();
     using client = new Client(await Deno.connect({ hostname: HOST, port: node.port }));
-    const question = Uint8Array.of(0, STORE_QUESTIONS.watch.number, 0, 0, 0, 0);
-    await client.ask("watch", { type: "SubscribeRequest", question });
-    await client.ask("second", { type: "SubscribeRequest", question });
+    const query = Uint8Array.of(0, STORE_QUERIES.watch.number, 0, 0, 0, 0);
+    await client.request("watch", { type: "SubscribeRequest", query });
+    await client.request("second", { type: "SubscribeRequest", query });
     const put = (sequence: number): ClientRequest => ({
       type: "PutRequest",
       clientId: new Uint8Array(16),
       sequence,
-      answeredUpTo: 0,
+      acknowledgedUpTo: 0,
       key: new TextEncoder().encode(`k${sequence}`),
       value: new Uint8Array(),
     });
-    const written = await client.ask("put", put(1));
-    await until(() => client.newsOf("watch").some(({ news }) => news.length > 0), "news");
-    const last = client.newsOf("watch").at(-1);
-    assertEquals(last?.news.flatMap(keysIn), ["k1"]);
-    assertEquals(last?.toldUpTo, written.type === "PutResponse" ? written.index : 0);
+    const written = await client.request("put", put(1));
+    await until(() => client.responsesTo("watch").some(({ events }) => events.length > 0), "an event");
+    const last = client.responsesTo("watch").at(-1);
+    assertEquals(last?.events.flatMap(parseKeys), ["k1"]);
+    assertEquals(last?.progressVersion, written.type === "PutResponse" ? written.index : 0);
 
-    await client.ask("enough", { type: "UnsubscribeRequest", subscription: "watch" });
-    assertEquals(client.newsOf("watch").at(-1)?.isOver, true);
-    const toldBefore = client.newsOf("watch").length;
-    await client.ask("put again", put(2));
+    await client.request("cancel", { type: "UnsubscribeRequest", subscription: "watch" });
+    assertEquals(client.responsesTo("watch").at(-1)?.done, true);
+    const countBefore = client.responsesTo("watch").length;
+    await client.request("put again", put(2));
     await until(
-      () => client.newsOf("second").at(-1)?.news.flatMap(keysIn).join() === "k2",
-      "the other's news",
+      () => client.responsesTo("second").at(-1)?.events.flatMap(parseKeys).join() === "k2",
+      "the second subscription's event",
     );
-    assertEquals(client.newsOf("watch").length, toldBefore);
-    const refused = await client.ask("bad", { type: "SubscribeRequest", question: Uint8Array.of(9) });
-    assertEquals(refused.type === "ErrorResponse" && refused.code, "badRequest");
+    assertEquals(client.responsesTo("watch").length, countBefore);
+    const rejected = await client.request("bad", { type: "SubscribeRequest", query: Uint8Array.of(9) });
+    assertEquals(rejected.type === "ErrorResponse" && rejected.code, "badRequest");
 
     await client.closeWrite();
-    await until(() => client.isEnded, "the end of the connection");
-    assertEquals(client.newsOf("second").at(-1)?.isOver, true);
+    await until(() => client.isClosed, "the connection is closed");
+    assertEquals(client.responsesTo("second").at(-1)?.done, true);
   },
 );
 
@@ -306,24 +309,32 @@ const LONG_KEY_BYTES = 600;
 const hundredKeys = (keyBytes: number) =>
   Array.from({ length: 100 }, (_, at) => new Uint8Array(keyBytes).fill(at));
 
-/** Watches that take much memory, and how many bytes each takes at the least. */
-const DEAR_WATCHES: readonly (readonly [string, Partial<Watch>, number])[] = [
+/** Memory-heavy watches, each with a lower bound on its size in bytes. */
+const EXPENSIVE_WATCHES: readonly (readonly [string, Partial<Watch>, number])[] = [
   ["long keys", { keys: hundredKeys(LONG_KEY_BYTES) }, 100 * LONG_KEY_BYTES],
   ["many keys", { keys: hundredKeys(1) }, 18_000],
   ["many ranges", { ranges: hundredKeys(1).map((from) => ({ from, before: new Uint8Array() })) }, 36_000],
 ];
 
-for (const [what, watch, leastBytes] of DEAR_WATCHES) {
-  testOnLoopback(`a node counts watches of ${what} as memory, and has room again when one ends`, async () => {
-    await using node = await startedNode(`[limits]\nmemory_bytes = ${LEAST_MEMORY_BYTES}\n`);
+for (const [what, watch, minBytes] of EXPENSIVE_WATCHES) {
+  testOnLoopback(`watches of ${what} are charged to the memory limit until cancelled`, async () => {
+    await using node = await startSingleNode(`[limits]\nmemory_bytes = ${MIN_MEMORY_BYTES}\n`);
     using client = new Client(await Deno.connect({ hostname: HOST, port: node.port }));
-    const question = questionOf("watch", { space: "", keys: [], ranges: [], afterVersion: 0, ...watch });
-    const mostCount = Math.ceil(memorySharesOf(LEAST_MEMORY_BYTES, 0).requestBytes / 2 / leastBytes);
-    for (let at = 0; at < mostCount; at++) await client.send(`${at}`, { type: "SubscribeRequest", question });
-    const refused = await client.ask("too much", { type: "SubscribeRequest", question });
-    assert(refused.type === "ErrorResponse" && refused.message.includes("limits.memory_bytes"));
-    await client.ask("end", { type: "UnsubscribeRequest", subscription: "0" });
-    const taken = await client.ask("again", { type: "SubscribeRequest", question });
-    assertEquals(taken.type, "SubscribeResponse");
+    const query = encodeStoreQuery("watch", {
+      database: "",
+      keys: [],
+      ranges: [],
+      afterVersion: 0,
+      ...watch,
+    });
+    const maxCount = Math.ceil(computeMemoryPools(MIN_MEMORY_BYTES, 0).requestBytes / 2 / minBytes);
+    for (let at = 0; at < maxCount; at++) {
+      await client.send(`${at}`, { type: "SubscribeRequest", query });
+    }
+    const rejected = await client.request("too much", { type: "SubscribeRequest", query });
+    assert(rejected.type === "ErrorResponse" && rejected.message.includes("limits.memory_bytes"));
+    await client.request("end", { type: "UnsubscribeRequest", subscription: "0" });
+    const accepted = await client.request("again", { type: "SubscribeRequest", query });
+    assertEquals(accepted.type, "SubscribeResponse");
   });
 }

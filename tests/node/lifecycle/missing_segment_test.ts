@@ -1,7 +1,7 @@
-/** The only voter has lost the end of its log. Nobody can give that back. */
+/** A sole voter that loses the tail of its log has no peer to recover it from. */
 import { assertEquals } from "@std/assert";
 import { parseClusterConfig, type RunningNode, startNode } from "../../../node.ts";
-import { hintOf } from "../../../src/cli/hints.ts";
+import { errorHint } from "../../../src/cli/hints.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import type { Log } from "../../../src/observability/log/log.ts";
@@ -13,11 +13,11 @@ import expected from "./testdata/missing_segment.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-const PAIRS = 5;
+const KEY_COUNT = 5;
 
 for (const [what, lostCount] of [["its last segment", 1], ["all its segments", Infinity]] as const) {
   testOnLoopback(
-    `the only voter does not go on without ${what}, and does when the files are back`,
+    `a sole voter exits without ${what}, and starts once the files are restored`,
     async () => {
       const folder = Deno.makeTempDirSync({ prefix: "drafty-segment-" });
       const dataDirectory = `${folder}/1`;
@@ -33,28 +33,28 @@ for (const [what, lostCount] of [["its last segment", 1], ["all its segments", I
       try {
         using client = new RpcClient({ servers: [{ host: HOST, port }], timeoutMs: 20_000 });
         const first = await start();
-        for (let i = 0; i < PAIRS; i++) await client.put(`k${i}`, new Uint8Array(3_000));
+        for (let i = 0; i < KEY_COUNT; i++) await client.put(`k${i}`, new Uint8Array(3_000));
         await first.stop();
         const lost = [...Deno.readDirSync(dataDirectory)].map(({ name }) => name)
           .filter((name) => name.startsWith("log-")).sort().slice(-lostCount);
         for (const name of lost) Deno.renameSync(`${dataDirectory}/${name}`, `${folder}/${name}`);
 
-        // A service manager starts it again, and that must not wear the refusal off.
+        // The error must persist when a service manager restarts the node.
         for (let starts = 0; starts < 2; starts++) {
-          const leads = Promise.withResolvers<undefined>();
-          const { ended } = await start((_, details) =>
-            details?.fields?.to === "leader" && leads.resolve(undefined)
+          const elected = Promise.withResolvers<undefined>();
+          const { exited } = await start((_, details) =>
+            details?.fields?.to === "leader" && elected.resolve(undefined)
           );
-          const error = (await Promise.race([ended, leads.promise]))?.error;
+          const error = (await Promise.race([exited, elected.promise]))?.error;
           assertEquals(error?.code, "missingSegment");
           golden("error", redact(error?.message ?? "", { folder, segment: lost.at(-1)! }));
-          // The lost files may have named members that came later. To go on without them would split the cluster.
-          golden("hint", redact((error && hintOf(error)) ?? "", { folder }));
+          // The lost segments may have added members, so continuing without them risks a split brain.
+          golden("hint", redact((error && errorHint(error)) ?? "", { folder }));
         }
 
         for (const name of lost) Deno.renameSync(`${folder}/${name}`, `${dataDirectory}/${name}`);
         await start();
-        assertEquals((await readAll(client)).length, PAIRS);
+        assertEquals((await readAll(client)).length, KEY_COUNT);
       } finally {
         await node?.stop();
         Deno.removeSync(folder, { recursive: true });

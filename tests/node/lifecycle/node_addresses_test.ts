@@ -1,5 +1,5 @@
 /**
- * Where a node opens its ports, and what it tells the others of where it is.
+ * Listen addresses and advertised addresses.
  *
  * @module
  */
@@ -17,12 +17,12 @@ import expected from "./testdata/node_addresses.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-/** A name that nobody resolves: whoever looks for the node there does not find it on loopback by chance. */
+/** Unresolvable, so that it cannot reach loopback by accident. */
 const NAME = "node1.invalid";
 
-/** Node 1 of one or two runs while `use` does. */
+/** Runs node 1 of a one- or two-node cluster for the duration of `use`. */
 async function withNode(
-  given: {
+  settings: {
     readonly listen?: string;
     readonly other?: number;
     readonly address?: string;
@@ -30,25 +30,27 @@ async function withNode(
   },
   use: (ports: readonly [peer: number, client: number], log: RecordedLog) => Promise<void>,
 ): Promise<void> {
-  const directory = Deno.makeTempDirSync({ prefix: "drafty-place-" });
+  const directory = Deno.makeTempDirSync({ prefix: "drafty-addresses-" });
   const [peer = 0, client = 0, unused = 0] = freePorts(HOST, 3);
-  const nodeOf = (id: number, host: string, ports: readonly number[], more = "") =>
+  const formatNode = (id: number, host: string, ports: readonly number[], more = "") =>
     `[[nodes]]\nid = ${id}\nhost = "${host}"\n${more}peer_port = ${ports[0]}\nclient_port = ${ports[1]}\n`;
-  const listen = given.listen === undefined ? "" : `listen = "${given.listen}"\n`;
-  const other = given.other === undefined ? "" : nodeOf(2, HOST, [given.other, unused]);
+  const listen = settings.listen === undefined ? "" : `listen = "${settings.listen}"\n`;
+  const other = settings.other === undefined ? "" : formatNode(2, HOST, [settings.other, unused]);
   const log = new RecordedLog();
   const options: NodeOptions = {
     config: parseClusterConfig(
-      `[cluster]\ninsecure = ${given.isInsecure ?? true}\n${nodeOf(1, NAME, [peer, client], listen)}${other}`,
+      `[cluster]\ninsecure = ${settings.isInsecure ?? true}\n${
+        formatNode(1, NAME, [peer, client], listen)
+      }${other}`,
       "the test",
     ),
     node: 1,
     dataDirectory: `${directory}/1`,
-    isNewCluster: true,
+    newCluster: true,
     log: log.write,
-    ...(given.address === undefined
+    ...(settings.address === undefined
       ? {}
-      : { address: { host: given.address, peerPort: peer, clientPort: client } }),
+      : { address: { host: settings.address, peerPort: peer, clientPort: client } }),
   };
   const running = await startNode(options);
   try {
@@ -59,7 +61,7 @@ async function withNode(
   }
 }
 
-testOnLoopback("a node opens its ports where `listen` says, and is a member where `host` says", async () => {
+testOnLoopback("a node binds to `listen` and is registered under `host`", async () => {
   await withNode({ listen: HOST }, async ([peerPort, clientPort]) => {
     using client = new RpcClient({ servers: [{ host: HOST, port: clientPort }] });
     const { members } = await client.members();
@@ -70,11 +72,11 @@ testOnLoopback("a node opens its ports where `listen` says, and is a member wher
 });
 
 testOnLoopback(
-  "a node that others could reach without TLS and tokens does not start, and opens nothing",
+  "a node exposed without TLS and tokens fails before opening any port or file",
   async () => {
-    const directory = Deno.makeTempDirSync({ prefix: "drafty-place-" });
+    const directory = Deno.makeTempDirSync({ prefix: "drafty-addresses-" });
     const [peer = 0, client = 0] = freePorts(HOST, 2);
-    // Whoever holds a port would be told that it is in use, if the node came so far.
+    // If the node tried to bind, it would fail with a different error.
     using _busy = Deno.listen({ hostname: "0.0.0.0", port: peer });
     const text =
       `[[nodes]]\nid = 1\nhost = "${NAME}"\nlisten = "0.0.0.0"\npeer_port = ${peer}\nclient_port = ${client}\n`;
@@ -92,7 +94,7 @@ testOnLoopback(
 );
 
 testOnLoopback(
-  "a node that is insecure on purpose says so when it starts, and whenever it is asked",
+  "a node with insecure = true warns at startup and in its status",
   async () => {
     await withNode({ listen: "0.0.0.0" }, async ([, port], log) => {
       using client = new RpcClient({ servers: [{ host: HOST, port }] });
@@ -107,14 +109,14 @@ testOnLoopback(
   },
 );
 
-const WAYS = [{ listen: HOST }, { listen: "0.0.0.0" }, { address: "0.0.0.0" }];
-for (const way of WAYS) {
-  const [[name, host] = []] = Object.entries(way);
+const VARIANTS = [{ listen: HOST }, { listen: "0.0.0.0" }, { address: "0.0.0.0" }];
+for (const variant of VARIANTS) {
+  const [[name, host] = []] = Object.entries(variant);
   testOnLoopback(
-    `a node tells the others where they find it, not where it listens (${name}: ${host})`,
+    `a node advertises its host rather than its listen address (${name}: ${host})`,
     async () => {
       using second = Deno.listen({ hostname: HOST, port: 0 });
-      await withNode({ ...way, other: second.addr.port }, async ([peerPort], log) => {
+      await withNode({ ...variant, other: second.addr.port }, async ([peerPort], log) => {
         using connection = await second.accept();
         const reader = new PacketReader({ families: ["peer"] });
         const buffer = new Uint8Array(4_096);

@@ -1,43 +1,50 @@
-/** A node that was removed answers for a moment more, and may be registered again meanwhile (src/node/lifecycle/shutdown.ts). */
+/** A removed node keeps serving for a grace period, during which it may be added again. */
 import { assertEquals } from "@std/assert";
-import { NodeEnding } from "../../../src/node/lifecycle/shutdown.ts";
+import { Shutdown } from "../../../src/node/lifecycle/shutdown.ts";
 import type { NodeOptions } from "../../../src/node/node_options.ts";
-import type { NodeParts } from "../../../src/node/dependencies.ts";
+import type { NodeDependencies } from "../../../src/node/dependencies.ts";
 import type { ReplicaEvent } from "../../../src/replica/mod.ts";
-import { membersOf } from "../../raft/harness.ts";
+import { initialConfiguration } from "../../raft/harness.ts";
 
-/** Whether node 4 ends, if entry 7 has removed it and this happens before it has gone. */
-function endsAfter(event: ReplicaEvent): boolean {
+/** Whether node 4, removed by entry 7, still stops if `event` occurs during the grace period. */
+function stopsAfter(event: ReplicaEvent): boolean {
   const timers = new Set<() => void>();
   const after = (_delayMs: number, run: () => void) => {
     timers.add(run);
     return () => void timers.delete(run);
   };
-  const nothing = () => {};
-  const ending = new NodeEnding(
+  const noop = () => {};
+  const shutdown = new Shutdown(
     { node: 4, dataDirectory: "d" } as NodeOptions,
-    { platform: { after }, ended: nothing } as unknown as NodeParts,
+    { platform: { after }, onExit: noop } as unknown as NodeDependencies,
     {
-      handOver: nothing,
-      stopReplica: nothing,
-      abortSnapshots: nothing,
-      disconnect: nothing,
-      closeDirectory: nothing,
+      transferLeadership: noop,
+      stopReplica: noop,
+      abortSnapshots: noop,
+      disconnect: noop,
+      closeDirectory: noop,
     },
   );
-  ending.followMembership({ kind: "removed", index: 7 });
-  ending.followMembership(event);
+  shutdown.onMembershipEvent({ kind: "removed", index: 7 });
+  shutdown.onMembershipEvent(event);
   for (const run of timers) run();
-  return ending.hasEnded;
+  return shutdown.isStopped;
 }
 
-Deno.test("a node that is about to leave stays if it is told of a life that began after its removal", () => {
-  assertEquals([6, 8].map((life) => endsAfter({ kind: "superseded", saidBy: 1, life })), [true, false]);
+Deno.test("a removed node keeps running if it learns of an incarnation newer than its removal", () => {
+  assertEquals([6, 8].map((incarnation) => stopsAfter({ kind: "superseded", reportedBy: 1, incarnation })), [
+    true,
+    false,
+  ]);
 });
 
-Deno.test("a node that is about to leave stays if its log names it again", () => {
-  const ends = [[], [4]].map((learners) =>
-    endsAfter({ kind: "configuration", configuration: membersOf([1, 2, 3], learners), reason: "entry 8" })
+Deno.test("a removed node keeps running if a later configuration includes it", () => {
+  const stops = [[], [4]].map((learners) =>
+    stopsAfter({
+      kind: "configuration",
+      configuration: initialConfiguration([1, 2, 3], learners),
+      reason: "entry 8",
+    })
   );
-  assertEquals(ends, [true, false]);
+  assertEquals(stops, [true, false]);
 });

@@ -1,9 +1,9 @@
-/** What a program may give `startNode` by mistake: options of the wrong type, and a log that fails. */
+/** Misuse of `startNode`, such as options of the wrong type and a failing logger. */
 import { fileURLToPath } from "node:url";
 import { assertEquals, assertRejects, fail } from "@std/assert";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../../src/config/mod.ts";
-import { type ServingOptions, startNode } from "../../../src/server/mod.ts";
+import { startNode, type StartNodeOptions } from "../../../src/server/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import { StorageError } from "../../../src/storage/errors.ts";
 import { Counter } from "../../../examples/counter/counter.ts";
@@ -15,8 +15,8 @@ import expected from "./testdata/start_options.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-/** Options that are right, for a node alone. */
-function rightOptions(): ServingOptions & Disposable {
+/** Options for a single-node cluster. */
+function validOptions(): StartNodeOptions & Disposable {
   const [peerPort, port] = freePorts(HOST, 2);
   const toml = `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${port}\n`;
   const directory = Deno.makeTempDirSync({ prefix: "drafty-options-" });
@@ -30,7 +30,7 @@ function rightOptions(): ServingOptions & Disposable {
   };
 }
 
-const WRONG = {
+const INVALID_OPTIONS = {
   dataDirectory: new URL("file:///tmp"),
   config: "cluster.toml",
   join: "localhost:9001",
@@ -42,29 +42,29 @@ const WRONG = {
   members: [],
   advise: "call me",
   adviseOnCluster: "call me",
-  // As they come from the environment.
-  isRejoining: "true",
-  isNewCluster: "true",
-  hasConsole: "false",
+  // Unparsed, as if read from environment variables.
+  rejoin: "true",
+  newCluster: "true",
+  consoleEnabled: "false",
   serverMsgs: "0",
   clientMsgs: "0",
-  isPolite: 1,
+  polite: 1,
 };
 
-testOnLoopback("an option of the wrong type is named", async () => {
-  using options = rightOptions();
-  for (const [field, value] of Object.entries(WRONG)) {
+testOnLoopback("an option of the wrong type causes a ConfigError that names it", async () => {
+  using options = validOptions();
+  for (const [field, value] of Object.entries(INVALID_OPTIONS)) {
     const error = await assertRejects(() => startNode({ ...options, [field]: value }), ConfigError, field);
     assertEquals(error.field, field);
   }
   assertEquals((await assertRejects(() => startNode(undefined as never), ConfigError)).field, "config");
 });
 
-testOnProcesses("a node keeps its relative directory when the program goes to another one", async () => {
-  using options = rightOptions();
+testOnProcesses("a relative data directory is unaffected by a later chdir", async () => {
+  using options = validOptions();
   const home = options.dataDirectory.replace(/\/1$/, "");
   Deno.mkdirSync(`${home}/elsewhere`);
-  // In a process of its own: the tests of other files share the directory of this one.
+  // Use a subprocess, because other test files share this process's working directory.
   const program = `
     import { connect, startNode } from "${import.meta.resolve("../../../mod.ts")}";
     const node = await startNode({ config: ${
@@ -85,14 +85,17 @@ testOnProcesses("a node keeps its relative directory when the program goes to an
   );
 });
 
-testOnLoopback("a directory that cannot be has a code, also before the node knows its address", async () => {
-  using options = rightOptions();
-  const dataDirectory = options.dataDirectory + "x".repeat(300);
-  await assertRejects(() => startNode({ ...options, node: 2, dataDirectory }), StorageError);
-});
+testOnLoopback(
+  "an invalid directory causes a StorageError, even before the node's address is known",
+  async () => {
+    using options = validOptions();
+    const dataDirectory = options.dataDirectory + "x".repeat(300);
+    await assertRejects(() => startNode({ ...options, node: 2, dataDirectory }), StorageError);
+  },
+);
 
-testOnLoopback("a start warns if the machine has another digest than its snapshot", async () => {
-  using options = rightOptions();
+testOnLoopback("startup warns if the restored digest differs from the snapshot's", async () => {
+  using options = validOptions();
   const first = await startNode(options);
   using client = new RpcClient({
     servers: [{ host: HOST, port: first.address.clientPort }],
@@ -101,28 +104,28 @@ testOnLoopback("a start warns if the machine has another digest than its snapsho
   await client.submit("2");
   await client.snapshot();
   await first.stop();
-  const warningsWith = async (machine: Counter) => {
+  const countWarnings = async (machine: Counter) => {
     const log = new RecordedLog();
     await (await startNode({ ...options, machine, log: log.write })).stop();
     return log.count({ event: "digest_mismatch" });
   };
-  assertEquals(await warningsWith(new Counter()), 0);
-  assertEquals(await warningsWith(Object.defineProperty(new Counter(), "digest", { value: 7 })), 1);
+  assertEquals(await countWarnings(new Counter()), 0);
+  assertEquals(await countWarnings(Object.defineProperty(new Counter(), "digest", { value: 7 })), 1);
 });
 
 testOnLoopback(
-  "a capture that throws ends the node, and a mended machine has all that was written",
+  "a throwing snapshot() stops the node without losing writes",
   async () => {
-    using options = rightOptions();
-    const machine = Object.assign(new Counter(), { capture: () => fail("oh") });
+    using options = validOptions();
+    const machine = Object.assign(new Counter(), { snapshot: () => fail("oh") });
     const first = await startNode({ ...options, machine });
     const servers = [{ host: HOST, port: first.address.clientPort }];
     using client = new RpcClient({ servers, timeoutMs: 20_000 });
     await client.submit("2");
-    const givenUp = new AbortController();
-    const snapshot = assertRejects(() => client.snapshot({ signal: givenUp.signal }));
-    assertEquals((await first.ended).error?.code, "brokenMachine");
-    givenUp.abort();
+    const controller = new AbortController();
+    const snapshot = assertRejects(() => client.snapshot({ signal: controller.signal }));
+    assertEquals((await first.exited).error?.code, "brokenMachine");
+    controller.abort();
     await snapshot;
     const second = await startNode(options);
     await using _running = { [Symbol.asyncDispose]: () => second.stop() };
@@ -133,8 +136,8 @@ testOnLoopback(
 const FAILING_LOGS = { throws: () => fail("closed"), rejects: () => Promise.reject(new Error("closed")) };
 
 for (const [what, log] of Object.entries(FAILING_LOGS)) {
-  testOnLoopback(`a log that ${what} ends neither the node nor the program`, async () => {
-    using options = rightOptions();
+  testOnLoopback(`a logger that ${what} crashes neither the node nor the process`, async () => {
+    using options = validOptions();
     const node = await startNode({ ...options, log });
     await using _running = { [Symbol.asyncDispose]: () => node.stop() };
     using client = new RpcClient({
@@ -145,10 +148,10 @@ for (const [what, log] of Object.entries(FAILING_LOGS)) {
   });
 }
 
-testOnLoopback("two nodes cannot share one state machine, but one may have it after the other", async () => {
-  using first = rightOptions();
-  using other = rightOptions();
-  const second = { ...other, machine: first.machine } as ServingOptions;
+testOnLoopback("nodes can use one state machine instance sequentially but not concurrently", async () => {
+  using first = validOptions();
+  using other = validOptions();
+  const second = { ...other, machine: first.machine } as StartNodeOptions;
   await assertRejects(() => startNode({ ...first, node: 7 }), Error, "7");
   const node = await startNode(first);
   try {

@@ -1,10 +1,10 @@
 import { assertEquals } from "@std/assert";
-import { TurnClock } from "../../../src/node/loop/loop_clock.ts";
+import { LoopClock } from "../../../src/node/loop/loop_clock.ts";
 
-Deno.test("TurnClock looks at the time once in a turn, and again in the next", () => {
+Deno.test("LoopClock caches the time for one iteration", () => {
   let nowMs = 0;
   const laterRuns: (() => void)[] = [];
-  const clock = new TurnClock({
+  const clock = new LoopClock({
     now: () => ++nowMs,
     after: () => () => {},
     soon: (run) => void laterRuns.push(run),
@@ -14,8 +14,8 @@ Deno.test("TurnClock looks at the time once in a turn, and again in the next", (
   assertEquals([clock.now(), clock.now()], [2, 2]);
 });
 
-Deno.test("TurnClock reads the clock when it is asked for the exact time, and goes by that", () => {
+Deno.test("LoopClock.exactNow() refreshes the cached time", () => {
   let nowMs = 0;
-  const clock = new TurnClock({ now: () => ++nowMs, after: () => () => {}, soon: () => {} });
+  const clock = new LoopClock({ now: () => ++nowMs, after: () => () => {}, soon: () => {} });
   assertEquals([clock.now(), clock.exactNow(), clock.now()], [1, 2, 2]);
 });

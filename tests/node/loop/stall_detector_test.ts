@@ -1,52 +1,52 @@
 import { assertEquals } from "@std/assert";
-import { TroubleLog } from "../../../src/node/throttled_log.ts";
-import { TurnWatch } from "../../../src/node/loop/stall_detector.ts";
+import { ThrottledLog } from "../../../src/node/throttled_log.ts";
+import { StallDetector } from "../../../src/node/loop/stall_detector.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/stall_detector.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-Deno.test("TurnWatch counts long turns, and names what a very long one began with", () => {
+Deno.test("StallDetector yields in long iterations, and logs a stall with its first input", () => {
   const lines: string[] = [];
   let nowMs = 0;
   const now = () => nowMs;
-  const watch = new TurnWatch(new TroubleLog((line) => lines.push(line), now), now);
-  for (const [tookMs, count] of [[4, 1], [5, 1], [30, 1], [250, 3]] as const) {
-    watch.begin("AppendEntriesRequest");
-    for (let i = 0; i < count; i++) watch.countInput();
-    assertEquals(watch.isLong, false);
-    nowMs += tookMs;
-    assertEquals(watch.isLong, tookMs > 4);
-    watch.end(() => "turn-7");
+  const detector = new StallDetector(new ThrottledLog((line) => lines.push(line), now), now);
+  for (const [elapsedMs, count] of [[4, 1], [5, 1], [30, 1], [250, 3]] as const) {
+    detector.begin("AppendEntriesRequest");
+    for (let i = 0; i < count; i++) detector.countInput();
+    assertEquals(detector.shouldYield, false);
+    nowMs += elapsedMs;
+    assertEquals(detector.shouldYield, elapsedMs > 4);
+    detector.end(() => "iteration-7");
   }
   golden("iteration", lines);
 });
 
-Deno.test("TurnWatch lets a turn work for as long as it has waited for a slow disk, within limits", () => {
+Deno.test("StallDetector extends an iteration by its fsync time, up to a limit", () => {
   let nowMs = 0;
   const now = () => nowMs;
-  const watch = new TurnWatch(new TroubleLog(() => {}, now), now);
+  const detector = new StallDetector(new ThrottledLog(() => {}, now), now);
   const workedMs = [20, 1, 120].map((syncMs) => {
-    watch.begin("AppendEntriesRequest");
-    watch.waitForDisk(() => nowMs += syncMs);
+    detector.begin("AppendEntriesRequest");
+    detector.waitForDisk(() => nowMs += syncMs);
     const syncedMs = nowMs;
-    while (!watch.isLong) nowMs++;
+    while (!detector.shouldYield) nowMs++;
     return nowMs - syncedMs;
   });
   assertEquals(workedMs, [21, 4, 31]);
 });
 
-Deno.test("TurnWatch sees what belongs to no turn", () => {
+Deno.test("StallDetector measures work outside iterations", () => {
   const lines: string[] = [];
   let nowMs = 0;
   const now = () => nowMs;
-  const watch = new TurnWatch(new TroubleLog((line) => lines.push(line), now), now);
-  const taking = (tookMs: number) => () => {
-    nowMs += tookMs;
-    return tookMs;
+  const detector = new StallDetector(new ThrottledLog((line) => lines.push(line), now), now);
+  const taking = (elapsedMs: number) => () => {
+    nowMs += elapsedMs;
+    return elapsedMs;
   };
-  assertEquals(watch.during("turn-1", "recovery", taking(900), 1_000), 900);
+  assertEquals(detector.measure("iteration-1", "recovery", taking(900), 1_000), 900);
   assertEquals(lines, []);
-  watch.during("client-connection-3", "a piece of a long answer", taking(101));
+  detector.measure("client-connection-3", "a response chunk", taking(101));
   golden("connection", lines);
 });

@@ -8,40 +8,40 @@ import expected from "./testdata/connection_table.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-const NUMBERS = {
+const LIMITS = {
   setting: "client_connections",
   maxConnections: 10,
   maxPerAddress: 100,
   maxNew: 100,
   maxIncompleteBytes: 1_000,
-  frameLimitMs: 5_000,
-  idleLimitMs: 60_000,
+  frameTimeoutMs: 5_000,
+  idleTimeoutMs: 60_000,
 } as const;
 
-class OwedConnection extends TrackedConnection {
-  isOwed = true;
+class PendingConnection extends TrackedConnection {
+  isPending = true;
 
-  override isOwedAnAnswer(): boolean {
-    return this.isOwed;
+  override hasPendingResponses(): boolean {
+    return this.isPending;
   }
 }
 
-/** A table with a clock of its own that writes down what it closes. */
+/** A table with a manual clock that records the connections it closes. */
 class Fixture implements Disposable {
   readonly closed: string[] = [];
   readonly details: string[] = [];
   readonly table: ConnectionTable<TrackedConnection>;
   readonly #pairs: SocketPair[] = [];
   nowMs = 0;
-  isCrowded = false;
+  hasMemoryPressure = false;
 
-  constructor(maxConnections = 100, numbers: { maxPerAddress?: number; maxNew?: number } = {}) {
+  constructor(maxConnections = 100, limits: { maxPerAddress?: number; maxNew?: number } = {}) {
     this.table = new ConnectionTable({
-      ...NUMBERS,
+      ...LIMITS,
       maxConnections,
-      ...numbers,
+      ...limits,
       timers: { now: () => this.nowMs, after: PLATFORM.after },
-      isCrowded: () => this.isCrowded,
+      hasMemoryPressure: () => this.hasMemoryPressure,
       onClosed: (kind, luid, detail) => {
         this.closed.push(`${luid} ${kind}`);
         this.details.push(detail);
@@ -55,8 +55,8 @@ class Fixture implements Disposable {
     return connection;
   }
 
-  async addOwed(luid: string): Promise<OwedConnection> {
-    const connection = new OwedConnection(luid, await this.#near(), () => this.nowMs);
+  async addPending(luid: string): Promise<PendingConnection> {
+    const connection = new PendingConnection(luid, await this.#near(), () => this.nowMs);
     this.table.add(connection);
     return connection;
   }
@@ -74,33 +74,33 @@ class Fixture implements Disposable {
 }
 
 testOnLoopback(
-  "ConnectionTable closes who never says anything soon, and who has spoken only after a minute",
+  "ConnectionTable times out silent connections after 5 s and established ones after a minute",
   async () => {
     using fixture = new Fixture();
-    await fixture.add("mute");
-    const spoken = await fixture.add("spoken");
-    spoken.heard(true, 0);
+    await fixture.add("silent");
+    const established = await fixture.add("established");
+    established.recordRead(true, 0);
     fixture.nowMs = 5_001;
     fixture.table.sweep();
-    assertEquals(fixture.closed, ["mute idle"]);
+    assertEquals(fixture.closed, ["silent idle"]);
     fixture.nowMs = 60_001;
     fixture.table.sweep();
-    assertEquals(fixture.closed[1], "spoken idle");
+    assertEquals(fixture.closed[1], "established idle");
     golden("idle", fixture.details[1]!);
     assertEquals(fixture.table.size, 0);
   },
 );
 
 testOnLoopback(
-  "ConnectionTable closes who drips a byte at a time, however lately the last one came",
+  "ConnectionTable times out a frame that is sent one byte at a time",
   async () => {
     using fixture = new Fixture();
     const drip = await fixture.add("drip");
-    const honest = await fixture.add("honest");
+    const healthy = await fixture.add("healthy");
     for (let second = 0; second <= 6; second++) {
       fixture.nowMs = second * 1_000;
-      drip.heard(false, second + 1);
-      honest.heard(true, 10); // each piece completes one frame and begins the next
+      drip.recordRead(false, second + 1);
+      healthy.recordRead(true, 10); // each chunk completes one frame and starts the next
     }
     fixture.table.sweep();
     assertEquals(fixture.closed, ["drip incomplete"]);
@@ -108,36 +108,36 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("ConnectionTable waits with a connection that waits for this node", async () => {
+testOnLoopback("ConnectionTable does not time out a connection with a pending response", async () => {
   using fixture = new Fixture();
-  const owed = await fixture.addOwed("owed");
-  await fixture.add("mute");
+  const pending = await fixture.addPending("pending");
+  await fixture.add("silent");
   fixture.nowMs = 100_000;
   fixture.table.sweep();
-  assertEquals(fixture.closed, ["mute idle"]);
-  // Its silence counts from when its answer had left, not from when it asked.
-  owed.offered();
-  owed.isOwed = false;
-  owed.tookAll();
-  owed.heard(true, 0);
-  await fixture.add("mute again");
+  assertEquals(fixture.closed, ["silent idle"]);
+  // Idle time counts from the response, not the request.
+  pending.recordWriteStart();
+  pending.isPending = false;
+  pending.recordWriteComplete();
+  pending.recordRead(true, 0);
+  await fixture.add("silent again");
   fixture.nowMs = 110_000;
   fixture.table.sweep();
-  assertEquals(fixture.closed[1], "mute again idle");
+  assertEquals(fixture.closed[1], "silent again idle");
 });
 
 testOnLoopback(
-  "ConnectionTable closes who takes nothing of its answers, owed more or not, but not a slow taker",
+  "ConnectionTable closes stalled readers but not slow ones",
   async () => {
     using fixture = new Fixture();
-    const never = await fixture.addOwed("never");
-    const slow = await fixture.addOwed("slow");
-    const last = await fixture.add("last piece");
-    for (const connection of [never, slow, last]) connection.offered();
+    const never = await fixture.addPending("never");
+    const slow = await fixture.addPending("slow");
+    const last = await fixture.add("last chunk");
+    for (const connection of [never, slow, last]) connection.recordWriteStart();
     fixture.nowMs = 59_000;
-    slow.tookSome();
-    last.tookSome();
-    never.heard(true, 0); // that it goes on asking does not help
+    slow.recordWriteProgress();
+    last.recordWriteProgress();
+    never.recordRead(true, 0); // new requests do not count as progress
     fixture.nowMs = 60_001;
     fixture.table.sweep();
     assertEquals(fixture.closed, ["never stalled"]);
@@ -146,17 +146,17 @@ testOnLoopback(
 );
 
 testOnLoopback(
-  "ConnectionTable closes who takes long for an answer only while others wait for the memory",
+  "ConnectionTable closes slow readers only under memory pressure",
   async () => {
     using fixture = new Fixture();
-    const [slow, next] = [await fixture.addOwed("slow"), await fixture.addOwed("next")];
-    slow.offered();
+    const [slow, next] = [await fixture.addPending("slow"), await fixture.addPending("next")];
+    slow.recordWriteStart();
     fixture.nowMs = 5_001;
-    slow.tookSome();
-    next.offered();
+    slow.recordWriteProgress();
+    next.recordWriteStart();
     fixture.table.sweep();
     assertEquals(fixture.closed, []);
-    fixture.isCrowded = true;
+    fixture.hasMemoryPressure = true;
     fixture.table.sweep();
     assertEquals(fixture.closed, ["slow stalled"]);
     golden("slow", fixture.details);
@@ -164,49 +164,49 @@ testOnLoopback(
 );
 
 testOnLoopback(
-  "ConnectionTable closes all slow takers in one sweep, though the first close wakes those who wait",
+  "ConnectionTable closes all slow readers in one sweep, even if the first close relieves the pressure",
   async () => {
     using fixture = new Fixture();
-    for (const slow of [await fixture.addOwed("one"), await fixture.addOwed("two")]) {
-      slow.offered();
-      slow.onClose = () => fixture.isCrowded = false;
+    for (const slow of [await fixture.addPending("one"), await fixture.addPending("two")]) {
+      slow.recordWriteStart();
+      slow.onClose = () => fixture.hasMemoryPressure = false;
     }
     fixture.nowMs = 5_001;
-    fixture.isCrowded = true;
+    fixture.hasMemoryPressure = true;
     fixture.table.sweep();
     assertEquals(fixture.closed, ["one stalled", "two stalled"]);
   },
 );
 
 testOnLoopback(
-  "ConnectionTable.add() closes the quietest when there are too many, never one that is owed an answer",
+  "ConnectionTable.add() evicts the longest-idle connection without a pending response",
   async () => {
     using fixture = new Fixture(3);
-    await fixture.addOwed("owed");
+    await fixture.addPending("pending");
     fixture.nowMs = 1;
     await fixture.add("quiet");
     fixture.nowMs = 2;
-    await fixture.add("lively");
+    await fixture.add("active");
     fixture.nowMs = 3;
     await fixture.add("new");
     assertEquals(fixture.closed, ["quiet capacity"]);
-    assertEquals([...fixture.table].map((connection) => connection.luid), ["owed", "lively", "new"]);
+    assertEquals([...fixture.table].map((connection) => connection.luid), ["pending", "active", "new"]);
   },
 );
 
 testOnLoopback(
-  "ConnectionTable.add() turns the newcomer away when all others are owed an answer",
+  "ConnectionTable.add() rejects a new connection if all others have pending responses",
   async () => {
     using fixture = new Fixture(2);
-    await fixture.addOwed("a");
-    await fixture.addOwed("b");
+    await fixture.addPending("a");
+    await fixture.addPending("b");
     await fixture.add("new");
     assertEquals(fixture.closed, ["new capacity"]);
   },
 );
 
 testOnLoopback(
-  "ConnectionTable.closeAll() closes all, and a connection that comes afterwards too",
+  "ConnectionTable.closeAll() also closes connections added later",
   async () => {
     using fixture = new Fixture();
     await fixture.add("before");
@@ -216,40 +216,40 @@ testOnLoopback(
     let isClosed = false;
     late.onClose = () => isClosed = true;
     late.close();
-    assertEquals(isClosed, false, "it was closed when it came");
+    assertEquals(isClosed, false, "add() already closed it");
   },
 );
 
-testOnLoopback("ConnectionTable sweeps by itself, when the first limit is over", async () => {
+testOnLoopback("ConnectionTable schedules a sweep for the earliest timeout", async () => {
   const closed: string[] = [];
   const now = () => performance.now();
   const table = new ConnectionTable({
-    ...NUMBERS,
+    ...LIMITS,
     maxIncompleteBytes: 1_000,
-    frameLimitMs: 60,
-    idleLimitMs: 100,
+    frameTimeoutMs: 60,
+    idleTimeoutMs: 100,
     timers: PLATFORM,
     onClosed: (kind, luid) => closed.push(`${luid} ${kind}`),
   });
-  using mute = await SocketPair.open();
-  using spoken = await SocketPair.open();
-  table.add(new TrackedConnection("mute", new SocketStream(mute.near), now));
-  const second = new TrackedConnection("spoken", new SocketStream(spoken.near), now);
+  using silent = await SocketPair.open();
+  using established = await SocketPair.open();
+  table.add(new TrackedConnection("silent", new SocketStream(silent.near), now));
+  const second = new TrackedConnection("established", new SocketStream(established.near), now);
   table.add(second);
-  second.heard(true, 0);
+  second.recordRead(true, 0);
   await until(() => table.size === 0, "both are closed");
-  assertEquals(closed, ["mute idle", "spoken idle"]);
+  assertEquals(closed, ["silent idle", "established idle"]);
 });
 
 testOnLoopback(
-  "ConnectionTable.makeRoom() closes the quietest, and for a minute lets no more in than the rest",
+  "ConnectionTable.shedConnections() evicts the longest-idle connections and lowers the limit for a minute",
   async () => {
     using fixture = new Fixture();
     for (let count = 1; count <= 70; count++) {
       fixture.nowMs++;
       await fixture.add(`${count}`);
     }
-    fixture.table.makeRoom();
+    fixture.table.shedConnections();
     assertEquals([fixture.table.size, fixture.closed[0], fixture.closed[63]], [
       6,
       "1 capacity",
@@ -258,72 +258,71 @@ testOnLoopback(
     await fixture.add("next");
     assertEquals([fixture.table.size, fixture.closed[64]], [6, "65 capacity"]);
     fixture.nowMs += 50;
-    fixture.table.makeRoom(); // so few are not the reason
+    fixture.table.shedConnections(); // too few remain to be the cause of the shortage
     assertEquals(fixture.table.size, 6);
     fixture.nowMs += 60_001;
-    for (const connection of fixture.table) connection.heard(true, 0);
+    for (const connection of fixture.table) connection.recordRead(true, 0);
     await fixture.add("a minute later");
     assertEquals(fixture.table.size, 7);
   },
 );
 
 testOnLoopback(
-  "ConnectionTable.makeRoom() spares a quiet client while others have said nothing",
+  "ConnectionTable.shedConnections() evicts silent connections before established ones",
   async () => {
     using fixture = new Fixture();
     const client = await fixture.add("client");
-    client.heard(true, 0);
+    client.recordRead(true, 0);
     fixture.nowMs++;
     for (let count = 1; count <= 70; count++) await fixture.add(`${count}`);
-    fixture.table.makeRoom();
+    fixture.table.shedConnections();
     assertEquals([client.isClosed, fixture.closed.length], [false, 64]);
   },
 );
 
-testOnLoopback("ConnectionTable.makeRoom() acts once for failures that come together", async () => {
+testOnLoopback("ConnectionTable.shedConnections() acts once per burst of failures", async () => {
   using fixture = new Fixture(140, { maxPerAddress: 140, maxNew: 140 });
   for (let count = 1; count <= 140; count++) await fixture.add(`${count}`);
-  fixture.table.makeRoom();
-  fixture.table.makeRoom();
+  fixture.table.shedConnections();
+  fixture.table.shedConnections();
   assertEquals(fixture.closed.length, 64);
   fixture.nowMs += 50;
-  fixture.table.makeRoom();
+  fixture.table.shedConnections();
   assertEquals(fixture.closed.length, 128);
 });
 
-testOnLoopback("ConnectionTable bounds what waits of incomplete frames: the oldest goes first", async () => {
+testOnLoopback("ConnectionTable bounds the bytes of incomplete frames by evicting the oldest", async () => {
   using fixture = new Fixture();
   const [old, done, young] = [
     await fixture.add("old"),
     await fixture.add("done"),
     await fixture.add("young"),
   ];
-  done.heard(false, 600);
-  done.heard(true, 0);
+  done.recordRead(false, 600);
+  done.recordRead(true, 0);
   fixture.nowMs = 1;
-  old.heard(false, 300);
+  old.recordRead(false, 300);
   fixture.nowMs = 2;
-  young.heard(false, 700);
+  young.recordRead(false, 700);
   assertEquals(fixture.closed, []);
-  young.heard(false, 701);
+  young.recordRead(false, 701);
   assertEquals(fixture.closed, ["old capacity"]);
-  young.heard(false, 1_000);
-  assertEquals(fixture.closed.length, 1, "what the other one had is given back");
+  young.recordRead(false, 1_000);
+  assertEquals(fixture.closed.length, 1, "the evicted connection's bytes were released");
 });
 
-/** A table with small limits, and connections that need no socket. */
-class Crowd {
+class SocketlessFixture {
   readonly closed: string[] = [];
   readonly details: string[] = [];
   readonly table: ConnectionTable<TrackedConnection>;
   nowMs = 0;
 
   constructor(
-    numbers: { readonly maxConnections: number; readonly maxPerAddress: number; readonly maxNew: number },
+    limits: { readonly maxConnections: number; readonly maxPerAddress: number; readonly maxNew: number },
   ) {
     this.table = new ConnectionTable({
-      ...NUMBERS,
-      ...numbers,
+      ...LIMITS,
+      ...limits,
       timers: { now: () => this.nowMs, after: () => () => {} },
       onClosed: (_kind, luid, detail) => {
         this.closed.push(luid);
@@ -332,47 +331,47 @@ class Crowd {
     });
   }
 
-  /** Each comes a millisecond after the one before. */
-  add(luid: string, remoteHost: string, hasSpoken: boolean): void {
+  /** Adds connections 1 ms apart. */
+  add(luid: string, remoteHost: string, isEstablished: boolean): void {
     this.nowMs++;
     const connection = new TrackedConnection(luid, { remoteHost, close: () => {} }, () => this.nowMs);
     this.table.add(connection);
-    if (hasSpoken) connection.heard(true, 0);
+    if (isEstablished) connection.recordRead(true, 0);
   }
 }
 
-Deno.test("a flood of connections that say nothing replaces itself, and nobody who has spoken", () => {
-  const crowd = new Crowd({ maxConnections: 100, maxPerAddress: 100, maxNew: 3 });
-  for (let i = 1; i <= 5; i++) crowd.add(`client ${i}`, "10.0.0.1", true);
-  for (let i = 1; i <= 50; i++) crowd.add(`silent ${i}`, `10.0.1.${i}`, false);
-  assertEquals(crowd.closed, Array.from({ length: 47 }, (_, i) => `silent ${i + 1}`));
-  golden("new-connection-limit", crowd.details[0]!);
-  const { open, new: isNew, accepted, closed } = crowd.table.counts;
+Deno.test("a flood of silent connections evicts only its own", () => {
+  const fixture = new SocketlessFixture({ maxConnections: 100, maxPerAddress: 100, maxNew: 3 });
+  for (let i = 1; i <= 5; i++) fixture.add(`client ${i}`, "10.0.0.1", true);
+  for (let i = 1; i <= 50; i++) fixture.add(`silent ${i}`, `10.0.1.${i}`, false);
+  assertEquals(fixture.closed, Array.from({ length: 47 }, (_, i) => `silent ${i + 1}`));
+  golden("new-connection-limit", fixture.details[0]!);
+  const { open, new: isNew, accepted, closed } = fixture.table.counts;
   assertEquals([open, isNew, accepted, closed.capacity], [8, 3, 55, 47]);
 });
 
-Deno.test("one address has its own limit, and an IPv6 network counts as one", () => {
-  const crowd = new Crowd({ maxConnections: 100, maxPerAddress: 2, maxNew: 100 });
-  crowd.add("a", "2001:db8::1", true);
-  crowd.add("other", "2001:db8:0:1::1", true);
-  crowd.add("b", "2001:db8::2", true);
-  crowd.add("c", "2001:db8:0:0:5:6:7:8", true);
-  assertEquals(crowd.closed, ["a"]);
-  golden("address-limit", crowd.details);
+Deno.test("connections are limited per address, and an IPv6 /64 counts as one address", () => {
+  const fixture = new SocketlessFixture({ maxConnections: 100, maxPerAddress: 2, maxNew: 100 });
+  fixture.add("a", "2001:db8::1", true);
+  fixture.add("other", "2001:db8:0:1::1", true);
+  fixture.add("b", "2001:db8::2", true);
+  fixture.add("c", "2001:db8:0:0:5:6:7:8", true);
+  assertEquals(fixture.closed, ["a"]);
+  golden("address-limit", fixture.details);
 });
 
-Deno.test("where all are too many, the address that has most makes room, however quiet the others are", () => {
-  const crowd = new Crowd({ maxConnections: 4, maxPerAddress: 100, maxNew: 100 });
-  crowd.add("quiet client", "10.0.0.1", true);
-  for (let i = 1; i <= 5; i++) crowd.add(`busy ${i}`, "10.0.0.2", true);
-  assertEquals(crowd.closed, ["busy 1", "busy 2"]);
-  golden("connection-limit", crowd.details[0]!);
+Deno.test("at the global limit, the address with the most connections is evicted first", () => {
+  const fixture = new SocketlessFixture({ maxConnections: 4, maxPerAddress: 100, maxNew: 100 });
+  fixture.add("quiet client", "10.0.0.1", true);
+  for (let i = 1; i <= 5; i++) fixture.add(`busy ${i}`, "10.0.0.2", true);
+  assertEquals(fixture.closed, ["busy 1", "busy 2"]);
+  golden("connection-limit", fixture.details[0]!);
 });
 
-Deno.test("where all are too many, a stranger goes before a client of the address that has most", () => {
+Deno.test("at the global limit, unauthenticated connections are evicted before those of the busiest address", () => {
   const closed: string[] = [];
   const table = new ConnectionTable({
-    ...NUMBERS,
+    ...LIMITS,
     maxConnections: 3,
     timers: { now: () => 0, after: () => () => {} },
     onClosed: (_kind, luid) => closed.push(luid),
@@ -380,36 +379,36 @@ Deno.test("where all are too many, a stranger goes before a client of the addres
   const from = (luid: string, remoteHost: string) =>
     new TrackedConnection(luid, { remoteHost, close() {} }, () => 0);
   for (const luid of ["a", "b"]) table.add(from(luid, "10.0.0.1"));
-  table.add(Object.assign(from("stranger", "10.0.0.2"), { isStranger: () => true }));
+  table.add(Object.assign(from("unauthenticated", "10.0.0.2"), { isUnauthenticated: () => true }));
   for (const luid of ["c", "d"]) table.add(from(luid, "10.0.0.1"));
-  assertEquals(closed, ["stranger", "a"]);
+  assertEquals(closed, ["unauthenticated", "a"]);
 });
 
-Deno.test("a node that has stood still reads its sockets before it calls anybody silent, but waits only once", () => {
+Deno.test("after a process stall, the sweep is deferred once so that sockets are read first", () => {
   const closed: string[] = [];
   let nowMs = 0;
-  let ring = () => {};
+  let fireTimer = () => {};
   const delaysMs: number[] = [];
   const table = new ConnectionTable({
-    ...NUMBERS,
+    ...LIMITS,
     timers: {
       now: () => nowMs,
       after(delayMs, run) {
         delaysMs.push(delayMs);
-        ring = run;
+        fireTimer = run;
         return () => {};
       },
     },
     onClosed: (_kind, luid) => closed.push(luid),
   });
   const from = (luid: string) => new TrackedConnection(luid, { remoteHost: "", close() {} }, () => nowMs);
-  const honest = from("honest");
-  table.add(honest);
-  table.add(from("mute"));
+  const healthy = from("healthy");
+  table.add(healthy);
+  table.add(from("silent"));
   nowMs = 6_000;
-  ring();
-  honest.heard(true, 0);
+  fireTimer();
+  healthy.recordRead(true, 0);
   nowMs = 8_000;
-  ring();
-  assertEquals([closed, delaysMs.slice(0, 2)], [["mute"], [5_001, 999]]);
+  fireTimer();
+  assertEquals([closed, delaysMs.slice(0, 2)], [["silent"], [5_001, 999]]);
 });

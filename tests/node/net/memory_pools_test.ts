@@ -1,28 +1,28 @@
 import { assertEquals } from "@std/assert";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { MAX_SESSION_BYTES } from "../../../src/state_machine/mod.ts";
-import { memorySharesOf } from "../../../src/node/net/memory_pools.ts";
+import { computeMemoryPools } from "../../../src/node/net/memory_pools.ts";
 
 const MIB = 1024 * 1024;
 
-/** What all shares and the results of sessions add up to, in MiB. */
-function totalOf(limitBytes: number | undefined, machineBytes: number): number {
-  const shares: number[] = Object.values(memorySharesOf(limitBytes, machineBytes));
-  return shares.reduce((sum, bytes) => sum + bytes, MAX_SESSION_BYTES) / MIB;
+/** The sum of all pools and the session result cache. */
+function totalMib(limitBytes: number | undefined, hostBytes: number): number {
+  const pools: number[] = Object.values(computeMemoryPools(limitBytes, hostBytes));
+  return pools.reduce((sum, bytes) => sum + bytes, MAX_SESSION_BYTES) / MIB;
 }
 
-Deno.test("what strangers can make a node hold is an eighth of the machine's memory, within bounds", () => {
-  assertEquals([512, 1_632, 64_000].map((mib) => totalOf(undefined, mib * MIB)), [176, 204, 288]);
-  assertEquals(totalOf(undefined, 0), 288);
+Deno.test("the memory budget defaults to an eighth of the host's memory, within bounds", () => {
+  assertEquals([512, 1_632, 64_000].map((mib) => totalMib(undefined, mib * MIB)), [176, 204, 288]);
+  assertEquals(totalMib(undefined, 0), 288);
 });
 
-Deno.test("what strangers can make a node hold is what the configuration says, whatever the machine has", () => {
-  assertEquals(totalOf(400 * MIB, 512 * MIB), 400);
+Deno.test("a configured memory budget overrides the default", () => {
+  assertEquals(totalMib(400 * MIB, 512 * MIB), 400);
 });
 
-Deno.test("on the smallest machine each share holds four of the longest frames", () => {
+Deno.test("on the smallest host, each pool fits four maximum-size frames", () => {
   assertEquals(
-    new Set(Object.values(memorySharesOf(undefined, MIB))),
+    new Set(Object.values(computeMemoryPools(undefined, MIB))),
     new Set([4 * DEFAULT_LIMITS.frameBytes]),
   );
 });

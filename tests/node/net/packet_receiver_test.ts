@@ -2,51 +2,51 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { encodePacket, type Packet, PacketReader, PackraftError } from "../../../packraft/mod.ts";
 import { LargeBuffers } from "../../../src/node/net/large_buffers.ts";
 import {
-  PacketIntake,
-  type PacketUser,
-  READ_BYTES_PER_TURN,
-  SharedReading,
+  type PacketHandler,
+  PacketReceiver,
+  READ_BYTES_PER_ITERATION,
+  ReadResources,
 } from "../../../src/node/net/packet_receiver.ts";
-import { TurnBudget } from "../../../src/node/loop/loop_budget.ts";
+import { LoopBudget } from "../../../src/node/loop/loop_budget.ts";
 import { SocketStream } from "../../../src/platform/deno/net/socket_stream.ts";
 import { pause, PLATFORM, SocketPair, testOnLoopback, until, writeAll } from "../loopback.ts";
 
-const SESSION = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
-const unlimited = new SharedReading(new TurnBudget(Infinity, PLATFORM));
+const SESSION = { clientId: new Uint8Array(16), sequence: 1, acknowledgedUpTo: 0 };
+const unlimited = new ReadResources(new LoopBudget(Infinity, PLATFORM));
 
-/** Reads packets until the other side closes. Whoever takes one may say until when he wants no more. */
+/** Reads packets until EOF. If `onPacket` returns a promise, reading pauses until it resolves. */
 function readPackets(
   connection: Deno.TcpConn,
   reader: PacketReader,
-  take: (packet: Packet) => Promise<void> | void,
-  { heard }: Pick<PacketUser, "heard">,
-  shared: SharedReading,
+  onPacket: (packet: Packet) => Promise<void> | void,
+  { recordRead }: Pick<PacketHandler, "recordRead">,
+  shared: ReadResources,
 ): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   const stream = new SocketStream(connection);
-  const intake: PacketIntake = new PacketIntake(stream, reader, {
+  const receiver: PacketReceiver = new PacketReceiver(stream, reader, {
     handle: (packet) => {
-      const wait = take(packet);
-      void wait?.then(intake.resume);
+      const wait = onPacket(packet);
+      void wait?.then(receiver.resume);
       return wait === undefined;
     },
-    heard,
-    finished: (error) => error === undefined ? resolve() : reject(error),
+    recordRead,
+    onEnd: (error) => error === undefined ? resolve() : reject(error),
   }, shared);
-  stream.begin({
-    came: (byteCount) => intake.came(byteCount),
-    taken: () => {},
-    ended: (reason) => {
-      intake.close();
+  stream.start({
+    onRead: (byteCount) => receiver.onRead(byteCount),
+    onWritten: () => {},
+    onError: (reason) => {
+      receiver.close();
       reject(reason);
     },
   });
-  intake.readOn();
+  receiver.readNext();
   return promise;
 }
 
 testOnLoopback(
-  "PacketIntake gives packets whole however they are cut, and keeps no one waiting for the rest",
+  "PacketReceiver reassembles fragmented packets in order",
   async () => {
     using pair = await SocketPair.open();
     const value = new Uint8Array(200_000).fill(7);
@@ -54,7 +54,7 @@ testOnLoopback(
       type: "PutRequest",
       clientId: new Uint8Array(16),
       sequence: 1,
-      answeredUpTo: 0,
+      acknowledgedUpTo: 0,
       key: new Uint8Array([1]),
       value,
     } as const;
@@ -64,89 +64,89 @@ testOnLoopback(
       envelope: { transactionId: "s" },
       message: { type: "PingRequest" },
     });
-    const taken: string[] = [];
-    const heard: string[] = [];
+    const received: string[] = [];
+    const reads: string[] = [];
     const reading = readPackets(
       pair.near,
       new PacketReader(),
       (packet) => {
-        if (packet.family === "request") taken.push(packet.envelope.transactionId);
+        if (packet.family === "request") received.push(packet.envelope.transactionId);
         if (packet.message.type === "PutRequest") assertEquals(packet.message.value, value);
       },
-      { heard: (isWhole, pendingBytes) => heard.push(`${isWhole} ${pendingBytes}`) },
+      { recordRead: (isComplete, pendingBytes) => reads.push(`${isComplete} ${pendingBytes}`) },
       unlimited,
     );
-    for (const piece of [small, big.subarray(0, 50_000), big.subarray(50_000), small]) {
-      await writeAll(pair.far, piece);
+    for (const chunk of [small, big.subarray(0, 50_000), big.subarray(50_000), small]) {
+      await writeAll(pair.far, chunk);
     }
     await pair.far.closeWrite();
     await reading;
-    assertEquals(taken, ["s", "big", "s"]);
-    assertEquals(heard.at(-1), "true 0");
+    assertEquals(received, ["s", "big", "s"]);
+    assertEquals(reads.at(-1), "true 0");
   },
 );
 
-testOnLoopback("PacketIntake hands over no more until it is told to go on", async () => {
+testOnLoopback("PacketReceiver delivers nothing while paused", async () => {
   using pair = await SocketPair.open();
   const ping = encodePacket({
     family: "request",
     envelope: { transactionId: "p" },
     message: { type: "PingRequest" },
   });
-  const room = Promise.withResolvers<void>();
-  let taken = 0;
+  const resumed = Promise.withResolvers<void>();
+  let received = 0;
   const reading = readPackets(
     pair.near,
     new PacketReader(),
     () => {
-      taken++;
-      return taken === 2 ? room.promise : undefined;
+      received++;
+      return received === 2 ? resumed.promise : undefined;
     },
-    { heard: () => {} },
+    { recordRead: () => {} },
     unlimited,
   );
   await writeAll(pair.far, new Uint8Array([...ping, ...ping, ...ping]));
   await pair.far.closeWrite();
-  await until(() => taken >= 2, "two are taken");
+  await until(() => received >= 2, "two packets are received");
   await pause(5);
-  assertEquals(taken, 2);
-  room.resolve();
+  assertEquals(received, 2);
+  resumed.resolve();
   await reading;
-  assertEquals(taken, 3);
+  assertEquals(received, 3);
 });
 
-testOnLoopback("who sends one packet at a time does not wait for those who send thousands", async () => {
+testOnLoopback("single packets bypass an exhausted read budget, but bursts do not", async () => {
   using pair = await SocketPair.open();
   const ping = encodePacket({
     family: "request",
     envelope: { transactionId: "p" },
     message: { type: "PingRequest" },
   });
-  // Others have used up the budget, and it is never renewed.
-  const budget = new TurnBudget(1, { now: () => 0, after: () => () => {} });
+  // The budget is exhausted and never renewed.
+  const budget = new LoopBudget(1, { now: () => 0, after: () => () => {} });
   budget.spend(1);
-  let taken = 0;
-  const take = () => void taken++;
+  let received = 0;
+  const onPacket = () => void received++;
   void readPackets(
     pair.near,
     new PacketReader(),
-    take,
-    { heard: () => {} },
-    new SharedReading(budget),
+    onPacket,
+    { recordRead: () => {} },
+    new ReadResources(budget),
   );
   for (const expected of [1, 2, 3]) {
     await writeAll(pair.far, ping);
-    await until(() => taken === expected, `packet ${expected} is taken`);
+    await until(() => received === expected, `packet ${expected} is received`);
   }
   const many = new Uint8Array(ping.length * 50);
   for (let i = 0; i < 50; i++) many.set(ping, i * ping.length);
   await writeAll(pair.far, many);
-  await until(() => taken === 5, "two of many are taken");
+  await until(() => received === 5, "two packets of the burst are received");
   await pause(5);
-  assertEquals(taken, 5);
+  assertEquals(received, 5);
 });
 
-testOnLoopback("PacketIntake leaves what is more than the budget of a turn to the next one", async () => {
+testOnLoopback("PacketReceiver defers reads over the budget to the next iteration", async () => {
   using pair = await SocketPair.open();
   const bytes = 16 * 1024 * 1024;
   const first = encodePacket({
@@ -156,31 +156,31 @@ testOnLoopback("PacketIntake leaves what is more than the budget of a turn to th
   });
   const flood = new Uint8Array(Math.ceil(bytes / first.length) * first.length);
   for (let offset = 0; offset < flood.length; offset += first.length) flood.set(first, offset);
-  let [read, before, most] = [0, 0, 0];
-  const turns = setInterval(() => {
-    most = Math.max(most, read - before);
+  let [read, before, maxPerIteration] = [0, 0, 0];
+  const iterations = setInterval(() => {
+    maxPerIteration = Math.max(maxPerIteration, read - before);
     before = read;
   }, 0);
-  const heard = { heard: () => {} };
-  const take = () => void (read += first.length);
+  const handler = { recordRead: () => {} };
+  const onPacket = () => void (read += first.length);
   const reading = readPackets(
     pair.near,
     new PacketReader(),
-    take,
-    heard,
-    new SharedReading(new TurnBudget(100_000, PLATFORM)),
+    onPacket,
+    handler,
+    new ReadResources(new LoopBudget(100_000, PLATFORM)),
   );
   await writeAll(pair.far, flood);
   await pair.far.closeWrite();
   await reading;
-  clearInterval(turns);
+  clearInterval(iterations);
   assertEquals(read, flood.length);
-  // A read is of 256 KiB at most; a turn of the test may be two of the loop.
-  assertEquals(most <= 3 * 256 * 1024, true, `${most} B in one turn`);
+  // A read is at most 256 KiB, and one test interval may span two iterations.
+  assertEquals(maxPerIteration <= 3 * 256 * 1024, true, `${maxPerIteration} B in one iteration`);
 });
 
 testOnLoopback(
-  "PacketIntake hands over some thousand packets in one turn, of all connections together",
+  "PacketReceiver bounds the packets per iteration across all connections",
   async () => {
     const ping = encodePacket({
       family: "request",
@@ -189,28 +189,28 @@ testOnLoopback(
     });
     const flood = new Uint8Array(ping.length * 200);
     for (let at = 0; at < flood.length; at += ping.length) flood.set(ping, at);
-    const shared = new SharedReading(new TurnBudget(READ_BYTES_PER_TURN, PLATFORM));
-    const handedOver = new Map<number, number>();
-    let turn = 0;
-    const turns = setInterval(() => turn++, 0);
-    const take = () => void handedOver.set(turn, (handedOver.get(turn) ?? 0) + 1);
+    const shared = new ReadResources(new LoopBudget(READ_BYTES_PER_ITERATION, PLATFORM));
+    const delivered = new Map<number, number>();
+    let iteration = 0;
+    const iterations = setInterval(() => iteration++, 0);
+    const onPacket = () => void delivered.set(iteration, (delivered.get(iteration) ?? 0) + 1);
     await Promise.all(Array.from({ length: 100 }, async () => {
       using pair = await SocketPair.open();
-      const reading = readPackets(pair.near, new PacketReader(), take, { heard: () => {} }, shared);
+      const reading = readPackets(pair.near, new PacketReader(), onPacket, { recordRead: () => {} }, shared);
       await writeAll(pair.far, flood);
       await pair.far.closeWrite();
       await reading;
     }));
-    clearInterval(turns);
-    const counts = [...handedOver.values()];
+    clearInterval(iterations);
+    const counts = [...delivered.values()];
     assertEquals(counts.reduce((sum, count) => sum + count, 0), 20_000);
-    // A turn of the test may be two of the loop.
-    assertEquals(Math.max(...counts) <= 2 * 2_048, true, `${Math.max(...counts)} in one turn`);
+    // One test interval may span two iterations.
+    assertEquals(Math.max(...counts) <= 2 * 2_048, true, `${Math.max(...counts)} packets in one iteration`);
   },
 );
 
 testOnLoopback(
-  "PacketIntake has a large buffer only while much is coming, and does without if there is none",
+  "PacketReceiver holds a large buffer only during bulk transfers, and works without one",
   async () => {
     const put = (sizeBytes: number) =>
       encodePacket({
@@ -220,58 +220,60 @@ testOnLoopback(
           type: "PutRequest",
           clientId: new Uint8Array(16),
           sequence: 1,
-          answeredUpTo: 0,
+          acknowledgedUpTo: 0,
           key: new Uint8Array(1),
           value: new Uint8Array(sizeBytes),
         },
       });
-    let [taken, givenBack] = [0, 0];
+    let [acquired, released] = [0, 0];
     const buffers = new class extends LargeBuffers {
-      override take() {
-        return taken++ % 2 === 0 ? super.take() : undefined;
+      override acquire() {
+        return acquired++ % 2 === 0 ? super.acquire() : undefined;
       }
-      override giveBack(buffer: Uint8Array<ArrayBuffer>): void {
-        givenBack++;
-        super.giveBack(buffer);
+      override release(buffer: Uint8Array<ArrayBuffer>): void {
+        released++;
+        super.release(buffer);
       }
     }();
     using pair = await SocketPair.open();
     let count = 0;
     let pendingBytes = 0;
-    const heard = { heard: (_: boolean, pending: number) => void (pendingBytes = pending) };
+    const handler = { recordRead: (_: boolean, pending: number) => void (pendingBytes = pending) };
     const reading = readPackets(
       pair.near,
       new PacketReader(),
       () => void count++,
-      heard,
-      new SharedReading(unlimited.budget, buffers),
+      handler,
+      new ReadResources(unlimited.budget, buffers),
     );
     const long = put(1024 * 1024);
     for (let round = 0; round < 3; round++) await writeAll(pair.far, long);
     await writeAll(pair.far, long.subarray(0, 700_001));
-    await until(() => count === 3 && pendingBytes === 700_001, "all that was sent is read");
-    // However much the last read brought, this one is short.
+    await until(() => count === 3 && pendingBytes === 700_001, "all sent bytes are read");
+    // Force a short read, whatever the size of the previous one.
     await writeAll(pair.far, long.subarray(700_001, 700_002));
     await until(() => pendingBytes === 700_002, "one more byte is read");
     await pause(5);
-    const isAllBack = givenBack === Math.ceil(taken / 2);
+    const isAllReleased = released === Math.ceil(acquired / 2);
     pair.far.close();
     await assertRejects(() => reading);
-    assertEquals([taken > 0, isAllBack], [true, true], `${taken} taken, ${givenBack} given back`);
+    assertEquals([acquired > 0, isAllReleased], [true, true], `${acquired} acquired, ${released} released`);
   },
 );
 
-Deno.test("LargeBuffers has only a few", () => {
+Deno.test("LargeBuffers is bounded and reuses released buffers", () => {
   const buffers = new LargeBuffers();
-  const taken = Array.from({ length: 100 }, () => buffers.take()).filter((buffer) => buffer !== undefined);
-  assertEquals(taken.length, 32);
-  buffers.giveBack(taken[0] ?? new Uint8Array());
-  assertEquals(buffers.take(), taken[0]);
-  assertEquals(buffers.take(), undefined);
+  const acquired = Array.from({ length: 100 }, () => buffers.acquire()).filter((buffer) =>
+    buffer !== undefined
+  );
+  assertEquals(acquired.length, 32);
+  buffers.release(acquired[0] ?? new Uint8Array());
+  assertEquals(buffers.acquire(), acquired[0]);
+  assertEquals(buffers.acquire(), undefined);
 });
 
-testOnLoopback("PacketIntake gives back what a batch was read into when the connection ends", async () => {
-  const shared = new SharedReading(unlimited.budget);
+testOnLoopback("PacketReceiver releases its batch buffer when the connection closes", async () => {
+  const shared = new ReadResources(unlimited.budget);
   const batch = encodePacket({
     family: "request",
     envelope: { transactionId: "" },
@@ -279,62 +281,62 @@ testOnLoopback("PacketIntake gives back what a batch was read into when the conn
   });
   for (let round = 0; round < 200; round++) {
     using pair = await SocketPair.open();
-    const reading = readPackets(pair.near, new PacketReader(), () => {}, { heard: () => {} }, shared);
+    const reading = readPackets(pair.near, new PacketReader(), () => {}, { recordRead: () => {} }, shared);
     await writeAll(pair.far, batch);
     await pair.far.closeWrite();
     await reading;
   }
-  const free = Array.from({ length: 200 }, () => shared.batchBuffers.take()).filter((one) =>
+  const free = Array.from({ length: 200 }, () => shared.batchBuffers.acquire()).filter((one) =>
     one !== undefined
   );
   assertEquals(free.length, 128);
 });
 
-testOnLoopback("PacketIntake tells of an incomplete frame at the end", async () => {
+testOnLoopback("PacketReceiver reports an incomplete frame at EOF", async () => {
   using pair = await SocketPair.open();
   await pair.far.write(new Uint8Array([1]));
   await pair.far.closeWrite();
   await assertRejects(
-    () => readPackets(pair.near, new PacketReader(), () => {}, { heard: () => {} }, unlimited),
+    () => readPackets(pair.near, new PacketReader(), () => {}, { recordRead: () => {} }, unlimited),
     PackraftError,
   );
 });
 
-/** How many bytes are read in a turn that may read 100,000, by a connection that has only its first buffer. */
-function readInOneTurn(bytes: Uint8Array): number {
-  const budget = new TurnBudget(100_000, { now: () => 0, after: () => () => {} });
+/** Returns the bytes read with a budget of 100,000 and only the connection's initial buffer. */
+function readInOneIteration(bytes: Uint8Array): number {
+  const budget = new LoopBudget(100_000, { now: () => 0, after: () => () => {} });
   const none = new LargeBuffers(0, 0);
   let readBytes = 0;
   const read = (buffer: Uint8Array) => {
-    const piece = bytes.subarray(readBytes, readBytes + buffer.length);
-    buffer.set(piece);
-    readBytes += piece.length;
-    intake.came(piece.length || null);
+    const chunk = bytes.subarray(readBytes, readBytes + buffer.length);
+    buffer.set(chunk);
+    readBytes += chunk.length;
+    receiver.onRead(chunk.length || null);
   };
-  const intake: PacketIntake = new PacketIntake(
-    { remoteHost: "", localHost: "", read, begin() {}, write() {}, close() {} },
+  const receiver: PacketReceiver = new PacketReceiver(
+    { remoteHost: "", localHost: "", read, start() {}, write() {}, close() {} },
     new PacketReader(),
-    { handle: () => true, heard() {}, finished() {} },
-    new SharedReading(budget, none, none),
+    { handle: () => true, recordRead() {}, onEnd() {} },
+    new ReadResources(budget, none, none),
   );
-  intake.readOn();
+  receiver.readNext();
   return readBytes;
 }
 
-Deno.test("short reads count towards the budget of a turn, and so does each put of a frame", () => {
+Deno.test("small reads and each put of a batch are charged to the iteration's budget", () => {
   const packet = { family: "request", envelope: { transactionId: "t" } } as const;
   const pair = { key: Uint8Array.of(1), value: new Uint8Array(1_000_000) };
   const long = encodePacket({ ...packet, message: { type: "PutRequest", ...SESSION, ...pair } });
-  assertEquals(readInOneTurn(long), 7 * 16_384);
-  const pairs = new Array(512).fill({ ...pair, value: new Uint8Array() });
-  const many = encodePacket({ ...packet, message: { type: "PutManyRequest", ...SESSION, pairs } });
-  assertEquals(readInOneTurn(long.map((_, at) => many[at % many.length] ?? 0)), 16_384);
+  assertEquals(readInOneIteration(long), 7 * 16_384);
+  const entries = new Array(512).fill({ ...pair, value: new Uint8Array() });
+  const many = encodePacket({ ...packet, message: { type: "PutManyRequest", ...SESSION, entries } });
+  assertEquals(readInOneIteration(long.map((_, at) => many[at % many.length] ?? 0)), 16_384);
 });
 
-Deno.test("of hundreds that wait for the next turn, only as many begin to read as it has room for", () => {
+Deno.test("a renewed budget wakes only as many readers as it can serve", () => {
   const renewals: (() => void)[] = [];
   const after = (_ms: number, run: () => void) => (renewals.push(run), () => {});
-  const shared = new SharedReading(new TurnBudget(100_000, { now: () => 0, after }));
+  const shared = new ReadResources(new LoopBudget(100_000, { now: () => 0, after }));
   const message = {
     type: "PutRequest",
     ...SESSION,
@@ -351,40 +353,40 @@ Deno.test("of hundreds that wait for the next turn, only as many begin to read a
     readCount++;
   };
   for (let i = 0; i < 200; i++) {
-    const stream = { remoteHost: "", localHost: "", read, begin() {}, write() {}, close() {} };
-    const intake = new PacketIntake(stream, new PacketReader(), {
+    const stream = { remoteHost: "", localHost: "", read, start() {}, write() {}, close() {} };
+    const receiver = new PacketReceiver(stream, new PacketReader(), {
       handle: () => true,
-      heard() {},
-      finished() {},
+      recordRead() {},
+      onEnd() {},
     }, shared);
-    intake.readOn();
-    intake.came(start.length);
+    receiver.readNext();
+    receiver.onRead(start.length);
   }
   readCount = 0;
   renewals.shift()?.();
   assertEquals(readCount, 10);
 });
 
-Deno.test("a client whose packets wait for the next turn has no incomplete frame, so no time limit closes it", () => {
+Deno.test("deferred packets do not count as an incomplete frame, so they cannot time out", () => {
   const ping = encodePacket({
     family: "request",
     envelope: { transactionId: "p" },
     message: { type: "PingRequest" },
   });
   const burst = new Uint8Array(ping.length * 100).map((_, at) => ping[at % ping.length] ?? 0);
-  const pieces = [burst.subarray(0, 1), burst.subarray(1)];
-  const heard: [boolean, number][] = [];
+  const chunks = [burst.subarray(0, 1), burst.subarray(1)];
+  const reads: [boolean, number][] = [];
   const read = (buffer: Uint8Array) => {
-    const piece = pieces.shift() ?? new Uint8Array(0);
-    buffer.set(piece);
-    intake.came(piece.length || null);
+    const chunk = chunks.shift() ?? new Uint8Array(0);
+    buffer.set(chunk);
+    receiver.onRead(chunk.length || null);
   };
-  const intake: PacketIntake = new PacketIntake(
-    { remoteHost: "", localHost: "", read, begin() {}, write() {}, close() {} },
+  const receiver: PacketReceiver = new PacketReceiver(
+    { remoteHost: "", localHost: "", read, start() {}, write() {}, close() {} },
     new PacketReader(),
-    { handle: () => true, heard: (...news) => heard.push(news), finished() {} },
-    new SharedReading(new TurnBudget(10_000, { now: () => 0, after: () => () => {} })),
+    { handle: () => true, recordRead: (...args) => reads.push(args), onEnd() {} },
+    new ReadResources(new LoopBudget(10_000, { now: () => 0, after: () => () => {} })),
   );
-  intake.readOn();
-  assertEquals(heard, [[false, 1], [true, 0]]);
+  receiver.readNext();
+  assertEquals(reads, [[false, 1], [true, 0]]);
 });

@@ -1,52 +1,52 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { Semaphore } from "../../../src/node/net/semaphore.ts";
 
-Deno.test("so many tasks run at once, the others in their order, also after one that fails", async () => {
-  const queue = new Semaphore(2);
-  const begun: number[] = [];
-  const ends = Array.from({ length: 5 }, () => Promise.withResolvers<number>());
-  const results = ends.map(({ promise }, i) =>
-    queue.run(1, () => {
-      begun.push(i);
+Deno.test("run() limits concurrency and starts tasks in FIFO order, even after a failure", async () => {
+  const semaphore = new Semaphore(2);
+  const started: number[] = [];
+  const completions = Array.from({ length: 5 }, () => Promise.withResolvers<number>());
+  const results = completions.map(({ promise }, i) =>
+    semaphore.run(1, () => {
+      started.push(i);
       return promise;
     })
   );
-  assertEquals(begun, [0, 1]);
-  ends[1]?.reject(new Error("gone"));
+  assertEquals(started, [0, 1]);
+  completions[1]?.reject(new Error("gone"));
   await assertRejects(() => results[1] ?? Promise.resolve(), Error, "gone");
   await Promise.resolve();
-  assertEquals(begun, [0, 1, 2]);
-  for (const i of [0, 2, 3, 4]) ends[i]?.resolve(i);
+  assertEquals(started, [0, 1, 2]);
+  for (const i of [0, 2, 3, 4]) completions[i]?.resolve(i);
   assertEquals(await Promise.all([0, 2, 3, 4].map((i) => results[i])), [0, 2, 3, 4]);
-  assertEquals(begun, [0, 1, 2, 3, 4]);
+  assertEquals(started, [0, 1, 2, 3, 4]);
 });
 
-Deno.test("light tasks do not pass a heavy one that waits, and one without weight never waits", async () => {
-  const queue = new Semaphore(10);
-  const begun: string[] = [];
+Deno.test("light tasks do not overtake a queued heavy one, and zero-weight tasks never wait", async () => {
+  const semaphore = new Semaphore(10);
+  const started: string[] = [];
   const first = Promise.withResolvers<void>();
   const run = (name: string, weight: number, ended = Promise.resolve()) =>
-    queue.run(weight, () => {
-      begun.push(name);
+    semaphore.run(weight, () => {
+      started.push(name);
       return ended;
     });
   const all = [run("first", 6, first.promise), run("heavy", 10), run("light", 1), run("weightless", 0)];
   await all[3];
-  assertEquals(begun, ["first", "weightless"]);
+  assertEquals(started, ["first", "weightless"]);
   first.resolve();
   await Promise.all(all);
-  assertEquals(begun, ["first", "weightless", "heavy", "light"]);
+  assertEquals(started, ["first", "weightless", "heavy", "light"]);
 });
 
-Deno.test("urgent tasks go before those that wait, in their own order", async () => {
-  const queue = new Semaphore(1);
-  const begun: string[] = [];
+Deno.test("urgent tasks run first, in FIFO order", async () => {
+  const semaphore = new Semaphore(1);
+  const started: string[] = [];
   await Promise.all(
     ["first", "plain", "urgent 1", "urgent 2"].map((name) =>
-      queue.run(1, () => Promise.resolve(begun.push(name)), name.startsWith("urgent"))
+      semaphore.run(1, () => Promise.resolve(started.push(name)), name.startsWith("urgent"))
     ),
   );
-  assertEquals(begun, ["first", "urgent 1", "urgent 2", "plain"]);
+  assertEquals(started, ["first", "urgent 1", "urgent 2", "plain"]);
 });
 
 Deno.test("holders keep their reserve when the capacity is exhausted, and it is not charged to the parent", () => {

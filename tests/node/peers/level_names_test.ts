@@ -1,4 +1,4 @@
-/** For which feature level a peer counts, if its names for the levels differ. */
+/** The effective feature level of a peer whose level names differ. */
 import { assertEquals } from "@std/assert";
 import {
   encodeMachineName,
@@ -9,29 +9,29 @@ import {
 import { LevelNames } from "../../../src/node/node.ts";
 
 /** Each letter is the name of a level. */
-function countedLevel(own: string, theirs: string, loggedLevel: number): number {
+function effectiveLevel(own: string, theirs: string, loggedLevel: number): number {
   const envelope = { level: theirs.length, headers: new LevelNames([...theirs]).header } as PeerEnvelope;
-  return new LevelNames([...own]).checked(envelope, loggedLevel).level;
+  return new LevelNames([...own]).clampLevel(envelope, loggedLevel).level;
 }
 
-Deno.test("a peer whose names fit counts with its own level, however many it knows", () => {
+Deno.test("a peer with matching names keeps its advertised level", () => {
   for (const theirs of ["a", "ab", "abc", "abcd", "abcdef", "abcdefghij"]) {
-    assertEquals(countedLevel("abc", theirs, 0), theirs.length, theirs);
+    assertEquals(effectiveLevel("abc", theirs, 0), theirs.length, theirs);
   }
 });
 
-Deno.test("a peer with other names counts for the levels before those, and for the ones in the log", () => {
-  assertEquals(["ax", "abx", "axc", "xbc", "abxde"].map((theirs) => countedLevel("abc", theirs, 0)), [
+Deno.test("a peer's level is clamped to the matching prefix, but not below the logged level", () => {
+  assertEquals(["ax", "abx", "axc", "xbc", "abxde"].map((theirs) => effectiveLevel("abc", theirs, 0)), [
     1,
     2,
     1,
     0,
     2,
   ]);
-  assertEquals([countedLevel("abc", "xbc", 1), countedLevel("abc", "abx", 3)], [1, 3]);
+  assertEquals([effectiveLevel("abc", "xbc", 1), effectiveLevel("abc", "abx", 3)], [1, 3]);
 });
 
-Deno.test("all headers of an envelope fit in together", () => {
+Deno.test("all envelope headers together fit within the size limit", () => {
   const headers = [
     new LevelNames([..."abcdefgh"]).header,
     encodeMachineName("m".repeat(64)),

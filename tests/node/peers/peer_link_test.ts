@@ -6,14 +6,14 @@ import expected from "./testdata/peer_link.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-/** A peer that writes down what comes on each connection. */
+/** A peer that records the bytes received on each connection. */
 class Peer implements AsyncDisposable {
   readonly connections: { bytes: number[]; count: number; isClosed: boolean }[] = [];
   readonly losses: { readonly reason: string; readonly count: number }[] = [];
   readonly #listener = Deno.listen({ hostname: HOST, port: 0 });
   readonly #open: Deno.TcpConn[] = [];
   readonly #links: PeerLink[] = [];
-  /** Resolves to when a stopped peer reads on. */
+  /** The peer does not read until this resolves. */
   reads: Promise<void> = Promise.resolve();
   pauseMs = 0;
 
@@ -85,11 +85,10 @@ class Peer implements AsyncDisposable {
         // The test has closed it.
       }
     }
-    await pause(10); // what was under way ends
+    await pause(10); // let pending I/O finish
   }
 }
 
-/** A port that nobody listens on. */
 function closedPort(): number {
   using listener = Deno.listen({ hostname: HOST, port: 0 });
   return listener.addr.port;
@@ -99,7 +98,7 @@ function frame(value: number): Uint8Array {
   return new Uint8Array([value]);
 }
 
-testOnLoopback("PeerLink.send() without a linger closes the connection after what was queued", async () => {
+testOnLoopback("PeerLink without linger closes the connection once its queue is drained", async () => {
   await using peer = new Peer();
   const link = peer.link();
   for (let i = 1; i <= 3; i++) link.send(frame(i));
@@ -111,7 +110,7 @@ testOnLoopback("PeerLink.send() without a linger closes the connection after wha
 });
 
 testOnLoopback(
-  "PeerLink.send() uses a lingering connection again, and closes it when nothing follows",
+  "PeerLink reuses a lingering connection and closes it when idle",
   async () => {
     await using peer = new Peer();
     const link = peer.link({ lingerMs: 100 });
@@ -119,18 +118,18 @@ testOnLoopback(
       link.send(frame(i));
       await pause(10);
     }
-    await until(() => peer.connections[0]?.isClosed === true, "it is closed after the linger");
+    await until(() => peer.connections[0]?.isClosed === true, "the linger expires");
     assertEquals(peer.connections.map(({ bytes }) => bytes), [[1, 2, 3, 4]]);
   },
 );
 
-testOnLoopback("PeerLink loses no message that comes just when the linger ends", async () => {
+testOnLoopback("PeerLink loses no message that races with the linger timeout", async () => {
   await using peer = new Peer();
   const link = peer.link({ lingerMs: 2 });
   const count = 60;
   for (let i = 0; i < count; i++) {
     link.send(frame(i));
-    // Around the end of the linger, before and after it.
+    // Vary the delay around the linger timeout.
     const untilMs = performance.now() + 1 + (i % 20) / 10;
     do await pause(0); while (performance.now() < untilMs);
   }
@@ -140,14 +139,14 @@ testOnLoopback("PeerLink loses no message that comes just when the linger ends",
 });
 
 testOnLoopback(
-  "PeerLink drops what it cannot deliver, says so, and delivers again when the peer is there",
+  "PeerLink drops and reports undeliverable messages, and recovers when the peer is up",
   async () => {
     await using peer = new Peer();
     const port = closedPort();
     const link = peer.link({ port });
     link.send(frame(1));
     link.send(frame(2));
-    await until(() => peer.losses.length > 0, "the loss is told");
+    await until(() => peer.losses.length > 0, "the loss is reported");
     assertEquals(peer.losses.map(({ count }) => count), [2]);
     assertMatch(peer.losses[0]?.reason ?? "", /refused/i);
     using listener = Deno.listen({ hostname: HOST, port });
@@ -159,15 +158,15 @@ testOnLoopback(
 );
 
 testOnLoopback(
-  "PeerLink gives up on a peer that takes nothing, and counts what was being written as lost",
+  "PeerLink times out a stalled write and counts its messages as lost",
   async () => {
     await using peer = new Peer();
     const stopped = Promise.withResolvers<void>();
     peer.reads = stopped.promise;
-    // The limit holds for connecting too, and on a busy machine it takes long to copy so many bytes before that.
+    // The timeout also covers connecting, which the copying below can delay on a busy host.
     const link = peer.link({ stallMs: 1_500 });
     for (let i = 0; i < 8; i++) link.send(new Uint8Array(4 * 1024 * 1024));
-    await until(() => peer.losses.length > 0, "the stall is noticed");
+    await until(() => peer.losses.length > 0, "the stall is detected");
     assertEquals(peer.losses.map(({ count }) => count), [8]);
     golden("stalled", peer.losses[0]!.reason);
     stopped.resolve();
@@ -175,7 +174,7 @@ testOnLoopback(
 );
 
 testOnLoopback(
-  "PeerLink does not give up on a slow peer: what counts is whether it takes anything",
+  "PeerLink does not time out a slow peer that makes progress",
   async () => {
     await using peer = new Peer();
     peer.pauseMs = 25;
@@ -183,15 +182,15 @@ testOnLoopback(
     const bytes = 24 * 1024 * 1024;
     const startMs = performance.now();
     link.send(new Uint8Array(bytes));
-    await until(() => peer.received === bytes || peer.losses.length > 0, "all of it arrives", 60_000);
-    const tookMs = performance.now() - startMs;
+    await until(() => peer.received === bytes || peer.losses.length > 0, "all bytes arrive", 60_000);
+    const elapsedMs = performance.now() - startMs;
     assertEquals(peer.losses, []);
-    assertEquals(tookMs > 1_500, true, `took ${tookMs} ms: too quick to show anything`);
+    assertEquals(elapsedMs > 1_500, true, `took ${elapsedMs} ms: too fast to exercise the timeout`);
   },
 );
 
 testOnLoopback(
-  "PeerLink.send() takes a new connection when the peer has closed the old one: nothing is lost on it",
+  "PeerLink reconnects without loss after the peer closes the connection",
   async () => {
     await using peer = new Peer();
     const link = peer.link({ lingerMs: 60_000 });
@@ -206,13 +205,13 @@ testOnLoopback(
 );
 
 testOnLoopback(
-  "PeerLink.send() takes a new connection when nothing was heard from the peer for a while",
+  "PeerLink reconnects after a period without contact from the peer",
   async () => {
     await using peer = new Peer();
     const link = peer.link({ lingerMs: 60_000, stallMs: 600 });
     link.send(frame(1));
     await pause(900);
-    link.heard();
+    link.recordContact();
     link.send(frame(2));
     await pause(900);
     link.send(frame(3));
@@ -222,11 +221,11 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("PeerLink.send() renews an old connection, if nothing was sent for a moment", async () => {
+testOnLoopback("PeerLink recycles an old connection when it is briefly idle", async () => {
   await using peer = new Peer();
   const link = peer.link({ lingerMs: 60_000, stallMs: 600 });
   for (let i = 1; i <= 15; i++) {
-    link.heard();
+    link.recordContact();
     link.send(frame(i));
     await pause(300);
   }
@@ -239,7 +238,7 @@ testOnLoopback("PeerLink.send() renews an old connection, if nothing was sent fo
   assertEquals(peer.losses, []);
 });
 
-testOnLoopback("PeerLink.send() renews a connection with TLS twelve times less often", async () => {
+testOnLoopback("PeerLink recycles TLS connections twelve times less often", async () => {
   await using peer = new Peer();
   let nowMs = 0;
   const link = peer.link({
@@ -247,36 +246,37 @@ testOnLoopback("PeerLink.send() renews a connection with TLS twelve times less o
     platform: {
       now: () => nowMs,
       after: () => () => {},
-      connect: (host, port, { opened, failed }) =>
+      connect: (host, port, { onConnect, onError }) =>
         PLATFORM.connect(host, port, {
-          failed,
-          opened: (stream) => opened(Object.assign(stream, { proof: { name: undefined, problem: "" } })),
+          onError,
+          onConnect: (stream) =>
+            onConnect(Object.assign(stream, { verification: { name: undefined, problem: "" } })),
         }),
     },
   });
   for (const atMs of [0, 6_000, 59_000, 61_000]) {
     nowMs = atMs;
-    link.heard();
+    link.recordContact();
     const count = peer.received;
     link.send(frame(1));
-    await until(() => peer.received > count, "it arrives");
-    await pause(5); // so that the write is over here, too
+    await until(() => peer.received > count, "the message arrives");
+    await pause(5); // let the sender's write complete
   }
   assertEquals(peer.connections.map(({ count }) => count), [3, 1]);
 });
 
-testOnLoopback("PeerLink.send() drops what exceeds the bound of its queue, and says so", async () => {
+testOnLoopback("PeerLink drops and reports messages that overflow its queue", async () => {
   await using peer = new Peer();
   const link = peer.link({ maxQueuedBytes: 10 });
   link.send(new Uint8Array(6));
   link.send(new Uint8Array(5));
   link.send(new Uint8Array(4));
-  await until(() => peer.connections[0]?.isClosed === true, "what fits is sent");
+  await until(() => peer.connections[0]?.isClosed === true, "the queued messages are sent");
   assertEquals([peer.received, peer.losses.map(({ count }) => count)], [10, [1]]);
   golden("queue-full", peer.losses[0]!.reason);
 });
 
-testOnLoopback("PeerLink.close() ends a linger, and a closed link sends nothing", async () => {
+testOnLoopback("PeerLink.close() closes a lingering connection and ignores later sends", async () => {
   await using peer = new Peer();
   const link = peer.link({ lingerMs: 60_000 });
   link.send(frame(1));
@@ -289,13 +289,13 @@ testOnLoopback("PeerLink.close() ends a linger, and a closed link sends nothing"
   assertEquals([peer.connections.length, peer.received, peer.losses], [1, 1, []]);
 });
 
-testOnLoopback("PeerLink.close() ends a stalled write and connecting, without a word of loss", async () => {
+testOnLoopback("PeerLink.close() aborts a stalled write or connect without reporting a loss", async () => {
   await using peer = new Peer();
   const stopped = Promise.withResolvers<void>();
   peer.reads = stopped.promise;
   const stalled = peer.link({ stallMs: 60_000 });
   stalled.send(new Uint8Array(32 * 1024 * 1024));
-  await until(() => peer.connections.length === 1, "it is connected");
+  await until(() => peer.connections.length === 1, "the link is connected");
   await pause(20);
   stalled.close();
   const connecting = peer.link({ stallMs: 60_000 });

@@ -1,10 +1,10 @@
 import { assertEquals } from "@std/assert";
 import { NO_CONFIGURATION } from "../../../packraft/mod.ts";
 import { PeerLinks, type PeerLinksOptions } from "../../../src/node/peers/peer_links.ts";
-import { leaderOf, settledLeaderOf, TestServer } from "../../raft/harness.ts";
+import { createLeader, createSettledLeader, TestServer } from "../../raft/harness.ts";
 import { appendRequest, noop } from "../../raft/messages.ts";
 
-Deno.test("a flood of frames that each want a new connection gets a few, and the open one for the rest", () => {
+Deno.test("sendOnNewConnection() is rate-limited and falls back to the existing link", () => {
   let [nowMs, connectCount] = [0, 0];
   const platform: PeerLinksOptions["platform"] = {
     now: () => nowMs,
@@ -23,50 +23,50 @@ Deno.test("a flood of frames that each want a new connection gets a few, and the
     addressOf: () => address,
     committed: () => NO_CONFIGURATION,
     view: () => new TestServer(1, [1, 2]).view,
-    problemOf: () => undefined,
+    verifyPeer: () => undefined,
     onLoss() {},
   });
-  for (let count = 0; count < 1_000; count++) links.sendAnew(2, Uint8Array.of(1));
+  for (let count = 0; count < 1_000; count++) links.sendOnNewConnection(2, Uint8Array.of(1));
   assertEquals([connectCount, links.reports()[0]?.messageCount], [16 + 1, 1_000 - 16]);
   nowMs = 100;
-  links.sendAnew(2, Uint8Array.of(1));
+  links.sendOnNewConnection(2, Uint8Array.of(1));
   assertEquals(connectCount, 16 + 2);
 });
 
-/** Where `server` looks for node 2, which says that the entry at `addressIndex` has moved it. */
-function soughtAt({ view }: TestServer, addressIndex: number): string | undefined {
-  let sought: string | undefined;
+/** Returns the host dialed for node 2 after it advertises an address from the entry at `addressIndex`. */
+function dialedHost({ view }: TestServer, addressIndex: number): string | undefined {
+  let dialed: string | undefined;
   const links = new PeerLinks({
     platform: {
       now: () => 0,
       after: () => () => {},
       connect(host) {
-        sought = host;
+        dialed = host;
         return () => {};
       },
     },
     lingerMs: 1_000,
     stallMs: 1_000,
     maxQueuedBytes: 1_000_000,
-    addressOf: () => ({ host: "as in the log", peerPort: 8002 }),
+    addressOf: () => ({ host: "logged", peerPort: 8002 }),
     committed: () => view.committedConfiguration,
     view: () => view,
-    problemOf: () => undefined,
+    verifyPeer: () => undefined,
     onLoss() {},
   });
-  links.heard(2, { host: "as it says", peerPort: 8002, addressIndex });
+  links.recordContact(2, { host: "advertised", peerPort: 8002, addressIndex });
   links.send(2, Uint8Array.of(1));
-  return sought;
+  return dialed;
 }
 
-Deno.test("a node is not sought where a move has it whose place in the log another entry has taken", () => {
+Deno.test("an advertised address is ignored if another entry was committed at its index", () => {
   const follower = new TestServer(1, [1, 2, 3]);
   const entries = [noop(1, 1), noop(2, 2), noop(3, 2)];
   follower.receiveDurably(3, appendRequest({ term: 2, entries, leaderCommit: 2 }));
-  assertEquals([soughtAt(follower, 2), soughtAt(follower, 3)], ["as in the log", "as it says"]);
+  assertEquals([dialedHost(follower, 2), dialedHost(follower, 3)], ["logged", "advertised"]);
 });
 
-Deno.test("a leader that has committed in its term believes no move that its log lacks, however late the entry", () => {
-  assertEquals(soughtAt(leaderOf([1, 2, 3], 2), 9), "as it says");
-  assertEquals(soughtAt(settledLeaderOf([1, 2, 3], 2), 9), "as in the log");
+Deno.test("a leader that has committed in its term ignores advertised addresses that are not in its log", () => {
+  assertEquals(dialedHost(createLeader([1, 2, 3], 2), 9), "advertised");
+  assertEquals(dialedHost(createSettledLeader([1, 2, 3], 2), 9), "logged");
 });

@@ -1,18 +1,18 @@
-/** Visitors of a node's console: what is kept for those who do not fetch it (src/observability/console/consoles.ts). */
+/** Event buffering for console sessions that do not poll. */
 import { assert, assertEquals, assertLess, assertMatch } from "@std/assert";
 import { MAX_CONSOLE_TEXT_BYTES } from "../../../packraft/mod.ts";
-import { Consoles, Narrator } from "../../../src/observability/console/mod.ts";
+import { Consoles, MessageLogger } from "../../../src/observability/console/mod.ts";
 import { Fixture } from "../../replica/fixture.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/consoles.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-class Visited {
+class ConsoleFixture {
   nowMs = 0;
-  readonly narrator = new Narrator({
+  readonly messageLogger = new MessageLogger({
     log: () => {},
-    turn: () => "turn-1",
+    iteration: () => "iteration-1",
     nextLuid: () => "",
     serverMsgs: false,
     clientMsgs: false,
@@ -29,11 +29,11 @@ class Visited {
         hasWork: false,
         view: () => replica.view(),
         status: () => replica.status(),
-        waitingRequests: () => [],
+        pendingRequests: () => [],
         nextWakeMs: () => 0,
-        wishFor: () => {},
+        requestRole: () => {},
       },
-      narrator: this.narrator,
+      messageLogger: this.messageLogger,
       config: { heartbeatMs: 90, electionTimeoutMs: { min: 225, max: 270 } },
       now: () => this.nowMs,
       uptimeMs: () => this.nowMs,
@@ -42,38 +42,38 @@ class Visited {
     });
   }
 
-  type(visitor: object, line: string) {
-    const answer = this.consoles.run(visitor, line)();
-    assert(answer.type === "ConsoleResponse", JSON.stringify(answer));
-    return answer;
+  type(session: object, line: string) {
+    const response = this.consoles.run(session, line)();
+    assert(response.type === "ConsoleResponse", JSON.stringify(response));
+    return response;
   }
 }
 
-Deno.test("news that nobody fetches is bounded, and fits into an answer", () => {
-  const visited = new Visited();
-  const visitor = {};
-  visited.type(visitor, "");
-  for (let i = 0; i < 5_000; i++) visited.narrator.tell("€".repeat(2_000));
-  const { news } = visited.type(visitor, "");
-  assertLess(new TextEncoder().encode(news).length, MAX_CONSOLE_TEXT_BYTES);
-  golden("overflow", news.slice(news.lastIndexOf("…")));
-  assertEquals(visited.type(visitor, "").news, "");
+Deno.test("unfetched events are bounded and fit in one response", () => {
+  const fixture = new ConsoleFixture();
+  const session = {};
+  fixture.type(session, "");
+  for (let i = 0; i < 5_000; i++) fixture.messageLogger.logEvent("€".repeat(2_000));
+  const { events } = fixture.type(session, "");
+  assertLess(new TextEncoder().encode(events).length, MAX_CONSOLE_TEXT_BYTES);
+  golden("overflow", events.slice(events.lastIndexOf("…")));
+  assertEquals(fixture.type(session, "").events, "");
 });
 
-Deno.test("who has not asked for a while is told nothing any more, until he comes back", () => {
-  const visited = new Visited();
+Deno.test("an idle session is unsubscribed until its next command", () => {
+  const fixture = new ConsoleFixture();
   const first = {};
-  visited.type(first, "client-msgs on");
+  fixture.type(first, "client-msgs on");
   for (let i = 0; i < 1_000; i++) {
-    visited.nowMs += 60_000;
-    visited.type({}, "term");
+    fixture.nowMs += 60_000;
+    fixture.type({}, "term");
   }
-  assertEquals(visited.narrator.listeners.size, 1);
-  visited.type(first, "");
-  visited.narrator.asked({ luid: "client-request-1" }, { type: "PingRequest" });
+  assertEquals(fixture.messageLogger.listeners.size, 1);
+  fixture.type(first, "");
+  fixture.messageLogger.logRequest({ luid: "client-request-1" }, { type: "PingRequest" });
   assertMatch(
-    visited.type(first, "").news,
+    fixture.type(first, "").events,
     /^client-request-1 /,
-    "what he had switched on is still on",
+    "the session keeps its settings",
   );
 });

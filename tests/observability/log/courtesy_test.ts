@@ -1,31 +1,31 @@
-/** Courtesy: there is a kind word for every message (src/observability/log/courtesy.ts). */
+/** The classroom preset has a courteous phrase for every message. */
 import { assert, assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../../packraft/mod.ts";
 import { politePeerMessage, politeRequest, politeResponse } from "../../../src/observability/log/courtesy.ts";
 import { VALID_VECTORS } from "../../packraft/vectors.ts";
 
 for (const { name, packet } of VALID_VECTORS) {
-  Deno.test(`there is a courteous sentence for ${name}`, () => {
-    const sentence = packet.family === "peer"
+  Deno.test(`there is a courteous phrase for ${name}`, () => {
+    const phrase = packet.family === "peer"
       ? politePeerMessage(packet.message)
       : packet.family === "request"
       ? politeRequest(packet.message)
       : politeResponse(packet.message);
-    assert(/^\S.{3,}\S$/s.test(sentence), sentence);
+    assert(/^\S.{3,}\S$/s.test(phrase), phrase);
   });
 }
 
-Deno.test("the tone of the originals is kept", () => {
+Deno.test("keeps the tone of the original systems", () => {
   const vote = { term: 3, lastLogIndex: 9, lastLogTerm: 2 };
-  const answer = { term: 3, requestTerm: 3, voteGranted: false, configurationIndex: 0 };
+  const response = { term: 3, requestTerm: 3, voteGranted: false, configurationIndex: 0 };
   const messages: [PeerMessage, string][] = [
     [{ type: "RequestVoteRequest", ...vote, isTransfer: false }, "Can I count on your vote in term 3?"],
     [
-      { type: "RequestVoteResponse", ...answer, refusal: "alreadyVoted" },
+      { type: "RequestVoteResponse", ...response, rejection: "alreadyVoted" },
       "I'm sorry, I have already voted for another node in this term.",
     ],
   ];
-  for (const [message, sentence] of messages) assertEquals(politePeerMessage(message), sentence);
+  for (const [message, phrase] of messages) assertEquals(politePeerMessage(message), phrase);
   assertEquals(politeResponse({ type: "PutResponse", index: 4 }), "Aye aye, cap'n!");
   assertEquals(
     politeResponse({ type: "RedirectResponse", leader: 2, host: "h", clientPort: 1 }),

@@ -1,7 +1,7 @@
-/** What a node says of its messages, and to whom (src/observability/log/message_logger.ts). */
+/** Which messages a node logs, and to which listeners. */
 import { assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../../packraft/mod.ts";
-import { Narrator } from "../../../src/observability/log/message_logger.ts";
+import { MessageLogger } from "../../../src/observability/log/message_logger.ts";
 import type { Listener, ServerMessages } from "../../../src/observability/log/message_logger.ts";
 import { appendRequest, appendResponse } from "../../raft/messages.ts";
 import { goldenFile } from "../../../tools/golden.ts";
@@ -9,70 +9,74 @@ import expected from "./testdata/message_logger.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-const NOTHING = { log: () => {}, turn: () => "turn-1", nextLuid: () => "peer-message-1" };
-const ASKER = { luid: "client-request-1" };
+const STUBS = { log: () => {}, iteration: () => "iteration-1", nextLuid: () => "peer-message-1" };
+const REQUESTER = { luid: "client-request-1" };
 
-class Ear implements Listener {
-  readonly heard: string[] = [];
+class RecordingListener implements Listener {
+  readonly lines: string[] = [];
   constructor(readonly serverMsgs: ServerMessages, readonly clientMsgs: boolean) {}
-  hear(line: string): void {
-    this.heard.push(line);
+  onLine(line: string): void {
+    this.lines.push(line);
   }
 }
 
-function narratorOf(options: Partial<ConstructorParameters<typeof Narrator>[0]> = {}): Narrator {
-  return new Narrator({ ...NOTHING, serverMsgs: false, clientMsgs: false, isPolite: false, ...options });
+function createLogger(options: Partial<ConstructorParameters<typeof MessageLogger>[0]> = {}): MessageLogger {
+  return new MessageLogger({ ...STUBS, serverMsgs: false, clientMsgs: false, isPolite: false, ...options });
 }
 
-Deno.test("heartbeats and their answers are counted, and heard only by those who want all", () => {
-  const narrator = narratorOf();
-  const [some, all] = [new Ear("on", false), new Ear("all", false)];
-  narrator.listeners.add(some).add(all);
+Deno.test("heartbeats and their responses are counted, but logged only at level all", () => {
+  const messageLogger = createLogger();
+  const [some, all] = [new RecordingListener("on", false), new RecordingListener("all", false)];
+  messageLogger.listeners.add(some).add(all);
   const heartbeat: PeerMessage = appendRequest({ term: 1 });
-  const answer: PeerMessage = appendResponse({ term: 1, success: true, matchIndex: 4 });
-  narrator.sent(2, heartbeat, "peer-message-1");
-  narrator.received(2, answer, "peer-message-7"); // the first tells something
-  narrator.received(2, answer, "peer-message-8");
-  assertEquals([narrator.sentCounts.heartbeats, narrator.receivedCounts.heartbeats], [1, 1]);
-  assertEquals([...narrator.receivedCounts], [["AppendEntriesResponse", 1]]);
-  assertEquals([some.heard.length, all.heard.length], [1, 3]);
+  const response: PeerMessage = appendResponse({ term: 1, success: true, matchIndex: 4 });
+  messageLogger.sent(2, heartbeat, "peer-message-1");
+  messageLogger.received(2, response, "peer-message-7"); // the first response reports progress
+  messageLogger.received(2, response, "peer-message-8");
+  assertEquals([messageLogger.sentCounts.heartbeats, messageLogger.receivedCounts.heartbeats], [1, 1]);
+  assertEquals([...messageLogger.receivedCounts], [["AppendEntriesResponse", 1]]);
+  assertEquals([some.lines.length, all.lines.length], [1, 3]);
 });
 
-Deno.test("what clients ask is told to those who want it, and what they ask by themselves to nobody", () => {
+Deno.test("client requests are logged to subscribed listeners, except handshakes and status polls", () => {
   const lines: string[] = [];
-  const narrator = narratorOf({ log: (line) => lines.push(line), clientMsgs: true });
-  const [deaf, keen] = [new Ear("all", false), new Ear("off", true)];
-  narrator.listeners.add(deaf).add(keen);
-  narrator.asked(ASKER, { type: "HelloRequest", clusterId: "", clusterUid: "" });
-  narrator.asked(ASKER, { type: "StatusRequest", includeActivity: false });
-  narrator.asked(ASKER, { type: "PingRequest" });
-  const answers = [...narrator.logResponses(ASKER, [{ type: "PutResponse", index: 3 }])];
-  assertEquals(answers, [{ type: "PutResponse", index: 3 }]);
-  assertEquals(deaf.heard, []);
-  golden("client-messages", keen.heard);
-  assertEquals(lines, keen.heard.map((line) => `turn-1 ${line}`));
+  const messageLogger = createLogger({ log: (line) => lines.push(line), clientMsgs: true });
+  const [peersOnly, clientsOnly] = [new RecordingListener("all", false), new RecordingListener("off", true)];
+  messageLogger.listeners.add(peersOnly).add(clientsOnly);
+  messageLogger.logRequest(REQUESTER, { type: "HelloRequest", clusterId: "", clusterUid: "" });
+  messageLogger.logRequest(REQUESTER, { type: "StatusRequest", includeActivity: false });
+  messageLogger.logRequest(REQUESTER, { type: "PingRequest" });
+  const responses = [...messageLogger.logResponses(REQUESTER, [{ type: "PutResponse", index: 3 }])];
+  assertEquals(responses, [{ type: "PutResponse", index: 3 }]);
+  assertEquals(peersOnly.lines, []);
+  golden("client-messages", clientsOnly.lines);
+  assertEquals(lines, clientsOnly.lines.map((line) => `iteration-1 ${line}`));
 });
 
-Deno.test("where nobody wants to know, answers pass as they are", () => {
+Deno.test("responses pass through unwrapped when logging is off", () => {
   const responses = [{ type: "PutResponse", index: 3 }] as const;
-  assertEquals(narratorOf().logResponses(ASKER, responses) === responses, true);
+  assertEquals(createLogger().logResponses(REQUESTER, responses) === responses, true);
 });
 
-Deno.test("a class sees a client that asks in vain twice, and again when something has happened", () => {
+Deno.test("the classroom preset logs a repeated request twice, then suppresses it until the next event", () => {
   const lines: string[] = [];
-  const narrator = narratorOf({ log: (line) => lines.push(line), clientMsgs: true, isPolite: true });
-  const ask = () => {
-    narrator.asked(ASKER, { type: "GetRequest", key: new TextEncoder().encode("motto"), mode: "leader" });
-    const answers = narrator.logResponses(ASKER, [{
+  const messageLogger = createLogger({ log: (line) => lines.push(line), clientMsgs: true, isPolite: true });
+  const sendRequest = () => {
+    messageLogger.logRequest(REQUESTER, {
+      type: "GetRequest",
+      key: new TextEncoder().encode("motto"),
+      mode: "leader",
+    });
+    const responses = messageLogger.logResponses(REQUESTER, [{
       type: "RedirectResponse",
       leader: 3,
       host: "c",
       clientPort: 9003,
     }]);
-    assertEquals([...answers].length, 1);
+    assertEquals([...responses].length, 1);
   };
-  for (let times = 0; times < 100; times++) ask();
-  narrator.tell("stands for election");
-  ask();
+  for (let times = 0; times < 100; times++) sendRequest();
+  messageLogger.logEvent("starts an election");
+  sendRequest();
   golden("repeated-request", lines);
 });

@@ -1,25 +1,25 @@
-/** Times in buckets, and what can be told of them later. */
+/** Latency histograms: quantile estimates and the Prometheus text format. */
 import { assertEquals } from "@std/assert";
 import { bucketsSince, Histogram, quantileMs } from "../../../src/observability/metrics/histogram.ts";
-import { textOfFamilies } from "../../../src/observability/metrics/mod.ts";
+import { formatMetrics } from "../../../src/observability/metrics/mod.ts";
 
-Deno.test("a percentile lies within the bucket of its time", () => {
+Deno.test("a quantile estimate lies within its sample's bucket", () => {
   const histogram = new Histogram();
   assertEquals(quantileMs(histogram.buckets, 0.5), undefined);
   histogram.add(0.3, 98);
   histogram.add(7);
   histogram.add(60_000);
-  assertEquals([0.98, 0.99, 1].map((part) => quantileMs(histogram.buckets, part)), [0.5, 10, 10_000]);
+  assertEquals([0.98, 0.99, 1].map((quantile) => quantileMs(histogram.buckets, quantile)), [0.5, 10, 10_000]);
   const before = [...histogram.buckets];
   histogram.add(1.5, 2);
   assertEquals(quantileMs(bucketsSince(before, histogram.buckets), 0.5), 1.5);
 });
 
-Deno.test("the text has buckets in seconds that each count all below, and words that cannot end a line", () => {
+Deno.test("the text format has cumulative buckets in seconds and escaped label values", () => {
   const histogram = new Histogram();
   histogram.add(0.05, 3);
   histogram.add(20_000);
-  const text = textOfFamilies([
+  const text = formatMetrics([
     { name: "a_seconds", help: "A.", type: "histogram", samples: [{ histogram }] },
     { name: "b_total", help: "B.", type: "counter", samples: [{ labels: { why: 'a "\\\n' }, value: 2 }] },
   ]);

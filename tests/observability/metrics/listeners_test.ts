@@ -1,9 +1,9 @@
 import { assertEquals } from "@std/assert";
-import { familiesOfDoors, textOfFamilies } from "../../../src/observability/metrics/mod.ts";
+import { formatMetrics, listenerFamilies } from "../../../src/observability/metrics/mod.ts";
 
-Deno.test("each port has its connections, and those that a limit has closed by their cause", () => {
+Deno.test("reports connections per listener, and closed connections by reason", () => {
   const client = { open: 3, new: 1, accepted: 9, closed: { capacity: 4, idle: 0 } };
-  const text = textOfFamilies(familiesOfDoors({ client, http: { ...client, open: 5, closed: {} } }));
+  const text = formatMetrics(listenerFamilies({ client, http: { ...client, open: 5, closed: {} } }));
   assertEquals(text.split("\n").filter((line) => line !== "" && !line.startsWith("#")), [
     'drafty_open_connections{listener="client"} 3',
     'drafty_open_connections{listener="http"} 5',

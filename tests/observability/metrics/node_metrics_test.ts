@@ -1,4 +1,4 @@
-/** What a node makes of its turns and events. */
+/** Metrics derived from event loop iterations and replica events. */
 import { assertEquals } from "@std/assert";
 import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { quantileMs } from "../../../src/observability/metrics/histogram.ts";
@@ -8,7 +8,7 @@ import expected from "./testdata/node_metrics.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-/** A node whose clock stands where the test puts it. */
+/** Node metrics with a manual clock. */
 class Fixture {
   nowMs = 0;
   readonly counts: [string, number][] = [["PutRequest", 0], ["QueryRequest", 0], ["PingRequest", 7]];
@@ -18,55 +18,55 @@ class Fixture {
     requestCounts: () => this.counts,
   });
 
-  /** A turn that began at `beganMs` and took a millisecond. */
-  turn(beganMs: number, role: string, lastLogIndex: number, commitIndex: number): void {
-    this.nowMs = beganMs + 1;
-    this.metrics.turned(beganMs, this.nowMs, { role, lastLogIndex, commitIndex });
+  /** Records an iteration that takes 1 ms. */
+  iterate(startMs: number, role: string, lastLogIndex: number, commitIndex: number): void {
+    this.nowMs = startMs + 1;
+    this.metrics.recordIteration(startMs, this.nowMs, { role, lastLogIndex, commitIndex });
   }
 }
 
-Deno.test("entries are committed when a later turn says so, each with the time of its own batch", () => {
+Deno.test("commit latency is measured from each entry's batch to the iteration that commits it", () => {
   const fixture = new Fixture();
-  fixture.turn(0, "leader", 3, 0);
-  fixture.turn(10, "leader", 4, 2);
-  fixture.turn(15, "leader", 4, 3);
-  fixture.turn(110, "leader", 4, 4);
+  fixture.iterate(0, "leader", 3, 0);
+  fixture.iterate(10, "leader", 4, 2);
+  fixture.iterate(15, "leader", 4, 3);
+  fixture.iterate(110, "leader", 4, 4);
   const { commits } = fixture.metrics;
   assertEquals([commits.sumMs, commits.buckets.reduce((sum, count) => sum + count)], [3 * 15 + 100, 4]);
-  // What another leader commits is not this node's to time.
-  fixture.turn(120, "leader", 5, 4);
-  fixture.turn(130, "follower", 5, 4);
-  fixture.turn(140, "leader", 5, 5);
+  // Entries that are pending when leadership is lost are not timed.
+  fixture.iterate(120, "leader", 5, 4);
+  fixture.iterate(130, "follower", 5, 4);
+  fixture.iterate(140, "leader", 5, 5);
   assertEquals(commits.sumMs, 145);
 });
 
-Deno.test("a gap lasts from the last word of a leader to the first of the next; the first leader ends none", () => {
+Deno.test("a leaderless gap runs from the last leader contact to the next leader; startup is not a gap", () => {
   const fixture = new Fixture();
-  fixture.metrics.tell({ kind: "leader", term: 1, leader: 2 });
-  fixture.metrics.heardLeader(500);
+  fixture.metrics.recordEvent({ kind: "leader", term: 1, leader: 2 });
+  fixture.metrics.recordLeaderContact(500);
   fixture.nowMs = 1_700;
-  fixture.metrics.tell({ kind: "leader", term: 2, leader: 3 });
-  assertEquals(fixture.metrics.recent.gaps, [{ endedMs: 1_001_700, lastedMs: 1_200, leader: 3, term: 2 }]);
+  fixture.metrics.recordEvent({ kind: "leader", term: 2, leader: 3 });
+  assertEquals(fixture.metrics.recent.gaps, [{ endMs: 1_001_700, durationMs: 1_200, leader: 3, term: 2 }]);
   assertEquals(fixture.metrics.leaderChanges, 2);
 });
 
-Deno.test("an election counts once, by a reason that names no node", () => {
+Deno.test("an election is counted once, with a reason label that has no node id", () => {
   const { metrics } = new Fixture();
-  const goes = (from: "follower" | "preCandidate", to: "preCandidate" | "candidate", reason: string) =>
-    metrics.tell({ kind: "role", from, to, term: 3, reason });
-  goes("follower", "preCandidate", formatRoleReason("electionTimeout"));
-  goes("preCandidate", "candidate", "2 of 3 likely");
-  goes("follower", "candidate", formatRoleReason("transfer", 12));
+  const changeRole = (from: "follower" | "preCandidate", to: "preCandidate" | "candidate", reason: string) =>
+    metrics.recordEvent({ kind: "role", from, to, term: 3, reason });
+  changeRole("follower", "preCandidate", formatRoleReason("electionTimeout"));
+  changeRole("preCandidate", "candidate", "2 of 3 likely");
+  changeRole("follower", "candidate", formatRoleReason("transfer", 12));
   golden("election-reasons", [...metrics.elections].map((entry) => entry.join(": ")));
 });
 
-Deno.test("the last ten minutes are kept in intervals of five seconds", () => {
+Deno.test("keeps the last ten minutes in five-second intervals", () => {
   const fixture = new Fixture();
   for (let second = 0; second <= 700; second++) {
     fixture.counts[0] = ["PutRequest", 10 * second];
     fixture.counts[1] = ["QueryRequest", second];
-    fixture.metrics.answers.write.add(3);
-    fixture.turn(second * 1_000, "follower", 0, 0);
+    fixture.metrics.latencies.write.add(3);
+    fixture.iterate(second * 1_000, "follower", 0, 0);
   }
   const { intervals } = fixture.metrics.recent;
   assertEquals(intervals.length, 120);
@@ -74,7 +74,7 @@ Deno.test("the last ten minutes are kept in intervals of five seconds", () => {
   assertEquals({ writes, reads, writeP50Ms, readP50Ms }, {
     writes: 50,
     reads: 5,
-    writeP50Ms: quantileMs(fixture.metrics.answers.write.buckets, 0.5),
+    writeP50Ms: quantileMs(fixture.metrics.latencies.write.buckets, 0.5),
     readP50Ms: null,
   });
 });

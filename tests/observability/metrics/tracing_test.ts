@@ -1,23 +1,23 @@
-/** Which trace goes with which message. */
+/** Trace context propagation in peer messages. */
 import { assertEquals } from "@std/assert";
-import { type PeerMessage, traceParentIn } from "../../../packraft/mod.ts";
+import { decodeTraceParent, type PeerMessage } from "../../../packraft/mod.ts";
 import { Store } from "../../../src/kv/mod.ts";
 import { NodeMetrics, type Outgoing, TracedReplica } from "../../../src/observability/metrics/mod.ts";
-import { forgetfulStorage } from "../../replica/memory_storage.ts";
-import { acknowledgement, passTime, raftOptionsOf, votesFor } from "../../replica/options.ts";
+import { createStubStorage } from "../../replica/stub_storage.ts";
+import { acknowledgement, advanceTime, createRaftOptions, votesFor } from "../../replica/options.ts";
 
-Deno.test("a follower that gets a write later than the others gets its trace too", () => {
+Deno.test("a lagging follower receives the trace context along with the write", () => {
   const outgoing: Outgoing = { headers: undefined };
   const traced: [to: number, traceId: string][] = [];
   const traceId = "ab".repeat(16);
   const span = { traceId, spanId: "cd".repeat(8), traceFlags: 1, end: () => {} };
   const replica = new TracedReplica(
-    { tracer: { begin: () => span }, outgoing },
+    { tracer: { startSpan: () => span }, outgoing },
     new NodeMetrics({ now: () => 0, wallNow: () => 0, requestCounts: () => [] }),
     () => 0,
     {
-      raft: raftOptionsOf([1, 2, 3]),
-      storage: forgetfulStorage({}),
+      raft: createRaftOptions([1, 2, 3]),
+      storage: createStubStorage({}),
       store: new Store(),
       clusterId: "drafty",
       maxPendingRequests: 10,
@@ -27,11 +27,11 @@ Deno.test("a follower that gets a write later than the others gets its trace too
     },
     {
       send: (to) => {
-        const parent = outgoing.headers && traceParentIn(outgoing.headers);
+        const parent = outgoing.headers && decodeTraceParent(outgoing.headers);
         if (parent !== undefined) traced.push([to, parent.traceId]);
       },
       respond: () => {},
-      tell: () => {},
+      emit: () => {},
     },
     0,
     0,
@@ -40,15 +40,15 @@ Deno.test("a follower that gets a write later than the others gets its trace too
     replica.receive(from, message);
     replica.flush();
   };
-  passTime(replica, 0, 200);
+  advanceTime(replica, 0, 200);
   for (const vote of votesFor(1)) receive(2, vote);
   receive(2, acknowledgement(1, 1));
 
-  const session = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
+  const session = { clientId: new Uint8Array(16), sequence: 1, acknowledgedUpTo: 0 };
   const key = Uint8Array.of(1);
   replica.request({ timed: undefined }, { type: "PutRequest", ...session, key, value: key });
   replica.flush();
-  assertEquals(traced, [[2, traceId]], "node 3 has not said yet where its log ends");
+  assertEquals(traced, [[2, traceId]], "node 3 is still being probed");
 
   receive(3, acknowledgement(1, 1));
   assertEquals(traced, [[2, traceId], [3, traceId]]);

@@ -1,18 +1,18 @@
 import { assertEquals } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import { crc32 as zlibCrc32 } from "node:zlib";
-import { crc32, offerNativeCrc32 } from "../../../packraft/mod.ts";
+import { crc32, registerNativeCrc32 } from "../../../packraft/mod.ts";
 
-Deno.test("crc32() of the nine digits is the check value of the standard", () => {
+Deno.test("crc32() produces the standard check value", () => {
   assertEquals(crc32(new TextEncoder().encode("123456789")), 0xcbf43926);
 });
 
-Deno.test("crc32() equals zlib's for every length about its rounds, at every alignment", () => {
+Deno.test("crc32() equals zlib's for every short length and alignment", () => {
   const bytes = Uint8Array.from({ length: 200 }, (_, i) => (i * 151 + 89) & 0xff);
   for (let start = 0; start < 9; start++) {
     for (let end = start; end <= 180; end++) {
-      const piece = bytes.subarray(start, end);
-      assertEquals(crc32(piece), zlibCrc32(piece), `bytes ${start} to ${end}`);
+      const chunk = bytes.subarray(start, end);
+      assertEquals(crc32(chunk), zlibCrc32(chunk), `bytes ${start} to ${end}`);
     }
   }
 });
@@ -26,7 +26,7 @@ Deno.test("crc32() equals zlib's for long random bytes", () => {
   );
 });
 
-Deno.test("crc32() goes on from a checksum wherever the bytes are cut", () => {
+Deno.test("crc32() can be computed incrementally at any split point", () => {
   const bytes = fc.uint8Array({ minLength: 0, maxLength: 500 });
   fc.assert(fc.property(bytes, fc.nat(500), fc.nat(0xffffffff), (bytes, cut, seed) => {
     const [head, tail] = [bytes.subarray(0, cut), bytes.subarray(cut)];
@@ -35,7 +35,7 @@ Deno.test("crc32() goes on from a checksum wherever the bytes are cut", () => {
   }));
 });
 
-Deno.test("crc32() takes in a part of the bytes as it does a view of them", () => {
+Deno.test("crc32() of a range equals that of the subarray", () => {
   const bytes = Uint8Array.from({ length: 300 }, (_, i) => (i * 151 + 89) & 0xff);
   const shifted = bytes.subarray(7);
   fc.assert(fc.property(fc.nat(293), fc.nat(293), fc.nat(0xffffffff), (a, b, seed) => {
@@ -44,15 +44,15 @@ Deno.test("crc32() takes in a part of the bytes as it does a view of them", () =
   }));
 });
 
-Deno.test("offerNativeCrc32() takes one that gives the same results, and no other; short bytes need none", () => {
+Deno.test("registerNativeCrc32() accepts only a correct implementation, which short inputs bypass", () => {
   const digits = new TextEncoder().encode("123456789");
   const bytes = Uint8Array.from({ length: 300 }, (_, i) => (i * 151 + 89) & 0xff);
   const right = zlibCrc32(bytes);
   let calls = 0;
-  offerNativeCrc32((bytes, seed) => zlibCrc32(bytes, seed) ^ 1);
-  offerNativeCrc32((bytes) => zlibCrc32(bytes));
+  registerNativeCrc32((bytes, seed) => zlibCrc32(bytes, seed) ^ 1);
+  registerNativeCrc32((bytes) => zlibCrc32(bytes));
   assertEquals([crc32(digits), crc32(bytes)], [0xcbf43926, right]);
-  offerNativeCrc32((bytes, seed) => {
+  registerNativeCrc32((bytes, seed) => {
     calls++;
     return zlibCrc32(bytes, seed);
   });
@@ -61,5 +61,5 @@ Deno.test("offerNativeCrc32() takes one that gives the same results, and no othe
   assertEquals(calls, offered + 3);
   assertEquals(crc32(digits), 0xcbf43926);
   assertEquals(calls, offered + 3);
-  assertEquals(crc32(bytes, -1), crc32(bytes, 0xffffffff), "a seed may be the outcome of an XOR");
+  assertEquals(crc32(bytes, -1), crc32(bytes, 0xffffffff), "a seed may be negative after an XOR");
 });

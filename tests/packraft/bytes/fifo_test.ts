@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import { Fifo } from "../../../packraft/mod.ts";
 
-Deno.test("Fifo gives what an array gives, whatever is put in and taken out", () => {
+Deno.test("Fifo matches an array under random pushes and shifts", () => {
   const step = fc.record({ pushed: fc.nat({ max: 100 }), taken: fc.nat({ max: 100 }) });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
@@ -22,7 +22,7 @@ Deno.test("Fifo gives what an array gives, whatever is put in and taken out", ()
   );
 });
 
-Deno.test("Fifo is empty after clear(), and goes on", () => {
+Deno.test("Fifo is empty and usable after clear()", () => {
   const fifo = new Fifo<string>();
   for (let i = 0; i < 100; i++) fifo.push(`old ${i}`);
   for (let i = 0; i < 20; i++) fifo.shift();
@@ -32,7 +32,7 @@ Deno.test("Fifo is empty after clear(), and goes on", () => {
   assertEquals([fifo.length, fifo.shift(), fifo.length], [1, "new", 0]);
 });
 
-Deno.test("Fifo takes a million items, of which half wait all the time", () => {
+Deno.test("Fifo handles a million items with half of them queued", () => {
   const fifo = new Fifo<number>();
   const half = 500_000;
   for (let i = 0; i < half; i++) fifo.push(i);

@@ -1,11 +1,11 @@
-/** Commands that are one entry: what goes in comes out, and no bytes make it throw. */
+/** Batched commands round-trip, and splitting a malformed batch never throws. */
 import { assertEquals } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
-import { allSinglesOf, BatchWriter, ByteArena, type Entry, singlesOf } from "../../../packraft/mod.ts";
+import { BatchWriter, ByteArena, type Entry, splitBatch, splitBatches } from "../../../packraft/mod.ts";
 
 const HEADERS = Uint8Array.of(1, 2, 3);
 
-function entryOf(commands: readonly Uint8Array[], index = 7): Entry {
+function createBatch(commands: readonly Uint8Array[], index = 7): Entry {
   const writer = new BatchWriter();
   for (const command of commands) {
     writer.begin().raw(command);
@@ -14,10 +14,10 @@ function entryOf(commands: readonly Uint8Array[], index = 7): Entry {
   return { index, term: 2, kind: "command", headers: HEADERS, ...writer.take(new ByteArena()) };
 }
 
-Deno.test("singlesOf() gives each command with its own index, and the headers to the first", () => {
+Deno.test("splitBatch() assigns consecutive indexes and puts the headers on the first command", () => {
   const commands = fc.array(fc.uint8Array({ maxLength: 300 }), { minLength: 1, maxLength: 20 });
   fc.assert(fc.property(commands, (commands) => {
-    const singles = singlesOf(entryOf(commands));
+    const singles = splitBatch(createBatch(commands));
     assertEquals(
       singles,
       commands.map((data, at): Entry => ({
@@ -31,15 +31,19 @@ Deno.test("singlesOf() gives each command with its own index, and the headers to
   }));
 });
 
-Deno.test("singlesOf() gives as many commands as a batch says it has, whatever its bytes are", () => {
+Deno.test("splitBatch() returns the declared number of commands for any bytes", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), fc.integer({ min: 1, max: 20 }), (data, count) => {
-    const singles = singlesOf({ index: 1, term: 1, kind: "command", count, data });
+    const singles = splitBatch({ index: 1, term: 1, kind: "command", count, data });
     assertEquals(singles.map(({ index }) => index), Array.from({ length: count }, (_, at) => at + 1));
   }));
 });
 
-Deno.test("allSinglesOf() leaves entries as they are where there is no batch", () => {
-  const single = entryOf([HEADERS]);
-  assertEquals(allSinglesOf([single, entryOf([HEADERS, HEADERS], 8)]).map(({ index }) => index), [7, 8, 9]);
-  assertEquals(allSinglesOf([single]), [single]);
+Deno.test("splitBatches() leaves unbatched entries unchanged", () => {
+  const single = createBatch([HEADERS]);
+  assertEquals(splitBatches([single, createBatch([HEADERS, HEADERS], 8)]).map(({ index }) => index), [
+    7,
+    8,
+    9,
+  ]);
+  assertEquals(splitBatches([single]), [single]);
 });

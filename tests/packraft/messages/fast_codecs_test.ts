@@ -1,12 +1,10 @@
-/**
- * What is written out by hand for speed does the same as the schemas: on all values, all bytes, and with all errors.
- */
+/** The handwritten fast codecs match the generic schema codecs for all values, bytes and errors. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import {
-  DIRECT_CLIENT_ENVELOPE,
-  DIRECT_MESSAGES,
-  DIRECT_PEER_ENVELOPE,
+  FAST_CLIENT_ENVELOPE,
+  FAST_MESSAGES,
+  FAST_PEER_ENVELOPE,
 } from "../../../packraft/messages/fast_codecs.ts";
 import {
   bool,
@@ -33,22 +31,22 @@ import {
   record,
   type Schema,
   type Shape,
-  STORED_PAIR,
+  STORED_ENTRY,
   text,
   varint,
   varintUpTo,
+  withFastPath,
   withOptional,
-  writtenOut,
 } from "../../../packraft/mod.ts";
-import { valuesOf } from "../arbitraries.ts";
+import { arbitraryValues } from "../arbitraries.ts";
 import { framed } from "../framed.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import goldenText from "./testdata/fast_codecs.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, goldenText);
 
-/** The schema of a shape, from the general ones alone. */
-function generalOf(shape: Shape): Schema<unknown> {
+/** Builds a schema from the generic combinators only, without fast paths. */
+function genericSchema(shape: Shape): Schema<unknown> {
   switch (shape.kind) {
     case "varint":
       return (shape.max === Number.MAX_SAFE_INTEGER ? varint : varintUpTo(shape.max)) as Schema<unknown>;
@@ -63,9 +61,9 @@ function generalOf(shape: Shape): Schema<unknown> {
     case "oneOf":
       return oneOf(...shape.names) as Schema<unknown>;
     case "list":
-      return list(generalOf(shape.item), shape) as Schema<unknown>;
+      return list(genericSchema(shape.item), shape) as Schema<unknown>;
     case "record": {
-      const fields = Object.entries(shape.fields).map(([name, field]) => [name, generalOf(field)]);
+      const fields = Object.entries(shape.fields).map(([name, field]) => [name, genericSchema(field)]);
       const whole = record<Record<string, Schema<unknown>>>(Object.fromEntries(fields));
       return (shape.optional === undefined ? whole : withOptional(whole, ...shape.optional)) as Schema<
         unknown
@@ -93,12 +91,12 @@ function kindsOf(family: string, envelope: Family[string]["schema"], messages: F
     family,
     type,
     number,
-    envelope: generalOf(envelope.shape),
-    fields: generalOf(schema.shape),
+    envelope: genericSchema(envelope.shape),
+    fields: genericSchema(schema.shape),
   }));
 }
 
-/** What comes of it: a value, or the code and the text of the error. */
+/** Returns the value, or the error's code and message. */
 function outcomeOf<T>(
   run: () => T,
 ): { readonly value: T } | { readonly code: string; readonly message: string } {
@@ -110,14 +108,14 @@ function outcomeOf<T>(
   }
 }
 
-function encodeGenerally({ number, envelope, fields }: Kind, packet: Packet): Uint8Array {
+function encodeGeneric({ number, envelope, fields }: Kind, packet: Packet): Uint8Array {
   const writer = new ByteWriter();
   envelope.write(writer, packet.envelope);
   fields.write(writer, packet.message);
   return framed(number, writer.finish());
 }
 
-function decodeGenerally({ family, type, envelope, fields }: Kind, body: Uint8Array): unknown {
+function decodeGeneric({ family, type, envelope, fields }: Kind, body: Uint8Array): unknown {
   const reader = new ByteReader(body);
   const packet = {
     family,
@@ -130,52 +128,56 @@ function decodeGenerally({ family, type, envelope, fields }: Kind, body: Uint8Ar
   return packet;
 }
 
-function packetsOf({ family, type, envelope, fields }: Kind): fc.Arbitrary<Packet> {
-  return fc.tuple(valuesOf(envelope.shape), valuesOf(fields.shape)).map(([envelope, fields]) =>
+function arbitraryPackets({ family, type, envelope, fields }: Kind): fc.Arbitrary<Packet> {
+  return fc.tuple(arbitraryValues(envelope.shape), arbitraryValues(fields.shape)).map(([envelope, fields]) =>
     ({ family, envelope, message: { type, ...fields as object } }) as Packet
   );
 }
 
 for (const kind of KINDS) {
-  Deno.test(`a ${kind.type} is encoded as its schema alone would encode it, and read as it would read it`, () => {
+  Deno.test(`${kind.type} is encoded and decoded as by its generic schema`, () => {
     fc.assert(
-      fc.property(packetsOf(kind), (packet) => {
+      fc.property(arbitraryPackets(kind), (packet) => {
         const frame = encodePacket(packet);
-        assertEquals(frame, encodeGenerally(kind, packet));
-        assertEquals(decodeGenerally(kind, frame.subarray(16)), packet);
+        assertEquals(frame, encodeGeneric(kind, packet));
+        assertEquals(decodeGeneric(kind, frame.subarray(16)), packet);
       }),
       { numRuns: 100 },
     );
   });
 }
 
-Deno.test("a changed body gives the packet or the error, to the letter, that the schema alone gives", () => {
+Deno.test("a corrupt body yields exactly the packet or error that the generic schema yields", () => {
   const change = fc.record({ at: fc.nat(), byte: fc.oneof(fc.nat(3), fc.nat(255)), cut: fc.nat(20) });
   const errors = new Set<string>();
   for (const kind of KINDS) {
     fc.assert(
-      fc.property(packetsOf(kind), fc.array(change, { minLength: 1, maxLength: 3 }), (packet, changes) => {
-        let body = encodePacket(packet).slice(16);
-        for (const { at, byte, cut } of changes) {
-          // Early bytes are lengths and counts more often than later ones.
-          body[at % (at % 2 === 0 ? body.length : Math.min(40, body.length))] = byte;
-          if (cut === 0 && body.length > 1) body = body.slice(0, 1 + at % (body.length - 1));
-        }
-        const reader = new PacketReader();
-        reader.push(framed(kind.number, body));
-        const got = outcomeOf(() => reader.next());
-        assertEquals(got, outcomeOf(() => decodeGenerally(kind, body) as Packet));
-        if ("code" in got) errors.add(got.code);
-      }),
+      fc.property(
+        arbitraryPackets(kind),
+        fc.array(change, { minLength: 1, maxLength: 3 }),
+        (packet, changes) => {
+          let body = encodePacket(packet).slice(16);
+          for (const { at, byte, cut } of changes) {
+            // Favour early bytes, which are more often lengths and counts.
+            body[at % (at % 2 === 0 ? body.length : Math.min(40, body.length))] = byte;
+            if (cut === 0 && body.length > 1) body = body.slice(0, 1 + at % (body.length - 1));
+          }
+          const reader = new PacketReader();
+          reader.push(framed(kind.number, body));
+          const got = outcomeOf(() => reader.next());
+          assertEquals(got, outcomeOf(() => decodeGeneric(kind, body) as Packet));
+          if ("code" in got) errors.add(got.code);
+        },
+      ),
       { numRuns: 150 },
     );
   }
   for (const code of ["truncated", "trailingBytes", "limitExceeded", "invalidValue", "invalidText"]) {
-    assert(errors.has(code), `none was ${code}`);
+    assert(errors.has(code), `${code} never occurred`);
   }
 });
 
-Deno.test("a value that is not allowed gives the error, to the letter, that the schema alone gives", () => {
+Deno.test("an invalid value yields exactly the error that the generic schema yields", () => {
   const wrong = fc.constantFrom<unknown>(
     -1,
     0.5,
@@ -185,55 +187,55 @@ Deno.test("a value that is not allowed gives the error, to the letter, that the 
     "x".repeat(300),
     new Uint8Array(2071),
   );
-  let refusedCount = 0;
-  for (const kind of KINDS.filter(({ type }) => DIRECT_MESSAGES.has(type))) {
+  let rejectedCount = 0;
+  for (const kind of KINDS.filter(({ type }) => FAST_MESSAGES.has(type))) {
     fc.assert(
-      fc.property(packetsOf(kind), fc.nat(), wrong, (packet, at, wrong) => {
+      fc.property(arbitraryPackets(kind), fc.nat(), wrong, (packet, at, wrong) => {
         const broken = structuredClone(packet);
-        const place = at % 3 === 0 ? broken.envelope : broken.message;
-        const names = Object.keys(place).filter((name) => name !== "type");
+        const target = at % 3 === 0 ? broken.envelope : broken.message;
+        const names = Object.keys(target).filter((name) => name !== "type");
         const name = names[at % names.length] ?? "";
-        const current: unknown = Reflect.get(place, name);
+        const current: unknown = Reflect.get(target, name);
         const isSameKind = typeof current === typeof wrong && Array.isArray(current) === Array.isArray(wrong);
         if (!isSameKind) return;
-        Reflect.set(place, name, wrong);
+        Reflect.set(target, name, wrong);
         const got = outcomeOf(() => encodePacket(broken));
-        assertEquals(got, outcomeOf(() => encodeGenerally(kind, broken)));
-        if ("code" in got) refusedCount++;
+        assertEquals(got, outcomeOf(() => encodeGeneric(kind, broken)));
+        if ("code" in got) rejectedCount++;
       }),
       { numRuns: 300 },
     );
   }
-  assert(refusedCount > 100, `only ${refusedCount} were refused`);
+  assert(rejectedCount > 100, `only ${rejectedCount} were rejected`);
 });
 
-Deno.test("ENTRY, which lists are made of, is written out too, and names its fields where one is wrong", () => {
-  const general = generalOf(ENTRY.shape);
-  fc.assert(fc.property(valuesOf(ENTRY.shape), fc.nat(20), (value, cut) => {
+Deno.test("ENTRY's fast codec matches its generic schema and names the invalid field", () => {
+  const generic = genericSchema(ENTRY.shape);
+  fc.assert(fc.property(arbitraryValues(ENTRY.shape), fc.nat(20), (value, cut) => {
     const [writer, expected] = [new ByteWriter(), new ByteWriter()];
     ENTRY.write(writer, value as Entry);
-    general.write(expected, value);
+    generic.write(expected, value);
     assertEquals(writer.view(), expected.view());
     const bytes = writer.finish().subarray(0, writer.length - cut);
     assertEquals(
       outcomeOf<unknown>(() => ENTRY.read(new ByteReader(bytes))),
-      outcomeOf(() => general.read(new ByteReader(bytes))),
+      outcomeOf(() => generic.read(new ByteReader(bytes))),
     );
   }));
   const wrong = { index: 1, term: 1, kind: "other", data: new Uint8Array() } as unknown as Entry;
   const error = assertThrows(() => ENTRY.write(new ByteWriter(), wrong), PackraftError);
-  assertEquals(error.message, 'kind: "other" is none of noop, command, configuration');
+  assertEquals(error.message, 'kind: "other" is not one of noop, command, configuration');
 });
 
-for (const [name, schema] of Object.entries({ MUTATION, STORED_PAIR })) {
-  Deno.test(`${name} reads whole, changed and cut bytes as its schema alone would`, () => {
-    const general = generalOf(schema.shape);
-    fc.assert(fc.property(valuesOf(schema.shape), fc.nat(), fc.nat(255), (value, at, byte) => {
+for (const [name, schema] of Object.entries({ MUTATION, STORED_ENTRY })) {
+  Deno.test(`${name} decodes intact, corrupt and truncated bytes like its generic schema`, () => {
+    const generic = genericSchema(schema.shape);
+    fc.assert(fc.property(arbitraryValues(schema.shape), fc.nat(), fc.nat(255), (value, at, byte) => {
       const writer = new ByteWriter();
-      general.write(writer, value);
+      generic.write(writer, value);
       const whole = writer.finish();
       for (const body of [whole, whole.with(at % whole.length, byte), whole.slice(0, at % whole.length)]) {
-        const [got, wanted] = [schema, general].map(({ read }) => {
+        const [got, wanted] = [schema, generic].map(({ read }) => {
           const reader = new ByteReader(body);
           return outcomeOf(() => [read(reader), reader.remaining]);
         });
@@ -243,28 +245,28 @@ for (const [name, schema] of Object.entries({ MUTATION, STORED_PAIR })) {
   });
 }
 
-/** Each direct codec by itself: that it does the work, and does not leave it to the general one. */
-const DIRECT: readonly (readonly [name: string, codec: Codec<unknown>, shape: Shape])[] = [
-  ["PeerEnvelope", DIRECT_PEER_ENVELOPE as Codec<unknown>, PEER_ENVELOPE.shape],
-  ["ClientEnvelope", DIRECT_CLIENT_ENVELOPE as Codec<unknown>, CLIENT_ENVELOPE.shape],
+/** The fast codecs in isolation, so that the fallback to the generic codec cannot hide a failure. */
+const FAST_CODECS: readonly (readonly [name: string, codec: Codec<unknown>, shape: Shape])[] = [
+  ["PeerEnvelope", FAST_PEER_ENVELOPE as Codec<unknown>, PEER_ENVELOPE.shape],
+  ["ClientEnvelope", FAST_CLIENT_ENVELOPE as Codec<unknown>, CLIENT_ENVELOPE.shape],
   ...KINDS.flatMap(({ type, fields }) => {
-    const direct = DIRECT_MESSAGES.get(type);
-    return direct === undefined ? [] : [[type, direct, fields.shape] as const];
+    const fast = FAST_MESSAGES.get(type);
+    return fast === undefined ? [] : [[type, fast, fields.shape] as const];
   }),
 ];
 
-Deno.test("each direct codec belongs to a message", () => {
-  assertEquals(DIRECT.length, 2 + DIRECT_MESSAGES.size);
+Deno.test("each fast codec belongs to a message", () => {
+  assertEquals(FAST_CODECS.length, 2 + FAST_MESSAGES.size);
 });
 
-for (const [name, codec, shape] of DIRECT) {
-  Deno.test(`the direct codec of ${name} takes every value, and reads it back`, () => {
+for (const [name, codec, shape] of FAST_CODECS) {
+  Deno.test(`the fast codec of ${name} round-trips every value`, () => {
     fc.assert(
-      fc.property(valuesOf(shape), (value) => {
+      fc.property(arbitraryValues(shape), (value) => {
         const writer = new ByteWriter();
         codec.write(writer, value);
         const reader = new ByteReader(writer.finish());
-        const message = DIRECT_MESSAGES.has(name) ? { type: name, ...value as object } : value;
+        const message = FAST_MESSAGES.has(name) ? { type: name, ...value as object } : value;
         assertEquals(codec.read(reader), message);
         assertEquals(reader.remaining, 0);
       }),
@@ -273,8 +275,8 @@ for (const [name, codec, shape] of DIRECT) {
   });
 }
 
-Deno.test("writtenOut() does again from the start what the direct codec refuses, in the words of the general one", () => {
-  const direct: Codec<{ a: number; b: number }> = {
+Deno.test("withFastPath() rewinds and falls back to the generic codec when the fast one throws", () => {
+  const fast: Codec<{ a: number; b: number }> = {
     write(writer, { a, b }) {
       writer.varint(a);
       if (b === 7) throw new Error("not this one");
@@ -286,7 +288,7 @@ Deno.test("writtenOut() does again from the start what the direct codec refuses,
       return { a, b: reader.varint() };
     },
   };
-  const codec = writtenOut(record({ a: varint, b: varint }), direct);
+  const codec = withFastPath(record({ a: varint, b: varint }), fast);
   for (const value of [{ a: 1, b: 2 }, { a: 9, b: 7 }]) {
     const writer = new ByteWriter();
     writer.u8(5);

@@ -16,7 +16,7 @@ import {
   PackraftError,
   type PackraftErrorCode,
 } from "../../../packraft/mod.ts";
-import { valuesOf } from "../arbitraries.ts";
+import { arbitraryValues } from "../arbitraries.ts";
 import { MEMBERSHIP_VECTORS, VALID_VECTORS } from "../vectors.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/member_list.golden" with { type: "text" };
@@ -29,11 +29,11 @@ const MEMBER: Member = {
   peerPort: 7001,
   clientPort: 9001,
   role: "voter",
-  life: 0,
+  incarnation: 0,
   admission: 0,
 };
 
-/** Of members that are alike in all but their ids. */
+/** Members that differ only in their ids. */
 function membershipOf(...ids: number[]): Membership {
   return of(ids.map((id) => ({ ...MEMBER, id })));
 }
@@ -42,23 +42,23 @@ function of(members: readonly Member[]): Membership {
   return { clusterUid: "", hasAddresses: false, members };
 }
 
-/** Without a uid: its length, whether the log places the members, and their number. */
+/** With an empty uid: the uid length, `hasAddresses` and the member count. */
 const HEAD_BYTES = 3;
 
-function assertRefused(data: Uint8Array, code: PackraftErrorCode, name: string): void {
+function assertRejected(data: Uint8Array, code: PackraftErrorCode, name: string): void {
   const error = assertThrows(() => decodeMembership(data), PackraftError);
   assertEquals(error.code, code);
   golden(name, error.message);
 }
 
-/** Lists that may stand in a log: ids from 1, each once, the smallest first. */
-const MEMBER_LISTS = (valuesOf(MEMBERS.shape) as fc.Arbitrary<Member[]>).map((members) => {
+/** Valid member lists: ids are positive, unique and ascending. */
+const MEMBER_LISTS = (arbitraryValues(MEMBERS.shape) as fc.Arbitrary<Member[]>).map((members) => {
   const byId = new Map(members.map((member) => [member.id, member]));
   byId.delete(0);
   return [...byId.values()].sort((a, b) => a.id - b.id);
 });
 
-Deno.test("decodeMembership() gives the members as encodeMembership() wrote them, whatever they are", () => {
+Deno.test("any valid membership round-trips", () => {
   let memberCount = 0;
   fc.assert(fc.property(MEMBER_LISTS, (members) => {
     memberCount += members.length;
@@ -67,14 +67,14 @@ Deno.test("decodeMembership() gives the members as encodeMembership() wrote them
   assert(memberCount > 100, `only ${memberCount} members were tried`);
 });
 
-Deno.test("decodeMembership() takes as many members as there may be, with the longest hosts and the largest numbers", () => {
+Deno.test("the largest possible membership and the empty one round-trip", () => {
   const members = Array.from({ length: MAX_MEMBERS }, (_, i): Member => ({
     id: Number.MAX_SAFE_INTEGER - MAX_MEMBERS + 1 + i,
     host: "h".repeat(MAX_HOST_BYTES),
     peerPort: MAX_PORT,
     clientPort: MAX_PORT,
     role: i % 2 === 0 ? "voter" : "learner",
-    life: Number.MAX_SAFE_INTEGER,
+    incarnation: Number.MAX_SAFE_INTEGER,
     admission: Number.MAX_SAFE_INTEGER,
   }));
   const whole = { clusterUid: "f".repeat(MAX_CLUSTER_UID_BYTES), hasAddresses: true, members };
@@ -89,42 +89,42 @@ Deno.test("too many members are neither encoded nor decoded", () => {
 
   const sixteen = encodeMembership(membershipOf(...ids.slice(0, -1)));
   const one = encodeMembership(membershipOf(17)).subarray(HEAD_BYTES);
-  assertRefused(
+  assertRejected(
     concat([Uint8Array.of(0, 0, 17), sixteen.subarray(HEAD_BYTES), one]),
     "limitExceeded",
     "too-many-members",
   );
 });
 
-Deno.test("decodeMembership() refuses ids that do not ascend, a doubled one and 0", () => {
+Deno.test("decodeMembership() rejects unsorted, duplicate and zero ids", () => {
   assertEquals(decodeMembership(encodeMembership(membershipOf(1, 2, 9))), membershipOf(1, 2, 9));
-  assertRefused(encodeMembership(membershipOf(2, 1)), "invalidValue", "descending-ids");
-  assertRefused(encodeMembership(membershipOf(1, 3, 2)), "invalidValue", "unsorted-ids");
-  assertRefused(encodeMembership(membershipOf(4, 4)), "invalidValue", "duplicate-id");
-  assertRefused(encodeMembership(membershipOf(0)), "invalidValue", "id-zero");
-  assertRefused(encodeMembership(membershipOf(0, 1)), "invalidValue", "id-zero");
+  assertRejected(encodeMembership(membershipOf(2, 1)), "invalidValue", "descending-ids");
+  assertRejected(encodeMembership(membershipOf(1, 3, 2)), "invalidValue", "unsorted-ids");
+  assertRejected(encodeMembership(membershipOf(4, 4)), "invalidValue", "duplicate-id");
+  assertRejected(encodeMembership(membershipOf(0)), "invalidValue", "id-zero");
+  assertRejected(encodeMembership(membershipOf(0, 1)), "invalidValue", "id-zero");
 });
 
-Deno.test("decodeMembership() refuses bytes behind the last member", () => {
+Deno.test("decodeMembership() rejects trailing bytes", () => {
   const data = encodeMembership(membershipOf(1, 2));
-  assertRefused(concat([data, Uint8Array.of(0)]), "trailingBytes", "trailing-byte");
-  assertRefused(concat([data, data]), "trailingBytes", "trailing-list");
-  assertRefused(Uint8Array.of(0, 0, 0, 0, 0), "trailingBytes", "trailing-byte");
+  assertRejected(concat([data, Uint8Array.of(0)]), "trailingBytes", "trailing-byte");
+  assertRejected(concat([data, data]), "trailingBytes", "trailing-list");
+  assertRejected(Uint8Array.of(0, 0, 0, 0, 0), "trailingBytes", "trailing-byte");
 });
 
-Deno.test("decodeMembership() refuses a list that ends early, wherever it does", () => {
+Deno.test("decodeMembership() rejects a list truncated at any offset", () => {
   const data = encodeMembership(membershipOf(1, 300));
   for (let length = 0; length < data.length; length++) {
     const error = assertThrows(() => decodeMembership(data.subarray(0, length)), PackraftError);
-    // With very few bytes it is the count that is too large for them.
+    // With very few bytes left, the count check fails first.
     assert(["truncated", "limitExceeded"].includes(error.code), `${length} B: ${error.code}`);
   }
 });
 
-Deno.test("decodeMembership() refuses a role that is not defined, and says which member's field", () => {
+Deno.test("decodeMembership() rejects an unknown role and names the field", () => {
   const data = encodeMembership(membershipOf(1));
-  data[data.length - 5] = 2; // behind it come its life, its admission, no endpoints and no levels
-  assertRefused(data, "invalidValue", "unknown-role");
+  data[data.length - 5] = 2; // followed by incarnation, admission, endpoint count and level count
+  assertRejected(data, "invalidValue", "unknown-role");
 });
 
 for (const { name, membership, bytes } of MEMBERSHIP_VECTORS) {
@@ -134,14 +134,14 @@ for (const { name, membership, bytes } of MEMBERSHIP_VECTORS) {
   });
 }
 
-Deno.test("the vector with a configuration entry carries members that can be read", () => {
+Deno.test("the configuration entry in the vectors holds a valid membership", () => {
   const found = VALID_VECTORS.flatMap(({ packet: { message } }) =>
     message.type === "AppendEntriesRequest" ? message.entries : []
   ).filter(({ kind }) => kind === "configuration");
   assertEquals(found.map(({ data }) => decodeMembership(data).members.map(({ id }) => id)), [[1, 2, 3, 4]]);
 });
 
-Deno.test("all lists of members in the vectors ascend, as senders make them", () => {
+Deno.test("all member lists in the vectors are sorted by id", () => {
   const lists = VALID_VECTORS.flatMap(({ packet: { message } }) => {
     if (message.type === "MembersResponse") return [message.members];
     if (message.type === "StatusResponse") return [message.configuration.members];

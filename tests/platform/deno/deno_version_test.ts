@@ -12,7 +12,7 @@ import expected from "./testdata/deno_version.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-Deno.test("a Deno on which nodes fail is refused by its number, and later ones are not", () => {
+Deno.test("requireDenoVersion() rejects only versions below the minimum", () => {
   for (const version of ["1.46.3", "2.7.14", "2.9.4", "2.9.4+1a2b3c4"]) {
     assertThrows(() => requireDenoVersion(version), DenoVersionError, version);
   }
@@ -20,7 +20,7 @@ Deno.test("a Deno on which nodes fail is refused by its number, and later ones a
 });
 
 testOnProcesses(
-  "the program and startNode() refuse an old Deno before they look at anything else",
+  "the CLI and startNode() reject an old Deno before validating anything else",
   async () => {
     const importOf = (path: string) =>
       `(await import(${JSON.stringify(import.meta.resolve(`../../../${path}`))}))`;

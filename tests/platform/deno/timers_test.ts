@@ -12,8 +12,8 @@ function work(ms: number): void {
   workedMs += ms;
 }
 
-/** Until it is disposed of, only `work` moves the clock. A busy machine then cuts no pause short. */
-function clockOfWork(): Disposable {
+/** Until disposed, only `work` advances the clock, so that a busy host cannot shorten a pause. */
+function fakeClock(): Disposable {
   const offsetMs = realNow() - workedMs;
   performance.now = () => offsetMs + workedMs;
   return { [Symbol.dispose]: () => void Reflect.deleteProperty(performance, "now") };
@@ -23,15 +23,15 @@ function nextTimer(): Promise<void> {
   return new Promise((resolve) => platform.after(0, resolve));
 }
 
-/** An operation that ends keeps Deno's loop awake, as each connection of a crowd does. */
-function endOperation(): void {
+/** A completed async operation keeps Deno's event loop awake, as busy connections do. */
+function completeOperation(): void {
   using listener = Deno.listen({ hostname: HOST, port: 0 });
   listener.accept().catch(() => {});
 }
 
-/** Does 60 slices of work, each of which sends a byte. Returns in how many reads those came. */
-async function readsBetween(doSlice: () => void): Promise<number> {
-  using _clock = clockOfWork();
+/** Runs 60 slices of work that each send a byte, and returns how many reads delivered them. */
+async function countInterleavedReads(doSlice: () => void): Promise<number> {
+  using _clock = fakeClock();
   using listener = Deno.listen({ hostname: HOST, port: 0 });
   using near = await Deno.connect({ hostname: HOST, port: listener.addr.port });
   using far = await listener.accept();
@@ -50,42 +50,45 @@ async function readsBetween(doSlice: () => void): Promise<number> {
   return readCount;
 }
 
-testOnLoopback("a socket is read between slices of work, though some timer is always due", async () => {
-  const readCount = await readsBetween(() => {
-    endOperation();
+testOnLoopback("sockets are polled between slices of work, even if a timer is always due", async () => {
+  const readCount = await countInterleavedReads(() => {
+    completeOperation();
     work(4);
   });
   assertGreater(readCount, 20);
 });
 
-testOnLoopback("a socket is read between slices of work, though the loop never comes to rest", async () => {
-  // Small tasks that follow each other, as those in which V8 marks garbage.
-  const keepAwake = (left: number) => {
-    work(1);
-    if (left > 0) setImmediate(keepAwake, left - 1);
-  };
-  const readCount = await readsBetween(() => {
-    work(2);
-    keepAwake(3);
-  });
-  assertGreater(readCount, 20);
-});
+testOnLoopback(
+  "sockets are polled between slices of work, even if the event loop is never idle",
+  async () => {
+    // A chain of small tasks, like V8's incremental marking.
+    const keepAwake = (left: number) => {
+      work(1);
+      if (left > 0) setImmediate(keepAwake, left - 1);
+    };
+    const readCount = await countInterleavedReads(() => {
+      work(2);
+      keepAwake(3);
+    });
+    assertGreater(readCount, 20);
+  },
+);
 
-Deno.test("timers that wait behind long work keep their order, and can still be cancelled", async () => {
-  const rings: string[] = [];
+Deno.test("timers delayed by long work keep their order and can still be cancelled", async () => {
+  const fired: string[] = [];
   platform.after(0, () => work(4));
   platform.after(0, () => {
-    rings.push("second");
-    platform.soon(() => rings.push("its flush"));
+    fired.push("second");
+    platform.soon(() => fired.push("its flush"));
     cancel();
   });
-  const cancel = platform.after(0, () => rings.push("third"));
-  platform.after(0, () => rings.push("fourth"));
+  const cancel = platform.after(0, () => fired.push("third"));
+  platform.after(0, () => fired.push("fourth"));
   await nextTimer();
-  assertEquals(rings, ["second", "its flush", "fourth"]);
+  assertEquals(fired, ["second", "its flush", "fourth"]);
 });
 
-Deno.test("a timer that throws is reported, and the next one rings", async () => {
+Deno.test("a timer that throws is reported, and the next one still fires", async () => {
   const errors: string[] = [];
   addEventListener("error", (event) => {
     event.preventDefault();
@@ -98,7 +101,7 @@ Deno.test("a timer that throws is reported, and the next one rings", async () =>
   assertEquals(errors, ["a bug"]);
 });
 
-Deno.test("beside a busy program, a long line of timers does not wait for it again and again", async () => {
+Deno.test("a backlog of timers does not repeatedly yield to a busy host application", async () => {
   let sliceCount = 0;
   for (let i = 0; i < 20; i++) platform.after(0, () => work(3));
   const last = nextTimer();
@@ -108,12 +111,12 @@ Deno.test("beside a busy program, a long line of timers does not wait for it aga
   assertLess(sliceCount, 10);
 });
 
-Deno.test("timers still ring after a test has faked setTimeout for a while", async () => {
+Deno.test("timers still fire after setTimeout was temporarily faked", async () => {
   const real = setTimeout;
   await nextTimer();
   work(4);
   Object.assign(globalThis, { setTimeout: () => 0 });
   await new Promise((resolve) => real(resolve, 10));
   Object.assign(globalThis, { setTimeout: real });
-  assertEquals(await new Promise((resolve) => platform.after(0, () => resolve("rang"))), "rang");
+  assertEquals(await new Promise((resolve) => platform.after(0, () => resolve("fired"))), "fired");
 });

@@ -13,7 +13,7 @@ import expected from "./testdata/disk.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-function makeDisk(
+function createDisk(
   faults: Partial<DiskFaults> = {},
   seed = 1,
   options: Partial<SimDiskOptions> = {},
@@ -33,10 +33,10 @@ function ones(count: number): Uint8Array {
   return new Uint8Array(count).fill(1);
 }
 
-Deno.test("SimDisk keeps at a crash what was synced, and loses by chance what was not", () => {
-  const ends = new Set<number>();
+Deno.test("a SimDisk crash keeps synced data and randomly loses unsynced data", () => {
+  const sizes = new Set<number>();
   for (let seed = 0; seed < 100; seed++) {
-    const disk = makeDisk(CRASH_FAULTS, seed);
+    const disk = createDisk(CRASH_FAULTS, seed);
     const file = create(disk);
     file.append(ones(700));
     file.sync();
@@ -44,19 +44,19 @@ Deno.test("SimDisk keeps at a crash what was synced, and loses by chance what wa
     assertEquals(disk.durableBytes("d/f"), ones(700));
     disk.crash();
     const left = disk.read("d/f");
-    ends.add(left.length);
+    sizes.add(left.length);
     assert(left.length >= 700 && left.length <= 3700);
     assertEquals(left.subarray(0, 700), ones(700));
     for (let start = 700; start < left.length; start = (Math.floor(start / 512) + 1) * 512) {
       const sector = left.subarray(start, (Math.floor(start / 512) + 1) * 512);
-      assertEquals(new Set(sector).size, 1, "a sector is written whole or not at all");
+      assertEquals(new Set(sector).size, 1, "sector writes are atomic");
     }
   }
-  assert(ends.size > 20);
+  assert(sizes.size > 20);
 });
 
-Deno.test("SimDisk tears inside a sector only if told to", () => {
-  const disk = makeDisk({ tearInsideSector: 1 });
+Deno.test("SimDisk tears a sector with the tearInsideSector fault", () => {
+  const disk = createDisk({ tearInsideSector: 1 });
   const file = create(disk);
   file.append(ones(512));
   disk.crash();
@@ -65,10 +65,10 @@ Deno.test("SimDisk tears inside a sector only if told to", () => {
   assert(left.includes(0), "the end of the sector was not written");
 });
 
-Deno.test("SimDisk may undo at a crash a truncation that was not synced, and never one that was", () => {
+Deno.test("a SimDisk crash can undo only unsynced truncations", () => {
   const sizes = new Set<number>();
   for (let seed = 0; seed < 30; seed++) {
-    const disk = makeDisk({ loseNameChange: 0.5, loseSector: 0 }, seed);
+    const disk = createDisk({ loseNameChange: 0.5, loseSector: 0 }, seed);
     const file = create(disk);
     file.append(ones(1000));
     file.sync();
@@ -86,10 +86,10 @@ Deno.test("SimDisk may undo at a crash a truncation that was not synced, and nev
   assertEquals([...sizes].sort(), [1000, 300]);
 });
 
-Deno.test("SimDisk makes names durable with their directory only; a rename is atomic", () => {
+Deno.test("SimDisk renames are atomic, and names are durable only after a directory fsync", () => {
   const outcomes = new Set<string>();
   for (let seed = 0; seed < 60; seed++) {
-    const disk = makeDisk({ loseNameChange: 0.5 }, seed);
+    const disk = createDisk({ loseNameChange: 0.5 }, seed);
     create(disk, "d/a").append(ones(1));
     disk.openAppend("d/b", { create: true });
     disk.rename("d/a", "d/c");
@@ -105,8 +105,8 @@ Deno.test("SimDisk makes names durable with their directory only; a rename is at
   assertEquals([...outcomes].sort(), ["a", "a b", "b c", "c"]);
 });
 
-Deno.test("SimDisk keeps all that was written when only the process is killed", () => {
-  const disk = makeDisk({ ...CRASH_FAULTS, loseSector: 1, loseNameChange: 1 });
+Deno.test("SimDisk keeps unsynced writes when only the process is killed", () => {
+  const disk = createDisk({ ...CRASH_FAULTS, loseSector: 1, loseNameChange: 1 });
   const file = disk.openAppend("d/f", { create: true });
   const lock = disk.lock("d");
   file.append(ones(900));
@@ -115,13 +115,13 @@ Deno.test("SimDisk keeps all that was written when only the process is killed", 
   golden("append-after-crash", assertThrows(() => file.append(ones(1)), FileSystemError).message);
   const next = disk.lock("d");
   lock.close();
-  assertThrows(() => disk.lock("d"), FileSystemError, "", "a lock of an earlier life frees nothing");
+  assertThrows(() => disk.lock("d"), FileSystemError, "", "closing a dead process's lock has no effect");
   next.close();
   disk.lock("d").close();
 });
 
-Deno.test("SimDisk reads a file in pieces, also when its name is gone, and not after the process has ended", () => {
-  const disk = makeDisk();
+Deno.test("a SimDisk file stays readable after unlink, but not after the process is killed", () => {
+  const disk = createDisk();
   create(disk).append(Uint8Array.from({ length: 100 }, (_, i) => i));
   const file = disk.openRead("d/f");
   disk.remove("d/f");
@@ -133,8 +133,8 @@ Deno.test("SimDisk reads a file in pieces, also when its name is gone, and not a
   assertEquals(assertThrows(() => disk.openRead("d/f"), FileSystemError).code, "notFound");
 });
 
-Deno.test("SimDisk gives each file an identity, which a copy does not have", () => {
-  const disk = makeDisk();
+Deno.test("SimDisk file identities survive a crash but not a copy", () => {
+  const disk = createDisk();
   disk.lock("d");
   create(disk).append(ones(5));
   const identity = disk.identityOf("d/lock");
@@ -145,12 +145,12 @@ Deno.test("SimDisk gives each file an identity, which a copy does not have", () 
   disk.syncDirectory("d");
   disk.crash();
   disk.lock("d").close();
-  assertEquals(disk.identityOf("d/lock"), identity, "it stays the same file");
+  assertEquals(disk.identityOf("d/lock"), identity, "the lock file keeps its identity");
   assertEquals(disk.read("d/lock").length, 0);
 });
 
-Deno.test("SimDisk refuses what does not fit, after what does", () => {
-  const disk = makeDisk({}, 1, { capacityBytes: 1000 });
+Deno.test("a full SimDisk does a short write, then fails with noSpace", () => {
+  const disk = createDisk({}, 1, { capacityBytes: 1000 });
   const file = create(disk);
   assertEquals(file.append(ones(800)), 800);
   assertEquals(file.append(ones(800)), 200);
@@ -165,9 +165,9 @@ Deno.test("SimDisk refuses what does not fit, after what does", () => {
   assertEquals(disk.counts.noSpace, 4);
 });
 
-Deno.test("SimDisk fails, lies, stalls and writes short as its dials say, and counts it", () => {
+Deno.test("SimDisk injects and counts errors, lying fsyncs, stalls and short writes", () => {
   const stalls: number[] = [];
-  const disk = makeDisk({ lyingSync: 1, stall: 1, stallUpToMs: 500 }, 1, {
+  const disk = createDisk({ lyingSync: 1, stall: 1, stallUpToMs: 500 }, 1, {
     onStall: (ms) => stalls.push(ms),
   });
   const file = create(disk);
@@ -184,8 +184,8 @@ Deno.test("SimDisk fails, lies, stalls and writes short as its dials say, and co
   assertThrows(() => file.append(ones(1)), FileSystemError, "append d/f");
   assertThrows(() => disk.rename("d/f", "d/g"), FileSystemError, "rename d/f");
   Object.assign(disk.faults, { appendError: 0, shortWrite: 1 });
-  const taken = file.append(ones(100));
-  assert(taken >= 1 && taken < 100);
+  const accepted = file.append(ones(100));
+  assert(accepted >= 1 && accepted < 100);
   const { syncError, appendError, renameError, shortWrite, stall } = disk.counts;
   assertEquals({ syncError, appendError, renameError, shortWrite, stall }, {
     syncError: 2,
@@ -196,8 +196,8 @@ Deno.test("SimDisk fails, lies, stalls and writes short as its dials say, and co
   });
 });
 
-Deno.test("SimDisk flips the bit it is asked to flip, and random ones within the durable bytes", () => {
-  const disk = makeDisk({}, 7);
+Deno.test("SimDisk flips a given bit, or a random one within the durable bytes", () => {
+  const disk = createDisk({}, 7);
   const file = create(disk);
   assertEquals(disk.flipRandomBit("d/f"), undefined);
   file.append(ones(64));
@@ -210,8 +210,8 @@ Deno.test("SimDisk flips the bit it is asked to flip, and random ones within the
   assertEquals(disk.counts.bitFlip, 51);
 });
 
-Deno.test("SimDisk calls beforeOperation before each operation, which does not happen if that throws", () => {
-  const disk = makeDisk();
+Deno.test("a throwing beforeOperation hook prevents the SimDisk operation", () => {
+  const disk = createDisk();
   const file = create(disk);
   const seen: string[] = [];
   disk.beforeOperation = (operation, path) => {
@@ -243,15 +243,15 @@ Deno.test("SimDisk calls beforeOperation before each operation, which does not h
 });
 
 Deno.test("SimDisk is empty after wipe()", () => {
-  const disk = makeDisk();
+  const disk = createDisk();
   create(disk).append(ones(5));
   disk.wipe();
   assertEquals([disk.kindOf("d"), disk.paths()], ["nothing", []]);
 });
 
-Deno.test("SimDisk does the same with the same seed, and something else with another", () => {
+Deno.test("SimDisk is deterministic per seed", () => {
   const run = (seed: number) => {
-    const disk = makeDisk({ ...CRASH_FAULTS, shortWrite: 0.5 }, seed);
+    const disk = createDisk({ ...CRASH_FAULTS, shortWrite: 0.5 }, seed);
     const file = create(disk);
     for (let i = 0; i < 20; i++) {
       file.append(ones(300));
@@ -264,7 +264,7 @@ Deno.test("SimDisk does the same with the same seed, and something else with ano
   assertNotEquals(run(3), run(4));
 });
 
-Deno.test("crash() takes the time of a change with it, if nothing else is left of the change", () => {
+Deno.test("crash() reverts the change time if the whole change is lost", () => {
   let nowMs = 1_000;
   const disk = new SimDisk({ random: () => 0, nowMs: () => nowMs, faults: { loseTail: 1 } });
   disk.makeDirectory("d");
@@ -279,14 +279,14 @@ Deno.test("crash() takes the time of a change with it, if nothing else is left o
   assertEquals([disk.read("d/a").length, disk.changedMsOf("d/a")], [10, 1_000]);
 });
 
-Deno.test("the time that a lock file tells survives a power cut, also after others have held the lock", () => {
+Deno.test("the time recorded in the lock file survives relocking and a power failure", () => {
   const disk = new SimDisk({ random: () => 0, nowMs: () => 1_000, faults: { loseTail: 1 } });
   disk.makeDirectory("d");
   const lock = disk.lock("d");
   disk.syncDirectory("d");
-  lock.note({}, true);
+  lock.recordTails({}, true);
   lock.close();
   disk.lock("d");
   disk.crash();
-  assertEquals(disk.lock("d").notedMs, 1_000);
+  assertEquals(disk.lock("d").recordedMs, 1_000);
 });

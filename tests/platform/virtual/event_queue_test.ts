@@ -1,5 +1,5 @@
 /**
- * The queue of events: order of time, ties in the order of putting, and a clock that never goes back.
+ * The simulator's event queue and its monotonic clock.
  *
  * @module
  */
@@ -11,7 +11,7 @@ function runAll(queue: EventQueue, upToMs = Infinity): void {
   while (queue.runNext(upToMs));
 }
 
-Deno.test("EventQueue runs events in order of time, and ties in the order in which they were put in", () => {
+Deno.test("EventQueue runs events in time order, breaking ties by insertion order", () => {
   fc.assert(fc.property(fc.array(fc.nat(20), { maxLength: 200 }), (times) => {
     const queue = new EventQueue();
     const ran: [number, number][] = [];
@@ -25,7 +25,7 @@ Deno.test("EventQueue runs events in order of time, and ties in the order in whi
   }));
 });
 
-Deno.test("EventQueue.runNext() runs nothing that is due later, and lets the time pass", () => {
+Deno.test("EventQueue.runNext() advances the clock to its limit without running later events", () => {
   const queue = new EventQueue();
   const ran: number[] = [];
   queue.at(10, () => ran.push(10));
@@ -39,19 +39,19 @@ Deno.test("EventQueue.runNext() runs nothing that is due later, and lets the tim
   assertEquals(queue.nowMs, 10.5);
 });
 
-Deno.test("EventQueue.at() runs what is past due now, after what is due now already", () => {
+Deno.test("EventQueue.at() schedules an overdue event after those already due", () => {
   const queue = new EventQueue();
   const ran: string[] = [];
   queue.at(10, () => {
     queue.at(3, () => ran.push(`late at ${queue.nowMs}`));
-    queue.after(0, () => ran.push("at once"));
+    queue.after(0, () => ran.push("immediate"));
   });
   queue.at(10, () => ran.push("second"));
   runAll(queue, 20);
-  assertEquals(ran, ["second", "late at 10", "at once"]);
+  assertEquals(ran, ["second", "late at 10", "immediate"]);
 });
 
-Deno.test("EventQueue.after() counts from the event that runs", () => {
+Deno.test("EventQueue.after() is relative to the running event", () => {
   const queue = new EventQueue();
   const ran: number[] = [];
   queue.at(10, () => queue.after(5, () => ran.push(queue.nowMs)));

@@ -1,15 +1,17 @@
 import { assertEquals } from "@std/assert";
-import { settingsOf } from "../../../src/sim/settings.ts";
+import { generateSettings } from "../../../src/sim/settings.ts";
 import { World } from "../../../src/sim/world.ts";
 
-Deno.test("the time of a process does not go back if it is woken before its disk would have answered", () => {
-  const process = new World({ seed: 1, settings: settingsOf(1), records: false }).process("p", { end: 0 });
-  const shown: number[] = [];
+Deno.test("a process's clock stays monotonic if it is woken during a disk wait", () => {
+  const process = new World({ seed: 1, settings: generateSettings(1), recordTrace: false }).process("p", {
+    end: 0,
+  });
+  const times: number[] = [];
   process.handle(() => {
     process.wait(1_000);
-    shown.push(process.now());
+    times.push(process.now());
   });
   process.wake();
-  process.handle(() => shown.push(process.now()));
-  assertEquals(shown, [1_000, 1_000]);
+  process.handle(() => times.push(process.now()));
+  assertEquals(times, [1_000, 1_000]);
 });

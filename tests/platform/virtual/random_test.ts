@@ -1,33 +1,33 @@
 /**
- * Seeded randomness: equal streams for equal seeds, unrelated ones otherwise, and even draws.
+ * The seeded random generator: determinism, independent streams and uniformity.
  *
  * @module
  */
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { Random } from "../../../src/platform/virtual/random.ts";
 
-function drawn(seed: number, name: string, count = 8): number[] {
+function draw(seed: number, name: string, count = 8): number[] {
   const random = new Random(seed, name);
   return Array.from({ length: count }, random.next);
 }
 
-Deno.test("Random gives the same stream for the same seed and name, on every machine", () => {
-  assertEquals(drawn(7, "network"), drawn(7, "network"));
-  // Written down once: a change of the generator would make every kept seed mean something else.
-  assertEquals(drawn(7, "network", 3).map((value) => Math.floor(value * 2 ** 32)), [
+Deno.test("Random is deterministic per seed and name, on every host", () => {
+  assertEquals(draw(7, "network"), draw(7, "network"));
+  // Pinned, because changing the generator would invalidate every saved seed.
+  assertEquals(draw(7, "network", 3).map((value) => Math.floor(value * 2 ** 32)), [
     1500034049,
     1514549483,
     2321696690,
   ]);
 });
 
-Deno.test("Random gives unrelated streams for other names and other seeds, large ones included", () => {
+Deno.test("Random streams differ by name and seed, including seeds beyond 32 bits", () => {
   const streams = [
-    drawn(7, "network"),
-    drawn(8, "network"),
-    drawn(7, "disk 1"),
-    drawn(7 + 2 ** 32, "network"),
-    drawn(7 + 2 ** 40, "network"),
+    draw(7, "network"),
+    draw(8, "network"),
+    draw(7, "disk 1"),
+    draw(7 + 2 ** 32, "network"),
+    draw(7 + 2 ** 40, "network"),
   ];
   for (const [i, stream] of streams.entries()) {
     for (const other of streams.slice(i + 1)) {
@@ -37,7 +37,7 @@ Deno.test("Random gives unrelated streams for other names and other seeds, large
   }
 });
 
-Deno.test("Random.next() is even over [0, 1)", () => {
+Deno.test("Random.next() is uniform over [0, 1)", () => {
   const random = new Random(1, "even");
   const buckets = new Array<number>(10).fill(0);
   for (let i = 0; i < 100_000; i++) {
@@ -49,7 +49,7 @@ Deno.test("Random.next() is even over [0, 1)", () => {
   for (const count of buckets) assert(Math.abs(count - 10_000) < 500, `${buckets}`);
 });
 
-Deno.test("Random.chance() happens as often as it says; 0 draws nothing, so that other draws stay as they were", () => {
+Deno.test("Random.chance() matches its probability, and 0 does not consume a random number", () => {
   const random = new Random(1, "chance");
   let count = 0;
   for (let i = 0; i < 10_000; i++) if (random.chance(0.3)) count++;
@@ -70,14 +70,14 @@ Deno.test("Random.between() and below() stay within their bounds", () => {
   assertEquals([...seen].sort(), [0, 1, 2, 3]);
 });
 
-Deno.test("Random.pick() takes one of the items, and throws when there are none", () => {
+Deno.test("Random.pick() returns one of the items, and throws on an empty list", () => {
   const random = new Random(1, "pick");
   const picked = new Set(Array.from({ length: 100 }, () => random.pick(["a", "b", "c"])));
   assertEquals([...picked].sort(), ["a", "b", "c"]);
   assertThrows(() => random.pick([]), RangeError, "empty");
 });
 
-Deno.test("Random.shuffled() keeps the items, and every order comes up about as often", () => {
+Deno.test("Random.shuffled() returns a uniformly distributed permutation", () => {
   const random = new Random(1, "shuffle");
   const items = [1, 2, 3];
   const orders = new Map<string, number>();

@@ -1,11 +1,11 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { endOfError, EXIT_CODES } from "../../../src/cli/errors.ts";
-import { endOf } from "../../../src/node/lifecycle/fatal_errors.ts";
+import { EXIT_CODES, toErrorReport } from "../../../src/cli/errors.ts";
+import { toNodeExit } from "../../../src/node/lifecycle/fatal_errors.ts";
 import { InvariantChecker, InvariantError } from "../../../src/raft/integrity/assertions.ts";
 import { ServerState } from "../../../src/raft/state.ts";
-import { runScenario, scenarioNamed } from "../../../src/sim/scenarios/mod.ts";
+import { findScenario, runScenario } from "../../../src/sim/scenarios/mod.ts";
 import { goldenFile } from "../../../tools/golden.ts";
-import { raftOptionsOf } from "../../replica/options.ts";
+import { createRaftOptions } from "../../replica/options.ts";
 import { logOf } from "../messages.ts";
 import expected from "./testdata/assertions.golden" with { type: "text" };
 
@@ -14,13 +14,13 @@ const golden = goldenFile(import.meta, expected);
 /** A follower in term 2 with three entries, two of them committed. */
 function createState(): ServerState {
   const start = { index: 0, term: 0 };
-  return new ServerState(raftOptionsOf([1, 2, 3]), {
+  return new ServerState(createRaftOptions([1, 2, 3]), {
     hardState: { currentTerm: 2, votedFor: 0 },
     base: start,
     snapshot: start,
     entries: logOf(1, 2, 2),
     commitIndex: 2,
-    recall: "whole",
+    diskState: "intact",
   }, 0);
 }
 
@@ -35,7 +35,7 @@ const VIOLATIONS: [name: string, invariant: string, corrupt: (state: ServerState
     (state) => state.installSnapshot({ index: 2, term: 1 }, state.configuration),
   ],
   ["applied-uncommitted", "appliedCommitted", (state) => state.lastApplied = 3],
-  ["applying-uncommitted", "appliedCommitted", (state) => state.handedToApply = 3],
+  ["applying-uncommitted", "appliedCommitted", (state) => state.applyingIndex = 3],
 ];
 
 for (const [name, invariant, corrupt] of VIOLATIONS) {
@@ -46,7 +46,7 @@ for (const [name, invariant, corrupt] of VIOLATIONS) {
       corrupt(state);
       checker.check("message");
     }, InvariantError);
-    const { exitCode, message } = endOfError(endOf(error).error);
+    const { exitCode, message } = toErrorReport(toNodeExit(error).error);
     assertEquals([error.invariant, exitCode], [invariant, EXIT_CODES.internal]);
     golden(name, message);
   });
@@ -66,7 +66,7 @@ for (const field of ["currentTerm", "commitIndex"] as const) {
 Deno.test("an assertion stops the node, and the simulator counts the mutant as caught", () => {
   const rules = { rejoinTerm: () => 0 };
   const mutant = { name: "term-reset", summary: "rejoins in term 0", origin: "this test", rules };
-  const scenario = scenarioNamed("moved-cluster");
+  const scenario = findScenario("moved-cluster");
   const failure = scenario && runScenario(scenario, 1, { mutant }).failure;
   assertEquals([failure?.invariant, failure?.detail.includes(InvariantError.name)], ["no-crash", true]);
 });

@@ -1,13 +1,13 @@
 import { assert, assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../../src/raft/mod.ts";
-import { ELECTION_MAX_MS, HEARTBEAT_MS, leaderOf, TestServer } from "../harness.ts";
+import { createLeader, ELECTION_MAX_MS, HEARTBEAT_MS, TestServer } from "../harness.ts";
 import {
   appendRequest,
   appendResponse,
   assertOnlyIgnored,
   assertReady,
   command,
-  eventsOf,
+  findEvents,
   logOf,
   noop,
   preVoteRequest,
@@ -22,10 +22,10 @@ const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 const HUGE = Number.MAX_SAFE_INTEGER;
-/** As large as a number may be without being taken for absurd (`range_checks_test.ts`). */
+/** Large, but within the range checks (see `range_checks_test.ts`). */
 const LARGE = 2 ** 47;
 
-/** Node 1 in term 4 with a log of terms 1, 2 and 2 (and a leader's no-op), in every role, with nothing under way. */
+/** An idle node 1 in each role, in term 4, with log terms 1, 2, 2 (plus the no-op on the leader). */
 function serversInAllRoles(): TestServer[] {
   const options = { entries: logOf(1, 2, 2), hardState: { currentTerm: 3, votedFor: 0 } };
   const follower = new TestServer(1, VOTERS, options);
@@ -39,7 +39,7 @@ function serversInAllRoles(): TestServer[] {
   const candidate = new TestServer(1, VOTERS, options);
   candidate.waitForWake();
   candidate.receiveDurably(2, preVoteResponse(3, 4));
-  const servers = [follower, preCandidate, candidate, leaderOf(VOTERS, 4, logOf(1, 2, 2))];
+  const servers = [follower, preCandidate, candidate, createLeader(VOTERS, 4, logOf(1, 2, 2))];
   assertEquals(servers.map(({ view }) => view.role), ["follower", "preCandidate", "candidate", "leader"]);
   assertEquals(servers.map(({ view }) => view.currentTerm), [4, 4, 4, 4]);
   return servers;
@@ -49,7 +49,7 @@ function hasLeader({ view }: TestServer): boolean {
   return view.leader !== 0;
 }
 
-/** All that can be seen of a server. */
+/** A deep copy of the server's observable state. */
 function stateOf(server: TestServer) {
   const { log, progress, ...view } = server.view;
   return structuredClone({
@@ -136,7 +136,7 @@ for (const { message, name } of MALFORMED) {
   });
 }
 
-/** Messages that would change something if they came from a peer. */
+/** Messages that would have an effect if a member sent them. */
 const WELL_FORMED: PeerMessage[] = [
   appendRequest({ term: 9, entries: [noop(1, 9)] }),
   appendRequest({ term: 4, prevLogIndex: 3, prevLogTerm: 2, leaderCommit: 3 }),
@@ -151,7 +151,7 @@ const WELL_FORMED: PeerMessage[] = [
 
 const isVote = ({ type }: PeerMessage) => type === "PreVoteRequest" || type === "RequestVoteRequest";
 
-Deno.test("a message of a node that is not a member changes nothing while a leader is alive, and gets no answer", () => {
+Deno.test("messages from non-members are ignored while there is a leader", () => {
   for (const message of WELL_FORMED.filter((message) => !isVote(message))) {
     for (const from of [4, HUGE]) {
       for (const server of serversInAllRoles().filter(hasLeader)) {
@@ -161,13 +161,15 @@ Deno.test("a message of a node that is not a member changes nothing while a lead
   }
 });
 
-Deno.test("a candidate that is not a member changes nothing while a leader is alive, and nobody who is unsure tells it that it was removed", () => {
+Deno.test("a non-member candidate is rejected with leaderAlive unless its removal is certain", () => {
   for (const message of WELL_FORMED.filter(isVote)) {
     for (const server of serversInAllRoles().filter(hasLeader)) {
       const before = stateOf(server);
-      const [answer] = server.receiveDurably(4, message).messages;
-      assert(answer?.message.type === "PreVoteResponse" || answer?.message.type === "RequestVoteResponse");
-      assertEquals([answer.to, answer.message.voteGranted, answer.message.refusal], [
+      const [response] = server.receiveDurably(4, message).messages;
+      assert(
+        response?.message.type === "PreVoteResponse" || response?.message.type === "RequestVoteResponse",
+      );
+      assertEquals([response.to, response.message.voteGranted, response.message.rejection], [
         4,
         false,
         "leaderAlive",
@@ -177,7 +179,7 @@ Deno.test("a candidate that is not a member changes nothing while a leader is al
   }
 });
 
-Deno.test("without a leader, a server follows and votes for a node of which it has not heard: it may have joined meanwhile", () => {
+Deno.test("a leaderless server follows and votes for unknown nodes, which may be new members", () => {
   const [, preCandidate] = serversInAllRoles();
   preCandidate?.receiveDurably(4, appendRequest({ term: 9, entries: [noop(1, 9)] }));
   assertEquals([preCandidate?.view.leader, preCandidate?.view.currentTerm], [4, 9]);
@@ -186,20 +188,20 @@ Deno.test("without a leader, a server follows and votes for a node of which it h
   assertEquals(ready?.messages, [{ to: 4, message: voteResponse(9) }]);
 });
 
-Deno.test("answers of a node that is not a member count for nothing in any role", () => {
-  const answers = [
+Deno.test("responses from non-members are not counted in any role", () => {
+  const responses = [
     preVoteResponse(4, 5),
     voteResponse(4),
     appendResponse({ term: 4, matchIndex: 4, prevLogIndex: 3 }),
   ];
   for (const server of serversInAllRoles()) {
     const { role, commitIndex } = server.view;
-    for (const answer of answers) for (const from of [4, 5, 6]) server.receiveDurably(from, answer);
+    for (const response of responses) for (const from of [4, 5, 6]) server.receiveDurably(from, response);
     assertEquals([server.view.role, server.view.commitIndex], [role, commitIndex]);
   }
 });
 
-Deno.test("a message that claims to come from the node itself changes nothing: it would vote before its disk has", () => {
+Deno.test("messages with the node's own id are ignored, so its vote cannot count before it is durable", () => {
   for (const message of WELL_FORMED) {
     for (const server of serversInAllRoles()) {
       assertIgnored(server, 1, message, "own-id");
@@ -212,17 +214,17 @@ Deno.test("a message that claims to come from the node itself changes nothing: i
   assertEquals(alone.view.role, "candidate", "its own vote is not durable yet");
 });
 
-Deno.test("an acknowledgement of what was never sent is ignored", () => {
-  const leader = leaderOf(VOTERS, 4, logOf(1, 2, 2));
+Deno.test("responses to entries that were never sent are ignored", () => {
+  const leader = createLeader(VOTERS, 4, logOf(1, 2, 2));
   assertIgnored(leader, 2, appendResponse({ term: 4, matchIndex: 5 }), "unsent-entries");
   assertIgnored(leader, 2, appendResponse({ term: 4, matchIndex: LARGE }), "unsent-entries");
-  const refusal = { term: 4, success: false, conflictIndex: LARGE };
-  assertIgnored(leader, 2, appendResponse({ ...refusal, prevLogIndex: 5 }), "unsent-entries");
-  assertIgnored(leader, 2, appendResponse({ ...refusal, prevLogIndex: LARGE }), "unsent-entries");
+  const rejection = { term: 4, success: false, conflictIndex: LARGE };
+  assertIgnored(leader, 2, appendResponse({ ...rejection, prevLogIndex: 5 }), "unsent-entries");
+  assertIgnored(leader, 2, appendResponse({ ...rejection, prevLogIndex: LARGE }), "unsent-entries");
 });
 
-Deno.test("an answer to a round that was never begun is ignored: it would confirm the rounds to come", () => {
-  const leader = leaderOf(VOTERS, 4);
+Deno.test("a response with an unknown read round is ignored, since it would confirm future reads", () => {
+  const leader = createLeader(VOTERS, 4);
   leader.receiveDurably(2, appendResponse({ term: 4, matchIndex: 1 }));
   assertIgnored(
     leader,
@@ -232,12 +234,12 @@ Deno.test("an answer to a round that was never begun is ignored: it would confir
   );
 });
 
-Deno.test("a refusal with an absurd hint only makes the leader try again within its log", () => {
+Deno.test("a bogus conflict hint only causes a retry within the leader's log", () => {
   for (const conflictTerm of [0, 1, 2, 3, LARGE]) {
     for (const conflictIndex of [0, 1, 3, LARGE]) {
-      const leader = leaderOf(VOTERS, 4, logOf(1, 2, 2));
-      const refusal = { term: 4, success: false, prevLogIndex: 3, conflictTerm, conflictIndex };
-      const ready = leader.receiveDurably(2, appendResponse(refusal));
+      const leader = createLeader(VOTERS, 4, logOf(1, 2, 2));
+      const rejection = { term: 4, success: false, prevLogIndex: 3, conflictTerm, conflictIndex };
+      const ready = leader.receiveDurably(2, appendResponse(rejection));
       const [sent] = ready.messages;
       assert(sent?.message.type === "AppendEntriesRequest");
       const { prevLogIndex, prevLogTerm, entries } = sent.message;
@@ -248,7 +250,7 @@ Deno.test("a refusal with an absurd hint only makes the leader try again within 
   }
 });
 
-Deno.test("a request that contradicts a committed entry changes no entry and gets no acknowledgement", () => {
+Deno.test("a request that conflicts with a committed entry is ignored", () => {
   const [follower] = serversInAllRoles();
   assert(follower !== undefined);
   const before = follower.log;
@@ -260,19 +262,19 @@ Deno.test("a request that contradicts a committed entry changes no entry and get
   assertEquals(follower.log, before);
 });
 
-Deno.test("a leader that goes on contradicting a committed entry has another past, and that is told", () => {
+Deno.test("a leader that persistently conflicts with a committed entry is reported", () => {
   const [follower] = serversInAllRoles();
   assert(follower !== undefined);
   const request = appendRequest({ term: 4, prevLogIndex: 1, prevLogTerm: 1, entries: [command(2, 3)] });
-  const told = () => eventsOf(follower.receiveDurably(2, request), "contradicted");
+  const deliverConflict = () => findEvents(follower.receiveDurably(2, request), "contradicted");
   for (let passedMs = 0; passedMs < 10 * ELECTION_MAX_MS; passedMs += HEARTBEAT_MS) {
-    assertEquals(told(), [], `after ${passedMs} ms`);
+    assertEquals(deliverConflict(), [], `after ${passedMs} ms`);
     follower.wait(HEARTBEAT_MS);
   }
-  assertEquals(told(), [{ kind: "contradicted", leader: 2, index: 2 }]);
+  assertEquals(deliverConflict(), [{ kind: "contradicted", leader: 2, index: 2 }]);
 });
 
-Deno.test("two contradictions with a long time between them are two damaged messages", () => {
+Deno.test("two widely spaced conflicts with a committed entry are treated as corrupt messages", () => {
   const [follower] = serversInAllRoles();
   assert(follower !== undefined);
   const request = appendRequest({ term: 4, prevLogIndex: 1, prevLogTerm: 1, entries: [command(2, 3)] });
@@ -281,11 +283,11 @@ Deno.test("two contradictions with a long time between them are two damaged mess
     follower.wait(HEARTBEAT_MS);
     follower.receiveDurably(2, appendRequest({ term: 4, prevLogIndex: 2, prevLogTerm: 2 }));
   }
-  assertEquals(eventsOf(follower.receiveDurably(2, request), "contradicted"), []);
+  assertEquals(findEvents(follower.receiveDurably(2, request), "contradicted"), []);
 });
 
-Deno.test("a leader that meets another leader of its own term keeps its log and says so", () => {
-  const leader = leaderOf(VOTERS, 4, logOf(1, 2, 2));
+Deno.test("a leader ignores and reports another leader in its own term", () => {
+  const leader = createLeader(VOTERS, 4, logOf(1, 2, 2));
   assertIgnored(
     leader,
     2,
@@ -294,7 +296,7 @@ Deno.test("a leader that meets another leader of its own term keeps its log and 
   );
 });
 
-Deno.test("a commit beyond the log commits what was verified, and a prevLogIndex beyond it is refused", () => {
+Deno.test("a leaderCommit beyond the log is clamped, and a prevLogIndex beyond it is rejected", () => {
   const server = new TestServer(1, VOTERS, {
     entries: logOf(1, 2),
     hardState: { currentTerm: 2, votedFor: 0 },
@@ -302,23 +304,23 @@ Deno.test("a commit beyond the log commits what was verified, and a prevLogIndex
   server.receiveDurably(2, appendRequest({ term: 2, prevLogIndex: 2, prevLogTerm: 2, leaderCommit: LARGE }));
   assertEquals([server.view.commitIndex, server.applied.length], [2, 2]);
   const ready = server.receiveDurably(2, appendRequest({ term: 2, prevLogIndex: LARGE, prevLogTerm: 2 }));
-  assertEquals(eventsOf(ready, "entriesRejected").map(({ reason }) => reason), ["logTooShort"]);
+  assertEquals(findEvents(ready, "entriesRejected").map(({ reason }) => reason), ["logTooShort"]);
   assertEquals(server.log, logOf(1, 2));
 });
 
-Deno.test("a node that is not a member may be started: it votes, follows, and never stands", () => {
-  const stranger = new TestServer(4, VOTERS);
+Deno.test("a non-member votes and follows, but never campaigns", () => {
+  const nonMember = new TestServer(4, VOTERS);
   for (let timeouts = 0; timeouts < 3; timeouts++) {
-    stranger.waitForWake();
-    assertReady(stranger.settle(), {});
+    nonMember.waitForWake();
+    assertReady(nonMember.settle(), {});
   }
-  assertEquals([stranger.view.role, stranger.view.currentTerm], ["follower", 0]);
-  assertEquals(stranger.receiveDurably(2, voteRequest(1)).messages, [{ to: 2, message: voteResponse(1) }]);
-  stranger.receiveDurably(2, appendRequest({ term: 1, entries: [noop(1, 1)], leaderCommit: 1 }));
-  assertEquals([stranger.view.leader, stranger.view.commitIndex], [2, 1]);
+  assertEquals([nonMember.view.role, nonMember.view.currentTerm], ["follower", 0]);
+  assertEquals(nonMember.receiveDurably(2, voteRequest(1)).messages, [{ to: 2, message: voteResponse(1) }]);
+  nonMember.receiveDurably(2, appendRequest({ term: 1, entries: [noop(1, 1)], leaderCommit: 1 }));
+  assertEquals([nonMember.view.leader, nonMember.view.commitIndex], [2, 1]);
 });
 
-Deno.test("news of applies and writes that were never handed out change nothing", () => {
+Deno.test("completions of writes and applies that were never issued are ignored", () => {
   for (const server of serversInAllRoles()) {
     const before = stateOf(server);
     server.step({ kind: "applied", upTo: HUGE });

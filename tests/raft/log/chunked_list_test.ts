@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { ChunkedList } from "../../../src/raft/log/entry_list.ts";
 import fc from "../../../tools/fast_check.ts";
 
-Deno.test("a chunked list equals an array, also where it is cut at the edges of its chunks", () => {
+Deno.test("ChunkedList behaves like an array, including at chunk boundaries", () => {
   const step = fc.tuple(
     fc.constantFrom("push", "push", "set", "truncate", "dropFirst"),
     fc.constantFrom(0, 1, 4_095, 4_096, 4_097, 8_192),
@@ -17,7 +17,7 @@ Deno.test("a chunked list equals an array, also where it is cut at the edges of 
       if (kind === "set" && count < model.length) list.set(count, model[count] = next++);
       if (kind === "truncate") list.truncate(model.length = count);
       if (kind === "dropFirst") list.dropFirst(model.splice(0, count).length);
-      assertEquals(model.findIndex((item, place) => list.at(place) !== item), -1);
+      assertEquals(model.findIndex((item, position) => list.at(position) !== item), -1);
       assertEquals([list.length, list.at(-1), list.at(model.length)], [model.length, undefined, undefined]);
     }
   }));

@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { RaftLog } from "../../../src/raft/log/log.ts";
 import fc from "../../../tools/fast_check.ts";
 
-Deno.test("the log finds where each term begins and ends as a walk through all indexes does", () => {
+Deno.test("term boundary lookups match a linear scan", () => {
   const batches = fc.array(fc.record({ rise: fc.nat(2), count: fc.integer({ min: 1, max: 3 }) }));
   fc.assert(fc.property(fc.nat(3), batches, (baseIndex, batches) => {
     const log = new RaftLog({ index: baseIndex, term: baseIndex }, []);

@@ -11,7 +11,7 @@ const golden = goldenFile(import.meta, expected);
 for (const size of [1, 2, 3, 4, 5, 7]) {
   const tolerated = Math.floor((size - 1) / 2);
 
-  Deno.test(`§5.1 ${size} servers elect one of them, replicate and commit`, () => {
+  Deno.test(`§5.1 a cluster of ${size} elects a leader, replicates and commits`, () => {
     const cluster = new TestCluster(size);
     cluster.wait(2 * ELECTION_MAX_MS);
     const [leader, ...others] = cluster.leaders;
@@ -26,11 +26,11 @@ for (const size of [1, 2, 3, 4, 5, 7]) {
     }
   });
 
-  Deno.test(`§5.1 ${size} servers go on without ${tolerated} of them, and not without ${tolerated + 1}`, () => {
+  Deno.test(`§5.1 a cluster of ${size} tolerates ${tolerated} failures but not ${tolerated + 1}`, () => {
     const cluster = new TestCluster(size);
     cluster.wait(2 * ELECTION_MAX_MS);
     for (let dead = 1; dead <= tolerated; dead++) {
-      // The leader is the one that hurts.
+      // Losing the leader is the worst case.
       cluster.crash(cluster.leaders[0] ?? 0);
       cluster.wait(4 * ELECTION_MAX_MS);
       const [leader, ...others] = cluster.leaders;
@@ -52,7 +52,7 @@ for (const size of [1, 2, 3, 4, 5, 7]) {
     }
     assertEquals(cluster.leaders, [], "a minority has no leader");
 
-    // One of them is back: all goes on, and nothing that was committed is missing.
+    // One restart restores the quorum, and no committed entry is lost.
     cluster.restart(victim);
     cluster.wait(4 * ELECTION_MAX_MS);
     const [next] = cluster.leaders;
@@ -62,10 +62,9 @@ for (const size of [1, 2, 3, 4, 5, 7]) {
 }
 
 for (const [size, votes] of [[2, 1], [4, 2], [6, 3]] as const) {
-  Deno.test(`§5.2 a tie does not win: ${votes} of ${size} votes elect nobody`, () => {
+  Deno.test(`§5.2 ${votes} of ${size} votes do not win an election`, () => {
     const voters = Array.from({ length: size }, (_, at) => at + 1);
     const cluster = new TestCluster(size);
-    // Half of them are there: they may ask each other for ever.
     cluster.partition(voters.slice(0, votes), voters.slice(votes));
     cluster.wait(10 * ELECTION_MAX_MS);
     assertEquals(cluster.leaders, []);
@@ -76,7 +75,7 @@ for (const [size, votes] of [[2, 1], [4, 2], [6, 3]] as const) {
   });
 }
 
-Deno.test("§5.3 a tie does not commit: an entry on 2 of 4 servers is not committed", () => {
+Deno.test("§5.3 an entry on 2 of 4 servers is not committed", () => {
   const cluster = new TestCluster(4);
   const leader = cluster.elect(1);
   assertEquals(leader.view.commitIndex, 1);
@@ -90,9 +89,9 @@ Deno.test("§5.3 a tie does not commit: an entry on 2 of 4 servers is not commit
   assertEquals(leader.view.commitIndex, 2, "3 of 4 have it");
 });
 
-Deno.test("alone, a server elects itself at once and commits when its own disk has it", () => {
+Deno.test("a single node elects itself immediately and commits once the entry is durable", () => {
   const server = new TestServer(1, [1]);
-  assertEquals(server.nextWakeMs(), 0, "there is nobody to wait for");
+  assertEquals(server.nextWakeMs(), 0, "there are no peers to wait for");
   server.wait(0);
   assertReady(server.take(), {
     persist: { sequence: 1, hardState: { currentTerm: 1, votedFor: 1 }, entries: [] },
@@ -125,7 +124,7 @@ Deno.test("alone, a server elects itself at once and commits when its own disk h
   assertReady(server.take(), { committed: [noop(1, 1)], events: [{ kind: "committed", upTo: 1 }] });
 });
 
-Deno.test("alone, a server keeps leading and has all that it acknowledged after a restart", () => {
+Deno.test("a single node stays leader and keeps committed entries across a restart", () => {
   const server = new TestServer(1, [1]);
   server.wait(0);
   server.settle();
@@ -141,19 +140,19 @@ Deno.test("alone, a server keeps leading and has all that it acknowledged after 
   assertEquals([server.view.currentTerm, server.applied.slice(0, 4)], [2, applied]);
 });
 
-Deno.test("two servers need both: one that votes for itself refuses the other, and does not lead by its own vote", () => {
+Deno.test("in a cluster of two, a candidate rejects its peer and cannot win with its own vote", () => {
   const candidate = new TestServer(1, [1, 2]);
   candidate.waitForWake();
   candidate.receiveDurably(2, preVoteResponse(0, 1));
   assertEquals([candidate.view.role, candidate.view.votedFor], ["candidate", 1]);
   assertReady(candidate.receive(2, voteRequest(1)), {
     messages: toEach([2], voteResponse(1, "alreadyVoted")),
-    events: [{ kind: "voteRefused", to: 2, term: 1, preVote: false, reason: "alreadyVoted" }],
+    events: [{ kind: "voteRejected", to: 2, term: 1, preVote: false, reason: "alreadyVoted" }],
   });
   assertEquals(candidate.view.role, "candidate");
 });
 
-Deno.test("two servers that stand at the same time do not split the votes: the second yields", () => {
+Deno.test("simultaneous pre-candidates avoid a split vote: the higher id yields", () => {
   const cluster = new TestCluster(2, () => ({ random: () => 0.5 }));
   for (const id of [1, 2]) cluster.server(id).waitForWake();
   cluster.run();
@@ -161,6 +160,6 @@ Deno.test("two servers that stand at the same time do not split the votes: the s
   assertEquals(cluster.alive.map(({ view }) => [view.currentTerm, view.votedFor]), [[1, 1], [1, 1]]);
   golden(
     "tie-break",
-    cluster.eventsOf("role").filter(([id]) => id === 2).map(([, { to, reason }]) => `${to}: ${reason}`),
+    cluster.findEvents("role").filter(([id]) => id === 2).map(([, { to, reason }]) => `${to}: ${reason}`),
   );
 });

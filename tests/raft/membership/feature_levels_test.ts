@@ -1,13 +1,13 @@
-/** What may be in the log while nodes are of different versions (src/raft/membership/feature_levels.ts). */
+/** Raising the feature level in a mixed-version cluster. */
 import { assertEquals } from "@std/assert";
 import { TestCluster } from "../cluster.ts";
 import type { NodeId, PeerMessage } from "../../../src/raft/mod.ts";
 import {
   acknowledge,
+  createLeader,
+  createSettledLeader,
   ELECTION_MAX_MS,
   HEARTBEAT_MS,
-  leaderOf,
-  settledLeaderOf,
   TestServer,
 } from "../harness.ts";
 import { addressOf, deregister, move, register } from "../members.ts";
@@ -15,7 +15,7 @@ import { appendResponse, preVoteResponse, rejoinRequest, voteResponse } from "..
 
 const LEVELS = ["0.2.0", "0.3.0"];
 
-/** A cluster with a leader, in which node N knows so many levels as the Nth number says. */
+/** A cluster with a leader. The Nth argument is the level that node N supports. */
 function clusterOf(...known: number[]): TestCluster {
   const cluster = new TestCluster(known.length, (id) => ({ levels: LEVELS.slice(0, known[id - 1]) }));
   cluster.wait(3 * ELECTION_MAX_MS);
@@ -26,14 +26,14 @@ function levelsIn(cluster: TestCluster): (number | undefined)[] {
   return cluster.alive.map(({ view }) => view.committedConfiguration.levels?.length);
 }
 
-Deno.test("the level is raised as far as all members know it, and every node has it from the log", () => {
+Deno.test("the level rises to the highest that all members support, and is replicated", () => {
   assertEquals(levelsIn(clusterOf(2, 2, 2)), [2, 2, 2]);
   assertEquals(levelsIn(clusterOf(1, 2, 2)), [1, 1, 1]);
   assertEquals(levelsIn(clusterOf(2, 0, 2)), [undefined, undefined, undefined]);
   assertEquals(levelsIn(clusterOf(2)), [2]);
 });
 
-Deno.test("the level is not raised while a member is silent: it may come back with the version that it had before", () => {
+Deno.test("the level is not raised while a member is down, since it may return on an old version", () => {
   const cluster = new TestCluster(3, () => ({ levels: LEVELS }));
   cluster.crash(3);
   cluster.wait(6 * ELECTION_MAX_MS);
@@ -43,7 +43,7 @@ Deno.test("the level is not raised while a member is silent: it may come back wi
   assertEquals(levelsIn(cluster), [2, 2, 2]);
 });
 
-Deno.test("a leader whose levels have other names than those of its log does not write its own over them", () => {
+Deno.test("a leader does not overwrite level names in the log that differ from its own", () => {
   const levels = ["2.0"];
   const cluster = new TestCluster(1, () => ({ levels }));
   cluster.wait(3 * ELECTION_MAX_MS);
@@ -53,89 +53,89 @@ Deno.test("a leader whose levels have other names than those of its log does not
   assertEquals([cluster.leaders, cluster.server(1).view.configuration.levels], [[1], ["2.0"]]);
 });
 
-/** A leader that knows more than the log has, and hears from a follower that knows `level`. */
-function leaderThatHears(level: number, followers = [2]) {
-  const leader = settledLeaderOf([1, ...followers], 1, [], { levels: LEVELS });
-  const hear = (matchIndex = leader.view.lastLogIndex) => {
+/** A leader that supports all levels but has not logged any, with followers that report `level`. */
+function leaderWithFollowersAt(level: number, followers = [2]) {
+  const leader = createSettledLeader([1, ...followers], 1, [], { levels: LEVELS });
+  const deliver = (matchIndex = leader.view.lastLogIndex) => {
     for (const from of followers) {
       leader.step({ kind: "message", from, level, message: appendResponse({ term: 1, matchIndex }) });
     }
   };
   const beat = (matchIndex?: number) => {
-    hear(matchIndex);
+    deliver(matchIndex);
     leader.waitForWake();
     leader.settle();
     return leader.view.configuration.levels;
   };
-  return { leader, hear, beat };
+  return { leader, deliver, beat };
 }
 
-Deno.test("a new leader does not go by what a silent member knew once: it may have gone back to the version before", () => {
+Deno.test("a new leader ignores levels reported before its election, since the member may have downgraded", () => {
   const server = new TestServer(1, [1, 2, 3], { levels: LEVELS });
-  const hear = (from: NodeId, message: PeerMessage) => {
+  const deliver = (from: NodeId, message: PeerMessage) => {
     server.step({ kind: "message", from, level: 2, message });
     server.settle();
   };
-  hear(3, appendResponse({ term: 0, success: false, matchIndex: 0 }));
+  deliver(3, appendResponse({ term: 0, success: false, matchIndex: 0 }));
   server.waitForWake();
   server.settle();
-  hear(2, preVoteResponse(0, 1));
-  hear(2, voteResponse(1));
+  deliver(2, preVoteResponse(0, 1));
+  deliver(2, voteResponse(1));
   const acknowledged = () => appendResponse({ term: 1, matchIndex: server.view.lastLogIndex });
-  hear(2, acknowledged());
+  deliver(2, acknowledged());
   const beat = () => {
     server.waitForWake();
     server.settle();
     return server.view.configuration.levels;
   };
   assertEquals([server.view.role, beat()], ["leader", undefined]);
-  hear(3, acknowledged());
+  deliver(3, acknowledged());
   assertEquals(beat(), LEVELS);
 });
 
 for (
   const [what, message] of [
-    ["the question of a second process under its id", rejoinRequest({ term: 0, round: 77 })],
-    ["a late answer from before it went back", appendResponse({ term: 1, readRound: 0 })],
+    ["a rejoin request from a duplicate process", rejoinRequest({ term: 0, round: 77 })],
+    ["a delayed response from before its downgrade", appendResponse({ term: 1, readRound: 0 })],
   ] as const
 ) {
-  Deno.test(`a member that knows less holds the level back, in spite of ${what}`, () => {
-    const leader = settledLeaderOf([1, 2], 1, [], { levels: LEVELS });
-    leader.step({ kind: "read", token: 1 }); // begins round 1
+  Deno.test(`an outdated member blocks the level despite ${what}`, () => {
+    const leader = createSettledLeader([1, 2], 1, [], { levels: LEVELS });
+    leader.step({ kind: "read", token: 1 }); // starts round 1
     leader.settle();
-    const answer = appendResponse({ term: 1, matchIndex: leader.view.lastLogIndex, readRound: 1 });
-    leader.step({ kind: "message", from: 2, level: 0, message: answer });
+    const response = appendResponse({ term: 1, matchIndex: leader.view.lastLogIndex, readRound: 1 });
+    leader.step({ kind: "message", from: 2, level: 0, message: response });
     leader.step({ kind: "message", from: 2, level: 2, message });
     leader.waitForWake();
     leader.settle();
     assertEquals(leader.view.configuration.levels, undefined);
-    leader.step({ kind: "message", from: 2, level: 2, message: answer });
+    leader.step({ kind: "message", from: 2, level: 2, message: response });
     leader.waitForWake();
     leader.settle();
     assertEquals(leader.view.configuration.levels, LEVELS);
   });
 }
 
-Deno.test("a member that has gone back holds the level back, also if it first answers a piece of a snapshot", () => {
-  const leader = leaderOf([1, 2, 3], 1, [], { levels: LEVELS });
-  const hear = (from: NodeId, level: number, message: PeerMessage) => {
+Deno.test("a downgrade first reported in an InstallSnapshot response blocks the level", () => {
+  const leader = createLeader([1, 2, 3], 1, [], { levels: LEVELS });
+  const deliver = (from: NodeId, level: number, message: PeerMessage) => {
     leader.step({ kind: "message", from, level, message });
     return leader.settle();
   };
-  hear(3, 2, appendResponse({ term: 1, success: false, conflictIndex: 1 }));
-  hear(2, 0, appendResponse({ term: 1, matchIndex: 1 }));
+  deliver(3, 2, appendResponse({ term: 1, success: false, conflictIndex: 1 }));
+  deliver(2, 0, appendResponse({ term: 1, matchIndex: 1 }));
   leader.step({ kind: "snapshotTaken", index: 1 });
   assertEquals(leader.settle().chunksToSend.map(({ to }) => to), [3]);
-  const piece = { term: 1, requestTerm: 1, lastIncludedIndex: 1, nextOffset: 9, readRound: 0 };
-  hear(3, 0, { type: "InstallSnapshotResponse", ...piece, installed: false });
-  hear(2, 2, appendResponse({ term: 1, matchIndex: 1 }));
+  const chunk = { term: 1, requestTerm: 1, lastIncludedIndex: 1, nextOffset: 9, readRound: 0 };
+  deliver(3, 0, { type: "InstallSnapshotResponse", ...chunk, installed: false });
+  deliver(2, 2, appendResponse({ term: 1, matchIndex: 1 }));
   leader.waitForWake();
   leader.settle();
   assertEquals(leader.view.configuration.levels, undefined);
 });
 
-Deno.test("the level is not raised while a change of the members is not committed", () => {
-  const { leader, beat } = leaderThatHears(2, [2, 3]);
+Deno.test("the level is not raised while a membership change is uncommitted", () => {
+  const { leader, beat } = leaderWithFollowersAt(2, [2, 3]);
   const matchIndex = leader.view.lastLogIndex;
   leader.changeMembers(1, move(2, addressOf(5)));
   leader.settle();
@@ -144,8 +144,8 @@ Deno.test("the level is not raised while a change of the members is not committe
   assertEquals(beat(), LEVELS);
 });
 
-Deno.test("the level is not raised while the leader hands over, but when it has given that up", () => {
-  const { leader, beat } = leaderThatHears(2);
+Deno.test("the level is not raised until a leadership transfer has timed out", () => {
+  const { leader, beat } = leaderWithFollowersAt(2);
   leader.transfer(1, 2);
   const deadlineMs = leader.nowMs + ELECTION_MAX_MS;
   assertEquals(beat(), undefined);
@@ -153,36 +153,36 @@ Deno.test("the level is not raised while the leader hands over, but when it has 
   assertEquals(beat(), LEVELS);
 });
 
-Deno.test("the level is not raised while a new member has not said what it knows", () => {
-  const { leader, beat, hear } = leaderThatHears(2);
+Deno.test("the level is not raised until a new member has reported its level", () => {
+  const { leader, beat, deliver } = leaderWithFollowersAt(2);
   leader.changeMembers(1, register(3));
   leader.settle();
   acknowledge(leader, 2);
-  assertEquals(beat(), undefined, "nobody knows what node 3 knows");
+  assertEquals(beat(), undefined, "node 3's level is unknown");
   leader.changeMembers(2, { kind: "deregister", id: 3 });
   leader.settle();
   acknowledge(leader, 2);
-  hear();
+  deliver();
   assertEquals(beat(), LEVELS);
 });
 
-Deno.test("an old member that is removed learns of that, and is not sent a level that would end it first", () => {
+Deno.test("an outdated member learns of its removal before it receives a level that would stop it", () => {
   const cluster = clusterOf(2, 2, 0);
   cluster.elect(1);
   cluster.heartbeat(1);
   cluster.change(1, deregister(3));
-  for (let beat = 0; beat < 100 && cluster.eventsOf("removed").length === 0; beat++) {
+  for (let beat = 0; beat < 100 && cluster.findEvents("removed").length === 0; beat++) {
     cluster.wait(HEARTBEAT_MS);
   }
-  assertEquals(cluster.eventsOf("removed").map(([node]) => node), [3]);
+  assertEquals(cluster.findEvents("removed").map(([node]) => node), [3]);
   assertEquals(cluster.server(3).view.committedConfiguration.levels, undefined);
   cluster.crash(3);
   cluster.wait(2 * ELECTION_MAX_MS);
   assertEquals(levelsIn(cluster), [2, 2]);
 });
 
-Deno.test("a change of the members keeps the level", () => {
-  const { leader, beat } = leaderThatHears(1);
+Deno.test("a membership change preserves the level", () => {
+  const { leader, beat } = leaderWithFollowersAt(1);
   assertEquals(beat(), ["0.2.0"]);
   acknowledge(leader, 2);
   leader.changeMembers(1, register(3));
@@ -190,7 +190,7 @@ Deno.test("a change of the members keeps the level", () => {
   assertEquals([leader.view.configuration.members.length, leader.view.configuration.levels], [3, ["0.2.0"]]);
 });
 
-Deno.test("who has to begin anew and is of an older version is not admitted, and learns which one is needed", () => {
+Deno.test("an outdated node cannot rejoin, and reports the required version", () => {
   const cluster = clusterOf(2, 2, 2);
   cluster.crash(3);
   cluster.server(3).wipe();
@@ -198,8 +198,8 @@ Deno.test("who has to begin anew and is of an older version is not admitted, and
   cluster.restart(3);
   cluster.wait(3 * ELECTION_MAX_MS);
   assertEquals(cluster.server(3).view.role, "rejoining");
-  const [outdated] = cluster.eventsOf("outdatedProgram");
-  assertEquals(outdated, [3, { kind: "outdatedProgram", neededVersion: "0.3.0" }]);
+  const [outdated] = cluster.findEvents("upgradeRequired");
+  assertEquals(outdated, [3, { kind: "upgradeRequired", neededVersion: "0.3.0" }]);
   Object.assign(cluster.server(3).options, { levels: LEVELS });
   cluster.restart(3);
   cluster.wait(3 * ELECTION_MAX_MS);

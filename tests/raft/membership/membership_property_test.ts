@@ -1,11 +1,11 @@
-/** Members that come and go, transfers and follower reads in random schedules. */
+/** Random schedules with membership changes, leadership transfers and follower reads. */
 import { assert } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import { RAFT_RULES, type Rules } from "../../../src/raft/mod.ts";
 import { ELECTION_MAX_MS } from "../harness.ts";
-import { actionsOf, WEIGHTS, World } from "../world.ts";
+import { arbitraryActions, ScheduleRunner, WEIGHTS } from "../schedule_runner.ts";
 
-const ACTIONS = actionsOf({
+const ACTIONS = arbitraryActions({
   ...WEIGHTS,
   register: 6,
   deregister: 4,
@@ -16,54 +16,54 @@ const ACTIONS = actionsOf({
 
 const RUNS = 60;
 
-interface Happened {
+interface RunStats {
   committed: number;
-  /** Of those, how many changed the members. */
+  /** Committed configuration entries. */
   changes: number;
   promotions: number;
 }
 
-function scheduleProperty(rules: Rules, happened: Happened) {
+function scheduleProperty(rules: Rules, stats: RunStats) {
   return fc.property(fc.constantFrom(2, 3), fc.nat(1_000_000), ACTIONS, (size, seed, actions) => {
-    const world = new World(size, seed, rules, 2);
-    for (const action of actions) world.do(action);
-    // Several times: a learner gets its vote only after some heartbeats have compared its state.
-    for (let round = 0; round < 5; round++) world.converge(30 * ELECTION_MAX_MS);
-    happened.committed += world.invariants.committedCount;
-    const leader = world.cluster.server(world.cluster.leaders[0] ?? 1);
+    const runner = new ScheduleRunner(size, seed, rules, 2);
+    for (const action of actions) runner.do(action);
+    // Repeat, because promotion takes several heartbeats of state hash comparison.
+    for (let round = 0; round < 5; round++) runner.converge(30 * ELECTION_MAX_MS);
+    stats.committed += runner.invariants.committedCount;
+    const leader = runner.cluster.server(runner.cluster.leaders[0] ?? 1);
     const changes = leader.log.filter(({ kind }) => kind === "configuration");
-    happened.changes += changes.length;
+    stats.changes += changes.length;
     if (leader.view.configuration.members.some(({ id, role }) => id > size && role === "voter")) {
-      happened.promotions++;
+      stats.promotions++;
     }
   });
 }
 
-Deno.test("random schedules with members that come and go break no invariant, and a healed cluster agrees in bounded time", () => {
-  const happened = { committed: 0, changes: 0, promotions: 0 };
-  fc.assert(scheduleProperty(RAFT_RULES, happened), { numRuns: RUNS });
-  const { committed, changes, promotions } = happened;
+Deno.test("random schedules with membership changes keep all invariants and converge after healing", () => {
+  const stats = { committed: 0, changes: 0, promotions: 0 };
+  fc.assert(scheduleProperty(RAFT_RULES, stats), { numRuns: RUNS });
+  const { committed, changes, promotions } = stats;
   assert(committed > RUNS * 8, `only ${committed} entries were committed`);
-  assert(changes > RUNS * 3, `only ${changes} of them changed the members`);
-  assert(promotions > RUNS / 5, `only ${promotions} times a new member was a voter in the end`);
+  assert(changes > RUNS * 3, `only ${changes} membership changes were committed`);
+  assert(promotions > RUNS / 5, `only ${promotions} runs ended with a promoted member`);
 });
 
-/** Rules of changes, each broken alone, that these schedules must notice; others take the simulator to be seen. */
+/** Broken rules that these schedules must catch. Subtler ones are left to the simulator. */
 const MUTANTS: { [name: string]: Partial<Rules> } = {
-  "a configuration counts only when it is committed": {
+  "a configuration takes effect only once committed": {
     configurationInForce: (_newest, committed) => committed,
   },
-  "learners count": { counts: (role) => role !== undefined },
-  "those who have left count": { counts: () => true },
-  "reads are confirmed by nobody": { readConfirmed: () => true },
-  "reads are answered before their index is applied": { mayAnswerRead: () => true },
+  "learners count towards the quorum": { countsTowardsQuorum: (role) => role !== undefined },
+  "removed members count towards the quorum": { countsTowardsQuorum: () => true },
+  "reads need no confirmation": { readConfirmed: () => true },
+  "reads are served before their index is applied": { mayReleaseRead: () => true },
 };
 
 for (const [name, rules] of Object.entries(MUTANTS)) {
-  Deno.test(`random schedules with members that come and go notice that ${name}`, () => {
-    const happened = { committed: 0, changes: 0, promotions: 0 };
-    const property = scheduleProperty({ ...RAFT_RULES, ...rules }, happened);
+  Deno.test(`random schedules with membership changes catch the mutant: ${name}`, () => {
+    const stats = { committed: 0, changes: 0, promotions: 0 };
+    const property = scheduleProperty({ ...RAFT_RULES, ...rules }, stats);
     const { failed } = fc.check(property, { numRuns: RUNS, seed: 7, endOnFailure: true });
-    assert(failed, `${RUNS} schedules break no invariant`);
+    assert(failed, `the mutant survived ${RUNS} schedules`);
   });
 }

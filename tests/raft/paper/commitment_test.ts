@@ -1,20 +1,20 @@
 import { assert, assertEquals } from "@std/assert";
 import { TestCluster } from "../cluster.ts";
-import { leaderOf } from "../harness.ts";
-import { appendRequest, appendResponse, assertReady, logOf, noop, sentOf, termsOf } from "../messages.ts";
+import { createLeader } from "../harness.ts";
+import { appendRequest, appendResponse, assertReady, findSent, logOf, noop, termsOf } from "../messages.ts";
 
 const FIVE = [1, 2, 3, 4, 5];
 
-Deno.test("§5.4.2 a leader does not commit entries of earlier terms by counting them", () => {
-  const leader = leaderOf(FIVE, 4, logOf(1, 2));
+Deno.test("§5.4.2 a leader does not commit entries from earlier terms by counting replicas", () => {
+  const leader = createLeader(FIVE, 4, logOf(1, 2));
   for (const from of [2, 3, 4, 5]) {
     const ready = leader.receiveDurably(from, appendResponse({ term: 4, matchIndex: 2, prevLogIndex: 1 }));
     assertEquals([leader.view.commitIndex, ready.committed], [0, []]);
   }
 });
 
-Deno.test("§5.4.2 an entry of the leader's own term commits all before it", () => {
-  const leader = leaderOf(FIVE, 4, logOf(1, 2));
+Deno.test("§5.4.2 committing an entry from the current term commits all preceding entries", () => {
+  const leader = createLeader(FIVE, 4, logOf(1, 2));
   leader.receiveDurably(2, appendResponse({ term: 4, matchIndex: 3 }));
   assertEquals(leader.view.commitIndex, 0);
   assertReady(leader.receiveDurably(3, appendResponse({ term: 4, matchIndex: 3 })), {
@@ -23,21 +23,20 @@ Deno.test("§5.4.2 an entry of the leader's own term commits all before it", () 
   });
 });
 
-Deno.test("§5.4.2 what is committed is the largest index that a majority has", () => {
-  const leader = leaderOf(FIVE, 1);
+Deno.test("§5.4.2 the commit index is the highest index replicated on a majority", () => {
+  const leader = createLeader(FIVE, 1);
   for (let token = 1; token <= 9; token++) leader.propose(token);
   leader.settle();
   const commits = [10, 4, 7, 9].map((matchIndex, at) => {
     leader.receiveDurably(at + 2, appendResponse({ term: 1, matchIndex }));
     return leader.view.commitIndex;
   });
-  assertEquals(commits, [0, 4, 7, 9], "with its own 10: the third largest of five");
+  assertEquals(commits, [0, 4, 7, 9], "the median of five, including the leader's 10");
 });
 
 /**
- * Figure 8 up to (c): S1 has replicated entry 2 of term 2 to S2 (a), S5 was elected for term 3 by S3 and S4 and
- * has another entry at index 2 (b), S1 leads again in term 4 and has sent entry 2 to S3 (c). Its no-op of term 4
- * has reached nobody.
+ * Figure 8 up to (c). (a) S1 replicated entry 2 of term 2 to S2. (b) S5 won term 3 with votes from S3 and S4,
+ * and appended a different entry 2. (c) S1 has won term 4 and has not replicated anything in it yet.
  */
 function figure8(): TestCluster {
   const cluster = new TestCluster(5, (id) => ({
@@ -46,13 +45,13 @@ function figure8(): TestCluster {
   }));
   cluster.crash(5);
   cluster.partition([1, 2, 3]);
-  // S1 is elected for term 4 by S2 and S3; of its entries nothing arrives yet.
+  // Elect S1 with votes from S2 and S3, dropping its AppendEntries.
   for (const id of [2, 3]) cluster.server(id).wait(200);
   const s1 = cluster.server(1);
   s1.waitForWake();
   for (let rounds = 0; s1.view.role !== "leader"; rounds++) {
     assert(rounds < 20, "S1 is not elected");
-    // The first try only tells it that S3 is in term 3 already.
+    // The first attempt only reveals that S3 is already in term 3.
     if (s1.view.role === "follower" && s1.view.currentTerm === 3) s1.waitForWake();
     for (const server of cluster.alive) cluster.send(server.id, server.settle().messages);
     const packets = cluster.packets;
@@ -66,7 +65,7 @@ function figure8(): TestCluster {
   return cluster;
 }
 
-/** Brings S1's log up to `upTo` onto `to`, by requests of S1's term with just those entries. */
+/** Replicates S1's entries up to `upTo`, and no further, to one server. */
 function replicate(cluster: TestCluster, to: number, upTo: number): void {
   const s1 = cluster.server(1);
   const ready = cluster.server(to).receiveDurably(
@@ -79,7 +78,7 @@ function replicate(cluster: TestCluster, to: number, upTo: number): void {
       entries: s1.view.log.slice(1, upTo),
     }),
   );
-  for (const { message } of sentOf(ready, "AppendEntriesResponse")) s1.receiveDurably(to, message);
+  for (const { message } of findSent(ready, "AppendEntriesResponse")) s1.receiveDurably(to, message);
 }
 
 Deno.test("§5.4.2 Figure 8 (d): an old entry on a majority may be overwritten, so it was not committed", () => {
@@ -87,7 +86,7 @@ Deno.test("§5.4.2 Figure 8 (d): an old entry on a majority may be overwritten, 
   replicate(cluster, 3, 2);
   const [s1, s2, s3] = [1, 2, 3].map((id) => cluster.server(id));
   assertEquals([s1, s2, s3].map((server) => server?.disk.entries[1]?.term), [2, 2, 2], "a majority has it");
-  assertEquals(s1?.view.commitIndex, 0, "and it is not committed");
+  assertEquals(s1?.view.commitIndex, 0, "it must not be committed");
   assertEquals(s1?.applied, []);
 
   // S1 crashes; S5 is elected by S2, S3 and S4, whose logs end with terms 2, 2 and 1: its own ends with 3.
@@ -111,7 +110,7 @@ Deno.test("§5.4.2 Figure 8 (d): an old entry on a majority may be overwritten, 
   }
 });
 
-Deno.test("§5.4.2 Figure 8 (e): once an entry of its own term is on a majority, S5 cannot win any more", () => {
+Deno.test("§5.4.2 Figure 8 (e): S5 cannot win once an entry from S1's term is on a majority", () => {
   const cluster = figure8();
   replicate(cluster, 2, 3);
   replicate(cluster, 3, 3);

@@ -1,35 +1,35 @@
 import { assert, assertEquals, assertGreaterOrEqual, assertLessOrEqual } from "@std/assert";
 import { TestCluster } from "../cluster.ts";
 import { ELECTION_MAX_MS, ELECTION_MIN_MS, HEARTBEAT_MS, seededRandom, TestServer } from "../harness.ts";
-import { appendRequest, assertReady, command, logOf, sentOf, voteRequest } from "../messages.ts";
+import { appendRequest, assertReady, command, findSent, logOf, voteRequest } from "../messages.ts";
 
 const VOTERS = [1, 2, 3];
 
-Deno.test("§5.5 a request that arrives twice is answered twice and takes effect once", () => {
+Deno.test("§5.5 AppendEntries is idempotent", () => {
   const server = new TestServer(1, VOTERS);
   const request = appendRequest({ term: 1, leaderCommit: 1, entries: [command(1, 1), command(2, 1)] });
   const first = server.receiveDurably(2, request);
-  const wasDisk = structuredClone(server.disk);
+  const diskBefore = structuredClone(server.disk);
   assertReady(server.receiveDurably(2, request), {
-    messages: sentOf(first, "AppendEntriesResponse"),
+    messages: findSent(first, "AppendEntriesResponse"),
   });
-  assertEquals(server.disk, wasDisk);
+  assertEquals(server.disk, diskBefore);
   assertEquals(server.applied.length, 1);
 });
 
-Deno.test("§5.5 a follower that crashed is sent the same again until it answers", () => {
+Deno.test("§5.5 the leader retries until a crashed follower responds", () => {
   const cluster = new TestCluster(3);
   cluster.elect(1);
   cluster.crash(3);
   cluster.commit(1, 1);
   cluster.heartbeat(1);
   cluster.restart(3);
-  assertEquals(cluster.server(3).log.length, 1, "its log is as it was");
+  assertEquals(cluster.server(3).log.length, 1, "its log is unchanged");
   cluster.heartbeat(1);
   assertEquals(cluster.server(3).log, cluster.server(1).log);
 });
 
-Deno.test("§5.5 a candidate that crashed before its vote request was answered stands again and wins", () => {
+Deno.test("§5.5 a server that crashes after campaigning restarts as a follower and can win again", () => {
   const cluster = new TestCluster(3);
   cluster.server(1).waitForWake();
   cluster.run();
@@ -41,17 +41,17 @@ Deno.test("§5.5 a candidate that crashed before its vote request was answered s
   assertEquals(cluster.server(1).view.currentTerm, term + 1);
 });
 
-Deno.test("§5.5 a follower that crashed after writing and before answering acknowledges the retry", () => {
+Deno.test("§5.5 a follower that crashed between writing and responding acknowledges the retry", () => {
   const server = new TestServer(1, VOTERS);
   const request = appendRequest({ term: 1, entries: [command(1, 1)] });
   assertEquals(server.receive(2, request).messages, []);
   server.restart(1);
   const ready = server.receiveDurably(2, request);
   assertEquals(ready.persist, undefined, "it is on the disk already");
-  assertEquals(sentOf(ready, "AppendEntriesResponse").map(({ message }) => message.matchIndex), [1]);
+  assertEquals(findSent(ready, "AppendEntriesResponse").map(({ message }) => message.matchIndex), [1]);
 });
 
-Deno.test("§5.5 after a restart the commitIndex is 0 until a leader tells; nothing is applied at boot", () => {
+Deno.test("§5.5 without a persisted commit index, nothing is applied at startup", () => {
   const server = new TestServer(1, VOTERS, {
     entries: logOf(1, 1, 2),
     hardState: { currentTerm: 2, votedFor: 2 },
@@ -61,7 +61,7 @@ Deno.test("§5.5 after a restart the commitIndex is 0 until a leader tells; noth
   assertEquals([server.view.commitIndex, server.view.lastApplied], [0, 0]);
 });
 
-Deno.test("§5.5 all servers crash; what was acknowledged is there when they are back", () => {
+Deno.test("§5.5 committed entries survive a crash of all servers", () => {
   const cluster = new TestCluster(3);
   cluster.elect(1);
   for (let token = 1; token <= 5; token++) cluster.commit(1, token);
@@ -89,7 +89,7 @@ Deno.test("§5.5 a crash in the middle of a batch keeps a prefix of it, and the 
   assertEquals(cluster.server(1).view.commitIndex, 6);
 });
 
-Deno.test("§5.6 with heartbeats well below the election timeout a leader stays for as long as nothing fails", () => {
+Deno.test("§5.6 leadership is stable while nothing fails", () => {
   const cluster = new TestCluster(5);
   cluster.elect(2);
   cluster.wait(20 * ELECTION_MAX_MS);
@@ -97,7 +97,7 @@ Deno.test("§5.6 with heartbeats well below the election timeout a leader stays 
   assertEquals(cluster.alive.map((server) => server.view.currentTerm), [1, 1, 1, 1, 1]);
 });
 
-Deno.test("§5.6 a leader wants to be woken for every heartbeat, and sends one to each follower", () => {
+Deno.test("§5.6 a leader sends each follower one heartbeat per interval", () => {
   const cluster = new TestCluster(3);
   const leader = cluster.elect(1);
   for (let beats = 0; beats < 3; beats++) {
@@ -105,15 +105,15 @@ Deno.test("§5.6 a leader wants to be woken for every heartbeat, and sends one t
     leader.wait(HEARTBEAT_MS - 1);
     assertReady(leader.settle(), {});
     leader.wait(1);
-    assertEquals(sentOf(leader.take(), "AppendEntriesRequest").map(({ to }) => to), [2, 3]);
+    assertEquals(findSent(leader.take(), "AppendEntriesRequest").map(({ to }) => to), [2, 3]);
     for (const from of [2, 3]) {
-      const answer = cluster.server(from).receiveDurably(1, appendRequest({ term: 1 }));
-      for (const { message } of answer.messages) leader.receiveDurably(from, message);
+      const response = cluster.server(from).receiveDurably(1, appendRequest({ term: 1 }));
+      for (const { message } of response.messages) leader.receiveDurably(from, message);
     }
   }
 });
 
-Deno.test("§5.6 after a leader's crash another leads within two election timeouts", () => {
+Deno.test("§5.6 a crashed leader is replaced within two election timeouts", () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = seededRandom(seed);
     const cluster = new TestCluster(3, () => ({ random }));
@@ -130,7 +130,7 @@ Deno.test("§5.6 after a leader's crash another leads within two election timeou
   }
 });
 
-Deno.test("§5.6 what counts is the time that passes: a clock that steps back stretches no timeout", () => {
+Deno.test("§5.6 a backward clock step does not extend a timeout", () => {
   const server = new TestServer(1, VOTERS);
   server.wait(200);
   server.nowMs = -5000;
@@ -148,5 +148,5 @@ Deno.test("§5.5 a voter that crashed before its vote was durable has not voted"
   server.restart();
   assertEquals(server.disk.hardState, { currentTerm: 0, votedFor: 0 });
   const ready = server.receiveDurably(3, voteRequest(1));
-  assertEquals(sentOf(ready, "RequestVoteResponse").map(({ message }) => message.voteGranted), [true]);
+  assertEquals(findSent(ready, "RequestVoteResponse").map(({ message }) => message.voteGranted), [true]);
 });

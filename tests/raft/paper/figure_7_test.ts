@@ -1,7 +1,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { TestCluster } from "../cluster.ts";
-import { leaderOf } from "../harness.ts";
-import { appendResponse, logOf, sentOf, termsOf } from "../messages.ts";
+import { createLeader } from "../harness.ts";
+import { appendResponse, findSent, logOf, termsOf } from "../messages.ts";
 
 /** Figure 7: the log of the leader of term 8 when it comes to power. */
 const LEADER = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
@@ -9,22 +9,22 @@ const LEADER = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
 interface Follower {
   readonly name: string;
   readonly terms: readonly number[];
-  /** Refusals until the logs agree, counted by hand for the hint of one term per round. */
-  readonly refusals: number;
+  /** Expected rejections before the logs match, worked out by hand at one term per round trip. */
+  readonly rejections: number;
 }
 
 const FOLLOWERS: readonly Follower[] = [
-  { name: "a", terms: [1, 1, 1, 4, 4, 5, 5, 6, 6], refusals: 1 },
-  { name: "b", terms: [1, 1, 1, 4], refusals: 1 },
-  { name: "c", terms: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6], refusals: 0 },
-  { name: "d", terms: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7], refusals: 0 },
-  { name: "e", terms: [1, 1, 1, 4, 4, 4, 4], refusals: 2 },
-  { name: "f", terms: [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3], refusals: 2 },
+  { name: "a", terms: [1, 1, 1, 4, 4, 5, 5, 6, 6], rejections: 1 },
+  { name: "b", terms: [1, 1, 1, 4], rejections: 1 },
+  { name: "c", terms: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6], rejections: 0 },
+  { name: "d", terms: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7], rejections: 0 },
+  { name: "e", terms: [1, 1, 1, 4, 4, 4, 4], rejections: 2 },
+  { name: "f", terms: [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3], rejections: 2 },
 ];
 
-for (const { name, terms, refusals } of FOLLOWERS) {
-  Deno.test(`§5.3 figure 7 (${name}): the leader repairs the follower's log after ${refusals} refusals`, () => {
-    // Node 2 is the follower of the figure; node 3 has the leader's log and lets it win.
+for (const { name, terms, rejections } of FOLLOWERS) {
+  Deno.test(`§5.3 figure 7 (${name}): the leader repairs the follower's log after ${rejections} rejections`, () => {
+    // Node 2 is the figure's follower. Node 3 has the leader's log and provides the quorum.
     const logs = new Map([[1, LEADER], [2, terms], [3, LEADER]]);
     const cluster = new TestCluster(3, (id) => ({
       entries: logOf(...(logs.get(id) ?? [])),
@@ -36,7 +36,7 @@ for (const { name, terms, refusals } of FOLLOWERS) {
     cluster.restart(2);
     assertEquals(termsOf(cluster.server(2).log), [...terms]);
 
-    let refused = 0;
+    let rejected = 0;
     let requests = 0;
     cluster.server(1).wait(30);
     for (let quiet = false; !quiet;) {
@@ -48,7 +48,7 @@ for (const { name, terms, refusals } of FOLLOWERS) {
         quiet = false;
         if (packet.to === 2 && packet.message.type === "AppendEntriesRequest") requests++;
         if (packet.from === 2 && packet.message.type === "AppendEntriesResponse" && !packet.message.success) {
-          refused++;
+          rejected++;
         }
         cluster.deliver(packet);
       }
@@ -56,16 +56,16 @@ for (const { name, terms, refusals } of FOLLOWERS) {
     assertEquals(termsOf(cluster.server(2).log), [...LEADER, 8]);
     assertEquals(cluster.server(2).log, cluster.server(1).log);
     assertEquals(cluster.server(2).disk.entries, cluster.server(1).log);
-    // The no-op of term 8 went out while the follower was down, so the first probe ends at the log's old end.
-    assertEquals(refused, refusals);
-    assert(requests <= refusals + 2, `${requests} requests for ${refusals} refusals`);
+    // The follower missed term 8's no-op, so the first probe is at the entry before it.
+    assertEquals(rejected, rejections);
+    assert(requests <= rejections + 2, `${requests} requests for ${rejections} rejections`);
     cluster.heartbeat(1);
     assertEquals(cluster.server(2).view.commitIndex, 11);
   });
 }
 
 Deno.test("§5.3 figure 7: the leader of term 8 is elected by all but c and d, and repairs all six logs", () => {
-  // Nodes 2 to 7 are a to f. c and d have logs that are longer or of a later term: they refuse.
+  // Nodes 2 to 7 are a to f. c and d reject the vote because their logs are more up-to-date.
   const cluster = new TestCluster(7, (id) => ({
     entries: logOf(...(FOLLOWERS[id - 2]?.terms ?? LEADER)),
     hardState: { currentTerm: 7, votedFor: 0 },
@@ -80,8 +80,8 @@ Deno.test("§5.3 figure 7: the leader of term 8 is elected by all but c and d, a
   }
 });
 
-Deno.test("§5.3 backing up takes a round for each term, not for each entry", () => {
-  // 3,000 entries of term 2 that nobody else has, against 3,000 of terms 3, 4 and 5.
+Deno.test("§5.3 log backtracking takes one round trip per term, not per entry", () => {
+  // The follower's 3,000 entries from term 2 conflict with the leader's from terms 3, 4 and 5.
   const mine = logOf(1, ...terms(2, 3000));
   const theirs = logOf(1, ...terms(3, 1000), ...terms(4, 1000), ...terms(5, 1000));
   const cluster = new TestCluster(2, (id) => ({
@@ -93,16 +93,16 @@ Deno.test("§5.3 backing up takes a round for each term, not for each entry", ()
   assertEquals(cluster.delivered.get("AppendEntriesRequest"), 2);
 });
 
-Deno.test("§5.3 the leader resends nothing that both logs have of the conflicting term", () => {
-  // Both begin with term 2; the follower has more of it. The leader goes on after its own last entry of term 2.
-  const leader = leaderOf([1, 2], 4, logOf(1, ...terms(2, 500), ...terms(3, 400)));
+Deno.test("§5.3 the leader does not resend the shared prefix of the conflicting term", () => {
+  // The follower has more term 2 entries than the leader, which resumes after its own last one.
+  const leader = createLeader([1, 2], 4, logOf(1, ...terms(2, 500), ...terms(3, 400)));
   const conflict = { conflictTerm: 2, conflictIndex: 2 };
   const ready = leader.receive(
     2,
     appendResponse({ term: 4, success: false, prevLogIndex: 901, ...conflict }),
   );
   assertEquals(
-    sentOf(ready, "AppendEntriesRequest").map((
+    findSent(ready, "AppendEntriesRequest").map((
       { message },
     ) => [message.prevLogIndex, message.entries.length]),
     [[501, 401]],

@@ -1,16 +1,16 @@
 import { assertEquals } from "@std/assert";
 import { TestCluster } from "../cluster.ts";
-import { ELECTION_MIN_MS, HEARTBEAT_MS, leaderOf, TestServer } from "../harness.ts";
+import { createLeader, ELECTION_MIN_MS, HEARTBEAT_MS, TestServer } from "../harness.ts";
 import {
   appendRequest,
   appendResponse,
   assertOnlyIgnored,
   assertReady,
   command,
-  eventsOf,
+  findEvents,
+  findSent,
   logOf,
   noop,
-  sentOf,
   toEach,
 } from "../messages.ts";
 import { goldenFile } from "../../../tools/golden.ts";
@@ -28,8 +28,8 @@ function followerWith(term: number, ...terms: number[]): TestServer {
   });
 }
 
-Deno.test("§5.3 a leader appends a command, sends it to all, commits it when a majority has it, and says so", () => {
-  const leader = leaderOf(VOTERS, 1);
+Deno.test("§5.3 a leader appends a command, replicates it, commits it on a majority and announces the commit", () => {
+  const leader = createLeader(VOTERS, 1);
   for (const from of [2, 3]) leader.receiveDurably(from, appendResponse({ term: 1, matchIndex: 1 }));
   leader.propose(7, "x=1");
   const entry = command(2, 1, "x=1");
@@ -52,12 +52,12 @@ Deno.test("§5.3 a leader appends a command, sends it to all, commits it when a 
   assertReady(leader.take(), {
     messages: [
       { to: 2, message: { ...heartbeat, readRound: 1 } },
-      { to: 3, message: { ...heartbeat, readRound: 0 } }, // it has just said that it has everything
+      { to: 3, message: { ...heartbeat, readRound: 0 } }, // just acknowledged, so no response is needed
     ],
   });
 });
 
-Deno.test("§5.3 a follower appends what fits, acknowledges it when it is durable, and applies what is committed", () => {
+Deno.test("§5.3 a follower appends matching entries, acknowledges them once durable and applies committed ones", () => {
   const server = followerWith(2, 1);
   const entries = [command(2, 2), command(3, 2)];
   const request = appendRequest({ term: 2, prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 2, entries });
@@ -72,11 +72,11 @@ Deno.test("§5.3 a follower appends what fits, acknowledges it when it is durabl
   });
 });
 
-Deno.test("§5.3 the consistency check: entries that do not follow the log are refused and change nothing", () => {
+Deno.test("§5.3 entries that fail the consistency check are rejected with a conflict hint", () => {
   const cases = [
-    // The log is too short: the index after its last.
+    // Log too short: the hint is the index after the last entry.
     { prevLogIndex: 5, prevLogTerm: 3, conflictTerm: 0, conflictIndex: 5, reason: "logTooShort" },
-    // Another term at that index: that term and its first index.
+    // Term mismatch: the hint is that term and its first index.
     { prevLogIndex: 4, prevLogTerm: 3, conflictTerm: 2, conflictIndex: 2, reason: "termConflict" },
     { prevLogIndex: 1, prevLogTerm: 2, conflictTerm: 1, conflictIndex: 1, reason: "termConflict" },
   ] as const;
@@ -96,27 +96,27 @@ Deno.test("§5.3 the consistency check: entries that do not follow the log are r
   }
 });
 
-Deno.test("§5.3 a conflicting entry is removed with all that follow it, on the disk too", () => {
+Deno.test("§5.3 a conflicting entry and all that follow it are truncated, in memory and on disk", () => {
   const server = followerWith(4, 1, 2, 2, 2);
   const ready = server.receiveDurably(
     2,
     appendRequest({ term: 4, prevLogIndex: 1, prevLogTerm: 1, entries: [command(2, 2), command(3, 3)] }),
   );
-  assertEquals(eventsOf(ready, "truncated"), [{ kind: "truncated", after: 2, lastLogIndex: 4 }]);
-  assertEquals(sentOf(ready, "AppendEntriesResponse").map(({ message }) => message.matchIndex), [3]);
+  assertEquals(findEvents(ready, "truncated"), [{ kind: "truncated", after: 2, lastLogIndex: 4 }]);
+  assertEquals(findSent(ready, "AppendEntriesResponse").map(({ message }) => message.matchIndex), [3]);
   assertEquals(server.disk.entries, logOf(1, 2, 3));
   server.restart();
   assertEquals(server.log, logOf(1, 2, 3));
 });
 
-Deno.test("§5.3 entries that the log already has are not written again, and nothing after them is removed", () => {
+Deno.test("§5.3 duplicate entries cause no write and no truncation", () => {
   const server = followerWith(2, 1, 2, 2, 2);
   const ready = server.receive(
     2,
     appendRequest({ term: 2, prevLogIndex: 1, prevLogTerm: 1, entries: [command(2, 2)] }),
   );
   assertEquals(ready.persist, undefined);
-  assertEquals(sentOf(ready, "AppendEntriesResponse").map(({ message }) => message.matchIndex), [2]);
+  assertEquals(findSent(ready, "AppendEntriesResponse").map(({ message }) => message.matchIndex), [2]);
   assertEquals(server.log, logOf(1, 2, 2, 2));
 });
 
@@ -127,15 +127,15 @@ Deno.test("§5.3 a follower commits no further than the entries that were verifi
   assertEquals([server.view.commitIndex, server.applied.length], [1, 1]);
 });
 
-Deno.test("§5.3 a heartbeat of an old commitIndex does not take anything back", () => {
+Deno.test("§5.3 a stale leaderCommit does not lower the commit index", () => {
   const server = followerWith(2, 1, 2);
   server.receiveDurably(2, appendRequest({ term: 2, prevLogIndex: 2, prevLogTerm: 2, leaderCommit: 2 }));
   server.receiveDurably(2, appendRequest({ term: 2, prevLogIndex: 2, prevLogTerm: 2, leaderCommit: 1 }));
   assertEquals([server.view.commitIndex, server.applied.length], [2, 2]);
 });
 
-Deno.test("§5.3 a leader that is refused decrements nextIndex and tries again until the logs agree", () => {
-  const leader = leaderOf(VOTERS, 3, logOf(1, 1, 2));
+Deno.test("§5.3 after a rejection the leader decrements nextIndex and retries", () => {
+  const leader = createLeader(VOTERS, 3, logOf(1, 1, 2));
   const ready = leader.receive(
     2,
     appendResponse({ term: 3, success: false, prevLogIndex: 3, conflictIndex: 2 }),
@@ -153,7 +153,7 @@ Deno.test("§5.3 a leader that is refused decrements nextIndex and tries again u
   });
 });
 
-Deno.test("§5.3 a slow follower is sent entries until it has all of them; the others are not held up", () => {
+Deno.test("§5.3 a slow follower catches up without delaying the others", () => {
   const cluster = new TestCluster(3);
   cluster.elect(1);
   cluster.crash(3);
@@ -164,22 +164,22 @@ Deno.test("§5.3 a slow follower is sent entries until it has all of them; the o
   assertEquals(cluster.server(3).log, cluster.server(1).log);
 });
 
-Deno.test("§5.3 a command that arrives with others travels with them in one request", () => {
-  const leader = leaderOf(VOTERS, 1);
+Deno.test("§5.3 concurrent commands are batched in one request", () => {
+  const leader = createLeader(VOTERS, 1);
   leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 1 }));
   for (let token = 1; token <= 10; token++) leader.propose(token);
-  const sent = sentOf(leader.take(), "AppendEntriesRequest").filter(({ to }) => to === 2);
+  const sent = findSent(leader.take(), "AppendEntriesRequest").filter(({ to }) => to === 2);
   assertEquals(sent.map(({ message }) => message.entries.length), [10]);
 });
 
-Deno.test("§5.3 a server that does not lead refuses commands and keeps nothing of them", () => {
+Deno.test("§5.3 a non-leader rejects commands without logging them", () => {
   const server = followerWith(2, 1);
   server.propose(7);
-  assertReady(server.take(), { refused: [{ token: 7, reason: "notLeader" }] });
+  assertReady(server.take(), { rejected: [{ token: 7, reason: "notLeader" }] });
   assertEquals(server.log, logOf(1));
 });
 
-Deno.test("§5.3 a heartbeat tells the followers what is committed, and they apply it in log order", () => {
+Deno.test("§5.3 followers learn the commit index from heartbeats and apply entries in log order", () => {
   const cluster = new TestCluster(3);
   cluster.elect(1);
   for (let token = 1; token <= 5; token++) cluster.commit(1, token);
@@ -190,7 +190,7 @@ Deno.test("§5.3 a heartbeat tells the followers what is committed, and they app
   }
 });
 
-Deno.test("§5.3 a delayed request that agrees with the log removes nothing and is acknowledged for itself", () => {
+Deno.test("§5.3 a delayed request truncates nothing and is acknowledged up to its own last entry", () => {
   const server = new TestServer(2, VOTERS, {
     entries: logOf(1, 1, 1, 1),
     hardState: { currentTerm: 1, votedFor: 0 },
@@ -204,7 +204,7 @@ Deno.test("§5.3 a delayed request that agrees with the log removes nothing and 
 });
 
 Deno.test("§5.3 a leader never removes or overwrites entries of its own log", () => {
-  const leader = leaderOf(VOTERS, 4, logOf(1, 2, 3));
+  const leader = createLeader(VOTERS, 4, logOf(1, 2, 3));
   const before = leader.log;
   for (const entries of [[], [command(1, 4)], [command(1, 1), command(2, 4)]]) {
     golden(
@@ -219,7 +219,7 @@ Deno.test("§5.3 a leader never removes or overwrites entries of its own log", (
   }
 });
 
-Deno.test("§5.3 a leader resends without end to a follower that does not answer, and commits without it", () => {
+Deno.test("§5.3 a leader retries an unreachable follower indefinitely and commits without it", () => {
   const cluster = new TestCluster(3);
   cluster.elect(1);
   cluster.crash(3);
@@ -228,15 +228,15 @@ Deno.test("§5.3 a leader resends without end to a follower that does not answer
   cluster.wait(3 * ELECTION_MIN_MS);
   cluster.restart(3);
   cluster.wait(3 * ELECTION_MIN_MS);
-  assertEquals(cluster.leaders, [1], "the follower that returns disturbs nobody");
+  assertEquals(cluster.leaders, [1], "the returning follower causes no election");
   assertEquals(cluster.server(3).applied, cluster.server(1).applied);
 });
 
-Deno.test("§5.3 a refusal names the first entry of the conflicting term, even if the log begins with it", () => {
+Deno.test("§5.3 the conflict hint can point to the first entry of the log", () => {
   const server = followerWith(3, 2, 2, 2);
   const ready = server.receive(2, appendRequest({ term: 3, prevLogIndex: 3, prevLogTerm: 3 }));
   assertEquals(
-    sentOf(ready, "AppendEntriesResponse").map((
+    findSent(ready, "AppendEntriesResponse").map((
       { message },
     ) => [message.conflictTerm, message.conflictIndex]),
     [[2, 1]],

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../../src/raft/mod.ts";
-import { leaderOf, TestServer } from "../harness.ts";
+import { createLeader, TestServer } from "../harness.ts";
 import {
   appendRequest,
   appendResponse,
@@ -15,7 +15,7 @@ import {
 
 const VOTERS = [1, 2, 3];
 
-/** A message of `term` of every type that makes its receiver take a larger term. */
+/** One message of each type that makes the receiver adopt a higher term. */
 function messagesOf(term: number): PeerMessage[] {
   return [
     preVoteResponse(term, term, "staleTerm"),
@@ -26,7 +26,7 @@ function messagesOf(term: number): PeerMessage[] {
   ];
 }
 
-Deno.test("§5.1 a server that meets a larger term takes it, whatever the message and whatever its role", () => {
+Deno.test("§5.1 followers and candidates adopt a higher term from requests and responses", () => {
   for (const message of messagesOf(9)) {
     const follower = new TestServer(1, VOTERS, { hardState: { currentTerm: 3, votedFor: 2 } });
     follower.receiveDurably(2, message);
@@ -41,17 +41,17 @@ Deno.test("§5.1 a server that meets a larger term takes it, whatever the messag
   }
 });
 
-Deno.test("§5.1 a leader that meets a larger term in an answer or in another leader steps down", () => {
+Deno.test("§5.1 a leader steps down on a higher term in a response or in AppendEntries", () => {
   for (const message of messagesOf(9)) {
-    if (message.type === "RequestVoteRequest") continue; // disregarded while it leads: §6
-    const leader = leaderOf(VOTERS, 4);
+    if (message.type === "RequestVoteRequest") continue; // a leader disregards it (§6)
+    const leader = createLeader(VOTERS, 4);
     leader.receiveDurably(2, message);
     assertEquals([leader.view.currentTerm, leader.view.role], [9, "follower"], message.type);
     assertEquals(leader.disk.hardState, { currentTerm: 9, votedFor: 0 });
   }
 });
 
-Deno.test("§5.1 taking a larger term forgets the vote of the old one, and both are durable together", () => {
+Deno.test("§5.1 adopting a higher term clears the vote in the same write", () => {
   const server = new TestServer(1, VOTERS, { hardState: { currentTerm: 3, votedFor: 2 } });
   const ready = server.receive(3, appendResponse({ term: 5, success: false }));
   assertReady(ready, {
@@ -59,14 +59,14 @@ Deno.test("§5.1 taking a larger term forgets the vote of the old one, and both 
   });
 });
 
-Deno.test("§5.1 a server rejects a request of a stale term and names the term that it is in", () => {
+Deno.test("§5.1 a request with a stale term is rejected with the current term", () => {
   const server = new TestServer(1, VOTERS, {
     hardState: { currentTerm: 5, votedFor: 0 },
     entries: logOf(1, 5),
   });
   assertReady(server.receive(2, voteRequest(4, 9, 4)), {
     messages: toEach([2], voteResponse(5, "staleTerm", 4)),
-    events: [{ kind: "voteRefused", to: 2, term: 4, preVote: false, reason: "staleTerm" }],
+    events: [{ kind: "voteRejected", to: 2, term: 4, preVote: false, reason: "staleTerm" }],
   });
   assertReady(
     server.receive(2, appendRequest({ term: 4, prevLogIndex: 1, prevLogTerm: 1, entries: [command(2, 4)] })),
@@ -81,7 +81,7 @@ Deno.test("§5.1 a server rejects a request of a stale term and names the term t
   assertEquals(server.log, logOf(1, 5));
 });
 
-Deno.test("§5.1 a stale leader does not reset the election timer and is not taken for the leader", () => {
+Deno.test("§5.1 a stale leader is not recognized and does not reset the election timer", () => {
   const server = new TestServer(1, VOTERS, { hardState: { currentTerm: 5, votedFor: 0 } });
   const wake = server.nextWakeMs();
   server.wait(100);
@@ -89,8 +89,8 @@ Deno.test("§5.1 a stale leader does not reset the election timer and is not tak
   assertEquals([server.nextWakeMs(), server.view.leader], [wake, 0]);
 });
 
-Deno.test("§5.1 answers of a past term change nothing", () => {
-  const leader = leaderOf(VOTERS, 4);
+Deno.test("§5.1 responses from an earlier term are ignored", () => {
+  const leader = createLeader(VOTERS, 4);
   const before = { ...leader.view, progress: structuredClone(leader.view.progress) };
   for (
     const message of [

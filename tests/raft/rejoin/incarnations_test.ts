@@ -1,25 +1,25 @@
-/** The lives of a node: how one begins, and what an earlier one counts for (src/raft/rejoin/incarnations.ts, rejoin_requests.ts). */
+/** Admitting a node's new incarnation and fencing off its old ones. */
 import { assert, assertEquals } from "@std/assert";
 import type { Member, NodeId, PeerMessage, RejoinRequest } from "../../../src/raft/mod.ts";
 import { TestCluster } from "../cluster.ts";
 import {
   acknowledge,
+  createLeader,
+  createSettledLeader,
   ELECTION_MAX_MS,
   HEARTBEAT_MS,
-  leaderOf,
-  settledLeaderOf,
   TestServer,
 } from "../harness.ts";
-import { deregister, membersAt, membersEntry, register, shown } from "../members.ts";
+import { configurationAt, configurationEntry, deregister, formatMemberIds, register } from "../members.ts";
 import {
   appendRequest,
   appendResponse,
-  eventsOf,
+  findEvents,
+  findSent,
   noop,
   preVoteRequest,
   rejoinRequest,
   rejoinResponse,
-  sentOf,
   voteResponse,
 } from "../messages.ts";
 import { goldenFile } from "../../../tools/golden.ts";
@@ -30,9 +30,9 @@ const golden = goldenFile(import.meta, expected);
 const VOTERS = [1, 2, 3];
 const ROUND = 77;
 
-/** A leader of term 2 that has heard nothing of node 3 for longer than an election timeout. */
+/** A leader of term 2 that has had no contact with node 3 for over an election timeout. */
 function leaderWithoutThree(): TestServer {
-  const leader = settledLeaderOf(VOTERS, 2);
+  const leader = createSettledLeader(VOTERS, 2);
   waitWithoutThree(leader);
   assertEquals([leader.view.role, leader.view.lastLogIndex], ["leader", 1]);
   return leader;
@@ -46,243 +46,250 @@ function waitWithoutThree(leader: TestServer): void {
   }
 }
 
-function answerTo(leader: TestServer, question: RejoinRequest, from: NodeId = 3) {
-  const ready = leader.receiveDurably(from, question);
-  const [answer] = sentOf(ready, "RejoinResponse");
-  assert(answer?.message !== undefined);
-  return { ready, answer: answer.message };
+function sendRejoin(leader: TestServer, request: RejoinRequest, from: NodeId = 3) {
+  const ready = leader.receiveDurably(from, request);
+  const [response] = findSent(ready, "RejoinResponse");
+  assert(response?.message !== undefined);
+  return { ready, response: response.message };
 }
 
-/** What a node asks when it has just heard the answer to its first question. */
-function secondQuestion(leader: TestServer, round: number, from: NodeId = 3): RejoinRequest {
-  const { term, readRound } = answerTo(leader, rejoinRequest({ term: 0, round }), from).answer;
-  return rejoinRequest({ term: 0, round, answerTerm: term, readRound });
+/** Sends a first rejoin request and returns the follow-up, which echoes the leader's response. */
+function followUpRequest(leader: TestServer, round: number, from: NodeId = 3): RejoinRequest {
+  const { term, readRound } = sendRejoin(leader, rejoinRequest({ term: 0, round }), from).response;
+  return rejoinRequest({ term: 0, round, responseTerm: term, readRound });
 }
 
-/** What a node is told when it asks to begin anew, and goes on asking. */
-function askedBy(leader: TestServer, round: number, from: NodeId = 3) {
-  return repeatRequest(leader, secondQuestion(leader, round, from), from);
+/** Runs the rejoin handshake and returns the leader's last response. */
+function requestRejoin(leader: TestServer, round: number, from: NodeId = 3) {
+  return repeatRequest(leader, followUpRequest(leader, round, from), from);
 }
 
 /** Sends a request before and after a heartbeat, which node 2 acknowledges without committing anything. */
 function repeatRequest(leader: TestServer, request: RejoinRequest, from: NodeId = 3) {
-  const first = answerTo(leader, request, from);
-  if (leader.view.role !== "leader" || memberOf(leader, 2) === undefined) return first;
+  const first = sendRejoin(leader, request, from);
+  if (leader.view.role !== "leader" || findMember(leader, 2) === undefined) return first;
   leader.wait(HEARTBEAT_MS);
   leader.settle();
-  const { part, currentTerm: term, commitIndex } = leader.view;
-  const readRound = part.name === "leader" ? part.reads.round : 0;
+  const { roleState, currentTerm: term, commitIndex } = leader.view;
+  const readRound = roleState.name === "leader" ? roleState.reads.round : 0;
   leader.receiveDurably(
     2,
     appendResponse({ term, matchIndex: commitIndex, prevLogIndex: commitIndex, readRound }),
   );
-  return answerTo(leader, request, from);
+  return sendRejoin(leader, request, from);
 }
 
-function memberOf(server: TestServer, node: NodeId): Member | undefined {
+function findMember(server: TestServer, node: NodeId): Member | undefined {
   return server.view.configuration.members.find(({ id }) => id === node);
 }
 
-/** A server whose log says that node 3 has begun anew with entry 2, which is committed unless said otherwise. */
-function knowingServer(leaderCommit = 2): TestServer {
-  const begun = (member: Member) => member.id === 3 ? { ...member, life: 2, admission: ROUND } : member;
+/** A server whose entry 2 starts a new incarnation of node 3. The entry is committed by default. */
+function serverWithRejoinedPeer(leaderCommit = 2): TestServer {
+  const withNewIncarnation = (member: Member) =>
+    member.id === 3 ? { ...member, incarnation: 2, admission: ROUND } : member;
   const server = new TestServer(1, VOTERS, {
-    entries: [noop(1, 1), membersEntry(2, 1, VOTERS, [], begun)],
+    entries: [noop(1, 1), configurationEntry(2, 1, VOTERS, [], withNewIncarnation)],
     hardState: { currentTerm: 1, votedFor: 0 },
   });
   server.receiveDurably(2, appendRequest({ term: 1, prevLogIndex: 2, prevLogTerm: 1, leaderCommit }));
   return server;
 }
 
-// --------------------------------------------------------------------------------------- to begin
+// ----------------------------------------------------------------------------------------- admission
 
-Deno.test("a member that asks to begin anew is noted in the log, and told so when that is committed", () => {
+Deno.test("a rejoining member gets a new incarnation in the log and is admitted once that commits", () => {
   const leader = leaderWithoutThree();
-  const { ready, answer } = askedBy(leader, ROUND);
-  assertEquals([answer.isAdmitted, answer.life, answer.round], [false, 0, ROUND]);
-  const begun = (member: Member) => member.id === 3 ? { ...member, life: 2, admission: ROUND } : member;
-  assertEquals(ready.persist?.entries, [membersEntry(2, 2, VOTERS, [], begun, false)]);
-  assertEquals(askedBy(leader, ROUND).answer.isAdmitted, false, "it may yet be lost");
+  const { ready, response } = requestRejoin(leader, ROUND);
+  assertEquals([response.isAdmitted, response.incarnation, response.round], [false, 0, ROUND]);
+  const withNewIncarnation = (member: Member) =>
+    member.id === 3 ? { ...member, incarnation: 2, admission: ROUND } : member;
+  assertEquals(ready.persist?.entries, [configurationEntry(2, 2, VOTERS, [], withNewIncarnation, false)]);
+  assertEquals(requestRejoin(leader, ROUND).response.isAdmitted, false, "the entry is uncommitted");
   acknowledge(leader, 2);
-  const { isAdmitted, life, term } = askedBy(leader, ROUND).answer;
-  assertEquals([isAdmitted, life, term], [true, 2, 2]);
-  assertEquals(leader.view.lastLogIndex, 2, "asking again changes nothing");
+  const { isAdmitted, incarnation, term } = requestRejoin(leader, ROUND).response;
+  assertEquals([isAdmitted, incarnation, term], [true, 2, 2]);
+  assertEquals(leader.view.lastLogIndex, 2, "repeated requests are idempotent");
 });
 
-Deno.test("a question that repeats no answer of this leader begins no life: nobody may be asking it any more", () => {
+Deno.test("a rejoin request that does not echo this leader's response is treated as stale", () => {
   const leader = leaderWithoutThree();
-  const question = secondQuestion(leader, ROUND);
-  assertEquals(leader.view.lastLogIndex, 1, "the first question");
-  repeatRequest(leader, { ...question, answerTerm: 1 });
-  assertEquals(leader.view.lastLogIndex, 1, "one that repeats the answer of an earlier leader");
-  repeatRequest(leader, question);
-  assertEquals(memberOf(leader, 3)?.admission, ROUND);
+  const request = followUpRequest(leader, ROUND);
+  assertEquals(leader.view.lastLogIndex, 1, "the first request");
+  repeatRequest(leader, { ...request, responseTerm: 1 });
+  assertEquals(leader.view.lastLogIndex, 1, "a request that echoes an earlier leader");
+  repeatRequest(leader, request);
+  assertEquals(findMember(leader, 3)?.admission, ROUND);
 });
 
-Deno.test("nor does a question from before the last word of the present life", () => {
+Deno.test("a rejoin request that predates the current incarnation's last message is stale", () => {
   const leader = leaderWithoutThree();
-  const late = secondQuestion(leader, ROUND);
+  const late = followUpRequest(leader, ROUND);
   acknowledge(leader, 3);
   waitWithoutThree(leader);
-  assertEquals([repeatRequest(leader, late).answer.isElsewhere, leader.view.lastLogIndex], [false, 1]);
-  askedBy(leader, ROUND);
-  assertEquals(memberOf(leader, 3)?.admission, ROUND, "the same question, asked now");
+  assertEquals([repeatRequest(leader, late).response.isDuplicate, leader.view.lastLogIndex], [false, 1]);
+  requestRejoin(leader, ROUND);
+  assertEquals(findMember(leader, 3)?.admission, ROUND, "a fresh request with the same id succeeds");
 });
 
-Deno.test("nor does a question from before that life began, though the life has said nothing yet", () => {
+Deno.test("a rejoin request that predates the current incarnation is stale, even before its first message", () => {
   const leader = leaderWithoutThree();
-  const late = secondQuestion(leader, ROUND);
-  askedBy(leader, ROUND + 1);
+  const late = followUpRequest(leader, ROUND);
+  requestRejoin(leader, ROUND + 1);
   waitWithoutThree(leader);
-  assertEquals([repeatRequest(leader, late).answer.life, leader.view.lastLogIndex], [2, 2]);
+  assertEquals([repeatRequest(leader, late).response.incarnation, leader.view.lastLogIndex], [2, 2]);
 });
 
 Deno.test("a voter is fenced off only after the others acknowledge a heartbeat sent after its request", () => {
   const leader = leaderWithoutThree();
-  const request = secondQuestion(leader, ROUND);
-  answerTo(leader, request);
+  const request = followUpRequest(leader, ROUND);
+  sendRejoin(leader, request);
   acknowledge(leader, 2); // an earlier heartbeat
-  answerTo(leader, request);
-  assertEquals(memberOf(leader, 3)?.life, 0);
+  sendRejoin(leader, request);
+  assertEquals(findMember(leader, 3)?.incarnation, 0);
   repeatRequest(leader, request);
-  assertEquals(memberOf(leader, 3)?.life, 2);
+  assertEquals(findMember(leader, 3)?.incarnation, 2);
 });
 
-Deno.test("what it acknowledged before does not help to commit that", () => {
+Deno.test("an old incarnation's acknowledgement does not help commit the new one", () => {
   const leader = leaderWithoutThree();
-  askedBy(leader, ROUND);
-  const { part } = leader.view;
-  const readRound = part.name === "leader" ? part.reads.round : 0;
+  requestRejoin(leader, ROUND);
+  const { roleState } = leader.view;
+  const readRound = roleState.name === "leader" ? roleState.reads.round : 0;
   const message = appendResponse({ term: 2, matchIndex: 2, prevLogIndex: 2, readRound });
-  leader.step({ kind: "message", from: 3, life: 0, message });
+  leader.step({ kind: "message", from: 3, incarnation: 0, message });
   leader.settle();
   assertEquals(leader.view.commitIndex, 1);
 });
 
-Deno.test("one that is alive elsewhere is not put to an end by a second directory under its id", () => {
-  const leader = settledLeaderOf(VOTERS, 2);
-  const { ready, answer } = askedBy(leader, ROUND);
-  assertEquals([answer.isElsewhere, answer.isAdmitted, ready.persist], [true, false, undefined]);
-  assertEquals(memberOf(leader, 3)?.life, 0);
+Deno.test("a duplicate node id cannot fence off a live member", () => {
+  const leader = createSettledLeader(VOTERS, 2);
+  const { ready, response } = requestRejoin(leader, ROUND);
+  assertEquals([response.isDuplicate, response.isAdmitted, ready.persist], [true, false, undefined]);
+  assertEquals(findMember(leader, 3)?.incarnation, 0);
 });
 
-Deno.test("a newly registered member begins at once, with whatever directory", () => {
-  const leader = settledLeaderOf(VOTERS, 2);
+Deno.test("a newly registered member gets an incarnation without delay", () => {
+  const leader = createSettledLeader(VOTERS, 2);
   leader.changeMembers(1, register(4));
   leader.settle();
-  assertEquals([memberOf(leader, 4)?.life, memberOf(leader, 4)?.admission], [2, 0]);
+  assertEquals([findMember(leader, 4)?.incarnation, findMember(leader, 4)?.admission], [2, 0]);
   acknowledge(leader, 2);
-  assertEquals(askedBy(leader, ROUND, 4).answer.isElsewhere, false);
-  assertEquals([memberOf(leader, 4)?.life, memberOf(leader, 4)?.admission], [3, ROUND]);
+  assertEquals(requestRejoin(leader, ROUND, 4).response.isDuplicate, false);
+  assertEquals([findMember(leader, 4)?.incarnation, findMember(leader, 4)?.admission], [3, ROUND]);
 });
 
-Deno.test("nobody begins anew while another change is under way, or by a leader that has committed nothing yet", () => {
+Deno.test("no incarnation starts during a membership change, or before the leader commits in its term", () => {
   const changing = leaderWithoutThree();
   changing.changeMembers(2, register(4));
   changing.settle();
-  askedBy(changing, ROUND);
-  assertEquals([memberOf(changing, 3)?.admission, changing.view.lastLogIndex], [0, 2]);
+  requestRejoin(changing, ROUND);
+  assertEquals([findMember(changing, 3)?.admission, changing.view.lastLogIndex], [0, 2]);
 
-  const fresh = leaderOf(VOTERS, 2, [noop(1, 1)]);
-  askedBy(fresh, ROUND);
-  assertEquals([memberOf(fresh, 3)?.admission, fresh.view.lastLogIndex], [0, 2]);
+  const fresh = createLeader(VOTERS, 2, [noop(1, 1)]);
+  requestRejoin(fresh, ROUND);
+  assertEquals([findMember(fresh, 3)?.admission, fresh.view.lastLogIndex], [0, 2]);
 });
 
-Deno.test("one of two voters does not begin anew: nobody could commit that, and its directory may come back", () => {
-  const leader = settledLeaderOf([1, 3], 2);
-  // A leader of two soon steps down without the other. The question comes just before, when that one counts as gone.
+Deno.test("one of two voters cannot rejoin: the entry could not commit, and its old disk may return", () => {
+  const leader = createSettledLeader([1, 3], 2);
+  // Send the request after the follower counts as down, but just before the leader steps down.
   for (let passedMs = 0; passedMs <= ELECTION_MAX_MS; passedMs++) {
     leader.wait(1);
     leader.settle();
   }
-  assertEquals(askedBy(leader, ROUND).answer.isElsewhere, false);
+  assertEquals(requestRejoin(leader, ROUND).response.isDuplicate, false);
   assertEquals([leader.view.role, leader.view.lastLogIndex], ["leader", 1]);
 });
 
-Deno.test("one that is no member does not begin, nor does a server that does not lead let anyone", () => {
+Deno.test("a non-member is not admitted, and a non-leader admits no node", () => {
   const leader = leaderWithoutThree();
-  assertEquals([askedBy(leader, ROUND, 9).answer.isAdmitted, leader.view.lastLogIndex], [false, 1]);
+  assertEquals([requestRejoin(leader, ROUND, 9).response.isAdmitted, leader.view.lastLogIndex], [false, 1]);
   const follower = new TestServer(2, VOTERS);
-  assertEquals([askedBy(follower, ROUND).answer.isAdmitted, follower.view.lastLogIndex], [false, 0]);
+  assertEquals([requestRejoin(follower, ROUND).response.isAdmitted, follower.view.lastLogIndex], [false, 0]);
 });
 
-// ------------------------------------------------------------------------------- an earlier life
+// ---------------------------------------------------------------------------------- old incarnations
 
-Deno.test("an earlier life is not listened to, and told that it has forgotten something", () => {
-  const server = knowingServer();
-  server.step({ kind: "message", from: 3, life: 0, message: preVoteRequest(9, 9, 9) });
+Deno.test("an old incarnation is ignored and sent an IncarnationNotice", () => {
+  const server = serverWithRejoinedPeer();
+  server.step({ kind: "message", from: 3, incarnation: 0, message: preVoteRequest(9, 9, 9) });
   const ready = server.settle();
   assertEquals(ready.messages.map(({ to, message }) => [to, message]), [
-    [3, { type: "LifeNotice", term: 1, life: 2, hasForgotten: false }],
+    [3, { type: "IncarnationNotice", term: 1, incarnation: 2, hasLostEntries: false }],
   ]);
-  golden("old-incarnation", eventsOf(ready, "ignored").map(({ reason }) => reason));
+  golden("old-incarnation", findEvents(ready, "ignored").map(({ reason }) => reason));
 });
 
-Deno.test("as long as its new life may yet be gone from the log, nobody is told to forget anything", () => {
-  const server = knowingServer(1);
-  server.step({ kind: "message", from: 3, life: 0, message: preVoteRequest(9, 9, 9) });
+Deno.test("no IncarnationNotice is sent while the new incarnation is uncommitted", () => {
+  const server = serverWithRejoinedPeer(1);
+  server.step({ kind: "message", from: 3, incarnation: 0, message: preVoteRequest(9, 9, 9) });
   assertEquals(server.settle().messages.map(({ message }) => message.type), ["PreVoteResponse"]);
-  server.step({ kind: "message", from: 3, life: 0, message: voteResponse(9) });
-  assertEquals([server.settle().messages, server.view.currentTerm], [[], 1], "its answers count for nothing");
+  server.step({ kind: "message", from: 3, incarnation: 0, message: voteResponse(9) });
+  assertEquals([server.settle().messages, server.view.currentTerm], [[], 1], "its responses are ignored");
   const message = appendRequest({ term: 2, prevLogIndex: 1, prevLogTerm: 1, entries: [noop(2, 2)] });
-  server.step({ kind: "message", from: 3, life: 0, message });
-  assertEquals(sentOf(server.settle(), "LifeNotice"), []);
-  assertEquals([server.view.leader, memberOf(server, 3)?.life], [3, 0], "but it may lead");
+  server.step({ kind: "message", from: 3, incarnation: 0, message });
+  assertEquals(findSent(server.settle(), "IncarnationNotice"), []);
+  assertEquals(
+    [server.view.leader, findMember(server, 3)?.incarnation],
+    [3, 0],
+    "it may still become leader",
+  );
 });
 
-Deno.test("a server whose own log has a later life of it does not stand, and asks to begin anew", () => {
-  const begun = (member: Member) => member.id === 3 ? { ...member, life: 2, admission: ROUND } : member;
-  for (const [life, role] of [[0, "rejoining"], [2, "preCandidate"]] as const) {
+Deno.test("a server whose log holds a later incarnation of itself rejoins instead of campaigning", () => {
+  const withNewIncarnation = (member: Member) =>
+    member.id === 3 ? { ...member, incarnation: 2, admission: ROUND } : member;
+  for (const [incarnation, role] of [[0, "rejoining"], [2, "preCandidate"]] as const) {
     const server = new TestServer(3, VOTERS, {
-      entries: [noop(1, 1), membersEntry(2, 1, VOTERS, [], begun)],
-      hardState: { currentTerm: 1, votedFor: 0, life },
+      entries: [noop(1, 1), configurationEntry(2, 1, VOTERS, [], withNewIncarnation)],
+      hardState: { currentTerm: 1, votedFor: 0, incarnation },
     });
     server.wait(2 * ELECTION_MAX_MS);
-    assertEquals(server.view.role, role, `life ${life}`);
+    assertEquals(server.view.role, role, `incarnation ${incarnation}`);
   }
 });
 
-Deno.test("votes count in the life that the log has of the voter, and in no other", () => {
-  for (const [life, role] of [[0, "candidate"], [7, "candidate"], [2, "leader"]] as const) {
-    const server = knowingServer();
+Deno.test("a vote counts only if the voter's incarnation matches the log", () => {
+  for (const [incarnation, role] of [[0, "candidate"], [7, "candidate"], [2, "leader"]] as const) {
+    const server = serverWithRejoinedPeer();
     server.wait(2 * ELECTION_MAX_MS);
     server.settle();
-    const answer = (message: PeerMessage) => {
-      server.step({ kind: "message", from: 3, life: 2, message });
+    const respond = (message: PeerMessage) => {
+      server.step({ kind: "message", from: 3, incarnation: 2, message });
       server.settle();
     };
-    answer({
+    respond({
       type: "PreVoteResponse",
       term: 1,
       requestTerm: 2,
       voteGranted: true,
-      refusal: "none",
+      rejection: "none",
       configurationIndex: 2,
     });
     assertEquals(server.view.role, "candidate");
-    server.step({ kind: "message", from: 3, life, message: voteResponse(2) });
+    server.step({ kind: "message", from: 3, incarnation, message: voteResponse(2) });
     server.settle();
-    assertEquals(server.view.role, role, `life ${life}`);
+    assertEquals(server.view.role, role, `incarnation ${incarnation}`);
   }
 });
 
-Deno.test("a server whose log is behind does what a later life asks", () => {
+Deno.test("a lagging server accepts requests from a later incarnation", () => {
   const server = new TestServer(1, VOTERS, {
     entries: [noop(1, 1)],
     hardState: { currentTerm: 1, votedFor: 0 },
   });
   const message = appendRequest({ term: 2, prevLogIndex: 1, prevLogTerm: 1, entries: [noop(2, 2)] });
-  server.step({ kind: "message", from: 3, life: 2, message });
+  server.step({ kind: "message", from: 3, incarnation: 2, message });
   server.settle();
   assertEquals([server.view.leader, server.view.lastLogIndex], [3, 2]);
 });
 
-Deno.test("whoever hears that it has begun anew since takes no part any more, and asks; a notice of before says nothing", () => {
+Deno.test("an IncarnationNotice makes a server rejoin, unless it is stale or from a non-member", () => {
   const notice = (
-    life: number,
-    hasForgotten = false,
-  ) => ({ type: "LifeNotice", term: 1, life, hasForgotten } as const);
-  const hardState = { currentTerm: 1, votedFor: 0, life: 5 };
+    incarnation: number,
+    hasLostEntries = false,
+  ) => ({ type: "IncarnationNotice", term: 1, incarnation, hasLostEntries } as const);
+  const hardState = { currentTerm: 1, votedFor: 0, incarnation: 5 };
   const entries = [noop(1, 1)];
   for (
     const [message, role] of [
@@ -296,31 +303,35 @@ Deno.test("whoever hears that it has begun anew since takes no part any more, an
     const server = new TestServer(1, VOTERS, { hardState, entries });
     const ready = server.receiveDurably(2, message);
     assertEquals(server.view.role, role, JSON.stringify(message));
-    assertEquals(eventsOf(ready, "superseded").length, role === "follower" ? 0 : 1);
+    assertEquals(findEvents(ready, "superseded").length, role === "follower" ? 0 : 1);
     assertEquals(server.receiveDurably(9, notice(99)).events.length > 0, true);
   }
   const server = new TestServer(1, VOTERS, { hardState, entries });
-  golden("non-member", eventsOf(server.receiveDurably(9, notice(99)), "ignored").map(({ reason }) => reason));
+  golden(
+    "non-member",
+    findEvents(server.receiveDurably(9, notice(99)), "ignored").map(({ reason }) => reason),
+  );
 });
 
-Deno.test("a directory older than the membership of its leader is told by that one all the same", () => {
+Deno.test("a server accepts an IncarnationNotice from a leader that is missing from its old configuration", () => {
   const server = new TestServer(1, VOTERS, {
     entries: [noop(1, 1)],
     hardState: { currentTerm: 1, votedFor: 0 },
   });
   server.receiveDurably(9, appendRequest({ term: 2, prevLogIndex: 5, prevLogTerm: 2, leaderCommit: 5 }));
   assertEquals(server.view.leader, 9);
-  server.receiveDurably(9, { type: "LifeNotice", term: 2, life: 4, hasForgotten: false });
+  server.receiveDurably(9, { type: "IncarnationNotice", term: 2, incarnation: 4, hasLostEntries: false });
   assertEquals(server.view.role, "rejoining");
 });
 
-Deno.test("who has begun anew stands for election when its log has the entry with which it did, and not before", () => {
-  const begun = (member: Member) => member.id === 1 ? { ...member, life: 2, admission: ROUND } : member;
-  const entry = membersEntry(2, 2, VOTERS, [], begun);
+Deno.test("a rejoined node campaigns only once its log contains its incarnation's entry", () => {
+  const withNewIncarnation = (member: Member) =>
+    member.id === 1 ? { ...member, incarnation: 2, admission: ROUND } : member;
+  const entry = configurationEntry(2, 2, VOTERS, [], withNewIncarnation);
   for (
     const [entries, role] of [[[noop(1, 1)], "follower"], [[noop(1, 1), entry], "preCandidate"]] as const
   ) {
-    const hardState = { currentTerm: 2, votedFor: 2, life: 2 };
+    const hardState = { currentTerm: 2, votedFor: 2, incarnation: 2 };
     const server = new TestServer(1, VOTERS, { entries: [...entries], hardState });
     server.wait(2 * ELECTION_MAX_MS);
     server.settle();
@@ -328,29 +339,39 @@ Deno.test("who has begun anew stands for election when its log has the entry wit
   }
 });
 
-// -------------------------------------------------------------------------- rolled back within a life
+// ------------------------------------------------------------------------------------- disk rollback
 
-Deno.test("a follower that lacks what it has acknowledged is told so, but not for an answer that may be of before", () => {
-  const leader = settledLeaderOf(VOTERS, 2);
+Deno.test("a follower that lost acknowledged entries is notified only after a new round confirms it", () => {
+  const leader = createSettledLeader(VOTERS, 2);
   leader.propose(1);
   leader.settle();
   acknowledge(leader, 3);
-  const roundOf = () => leader.view.part.name === "leader" ? leader.view.part.reads.round : 0;
-  const lacks = (readRound: number) =>
+  const currentRound = () => leader.view.roleState.name === "leader" ? leader.view.roleState.reads.round : 0;
+  const rejectAppend = (readRound: number) =>
     leader.receiveDurably(
       3,
       appendResponse({ term: 2, success: false, prevLogIndex: 2, conflictIndex: 2, readRound }),
     );
-  const before = roundOf();
-  for (let copies = 0; copies < 3; copies++) assertEquals(sentOf(lacks(before), "LifeNotice"), []);
-  assertEquals(roundOf(), before + 1, "it is asked once more");
-  const ready = lacks(before + 1);
-  assertEquals(sentOf(ready, "LifeNotice").map(({ to, message }) => [to, message.hasForgotten]), [[3, true]]);
-  assertEquals(eventsOf(ready, "forgetful"), [{ kind: "forgetful", node: 3, matchIndex: 2, lackedIndex: 2 }]);
+  const before = currentRound();
+  for (let copies = 0; copies < 3; copies++) {
+    assertEquals(findSent(rejectAppend(before), "IncarnationNotice"), []);
+  }
+  assertEquals(currentRound(), before + 1, "exactly one new round starts");
+  const ready = rejectAppend(before + 1);
+  assertEquals(findSent(ready, "IncarnationNotice").map(({ to, message }) => [to, message.hasLostEntries]), [[
+    3,
+    true,
+  ]]);
+  assertEquals(findEvents(ready, "followerLostEntries"), [{
+    kind: "followerLostEntries",
+    node: 3,
+    matchIndex: 2,
+    missingIndex: 2,
+  }]);
 });
 
-Deno.test("a follower that has an entry of an older term again, where it had acknowledged another, is told so too", () => {
-  const leader = settledLeaderOf(VOTERS, 2);
+Deno.test("a follower is notified if an acknowledged entry reverts to an older term", () => {
+  const leader = createSettledLeader(VOTERS, 2);
   leader.propose(1);
   leader.settle();
   acknowledge(leader, 3);
@@ -358,15 +379,22 @@ Deno.test("a follower that has an entry of an older term again, where it had ack
   leader.settle();
   const noticesAfterTwoRounds = (prevLogIndex: number) =>
     [1, 2].flatMap(() => {
-      const readRound = leader.view.part.name === "leader" ? leader.view.part.reads.round : 0;
-      const refusal = { term: 2, success: false, prevLogIndex, conflictTerm: 1, conflictIndex: 1, readRound };
-      return sentOf(leader.receiveDurably(3, appendResponse(refusal)), "LifeNotice");
+      const readRound = leader.view.roleState.name === "leader" ? leader.view.roleState.reads.round : 0;
+      const rejection = {
+        term: 2,
+        success: false,
+        prevLogIndex,
+        conflictTerm: 1,
+        conflictIndex: 1,
+        readRound,
+      };
+      return findSent(leader.receiveDurably(3, appendResponse(rejection)), "IncarnationNotice");
     });
   assertEquals(noticesAfterTwoRounds(3), [], "it has never acknowledged entry 3");
-  assertEquals(noticesAfterTwoRounds(2).map(({ to, message }) => [to, message.hasForgotten]), [[3, true]]);
+  assertEquals(noticesAfterTwoRounds(2).map(({ to, message }) => [to, message.hasLostEntries]), [[3, true]]);
 });
 
-// --------------------------------------------------------------------------------------- the cluster
+// ------------------------------------------------------------------------------------------- cluster
 
 function settledCluster(size: number): TestCluster {
   const cluster = new TestCluster(size);
@@ -376,35 +404,42 @@ function settledCluster(size: number): TestCluster {
   return cluster;
 }
 
-Deno.test("from the registration to the vote: a node with an empty disk begins, catches up and becomes a voter by itself", () => {
+Deno.test("a registered node with an empty disk joins, catches up and is promoted automatically", () => {
   const cluster = settledCluster(3);
   const leader = cluster.server(1);
-  const four = cluster.add(4, { recall: "new" });
+  const four = cluster.add(4, { diskState: "empty" });
   cluster.wait(2 * HEARTBEAT_MS);
   assertEquals(four.view.role, "rejoining", "it is not registered");
   cluster.change(1, register(4));
   cluster.wait(10 * HEARTBEAT_MS);
-  assertEquals([shown(leader.view.committedConfiguration), four.view.role], ["1 2 3 4", "follower"]);
-  assertEquals([four.log, four.disk.recall, four.view.life], [
+  assertEquals([formatMemberIds(leader.view.committedConfiguration), four.view.role], [
+    "1 2 3 4",
+    "follower",
+  ]);
+  assertEquals([four.log, four.disk.diskState, four.view.incarnation], [
     leader.log,
-    "whole",
-    memberOf(leader, 4)?.life,
+    "intact",
+    findMember(leader, 4)?.incarnation,
   ]);
 });
 
-Deno.test("a replaced disk costs no election, and no answer of one that is gone", () => {
+Deno.test("replacing a disk causes no election and works while another member is down", () => {
   const cluster = settledCluster(5);
   const { currentTerm } = cluster.server(1).view;
   cluster.crash(5);
   cluster.wait(ELECTION_MAX_MS);
   cluster.wipe(4);
   cluster.wait(2 * ELECTION_MAX_MS);
-  const { role, life, lastLogIndex } = cluster.server(4).view;
-  assertEquals([role, life > 0, lastLogIndex], ["follower", true, cluster.server(1).view.lastLogIndex]);
+  const { role, incarnation, lastLogIndex } = cluster.server(4).view;
+  assertEquals([role, incarnation > 0, lastLogIndex], [
+    "follower",
+    true,
+    cluster.server(1).view.lastLogIndex,
+  ]);
   assertEquals([cluster.leaders, cluster.server(1).view.currentTerm], [[1], currentTerm]);
 });
 
-Deno.test("the old directory of a node that has begun anew elects nobody, and the node begins anew once more", () => {
+Deno.test("an old incarnation's directory cannot help elect a leader, and must rejoin", () => {
   const cluster = settledCluster(3);
   const three = cluster.server(3);
   const old = { ...three.disk, entries: [...three.disk.entries] };
@@ -428,7 +463,7 @@ Deno.test("the old directory of a node that has begun anew elects nobody, and th
   assertEquals(three.view.lastLogIndex >= committed, true);
 });
 
-Deno.test("a follower whose disk was rolled back begins anew, also under a leader that has nothing to write", () => {
+Deno.test("a follower with a rolled-back disk rejoins even if the leader is idle", () => {
   const cluster = settledCluster(3);
   const three = cluster.server(3);
   const old = { ...three.disk, entries: [...three.disk.entries] };
@@ -437,12 +472,16 @@ Deno.test("a follower whose disk was rolled back begins anew, also under a leade
   three.disk = old;
   cluster.restart(3);
   cluster.wait(4 * ELECTION_MAX_MS);
-  const { role, life, lastLogIndex } = three.view;
-  assertEquals([role, life > 0, lastLogIndex], ["follower", true, cluster.server(1).view.lastLogIndex]);
+  const { role, incarnation, lastLogIndex } = three.view;
+  assertEquals([role, incarnation > 0, lastLogIndex], [
+    "follower",
+    true,
+    cluster.server(1).view.lastLogIndex,
+  ]);
   assertEquals(cluster.leaders, [1]);
 });
 
-Deno.test("a removed member that is registered again begins anew with its old directory", () => {
+Deno.test("a re-registered member rejoins with its old directory", () => {
   const cluster = settledCluster(3);
   cluster.change(1, deregister(3));
   cluster.wait(2 * HEARTBEAT_MS);
@@ -450,33 +489,37 @@ Deno.test("a removed member that is registered again begins anew with its old di
   cluster.change(1, register(3));
   cluster.restart(3);
   cluster.wait(4 * ELECTION_MAX_MS);
-  const { role, life } = cluster.server(3).view;
-  assertEquals([shown(cluster.server(1).view.committedConfiguration), role, life > 0], [
+  const { role, incarnation } = cluster.server(3).view;
+  assertEquals([formatMemberIds(cluster.server(1).view.committedConfiguration), role, incarnation > 0], [
     "1 2 3",
     "follower",
     true,
   ]);
 });
 
-Deno.test("one that is told of a life after its removal forgets that removal: the next has to be committed too", () => {
+Deno.test("a new incarnation clears an earlier removal, so the next removal must commit too", () => {
   const server = new TestServer(4, [1, 2, 3, 4]);
-  const removal = appendRequest({ term: 1, entries: [membersEntry(1, 1, VOTERS)], leaderCommit: 1 });
+  const removal = appendRequest({ term: 1, entries: [configurationEntry(1, 1, VOTERS)], leaderCommit: 1 });
   server.receiveDurably(1, removal);
-  server.receiveDurably(1, { type: "LifeNotice", term: 1, life: 2, hasForgotten: false });
-  const { part } = server.view;
-  assert(part.name === "rejoining");
-  const { round } = part;
-  const begun = (member: Member) => member.id === 4 ? { ...member, life: 3, admission: round } : member;
-  const committed = membersAt(3, 1, VOTERS, [4]);
-  const configurations = [{ ...committed, members: committed.members.map(begun) }];
-  server.receiveDurably(1, rejoinResponse({ term: 1, round, isAdmitted: true, life: 3, configurations }));
+  server.receiveDurably(1, { type: "IncarnationNotice", term: 1, incarnation: 2, hasLostEntries: false });
+  const { roleState } = server.view;
+  assert(roleState.name === "rejoining");
+  const { round } = roleState;
+  const withNewIncarnation = (member: Member) =>
+    member.id === 4 ? { ...member, incarnation: 3, admission: round } : member;
+  const committed = configurationAt(3, 1, VOTERS, [4]);
+  const configurations = [{ ...committed, members: committed.members.map(withNewIncarnation) }];
+  server.receiveDurably(
+    1,
+    rejoinResponse({ term: 1, round, isAdmitted: true, incarnation: 3, configurations }),
+  );
   const entries = [
-    membersEntry(2, 1, VOTERS, [4]),
-    membersEntry(3, 1, VOTERS, [4], begun),
-    membersEntry(4, 1, VOTERS),
+    configurationEntry(2, 1, VOTERS, [4]),
+    configurationEntry(3, 1, VOTERS, [4], withNewIncarnation),
+    configurationEntry(4, 1, VOTERS),
   ];
   server.receiveDurably(1, { ...removal, prevLogIndex: 1, prevLogTerm: 1, entries, leaderCommit: 3 });
-  assertEquals([server.view.life, server.view.lastLogIndex], [3, 4]);
+  assertEquals([server.view.incarnation, server.view.lastLogIndex], [3, 4]);
   for (let timeouts = 0; timeouts < 3; timeouts++) server.wait(ELECTION_MAX_MS);
-  assertEquals(eventsOf(server.settle(), "removed"), []);
+  assertEquals(findEvents(server.settle(), "removed"), []);
 });

@@ -1,83 +1,85 @@
 /**
- * A server that knows that the end of its log is gone. Its storage calls that "lost"
+ * A server that has lost the tail of its log, which storage reports as "damaged"
  * (docs/internals/design/storage.md).
  */
 import { assertEquals } from "@std/assert";
-import type { Recall } from "../../../src/raft/mod.ts";
-import { Forgetful, MOVED, toldOf } from "../forgetful.ts";
-import { ELECTION_MAX_MS, membersOf } from "../harness.ts";
-import { membersAt } from "../members.ts";
+import type { DiskState } from "../../../src/raft/mod.ts";
+import { collectEvents, POPULATED_DISK, RejoinFixture } from "./fixture.ts";
+import { ELECTION_MAX_MS, initialConfiguration } from "../harness.ts";
+import { configurationAt } from "../members.ts";
 import { logOf, rejoinRequest } from "../messages.ts";
 
-Deno.test("a node that knows that its whole log is gone begins no cluster, and lets no other begin one", () => {
+Deno.test("a node that lost its whole log neither bootstraps a cluster nor lets its peers do so", () => {
   for (const isNewCluster of [false, true]) {
-    const node = new Forgetful("lost", { isNewCluster });
-    const answer = () => [2, 3].forEach((from) => node.answer(from, 0, "new"));
-    assertEquals(toldOf("rejoinImpossible", node, answer).length, 1);
+    const node = new RejoinFixture("damaged", { isNewCluster });
+    const respond = () => [2, 3].forEach((from) => node.respond(from, 0, "empty"));
+    assertEquals(collectEvents("rejoinImpossible", node, respond).length, 1);
     assertEquals([node.view.role, node.persisted], ["rejoining", []]);
-    const [told] = node.receive(2, rejoinRequest({ term: 0, round: 5 }));
-    assertEquals(told?.type === "RejoinResponse" && told.recall, "lost");
-    node.beginLife(2, 5, 3);
+    const [response] = node.receive(2, rejoinRequest({ term: 0, round: 5 }));
+    assertEquals(response?.type === "RejoinResponse" && response.diskState, "damaged");
+    node.admit(2, 5, 3);
     assertEquals(node.view.role, "follower");
   }
 });
 
-Deno.test("a node alone that lacks the end of its log gives up, unless the cluster has grown and lets it begin anew", () => {
-  const options = { ...MOVED, voters: [1] };
-  const alone = new Forgetful("lost", options);
-  assertEquals(toldOf("rejoinImpossible", alone, () => {}).length, 1);
+Deno.test("a single node with a missing tail gives up, unless the cluster has grown and admits it", () => {
+  const options = { ...POPULATED_DISK, voters: [1] };
+  const alone = new RejoinFixture("damaged", options);
+  assertEquals(collectEvents("rejoinImpossible", alone, () => {}).length, 1);
   assertEquals([alone.view.role, alone.persisted], ["rejoining", []]);
 
-  const grown = new Forgetful("lost", options);
-  const configurations = [{ ...membersOf([1, 2, 3]), index: 3, term: 2 }];
-  const answer = () => [2, 3].forEach((from) => grown.answer(from, 2, "whole", { configurations }));
-  answer();
-  assertEquals(toldOf("rejoinImpossible", grown, answer), []);
-  grown.beginLife(2, 2, 4, configurations[0]);
+  const grown = new RejoinFixture("damaged", options);
+  const configurations = [{ ...initialConfiguration([1, 2, 3]), index: 3, term: 2 }];
+  const respond = () => [2, 3].forEach((from) => grown.respond(from, 2, "intact", { configurations }));
+  respond();
+  assertEquals(collectEvents("rejoinImpossible", grown, respond), []);
+  grown.admit(2, 2, 4, configurations[0]);
   assertEquals(grown.view.role, "follower");
 });
 
-Deno.test("a node that lacks the end of its log tells the others that they cannot count on it", () => {
-  const node = new Forgetful("lost", MOVED);
-  const [told] = node.receive(2, rejoinRequest({ term: 0, round: 5 }));
-  assertEquals(told?.type === "RejoinResponse" && told.recall, "lost");
+Deno.test("a node with a missing tail reports its disk as damaged", () => {
+  const node = new RejoinFixture("damaged", POPULATED_DISK);
+  const [response] = node.receive(2, rejoinRequest({ term: 0, round: 5 }));
+  assertEquals(response?.type === "RejoinResponse" && response.diskState, "damaged");
 });
 
-Deno.test("it never goes on with its files: it waits for a majority without it, or gives up", () => {
-  const cases: readonly (readonly [others: readonly Recall[], without?: readonly number[]])[] = [
-    [["whole"], []],
-    [["lost"], [2]],
-    [["copied", "copied"]],
-    [["copied", "lost"], [3]],
-    [["whole", "new"], [3]],
-    [["lost", "lost"], [2, 3]],
-    [["copied", "copied", "lost"], [4]],
-    [["copied", "copied", "copied", "lost"]],
-    [["copied", "copied", "lost", "lost"], [4, 5]],
+Deno.test("a node with a missing tail never resumes from its files: it waits for a quorum of peers or gives up", () => {
+  const cases: readonly (readonly [others: readonly DiskState[], without?: readonly number[]])[] = [
+    [["intact"], []],
+    [["damaged"], [2]],
+    [["restored", "restored"]],
+    [["restored", "damaged"], [3]],
+    [["intact", "empty"], [3]],
+    [["damaged", "damaged"], [2, 3]],
+    [["restored", "restored", "damaged"], [4]],
+    [["restored", "restored", "restored", "damaged"]],
+    [["restored", "restored", "damaged", "damaged"], [4, 5]],
   ];
   for (const [others, without] of cases) {
     const voters = [1, ...others.map((_, at) => at + 2)];
-    const node = new Forgetful("lost", { ...MOVED, voters });
-    const answer = () =>
-      others.forEach((recall, at) => {
+    const node = new RejoinFixture("damaged", { ...POPULATED_DISK, voters });
+    const respond = () =>
+      others.forEach((diskState, at) => {
         const earlier = node.events;
-        node.answer(at + 2, 2, recall, { configurations: [membersOf(voters)] });
+        node.respond(at + 2, 2, diskState, { configurations: [initialConfiguration(voters)] });
         node.events.unshift(...earlier);
       });
-    const expected = without === undefined ? [] : [{ kind: "rejoinImpossible", recall: "lost", without }];
-    assertEquals(toldOf("rejoinImpossible", node, answer), expected, others.join());
+    const expected = without === undefined
+      ? []
+      : [{ kind: "rejoinImpossible", diskState: "damaged", without }];
+    assertEquals(collectEvents("rejoinImpossible", node, respond), expected, others.join());
     assertEquals([node.view.role, node.persisted], ["rejoining", []]);
   }
 });
 
-Deno.test("a lone voter that lacks the end of its log does not go on beside its learner, and names it", () => {
+Deno.test("a sole voter with a missing tail reports its learner and does not resume", () => {
   for (const commitIndex of [0, 4]) {
-    const configuration = membersAt(1, 1, [1], [2]);
-    const node = new Forgetful("lost", { configuration, entries: logOf(1, 1) });
+    const configuration = configurationAt(1, 1, [1], [2]);
+    const node = new RejoinFixture("damaged", { configuration, entries: logOf(1, 1) });
     node.receive(2, rejoinRequest({ term: 0, round: 5 }));
     node.wait(20 * ELECTION_MAX_MS);
-    assertEquals(node.events, [{ kind: "notAlone", recall: "lost", by: [2] }]);
-    node.answer(2, 1, "whole", { commitIndex, commitTerm: 1, lastLogIndex: 4, lastLogTerm: 1 });
+    assertEquals(node.events, [{ kind: "unknownPeers", diskState: "damaged", by: [2] }]);
+    node.respond(2, 1, "intact", { commitIndex, commitTerm: 1, lastLogIndex: 4, lastLogTerm: 1 });
     node.wait(20 * ELECTION_MAX_MS);
     assertEquals([node.view.role, node.persisted], ["rejoining", []]);
   }

@@ -1,4 +1,4 @@
-/** A cluster all of whose directories were copied or restored (src/raft/rejoin/moved_cluster.ts): what any of them has is not lost. */
+/** A fully restored cluster keeps the writes that any of its directories contains. */
 import { assert, assertEquals } from "@std/assert";
 import { TestCluster } from "../cluster.ts";
 import { ELECTION_MAX_MS, type TestServer } from "../harness.ts";
@@ -12,36 +12,36 @@ function textsOf(server: TestServer): string[] {
   return texts;
 }
 
-/** Ends all nodes, and starts them from these disks: but for those of `unmoved`, the files are others than they wrote. */
+/** Restarts all nodes from `disks`, which are marked as restored except for the nodes in `unmoved`. */
 function restore(cluster: TestCluster, disks: readonly Disk[], unmoved: readonly number[] = []): void {
   for (const server of cluster.alive) cluster.crash(server.id);
   for (const [at, disk] of disks.entries()) {
-    const recall = unmoved.includes(at + 1) ? "whole" : "copied";
-    cluster.server(at + 1).disk = { ...structuredClone(disk), recall };
+    const diskState = unmoved.includes(at + 1) ? "intact" : "restored";
+    cluster.server(at + 1).disk = { ...structuredClone(disk), diskState };
     cluster.restart(at + 1);
   }
 }
 
-Deno.test("backups that were made one after the other, while the cluster served, make a cluster again", () => {
+Deno.test("a cluster recovers from live backups taken one node at a time", () => {
   for (const size of [2, 3, 4, 5]) {
     const cluster = new TestCluster(size);
     cluster.elect(1);
     const backups: Disk[] = [];
     for (let id = 1; id <= size; id++) {
       cluster.commit(1, id, `write ${id}`);
-      cluster.wait(2_000); // so that all know what is committed
+      cluster.wait(2_000); // propagate the commit index
       backups.push(structuredClone(cluster.server(id).disk));
     }
     restore(cluster, backups);
     cluster.wait(20 * ELECTION_MAX_MS);
     const [leader] = cluster.leaders;
-    assert(leader !== undefined, `of ${size} nodes nobody leads`);
+    assert(leader !== undefined, `no leader among ${size} nodes`);
     const all = backups.map((_, at) => `write ${at + 1}`);
     for (const server of cluster.alive) assertEquals(textsOf(server), all, `node ${server.id} of ${size}`);
   }
 });
 
-Deno.test("a write that one directory has is not lost because another was restored from an older backup", () => {
+Deno.test("a write in one directory survives although another is restored from an older backup", () => {
   for (const unmoved of [[], [3]]) {
     const cluster = new TestCluster(3);
     cluster.elect(1);
@@ -49,21 +49,21 @@ Deno.test("a write that one directory has is not lost because another was restor
     cluster.wait(2_000);
     const backup = structuredClone(cluster.server(1).disk);
     cluster.partition([1, 2]);
-    cluster.commit(1, 2, "answered");
+    cluster.commit(1, 2, "acknowledged");
     assertEquals(cluster.server(1).view.commitIndex, cluster.server(1).view.lastLogIndex);
     restore(cluster, [backup, cluster.server(2).disk, cluster.server(3).disk], unmoved);
     cluster.heal();
     while (cluster.alive.some(({ view }) => view.role === "rejoining")) cluster.wait(5);
 
-    // The one that has it is gone for a while.
+    // Isolate the only node that has the write.
     cluster.partition([1, 3]);
     cluster.wait(5 * ELECTION_MAX_MS);
-    assertEquals(cluster.leaders, [], "they would lead without it");
-    cluster.restart(1); // it knows after a crash, too, what it owes
+    assertEquals(cluster.leaders, [], "an election now would lose the write");
+    cluster.restart(1); // requiredLogEnd must survive a crash
     cluster.wait(5 * ELECTION_MAX_MS);
     assertEquals(cluster.leaders, []);
     cluster.heal();
     cluster.wait(20 * ELECTION_MAX_MS);
-    for (const server of cluster.alive) assertEquals(textsOf(server), ["before", "answered"]);
+    for (const server of cluster.alive) assertEquals(textsOf(server), ["before", "acknowledged"]);
   }
 });

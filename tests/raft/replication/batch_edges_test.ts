@@ -1,4 +1,4 @@
-/** As many entries at once as fit into a message, one less, one more, and several times as many (src/raft/replication/appends.ts). */
+/** Boundary tests for the maximum number of entries per message. */
 import { assert, assertEquals } from "@std/assert";
 import { encodePacket, MAX_ENTRIES_PER_MESSAGE } from "../../../packraft/mod.ts";
 import { TestCluster } from "../cluster.ts";
@@ -8,7 +8,7 @@ const ENVELOPE = {
   clusterUid: "",
   from: 1,
   to: 2,
-  life: 0,
+  incarnation: 0,
   luid: "l",
   host: "h",
   peerPort: 1,
@@ -18,7 +18,7 @@ const ENVELOPE = {
 };
 
 for (const count of [-1, 0, 1, MAX_ENTRIES_PER_MESSAGE + 2].map((more) => MAX_ENTRIES_PER_MESSAGE + more)) {
-  Deno.test(`${count} entries that are proposed at once arrive as they are, in messages that can be sent`, () => {
+  Deno.test(`${count} entries proposed together are replicated intact, in encodable messages`, () => {
     const cluster = new TestCluster(
       3,
       () => ({ maxAppendBytes: 100_000_000, maxInflightBytes: 1_000_000_000 }),

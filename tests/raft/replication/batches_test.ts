@@ -1,11 +1,11 @@
-/** Several commands as one entry: it takes as many indexes, and nobody parts it. */
+/** A batch is one entry that holds several commands. It spans one index per command and is never split. */
 import { assert, assertEquals } from "@std/assert";
 import { ByteArena } from "../../../packraft/mod.ts";
 import { BatchWriter } from "../../../packraft/messages/batches.ts";
 import type { Entry } from "../../../src/raft/mod.ts";
 import { TestCluster } from "../cluster.ts";
 import { TestServer } from "../harness.ts";
-import { appendRequest, appendResponse, command, eventsOf, sentOf } from "../messages.ts";
+import { appendRequest, appendResponse, command, findEvents, findSent } from "../messages.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/batches.golden" with { type: "text" };
 
@@ -19,7 +19,7 @@ function propose(server: TestServer, token: number, count: number): void {
   server.step({ kind: "propose", proposals: [{ token, count, data: new Uint8Array(count * 5) }] });
 }
 
-Deno.test("a batch takes as many indexes as it has commands, on every server", () => {
+Deno.test("a batch spans one index per command on every server", () => {
   const cluster = new TestCluster(3);
   const leader = cluster.elect(1);
   cluster.heartbeat(1);
@@ -38,25 +38,25 @@ Deno.test("a batch takes as many indexes as it has commands, on every server", (
   }
 });
 
-Deno.test("a follower acknowledges a batch up to its end, and has it once however often it comes", () => {
+Deno.test("a follower acknowledges a batch's last index and ignores duplicates", () => {
   const follower = new TestServer(2, [1, 2, 3]);
   const entries = [batch(1, 1, 3), batch(4, 1, 2)];
   for (let time = 0; time < 2; time++) {
     const ready = follower.receiveDurably(1, appendRequest({ term: 1, entries, leaderCommit: 3 }));
-    assertEquals(sentOf(ready, "AppendEntriesResponse")[0]?.message.matchIndex, 5);
+    assertEquals(findSent(ready, "AppendEntriesResponse")[0]?.message.matchIndex, 5);
     assertEquals([follower.log, follower.view.lastApplied], [entries, 3]);
   }
 });
 
-Deno.test("what would part a batch is refused: a leader that has its index and term has all of it", () => {
+Deno.test("a request that would split a batch is ignored", () => {
   const follower = new TestServer(2, [1, 2, 3], { entries: [batch(1, 1, 4)] });
-  const parting = appendRequest({ term: 2, prevLogIndex: 2, prevLogTerm: 1, entries: [command(3, 2)] });
-  const ready = follower.receiveDurably(1, parting);
-  golden("split-batch", String(eventsOf(ready, "ignored")[0]?.reason));
+  const splitting = appendRequest({ term: 2, prevLogIndex: 2, prevLogTerm: 1, entries: [command(3, 2)] });
+  const ready = follower.receiveDurably(1, splitting);
+  golden("split-batch", String(findEvents(ready, "ignored")[0]?.reason));
   assertEquals(follower.log, [batch(1, 1, 4)]);
 });
 
-Deno.test("a leader commits whole batches, whatever a damaged acknowledgement says", () => {
+Deno.test("a corrupt acknowledgement cannot commit part of a batch", () => {
   const cluster = new TestCluster(3);
   const leader = cluster.elect(1);
   cluster.heartbeat(1);
@@ -68,29 +68,29 @@ Deno.test("a leader commits whole batches, whatever a damaged acknowledgement sa
   assertEquals(leader.view.commitIndex, 5);
 });
 
-Deno.test("a leader goes back to the beginning of a batch where a follower's log ends within it", () => {
+Deno.test("a conflict hint inside a batch resends the whole batch", () => {
   const cluster = new TestCluster(3);
   const leader = cluster.elect(1);
   cluster.heartbeat(1);
   propose(leader, 1, 6);
   leader.settle();
-  const refusal = { success: false, prevLogIndex: 7, conflictIndex: 4 };
-  const ready = leader.receiveDurably(3, appendResponse({ term: 1, ...refusal }));
-  const [sent] = sentOf(ready, "AppendEntriesRequest").filter(({ to }) => to === 3);
+  const rejection = { success: false, prevLogIndex: 7, conflictIndex: 4 };
+  const ready = leader.receiveDurably(3, appendResponse({ term: 1, ...rejection }));
+  const [sent] = findSent(ready, "AppendEntriesRequest").filter(({ to }) => to === 3);
   assertEquals([sent?.message.prevLogIndex, sent?.message.entries[0]?.index], [1, 2]);
 });
 
-Deno.test("more commands than there are bytes are no batch", () => {
+Deno.test("a batch that claims more commands than bytes is ignored", () => {
   const follower = new TestServer(2, [1, 2, 3]);
   const entries = [{ ...batch(1, 1, 3), count: 60_000 }];
   const ready = follower.receiveDurably(1, appendRequest({ term: 1, entries }));
-  golden("impossible-count", String(eventsOf(ready, "ignored")[0]?.reason));
+  golden("impossible-count", String(findEvents(ready, "ignored")[0]?.reason));
 });
 
-Deno.test("BatchWriter gives a single command without a length, and memory of its own to each entry", () => {
+Deno.test("BatchWriter omits the length prefix of a single command and gives each entry its own memory", () => {
   const [writer, arena] = [new BatchWriter(), new ByteArena()];
   writer.begin().u8(1);
-  writer.begin().u8(2); // the one before was never ended
+  writer.begin().u8(2); // discards the unfinished command
   assertEquals(writer.end(), 1);
   const first = writer.take(arena);
   assertEquals(first, { data: Uint8Array.of(2) });

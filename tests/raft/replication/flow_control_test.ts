@@ -1,14 +1,14 @@
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
 import type { Ready } from "../../../src/raft/mod.ts";
 import { type Packet, TestCluster } from "../cluster.ts";
-import { acknowledge, HEARTBEAT_MS, leaderOf, type TestServer } from "../harness.ts";
-import { appendResponse, assertReady, logOf, sentOf } from "../messages.ts";
+import { acknowledge, createLeader, HEARTBEAT_MS, type TestServer } from "../harness.ts";
+import { appendResponse, assertReady, findSent, logOf } from "../messages.ts";
 
 const VOTERS = [1, 2, 3];
 
-/** A leader in term 1 whose follower 2 has its no-op, so that it is in `replicate`. */
-function leaderInPipeline(options: Parameters<typeof leaderOf>[3] = {}): TestServer {
-  const leader = leaderOf(VOTERS, 1, [], options);
+/** A leader in term 1 with follower 2 in `replicate` mode. */
+function leaderInPipeline(options: Parameters<typeof createLeader>[3] = {}): TestServer {
+  const leader = createLeader(VOTERS, 1, [], options);
   leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 1 }));
   assertEquals(progressOf(leader).mode, "replicate");
   return leader;
@@ -20,13 +20,13 @@ function progressOf(leader: TestServer) {
   return progress;
 }
 
-/** What a leader sends to node 2, as [prevLogIndex, number of entries]. */
+/** The requests to node 2, as [prevLogIndex, entry count]. */
 function toNode2(ready: Ready): [number, number][] {
-  return sentOf(ready, "AppendEntriesRequest").filter(({ to }) => to === 2)
+  return findSent(ready, "AppendEntriesRequest").filter(({ to }) => to === 2)
     .map(({ message }) => [message.prevLogIndex, message.entries.length]);
 }
 
-/** Proposes `count` commands one at a time, each in an output of its own; returns what went to node 2. */
+/** Proposes `count` commands, one per `Ready`, and returns the requests to node 2. */
 function proposeEach(leader: TestServer, count: number): [number, number][] {
   return Array.from({ length: count }, (_, at) => {
     leader.propose(at + 1);
@@ -34,7 +34,7 @@ function proposeEach(leader: TestServer, count: number): [number, number][] {
   }).flat();
 }
 
-/** A cluster of two in term 1 with `count` commands proposed one at a time and their requests on the way. */
+/** A two-node cluster in term 1, with `count` single-command requests not yet delivered. */
 function clusterWithPipeline(count: number): { cluster: TestCluster; requests: Packet[] } {
   const cluster = new TestCluster(2);
   const leader = cluster.elect(1);
@@ -48,17 +48,17 @@ function clusterWithPipeline(count: number): { cluster: TestCluster; requests: P
   return { cluster, requests };
 }
 
-function assertInStep(cluster: TestCluster): void {
+function assertLogsMatch(cluster: TestCluster): void {
   const [first, ...others] = [...cluster.servers.values()];
   for (const other of others) assertEquals(other.log, first?.log);
 }
 
-Deno.test("a leader in replicate sends without waiting for answers, each entry once", () => {
+Deno.test("in replicate mode a leader pipelines requests, sending each entry once", () => {
   assertEquals(proposeEach(leaderInPipeline(), 4), [[1, 1], [2, 1], [3, 1], [4, 1]]);
 });
 
-Deno.test("a new leader sends one request at a time until one fits", () => {
-  const leader = leaderOf(VOTERS, 2, logOf(1, 1, 1));
+Deno.test("in probe mode a leader sends one request at a time until the logs match", () => {
+  const leader = createLeader(VOTERS, 2, logOf(1, 1, 1));
   assertEquals(proposeEach(leader, 3), []);
   assertEquals(
     toNode2(leader.receiveDurably(2, appendResponse({ term: 2, matchIndex: 4, prevLogIndex: 3 }))),
@@ -69,7 +69,7 @@ Deno.test("a new leader sends one request at a time until one fits", () => {
   );
 });
 
-Deno.test("the window bounds what is unanswered; what comes meanwhile travels together when there is room", () => {
+Deno.test("the window limits requests in flight, and queued entries are batched when it opens", () => {
   const leader = leaderInPipeline({ maxInflightAppends: 3 });
   assertEquals(proposeEach(leader, 10), [[1, 1], [2, 1], [3, 1]]);
   assertEquals(progressOf(leader).inflight.map(({ lastIndex }) => lastIndex), [2, 3, 4]);
@@ -77,7 +77,7 @@ Deno.test("the window bounds what is unanswered; what comes meanwhile travels to
   assertEquals(toNode2(ready), [[4, 7]]);
 });
 
-Deno.test("an answer of a later request makes room for all before it, a repeated answer for none", () => {
+Deno.test("acknowledgements are cumulative, and a duplicate frees no window slot", () => {
   const leader = leaderInPipeline({ maxInflightAppends: 3 });
   proposeEach(leader, 3);
   leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 4, prevLogIndex: 3 }));
@@ -87,14 +87,14 @@ Deno.test("an answer of a later request makes room for all before it, a repeated
   assertEquals(progressOf(leader).inflight.map(({ lastIndex }) => lastIndex), [5, 6, 7]);
 });
 
-Deno.test("heartbeats go on while the window is full, and carry no entries", () => {
+Deno.test("empty heartbeats continue while the window is full", () => {
   const leader = leaderInPipeline({ maxInflightAppends: 2 });
   proposeEach(leader, 5);
   leader.wait(HEARTBEAT_MS);
   assertEquals(toNode2(leader.settle()), [[3, 0]]);
 });
 
-Deno.test("requests are bounded in bytes; an entry that is larger alone travels alone", () => {
+Deno.test("requests are limited in bytes, and an oversized entry is sent alone", () => {
   const leader = leaderInPipeline({ maxAppendBytes: 100 });
   leader.step({
     kind: "propose",
@@ -104,27 +104,27 @@ Deno.test("requests are bounded in bytes; an entry that is larger alone travels 
 });
 
 for (const lost of [0, 2, 4]) {
-  Deno.test(`request ${lost + 1} of 5 in the pipeline is lost: what is missing is sent again`, () => {
+  Deno.test(`entries are resent if pipelined request ${lost + 1} of 5 is lost`, () => {
     const { cluster, requests } = clusterWithPipeline(5);
     for (const [at, packet] of requests.entries()) if (at !== lost) cluster.deliver(packet);
     cluster.run();
     if (lost === 4) {
-      assertEquals(cluster.server(2).log.length, 5, "nothing has followed that would show the loss");
+      assertEquals(cluster.server(2).log.length, 5, "no later request has revealed the loss");
       cluster.heartbeat(1);
     }
-    assertInStep(cluster);
+    assertLogsMatch(cluster);
     assertEquals(cluster.server(1).view.commitIndex, 6);
   });
 }
 
-Deno.test("all of a pipeline is lost: the next heartbeat finds it", () => {
+Deno.test("the next heartbeat detects the loss of a whole pipeline", () => {
   const { cluster } = clusterWithPipeline(16);
   cluster.heartbeat(1);
-  assertInStep(cluster);
+  assertLogsMatch(cluster);
   assertEquals(cluster.server(1).view.commitIndex, 17);
 });
 
-Deno.test("all answers are lost: the next heartbeat's answer covers them", () => {
+Deno.test("a heartbeat response makes up for lost acknowledgements", () => {
   const { cluster, requests } = clusterWithPipeline(16);
   for (const packet of requests) cluster.deliver(packet);
   cluster.server(2).settle();
@@ -135,59 +135,59 @@ Deno.test("all answers are lost: the next heartbeat's answer covers them", () =>
   assertEquals((cluster.delivered.get("AppendEntriesRequest") ?? 0) - before, 1, "nothing was sent twice");
 });
 
-Deno.test("a pipeline that arrives backwards ends in step after a few messages", () => {
+Deno.test("a pipeline delivered in reverse converges within a few messages", () => {
   const { cluster, requests } = clusterWithPipeline(10);
   const before = cluster.delivered.get("AppendEntriesRequest") ?? 0;
   for (const packet of requests.toReversed()) cluster.deliver(packet);
   cluster.run();
   cluster.heartbeat(1);
-  assertInStep(cluster);
+  assertLogsMatch(cluster);
   const sentAgain = (cluster.delivered.get("AppendEntriesRequest") ?? 0) - before - requests.length;
   assertLessOrEqual(sentAgain, 5);
 });
 
-Deno.test("refusals of a pipeline that was given up, arriving late, set nothing back", () => {
+Deno.test("late rejections from an abandoned pipeline are ignored", () => {
   const leader = leaderInPipeline();
   proposeEach(leader, 6);
-  const refusal = (prevLogIndex: number) =>
+  const rejection = (prevLogIndex: number) =>
     appendResponse({ term: 1, success: false, prevLogIndex, conflictIndex: 3 });
-  assertEquals(toNode2(leader.receiveDurably(2, refusal(3))), [[2, 5]]);
+  assertEquals(toNode2(leader.receiveDurably(2, rejection(3))), [[2, 5]]);
   for (const prevLogIndex of [4, 5, 6]) {
-    assertEquals(toNode2(leader.receiveDurably(2, refusal(prevLogIndex))), []);
+    assertEquals(toNode2(leader.receiveDurably(2, rejection(prevLogIndex))), []);
   }
   leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 7, prevLogIndex: 2 }));
-  assertReady(leader.receiveDurably(2, refusal(3)), {});
+  assertReady(leader.receiveDurably(2, rejection(3)), {});
   assertEquals([progressOf(leader).mode, progressOf(leader).nextIndex], ["replicate", 8]);
 });
 
-Deno.test("a refusal never sets a follower back behind what it has acknowledged, whatever its hint", () => {
+Deno.test("a conflict hint never rewinds replication past matchIndex", () => {
   const leader = leaderInPipeline();
   proposeEach(leader, 6);
   leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 4, prevLogIndex: 3 }));
-  const refusal = appendResponse({ term: 1, success: false, prevLogIndex: 5, conflictIndex: 1 });
-  assertEquals(toNode2(leader.receiveDurably(2, refusal)), [[4, 3]]);
+  const rejection = appendResponse({ term: 1, success: false, prevLogIndex: 5, conflictIndex: 1 });
+  assertEquals(toNode2(leader.receiveDurably(2, rejection)), [[4, 3]]);
 });
 
-Deno.test("the hint names a term: the leader goes on after its own last entry of it, and sends no entry too many", () => {
+Deno.test("a leader resumes after its own last entry of the hinted term", () => {
   // The follower has four entries of term 4 from index 4 on, the leader two.
-  const leader = leaderOf(VOTERS, 6, logOf(1, 1, 1, 4, 4, 5, 5));
-  const refusal = { success: false, prevLogIndex: 7, conflictTerm: 4, conflictIndex: 4 };
-  assertEquals(toNode2(leader.receiveDurably(2, appendResponse({ term: 6, ...refusal }))), [[5, 3]]);
+  const leader = createLeader(VOTERS, 6, logOf(1, 1, 1, 4, 4, 5, 5));
+  const rejection = { success: false, prevLogIndex: 7, conflictTerm: 4, conflictIndex: 4 };
+  assertEquals(toNode2(leader.receiveDurably(2, appendResponse({ term: 6, ...rejection }))), [[5, 3]]);
 });
 
-Deno.test("a follower that restarts without the tail that was not durable gets it again", () => {
+Deno.test("a follower that loses its unsynced tail in a crash receives it again", () => {
   const { cluster, requests } = clusterWithPipeline(5);
   for (const packet of requests) cluster.deliver(packet);
   cluster.server(2).take();
   cluster.restart(2, 0, 2);
   assertEquals(cluster.server(2).log.length, 3);
   cluster.heartbeat(1);
-  assertInStep(cluster);
+  assertLogsMatch(cluster);
   assertEquals(cluster.server(1).view.commitIndex, 6);
 });
 
-Deno.test("a dead follower is sent what it lacks once, and empty heartbeats from then on", () => {
-  const leader = leaderOf(VOTERS, 2, logOf(1, 1, 1));
+Deno.test("an unreachable follower gets one probe, then only empty heartbeats", () => {
+  const leader = createLeader(VOTERS, 2, logOf(1, 1, 1));
   leader.receiveDurably(3, appendResponse({ term: 2, matchIndex: 4, prevLogIndex: 3 }));
   for (let beats = 0; beats < 5; beats++) {
     leader.propose(beats);
@@ -197,7 +197,7 @@ Deno.test("a dead follower is sent what it lacks once, and empty heartbeats from
     acknowledge(leader, 3);
   }
   assertEquals(leader.reads.length, 5);
-  // It is back: the answer to a heartbeat is enough to send all that it lacks.
+  // One heartbeat response is enough to resume replication.
   assertEquals(
     toNode2(leader.receiveDurably(2, appendResponse({ term: 2, matchIndex: 3, prevLogIndex: 3 }))),
     [[
@@ -207,7 +207,7 @@ Deno.test("a dead follower is sent what it lacks once, and empty heartbeats from
   );
 });
 
-Deno.test("a follower that has lost what it acknowledged is not answered at once, without end", () => {
+Deno.test("a follower that lost acknowledged entries does not cause a tight retry loop", () => {
   const leader = leaderInPipeline();
   proposeEach(leader, 4);
   leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 5, prevLogIndex: 4 }));
@@ -222,12 +222,12 @@ Deno.test("a follower that has lost what it acknowledged is not answered at once
     leader.wait(HEARTBEAT_MS);
     const requests = toNode2(leader.settle());
     for (const [prevLogIndex] of requests) {
-      assertLessOrEqual(++sent, 40, "refusals and requests chase each other");
+      assertLessOrEqual(++sent, 40, "requests and rejections are looping");
       requests.push(...toNode2(leader.receiveDurably(2, lost(prevLogIndex))));
     }
     leader.receiveDurably(3, appendResponse({ term: 1 }));
   }
-  assertEquals(progressOf(leader).matchIndex, 5, "what was acknowledged stays acknowledged");
+  assertEquals(progressOf(leader).matchIndex, 5, "matchIndex never decreases");
 });
 
 for (
@@ -236,7 +236,7 @@ for (
     { dataBytes: 100, maxAppendBytes: 1 << 16, requests: 17 },
   ]
 ) {
-  Deno.test(`a follower 10,000 entries of ${dataBytes} B behind is in step after ${requests} requests of up to ${maxAppendBytes} B`, () => {
+  Deno.test(`catching up on 10,000 entries of ${dataBytes} B takes ${requests} requests of up to ${maxAppendBytes} B`, () => {
     const cluster = new TestCluster(3, () => ({ maxAppendBytes }));
     const leader = cluster.elect(1);
     cluster.crash(3);
@@ -261,11 +261,11 @@ for (
       }
     }
     assertEquals(received, requests);
-    assertInStep(cluster);
+    assertLogsMatch(cluster);
   });
 }
 
-Deno.test("a follower behind a stalled disk is not sent more than the window, and drains when it is back", () => {
+Deno.test("a follower with a stalled disk receives at most one window, then catches up", () => {
   const cluster = new TestCluster(3, () => ({ maxInflightAppends: 4 }));
   const leader = cluster.elect(1);
   let toStalled = 0;
@@ -273,7 +273,7 @@ Deno.test("a follower behind a stalled disk is not sent more than the window, an
     leader.propose(token);
     for (let rounds = 0; rounds < 3; rounds++) {
       for (const id of [1, 2]) cluster.send(id, cluster.server(id).settle().messages);
-      cluster.send(3, cluster.server(3).take().messages); // takes in, and writes nothing
+      cluster.send(3, cluster.server(3).take().messages); // its writes never complete
       const packets = cluster.packets;
       cluster.packets = [];
       for (const packet of packets) {
@@ -285,10 +285,10 @@ Deno.test("a follower behind a stalled disk is not sent more than the window, an
   assertEquals(leader.view.commitIndex, 51);
   assertEquals(toStalled, 4);
   cluster.run();
-  assertInStep(cluster);
+  assertLogsMatch(cluster);
 });
 
-Deno.test("a request holds no more entries than the wire allows, however small they are", () => {
+Deno.test("a request never exceeds the wire limit on entry count", () => {
   const leader = leaderInPipeline();
   const data = new Uint8Array();
   const proposals = Array.from({ length: 20_000 }, (_, token) => ({ token, data }));
@@ -296,18 +296,18 @@ Deno.test("a request holds no more entries than the wire allows, however small t
   assertEquals(toNode2(leader.take()), [[1, 16_384], [16_385, 3_616]]);
 });
 
-Deno.test("one turn reads 2,048 short entries from the disk for a follower, however many it lacks", () => {
-  const leader = leaderOf(VOTERS, 1, [], { loadedLogBytes: 0 });
+Deno.test("one iteration reads at most 2,048 small entries from disk per follower", () => {
+  const leader = createLeader(VOTERS, 1, [], { loadedLogBytes: 0 });
   const proposals = Array.from({ length: 5_000 }, (_, token) => ({ token, data: new Uint8Array() }));
   leader.step({ kind: "propose", proposals });
   leader.settle();
   leader.receiveDurably(3, appendResponse({ term: 1, matchIndex: 5_001 }));
-  leader.wait(1); // now it unloads them
+  leader.wait(1); // unloads the entries from memory
   const { messages } = leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 1 }));
   assertEquals(messages.map(({ unloadedUpTo }) => unloadedUpTo), [1_025, 2_049]);
 });
 
-Deno.test("a delayed acknowledgement takes nothing back", () => {
+Deno.test("a delayed acknowledgement does not lower matchIndex or nextIndex", () => {
   const leader = leaderInPipeline();
   proposeEach(leader, 4);
   leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 5, prevLogIndex: 4 }));
@@ -315,7 +315,7 @@ Deno.test("a delayed acknowledgement takes nothing back", () => {
   assertEquals([progressOf(leader).matchIndex, progressOf(leader).nextIndex], [5, 6]);
 });
 
-/** Proposes `count` commands of 30 B, each in an output of its own; returns how many went to node 2. */
+/** Proposes `count` commands of 30 B, one per `Ready`, and returns the number of requests to node 2. */
 function sendThirtyBytes(leader: TestServer, count: number): number {
   let sent = 0;
   for (let token = 0; token < count; token++) {
@@ -325,10 +325,10 @@ function sendThirtyBytes(leader: TestServer, count: number): number {
   return sent;
 }
 
-Deno.test("the window bounds the bytes that are unanswered, by no more than the request that fills it", () => {
+Deno.test("the window limits bytes in flight, overshooting by at most one request", () => {
   const leader = leaderInPipeline({ maxInflightBytes: 100 });
   assertEquals([sendThirtyBytes(leader, 10), progressOf(leader).inflightBytes], [4, 120]);
-  // What came meanwhile travels together when there is room; an answer to a later request counts for those before.
+  // A cumulative acknowledgement opens the window, and the queued entries are sent as one request.
   const some = leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 3, prevLogIndex: 1 }));
   assertEquals([toNode2(some), progressOf(leader).inflightBytes], [[[5, 6]], 240]);
   const more = leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 11, prevLogIndex: 5 }));
@@ -336,7 +336,7 @@ Deno.test("the window bounds the bytes that are unanswered, by no more than the 
   assertEquals(sendThirtyBytes(leader, 1), 1);
 });
 
-Deno.test("an entry that is larger than the whole window is sent alone, and the next one when it is answered", () => {
+Deno.test("an entry larger than the window is sent alone and blocks the next until acknowledged", () => {
   const leader = leaderInPipeline({ maxInflightBytes: 100, maxAppendBytes: 50 });
   const proposals = [500, 1, 500].map((size, token) => ({ token, data: new Uint8Array(size) }));
   leader.step({ kind: "propose", proposals });
@@ -345,15 +345,15 @@ Deno.test("an entry that is larger than the whole window is sent alone, and the 
   assertEquals(toNode2(next), [[2, 1], [3, 1]]);
 });
 
-Deno.test("going back to probing forgets the bytes that were on their way", () => {
+Deno.test("returning to probe mode resets the bytes in flight", () => {
   const leader = leaderInPipeline({ maxInflightBytes: 100 });
   sendThirtyBytes(leader, 10);
-  const refusal = appendResponse({ term: 1, success: false, prevLogIndex: 3, conflictIndex: 2 });
-  assertEquals(toNode2(leader.receiveDurably(2, refusal)), [[1, 10]]);
+  const rejection = appendResponse({ term: 1, success: false, prevLogIndex: 3, conflictIndex: 2 });
+  assertEquals(toNode2(leader.receiveDurably(2, rejection)), [[1, 10]]);
   assertEquals([progressOf(leader).mode, progressOf(leader).inflightBytes], ["probe", 0]);
 });
 
-Deno.test("each follower has a window of its own: a slow one costs the others nothing", () => {
+Deno.test("windows are per follower, so a slow one does not throttle the others", () => {
   const leader = leaderInPipeline({ maxInflightBytes: 100 });
   leader.receiveDurably(3, appendResponse({ term: 1, matchIndex: 1 }));
   let [toTwo, toThree] = [0, 0];
@@ -361,7 +361,7 @@ Deno.test("each follower has a window of its own: a slow one costs the others no
     leader.step({ kind: "propose", proposals: [{ token, data: new Uint8Array(30) }] });
     const ready = leader.settle();
     toTwo += toNode2(ready).length;
-    toThree += sentOf(ready, "AppendEntriesRequest").filter(({ to }) => to === 3).length;
+    toThree += findSent(ready, "AppendEntriesRequest").filter(({ to }) => to === 3).length;
     leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: token + 2, prevLogIndex: token + 1 }));
   }
   assertEquals([toTwo, toThree, leader.view.commitIndex], [20, 4, 21]);

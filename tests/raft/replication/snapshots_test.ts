@@ -1,17 +1,17 @@
-/** Snapshots in the place of the log's beginning (section 7; src/raft/replication/snapshots.ts). */
+/** Log compaction and InstallSnapshot (§7). */
 import { assert, assertEquals } from "@std/assert";
 import type { InstallSnapshotRequest, InstallSnapshotResponse } from "../../../packraft/mod.ts";
 import { type Input, NOTHING_RECOVERED, RaftServer } from "../../../src/raft/mod.ts";
-import { ELECTION_MIN_MS, HEARTBEAT_MS, leaderOf, membersOf, TestServer } from "../harness.ts";
+import { createLeader, ELECTION_MIN_MS, HEARTBEAT_MS, initialConfiguration, TestServer } from "../harness.ts";
 import {
   appendRequest,
   appendResponse,
   assertOnlyIgnored,
   assertReady,
   command,
+  findSent,
   logOf,
   noop,
-  sentOf,
   termsOf,
 } from "../messages.ts";
 import { goldenFile } from "../../../tools/golden.ts";
@@ -21,24 +21,24 @@ const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 
-/** Node 2's snapshot of entries up to 4 is in use. */
+/** Reports that node 2's snapshot at index 4 has been installed. */
 const INSTALLED: Input = {
   kind: "snapshotInstalled",
   from: 2,
   position: { index: 4, term: 2 },
-  configuration: membersOf(VOTERS),
+  configuration: initialConfiguration(VOTERS),
 };
 
-/** A leader of term 2 whose log begins after entry 4: node 2 has all of it, node 3 nothing. */
+/** A leader of term 2 whose log is compacted through entry 4. Node 2 is caught up; node 3 is empty. */
 function leaderWithSnapshot(): TestServer {
-  const leader = leaderOf(VOTERS, 2, logOf(1, 1, 1));
+  const leader = createLeader(VOTERS, 2, logOf(1, 1, 1));
   leader.receiveDurably(2, appendResponse({ term: 2, matchIndex: 4 }));
   leader.step({ kind: "snapshotTaken", index: 4 });
   return leader;
 }
 
-/** Lets node 3 refuse the leader's probe because it has nothing. */
-function refuseProbe(leader: TestServer) {
+/** Node 3 rejects the leader's probe because its log is empty. */
+function rejectProbe(leader: TestServer) {
   return leader.receive(
     3,
     appendResponse({ term: 2, success: false, prevLogIndex: 3, conflictTerm: 0, conflictIndex: 1 }),
@@ -72,7 +72,7 @@ function installRequest(fields: Partial<Omit<InstallSnapshotRequest, "type">> = 
   };
 }
 
-Deno.test("a log goes on after its base as if the entries before were there", () => {
+Deno.test("a compacted log keeps its indexes and the term of its base", () => {
   const leader = leaderWithSnapshot();
   const { log } = leader.view;
   assertEquals([log.base, log.lastIndex, log.termAt(4), log.termAt(3)], [
@@ -86,9 +86,9 @@ Deno.test("a log goes on after its base as if the entries before were there", ()
   assertEquals(log.slice(0, 9).map(({ index }) => index), [5]);
 });
 
-Deno.test("what a snapshot stands for is kept for slow followers as far as there is room for it", () => {
+Deno.test("compaction retains up to keptLogBytes of entries for slow followers", () => {
   const kept = (keptLogBytes: number) => {
-    const leader = leaderOf(VOTERS, 2, logOf(1, 1, 1), { keptLogBytes });
+    const leader = createLeader(VOTERS, 2, logOf(1, 1, 1), { keptLogBytes });
     leader.receiveDurably(2, appendResponse({ term: 2, matchIndex: 4 }));
     leader.step({ kind: "snapshotTaken", index: 4 });
     return leader.view.log.base.index;
@@ -96,8 +96,8 @@ Deno.test("what a snapshot stands for is kept for slow followers as far as there
   assertEquals([kept(0), kept(300), kept(100_000)], [4, 2, 0]);
 });
 
-Deno.test("no snapshot is taken of what is not applied, or not newer", () => {
-  const leader = leaderOf(VOTERS, 2, logOf(1, 1, 1));
+Deno.test("a snapshot at an unapplied or older index is ignored", () => {
+  const leader = createLeader(VOTERS, 2, logOf(1, 1, 1));
   leader.step({ kind: "snapshotTaken", index: 4 });
   assertEquals(leader.view.snapshot.index, 0);
   leader.receiveDurably(2, appendResponse({ term: 2, matchIndex: 4 }));
@@ -106,9 +106,9 @@ Deno.test("no snapshot is taken of what is not applied, or not newer", () => {
   assertEquals(leader.view.snapshot, { index: 4, term: 2 });
 });
 
-Deno.test("a follower that lacks what the log no longer holds is sent the snapshot, a piece at a time", () => {
+Deno.test("a follower that needs compacted entries is sent the snapshot, one chunk at a time", () => {
   const leader = leaderWithSnapshot();
-  const ready = refuseProbe(leader);
+  const ready = rejectProbe(leader);
   assertEquals(ready.chunksToSend, [{ to: 3, term: 2, index: 4, offset: 0 }]);
   assertEquals(leader.take().chunksToSend, [], "one at a time");
   assertEquals(leader.receive(3, installResponse({ nextOffset: 60 })).chunksToSend, [
@@ -116,7 +116,7 @@ Deno.test("a follower that lacks what the log no longer holds is sent the snapsh
   ]);
   leader.propose(1);
   const installed = leader.receive(3, installResponse({ installed: true }));
-  const appends = sentOf(installed, "AppendEntriesRequest").filter(({ to }) => to === 3);
+  const appends = findSent(installed, "AppendEntriesRequest").filter(({ to }) => to === 3);
   assertEquals(
     appends.map(({ message }) => [message.prevLogIndex, message.prevLogTerm, message.entries.length]),
     [
@@ -126,11 +126,11 @@ Deno.test("a follower that lacks what the log no longer holds is sent the snapsh
   assertEquals(leader.view.progress?.get(3)?.matchIndex, 4);
 });
 
-Deno.test("meanwhile it hears that the leader lives, in a heartbeat that fits any log", () => {
+Deno.test("heartbeats during a snapshot transfer match any log", () => {
   const leader = leaderWithSnapshot();
-  refuseProbe(leader);
+  rejectProbe(leader);
   leader.wait(HEARTBEAT_MS);
-  const heartbeats = sentOf(leader.take(), "AppendEntriesRequest").filter(({ to }) => to === 3);
+  const heartbeats = findSent(leader.take(), "AppendEntriesRequest").filter(({ to }) => to === 3);
   assertEquals(
     heartbeats.map(({ message }) => [message.prevLogIndex, message.prevLogTerm, message.entries]),
     [
@@ -139,12 +139,12 @@ Deno.test("meanwhile it hears that the leader lives, in a heartbeat that fits an
   );
 });
 
-Deno.test("a piece that is not answered is sent again, and a transfer goes on where the follower has it", () => {
+Deno.test("an unacknowledged chunk is resent, and the transfer resumes at the follower's offset", () => {
   const leader = leaderWithSnapshot();
-  refuseProbe(leader);
+  rejectProbe(leader);
   leader.wait(HEARTBEAT_MS);
   assertEquals(leader.take().chunksToSend, []);
-  // The other follower keeps the leader in office.
+  // Node 2 maintains the quorum.
   leader.receive(2, appendResponse({ term: 2, matchIndex: 4 }));
   leader.wait(ELECTION_MIN_MS);
   assertEquals(leader.take().chunksToSend, [{ to: 3, term: 2, index: 4, offset: 0 }]);
@@ -153,9 +153,9 @@ Deno.test("a piece that is not answered is sent again, and a transfer goes on wh
   ]);
 });
 
-Deno.test("answers to other snapshots, of other terms or that were never sent move nothing", () => {
+Deno.test("responses for another snapshot or term do not advance a transfer", () => {
   const leader = leaderWithSnapshot();
-  refuseProbe(leader);
+  rejectProbe(leader);
   for (
     const response of [
       installResponse({ lastIncludedIndex: 3, nextOffset: 50 }),
@@ -169,9 +169,9 @@ Deno.test("answers to other snapshots, of other terms or that were never sent mo
   assertEquals(leader.view.progress?.get(3)?.transfer?.offset, 0);
 });
 
-Deno.test("a newer snapshot does not take from a follower the entries after the one that it is sent", () => {
+Deno.test("compaction retains the entries that follow a snapshot being transferred", () => {
   const leader = leaderWithSnapshot();
-  refuseProbe(leader);
+  rejectProbe(leader);
   for (let token = 1; token <= 3; token++) leader.propose(token);
   leader.take();
   leader.finishWrite();
@@ -180,7 +180,7 @@ Deno.test("a newer snapshot does not take from a follower the entries after the 
   leader.receive(3, installResponse({ nextOffset: 10 }));
   leader.step({ kind: "snapshotTaken", index: 7 });
   assertEquals([leader.view.snapshot.index, leader.view.log.base.index], [7, 4]);
-  const appends = sentOf(leader.receive(3, installResponse({ installed: true })), "AppendEntriesRequest");
+  const appends = findSent(leader.receive(3, installResponse({ installed: true })), "AppendEntriesRequest");
   assertEquals(appends.map(({ to, message }) => [to, message.prevLogIndex, message.entries.length]), [[
     3,
     4,
@@ -188,19 +188,19 @@ Deno.test("a newer snapshot does not take from a follower the entries after the 
   ]]);
 });
 
-Deno.test("a follower hands a piece out to be kept and says how much it has, when it is told so", () => {
+Deno.test("a follower acknowledges a chunk once it is stored", () => {
   const server = new TestServer(1, VOTERS);
   const request = installRequest();
   const ready = server.receiveDurably(2, request);
   assertEquals(ready.chunksToStore, [{ from: 2, request }]);
   assertEquals(server.view.leader, 2);
   server.step({ kind: "chunkStored", from: 2, lastIncludedIndex: 4, nextOffset: 60 });
-  assertEquals(sentOf(server.take(), "InstallSnapshotResponse"), [
+  assertEquals(findSent(server.take(), "InstallSnapshotResponse"), [
     { to: 2, message: installResponse({ nextOffset: 60 }) },
   ]);
 });
 
-Deno.test("a follower applies nothing that an arriving snapshot will replace, until the pieces stop", () => {
+Deno.test("a follower pauses applying entries while snapshot chunks are arriving", () => {
   const server = new TestServer(1, VOTERS);
   const message = appendRequest({ term: 2, entries: logOf(1, 1), leaderCommit: 2 });
   server.step({ kind: "message", from: 2, message });
@@ -210,7 +210,7 @@ Deno.test("a follower applies nothing that an arriving snapshot will replace, un
   assertEquals(server.take().committed, logOf(1, 1));
 });
 
-Deno.test("an installed snapshot replaces a log that does not contain its end", () => {
+Deno.test("an installed snapshot replaces a log that lacks its last entry", () => {
   const server = new TestServer(1, VOTERS, {
     entries: logOf(1, 1),
     hardState: { currentTerm: 1, votedFor: 0 },
@@ -225,15 +225,14 @@ Deno.test("an installed snapshot replaces a log that does not contain its end", 
     4,
   ]);
   assertEquals(view.log.durableIndex, 4);
-  assertEquals(sentOf(server.take(), "InstallSnapshotResponse"), [
+  assertEquals(findSent(server.take(), "InstallSnapshotResponse"), [
     { to: 2, message: installResponse({ installed: true }) },
   ]);
-  // And the log goes on from there.
   const next = appendRequest({ term: 2, prevLogIndex: 4, prevLogTerm: 2, entries: [command(5, 2)] });
   assertEquals(server.receive(2, next).persist?.entries, [command(5, 2)]);
 });
 
-Deno.test("an installed snapshot leaves what follows it in a log that contains its end", () => {
+Deno.test("an installed snapshot preserves a log that contains its last entry", () => {
   const server = new TestServer(1, VOTERS, {
     entries: logOf(1, 1, 1, 2, 2),
     hardState: { currentTerm: 2, votedFor: 0 },
@@ -243,18 +242,18 @@ Deno.test("an installed snapshot leaves what follows it in a log that contains i
   assertEquals(termsOf(server.log), [1, 1, 1, 2, 2]);
 });
 
-Deno.test("entries that were on their way to the disk when a snapshot replaced the log are not durable in it", () => {
+Deno.test("a write in flight when a snapshot replaces the log does not advance the durable index", () => {
   const server = new TestServer(1, VOTERS, { hardState: { currentTerm: 1, votedFor: 0 } });
   server.receive(2, appendRequest({ term: 1, entries: logOf(1, 1, 1, 1, 1, 1) }));
   server.receive(2, installRequest());
   server.step(INSTALLED);
-  const [write] = server.writing;
+  const [write] = server.pendingWrites;
   assert(write !== undefined);
   server.step({ kind: "persisted", sequence: write.sequence });
   assertEquals([server.view.lastLogIndex, server.view.log.durableIndex], [4, 4]);
 });
 
-Deno.test("a snapshot of what is applied already is acknowledged, and nothing is stored", () => {
+Deno.test("an already applied snapshot is acknowledged without being stored", () => {
   const server = new TestServer(1, VOTERS, {
     entries: logOf(1, 1, 1, 1),
     hardState: { currentTerm: 1, votedFor: 0 },
@@ -263,17 +262,17 @@ Deno.test("a snapshot of what is applied already is acknowledged, and nothing is
   server.receiveDurably(2, heartbeat);
   const ready = server.receive(2, installRequest({ lastIncludedIndex: 3, lastIncludedTerm: 1 }));
   assertEquals(ready.chunksToStore, []);
-  assertEquals(sentOf(ready, "InstallSnapshotResponse").map(({ message }) => message.installed), [true]);
+  assertEquals(findSent(ready, "InstallSnapshotResponse").map(({ message }) => message.installed), [true]);
 });
 
-Deno.test("a leader of a term that is over learns it from the answer to a piece", () => {
+Deno.test("a chunk from a stale leader is rejected with the current term", () => {
   const server = new TestServer(1, VOTERS, { hardState: { currentTerm: 5, votedFor: 0 } });
   assertReady(server.receive(2, installRequest()), {
     messages: [{ to: 2, message: installResponse({ term: 5 }) }],
   });
 });
 
-Deno.test("entries under a snapshot that come once more are the same, and are skipped", () => {
+Deno.test("resent entries that a snapshot covers are skipped", () => {
   const server = new TestServer(1, VOTERS);
   server.receiveDurably(2, installRequest());
   server.step(INSTALLED);
@@ -287,10 +286,12 @@ Deno.test("entries under a snapshot that come once more are the same, and are sk
   const ready = server.receive(2, late);
   assertEquals(ready.persist?.entries, [command(5, 2)]);
   server.step({ kind: "persisted", sequence: ready.persist?.sequence ?? 0 });
-  assertEquals(sentOf(server.take(), "AppendEntriesResponse").map(({ message }) => message.matchIndex), [5]);
+  assertEquals(findSent(server.take(), "AppendEntriesResponse").map(({ message }) => message.matchIndex), [
+    5,
+  ]);
 });
 
-Deno.test("a server starts from a snapshot and the entries around it", () => {
+Deno.test("a server starts from a snapshot and an overlapping log", () => {
   const options = new TestServer(1, VOTERS).options;
   const server = new RaftServer(options, {
     ...NOTHING_RECOVERED,
@@ -304,9 +305,9 @@ Deno.test("a server starts from a snapshot and the entries around it", () => {
   assertEquals(server.ready().committed, []);
 });
 
-Deno.test("the answer to a copy of a piece does not make another copy, and a dead follower is sent nothing again", () => {
+Deno.test("a duplicate response triggers no resend, and an unreachable follower gets only one retry", () => {
   const leader = leaderWithSnapshot();
-  refuseProbe(leader);
+  rejectProbe(leader);
   leader.receive(3, installResponse({ nextOffset: 10 }));
   assertEquals(leader.receive(3, installResponse({ nextOffset: 10 })).chunksToSend, []);
   assertEquals(
@@ -319,15 +320,15 @@ Deno.test("the answer to a copy of a piece does not make another copy, and a dea
     leader.wait(ELECTION_MIN_MS);
     resent.push(...leader.take().chunksToSend.map(({ offset }) => offset));
   }
-  assertEquals(resent, [20], "nothing was heard of it since");
+  assertEquals(resent, [20], "the follower has not responded since");
 });
 
-Deno.test("a transfer that stalls keeps no entries, and gives way to a newer snapshot", () => {
+Deno.test("a stalled transfer does not block compaction, and switches to the newer snapshot", () => {
   const leader = leaderWithSnapshot();
-  refuseProbe(leader);
+  rejectProbe(leader);
   for (let i = 0; i < 60; i++) {
     leader.receive(2, appendResponse({ term: 2, matchIndex: leader.view.lastLogIndex }));
-    // It follows, and never says that it has a piece: its disk is full, or what it gets is damaged.
+    // Node 3 acknowledges heartbeats but no chunks, as if its disk were full or the chunks corrupt.
     leader.receive(3, appendResponse({ term: 2, matchIndex: 0 }));
     leader.wait(ELECTION_MIN_MS);
     leader.settle();
@@ -342,25 +343,25 @@ Deno.test("a transfer that stalls keeps no entries, and gives way to a newer sna
   assertEquals(leader.view.progress?.get(3)?.transfer?.index, 5);
 });
 
-Deno.test("a snapshot stands for entries that still wait for room on the disk: they are durable with it", () => {
+Deno.test("a snapshot makes the unwritten entries that it covers durable", () => {
   const server = new TestServer(2, VOTERS, {
     entries: logOf(1, 1),
     hardState: { currentTerm: 5, votedFor: 0 },
   });
-  // Its disk is full: what comes is committed by the others, and applied.
+  // The disk is full, but entries committed by the other nodes are still applied.
   const entries = [command(3, 5), command(4, 5)];
   server.receive(1, appendRequest({ term: 5, prevLogIndex: 2, prevLogTerm: 1, entries, leaderCommit: 4 }));
   server.finishApply();
   assertEquals(server.view.log.durableIndex, 2);
-  // Then there is room for a snapshot, and the log up to there is let go of.
+  // Space is freed, a snapshot is written and the log is compacted.
   server.step({ kind: "snapshotTaken", index: 4 });
   assertEquals(server.view.log.base, { index: 4, term: 5 });
   assertEquals(server.view.log.durableIndex, 4);
 });
 
-Deno.test("an answer to a piece that tells of a round that was never begun is ignored", () => {
+Deno.test("an InstallSnapshot response with an unknown read round is ignored", () => {
   const leader = leaderWithSnapshot();
-  refuseProbe(leader);
+  rejectProbe(leader);
   const ready = leader.receive(3, installResponse({ installed: true, readRound: 1 }));
   golden("unknown-read-round", assertOnlyIgnored(ready, 3, "InstallSnapshotResponse"));
   assertEquals(leader.view.progress?.get(3)?.matchIndex, 0);

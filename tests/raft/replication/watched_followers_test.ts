@@ -1,14 +1,14 @@
-/** When a commit is worth a request of its own (src/raft/replication/appends.ts). */
+/** Eager commit notifications for followers that have watchers (src/raft/replication/appends.ts). */
 import { assertEquals } from "@std/assert";
 import type { Ready } from "../../../src/raft/mod.ts";
-import { HEARTBEAT_MS, settledLeaderOf, type TestServer } from "../harness.ts";
-import { appendResponse, sentOf } from "../messages.ts";
+import { createSettledLeader, HEARTBEAT_MS, type TestServer } from "../harness.ts";
+import { appendResponse, findSent } from "../messages.ts";
 
 /** A leader of three; clients watch node 3. */
 function watchedLeader(): TestServer {
-  const leader = settledLeaderOf([1, 2, 3], 2);
-  leader.wait(HEARTBEAT_MS); // begins a round
-  for (const from of [2, 3]) answer(leader, from, leader.view.lastLogIndex);
+  const leader = createSettledLeader([1, 2, 3], 2);
+  leader.wait(HEARTBEAT_MS); // starts a round
+  for (const from of [2, 3]) respond(leader, from, leader.view.lastLogIndex);
   return leader;
 }
 
@@ -19,38 +19,38 @@ function write(leader: TestServer): number {
   return leader.view.lastLogIndex;
 }
 
-function answer(leader: TestServer, from: number, matchIndex: number, isWatched = from === 3): string[] {
-  return told(leader.receiveDurably(from, appendResponse({ term: 2, matchIndex, isWatched })));
+function respond(leader: TestServer, from: number, matchIndex: number, isWatched = from === 3): string[] {
+  return formatNotifications(leader.receiveDurably(from, appendResponse({ term: 2, matchIndex, isWatched })));
 }
 
-function told(ready: Ready): string[] {
-  return sentOf(ready, "AppendEntriesRequest").map(({ to, message: { leaderCommit, readRound } }) =>
-    `${leaderCommit} to node ${to}${readRound > 0 ? ", to be answered" : ""}`
+function formatNotifications(ready: Ready): string[] {
+  return findSent(ready, "AppendEntriesRequest").map(({ to, message: { leaderCommit, readRound } }) =>
+    `${leaderCommit} to node ${to}${readRound > 0 ? ", response required" : ""}`
   );
 }
 
-Deno.test("only a watched follower is told of a commit at once; it is told once, and need not answer", () => {
+Deno.test("only a watched follower gets an immediate commit notification, once and with no response required", () => {
   const leader = watchedLeader();
   const index = write(leader);
-  assertEquals(answer(leader, 3, index), [`${index} to node 3`]);
-  assertEquals([answer(leader, 2, index), answer(leader, 3, index)], [[], []]);
+  assertEquals(respond(leader, 3, index), [`${index} to node 3`]);
+  assertEquals([respond(leader, 2, index), respond(leader, 3, index)], [[], []]);
 });
 
-Deno.test("a watched follower that is behind is told when it has answered all entries", () => {
+Deno.test("a lagging watched follower is notified once it has acknowledged all entries", () => {
   const leader = watchedLeader();
   const [first, second] = [write(leader), write(leader)];
-  assertEquals([answer(leader, 2, second), answer(leader, 3, first)], [[], []]);
-  assertEquals(answer(leader, 3, second), [`${second} to node 3`]);
+  assertEquals([respond(leader, 2, second), respond(leader, 3, first)], [[], []]);
+  assertEquals(respond(leader, 3, second), [`${second} to node 3`]);
 });
 
-Deno.test("entries that leave anyway carry the commit", () => {
+Deno.test("the commit index piggybacks on pending entries", () => {
   const leader = watchedLeader();
   const index = write(leader);
   leader.propose(99);
-  assertEquals(answer(leader, 3, index), [2, 3].map((to) => `${index} to node ${to}, to be answered`));
+  assertEquals(respond(leader, 3, index), [2, 3].map((to) => `${index} to node ${to}, response required`));
 });
 
-Deno.test("a follower whose watchers have gone costs no more requests", () => {
+Deno.test("notifications stop when a follower has no more watchers", () => {
   const leader = watchedLeader();
-  assertEquals(answer(leader, 3, write(leader), false), []);
+  assertEquals(respond(leader, 3, write(leader), false), []);
 });

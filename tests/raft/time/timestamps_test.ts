@@ -1,16 +1,15 @@
-/** What a leader tells state machines of time: by no single clock, and never more than has passed. */
+/** Log timestamps depend on no single clock and never overstate elapsed time. */
 import { assertEquals } from "@std/assert";
-import { encodeTimeStamp, type TimeStamp, timeStampIn } from "../../../packraft/mod.ts";
-import { ELECTION_MAX_MS, leaderOf, type TestServer } from "../harness.ts";
+import { decodeTimestamp, encodeTimestamp, type Timestamp } from "../../../packraft/mod.ts";
+import { createLeader, ELECTION_MAX_MS, type TestServer } from "../harness.ts";
 import { appendRequest, appendResponse, command, preVoteResponse, voteResponse } from "../messages.ts";
 
 const NOON_MS = Date.UTC(2026, 0, 1, 12);
 const YEARS_MS = 30 * 365 * 86_400_000;
-const OPTIONS = { encodeTimeStamp };
+const OPTIONS = { encodeTimestamp };
 
-/** What the entries of a log tell of time. */
-function stampsOf(server: TestServer): (TimeStamp | undefined)[] {
-  return server.log.map(({ headers }) => headers === undefined ? undefined : timeStampIn(headers));
+function loggedTimestamps(server: TestServer): (Timestamp | undefined)[] {
+  return server.log.map(({ headers }) => headers === undefined ? undefined : decodeTimestamp(headers));
 }
 
 function propose(server: TestServer, count = 1): void {
@@ -20,33 +19,33 @@ function propose(server: TestServer, count = 1): void {
   server.settle();
 }
 
-Deno.test("the first entry of a batch tells how much time has passed, and no time is told twice", () => {
-  const leader = leaderOf([1], 1, [], OPTIONS);
+Deno.test("the first entry of a batch carries the elapsed time, which is never counted twice", () => {
+  const leader = createLeader([1], 1, [], OPTIONS);
   for (const [ms, count] of [[20, 3], [0, 1], [0.5, 1], [0.5, 1], [7.9, 1], [0.2, 1]] as const) {
     leader.wait(ms);
     propose(leader, count);
   }
-  const passed = stampsOf(leader).map((stamp) => stamp?.passedMs);
+  const passed = loggedTimestamps(leader).map((stamp) => stamp?.passedMs);
   assertEquals(passed, [0, 20, undefined, undefined, undefined, undefined, 1, 7, 1]);
 });
 
 for (
-  const { name, wrongBy, told } of [
-    { name: "when all are right", wrongBy: [0, 0, 0], told: 0 },
-    { name: "when they are an hour apart", wrongBy: [-3_600_000, 3_600_000, 0], told: 0 },
-    { name: "when the leader is in the future", wrongBy: [YEARS_MS, 0, 50], told: 50 },
-    { name: "when another is", wrongBy: [0, 50, YEARS_MS], told: 50 },
-    { name: "when the leader is in the past", wrongBy: [-YEARS_MS, 0, 50], told: 0 },
+  const { name, skewsMs, expectedSkewMs } of [
+    { name: "all clocks are correct", skewsMs: [0, 0, 0], expectedSkewMs: 0 },
+    { name: "the clocks are an hour apart", skewsMs: [-3_600_000, 3_600_000, 0], expectedSkewMs: 0 },
+    { name: "the leader's clock is ahead", skewsMs: [YEARS_MS, 0, 50], expectedSkewMs: 50 },
+    { name: "a follower's clock is ahead", skewsMs: [0, 50, YEARS_MS], expectedSkewMs: 50 },
+    { name: "the leader's clock is behind", skewsMs: [-YEARS_MS, 0, 50], expectedSkewMs: 0 },
     {
-      name: "when a majority is wrong, which nobody can know",
-      wrongBy: [YEARS_MS, 0, YEARS_MS],
-      told: YEARS_MS,
+      name: "a majority is wrong, which is undetectable",
+      skewsMs: [YEARS_MS, 0, YEARS_MS],
+      expectedSkewMs: YEARS_MS,
     },
   ]
 ) {
-  Deno.test(`a leader tells the time that a majority of the clocks has reached: ${name}`, () => {
-    const leader = leaderOf([1, 2, 3], 1, [], OPTIONS);
-    const [own = 0, ...others] = wrongBy;
+  Deno.test(`a leader logs the time that a majority of clocks has reached: ${name}`, () => {
+    const leader = createLeader([1, 2, 3], 1, [], OPTIONS);
+    const [own = 0, ...others] = skewsMs;
     leader.step({ kind: "time", nowMs: leader.nowMs, wallMs: NOON_MS + own });
     others.forEach((ms, at) =>
       leader.step({
@@ -59,52 +58,52 @@ for (
     leader.nowMs += 10;
     leader.step({ kind: "time", nowMs: leader.nowMs, wallMs: NOON_MS + own + 10 });
     propose(leader);
-    assertEquals(stampsOf(leader).at(-1), { timeMs: NOON_MS + told + 10, passedMs: 10 });
+    assertEquals(loggedTimestamps(leader).at(-1), { timeMs: NOON_MS + expectedSkewMs + 10, passedMs: 10 });
   });
 }
 
-Deno.test("a clock that was wrong long ago makes no majority with one that is wrong now", () => {
-  const leader = leaderOf([1, 2, 3], 1, [], OPTIONS);
-  const beganMs = leader.nowMs;
-  const trueMs = () => NOON_MS + leader.nowMs - beganMs;
-  const hear = (from: number, wrongByMs: number) =>
+Deno.test("an expired clock sample does not count towards the majority", () => {
+  const leader = createLeader([1, 2, 3], 1, [], OPTIONS);
+  const startMs = leader.nowMs;
+  const trueMs = () => NOON_MS + leader.nowMs - startMs;
+  const reportClock = (from: number, skewMs: number) =>
     leader.step({
       kind: "message",
       from,
-      wallMs: trueMs() + wrongByMs,
+      wallMs: trueMs() + skewMs,
       message: appendResponse({ term: 1 }),
     });
-  hear(3, YEARS_MS);
-  while (leader.nowMs - beganMs <= 2 * ELECTION_MAX_MS) {
-    hear(2, 0);
+  reportClock(3, YEARS_MS);
+  while (leader.nowMs - startMs <= 2 * ELECTION_MAX_MS) {
+    reportClock(2, 0);
     leader.nowMs += 10;
     leader.step({ kind: "time", nowMs: leader.nowMs, wallMs: trueMs() });
   }
-  hear(2, YEARS_MS);
+  reportClock(2, YEARS_MS);
   propose(leader);
-  assertEquals(stampsOf(leader).at(-1)?.timeMs, trueMs());
+  assertEquals(loggedTimestamps(leader).at(-1)?.timeMs, trueMs());
 });
 
-Deno.test("no time of day is told while too few have told theirs", () => {
-  const leader = leaderOf([1, 2, 3], 1, [], OPTIONS);
+Deno.test("no wall-clock time is logged without samples from a majority", () => {
+  const leader = createLeader([1, 2, 3], 1, [], OPTIONS);
   leader.nowMs += 10;
   leader.step({ kind: "time", nowMs: leader.nowMs, wallMs: NOON_MS });
   propose(leader);
-  assertEquals(stampsOf(leader).at(-1), { timeMs: 0, passedMs: 10 });
+  assertEquals(loggedTimestamps(leader).at(-1), { timeMs: 0, passedMs: 10 });
 });
 
-Deno.test("time counts by whichever clock says less, and not while the process stands still", () => {
-  const leader = leaderOf([1], 1, [], OPTIONS);
+Deno.test("elapsed time uses the slower of two clocks and excludes stalls", () => {
+  const leader = createLeader([1], 1, [], OPTIONS);
   const from = leader.nowMs;
-  leader.step({ kind: "time", nowMs: from + 100, steadyMs: from + 5_000 }); // the time of day was set
-  leader.step({ kind: "time", nowMs: from + 9_000, steadyMs: from + 5_030 }); // the other has jumped
-  leader.step({ kind: "time", nowMs: from + 9_100, steadyMs: from + 5_130, stoodStillMs: 93 });
+  leader.step({ kind: "time", nowMs: from + 100, monotonicMs: from + 5_000 }); // the wall clock was set
+  leader.step({ kind: "time", nowMs: from + 9_000, monotonicMs: from + 5_030 }); // the election clock jumped
+  leader.step({ kind: "time", nowMs: from + 9_100, monotonicMs: from + 5_130, stalledMs: 93 });
   propose(leader);
-  assertEquals(stampsOf(leader).at(-1)?.passedMs, 100 + 30 + 7);
+  assertEquals(loggedTimestamps(leader).at(-1)?.passedMs, 100 + 30 + 7);
 });
 
-Deno.test("a new leader adds the time up to when it last heard its leader, and none in which nobody led", () => {
-  const follower = leaderOf([1, 2, 3], 1, [], OPTIONS); // and has led itself
+Deno.test("a new leader counts time up to its last leader contact, excluding the leaderless gap", () => {
+  const follower = createLeader([1, 2, 3], 1, [], OPTIONS); // a former leader
   follower.wait(40);
   follower.receiveDurably(
     2,
@@ -121,27 +120,27 @@ Deno.test("a new leader adds the time up to when it last heard its leader, and n
   assertEquals(follower.view.role, "leader");
   follower.wait(15);
   propose(follower);
-  assertEquals(stampsOf(follower).slice(2).map((stamp) => stamp?.passedMs), [250, 15]);
+  assertEquals(loggedTimestamps(follower).slice(2).map((stamp) => stamp?.passedMs), [250, 15]);
 });
 
-Deno.test("a leader that was deposed and leads again counts up to when a majority last answered", () => {
-  const leader = leaderOf([1, 2, 3], 1, [], OPTIONS);
+Deno.test("a re-elected leader counts time up to its last quorum contact", () => {
+  const leader = createLeader([1, 2, 3], 1, [], OPTIONS);
   leader.wait(60);
   leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 1 }));
   leader.wait(30);
-  leader.receiveDurably(3, preVoteResponse(7, 8)); // somebody is in term 7
+  leader.receiveDurably(3, preVoteResponse(7, 8)); // reveals term 7
   leader.wait(ELECTION_MAX_MS);
   leader.receiveDurably(3, preVoteResponse(7, 8));
   leader.receiveDurably(3, voteResponse(8));
-  assertEquals([leader.view.role, stampsOf(leader).at(-1)?.passedMs], ["leader", 60]);
+  assertEquals([leader.view.role, loggedTimestamps(leader).at(-1)?.passedMs], ["leader", 60]);
 });
 
-Deno.test("when something is due a leader logs the time by itself, and nobody else does", () => {
-  const leader = leaderOf([1, 2, 3], 1, [], OPTIONS);
+Deno.test("logTime appends a timestamped no-op, on the leader only", () => {
+  const leader = createLeader([1, 2, 3], 1, [], OPTIONS);
   leader.wait(30);
   leader.step({ kind: "logTime" });
   leader.settle();
-  assertEquals([leader.log.at(-1)?.kind, stampsOf(leader).at(-1)?.passedMs], ["noop", 30]);
+  assertEquals([leader.log.at(-1)?.kind, loggedTimestamps(leader).at(-1)?.passedMs], ["noop", 30]);
   leader.receiveDurably(2, appendRequest({ term: 2 }));
   const { lastLogIndex } = leader.view;
   leader.step({ kind: "logTime" });

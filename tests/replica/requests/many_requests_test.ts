@@ -1,13 +1,19 @@
-/** Puts that come in one request, and more reads than one flush answers. */
+/** PutMany requests, and more reads than one flush serves. */
 import { assert, assertEquals } from "@std/assert";
-import { MAX_PUT_BYTES_AT_ONCE, type PutManyRequest } from "../../../packraft/mod.ts";
+import { MAX_PUT_BYTES_PER_MESSAGE, type PutManyRequest } from "../../../packraft/mod.ts";
 import { Fixture } from "../fixture.ts";
 
 const KEY = new TextEncoder().encode("k");
 
 function puts(sequence: number, values: Iterable<string>): PutManyRequest {
-  const pairs = [...values].map((value) => ({ key: KEY, value: new TextEncoder().encode(value) }));
-  return { type: "PutManyRequest", clientId: new Uint8Array(16), sequence, answeredUpTo: 0, pairs };
+  const entries = [...values].map((value) => ({ key: KEY, value: new TextEncoder().encode(value) }));
+  return {
+    type: "PutManyRequest",
+    clientId: new Uint8Array(16),
+    sequence,
+    acknowledgedUpTo: 0,
+    entries,
+  };
 }
 
 /** Its log ends with entry 1. */
@@ -17,16 +23,16 @@ function leader(maxPending = 10_000): Fixture {
   return fixture;
 }
 
-Deno.test("puts that came together get one answer, with their own indexes among those of others", () => {
+Deno.test("PutMany gets one response with the index of each put", () => {
   const fixture = leader();
   fixture.put("before", 1);
   fixture.replica.request("some", puts(2, "abc"));
   fixture.replica.request("more", puts(5, "de"));
   fixture.put("after", 7);
   fixture.replica.flush();
-  assertEquals([fixture.answers.size, fixture.replica.status().waitingWrites], [0, 7]);
+  assertEquals([fixture.responses.size, fixture.replica.status().waitingWrites], [0, 7]);
   fixture.acknowledge(8);
-  assertEquals([...fixture.answers], [
+  assertEquals([...fixture.responses], [
     ["before", [{ type: "PutResponse", index: 2 }]],
     ["some", [{ type: "PutManyResponse", indexes: [3, 4, 5] }]],
     ["more", [{ type: "PutManyResponse", indexes: [6, 7] }]],
@@ -35,27 +41,27 @@ Deno.test("puts that came together get one answer, with their own indexes among 
   assertEquals(fixture.replica.status().waitingWrites, 0);
 });
 
-Deno.test("a put takes effect once, whether it comes again alone or with others", () => {
+Deno.test("a retried put is deduplicated, alone or within PutMany", () => {
   const fixture = leader();
   fixture.replica.request("first", puts(1, "ab"));
   fixture.put("alone", 2, "b");
-  fixture.ask("again", puts(1, "aXc"));
+  fixture.sendRequest("again", puts(1, "aXc"));
   fixture.acknowledge(7);
-  assertEquals(fixture.answers.get("alone"), [{ type: "PutResponse", index: 3 }]);
-  assertEquals(fixture.answers.get("again"), [{ type: "PutManyResponse", indexes: [2, 0, 7] }]);
+  assertEquals(fixture.responses.get("alone"), [{ type: "PutResponse", index: 3 }]);
+  assertEquals(fixture.responses.get("again"), [{ type: "PutManyResponse", indexes: [2, 0, 7] }]);
 });
 
-Deno.test("a client that was forgotten is told so at once, for all its puts", () => {
+Deno.test("an expired session fails the whole PutMany with one error", () => {
   const fixture = leader();
-  fixture.ask("idle", { ...puts(8, "ab"), answeredUpTo: 7 });
+  fixture.sendRequest("idle", { ...puts(8, "ab"), acknowledgedUpTo: 7 });
   fixture.acknowledge(3);
   assertEquals(fixture.outcome("idle"), "staleSequence unknown");
 });
 
-Deno.test("the puts of a request are never parted between two entries", () => {
+Deno.test("PutMany is never split across entries", () => {
   const fixture = leader();
   fixture.replica.request("some", puts(1, "a".repeat(300)));
-  fixture.ask("more", puts(301, "b".repeat(300)));
+  fixture.sendRequest("more", puts(301, "b".repeat(300)));
   assertEquals(fixture.replica.view().log.slice(1, Infinity).map(({ count }) => count), [300, 300]);
   fixture.acknowledge(301);
   fixture.replica.stop();
@@ -65,7 +71,7 @@ Deno.test("the puts of a request are never parted between two entries", () => {
   ]);
 });
 
-Deno.test("no puts, too long ones, and sequences past the last number are refused", () => {
+Deno.test("PutMany is rejected if it is empty, oversized or has out-of-range sequence numbers", () => {
   const fixture = leader();
   const last = Number.MAX_SAFE_INTEGER;
   for (
@@ -73,25 +79,25 @@ Deno.test("no puts, too long ones, and sequences past the last number are refuse
       puts(1, ""),
       puts(0, "ab"),
       puts(last, "ab"),
-      puts(1, ["a".repeat(MAX_PUT_BYTES_AT_ONCE)]),
+      puts(1, ["a".repeat(MAX_PUT_BYTES_PER_MESSAGE)]),
     ]
   ) {
-    fixture.answers.clear();
-    fixture.ask("bad", request);
+    fixture.responses.clear();
+    fixture.sendRequest("bad", request);
     assertEquals([fixture.outcome("bad"), fixture.replica.view().lastLogIndex], ["badRequest notDone", 1]);
   }
-  fixture.ask("at the limits", puts(last - 1, ["", "a".repeat(MAX_PUT_BYTES_AT_ONCE - 2)]));
+  fixture.sendRequest("at the limits", puts(last - 1, ["", "a".repeat(MAX_PUT_BYTES_PER_MESSAGE - 2)]));
   assertEquals(fixture.replica.view().lastLogIndex, 3);
 });
 
-Deno.test("each put of a request counts towards those that may wait", () => {
+Deno.test("each put in PutMany counts towards the pending request limit", () => {
   const fixture = leader(3);
-  fixture.ask("some", puts(1, "abc"));
+  fixture.sendRequest("some", puts(1, "abc"));
   fixture.put("one more", 4);
   assertEquals(fixture.outcome("one more"), "busy notDone");
 });
 
-Deno.test("thousands of reads are answered in several flushes, which the replica asks for", () => {
+Deno.test("thousands of reads are spread over several flushes, with immediate wakeups", () => {
   const fixture = leader();
   for (let i = 0; i < 2_049; i++) {
     fixture.replica.request(`${i}`, { type: "GetRequest", key: KEY, mode: "leader" });
@@ -99,8 +105,8 @@ Deno.test("thousands of reads are answered in several flushes, which the replica
   fixture.replica.flush();
   fixture.acknowledge(1);
   for (const count of [1_024, 2_048]) {
-    assertEquals([fixture.answers.size, fixture.replica.nextWakeMs()], [count, fixture.nowMs]);
-    assertEquals([...fixture.replica.waitingRequests()].length, 2_049 - count);
+    assertEquals([fixture.responses.size, fixture.replica.nextWakeMs()], [count, fixture.nowMs]);
+    assertEquals([...fixture.replica.pendingRequests()].length, 2_049 - count);
     fixture.replica.flush();
   }
   assertEquals(fixture.outcome("2048"), "GetResponse");

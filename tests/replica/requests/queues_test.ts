@@ -1,25 +1,24 @@
 /**
- * What waits inside a node, one below the size at which something changes, at it, above it and several times as much.
- * Every answer is compared with its own request: that all are answered does not show that none got another's.
+ * Boundary tests for a replica's queues: just below, at, just above and far above each limit. Each response
+ * is matched to its request, since counting responses would not catch a mix-up.
  */
 import { assertEquals } from "@std/assert";
 import type { ClientResponse } from "../../../packraft/mod.ts";
-import { inPages } from "../../../src/state_machine/mod.ts";
+import { paginate } from "../../../src/state_machine/mod.ts";
 import { Fixture } from "../fixture.ts";
 import { acknowledgement, appendRequest } from "../options.ts";
 
 const encoder = new TextEncoder();
-/** Of those entries at most are applied in one turn, and as many fit into a message four times (`MAX_ENTRIES`). */
-const TURN_ENTRIES = 4_096;
-const READ_AT_ONCE_BYTES = 4 * 1024;
+/** The most entries applied per iteration; a quarter of the per-message limit. */
+const ENTRIES_PER_ITERATION = 4_096;
+const EAGER_READ_BYTES = 4 * 1024;
 const MAX_PENDING = 100_000;
 
-/** Sizes around `limit`. */
 function around(limit: number): number[] {
   return [limit - 1, limit, limit + 1, 3 * limit + 2];
 }
 
-/** Lets node 1 apply all that is committed: it does so in turns. */
+/** Runs iterations until all committed entries are applied. */
 function settle(fixture: Fixture): void {
   for (let lastApplied = -1; fixture.replica.view().lastApplied > lastApplied;) {
     lastApplied = fixture.replica.view().lastApplied;
@@ -27,31 +26,33 @@ function settle(fixture: Fixture): void {
   }
 }
 
-function indexOf(answers: readonly ClientResponse[] | undefined): number | string {
-  const [answer] = answers ?? [];
-  return answer?.type === "PutResponse" && answers?.length === 1 ? answer.index : answer?.type ?? "none";
+function indexOf(responses: readonly ClientResponse[] | undefined): number | string {
+  const [response] = responses ?? [];
+  return response?.type === "PutResponse" && responses?.length === 1
+    ? response.index
+    : response?.type ?? "none";
 }
 
-/** The writes whose answer is not that of their own entry. `first` is the index of the first. */
+/** Lists the puts whose response has the wrong index. `first` is the first put's index. */
 function wrongPuts(fixture: Fixture, first: number, count: number): string[] {
   return Array.from({ length: count }, (_, at) => at)
-    .filter((at) => indexOf(fixture.answers.get(`w${at}`)) !== first + at)
-    .map((at) => `w${at} of entry ${first + at}: ${indexOf(fixture.answers.get(`w${at}`))}`);
+    .filter((at) => indexOf(fixture.responses.get(`w${at}`)) !== first + at)
+    .map((at) => `w${at} of entry ${first + at}: ${indexOf(fixture.responses.get(`w${at}`))}`);
 }
 
-for (const count of around(TURN_ENTRIES)) {
-  Deno.test(`${count} writes that wait at once are answered each with its own entry`, () => {
+for (const count of around(ENTRIES_PER_ITERATION)) {
+  Deno.test(`${count} concurrent writes each get their own index`, () => {
     const fixture = new Fixture([1, 2, 3], MAX_PENDING);
     fixture.leadSettled();
     for (let at = 0; at < count; at++) fixture.put(`w${at}`, at + 1, `value ${at}`);
     fixture.replica.flush();
-    assertEquals([fixture.answers.size, fixture.replica.view().lastLogIndex], [0, count + 1]);
+    assertEquals([fixture.responses.size, fixture.replica.view().lastLogIndex], [0, count + 1]);
     fixture.acknowledge(count + 1);
     settle(fixture);
     assertEquals(wrongPuts(fixture, 2, count), []);
   });
 
-  Deno.test(`${count} writes of which a third waits for longer are answered each with its own entry`, () => {
+  Deno.test(`${count} writes with staggered acknowledgements each get their own index`, () => {
     const fixture = new Fixture([1, 2, 3], MAX_PENDING);
     fixture.leadSettled();
     const third = Math.floor(count / 3);
@@ -63,12 +64,12 @@ for (const count of around(TURN_ENTRIES)) {
     for (let acknowledged = 0; acknowledged < fixture.replica.view().lastLogIndex;) {
       acknowledged = fixture.replica.view().lastLogIndex;
       fixture.acknowledge(acknowledged);
-      settle(fixture); // and proposes what has gathered
+      settle(fixture); // also proposes the queued writes
     }
     assertEquals(wrongPuts(fixture, 2, count), []);
   });
 
-  Deno.test(`of ${count} writes that wait when the leader is deposed each is told so, once`, () => {
+  Deno.test(`${count} writes each get one response when the leader is deposed halfway`, () => {
     const fixture = new Fixture([1, 2, 3], MAX_PENDING);
     fixture.leadSettled();
     const done = Math.floor(count / 2);
@@ -83,11 +84,11 @@ for (const count of around(TURN_ENTRIES)) {
     const outcomes = Array.from({ length: count }, (_, at) => fixture.outcome(`w${at}`));
     assertEquals(outcomes.slice(0, done).filter((outcome) => outcome !== "PutResponse"), []);
     assertEquals(outcomes.slice(done).filter((outcome) => outcome !== "leadershipLost unknown"), []);
-    assertEquals(fixture.did.filter((what) => what.startsWith("answer w")).length, count);
+    assertEquals(fixture.effects.filter((what) => what.startsWith("respond w")).length, count);
   });
 }
 
-/** The beginning of a value is its own, and so is its end. */
+/** A value tagged with `name` at both ends. */
 function valueOf(name: string, sizeBytes: number): Uint8Array {
   const value = new Uint8Array(sizeBytes).fill(name.charCodeAt(0));
   value.set(encoder.encode(name));
@@ -95,47 +96,47 @@ function valueOf(name: string, sizeBytes: number): Uint8Array {
   return value;
 }
 
-Deno.test("values as long as are read at once, longer and shorter ones are answered each to whoever asked for it", () => {
+Deno.test("values around the eager read limit are each returned to the right requester", () => {
   const fixture = new Fixture([1], MAX_PENDING);
   fixture.wait(100);
-  const sizes = [...around(READ_AT_ONCE_BYTES), 100, ...around(READ_AT_ONCE_BYTES)];
+  const sizes = [...around(EAGER_READ_BYTES), 100, ...around(EAGER_READ_BYTES)];
   const names = sizes.map((size, at) => `${at}: ${size} B`);
   for (const [at, name] of names.entries()) {
-    const session = { clientId: new Uint8Array(16), sequence: at + 1, answeredUpTo: 0 };
+    const session = { clientId: new Uint8Array(16), sequence: at + 1, acknowledgedUpTo: 0 };
     const value = valueOf(name, sizes[at] ?? 0);
-    fixture.ask(`put ${name}`, { type: "PutRequest", ...session, key: encoder.encode(name), value });
+    fixture.sendRequest(`put ${name}`, { type: "PutRequest", ...session, key: encoder.encode(name), value });
   }
   for (const name of names) {
     fixture.replica.request(name, { type: "GetRequest", key: encoder.encode(name), mode: "leader" });
   }
   fixture.replica.flush();
   const read = names.map((name) => {
-    const [answer, ...more] = fixture.answers.get(name) ?? [];
-    return more.length === 0 && answer?.type === "GetResponse" ? answer.value : undefined;
+    const [response, ...more] = fixture.responses.get(name) ?? [];
+    return more.length === 0 && response?.type === "GetResponse" ? response.value : undefined;
   });
   assertEquals(read, names.map((name, at) => valueOf(name, sizes[at] ?? 0)));
 });
 
-for (const count of around(2 * TURN_ENTRIES)) {
-  Deno.test(`a read that waits for ${count} writes is answered as soon as they are applied`, () => {
+for (const count of around(2 * ENTRIES_PER_ITERATION)) {
+  Deno.test(`a read behind ${count} writes is served as soon as they are applied`, () => {
     const fixture = new Fixture([1, 2, 3], MAX_PENDING);
     fixture.leadSettled();
     for (let at = 0; at < count; at++) fixture.put(`w${at}`, at + 1, `value ${at}`);
     fixture.replica.flush();
     fixture.replica.receive(2, acknowledgement(1, count + 1));
-    fixture.get("read"); // all is committed, and applied in turns
+    fixture.get("read"); // all writes are committed, but applying them takes several iterations
     fixture.acknowledge(count + 1);
     while (fixture.replica.nextWakeMs() <= fixture.nowMs) fixture.wait(0);
-    const [answer] = fixture.answers.get("read") ?? [];
-    assertEquals(answer?.type === "GetResponse" && answer.value, encoder.encode(`value ${count - 1}`));
+    const [response] = fixture.responses.get("read") ?? [];
+    assertEquals(response?.type === "GetResponse" && response.value, encoder.encode(`value ${count - 1}`));
   });
 }
 
 function pagesOf<Item>(all: Iterable<Item>, bytesOf: (item: Item) => number) {
-  return inPages({ items: () => all, bytesOf, pageOf: (items, more) => ({ items, more }) });
+  return paginate({ items: () => all, sizeOf: bytesOf, createPage: (items, more) => ({ items, more }) });
 }
 
-Deno.test("pages of about 256 KiB hold every item once, in order, and all but the last say that more follows", () => {
+Deno.test("pages of about 256 KiB hold every item once, in order, with `more` set on all but the last", () => {
   const pageBytes = 256 * 1024;
   for (const size of [1, 4_096, ...around(pageBytes - 9), ...around(pageBytes / 2 - 9)]) {
     for (const count of [0, 1, 2, 3, 4, 200]) {
@@ -155,27 +156,27 @@ Deno.test("pages of about 256 KiB hold every item once, in order, and all but th
   }
 });
 
-Deno.test("a full page leaves before the next item is made", () => {
-  let madeCount = 0;
+Deno.test("a full page is yielded before the next item is produced", () => {
+  let producedCount = 0;
   function* items(): Generator<number> {
-    for (;;) yield ++madeCount;
+    for (;;) yield ++producedCount;
   }
   const [first] = pagesOf(items(), () => 1024 * 1024);
-  assertEquals([first?.items, madeCount], [[1], 1]);
+  assertEquals([first?.items, producedCount], [[1], 1]);
 });
 
-Deno.test("requests are refused from the first above the limit on, and taken again when one is answered", () => {
+Deno.test("the first request over the limit is rejected, and each completion frees one slot", () => {
   const limit = 1_000;
   const fixture = new Fixture([1, 2, 3], limit);
   fixture.leadSettled();
   for (let at = 0; at <= limit; at++) {
-    if (at === 1) fixture.replica.flush(); // the first goes alone
+    if (at === 1) fixture.replica.flush(); // the first write gets its own batch
     fixture.put(`w${at}`, at + 1);
   }
   fixture.replica.flush();
   const outcomes = [0, limit - 1, limit].map((at) => fixture.outcome(`w${at}`));
   assertEquals(outcomes, ["none", "none", "busy notDone"]);
-  fixture.acknowledge(2); // one is done
+  fixture.acknowledge(2); // completes one write
   fixture.put("next", limit + 2);
   fixture.put("one too many", limit + 3);
   assertEquals([fixture.outcome("next"), fixture.outcome("one too many")], ["none", "busy notDone"]);

@@ -1,7 +1,4 @@
-/**
- * What docs/protocol.md says of refusals, and of the numbers of writes, to whoever writes a client: each row and each
- * rule is brought about in a replica.
- */
+/** Reproduces each rejection and sequence number rule in docs/reference/protocol.md. */
 import { assertEquals } from "@std/assert";
 import type { ClientRequestOf } from "../../../packraft/mod.ts";
 import { rowsOf } from "../../packraft/protocol_document.ts";
@@ -14,192 +11,198 @@ const golden = goldenFile(import.meta, expected);
 
 const KEY = new TextEncoder().encode("k");
 
-function led(maxPendingRequests?: number): Fixture {
+function createLeader(maxPendingRequests?: number): Fixture {
   const fixture = new Fixture([1, 2, 3], maxPendingRequests);
   fixture.leadSettled();
   return fixture;
 }
 
-function write(sequence: number, answeredUpTo: number, client = 1): ClientRequestOf<"PutRequest"> {
+function write(sequence: number, acknowledgedUpTo: number, client = 1): ClientRequestOf<"PutRequest"> {
   const clientId = new Uint8Array(16).fill(client);
-  return { type: "PutRequest", clientId, sequence, answeredUpTo, key: KEY, value: KEY };
+  return { type: "PutRequest", clientId, sequence, acknowledgedUpTo, key: KEY, value: KEY };
 }
 
-/** A write, and node 2's word that it has it. */
-function done(fixture: Fixture, request: ClientRequestOf<"PutRequest">): string {
-  const luid = `write ${fixture.answers.size}`;
-  fixture.ask(luid, request);
+/** Sends a write, commits it and returns its outcome. */
+function commitWrite(fixture: Fixture, request: ClientRequestOf<"PutRequest">): string {
+  const luid = `write ${fixture.responses.size}`;
+  fixture.sendRequest(luid, request);
   fixture.acknowledge(fixture.replica.view().lastLogIndex);
   return fixture.outcome(luid);
 }
 
-/** More than an election timeout, in which only node 2 is heard from. */
-function passTime(fixture: Fixture): void {
+/** Advances past an election timeout while only node 2 responds. */
+function advanceTime(fixture: Fixture): void {
   for (let i = 0; i < 12; i++) {
     fixture.wait(10);
     fixture.acknowledge(1);
   }
 }
 
-/** How each refusal comes about. What is refused is called "asked". */
-const OCCASIONS: readonly (readonly [refusal: string, occasion: string, bringAbout: () => Fixture])[] = [
+/** How to trigger each rejection. The rejected request has the id "target". */
+const CASES: readonly (readonly [rejection: string, condition: string, trigger: () => Fixture])[] = [
   ["noLeader notDone", "no leader is known", () => {
     const fixture = new Fixture([1, 2, 3]);
-    fixture.ask("asked", write(1, 0));
+    fixture.sendRequest("target", write(1, 0));
     return fixture;
   }],
-  ["noLeader notDone", "it hands over", () => {
-    const fixture = led();
-    fixture.ask("transfer", { type: "TransferRequest", to: 2 });
-    fixture.ask("asked", write(1, 0));
+  ["noLeader notDone", "a leadership transfer is in progress", () => {
+    const fixture = createLeader();
+    fixture.sendRequest("transfer", { type: "TransferRequest", to: 2 });
+    fixture.sendRequest("target", write(1, 0));
     return fixture;
   }],
-  ["leadershipLost unknown", "another leads before the write is committed", () => {
-    const fixture = led();
-    fixture.ask("asked", write(1, 0));
+  ["leadershipLost unknown", "leadership is lost before the write commits", () => {
+    const fixture = createLeader();
+    fixture.sendRequest("target", write(1, 0));
     fixture.receive(3, appendRequest({ term: 2 }));
     return fixture;
   }],
-  ["busy notDone", "too much is under way", () => {
-    const fixture = led(1);
-    fixture.ask("first", write(1, 0));
-    fixture.ask("asked", write(2, 0));
+  ["busy notDone", "too many requests are pending", () => {
+    const fixture = createLeader(1);
+    fixture.sendRequest("first", write(1, 0));
+    fixture.sendRequest("target", write(2, 0));
     return fixture;
   }],
-  ["badRequest notDone", "a write has number 0", () => {
-    const fixture = led();
-    fixture.ask("asked", write(0, 0));
+  ["badRequest notDone", "a write has sequence number 0", () => {
+    const fixture = createLeader();
+    fixture.sendRequest("target", write(0, 0));
     return fixture;
   }],
   ["badRequest unknown", "the state machine returns an oversized result", () => {
-    const fixture = led();
+    const fixture = createLeader();
     fixture.replica.store.machine.apply = () => new Uint8Array(1 << 20);
-    const session = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
-    fixture.ask("asked", { type: "SubmitRequest", ...session, command: Uint8Array.of(1, 107, 1, 118) });
+    const session = { clientId: new Uint8Array(16), sequence: 1, acknowledgedUpTo: 0 };
+    fixture.sendRequest("target", {
+      type: "SubmitRequest",
+      ...session,
+      command: Uint8Array.of(1, 107, 1, 118),
+    });
     fixture.acknowledge(2);
     return fixture;
   }],
-  ["staleSequence unknown", "the client is not known, and says that it has answers", () => {
-    const fixture = led();
-    fixture.ask("asked", write(5, 4));
+  ["staleSequence unknown", "an unknown client acknowledges earlier responses", () => {
+    const fixture = createLeader();
+    fixture.sendRequest("target", write(5, 4));
     fixture.acknowledge(2);
     return fixture;
   }],
-  ["shuttingDown notDone", "it stops before it is asked", () => {
-    const fixture = led();
+  ["shuttingDown notDone", "the node has already stopped", () => {
+    const fixture = createLeader();
     fixture.replica.stop();
-    fixture.ask("asked", write(1, 0));
+    fixture.sendRequest("target", write(1, 0));
     return fixture;
   }],
-  ["shuttingDown unknown", "it stops with the write in its log", () => {
-    const fixture = led();
-    fixture.ask("asked", write(1, 0));
+  ["shuttingDown unknown", "the node stops with the write in its log", () => {
+    const fixture = createLeader();
+    fixture.sendRequest("target", write(1, 0));
     fixture.replica.stop();
     return fixture;
   }],
-  ["shuttingDown unknown", "it stops while it hands over", () => {
-    const fixture = led();
-    fixture.ask("asked", { type: "TransferRequest", to: 2 });
+  ["shuttingDown unknown", "the node stops during a transfer", () => {
+    const fixture = createLeader();
+    fixture.sendRequest("target", { type: "TransferRequest", to: 2 });
     fixture.replica.stop();
     return fixture;
   }],
   ["noSpace notDone", "the leader's disk is full", () => {
-    const fixture = led();
+    const fixture = createLeader();
     fixture.diskIsFull = true;
-    fixture.ask("it finds out too late to refuse", write(1, 0));
-    fixture.ask("asked", write(2, 0));
+    fixture.sendRequest("first blocked write", write(1, 0));
+    fixture.sendRequest("target", write(2, 0));
     return fixture;
   }],
-  ["failedPrecondition notDone", "a node that is silent is to lead", () => {
-    const fixture = led();
-    passTime(fixture);
-    fixture.ask("asked", { type: "TransferRequest", to: 3 });
+  ["failedPrecondition notDone", "the transfer target is unreachable", () => {
+    const fixture = createLeader();
+    advanceTime(fixture);
+    fixture.sendRequest("target", { type: "TransferRequest", to: 3 });
     return fixture;
   }],
-  ["failedPrecondition notDone", "a voter is to go without which no majority would answer", () => {
-    const fixture = led();
+  ["failedPrecondition notDone", "removing the voter would lose the quorum", () => {
+    const fixture = createLeader();
     const nowhere = { host: "", peerPort: 0, clientPort: 0 };
-    fixture.ask("asked", { type: "ChangeMembersRequest", change: "deregister", id: 2, ...nowhere });
+    fixture.sendRequest("target", { type: "ChangeMembersRequest", change: "deregister", id: 2, ...nowhere });
     return fixture;
   }],
-  ["failedPrecondition notDone", "nothing has been written that a snapshot could be taken of", () => {
+  ["failedPrecondition notDone", "there is nothing to snapshot", () => {
     const fixture = new Fixture([1, 2, 3]);
-    fixture.ask("asked", { type: "SnapshotRequest" });
+    fixture.sendRequest("target", { type: "SnapshotRequest" });
     return fixture;
   }],
-  ["failedPrecondition unknown", "a successor that was told to stand is not elected in time", () => {
-    const fixture = led();
-    fixture.ask("asked", { type: "TransferRequest", to: 2 });
-    passTime(fixture);
+  ["failedPrecondition unknown", "the transfer target is not elected in time", () => {
+    const fixture = createLeader();
+    fixture.sendRequest("target", { type: "TransferRequest", to: 2 });
+    advanceTime(fixture);
     return fixture;
   }],
 ];
 
-for (const [refusal, occasion, bringAbout] of OCCASIONS) {
-  Deno.test(`a request is refused with ${refusal} when ${occasion}`, () => {
-    assertEquals(bringAbout().outcome("asked"), refusal);
+for (const [rejection, condition, trigger] of CASES) {
+  Deno.test(`a request is rejected with ${rejection} when ${condition}`, () => {
+    assertEquals(trigger().outcome("target"), rejection);
   });
 }
 
-Deno.test("docs/protocol.md lists the refusals that there are, each with its outcome", () => {
-  const documented = rowsOf("Refusals").map(([code = "", outcome = ""]) =>
+Deno.test("docs/reference/protocol.md lists every rejection with its outcome", () => {
+  const documented = rowsOf("Error handling").map(([code = "", outcome = ""]) =>
     `${code} ${outcome}`.replaceAll("`", "")
   );
-  // The last ones are the port's: tests/node/clients/client_listener_test.ts.
-  const ofPort = ["unauthenticated notDone", "forbidden notDone", "clusterMismatch notDone"];
-  assertEquals(documented, [...new Set(OCCASIONS.map(([refusal]) => refusal)), ...ofPort]);
+  // These come from the listener; see tests/node/clients/client_listener_test.ts.
+  const fromListener = ["unauthenticated notDone", "forbidden notDone", "clusterMismatch notDone"];
+  assertEquals(documented, [...new Set(CASES.map(([rejection]) => rejection)), ...fromListener]);
 });
 
-Deno.test("a refusal names the obstacle that the disk has now, and calls files that are gone no full disk", () => {
-  const fixture = led();
+Deno.test("a rejection reports the current write block, distinguishing missing files from a full disk", () => {
+  const fixture = createLeader();
   const reasonOf = (sequence: number) => {
-    const answer = fixture.ask("asked", write(sequence, 0));
-    return answer?.type === "ErrorResponse" ? `${answer.code} ${answer.reason}` : "not refused";
+    const response = fixture.sendRequest("target", write(sequence, 0));
+    return response?.type === "ErrorResponse" ? `${response.code} ${response.reason}` : "not rejected";
   };
-  fixture.filesAreGone = true;
-  fixture.ask("it finds out too late to refuse", write(1, 0));
+  fixture.filesAreMissing = true;
+  fixture.sendRequest("first blocked write", write(1, 0));
   assertEquals(reasonOf(2), "noSpace displacedFiles");
-  fixture.filesAreGone = false;
+  fixture.filesAreMissing = false;
   fixture.diskIsFull = true;
-  fixture.standStill(200);
+  fixture.stall(200);
   assertEquals(reasonOf(2), "noSpace ");
-  const told = fixture.events.flatMap((event) => event.kind === "writeObstacle" ? [event.obstacle] : []);
-  assertEquals(told, ["displacedFiles", "noSpace"]);
+  const writeBlocks = fixture.events.flatMap((event) =>
+    event.kind === "writeBlock" ? [event.writeBlock] : []
+  );
+  assertEquals(writeBlocks, ["displacedFiles", "noSpace"]);
 });
 
-// ----------------------------------------------------------------------------- the numbers of writes
+// ---------------------------------------------------------------------------------- sequence numbers
 
-Deno.test("a write whose answeredUpTo is not below its sequence is refused by any node, and nothing is done", () => {
+Deno.test("any node rejects a write whose acknowledgedUpTo is not below its sequence", () => {
   const follower = new Fixture([1, 2, 3]);
   follower.receive(3, appendRequest({ term: 1 }));
-  for (const fixture of [led(), follower]) {
+  for (const fixture of [createLeader(), follower]) {
     const { lastLogIndex } = fixture.replica.view();
-    for (const [sequence, answeredUpTo] of [[0, 0], [0, 1], [1, 1], [5, 6]] as const) {
-      const answer = fixture.ask("asked", write(sequence, answeredUpTo));
-      assertEquals(fixture.outcome("asked"), "badRequest notDone");
-      const message = answer?.type === "ErrorResponse" ? answer.message : "";
-      golden(`sequence-${sequence}-acknowledged-${answeredUpTo}`, message);
+    for (const [sequence, acknowledgedUpTo] of [[0, 0], [0, 1], [1, 1], [5, 6]] as const) {
+      const response = fixture.sendRequest("target", write(sequence, acknowledgedUpTo));
+      assertEquals(fixture.outcome("target"), "badRequest notDone");
+      const message = response?.type === "ErrorResponse" ? response.message : "";
+      golden(`sequence-${sequence}-acknowledged-${acknowledgedUpTo}`, message);
     }
     assertEquals(fixture.replica.view().lastLogIndex, lastLogIndex);
   }
 });
 
-Deno.test("after a refused first write the next says answeredUpTo 0, and is done; with 1 it would be refused", () => {
-  const fixture = led();
+Deno.test("after a rejected first write, the next one must still use acknowledgedUpTo 0", () => {
+  const fixture = createLeader();
   const tooEarly = new Fixture([1, 2, 3]);
-  tooEarly.ask("first", write(1, 0));
+  tooEarly.sendRequest("first", write(1, 0));
   assertEquals(tooEarly.outcome("first"), "noLeader notDone");
-  assertEquals(done(fixture, write(2, 1)), "staleSequence unknown");
-  assertEquals(done(fixture, write(2, 0)), "PutResponse");
-  assertEquals(done(fixture, write(3, 2)), "PutResponse");
+  assertEquals(commitWrite(fixture, write(2, 1)), "staleSequence unknown");
+  assertEquals(commitWrite(fixture, write(2, 0)), "PutResponse");
+  assertEquals(commitWrite(fixture, write(3, 2)), "PutResponse");
 });
 
-Deno.test("a write that was given up takes no effect after a later one, which covers it, was answered", () => {
-  const fixture = led();
-  assertEquals(done(fixture, write(1, 0)), "PutResponse");
-  assertEquals(done(fixture, write(3, 2)), "PutResponse");
+Deno.test("an abandoned write has no effect once a later write's acknowledgedUpTo covers it", () => {
+  const fixture = createLeader();
+  assertEquals(commitWrite(fixture, write(1, 0)), "PutResponse");
+  assertEquals(commitWrite(fixture, write(3, 2)), "PutResponse");
   const { store } = fixture.replica;
   const value = store.get(KEY);
-  assertEquals(done(fixture, { ...write(2, 1), value: new Uint8Array(3) }), "staleSequence unknown");
+  assertEquals(commitWrite(fixture, { ...write(2, 1), value: new Uint8Array(3) }), "staleSequence unknown");
   assertEquals(store.get(KEY), value);
 });

@@ -1,4 +1,4 @@
-/** Reads that a node serves as it has it, or for its leader, and how old they are. */
+/** Stale reads and their reported age, follower reads, and stopping on divergence. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { type ClientResponse, FEATURE_LEVELS } from "../../../packraft/mod.ts";
 import { encodeCommand } from "../../../src/kv/mod.ts";
@@ -15,9 +15,9 @@ const VOTERS = [1, 2, 3];
 const encoder = new TextEncoder();
 
 function putEntry(index: number, value: string): Entry {
-  const session = { clientId: new Uint8Array(16), sequence: index, answeredUpTo: 0 };
-  const pair = { key: encoder.encode("k"), value: encoder.encode(value) };
-  return { index, term: 1, kind: "command", data: encodeCommand({ kind: "put", ...session, ...pair }) };
+  const session = { clientId: new Uint8Array(16), sequence: index, acknowledgedUpTo: 0 };
+  const entry = { key: encoder.encode("k"), value: encoder.encode(value) };
+  return { index, term: 1, kind: "command", data: encodeCommand({ kind: "put", ...session, ...entry }) };
 }
 
 /** Node 1 follows node 2, and has applied the first of two entries. */
@@ -30,119 +30,128 @@ function follower(): Fixture {
   return fixture;
 }
 
-/** A heartbeat of node 2: so much is committed, and was when node 1 last told what its clock shows. */
-function hear(fixture: Fixture, leaderCommit: number): void {
-  const answer = fixture.sent.findLast(({ message }) => message.type === "AppendEntriesResponse")?.message;
-  const currentAtMs = answer?.type === "AppendEntriesResponse" ? answer.clockMs : 0;
+/** Delivers a heartbeat from node 2 that echoes node 1's latest clock reading. */
+function receiveHeartbeat(fixture: Fixture, leaderCommit: number): void {
+  const response = fixture.sent.findLast(({ message }) => message.type === "AppendEntriesResponse")?.message;
+  const currentAtMs = response?.type === "AppendEntriesResponse" ? response.clockMs : 0;
   fixture.receive(2, appendRequest({ term: 1, prevLogIndex: 2, prevLogTerm: 1, leaderCommit, currentAtMs }));
 }
 
-function shown(answer: ClientResponse | undefined): unknown[] {
-  assert(answer?.type === "GetResponse");
-  const { found, value, appliedIndex, isAgeKnown, ageMs } = answer;
+function summarize(response: ClientResponse | undefined): unknown[] {
+  assert(response?.type === "GetResponse");
+  const { found, value, appliedIndex, isAgeKnown, ageMs } = response;
   return [found ? new TextDecoder().decode(value) : undefined, appliedIndex, isAgeKnown ? ageMs : "unknown"];
 }
 
-Deno.test("a stale read is answered at once from what is applied, and is as old as the question that the leader has answered", () => {
+Deno.test("a stale read returns applied state immediately, aged from the last echoed clock reading", () => {
   const fixture = follower();
-  assertEquals(shown(fixture.get("r1", "stale")), ["old", 1, "unknown"], "no question was answered yet");
+  assertEquals(
+    summarize(fixture.get("r1", "stale")),
+    ["old", 1, "unknown"],
+    "no reading has been echoed yet",
+  );
   fixture.wait(30);
-  hear(fixture, 1);
-  assertEquals(shown(fixture.get("r2", "stale")), ["old", 1, 30]);
+  receiveHeartbeat(fixture, 1);
+  assertEquals(summarize(fixture.get("r2", "stale")), ["old", 1, 30]);
   fixture.wait(5);
-  assertEquals(shown(fixture.get("r3", "stale")), ["old", 1, 35], "the leader has been silent since");
-  hear(fixture, 2);
-  assertEquals(shown(fixture.get("r4", "stale")), ["new", 2, 5]);
+  assertEquals(summarize(fixture.get("r3", "stale")), ["old", 1, 35], "no heartbeat has arrived since");
+  receiveHeartbeat(fixture, 2);
+  assertEquals(summarize(fixture.get("r4", "stale")), ["new", 2, 5]);
 });
 
-Deno.test("a message that has waited makes no state younger", () => {
+Deno.test("a delayed heartbeat does not understate the age", () => {
   const fixture = follower();
   fixture.wait(30);
-  hear(fixture, 1);
-  // The process stands still, and what the leader says meanwhile waits for it.
+  receiveHeartbeat(fixture, 1);
+  // The heartbeat sits in a queue for two seconds.
   fixture.wait(2_000);
-  hear(fixture, 1);
-  assertEquals(shown(fixture.get("r1", "stale")), ["old", 1, 2_000]);
+  receiveHeartbeat(fixture, 1);
+  assertEquals(summarize(fixture.get("r1", "stale")), ["old", 1, 2_000]);
   fixture.wait(1);
-  hear(fixture, 2);
-  assertEquals(shown(fixture.get("r2", "stale")), ["new", 2, 1]);
+  receiveHeartbeat(fixture, 2);
+  assertEquals(summarize(fixture.get("r2", "stale")), ["new", 2, 1]);
 });
 
-Deno.test("an age is a whole number of milliseconds, and never less than it is", () => {
+Deno.test("the age is rounded up to whole milliseconds", () => {
   const fixture = follower();
   fixture.wait(30);
-  hear(fixture, 1);
+  receiveHeartbeat(fixture, 1);
   fixture.wait(0.25);
-  assertEquals(shown(fixture.get("r1", "stale")), ["old", 1, 31]);
+  assertEquals(summarize(fixture.get("r1", "stale")), ["old", 1, 31]);
 });
 
-Deno.test("a node that never had all that its leader knew to be committed does not know how old its state is", () => {
+Deno.test("the age is unknown on a node that has never caught up", () => {
   const fixture = new Fixture(VOTERS);
-  assertEquals(shown(fixture.get("r1", "stale")), [undefined, 0, "unknown"]);
+  assertEquals(summarize(fixture.get("r1", "stale")), [undefined, 0, "unknown"]);
   fixture.receive(2, appendRequest({ term: 1, entries: [putEntry(1, "old")], leaderCommit: 9 }));
   fixture.wait(30);
-  assertEquals(shown(fixture.get("r2", "stale")), ["old", 1, "unknown"]);
+  assertEquals(summarize(fixture.get("r2", "stale")), ["old", 1, "unknown"]);
 });
 
-Deno.test("once it has come as far as its leader was, its state is as old as that question", () => {
+Deno.test("the age is known once the node reaches the commit index sent with an echo", () => {
   const fixture = new Fixture(VOTERS);
   fixture.receive(2, appendRequest({ term: 1, entries: [putEntry(1, "old")], leaderCommit: 1 }));
   const next = { term: 1, prevLogIndex: 1, prevLogTerm: 1 };
   fixture.receive(2, appendRequest({ ...next, leaderCommit: 2, currentAtMs: 1_000 }));
   fixture.wait(30);
-  assertEquals(shown(fixture.get("r1", "stale")), ["old", 1, "unknown"], "entry 2 is not here");
+  assertEquals(summarize(fixture.get("r1", "stale")), ["old", 1, "unknown"], "entry 2 is missing");
   const entries = [putEntry(2, "new")];
   fixture.receive(2, appendRequest({ ...next, entries, leaderCommit: 5, currentAtMs: 1_030 }));
-  assertEquals(shown(fixture.get("r2", "stale")), ["new", 2, 30]);
+  assertEquals(summarize(fixture.get("r2", "stale")), ["new", 2, 30]);
 });
 
-Deno.test("a leader's own state is as old as the last heartbeat that a majority has answered", () => {
+Deno.test("a leader's age is measured from the last heartbeat that a quorum acknowledged", () => {
   const fixture = new Fixture(VOTERS);
   fixture.leadSettled();
-  assertEquals(shown(fixture.get("r1", "stale")), [undefined, 1, "unknown"]);
+  assertEquals(summarize(fixture.get("r1", "stale")), [undefined, 1, "unknown"]);
   fixture.wait(10);
   fixture.wait(2);
   fixture.acknowledge(1);
   fixture.wait(1);
-  assertEquals(shown(fixture.get("r2", "stale")), [undefined, 1, 3]);
+  assertEquals(summarize(fixture.get("r2", "stale")), [undefined, 1, 3]);
   fixture.wait(2_000);
-  assertEquals(shown(fixture.get("r3", "stale")), [undefined, 1, 2_003], "another may lead by now");
+  assertEquals(summarize(fixture.get("r3", "stale")), [undefined, 1, 2_003], "there may be a new leader");
 });
 
-Deno.test("a node that is the whole cluster is always current", () => {
+Deno.test("a single node is always current", () => {
   const fixture = new Fixture([1]);
   fixture.wait(1);
   fixture.wait(500);
   const lastIndex = FEATURE_LEVELS.length === 0 ? 1 : 2; // the level takes an entry
-  assertEquals(shown(fixture.get("r1", "stale")), [undefined, lastIndex, 0]);
+  assertEquals(summarize(fixture.get("r1", "stale")), [undefined, lastIndex, 0]);
 });
 
-Deno.test("a stale read of all data says the same on every page", () => {
+Deno.test("a stale DataRequest reports the applied index and age", () => {
   const fixture = follower();
-  hear(fixture, 1);
+  receiveHeartbeat(fixture, 1);
   fixture.wait(7);
-  const answer = fixture.ask("all", { type: "DataRequest", mode: "stale" });
-  assert(answer?.type === "DataResponse");
-  assertEquals([answer.pairs.length, answer.appliedIndex, answer.isAgeKnown, answer.ageMs], [1, 1, true, 7]);
+  const response = fixture.sendRequest("all", { type: "DataRequest", mode: "stale" });
+  assert(response?.type === "DataResponse");
+  assertEquals([response.entries.length, response.appliedIndex, response.isAgeKnown, response.ageMs], [
+    1,
+    1,
+    true,
+    7,
+  ]);
 });
 
-Deno.test("what is said of all data is of the moment at which they are read, which may be later than the answer", () => {
+Deno.test("a lazy DataResponse reports the applied index at the time it is read", () => {
   const fixture = follower();
   fixture.isReaderSlow = true;
   fixture.replica.request("all", { type: "DataRequest", mode: "stale" });
-  hear(fixture, 2);
-  const [answer] = [...fixture.unread[0] ?? []];
-  assert(answer?.type === "DataResponse");
-  const [pair] = answer.pairs;
-  assertEquals([new TextDecoder().decode(pair?.value), answer.appliedIndex], ["new", 2]);
+  receiveHeartbeat(fixture, 2);
+  const [response] = [...fixture.unconsumed[0] ?? []];
+  assert(response?.type === "DataResponse");
+  const [entry] = response.entries;
+  assertEquals([new TextDecoder().decode(entry?.value), response.appliedIndex], ["new", 2]);
 });
 
-Deno.test("a read from any node is current: a follower asks its leader, and answers when it has applied as much", () => {
+Deno.test("a follower serves mode any once it has applied the leader's read index", () => {
   const fixture = follower();
   assertEquals(fixture.get("r1", "any"), undefined);
-  const asked = fixture.sent.at(-1);
-  assert(asked?.to === 2 && asked.message.type === "ReadIndexRequest");
-  const { round } = asked.message;
+  const sent = fixture.sent.at(-1);
+  assert(sent?.to === 2 && sent.message.type === "ReadIndexRequest");
+  const { round } = sent.message;
   fixture.receive(2, {
     type: "ReadIndexResponse",
     term: 1,
@@ -152,16 +161,16 @@ Deno.test("a read from any node is current: a follower asks its leader, and answ
     readIndex: 2,
   });
   assertEquals(fixture.outcome("r1"), "none");
-  hear(fixture, 2);
-  assertEquals(shown(fixture.answers.get("r1")?.[0]), ["new", 2, 0]);
+  receiveHeartbeat(fixture, 2);
+  assertEquals(summarize(fixture.responses.get("r1")?.[0]), ["new", 2, 0]);
 });
 
-Deno.test("if the leader cannot tell, the client is sent to it; without a leader it is told so", () => {
+Deno.test("an unconfirmed follower read is redirected, or fails if there is no leader", () => {
   const fixture = follower();
   fixture.get("r1", "any");
-  const asked = fixture.sent.at(-1);
-  assert(asked?.message.type === "ReadIndexRequest");
-  const { round } = asked.message;
+  const sent = fixture.sent.at(-1);
+  assert(sent?.message.type === "ReadIndexRequest");
+  const { round } = sent.message;
   fixture.receive(2, {
     type: "ReadIndexResponse",
     term: 1,
@@ -170,7 +179,7 @@ Deno.test("if the leader cannot tell, the client is sent to it; without a leader
     confirmed: false,
     readIndex: 0,
   });
-  assertEquals(fixture.answers.get("r1"), [
+  assertEquals(fixture.responses.get("r1"), [
     { type: "RedirectResponse", leader: 2, host: "host2", clientPort: 9002 },
   ]);
   const alone = new Fixture(VOTERS);
@@ -178,28 +187,28 @@ Deno.test("if the leader cannot tell, the client is sent to it; without a leader
   assertEquals(alone.outcome("r2"), "noLeader notDone");
 });
 
-// --------------------------------------------------------------------------------------- divergence
+// ---------------------------------------------------------------------------------------- divergence
 
-Deno.test("a node that is told that its state is wrong ends, with exit code 5, before it sends or answers anything more", () => {
+Deno.test("a diverged follower throws DivergedError before any further output", () => {
   const fixture = follower();
   const heartbeat = { term: 1, prevLogIndex: 2, prevLogTerm: 1 };
   fixture.receive(2, appendRequest({ ...heartbeat, leaderCommit: 1, hashIndex: 1 }));
-  const shown = fixture.sent.at(-1)?.message;
-  assert(shown?.type === "AppendEntriesResponse" && shown.hashIndex === 1);
-  fixture.did.length = 0;
+  const ack = fixture.sent.at(-1)?.message;
+  assert(ack?.type === "AppendEntriesResponse" && ack.hashIndex === 1);
+  fixture.effects.length = 0;
   fixture.sent.length = 0;
   fixture.replica.request("r1", { type: "GetRequest", key: encoder.encode("k"), mode: "any" });
   fixture.put("w1", 7);
   fixture.replica.receive(
     2,
-    appendRequest({ ...heartbeat, leaderCommit: 2, divergesAt: 1, wrongHash: shown.stateHash }),
+    appendRequest({ ...heartbeat, leaderCommit: 2, divergesAt: 1, wrongHash: ack.stateHash }),
   );
   const error = assertThrows(() => fixture.replica.flush(), DivergedError);
   golden("diverged", error.message);
-  assertEquals([error.code, error.index, fixture.did], ["diverged", 1, []]);
+  assertEquals([error.code, error.index, fixture.effects], ["diverged", 1, []]);
 });
 
-Deno.test("a leader that differs from the majority ends the same way, and serves no more reads", () => {
+Deno.test("a leader that differs from the majority throws DivergedError and serves no more reads", () => {
   const fixture = new Fixture(VOTERS);
   fixture.leadSettled();
   fixture.put("w1", 1);
@@ -208,18 +217,18 @@ Deno.test("a leader that differs from the majority ends the same way, and serves
   let thrown: unknown;
   for (let beats = 0; beats < 12 && thrown === undefined; beats++) {
     fixture.wait(10);
-    const asked = fixture.sent.flatMap(({ to, message }) =>
+    const sent = fixture.sent.flatMap(({ to, message }) =>
       message.type === "AppendEntriesRequest" ? [{ to, hashIndex: message.hashIndex }] : []
     );
     fixture.sent.length = 0;
     fixture.replica.request(`r${beats}`, { type: "GetRequest", key: encoder.encode("k"), mode: "leader" });
-    for (const { to, hashIndex } of asked) {
+    for (const { to, hashIndex } of sent) {
       fixture.replica.receive(
         to,
         acknowledgement(1, 2, { hashIndex, stateHash: hashIndex === 0 ? 0 : 12345 }),
       );
     }
-    fixture.did.length = 0;
+    fixture.effects.length = 0;
     try {
       fixture.replica.flush();
     } catch (error) {
@@ -227,20 +236,20 @@ Deno.test("a leader that differs from the majority ends the same way, and serves
     }
   }
   assert(thrown instanceof DivergedError);
-  assertEquals(fixture.did, []);
+  assertEquals(fixture.effects, []);
 });
 
-Deno.test("a leader of two that differ ends too, and says that either directory may be the only good one", () => {
+Deno.test("the leader of a disputed two-node cluster stops without recommending a destructive fix", () => {
   const fixture = new Fixture([1, 2]);
   fixture.leadSettled();
   let thrown: unknown;
   for (let beats = 0; beats < 12 && thrown === undefined; beats++) {
     fixture.wait(10);
-    const asked = fixture.sent.flatMap(({ message }) =>
+    const sent = fixture.sent.flatMap(({ message }) =>
       message.type === "AppendEntriesRequest" ? [message.hashIndex] : []
     );
     fixture.sent.length = 0;
-    for (const hashIndex of asked) {
+    for (const hashIndex of sent) {
       const stateHash = hashIndex === 0 ? 0 : 12345;
       fixture.replica.receive(2, acknowledgement(1, 1, { hashIndex, stateHash }));
     }
@@ -256,20 +265,20 @@ Deno.test("a leader of two that differ ends too, and says that either directory 
   assert(!/empty|delete|remove|--rejoin|--new-cluster/.test(thrown.message), thrown.message);
 });
 
-/** All that the leader sends to node 2 goes to another node that follows it, and its answers come back. */
+/** Relays messages between the leader and `other`, which acts as node 2, until both are idle. */
 function exchange(leader: Fixture, other: Fixture): void {
   let requests = leader.sent.splice(0);
   while (requests.length > 0) {
-    const answers = requests.flatMap(({ to, message }) => to === 2 ? other.receive(2, message) : []);
+    const responses = requests.flatMap(({ to, message }) => to === 2 ? other.receive(2, message) : []);
     requests = [];
-    for (const message of answers) {
+    for (const message of responses) {
       leader.receive(2, message);
       requests.push(...leader.sent.splice(0));
     }
   }
 }
 
-Deno.test("followers that apply what the leader does are not accused, whatever is written", () => {
+Deno.test("a follower that applies the same writes is never reported as diverged", () => {
   const [leader, other] = [new Fixture(VOTERS), new Fixture(VOTERS)];
   leader.lead();
   for (let sequence = 1; sequence <= 20; sequence++) {
@@ -279,7 +288,7 @@ Deno.test("followers that apply what the leader does are not accused, whatever i
     leader.wait(10);
     exchange(leader, other);
   }
-  // Not every heartbeat wants an answer.
+  // Only some heartbeats require a response.
   for (let beats = 0; beats < 5; beats++) {
     leader.wait(10);
     exchange(leader, other);

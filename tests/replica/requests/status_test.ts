@@ -1,34 +1,34 @@
-/** What a node tells of itself and of the others when it is asked to explain (src/replica/requests/status.ts). */
+/** The status response on which `explain` is based. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { type ClientResponseOf, encodePacket, type VoteRefusal } from "../../../packraft/mod.ts";
+import { type ClientResponseOf, encodePacket, type VoteRejection } from "../../../packraft/mod.ts";
 import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { REJOIN_REASONS } from "../../../src/raft/rejoin/rejoin.ts";
 import { buildStatus } from "../../../src/replica/requests/status.ts";
 import { NO_HOST } from "../../../src/replica/requests/responses.ts";
 import { Fixture } from "../fixture.ts";
-import { acknowledgement, appendRequest, configurationOf, raftOptionsOf } from "../options.ts";
+import { acknowledgement, appendRequest, createConfiguration, createRaftOptions } from "../options.ts";
 
 const VOTERS = [1, 2, 3];
-const CIRCUMSTANCES = {
+const CONTEXT = {
   store: new Fixture(VOTERS).replica.store,
   clusterId: "drafty",
   host: NO_HOST,
   roleSinceMs: 0,
-  writeObstacle: "none" as const,
+  writeBlock: "none" as const,
   warnings: [],
   oldestWrite: { index: 0, sinceMs: 0 },
   waitingWrites: 0,
 };
 
-function explain(fixture: Fixture): ClientResponseOf<"StatusResponse"> {
-  const luid = `explain at ${fixture.nowMs} ${fixture.answers.size}`;
-  const answer = fixture.ask(luid, { type: "StatusRequest", includeActivity: false });
-  assert(answer?.type === "StatusResponse");
-  return answer;
+function fetchStatus(fixture: Fixture): ClientResponseOf<"StatusResponse"> {
+  const luid = `explain at ${fixture.nowMs} ${fixture.responses.size}`;
+  const response = fixture.sendRequest(luid, { type: "StatusRequest", includeActivity: false });
+  assert(response?.type === "StatusResponse");
+  return response;
 }
 
-Deno.test("a node that has just started says so, and that it knows no leader", () => {
-  assertEquals(explain(new Fixture(VOTERS)), {
+Deno.test("a freshly started node reports its initial state and no leader", () => {
+  assertEquals(fetchStatus(new Fixture(VOTERS)), {
     type: "StatusResponse",
     node: 1,
     role: "follower",
@@ -36,13 +36,13 @@ Deno.test("a node that has just started says so, and that it knows no leader", (
     roleMs: 0,
     term: 0,
     leader: 0,
-    leaderSilentMs: 0,
+    sinceLeaderContactMs: 0,
     lastLogIndex: 0,
     durableIndex: 0,
     commitIndex: 0,
     lastApplied: 0,
-    writeObstacle: "none",
-    configuration: configurationOf(VOTERS),
+    writeBlock: "none",
+    configuration: createConfiguration(VOTERS),
     isConfigurationCommitted: true,
     oldestWriteIndex: 0,
     oldestWriteMs: 0,
@@ -52,10 +52,10 @@ Deno.test("a node that has just started says so, and that it knows no leader", (
     followers: [],
     transferTo: 0,
     votes: [],
-    electionTimeoutMs: raftOptionsOf(VOTERS).electionTimeoutMs.max,
-    isOutOfTouch: false,
+    electionTimeoutMs: createRaftOptions(VOTERS).electionTimeoutMs.max,
+    isOutOfSync: false,
     clusterId: "drafty",
-    clusterUid: configurationOf(VOTERS).clusterUid,
+    clusterUid: createConfiguration(VOTERS).clusterUid,
     version: NO_HOST.version,
     uptimeMs: 0,
     freeBytes: 0,
@@ -66,73 +66,73 @@ Deno.test("a node that has just started says so, and that it knows no leader", (
     isAgeKnown: false,
     ageMs: 0,
     traffic: [],
-    paces: [],
+    rates: [],
     events: [],
   });
 });
 
-Deno.test("why a node takes no part is told whole", () => {
+Deno.test("no rejoin reason is long enough to be truncated", () => {
   for (const roleReason of Object.values(REJOIN_REASONS)) {
-    const told = buildStatus(new Fixture(VOTERS).replica.view(), { ...CIRCUMSTANCES, roleReason });
-    assertEquals(told.roleReason, roleReason);
+    const status = buildStatus(new Fixture(VOTERS).replica.view(), { ...CONTEXT, roleReason });
+    assertEquals(status.roleReason, roleReason);
   }
 });
 
-Deno.test("an explanation fits its message: a long reason is cut", () => {
+Deno.test("a long role reason is truncated to fit the message", () => {
   const message = buildStatus(new Fixture(VOTERS).replica.view(), {
-    ...CIRCUMSTANCES,
+    ...CONTEXT,
     roleReason: "🦕".repeat(500),
   });
   assertMatch(message.roleReason, /^🦕+…$/u);
   encodePacket({ family: "response", envelope: { transactionId: "t" }, message });
 });
 
-Deno.test("a follower says whom it follows, and how long ago it heard from it", () => {
+Deno.test("a follower reports its leader and the time since last contact", () => {
   const fixture = new Fixture(VOTERS);
   fixture.receive(3, appendRequest({ term: 4 }));
   fixture.wait(20);
-  const { role, leader, term, leaderSilentMs, roleMs } = explain(fixture);
-  assertEquals([role, leader, term, leaderSilentMs, roleMs], ["follower", 3, 4, 20, 20]);
+  const { role, leader, term, sinceLeaderContactMs, roleMs } = fetchStatus(fixture);
+  assertEquals([role, leader, term, sinceLeaderContactMs, roleMs], ["follower", 3, 4, 20, 20]);
 });
 
-Deno.test("a node that stands says what each voter has answered, and why it was refused", () => {
+Deno.test("a candidate reports each voter's response and rejection reason", () => {
   const fixture = new Fixture([1, 2, 3, 4]);
   fixture.wait(200);
-  const answer = (from: number, refusal: VoteRefusal) =>
+  const respond = (from: number, rejection: VoteRejection) =>
     fixture.receive(from, {
       type: "PreVoteResponse",
       term: 0,
       requestTerm: 1,
-      voteGranted: refusal === "none",
-      refusal,
+      voteGranted: rejection === "none",
+      rejection,
       configurationIndex: 0,
     });
-  answer(2, "none");
-  answer(3, "logBehind");
-  const { role, roleReason, leader, votes } = explain(fixture);
+  respond(2, "none");
+  respond(3, "logBehind");
+  const { role, roleReason, leader, votes } = fetchStatus(fixture);
   assertEquals([role, roleReason, leader], ["preCandidate", formatRoleReason("electionTimeout"), 0]);
   assertEquals(votes, [
-    { id: 2, answer: "granted", refusal: "none" },
-    { id: 3, answer: "refused", refusal: "logBehind" },
-    { id: 4, answer: "none", refusal: "none" },
+    { id: 2, result: "granted", rejection: "none" },
+    { id: 3, result: "rejected", rejection: "logBehind" },
+    { id: 4, result: "none", rejection: "none" },
   ]);
 });
 
-Deno.test("a leader says why it leads, what each follower has, and how long it has been silent", () => {
+Deno.test("a leader reports its election, and each follower's progress and last contact", () => {
   const fixture = new Fixture(VOTERS);
   fixture.leadSettled();
   fixture.wait(10);
   fixture.receive(2, acknowledgement(1, 1));
   fixture.wait(20);
-  const { role, roleReason, roleMs, leader, followers } = explain(fixture);
+  const { role, roleReason, roleMs, leader, followers } = fetchStatus(fixture);
   assertEquals([role, roleReason, roleMs, leader], ["leader", formatRoleReason("elected", 2, 3), 30, 1]);
   assertEquals(followers, [
-    { id: 2, role: "voter", mode: "replicate", matchIndex: 1, silentMs: 20 },
-    { id: 3, role: "voter", mode: "probe", matchIndex: 0, silentMs: 30 },
+    { id: 2, role: "voter", mode: "replicate", matchIndex: 1, sinceContactMs: 20 },
+    { id: 3, role: "voter", mode: "probe", matchIndex: 0, sinceContactMs: 30 },
   ]);
 });
 
-Deno.test("a leader tells of the write that waits for longest, and how many wait", () => {
+Deno.test("a leader reports the oldest pending write and the number pending", () => {
   const fixture = new Fixture(VOTERS);
   fixture.leadSettled();
   for (const [sequence, waitMs] of [[1, 15], [2, 5]] as const) {
@@ -140,33 +140,33 @@ Deno.test("a leader tells of the write that waits for longest, and how many wait
     fixture.replica.flush();
     fixture.wait(waitMs);
   }
-  const waiting = explain(fixture);
+  const waiting = fetchStatus(fixture);
   assertEquals([waiting.oldestWriteIndex, waiting.oldestWriteMs, waiting.waitingWrites], [2, 20, 2]);
   assertEquals([waiting.lastLogIndex, waiting.durableIndex, waiting.commitIndex], [3, 3, 1]);
   fixture.acknowledge(2);
-  const after = explain(fixture);
+  const after = fetchStatus(fixture);
   assertEquals([after.oldestWriteIndex, after.oldestWriteMs, after.waitingWrites], [3, 5, 1]);
   fixture.acknowledge(3);
-  assertEquals([explain(fixture).oldestWriteIndex, explain(fixture).waitingWrites], [0, 0]);
+  assertEquals([fetchStatus(fixture).oldestWriteIndex, fetchStatus(fixture).waitingWrites], [0, 0]);
 });
 
-Deno.test("reads that wait are counted: for the leader's confirmation, on a leader and on a follower", () => {
+Deno.test("leaders and followers count unconfirmed and unapplied reads", () => {
   const leader = new Fixture(VOTERS);
   leader.leadSettled();
   leader.get("r1");
   leader.get("r2");
-  assertEquals([explain(leader).readsUnconfirmed, explain(leader).readsUnapplied], [2, 0]);
+  assertEquals([fetchStatus(leader).readsUnconfirmed, fetchStatus(leader).readsUnapplied], [2, 0]);
   leader.acknowledge(1);
   leader.acknowledge(1);
-  assertEquals(explain(leader).readsUnconfirmed, 0);
+  assertEquals(fetchStatus(leader).readsUnconfirmed, 0);
 
   const follower = new Fixture(VOTERS);
   follower.receive(2, appendRequest({ term: 1 }));
   follower.get("r1", "any");
-  const asked = follower.sent.at(-1);
-  assert(asked?.message.type === "ReadIndexRequest");
-  const { round } = asked.message;
-  assertEquals([explain(follower).readsUnconfirmed, explain(follower).readsUnapplied], [1, 0]);
+  const sent = follower.sent.at(-1);
+  assert(sent?.message.type === "ReadIndexRequest");
+  const { round } = sent.message;
+  assertEquals([fetchStatus(follower).readsUnconfirmed, fetchStatus(follower).readsUnapplied], [1, 0]);
   const confirmed = {
     type: "ReadIndexResponse",
     term: 1,
@@ -175,15 +175,15 @@ Deno.test("reads that wait are counted: for the leader's confirmation, on a lead
     readIndex: 5,
   } as const;
   follower.receive(2, { ...confirmed, round });
-  assertEquals([explain(follower).readsUnconfirmed, explain(follower).readsUnapplied], [0, 1]);
+  assertEquals([fetchStatus(follower).readsUnconfirmed, fetchStatus(follower).readsUnapplied], [0, 1]);
 });
 
-Deno.test("members that count and are not committed yet are told as such, and a transfer that is under way", () => {
+Deno.test("reports an uncommitted configuration and a transfer in progress", () => {
   const fixture = new Fixture(VOTERS);
   fixture.leadSettled();
-  const place = { host: "host4", peerPort: 8004, clientPort: 9004 };
-  fixture.ask("add", { type: "ChangeMembersRequest", change: "register", id: 4, ...place });
-  const changing = explain(fixture);
+  const address = { host: "host4", peerPort: 8004, clientPort: 9004 };
+  fixture.sendRequest("add", { type: "ChangeMembersRequest", change: "register", id: 4, ...address });
+  const changing = fetchStatus(fixture);
   assertEquals([changing.isConfigurationCommitted, changing.configuration.index], [false, 2]);
   assertEquals(changing.followers.map(({ id, role }) => `${id} ${role}`), [
     "2 voter",
@@ -191,27 +191,27 @@ Deno.test("members that count and are not committed yet are told as such, and a 
     "4 learner",
   ]);
   fixture.acknowledge(2);
-  assertEquals(explain(fixture).isConfigurationCommitted, true);
-  fixture.ask("go", { type: "TransferRequest", to: 3 });
-  assertEquals(explain(fixture).transferTo, 3);
+  assertEquals(fetchStatus(fixture).isConfigurationCommitted, true);
+  fixture.sendRequest("go", { type: "TransferRequest", to: 3 });
+  assertEquals(fetchStatus(fixture).transferTo, 3);
 });
 
-Deno.test("a node answers while it has no leader, while too much is under way, and while it stops", () => {
+Deno.test("the status is available while a node is overloaded or stopping", () => {
   const fixture = new Fixture(VOTERS, 0);
   fixture.lead();
-  assertEquals(explain(fixture).role, "leader");
+  assertEquals(fetchStatus(fixture).role, "leader");
   fixture.replica.stop();
-  assertEquals(explain(fixture).role, "leader");
+  assertEquals(fetchStatus(fixture).role, "leader");
 });
 
-Deno.test("a node that once stood still counts the time of its role and of its writes as before", () => {
+Deno.test("an earlier stall does not skew role and write durations", () => {
   const fixture = new Fixture(VOTERS);
   fixture.replica.flush();
-  fixture.standStill(6_000);
+  fixture.stall(6_000);
   fixture.leadSettled();
   fixture.put("w", 1);
   fixture.replica.flush();
   fixture.wait(20);
-  const { roleMs, oldestWriteMs } = explain(fixture);
+  const { roleMs, oldestWriteMs } = fetchStatus(fixture);
   assertEquals([roleMs, oldestWriteMs], [20, 20]);
 });

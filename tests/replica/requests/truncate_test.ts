@@ -1,7 +1,11 @@
 import { assertEquals } from "@std/assert";
-import { startOf } from "../../../src/replica/requests/truncate.ts";
+import { truncateUtf8 } from "../../../src/replica/requests/truncate.ts";
 
-Deno.test("a text is cut by its bytes, and never keeps half of a character", () => {
-  assertEquals([startOf("abc", 3), startOf("abc", 2), startOf("!😀😀", 8)], ["abc", "ab", "!😀"]);
-  assertEquals(startOf("a\ud83d", 4), "a\ufffd");
+Deno.test("truncateUtf8() limits bytes without splitting a character", () => {
+  assertEquals([truncateUtf8("abc", 3), truncateUtf8("abc", 2), truncateUtf8("!😀😀", 8)], [
+    "abc",
+    "ab",
+    "!😀",
+  ]);
+  assertEquals(truncateUtf8("a\ud83d", 4), "a\ufffd");
 });

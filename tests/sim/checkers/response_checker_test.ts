@@ -1,5 +1,5 @@
 import { assertThrows } from "@std/assert";
-import { AnswerWatch } from "../../../src/sim/checkers/response_checker.ts";
+import { ResponseChecker } from "../../../src/sim/checkers/response_checker.ts";
 import { Violation } from "../../../src/sim/checkers/violation.ts";
 import { command } from "../../raft/messages.ts";
 import { appendRequest } from "../../replica/options.ts";
@@ -10,23 +10,23 @@ const golden = goldenFile(import.meta, expected);
 
 const ENTRIES = appendRequest({ term: 1, entries: [command(1, 1)] });
 
-function owingEntries(): AnswerWatch {
-  const watch = new AnswerWatch();
-  watch.isApplyingFirst = true;
-  watch.received(2, ENTRIES);
-  watch.end(1);
-  return watch;
+function withPendingAppend(): ResponseChecker {
+  const checker = new ResponseChecker();
+  checker.isApplyingFirst = true;
+  checker.received(2, ENTRIES);
+  checker.check(1);
+  return checker;
 }
 
-Deno.test("AnswerWatch lets entries wait for their answer only while a backlog comes first", () => {
-  const watch = owingEntries();
-  watch.isApplyingFirst = false;
-  golden("missing-response", assertThrows(() => watch.end(1), Violation).message);
+Deno.test("ResponseChecker allows a deferred append response only while a backlog is being applied", () => {
+  const checker = withPendingAppend();
+  checker.isApplyingFirst = false;
+  golden("missing-response", assertThrows(() => checker.check(1), Violation).message);
 });
 
-Deno.test("AnswerWatch lets no heartbeat wait behind a backlog, even between entries", () => {
-  const watch = owingEntries();
-  watch.received(2, appendRequest({ term: 1, readRound: 1 }));
-  watch.received(2, ENTRIES);
-  golden("missing-response", assertThrows(() => watch.end(1), Violation).message);
+Deno.test("ResponseChecker never allows a deferred heartbeat response, even between appends", () => {
+  const checker = withPendingAppend();
+  checker.received(2, appendRequest({ term: 1, readRound: 1 }));
+  checker.received(2, ENTRIES);
+  golden("missing-response", assertThrows(() => checker.check(1), Violation).message);
 });

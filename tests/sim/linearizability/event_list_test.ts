@@ -7,7 +7,7 @@ function beforeAnyReturn(list: EventList): number[] {
   return operations;
 }
 
-/** Three operations: the second within the first, the third after the second and over the end of the first. */
+/** Operation 1 lies within operation 0. Operation 2 follows 1 and overlaps the end of 0. */
 function three(): EventList {
   return new EventList([
     { invokedAt: 1, returnedAt: 5 },
@@ -16,14 +16,14 @@ function three(): EventList {
   ]);
 }
 
-Deno.test("EventList walks the calls before the first return", () => {
+Deno.test("EventList iterates over the calls before the first return", () => {
   const list = three();
   assertEquals(beforeAnyReturn(list), [0, 1]);
   assertEquals(list.firstToReturn, 1);
   assertEquals([0, 1, 2].map((i) => list.callsBeforeReturn(i)), [3, 2, 3]);
 });
 
-Deno.test("EventList.after() goes on past the return of an operation that was just taken", () => {
+Deno.test("EventList.after() continues past the return of a removed operation", () => {
   const list = three();
   list.remove(1);
   assertEquals(list.after(1), 2);
@@ -31,7 +31,7 @@ Deno.test("EventList.after() goes on past the return of an operation that was ju
   assertEquals(list.firstToReturn, 0);
 });
 
-Deno.test("EventList.putBack() restores what was, last taken first", () => {
+Deno.test("EventList.restore() undoes removals in reverse order", () => {
   const list = three();
   list.remove(0);
   assertEquals(beforeAnyReturn(list), [1]);
@@ -40,15 +40,15 @@ Deno.test("EventList.putBack() restores what was, last taken first", () => {
   list.remove(2);
   assertEquals(beforeAnyReturn(list), []);
   assertThrows(() => list.firstToReturn, RangeError);
-  list.putBack(2);
+  list.restore(2);
   assertEquals(beforeAnyReturn(list), [2]);
-  list.putBack(1);
-  list.putBack(0);
+  list.restore(1);
+  list.restore(0);
   assertEquals(beforeAnyReturn(list), [0, 1]);
   assertEquals(list.firstToReturn, 1);
 });
 
-Deno.test("EventList counts a call at the moment of a return as before it", () => {
+Deno.test("EventList orders a call before a simultaneous return", () => {
   assertEquals(
     beforeAnyReturn(new EventList([{ invokedAt: 1, returnedAt: 2 }, { invokedAt: 2, returnedAt: 2 }])),
     [0, 1],

@@ -5,7 +5,7 @@ import expected from "./testdata/history.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-Deno.test("operations() shows calls and answers numbered by one counter, in the order of the calls", () => {
+Deno.test("operations() is in invocation order, with calls and responses numbered by one counter", () => {
   const history = new HistoryRecorder();
   const put = history.invoke({ client: 1, key: "k", kind: "put", input: "a" });
   const get = history.invoke({ client: 2, key: "k", kind: "get" });
@@ -20,7 +20,7 @@ Deno.test("operations() shows calls and answers numbered by one counter, in the 
   ]);
 });
 
-Deno.test("operations() keeps a call without an answer as an unknown outcome", () => {
+Deno.test("operations() keeps a call without a response as an unknown outcome", () => {
   const history = new HistoryRecorder();
   const id = history.invoke({ client: 1, key: "k", kind: "put", input: "a" });
   assertEquals(history.operations(), [
@@ -28,15 +28,15 @@ Deno.test("operations() keeps a call without an answer as an unknown outcome", (
   ]);
 });
 
-Deno.test("complete() tells a get of a missing key from a get without an answer", () => {
+Deno.test("complete() distinguishes a get of a missing key from a get without a response", () => {
   const history = new HistoryRecorder();
-  const answered = history.invoke({ client: 1, key: "k", kind: "get" });
+  const completed = history.invoke({ client: 1, key: "k", kind: "get" });
   history.invoke({ client: 2, key: "k", kind: "get" });
-  history.complete(answered, undefined);
+  history.complete(completed, undefined);
   assertEquals(history.operations().map(({ returnedAt }) => returnedAt), [3, undefined]);
 });
 
-Deno.test("drop() takes out a call that surely took no effect", () => {
+Deno.test("drop() removes a call that is known to have had no effect", () => {
   const history = new HistoryRecorder();
   const dropped = history.invoke({ client: 1, key: "k", kind: "put", input: "a" });
   const kept = history.invoke({ client: 1, key: "k", kind: "put", input: "b" });
@@ -44,7 +44,7 @@ Deno.test("drop() takes out a call that surely took no effect", () => {
   assertEquals(history.operations().map(({ id }) => id), [kept]);
 });
 
-Deno.test("complete() and drop() refuse an id that waits for no answer", () => {
+Deno.test("complete() and drop() reject an id that is not pending", () => {
   const history = new HistoryRecorder();
   const id = history.invoke({ client: 1, key: "k", kind: "put", input: "a" });
   history.complete(id, undefined);
@@ -53,7 +53,7 @@ Deno.test("complete() and drop() refuse an id that waits for no answer", () => {
   golden("unknown-operation", assertThrows(() => history.complete(id + 1, undefined), RangeError).message);
 });
 
-Deno.test("complete() refuses an answer that the operation cannot have", () => {
+Deno.test("complete() rejects a result of the wrong type", () => {
   const history = new HistoryRecorder();
   const put = history.invoke({ client: 1, key: "k", kind: "put", input: "a" });
   const get = history.invoke({ client: 1, key: "k", kind: "get" });

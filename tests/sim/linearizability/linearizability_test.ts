@@ -7,7 +7,14 @@ import {
   type Verdict,
 } from "../../../src/sim/linearizability/linearizability.ts";
 import { searchOrder } from "../../../src/sim/linearizability/register_search.ts";
-import { del, get, hasOrderByTryingAll, historyOfRegister, isValidOrder, put } from "../history_fixture.ts";
+import {
+  del,
+  generateHistory,
+  get,
+  isLinearizableByBruteForce,
+  isValidOrder,
+  put,
+} from "../history_fixture.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/linearizability.golden" with { type: "text" };
 
@@ -23,7 +30,7 @@ function outcomeOf(operations: readonly Operation[]): Verdict["outcome"] {
 
 const GOOD: Readonly<Record<string, readonly Operation[]>> = {
   "an empty history": [],
-  "a read of a key that nobody wrote, as missing": [get(undefined, 1, 2)],
+  "a read that finds an unwritten key missing": [get(undefined, 1, 2)],
   "a read of a concurrent write's value": [put("a", 1, 4), get("a", 2, 3)],
   "a read that comes before a concurrent write": [put("a", 1, 4), get(undefined, 2, 3)],
   "two concurrent writes of which the first called wins": [
@@ -31,7 +38,7 @@ const GOOD: Readonly<Record<string, readonly Operation[]>> = {
     put("b", 2, 3),
     get("a", 5, 6),
   ],
-  "one delete of two that finds the value": [
+  "two concurrent deletes of which one finds the value": [
     put("a", 1, 2),
     del(true, 3, 6),
     del(false, 4, 5),
@@ -62,7 +69,7 @@ const GOOD: Readonly<Record<string, readonly Operation[]>> = {
     put("b", 5, 6),
     get("a", 7, 8),
   ],
-  "a delete that found the one of two unknown puts that nobody else needs at the time": [
+  "a delete that must observe a specific one of two unknown puts": [
     put("a", 1),
     put("b", 2),
     del(true, 3, 4),
@@ -71,7 +78,7 @@ const GOOD: Readonly<Record<string, readonly Operation[]>> = {
     put("b", 8),
     get("b", 9, 10),
   ],
-  "an answer at the moment of the next call, which counts as concurrent": [
+  "a response simultaneous with the next call, which counts as concurrent": [
     put("a", 1, 2),
     get(undefined, 2, 3),
   ],
@@ -80,7 +87,7 @@ const GOOD: Readonly<Record<string, readonly Operation[]>> = {
 const BAD: Readonly<Record<string, readonly Operation[]>> = {
   "a stale read": [put("a", 1, 2), put("b", 3, 4), get("a", 5, 6)],
   "a lost update": [put("a", 1, 2), get(undefined, 3, 4)],
-  "a read of a value that nobody wrote": [put("a", 1, 2), get("z", 3, 4)],
+  "a read of a value that was never written": [put("a", 1, 2), get("z", 3, 4)],
   "a read of a value before it was written": [get("a", 1, 2), put("a", 3, 4)],
   "a client that does not read its own write": [
     put("a", 1, 2),
@@ -101,7 +108,7 @@ const BAD: Readonly<Record<string, readonly Operation[]>> = {
     get("b", 5, 6),
     get("a", 7, 8),
   ],
-  "a deleted value that comes back": [put("a", 1, 2), del(true, 3, 4), get("a", 5, 6)],
+  "a deleted value that reappears": [put("a", 1, 2), del(true, 3, 4), get("a", 5, 6)],
   "a retried put that is applied twice": [
     put("a", 1, 2),
     put("b", 3, 4),
@@ -109,7 +116,7 @@ const BAD: Readonly<Record<string, readonly Operation[]>> = {
     get("a", 7, 8),
   ],
   "a value that two deletes found": [put("a", 1, 2), del(true, 3, 6), del(true, 4, 5)],
-  "a delete that did not find what was written": [put("a", 1, 2), del(false, 3, 4)],
+  "a delete that misses a written value": [put("a", 1, 2), del(false, 3, 4)],
   "an unknown put that is seen and then not": [
     put("a", 1),
     get("a", 2, 3),
@@ -136,7 +143,7 @@ for (const [name, operations] of Object.entries(BAD)) {
   });
 }
 
-Deno.test("checkLinearizability() judges each key by itself and names the bad one", () => {
+Deno.test("checkLinearizability() checks keys independently and names the failing one", () => {
   const good = numbered([put("a", 1, 2), get("a", 3, 4)]);
   const bad = numbered([put("a", 5, 6), get(undefined, 7, 8)])
     .map((operation) => ({ ...operation, id: operation.id + 10, key: "other" }));
@@ -145,7 +152,7 @@ Deno.test("checkLinearizability() judges each key by itself and names the bad on
   assertEquals(verdict.key, "other");
 });
 
-Deno.test("checkLinearizability() explains a violation by the first answer that does not fit", () => {
+Deno.test("checkLinearizability() reports the first inconsistent response", () => {
   const operations = numbered([
     put("a", 1, 2, { client: 1 }),
     put("b", 3, undefined, { client: 2 }),
@@ -162,17 +169,17 @@ Deno.test("checkLinearizability() explains a violation by the first answer that 
   golden("violation", describeViolation(verdict));
 });
 
-Deno.test("describeViolation() leaves out all but the end of long lists and long values", () => {
+Deno.test("describeViolation() truncates long lists and values", () => {
   const operations: Operation[] = [];
-  for (let i = 0; i < 30; i++) operations.push(put(`${i}`.repeat(100), 2 * i + 1, 2 * i + 2));
-  const verdict = checkLinearizability(numbered([...operations, get(undefined, 70, 71)]));
+  for (let i = 0; i < 30; i++) operations.push(put(`${i}`.repeat(100), 2 * i + 1, 2 * i + 2, { client: 1 }));
+  const verdict = checkLinearizability(numbered([...operations, get(undefined, 70, 71, { client: 2 })]));
   assert(verdict.outcome === "violation");
   const text = describeViolation(verdict);
   golden("truncated", text);
   assert(text.length < 2_500);
 });
 
-Deno.test("checkLinearizability() says undecided, never linearizable, when it runs out of steps", () => {
+Deno.test("checkLinearizability() returns undecided when it runs out of steps", () => {
   const operations = numbered([put("a", 1, 4), put("b", 2, 3), get("a", 5, 6)]);
   const verdict = checkLinearizability(operations, { maxSteps: 1 });
   assert(verdict.outcome === "undecided");
@@ -190,18 +197,18 @@ Deno.test("checkLinearizability() prefers a violation of one key to another that
 
 type Kind = "put" | "get" | "delete";
 
-/** What one client does: the interval is stretched around the moment of the effect. */
-interface Deed {
+/** A generated operation. `before` and `after` stretch its interval around its linearization point. */
+interface Step {
   readonly client: number;
   readonly kind: Kind;
   readonly key: number;
   readonly value: number;
   readonly before: number;
   readonly after: number;
-  readonly fate: "answered" | "answered" | "unanswered" | "never";
+  readonly outcome: "completed" | "unknown" | "never";
 }
 
-function deeds(maxLength: number, valueCount: number, keyCount = 1): fc.Arbitrary<Deed[]> {
+function arbitrarySteps(maxLength: number, valueCount: number, keyCount = 1): fc.Arbitrary<Step[]> {
   return fc.array(
     fc.record({
       client: fc.nat(4),
@@ -210,61 +217,73 @@ function deeds(maxLength: number, valueCount: number, keyCount = 1): fc.Arbitrar
       value: fc.nat(valueCount - 1),
       before: fc.nat(60),
       after: fc.nat(60),
-      fate: fc.constantFrom("answered", "answered", "answered", "answered", "unanswered", "never" as const),
+      outcome: fc.constantFrom(
+        "completed",
+        "completed",
+        "completed",
+        "completed",
+        "unknown",
+        "never" as const,
+      ),
     }),
     { maxLength },
   );
 }
 
-/** The history of a true register: deed i takes effect at 10·i, between its call and its answer. */
-function historyOf(all: readonly Deed[]): Operation[] {
+/** Builds a linearizable history in which operation i takes effect at time 10·i. */
+function historyOf(all: readonly Step[]): Operation[] {
   const registers = new Map<number, string>();
-  return all.map((deed, i): Operation => {
-    const { client, kind, fate } = deed;
-    const invokedAt = 10 * i - deed.before;
-    const returnedAt = fate === "answered" ? 10 * i + deed.after : undefined;
-    const call = { id: i + 1, client, key: `k${deed.key}`, invokedAt, returnedAt };
-    const held = registers.get(deed.key);
-    const input = `v${deed.value}`;
-    if (fate !== "never" && kind === "put") registers.set(deed.key, input);
-    if (fate !== "never" && kind === "delete") registers.delete(deed.key);
+  return all.map((step, i): Operation => {
+    const { client, kind, outcome } = step;
+    const invokedAt = 10 * i - step.before;
+    const returnedAt = outcome === "completed" ? 10 * i + step.after : undefined;
+    const call = { id: i + 1, client, key: `k${step.key}`, invokedAt, returnedAt };
+    const held = registers.get(step.key);
+    const input = `v${step.value}`;
+    if (outcome !== "never" && kind === "put") registers.set(step.key, input);
+    if (outcome !== "never" && kind === "delete") registers.delete(step.key);
     if (kind === "put") return { ...call, kind, input };
-    const isAnswered = fate === "answered";
-    if (kind === "get") return { ...call, kind, output: isAnswered ? held : undefined };
-    return { ...call, kind, output: isAnswered ? held !== undefined : undefined };
+    const isCompleted = outcome === "completed";
+    if (kind === "get") return { ...call, kind, output: isCompleted ? held : undefined };
+    return { ...call, kind, output: isCompleted ? held !== undefined : undefined };
   });
 }
 
-/** Gives some answers a value that has nothing to do with what happened. */
-function falsified(operations: readonly Operation[], lies: readonly (number | undefined)[]): Operation[] {
+/** Replaces some results with arbitrary values. */
+function falsified(
+  operations: readonly Operation[],
+  falsifications: readonly (number | undefined)[],
+): Operation[] {
   return operations.map((operation, i) => {
-    const lie = lies[i];
-    if (lie === undefined || operation.returnedAt === undefined || operation.kind === "put") return operation;
-    if (operation.kind === "delete") return { ...operation, output: lie % 2 === 0 };
-    return { ...operation, output: lie === 0 ? undefined : `v${lie - 1}` };
+    const falsification = falsifications[i];
+    if (falsification === undefined || operation.returnedAt === undefined || operation.kind === "put") {
+      return operation;
+    }
+    if (operation.kind === "delete") return { ...operation, output: falsification % 2 === 0 };
+    return { ...operation, output: falsification === 0 ? undefined : `v${falsification - 1}` };
   });
 }
 
-/** Fails unless `order` has every answer of the operations and explains it. */
+/** Asserts that `order` is a valid linearization containing every completed operation. */
 function assertExplains(order: readonly Operation[], operations: readonly Operation[]): void {
-  assert(isValidOrder(order), "the order does not give the answers");
+  assert(isValidOrder(order), "the order is not a valid linearization");
   const placed = new Set(order.map(({ id }) => id));
   assertEquals(placed.size, order.length);
   for (const { id, returnedAt } of operations) assert(returnedAt === undefined || placed.has(id));
 }
 
-Deno.test("checkLinearizability() accepts every history of a true register", () => {
+Deno.test("checkLinearizability() accepts every history of a correct register", () => {
   fc.assert(
-    fc.property(deeds(120, 40, 3), (all) => {
+    fc.property(arbitrarySteps(120, 40, 3), (all) => {
       assertEquals(checkLinearizability(historyOf(all)).outcome, "linearizable");
     }),
     { numRuns: 400 },
   );
 });
 
-Deno.test("searchOrder() returns an order that explains all answers", () => {
+Deno.test("searchOrder() returns a valid linearization", () => {
   fc.assert(
-    fc.property(deeds(60, 6), (all) => {
+    fc.property(arbitrarySteps(60, 6), (all) => {
       const operations = historyOf(all);
       const result = searchOrder(operations, 100_000);
       assert(result.outcome === "linearizable");
@@ -274,44 +293,44 @@ Deno.test("searchOrder() returns an order that explains all answers", () => {
   );
 });
 
-Deno.test("checkLinearizability() agrees with the definition on small histories, true or not", () => {
+Deno.test("checkLinearizability() agrees with brute force on small histories", () => {
   const counts = { linearizable: 0, violation: 0, undecided: 0 };
-  const lies = fc.array(fc.option(fc.nat(3), { nil: undefined }), { minLength: 6, maxLength: 6 });
+  const falsifications = fc.array(fc.option(fc.nat(3), { nil: undefined }), { minLength: 6, maxLength: 6 });
   fc.assert(
-    fc.property(deeds(6, 3), lies, (all, lie) => {
-      const operations = falsified(historyOf(all), lie);
+    fc.property(arbitrarySteps(6, 3), falsifications, (all, falsification) => {
+      const operations = falsified(historyOf(all), falsification);
       const { outcome } = checkLinearizability(operations);
       counts[outcome]++;
-      assertEquals(outcome, hasOrderByTryingAll(operations) ? "linearizable" : "violation");
+      assertEquals(outcome, isLinearizableByBruteForce(operations) ? "linearizable" : "violation");
     }),
     { numRuns: 5_000 },
   );
-  // Neither side may be a rare case, or the agreement would say little.
+  // Agreement means little unless both outcomes are common.
   assert(counts.linearizable > 500 && counts.violation > 500, JSON.stringify(counts));
 });
 
-Deno.test("checkLinearizability() names an answer without which the prefix before it fits, and with which not", () => {
-  const lies = fc.array(fc.option(fc.nat(3), { nil: undefined }), { minLength: 6, maxLength: 6 });
+Deno.test("the history is linearizable before the reported response, but not including it", () => {
+  const falsifications = fc.array(fc.option(fc.nat(3), { nil: undefined }), { minLength: 6, maxLength: 6 });
   let violations = 0;
   fc.assert(
-    fc.property(deeds(6, 3), lies, (all, lie) => {
-      const operations = falsified(historyOf(all), lie);
+    fc.property(arbitrarySteps(6, 3), falsifications, (all, falsification) => {
+      const operations = falsified(historyOf(all), falsification);
       const verdict = checkLinearizability(operations);
       if (verdict.outcome !== "violation") return;
       violations++;
       assertEquals(verdict.unexplained.length, 1);
       const bad = verdict.unexplained[0];
       assert(bad?.returnedAt !== undefined);
-      const answeredBefore = verdict.explained.filter(({ returnedAt }) => returnedAt !== undefined);
-      assertExplains(verdict.explained, answeredBefore);
-      for (const { returnedAt } of answeredBefore) assert((returnedAt ?? Infinity) <= bad.returnedAt);
+      const completedBefore = verdict.explained.filter(({ returnedAt }) => returnedAt !== undefined);
+      assertExplains(verdict.explained, completedBefore);
+      for (const { returnedAt } of completedBefore) assert((returnedAt ?? Infinity) <= bad.returnedAt);
       const { returnedAt: end } = bad;
       const prefix = operations.filter(({ invokedAt }) => invokedAt <= end).map((operation) =>
         operation.returnedAt !== undefined && operation.returnedAt > end
           ? { ...operation, returnedAt: undefined } as Operation
           : operation
       );
-      assert(!hasOrderByTryingAll(prefix));
+      assert(!isLinearizableByBruteForce(prefix));
     }),
     { numRuns: 2_000 },
   );
@@ -334,7 +353,7 @@ Deno.test("checkLinearizability() needs few steps for 10,000 operations of 10 cl
   for (const values of [undefined, 4]) {
     const shape = { operations: 10_000, clients: 10, keys: 10, unknown: 0.1 };
     const verdict = checkLinearizability(
-      historyOfRegister(1, values === undefined ? shape : { ...shape, values }),
+      generateHistory(1, values === undefined ? shape : { ...shape, values }),
     );
     assert(verdict.outcome === "linearizable");
     assert(verdict.steps < 30_000, `${verdict.steps} steps`);

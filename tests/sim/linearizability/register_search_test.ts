@@ -3,7 +3,14 @@ import fc from "../../../tools/fast_check.ts";
 import type { Operation } from "../../../src/sim/linearizability/history.ts";
 import { checkLinearizability } from "../../../src/sim/linearizability/linearizability.ts";
 import { searchOrder } from "../../../src/sim/linearizability/register_search.ts";
-import { del, get, hasOrderByTryingAll, historyOfRegister, isValidOrder, put } from "../history_fixture.ts";
+import {
+  del,
+  generateHistory,
+  get,
+  isLinearizableByBruteForce,
+  isValidOrder,
+  put,
+} from "../history_fixture.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/register_search.golden" with { type: "text" };
 
@@ -11,32 +18,32 @@ const golden = goldenFile(import.meta, expected);
 
 const ENOUGH_STEPS = 100_000;
 
-/** Calls and answers anywhere, equal moments included; few values and few events, so that most hang by a hair. */
+/** Arbitrary intervals, including ties. Few values and timestamps make most histories borderline. */
 const arbitraryHistory: fc.Arbitrary<Operation[]> = fc.array(
   fc.record({
     kind: fc.constantFrom("put", "put", "get", "get", "delete"),
     value: fc.constantFrom("a", "b", "c"),
-    isThere: fc.boolean(),
+    isPresent: fc.boolean(),
     invokedAt: fc.integer({ min: 1, max: 12 }),
     length: fc.option(fc.integer({ min: 0, max: 7 }), { nil: undefined, freq: 4 }),
   }),
   { minLength: 1, maxLength: 6 },
 ).map((calls) =>
-  calls.map(({ kind, value, isThere, invokedAt, length }) => {
+  calls.map(({ kind, value, isPresent, invokedAt, length }) => {
     const returnedAt = length === undefined ? undefined : invokedAt + length;
     if (kind === "put") return put(value, invokedAt, returnedAt);
-    if (kind === "get") return get(isThere ? value : undefined, invokedAt, returnedAt);
-    return del(length === undefined ? undefined : isThere, invokedAt, returnedAt);
+    if (kind === "get") return get(isPresent ? value : undefined, invokedAt, returnedAt);
+    return del(length === undefined ? undefined : isPresent, invokedAt, returnedAt);
   })
 );
 
-Deno.test("searchOrder() agrees with trying all orders, on arbitrary intervals and answers", () => {
+Deno.test("searchOrder() agrees with brute force on arbitrary intervals and results", () => {
   const outcomes = { linearizable: 0, violation: 0, undecided: 0 };
   fc.assert(
     fc.property(arbitraryHistory, (history) => {
       const result = searchOrder(history, ENOUGH_STEPS);
       outcomes[result.outcome]++;
-      assertEquals(result.outcome, hasOrderByTryingAll(history) ? "linearizable" : "violation");
+      assertEquals(result.outcome, isLinearizableByBruteForce(history) ? "linearizable" : "violation");
       if (result.outcome !== "linearizable") return;
       assert(isValidOrder(result.order));
       assertEquals(new Set(result.order).size, result.order.length);
@@ -47,7 +54,7 @@ Deno.test("searchOrder() agrees with trying all orders, on arbitrary intervals a
   assert(outcomes.linearizable > 400 && outcomes.violation > 400, JSON.stringify(outcomes));
 });
 
-Deno.test("searchOrder() agrees with trying all orders, where one answer of a real register is changed", () => {
+Deno.test("searchOrder() agrees with brute force when one result of a valid history is changed", () => {
   const outcomes = { linearizable: 0, violation: 0, undecided: 0 };
   const changes = fc.record({
     seed: fc.nat(),
@@ -59,58 +66,58 @@ Deno.test("searchOrder() agrees with trying all orders, where one answer of a re
   });
   fc.assert(
     fc.property(changes, ({ seed, clients, unknown, values, victim, output }) => {
-      const history = historyOfRegister(seed, { operations: 6, clients, keys: 1, unknown, values });
-      const answers = history.filter(({ kind, returnedAt }) => kind !== "put" && returnedAt !== undefined);
-      const changed = answers[victim % answers.length];
-      const lying = history.map((operation) =>
-        operation === changed ? withLie(operation, output) : operation
+      const history = generateHistory(seed, { operations: 6, clients, keys: 1, unknown, values });
+      const responses = history.filter(({ kind, returnedAt }) => kind !== "put" && returnedAt !== undefined);
+      const changed = responses[victim % responses.length];
+      const falsified = history.map((operation) =>
+        operation === changed ? withWrongOutput(operation, output) : operation
       );
-      const { outcome } = searchOrder(lying, ENOUGH_STEPS);
+      const { outcome } = searchOrder(falsified, ENOUGH_STEPS);
       outcomes[outcome]++;
-      assertEquals(outcome, hasOrderByTryingAll(lying) ? "linearizable" : "violation");
+      assertEquals(outcome, isLinearizableByBruteForce(falsified) ? "linearizable" : "violation");
     }),
     { numRuns: 4_000 },
   );
   assert(outcomes.linearizable > 400 && outcomes.violation > 400, JSON.stringify(outcomes));
 });
 
-function withLie(operation: Operation, output: number | undefined): Operation {
+function withWrongOutput(operation: Operation, output: number | undefined): Operation {
   if (operation.kind === "get") {
     return { ...operation, output: output === undefined ? undefined : `v${output}` };
   }
   return operation.kind === "delete" ? { ...operation, output: !operation.output } : operation;
 }
 
-Deno.test("checkLinearizability() accepts what interleaved clients of real registers see", () => {
+Deno.test("checkLinearizability() accepts interleaved histories of correct registers", () => {
   for (let seed = 1; seed <= 300; seed++) {
     const values = seed % 3 === 0 ? { values: 3 } : {};
     const shape = { clients: 1 + seed % 8, keys: 1 + seed % 3, unknown: (seed % 5) / 10, ...values };
-    const history = historyOfRegister(seed, { operations: 150, ...shape });
+    const history = generateHistory(seed, { operations: 150, ...shape });
     assertEquals(checkLinearizability(history).outcome, "linearizable", `seed ${seed}`);
   }
 });
 
 Deno.test("checkLinearizability() finds the one read of an overwritten value in a long history", () => {
   for (let seed = 1; seed <= 100; seed++) {
-    const history = historyOfRegister(seed, { operations: 300, clients: 5, keys: 1, unknown: 0.2 });
-    const lies = history.flatMap((operation) => {
+    const history = generateHistory(seed, { operations: 300, clients: 5, keys: 1, unknown: 0.2 });
+    const falsifications = history.flatMap((operation) => {
       if (operation.kind !== "get" || operation.returnedAt === undefined) return [];
       const output = overwrittenBefore(history, operation.invokedAt);
       return output === undefined ? [] : [{ ...operation, output }];
     });
-    const lie = lies[seed % lies.length];
-    assert(lie !== undefined);
+    const falsification = falsifications[seed % falsifications.length];
+    assert(falsification !== undefined);
     const verdict = checkLinearizability(
-      history.map((operation) => operation.id === lie.id ? lie : operation),
+      history.map((operation) => operation.id === falsification.id ? falsification : operation),
     );
     assert(verdict.outcome === "violation", `seed ${seed}`);
-    // All before the lie is true, and with it nothing fits: the values are written once each.
-    assertEquals(verdict.unexplained, [lie], `seed ${seed}`);
+    // Values are unique, so the falsified read is the first inconsistent response.
+    assertEquals(verdict.unexplained, [falsification], `seed ${seed}`);
     assert(isValidOrder(verdict.explained), `seed ${seed}`);
   }
 });
 
-/** A value that is gone at `event`: its put returned before the call of another one that returned before `event`. */
+/** Finds a value certainly overwritten by `event`: a strictly later put had returned by then. */
 function overwrittenBefore(history: readonly Operation[], event: number): string | undefined {
   const puts = history.filter(({ kind, returnedAt }) => kind === "put" && (returnedAt ?? Infinity) < event);
   const latestCall = Math.max(...puts.map(({ invokedAt }) => invokedAt));
@@ -118,11 +125,11 @@ function overwrittenBefore(history: readonly Operation[], event: number): string
   return gone?.kind === "put" ? gone.input : undefined;
 }
 
-Deno.test("searchOrder() takes steps in proportion where half of the writes of one busy key are unknown", () => {
-  // Each would double the work if the search asked of each whether it happened.
+Deno.test("searchOrder() takes linear steps when half the writes to a hot key have unknown outcomes", () => {
+  // Branching on whether each one took effect would be exponential.
   for (const values of [{}, { values: 3 }]) {
     const shape = { operations: 4_000, clients: 10, keys: 1, unknown: 0.5, ...values };
-    const history = historyOfRegister(7, shape);
+    const history = generateHistory(7, shape);
     assert(history.filter(({ returnedAt }) => returnedAt === undefined).length > 900);
     const result = searchOrder(history, ENOUGH_STEPS);
     assertEquals(result.outcome, "linearizable");
@@ -130,15 +137,15 @@ Deno.test("searchOrder() takes steps in proportion where half of the writes of o
   }
 });
 
-Deno.test("searchOrder() refuses an operation that returned before its call", () => {
+Deno.test("searchOrder() rejects an operation that returned before its call", () => {
   golden(
     "return-before-call",
     assertThrows(() => searchOrder([{ ...put("a", 5, 4), id: 1 }], 1), RangeError).message,
   );
 });
 
-Deno.test("searchOrder() remembers where it was: overlapping writes cost their subsets, not their orders", () => {
-  // Two puts of "x" are there, so that nothing is lost at once, but the last read would need a third.
+Deno.test("searchOrder() memoizes states: it visits subsets of overlapping writes, not permutations", () => {
+  // Two puts of "x" prevent early pruning, but the last read would need a third.
   const overlapping = Array.from({ length: 10 }, (_, i) => put(`v${i}`, i + 3, 100 + i));
   const reads = [get("x", 200, 201), put("y", 202, 203), get("x", 204, 205)];
   const result = searchOrder([put("x", 1, 2), put("x", 3, 100), ...overlapping, ...reads], ENOUGH_STEPS);

@@ -1,25 +1,24 @@
-/**
- * A failing run made small.
- */
+/** Shrinking of failing runs. */
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { runSeed } from "../../../src/sim/run.ts";
-import { shrink, shrinking } from "../../../src/sim/report/shrink.ts";
-import { firstFailure, LENIENT_VOTERS, SMALL_QUORUM, smallFailure } from "../broken_cores.ts";
-import { slowTest } from "../../../tools/slow_test.ts";
+import { shrink, shrinkSteps } from "../../../src/sim/report/shrink.ts";
+import { firstFailure, LENIENT_VOTERS, shrunkFailure, SMALL_QUORUM } from "../test_mutants.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
-slowTest("shrink() leaves no fault where a bug needs none", () => {
+slowTest("shrink() removes all faults if the bug needs none", () => {
   assertEquals(firstFailure(SMALL_QUORUM).result.failure?.invariant, "committed-on-quorum");
-  const { result: small } = smallFailure(SMALL_QUORUM);
+  const { result: small } = shrunkFailure(SMALL_QUORUM);
   assertEquals(small.failure?.invariant, "committed-on-quorum");
   assertEquals(small.plan, []);
   assertEquals(small.settings.clients, 1);
 });
 
-slowTest("shrink() keeps exactly the faults that a failure takes", () => {
+slowTest("shrink() keeps exactly the faults that the failure needs", () => {
   const { result } = firstFailure(LENIENT_VOTERS);
   assertEquals(result.failure?.invariant, "leader-completeness");
-  const { options: small, result: shrunk } = smallFailure(LENIENT_VOTERS);
+  const { options: small, result: shrunk } = shrunkFailure(LENIENT_VOTERS);
   assertEquals(shrunk.failure?.invariant, "leader-completeness");
+  assert(shrunk.plan.length > 0, "the failure needs at least one fault");
   assertLess(shrunk.plan.length, result.plan.length);
   for (const left of shrunk.plan) {
     const without = runSeed({ ...small, plan: shrunk.plan.filter((action) => action !== left) });
@@ -27,39 +26,39 @@ slowTest("shrink() keeps exactly the faults that a failure takes", () => {
   }
 });
 
-slowTest("shrink() gives options that fail in the same way again, and its trace as sentences", () => {
-  const shrunk = smallFailure(LENIENT_VOTERS);
+slowTest("shrink() returns options that reproduce the failure, and a recorded trace", () => {
+  const shrunk = shrunkFailure(LENIENT_VOTERS);
   const again = runSeed(shrunk.options);
   assertEquals(again.failure, shrunk.result.failure);
   assertEquals(again.traceHash, shrunk.result.traceHash);
   assert(shrunk.result.lines.length > 0);
 });
 
-slowTest("shrink() gives the same on every call", () => {
+slowTest("shrink() is deterministic", () => {
   const { options, result } = firstFailure(LENIENT_VOTERS);
-  const [a, b] = [smallFailure(LENIENT_VOTERS), shrink(options, result)];
+  const [a, b] = [shrunkFailure(LENIENT_VOTERS), shrink(options, result)];
   assertEquals(a.result.traceHash, b.result.traceHash);
   assertEquals([a.runs, a.result.plan], [b.runs, b.result.plan]);
 });
 
-slowTest("shrink() ends at its limit of runs, with what it has by then", () => {
+slowTest("shrink() returns its best result when it reaches maxRuns", () => {
   const { options, result } = firstFailure(LENIENT_VOTERS);
   const { runs, result: shrunk } = shrink(options, result, { maxRuns: 3, maxEvents: Infinity });
-  assertEquals(runs, 4); // and the one that records
+  assertEquals(runs, 4); // includes the final recording run
   assertEquals(shrunk.failure?.invariant, "leader-completeness");
 });
 
-slowTest("shrinking() tells after each run how far it is, and ends at once when that is enough", () => {
+slowTest("shrinkSteps() reports progress after each run and stops on request", () => {
   const { options, result } = firstFailure(LENIENT_VOTERS);
-  const steps = shrinking(options, result);
+  const steps = shrinkSteps(options, result);
   const first = steps.next();
   assert(first.done !== true);
   assertEquals([first.value.runs, first.value.faultsLeft <= result.plan.length], [1, true]);
   const second = steps.next();
   assert(second.done !== true);
-  const end = steps.next("enough");
+  const end = steps.next("stop");
   assert(end.done === true);
-  assertEquals(end.value.runs, 3); // and the one that records
+  assertEquals(end.value.runs, 3); // includes the final recording run
   assertEquals(end.value.result.failure?.invariant, "leader-completeness");
   assert(end.value.result.lines.length > 0);
 });

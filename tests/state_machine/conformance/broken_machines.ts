@@ -1,6 +1,6 @@
-/** Machines that the conformance suite must fail, each with the name of its golden section. */
+/** State machines that must fail the conformance check, each with the name of its golden section. */
 import { MAX_COMMAND_BYTES } from "../../../packraft/mod.ts";
-import type { CommandPlace, StateMachine, Subscription } from "../../../src/state_machine/mod.ts";
+import type { CommandContext, StateMachine, Subscription } from "../../../src/state_machine/mod.ts";
 import { bytes } from "../../kv/commands.ts";
 import { decoder, encoder, MAX_TEXT_BYTES, Texts } from "./texts_machine.ts";
 
@@ -11,38 +11,38 @@ function inBuffer(buffer: Uint8Array, bytes: Uint8Array): Uint8Array {
   return buffer.subarray(0, bytes.length);
 }
 
-/** Each breaks one rule, in a way in which it is easily broken. */
+/** Each violates one rule through a plausible mistake. */
 export const BROKEN: readonly (readonly [name: string, what: string, Machine: new () => StateMachine])[] = [
   [
     "shared-read-view",
-    "gives a capture the moment of a query that is still open",
+    "snapshots the read view of an open query",
     class extends Texts {
       #frozen: string[] | undefined;
-      override *query(question: Uint8Array): Generator<Uint8Array> {
+      override *query(query: Uint8Array): Generator<Uint8Array> {
         this.#frozen = this.texts;
         try {
-          yield* super.query(question);
+          yield* super.query(query);
         } finally {
           this.#frozen = undefined;
         }
       }
-      override *capture(): Generator<Uint8Array> {
+      override *snapshot(): Generator<Uint8Array> {
         for (const text of this.#frozen ?? this.texts) yield encoder.encode(text);
       }
     },
   ],
   [
     "order-by-time",
-    "finds the order of its commands by their times, though a batch has one time",
+    "orders commands by timestamp although a batch shares one",
     class extends Texts {
       #times = new Map<string, number>();
-      override apply(command: Uint8Array, { elapsedMs }: CommandPlace): Uint8Array {
+      override apply(command: Uint8Array, { elapsedMs }: CommandContext): Uint8Array {
         const { length } = this.texts;
         const result = super.apply(command);
         for (const text of this.texts.slice(length)) this.#times.set(text, elapsedMs);
         return result;
       }
-      override *capture(): Generator<Uint8Array> {
+      override *snapshot(): Generator<Uint8Array> {
         yield* [...this.#times].map((pair) => JSON.stringify(pair)).toSorted().map(bytes);
       }
       override restore(pages: Iterable<Uint8Array>): void {
@@ -53,31 +53,31 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
     },
   ],
   [
-    "prepare-mutates",
-    "does at once what is only announced",
+    "prefetch-mutates",
+    "applies commands in prefetch()",
     class extends Texts {
-      prepare(commands: readonly Uint8Array[]): void {
+      prefetch(commands: readonly Uint8Array[]): void {
         for (const command of commands) this.apply(Uint8Array.of(...command, 33));
       }
     },
   ],
   [
     "applies-unknown-command",
-    "carries out what it says that it does not know",
+    "applies a command that it reports as unknown",
     class extends Texts {
-      levelOf = (command: Uint8Array) => command.length > 5 ? Infinity : 0;
+      requiredLevel = (command: Uint8Array) => command.length > 5 ? Infinity : 0;
     },
   ],
   [
     "level-throws",
-    "throws when it is asked for the level of noise",
+    "throws in requiredLevel() on random bytes",
     class extends Texts {
-      levelOf = (command: Uint8Array) => new DataView(command.slice().buffer).getUint32(0) * 0;
+      requiredLevel = (command: Uint8Array) => new DataView(command.slice().buffer).getUint32(0) * 0;
     },
   ],
   [
     "apply-throws",
-    "throws at what is no text",
+    "throws on invalid UTF-8",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
         return super.apply(encoder.encode(new TextDecoder("utf-8", { fatal: true }).decode(command)));
@@ -86,7 +86,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "oversized-result",
-    "has results that grow",
+    "returns unbounded results",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
         super.apply(command);
@@ -96,7 +96,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "reads-clock",
-    "notes the time",
+    "reads the clock",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
         return super.apply(encoder.encode(`${decoder.decode(command)} in ${new Date().getFullYear()}`));
@@ -115,7 +115,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "uses-randomness",
-    "throws dice",
+    "uses Math.random()",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
         return Math.random() < 0.5 ? super.apply(command) : encoder.encode("no luck");
@@ -124,7 +124,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "reused-result",
-    "gives the same array each time",
+    "reuses its result buffer",
     class extends Texts {
       readonly #result = new Uint8Array(1);
       override apply(command: Uint8Array): Uint8Array {
@@ -136,7 +136,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "retained-command",
-    "keeps the command itself",
+    "retains the command buffer",
     class extends Texts {
       #last = new Uint8Array();
       override apply(command: Uint8Array): Uint8Array {
@@ -151,7 +151,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "weak-digest",
-    "counts, and forgets what",
+    "has a digest that ignores the contents",
     class extends Texts {
       override get digest(): number {
         return this.texts.length >>> 1;
@@ -160,7 +160,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "wrong-size",
-    "does not know its size",
+    "reports NaN as its size",
     class extends Texts {
       override get sizeBytes(): number {
         return NaN;
@@ -169,11 +169,11 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "empty-page",
-    "begins with an empty page",
+    "yields an empty snapshot page",
     class extends Texts {
-      override *capture(): Generator<Uint8Array> {
+      override *snapshot(): Generator<Uint8Array> {
         yield new Uint8Array();
-        yield* super.capture();
+        yield* super.snapshot();
       }
       override restore([_none, ...pages]: Iterable<Uint8Array>): void {
         super.restore(pages);
@@ -182,16 +182,16 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "inconsistent-snapshot",
-    "captures whatever there is when a page is taken",
+    "snapshots live state",
     class extends Texts {
-      override *capture(): Generator<Uint8Array> {
+      override *snapshot(): Generator<Uint8Array> {
         for (let at = 0; at < this.texts.length; at++) yield encoder.encode(this.texts[at]);
       }
     },
   ],
   [
     "restore-merges",
-    "adds to what it has",
+    "merges a snapshot into its existing state",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): void {
         for (const page of pages) this.apply(page);
@@ -200,7 +200,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "empty-restore-ignored",
-    "does nothing without pages",
+    "ignores an empty restore",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): void {
         const all = [...pages];
@@ -210,7 +210,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "inconsistent-query",
-    "answers from whatever there is",
+    "streams query results from live state",
     class extends Texts {
       override *query(): Generator<Uint8Array> {
         for (let at = 0; at < this.texts.length; at++) yield encoder.encode(this.texts[at]);
@@ -219,26 +219,26 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "query-mutates",
-    "counts a question it does not know as a text",
+    "changes its state on an unknown query",
     class extends Texts {
-      override *query(question: Uint8Array): Generator<Uint8Array> {
-        if (question.length > 1) this.apply(question.toReversed());
-        yield* super.query(question);
+      override *query(query: Uint8Array): Generator<Uint8Array> {
+        if (query.length > 1) this.apply(query.toReversed());
+        yield* super.query(query);
       }
     },
   ],
   [
     "missed-events",
-    "says nothing when something happens",
+    "never notifies subscribers",
     class extends Texts {
-      override subscribe(question: Uint8Array): Subscription {
-        return super.subscribe(question, () => {});
+      override subscribe(query: Uint8Array): Subscription {
+        return super.subscribe(query, () => {});
       }
     },
   ],
   [
     "async-apply",
-    "answers later",
+    "has an async apply()",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
         return Promise.resolve(super.apply(command)) as unknown as Uint8Array;
@@ -246,28 +246,28 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
     },
   ],
   [
-    "async-pass-time",
-    "lets time pass later",
+    "async-advance-time",
+    "has an async advanceTime()",
     class extends Texts {
-      readonly due = { timeMs: Infinity, elapsedMs: 0 };
-      passTime(): Promise<void> {
-        return Promise.reject(new Error("nobody waits for this"));
+      readonly nextDeadline = { timeMs: Infinity, elapsedMs: 0 };
+      advanceTime(): Promise<void> {
+        return Promise.reject(new Error("never awaited"));
       }
     },
   ],
   [
-    "pass-time-throws",
-    "fails when a day has passed",
+    "advance-time-throws",
+    "throws in advanceTime() after a day",
     class extends Texts {
-      readonly due = { timeMs: Infinity, elapsedMs: 86_400_000 };
-      passTime(): void {
+      readonly nextDeadline = { timeMs: Infinity, elapsedMs: 86_400_000 };
+      advanceTime(): void {
         throw new Error("too late");
       }
     },
   ],
   [
     "uses-temporal",
-    "asks Temporal for the date",
+    "reads the date from Temporal",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
         super.apply(command);
@@ -277,13 +277,13 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "unknown-command-mutates",
-    "forgets all at a command that it does not know",
+    "clears its state on an unknown command",
     class extends Texts {
-      levelOf(command: Uint8Array): number {
+      requiredLevel(command: Uint8Array): number {
         return /^[a-z]+$/.test(decoder.decode(command)) ? 0 : Infinity;
       }
       override apply(command: Uint8Array): Uint8Array {
-        if (this.levelOf(command) === 0) return super.apply(command);
+        if (this.requiredLevel(command) === 0) return super.apply(command);
         this.texts = [];
         return new Uint8Array();
       }
@@ -291,7 +291,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "empty-restore-throws",
-    "cannot do without pages",
+    "throws on an empty restore",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): void {
         super.restore(pages);
@@ -301,7 +301,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "echoed-command",
-    "repeats a command that it does not understand",
+    "echoes an invalid command",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
         return command.length > MAX_TEXT_BYTES ? command.slice() : super.apply(command);
@@ -320,10 +320,10 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "largest-command-throws",
-    "has no room for the longest command",
+    "throws on a maximum-size command",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
-        if (command.length === MAX_COMMAND_BYTES) throw new RangeError("no room");
+        if (command.length === MAX_COMMAND_BYTES) throw new RangeError("buffer too small");
         return super.apply(command);
       }
     },
@@ -332,12 +332,12 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
     "level-range-error",
     "spreads a command to find its level",
     class extends Texts {
-      levelOf = (command: Uint8Array) => Math.min(0, ...command);
+      requiredLevel = (command: Uint8Array) => Math.min(0, ...command);
     },
   ],
   [
     "pages-read-twice",
-    "walks the pages twice",
+    "iterates over the pages twice",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): void {
         super.restore([...pages].length > 0 ? pages : []);
@@ -346,7 +346,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "pages-as-array",
-    "takes the pages for an array",
+    "treats the pages as an array",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): void {
         super.restore((pages as Uint8Array[])[0] === undefined ? [] : pages);
@@ -355,7 +355,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "apply-byte-offset",
-    "reads a command from the start of its buffer",
+    "ignores a command's byteOffset",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
         return super.apply(new Uint8Array(command.buffer, 0, command.length));
@@ -364,23 +364,23 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "level-byte-offset",
-    "finds the level in the whole buffer",
+    "reads the whole underlying buffer in requiredLevel()",
     class extends Texts {
-      levelOf = (command: Uint8Array) => command.buffer.byteLength > 10 ? 1 : 0;
+      requiredLevel = (command: Uint8Array) => command.buffer.byteLength > 10 ? 1 : 0;
     },
   ],
   [
     "query-byte-offset",
-    "takes the whole buffer for the question",
+    "reads a query's whole underlying buffer",
     class extends Texts {
-      override query(question: Uint8Array): Generator<Uint8Array> {
-        return super.query(new Uint8Array(question.buffer));
+      override query(query: Uint8Array): Generator<Uint8Array> {
+        return super.query(new Uint8Array(query.buffer));
       }
     },
   ],
   [
     "restore-byte-offset",
-    "takes the whole buffer for a page",
+    "reads a page's whole underlying buffer",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): void {
         super.restore([...pages].map((page) => new Uint8Array(page.buffer)));
@@ -389,7 +389,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "result-aliases-command",
-    "gives a part of the command as its result",
+    "returns a view of the command",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
         super.apply(command);
@@ -399,7 +399,7 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "apply-overwrites-command",
-    "wipes a command that it has applied",
+    "overwrites the command in apply()",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
         const result = super.apply(command);
@@ -410,21 +410,21 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "level-overwrites-command",
-    "sorts a command to find its level",
+    "overwrites the command in requiredLevel()",
     class extends Texts {
-      levelOf = (command: Uint8Array) => command.sort().length * 0;
+      requiredLevel = (command: Uint8Array) => command.sort().length * 0;
     },
   ],
   [
-    "prepare-overwrites-command",
-    "turns commands round while it prepares",
+    "prefetch-overwrites-command",
+    "overwrites commands in prefetch()",
     class extends Texts {
-      prepare = (commands: readonly Uint8Array[]) => commands.forEach((command) => command.reverse());
+      prefetch = (commands: readonly Uint8Array[]) => commands.forEach((command) => command.reverse());
     },
   ],
   [
     "string-response",
-    "answers with strings",
+    "yields strings as query results",
     class extends Texts {
       override *query(): Generator<Uint8Array> {
         yield* this.texts as unknown as Uint8Array[];
@@ -433,43 +433,43 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "string-page",
-    "captures strings",
+    "yields strings as snapshot pages",
     class extends Texts {
-      override *capture(): Generator<Uint8Array> {
+      override *snapshot(): Generator<Uint8Array> {
         yield* this.texts as unknown as Uint8Array[];
       }
     },
   ],
   [
     "string-event",
-    "tells its news as strings",
+    "emits strings as events",
     class extends Texts {
-      override subscribe(question: Uint8Array, changed: () => void): Subscription {
-        const { next, end } = super.subscribe(question, changed);
-        return { next: () => next()?.toHex() as unknown as Uint8Array, end };
+      override subscribe(query: Uint8Array, changed: () => void): Subscription {
+        const { next, close } = super.subscribe(query, changed);
+        return { next: () => next()?.toHex() as unknown as Uint8Array, close };
       }
     },
   ],
   [
     "null-event",
-    "gives null when it has no news",
+    "returns null when no event is pending",
     class extends Texts {
-      override subscribe(question: Uint8Array, changed: () => void): Subscription {
-        const { next, end } = super.subscribe(question, changed);
-        return { next: () => next() ?? null as unknown as undefined, end };
+      override subscribe(query: Uint8Array, changed: () => void): Subscription {
+        const { next, close } = super.subscribe(query, changed);
+        return { next: () => next() ?? null as unknown as undefined, close };
       }
     },
   ],
   [
-    "missing-pass-time",
-    "has something due, and nothing that does it",
+    "missing-advance-time",
+    "has a deadline but no advanceTime()",
     class extends Texts {
-      readonly due = { timeMs: 0, elapsedMs: 0 };
+      readonly nextDeadline = { timeMs: 0, elapsedMs: 0 };
     },
   ],
   [
     "async-restore",
-    "restores later",
+    "has an async restore()",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): Promise<void> {
         super.restore(pages);
@@ -479,107 +479,107 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "endless-events",
-    "gives no bytes when it has no news",
+    "returns empty events forever",
     class extends Texts {
-      override subscribe(question: Uint8Array, changed: () => void): Subscription {
-        const { next, end } = super.subscribe(question, changed);
-        return { next: () => next() ?? new Uint8Array(), end };
+      override subscribe(query: Uint8Array, changed: () => void): Subscription {
+        const { next, close } = super.subscribe(query, changed);
+        return { next: () => next() ?? new Uint8Array(), close };
       }
     },
   ],
   [
     "inconsistent-events",
-    "keeps only the latest news",
+    "keeps only the latest event",
     class extends Texts {
-      override subscribe(question: Uint8Array, changed: () => void): Subscription {
-        const { next, end } = super.subscribe(question, changed);
+      override subscribe(query: Uint8Array, changed: () => void): Subscription {
+        const { next, close } = super.subscribe(query, changed);
         const latest = (last?: Uint8Array): Uint8Array | undefined => {
-          const news = next();
-          return news === undefined ? last : latest(news);
+          const event = next();
+          return event === undefined ? last : latest(event);
         };
-        return { next: () => latest(), end };
+        return { next: () => latest(), close };
       }
     },
   ],
   [
     "subscriber-mutates",
-    "notes its subscribers in its state",
+    "records subscribers in its state",
     class extends Texts {
-      override subscribe(question: Uint8Array, changed: () => void): Subscription {
+      override subscribe(query: Uint8Array, changed: () => void): Subscription {
         this.apply(encoder.encode("watched"));
-        return super.subscribe(question, changed);
+        return super.subscribe(query, changed);
       }
     },
   ],
   [
     "subscribe-mutates",
-    "forgets all at a subscription that it does not know",
+    "clears its state on an unknown subscription",
     class extends Texts {
-      override subscribe(question: Uint8Array, changed: () => void): Subscription {
-        if (question.length > 1) this.texts = [];
-        return super.subscribe(question, changed);
+      override subscribe(query: Uint8Array, changed: () => void): Subscription {
+        if (query.length > 1) this.texts = [];
+        return super.subscribe(query, changed);
       }
     },
   ],
   [
     "reused-response",
-    "gives all answers in one buffer",
+    "reuses one buffer for all query results",
     class extends Texts {
-      override *query(question: Uint8Array): Generator<Uint8Array> {
+      override *query(query: Uint8Array): Generator<Uint8Array> {
         const buffer = new Uint8Array(4 * MAX_TEXT_BYTES);
-        for (const answer of super.query(question)) yield inBuffer(buffer, answer);
+        for (const result of super.query(query)) yield inBuffer(buffer, result);
       }
     },
   ],
   ...([
-    ["reused-event", "all news in one buffer", (news: Uint8Array) => inBuffer(ONE_BUFFER, news)],
-    ["oversized-event", "news that is too long", () => new Uint8Array(2_000_000)],
+    ["reused-event", "all events in one buffer", (event: Uint8Array) => inBuffer(ONE_BUFFER, event)],
+    ["oversized-event", "oversized events", () => new Uint8Array(2_000_000)],
   ] as const).map(([name, what, instead]) =>
     [
       name,
-      `gives ${what}`,
+      `emits ${what}`,
       class extends Texts {
-        override subscribe(question: Uint8Array, changed: () => void): Subscription {
-          const { next, end } = super.subscribe(question, changed);
-          return { end, next: () => [next()].map((news) => news && instead(news))[0] };
+        override subscribe(query: Uint8Array, changed: () => void): Subscription {
+          const { next, close } = super.subscribe(query, changed);
+          return { close, next: () => [next()].map((event) => event && instead(event))[0] };
         }
       },
     ] as const
   ),
   [
     "restore-during-query",
-    "empties the list of an open query when it is restored",
+    "clears an open query's results on restore",
     class extends Texts {
       readonly #open = new Set<Uint8Array[]>();
-      override *query(question: Uint8Array): Generator<Uint8Array> {
-        const answers = [...super.query(question)];
-        this.#open.add(answers);
-        yield* answers;
+      override *query(query: Uint8Array): Generator<Uint8Array> {
+        const results = [...super.query(query)];
+        this.#open.add(results);
+        yield* results;
       }
       override restore(pages: Iterable<Uint8Array>): void {
-        for (const answers of this.#open) answers.length = 0;
+        for (const results of this.#open) results.length = 0;
         super.restore(pages);
       }
     },
   ],
   [
     "depends-on-subscribers",
-    "says in a result how many were told",
+    "returns results that depend on subscribers",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
         super.apply(command);
-        return encoder.encode(`told ${this.subscribers.size}`);
+        return encoder.encode(`notified ${this.subscribers.size}`);
       }
     },
   ],
   [
     "depends-on-queries",
-    "says in a result whether anybody has read",
+    "returns results that depend on earlier queries",
     class extends Texts {
       #isRead = false;
-      override query(question: Uint8Array): Generator<Uint8Array> {
+      override query(query: Uint8Array): Generator<Uint8Array> {
         this.#isRead = true;
-        return super.query(question);
+        return super.query(query);
       }
       override apply(command: Uint8Array): Uint8Array {
         super.apply(command);
@@ -589,12 +589,12 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "depends-on-snapshots",
-    "says in a result whether it was ever saved",
+    "returns results that depend on earlier snapshots",
     class extends Texts {
       #isSaved = false;
-      override capture(): Generator<Uint8Array> {
+      override snapshot(): Generator<Uint8Array> {
         this.#isSaved = true;
-        return super.capture();
+        return super.snapshot();
       }
       override apply(command: Uint8Array): Uint8Array {
         super.apply(command);
@@ -603,11 +603,11 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
     },
   ],
   [
-    "depends-on-prepare",
-    "takes it for granted that all prepared commands come",
+    "depends-on-prefetch",
+    "assumes that every prefetched command is applied",
     class extends Texts {
       #prepared: Uint8Array[] = [];
-      prepare(commands: readonly Uint8Array[]): void {
+      prefetch(commands: readonly Uint8Array[]): void {
         this.#prepared = commands.map((command) => command.slice());
       }
       override apply(command: Uint8Array): Uint8Array {
@@ -617,38 +617,38 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
   ],
   [
     "deadline-not-restored",
-    "sets its timer only at a command",
+    "does not restore its deadline",
     class extends Texts {
-      due: { timeMs: number; elapsedMs: number } | undefined;
+      nextDeadline: { timeMs: number; elapsedMs: number } | undefined;
       override apply(command: Uint8Array): Uint8Array {
-        this.due = { timeMs: Infinity, elapsedMs: 0 };
+        this.nextDeadline = { timeMs: Infinity, elapsedMs: 0 };
         return super.apply(command);
       }
-      passTime({ elapsedMs }: { elapsedMs: number }): void {
+      advanceTime({ elapsedMs }: { elapsedMs: number }): void {
         if (elapsedMs > 1_000_000) this.texts = this.texts.slice(1);
       }
       override restore(pages: Iterable<Uint8Array>): void {
-        this.due = undefined;
+        this.nextDeadline = undefined;
         super.restore(pages);
       }
     },
   ],
   [
     "single-subscriber",
-    "has room for one subscriber",
+    "supports only one subscriber",
     class extends Texts {
-      override subscribe(question: Uint8Array, changed: () => void): Subscription {
+      override subscribe(query: Uint8Array, changed: () => void): Subscription {
         this.subscribers.clear();
-        return super.subscribe(question, changed);
+        return super.subscribe(query, changed);
       }
     },
   ],
   [
     "closes-all-subscriptions",
-    "ends all subscriptions with one",
+    "closes all subscriptions when one closes",
     class extends Texts {
-      override subscribe(question: Uint8Array, changed: () => void): Subscription {
-        return { ...super.subscribe(question, changed), end: () => this.subscribers.clear() };
+      override subscribe(query: Uint8Array, changed: () => void): Subscription {
+        return { ...super.subscribe(query, changed), close: () => this.subscribers.clear() };
       }
     },
   ],
@@ -657,18 +657,18 @@ export const BROKEN: readonly (readonly [name: string, what: string, Machine: ne
     "wakes only its last subscriber",
     class extends Texts {
       #changed = () => {};
-      override subscribe(question: Uint8Array, changed: () => void): Subscription {
+      override subscribe(query: Uint8Array, changed: () => void): Subscription {
         this.#changed = changed;
-        return super.subscribe(question, () => this.#changed());
+        return super.subscribe(query, () => this.#changed());
       }
     },
   ],
   ...[NaN, -1, 0.5, undefined].map((level) =>
     [
       `level-${level}`,
-      `gives ${level} as a level`,
+      `returns ${level} as a level`,
       class extends Texts {
-        levelOf = () => level as number;
+        requiredLevel = () => level as number;
       },
     ] as const
   ),

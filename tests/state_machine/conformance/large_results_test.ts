@@ -1,10 +1,10 @@
 /** The conformance check finds oversized results although all samples are short. */
 import { assertStringIncludes, assertThrows } from "@std/assert";
-import { digestOf, type StateMachine } from "../../../src/state_machine/mod.ts";
-import { checkStateMachine, MachineCheckError } from "../../../src/state_machine/conformance/mod.ts";
+import { hashBytes, type StateMachine } from "../../../src/state_machine/mod.ts";
+import { checkStateMachine, ConformanceError } from "../../../src/state_machine/conformance/mod.ts";
 import { bytes } from "../../kv/commands.ts";
 import { decoder } from "./texts_machine.ts";
-import { slowTest } from "../../../tools/slow_test.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 type Take = (jobs: string[]) => string | undefined;
 
@@ -18,7 +18,7 @@ function checkQueue(take: Take, maxJobLength: number): void {
         return serialize().length;
       },
       get digest() {
-        return digestOf(serialize());
+        return hashBytes(serialize());
       },
       apply(command) {
         const text = decoder.decode(command);
@@ -27,14 +27,14 @@ function checkQueue(take: Take, maxJobLength: number): void {
         return bytes(text === "pop" ? take(jobs) ?? "" : "");
       },
       query: () => [serialize()],
-      capture: () => [serialize()],
+      snapshot: () => [serialize()],
       restore([page]) {
         jobs = page === undefined ? [] : JSON.parse(decoder.decode(page));
       },
     };
   };
   const commands = ['{"push":"a"}', '{"push":"b"}', "pop"].map(bytes);
-  checkStateMachine(create, { commands, questions: [bytes("")], histories: 1 });
+  checkStateMachine(create, { commands, queries: [bytes("")], histories: 1 });
 }
 
 const OVERSIZED: readonly (readonly [string, Take, number])[] = [
@@ -45,7 +45,7 @@ const OVERSIZED: readonly (readonly [string, Take, number])[] = [
 
 for (const [name, take, maxJobLength] of OVERSIZED) {
   slowTest(`checkStateMachine() finds the oversized result of ${name}`, () => {
-    const error = assertThrows(() => checkQueue(take, maxJobLength), MachineCheckError);
+    const error = assertThrows(() => checkQueue(take, maxJobLength), ConformanceError);
     assertStringIncludes(error.rule ?? "", "1024");
   });
 }

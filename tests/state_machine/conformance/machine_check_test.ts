@@ -1,15 +1,15 @@
-/** The suite that any state machine can be put through: it takes what is right, and names what is wrong with the rest. */
+/** The conformance check accepts correct state machines and names the rule that a broken one violates. */
 import { assertEquals, assertThrows } from "@std/assert";
 import { Counter } from "../../../examples/counter/counter.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
-import type { CommandPlace, Subscription } from "../../../src/state_machine/mod.ts";
-import { checkStateMachine, MachineCheckError } from "../../../src/state_machine/conformance/mod.ts";
-import { inAnotherWorld } from "../../../src/state_machine/conformance/altered_environment.ts";
+import type { CommandContext, Subscription } from "../../../src/state_machine/mod.ts";
+import { checkStateMachine, ConformanceError } from "../../../src/state_machine/conformance/mod.ts";
+import { withAlteredEnvironment } from "../../../src/state_machine/conformance/altered_environment.ts";
 import { bytes } from "../../kv/commands.ts";
-import { atomic, commandOf, mutation, questionOf, range } from "../../kv/store_commands.ts";
+import { atomic, encodeStoreCommand, encodeStoreQuery, mutation, range } from "../../kv/store_commands.ts";
 import { BROKEN } from "./broken_machines.ts";
 import { encoder, Texts } from "./texts_machine.ts";
-import { slowTest } from "../../../tools/slow_test.ts";
+import { slowTest } from "../../../tools/slow.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/machine_check.golden" with { type: "text" };
 
@@ -17,30 +17,30 @@ const golden = goldenFile(import.meta, expected);
 
 const SAMPLES = {
   commands: ["apple", "pear", "apricot", "plum"].map((text) => encoder.encode(text)),
-  questions: ["", "a"].map((text) => encoder.encode(text)),
+  queries: ["", "a"].map((text) => encoder.encode(text)),
 };
 
 const stripPaths = (message: string) => message.replace(/[\w.]*?(\w+) \(file:.*?:\d+:\d+\)/g, "$1 (FILE)");
 
-Deno.test("checkStateMachine() takes a machine that keeps its contract", () => {
+Deno.test("checkStateMachine() accepts a conforming state machine", () => {
   checkStateMachine(() => new Texts(), SAMPLES);
 });
 
-Deno.test("a machine whose subscribe() takes other questions is told of the samples for those", () => {
+Deno.test("checkStateMachine() suggests subscriptionQueries if subscribe() rejects the query samples", () => {
   class Topics extends Texts {
-    override subscribe(question: Uint8Array, changed: () => void): Subscription {
-      if (question[0] !== 0x23) throw new Error("no such topic");
-      return super.subscribe(question.subarray(1), changed);
+    override subscribe(query: Uint8Array, changed: () => void): Subscription {
+      if (query[0] !== 0x23) throw new Error("no such topic");
+      return super.subscribe(query.subarray(1), changed);
     }
   }
   golden(
     "missing-watch-samples",
-    stripPaths(assertThrows(() => checkStateMachine(() => new Topics(), SAMPLES), MachineCheckError).message),
+    stripPaths(assertThrows(() => checkStateMachine(() => new Topics(), SAMPLES), ConformanceError).message),
   );
-  checkStateMachine(() => new Topics(), { ...SAMPLES, watched: [encoder.encode("#a")] });
+  checkStateMachine(() => new Topics(), { ...SAMPLES, subscriptionQueries: [encoder.encode("#a")] });
 });
 
-slowTest("the key-value store keeps the contract of a state machine, with pages of many pairs too", () => {
+slowTest("the key-value store conforms, including with large snapshot pages", () => {
   const put = (key: string, value: Uint8Array) => {
     const length = [0x80 | value.length & 0x7f, 0x80 | value.length >>> 7 & 0x7f, value.length >>> 14];
     return Uint8Array.of(key.length, ...encoder.encode(key), ...length, ...value);
@@ -57,52 +57,60 @@ slowTest("the key-value store keeps the contract of a state machine, with pages 
         mutation("set", "g", "1", { ttlMs: 200 }),
         mutation("deleteRange", "dd", "", { before: bytes("ee") }),
       ]),
-      atomic([mutation("set", "h", "1", { expiresAtMs: 50_000 })], { space: "other" }),
-      commandOf("grantLease", { ttlMs: 300 }),
-      // The index of the grant, as the check numbers its entries.
+      atomic([mutation("set", "h", "1", { expiresAtMs: 50_000 })], { database: "other" }),
+      encodeStoreCommand("grantLease", { ttlMs: 300 }),
+      // Lease 31 is the log index that the check assigns to the grant.
       atomic([mutation("set", "i", "1", { lease: 31 }), mutation("setVersionstamped", "j")], {
-        space: "other",
+        database: "other",
       }),
-      commandOf("renewLease", { lease: 31 }),
-      commandOf("endLease", { lease: 31 }),
-      commandOf("dropSpace", { space: "other" }),
-      commandOf("deleteSome", { space: "", from: bytes("c"), before: bytes("d") }),
+      encodeStoreCommand("renewLease", { lease: 31 }),
+      encodeStoreCommand("revokeLease", { lease: 31 }),
+      encodeStoreCommand("dropDatabase", { database: "other" }),
+      encodeStoreCommand("deleteSome", { database: "", from: bytes("c"), before: bytes("d") }),
     ],
-    questions: [
+    queries: [
       Uint8Array.of(1, 97),
       Uint8Array.of(0, 1),
-      questionOf("spaces", {}),
-      questionOf("read", { space: "", ranges: [range(), range({ reverse: true, limit: 2 })] }),
-      questionOf("read", { space: "other", ranges: [range({ select: "keys" }), range({ select: "count" })] }),
+      encodeStoreQuery("databases", {}),
+      encodeStoreQuery("read", { database: "", ranges: [range(), range({ reverse: true, limit: 2 })] }),
+      encodeStoreQuery("read", {
+        database: "other",
+        ranges: [range({ select: "keys" }), range({ select: "count" })],
+      }),
     ],
-    watched: [
-      questionOf("watch", { space: "", keys: [bytes("a"), bytes("g")], ranges: [], afterVersion: 0 }),
-      questionOf("watch", { space: "other", keys: [], ranges: [], afterVersion: 0 }),
+    subscriptionQueries: [
+      encodeStoreQuery("watch", {
+        database: "",
+        keys: [bytes("a"), bytes("g")],
+        ranges: [],
+        afterVersion: 0,
+      }),
+      encodeStoreQuery("watch", { database: "other", keys: [], ranges: [], afterVersion: 0 }),
     ],
     histories: 5,
   });
 });
 
-slowTest("the digest of the example counter tells sums apart that differ only above 32 bits", () => {
+slowTest("the example counter's digest distinguishes sums that differ only above 32 bits", () => {
   const commands = [1, 2 ** 32, -(2 ** 33)].map((step) => encoder.encode(`${step}`));
-  checkStateMachine(() => new Counter(), { commands, questions: [new Uint8Array()], histories: 1 });
+  checkStateMachine(() => new Counter(), { commands, queries: [new Uint8Array()], histories: 1 });
 });
 
 /** These always break the same rule, but not always at the same command. */
 const NONDETERMINISTIC = ["reads-clock", "calls-date", "uses-randomness", "uses-temporal"];
 
 for (const [name, what, Machine] of BROKEN) {
-  Deno.test(`checkStateMachine() names the rule that a machine breaks which ${what}`, () => {
-    const error = assertThrows(() => checkStateMachine(() => new Machine(), SAMPLES), MachineCheckError);
+  Deno.test(`checkStateMachine() rejects a state machine that ${what}`, () => {
+    const error = assertThrows(() => checkStateMachine(() => new Machine(), SAMPLES), ConformanceError);
     assertEquals([error.code, error.message.includes(`: ${error.rule}.`)], ["brokenMachine", true]);
     golden(name, NONDETERMINISTIC.includes(name) ? error.rule : stripPaths(error.message).toWellFormed());
   });
 }
 
-Deno.test("checkStateMachine() tells restore() the index of the last command that the pages hold", () => {
+Deno.test("checkStateMachine() passes the snapshot's last applied index to restore()", () => {
   class Indexed extends Texts {
     #index = 0;
-    override apply(command: Uint8Array, { index }: CommandPlace): Uint8Array {
+    override apply(command: Uint8Array, { index }: CommandContext): Uint8Array {
       super.apply(command);
       const result = encoder.encode(`after ${this.#index}`);
       this.#index = index;
@@ -116,74 +124,74 @@ Deno.test("checkStateMachine() tells restore() the index of the last command tha
   checkStateMachine(() => new Indexed(), { ...SAMPLES, histories: 2 });
 });
 
-Deno.test("checkStateMachine() lets a machine end the subscription of a slow reader", () => {
+Deno.test("checkStateMachine() allows closing a slow reader's subscription", () => {
   class Impatient extends Texts {
-    override subscribe(question: Uint8Array, changed: () => void): Subscription {
-      const { next, end } = super.subscribe(question, changed);
-      let unread = 0;
-      const count = () => void unread++;
+    override subscribe(query: Uint8Array, changed: () => void): Subscription {
+      const { next, close } = super.subscribe(query, changed);
+      let pending = 0;
+      const count = () => void pending++;
       this.subscribers.add(count);
       return {
-        get isOver() {
-          return unread > 1;
+        get done() {
+          return pending > 1;
         },
         next() {
-          if (unread > 1) return undefined;
-          unread = 0;
+          if (pending > 1) return undefined;
+          pending = 0;
           return next();
         },
-        end,
+        close,
       };
     }
   }
   checkStateMachine(() => new Impatient(), { ...SAMPLES, histories: 2 });
 });
 
-Deno.test("checkStateMachine() leaves the samples as they are, whatever the machine writes into", () => {
+Deno.test("checkStateMachine() protects the samples from modification", () => {
   class Wiping extends Texts {
     override apply(command: Uint8Array): Uint8Array {
       return super.apply(command.fill(1));
     }
-    override query(question: Uint8Array): Generator<Uint8Array> {
-      return super.query(question.fill(1));
+    override query(query: Uint8Array): Generator<Uint8Array> {
+      return super.query(query.fill(1));
     }
   }
   const samples = structuredClone(SAMPLES);
-  assertThrows(() => checkStateMachine(() => new Wiping(), samples), MachineCheckError);
+  assertThrows(() => checkStateMachine(() => new Wiping(), samples), ConformanceError);
   assertEquals(samples, SAMPLES);
 });
 
-Deno.test("checkStateMachine() wants samples: without any it would find nothing", () => {
+Deno.test("checkStateMachine() requires sample commands and queries", () => {
   const { code, fault, message } = assertThrows(
     () => checkStateMachine(() => new Texts(), { ...SAMPLES, commands: [] }),
-    MachineCheckError,
+    ConformanceError,
   );
   golden("no-commands", message);
   assertEquals([code, fault], ["noSamples", "caller"]);
   golden(
     "no-queries",
-    assertThrows(() => checkStateMachine(() => new Texts(), { ...SAMPLES, questions: [] }), MachineCheckError)
+    assertThrows(() => checkStateMachine(() => new Texts(), { ...SAMPLES, queries: [] }), ConformanceError)
       .message,
   );
 });
 
-Deno.test("samples that are text, or that the machine does not know, are no samples", () => {
+Deno.test("checkStateMachine() rejects samples that are strings or unknown to the state machine", () => {
   const commands = ["add a"] as unknown as Uint8Array[];
   golden(
     "string-command",
-    assertThrows(() => checkStateMachine(() => new Texts(), { ...SAMPLES, commands }), MachineCheckError)
+    assertThrows(() => checkStateMachine(() => new Texts(), { ...SAMPLES, commands }), ConformanceError)
       .message,
   );
   const ignorant = () =>
-    Object.assign(new Texts(), { levelOf: () => Infinity, apply: () => new Uint8Array() });
+    Object.assign(new Texts(), { requiredLevel: () => Infinity, apply: () => new Uint8Array() });
   golden(
     "unknown-commands",
-    assertThrows(() => checkStateMachine(ignorant, SAMPLES), MachineCheckError).message,
+    assertThrows(() => checkStateMachine(ignorant, SAMPLES), ConformanceError).message,
   );
 });
 
-Deno.test("a class that extends Date keeps its methods in the other world", () => {
-  const year = inAnotherWorld(() => {
+Deno.test("a Date subclass keeps its methods in the altered environment", () => {
+  const year = withAlteredEnvironment(() => {
     class Day extends Date {
       year(): number {
         return this.getUTCFullYear();

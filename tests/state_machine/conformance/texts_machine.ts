@@ -1,13 +1,13 @@
-/** The machine from which the tests of the conformance suite derive their broken ones. */
-import type { CommandPlace, StateMachine, Subscription } from "../../../src/state_machine/mod.ts";
+/** The correct state machine from which the conformance tests derive their broken ones. */
+import type { CommandContext, StateMachine, Subscription } from "../../../src/state_machine/mod.ts";
 
 export const encoder = new TextEncoder();
 export const decoder = new TextDecoder();
 
-/** A text has to fit into an answer. */
+/** Keeps each text within the query result limit. */
 export const MAX_TEXT_BYTES = 100;
 
-/** A machine as it should be: a list of the texts that it was given, each once, with a page and an answer for each. */
+/** A list of unique texts, with one snapshot page and one query result per text. */
 export class Texts implements StateMachine {
   readonly name: string = "texts";
   protected texts: string[] = [];
@@ -25,22 +25,22 @@ export class Texts implements StateMachine {
     }, 0);
   }
 
-  apply(command: Uint8Array, _place?: CommandPlace): Uint8Array {
+  apply(command: Uint8Array, _context?: CommandContext): Uint8Array {
     const text = command.length > MAX_TEXT_BYTES ? "" : decoder.decode(command);
     if (text !== "" && !this.texts.includes(text)) {
       this.texts = [...this.texts, text];
-      for (const tell of this.subscribers) tell(text);
+      for (const emit of this.subscribers) emit(text);
     }
     return encoder.encode(`${this.texts.length}`);
   }
 
-  *query(question: Uint8Array): Generator<Uint8Array> {
-    const beginning = decoder.decode(question);
-    const found = this.texts.filter((text) => text.startsWith(beginning));
+  *query(query: Uint8Array): Generator<Uint8Array> {
+    const prefix = decoder.decode(query);
+    const found = this.texts.filter((text) => text.startsWith(prefix));
     for (const text of found) yield encoder.encode(text);
   }
 
-  *capture(): Generator<Uint8Array> {
+  *snapshot(): Generator<Uint8Array> {
     const { texts } = this;
     for (const text of texts) yield encoder.encode(text);
   }
@@ -50,19 +50,19 @@ export class Texts implements StateMachine {
     for (const page of pages) this.texts.push(decoder.decode(page));
   }
 
-  subscribe(question: Uint8Array, changed: () => void): Subscription {
-    const beginning = decoder.decode(question);
-    const news: string[] = [];
-    const tell = (text: string) => {
-      if (text.startsWith(beginning) && news.push(text) === 1) changed();
+  subscribe(query: Uint8Array, changed: () => void): Subscription {
+    const prefix = decoder.decode(query);
+    const events: string[] = [];
+    const emit = (text: string) => {
+      if (text.startsWith(prefix) && events.push(text) === 1) changed();
     };
-    this.subscribers.add(tell);
+    this.subscribers.add(emit);
     return {
       next: () => {
-        const text = news.shift();
+        const text = events.shift();
         return text === undefined ? undefined : encoder.encode(text);
       },
-      end: () => void this.subscribers.delete(tell),
+      close: () => void this.subscribers.delete(emit),
     };
   }
 }

@@ -1,16 +1,16 @@
-/** Entries are read back from the disk in pieces, as followers that are far behind get them. */
+/** Reading ranges of entries from disk, as a leader does for lagging followers. */
 import { assert, assertEquals } from "@std/assert";
 import type { Entry } from "../../../src/raft/types.ts";
 import { segmentName } from "../../../src/storage/wal/segment_format.ts";
-import { appendAndSync, entry, makeDisk, open, persist, seededRandom } from "../log_fixture.ts";
+import { appendAndSync, createDisk, entry, open, persist, seededRandom } from "../log_fixture.ts";
 
 const ONE_SEGMENT = { segmentBytes: 1024 * 1024 };
 
-Deno.test("readEntries() gives the log as it is, whatever was read and replaced before", () => {
+Deno.test("readEntries() returns the current log after any earlier reads and overwrites", () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = seededRandom(seed);
     const below = (count: number) => Math.floor(random() * count);
-    const { storage } = open(makeDisk(seed), seed % 2 === 0 ? ONE_SEGMENT : {});
+    const { storage } = open(createDisk(seed), seed % 2 === 0 ? ONE_SEGMENT : {});
     const log: Entry[] = [];
     for (let term = 1; term <= 60; term++) {
       if (below(4) === 0) log.length -= below(Math.min(log.length, 6));
@@ -29,8 +29,8 @@ Deno.test("readEntries() gives the log as it is, whatever was read and replaced 
   }
 });
 
-Deno.test("readEntries() goes on where it ended, and still checks what it hands out", () => {
-  const disk = makeDisk();
+Deno.test("readEntries() resumes from its last offset and still verifies checksums", () => {
+  const disk = createDisk();
   const { storage } = open(disk, ONE_SEGMENT);
   const path = `d/${segmentName(1)}`;
   const ends: number[] = [];

@@ -1,4 +1,4 @@
-/** Appending, rolling, sealing, and what a failing or full disk does to them. */
+/** Appending, segment rotation and sealing, including on failing and full disks. */
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import type { Persist } from "../../../src/raft/types.ts";
 import { CRASH_FAULTS, type SimDisk } from "../../../src/platform/virtual/disk.ts";
@@ -9,19 +9,19 @@ import {
   after,
   appendAndSync,
   Crash,
+  createDisk,
   describe,
   describeOpened,
+  EMPTY_STATE,
   entry,
-  makeDisk,
-  NOTHING,
   open,
   persist,
-  type Remembered,
+  type PersistentState,
   seededRandom,
   statesAfterEachRecord,
   takeSnapshot,
 } from "../log_fixture.ts";
-import { slowTest } from "../../../tools/slow_test.ts";
+import { slowTest } from "../../../tools/slow.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/write_ahead_log.golden" with { type: "text" };
 
@@ -29,12 +29,12 @@ const golden = goldenFile(import.meta, expected);
 
 const PATH = `d/${segmentName(1)}`;
 
-function segmentsOf(disk: SimDisk): string[] {
+function listSegments(disk: SimDisk): string[] {
   return disk.list("d").filter((name) => name.startsWith("log-"));
 }
 
-Deno.test("append() and sync() survive a crash that loses everything else", () => {
-  const disk = makeDisk(1, { loseSector: 1, loseTail: 1, loseNameChange: 1 });
+Deno.test("synced batches survive a crash that loses all unsynced data", () => {
+  const disk = createDisk(1, { loseSector: 1, loseTail: 1, loseNameChange: 1 });
   const { storage } = open(disk);
   const synced = [
     persist({ currentTerm: 1, votedFor: 2 }, entry(1, 1, 100), entry(2, 1, 2000)),
@@ -45,12 +45,12 @@ Deno.test("append() and sync() survive a crash that loses everything else", () =
   disk.crash();
   assertEquals(
     describeOpened(open(disk)),
-    describe(statesAfterEachRecord(NOTHING, synced).at(-1) ?? NOTHING),
+    describe(statesAfterEachRecord(EMPTY_STATE, synced).at(-1) ?? EMPTY_STATE),
   );
 });
 
-Deno.test("a batch of commands is read back whole, and replaced whole", () => {
-  const disk = makeDisk();
+Deno.test("a batch of commands is recovered and replaced as a unit", () => {
+  const disk = createDisk();
   const { storage } = open(disk);
   const batch = { ...entry(2, 1, 300), count: 5 };
   appendAndSync(storage, persist({ currentTerm: 1, votedFor: 1 }, entry(1, 1, 10), batch, entry(7, 1, 10)));
@@ -66,8 +66,8 @@ Deno.test("a batch of commands is read back whole, and replaced whole", () => {
   assertEquals(open(disk).storage.recovered.entries, [entry(1, 1, 10), entry(2, 2, 10)]);
 });
 
-Deno.test("append() writes a batch in one call and sync() makes one sync of it", () => {
-  const disk = makeDisk();
+Deno.test("a batch costs one write and one fsync", () => {
+  const disk = createDisk();
   const { storage } = open(disk);
   const operations: string[] = [];
   disk.beforeOperation = (operation) => operations.push(operation);
@@ -81,8 +81,8 @@ Deno.test("append() writes a batch in one call and sync() makes one sync of it",
   assertEquals(operations.length, 2, "an empty batch touches no file");
 });
 
-Deno.test("append() goes on in a new segment once the current one is full", () => {
-  const disk = makeDisk();
+Deno.test("append() rotates to a new segment when the current one is full", () => {
+  const disk = createDisk();
   const { storage } = open(disk, { segmentBytes: 1000 });
   appendAndSync(storage, persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 600)));
   const operations: string[] = [];
@@ -103,18 +103,18 @@ Deno.test("append() goes on in a new segment once the current one is full", () =
   assertEquals(
     operations[0],
     `sync d/${segmentName(2)}`,
-    "what the new header vouches for is durable before",
+    "the old segment is synced before the new header refers to it",
   );
   disk.beforeOperation = undefined;
   assert(!operations.some((line) => line.endsWith(old)));
   storage.close();
   const { storage: again } = open(disk, { segmentBytes: 1000 });
   assertEquals([again.report.segments, again.recovered.entries.length], [3, 4]);
-  assertEquals(again.recovered.hardState, { currentTerm: 3, votedFor: 1 }, "each segment begins with it");
+  assertEquals(again.recovered.hardState, { currentTerm: 3, votedFor: 1 }, "the hard state carries over");
 });
 
-Deno.test("append() refuses a gap and writes nothing of that batch", () => {
-  const disk = makeDisk();
+Deno.test("append() rejects a batch with an index gap and writes none of it", () => {
+  const disk = createDisk();
   const { storage } = open(disk);
   const { logBytes } = storage;
   const gap = persist(undefined, entry(1, 1), entry(3, 1));
@@ -125,8 +125,8 @@ Deno.test("append() refuses a gap and writes nothing of that batch", () => {
   assertEquals(open(disk).storage.recovered.entries.length, 1);
 });
 
-Deno.test("append() goes on after short writes until all is written", () => {
-  const disk = makeDisk(5, { shortWrite: 0.9 });
+Deno.test("append() completes short writes", () => {
+  const disk = createDisk(5, { shortWrite: 0.9 });
   const { storage } = open(disk);
   for (let index = 1; index <= 50; index++) {
     appendAndSync(storage, persist({ currentTerm: index, votedFor: 1 }, entry(index, index, 300)));
@@ -137,8 +137,8 @@ Deno.test("append() goes on after short writes until all is written", () => {
 });
 
 for (const fault of ["appendError", "syncError", "renameError"] as const) {
-  Deno.test(`eio-everywhere: after ${fault} everything is refused, for good`, () => {
-    const disk = makeDisk();
+  Deno.test(`eio-everywhere: after ${fault}, every operation fails permanently`, () => {
+    const disk = createDisk();
     const { storage } = open(disk, { segmentBytes: 700 });
     appendAndSync(storage, persist({ currentTerm: 1, votedFor: 1 }, entry(1, 1, 300)));
     disk.faults[fault] = 1;
@@ -151,22 +151,22 @@ for (const fault of ["appendError", "syncError", "renameError"] as const) {
     assertStrictEquals(assertThrows(() => storage.sync()), error);
     assertStrictEquals(assertThrows(() => storage.beginSnapshot({ index: 1, term: 1 })), error);
     storage.close();
-    assertEquals(operations, [], "nothing is tried again");
+    assertEquals(operations, [], "nothing is retried");
     disk.beforeOperation = undefined;
     disk.crash();
     assertEquals(open(disk).storage.recovered.entries.length >= 1, true);
   });
 }
 
-Deno.test("close() seals the log, and only once", () => {
-  const disk = makeDisk();
+Deno.test("close() seals the log exactly once", () => {
+  const disk = createDisk();
   const { storage } = open(disk);
   storage.append(persist({ currentTerm: 1, votedFor: 1 }, entry(1, 1)));
   storage.close();
   storage.close();
   golden("closed", assertThrows(() => storage.append(persist(undefined, entry(2, 1))), Error).message);
   const again = open(disk).storage;
-  assertEquals([again.report.sealed, again.report.cutBytes], [true, 0]);
+  assertEquals([again.report.sealed, again.report.truncatedBytes], [true, 0]);
   const { logBytes } = again;
   again.close();
   const third = open(disk).storage;
@@ -183,17 +183,17 @@ Deno.test("close() seals the log, and only once", () => {
   assertEquals([sixth.report.sealed, sixth.recovered.entries.length], [true, 3]);
 });
 
-/** With a commit index and a time of one byte each. */
+/** The size of a mark record with a one-byte commit index and timestamp. */
 const MARK_BYTES = 40;
 
-Deno.test("torn-tail: the last record of the last segment cut at every byte keeps every entry before it", () => {
-  const disk = makeDisk();
+Deno.test("torn-tail: truncating the last record at any offset keeps every earlier entry", () => {
+  const disk = createDisk();
   const { storage } = open(disk, { segmentBytes: 1000 });
   for (let index = 1; index <= 7; index++) {
     appendAndSync(storage, persist(undefined, entry(index, 1, index === 7 ? 700 : 200)));
   }
   disk.crash();
-  const path = `d/${segmentsOf(disk).at(-1)}`;
+  const path = `d/${listSegments(disk).at(-1)}`;
   const whole = disk.read(path).slice();
   // Header, index, term, kind, length of the data, data, padding, trailer.
   const recordBytes = 24 + (1 + 1 + 1 + 2 + 700) + 7 + 8;
@@ -206,14 +206,14 @@ Deno.test("torn-tail: the last record of the last segment cut at every byte keep
     const { recovered, report } = cut;
     const kept = size === whole.length ? 7 : 6;
     assertEquals(
-      [recovered.entries.length, recovered.recall, report.damage],
-      [kept, "whole", undefined],
+      [recovered.entries.length, recovered.diskState, report.damage],
+      [kept, "intact", undefined],
       `${size} B`,
     );
-    assertEquals(report.cutAfterIndex, kept);
-    // A mark follows, so that the time of the cut is not taken for that of a copy.
+    assertEquals(report.truncatedAfterIndex, kept);
+    // Recovery appends a mark so that the truncation's timestamp does not look like a restore.
     const leftBytes = disk.read(path).length - MARK_BYTES;
-    assertEquals(report.cutBytes, size === whole.length ? 0 : size - leftBytes);
+    assertEquals(report.truncatedBytes, size === whole.length ? 0 : size - leftBytes);
     appendAndSync(cut, persist(undefined, entry(kept + 1, 2, 5)));
     disk.crash();
     assertEquals(open(disk, { segmentBytes: 1e6 }).storage.recovered.entries.at(-1), entry(kept + 1, 2, 5));
@@ -221,8 +221,8 @@ Deno.test("torn-tail: the last record of the last segment cut at every byte keep
   }
 });
 
-Deno.test("open() makes durable what a killed process had written but not synced", () => {
-  const disk = makeDisk(1, { loseSector: 1, loseTail: 1, loseNameChange: 1 });
+Deno.test("open() syncs the unsynced writes of a killed process", () => {
+  const disk = createDisk(1, { loseSector: 1, loseTail: 1, loseNameChange: 1 });
   const { storage } = open(disk, { segmentBytes: 700 });
   storage.append(persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 400)));
   disk.beforeOperation = (operation) => {
@@ -234,20 +234,20 @@ Deno.test("open() makes durable what a killed process had written but not synced
   assertEquals(open(disk).storage.recovered.hardState.currentTerm, 3);
   disk.crash();
   const { recovered, report } = open(disk).storage;
-  assertEquals([recovered.hardState.currentTerm, report.segments], [3, 2], "what open() returned is kept");
+  assertEquals([recovered.hardState.currentTerm, report.segments], [3, 2], "recovered state is durable");
 });
 
-/** Fills segments, replaces entries, and takes snapshots; calls `onSynced` with what is certain now. */
-function live(
+/** Fills segments, overwrites entries and takes snapshots. Calls `onSynced` after each fsync. */
+function runWorkload(
   storage: DataDirectory,
-  from: Remembered,
+  from: PersistentState,
   onWritten: (batch: Persist) => void,
   onSynced: () => void,
 ): void {
-  let remembered = from;
+  let persisted = from;
   for (let round = 0; round < 6; round++) {
-    const last = remembered.log.length;
-    const term = remembered.hardState.currentTerm + 1;
+    const last = persisted.log.length;
+    const term = persisted.hardState.currentTerm + 1;
     const first = round % 3 === 1 && last > (storage.snapshot?.index ?? 0) ? last : last + 1;
     const batch = persist(
       { currentTerm: term, votedFor: 1 },
@@ -256,25 +256,25 @@ function live(
     );
     onWritten(batch);
     storage.append(batch);
-    remembered = after(remembered, batch);
+    persisted = after(persisted, batch);
     storage.sync();
     onSynced();
-    if (round % 2 === 1) takeSnapshot(storage, remembered, remembered.log.length - 1);
+    if (round % 2 === 1) takeSnapshot(storage, persisted, persisted.log.length - 1);
   }
   storage.close();
 }
 
-slowTest("a crash before any file operation loses nothing that was synced, and never stops a start", () => {
+slowTest("a crash before any file operation loses no synced data and never prevents a restart", () => {
   const crashedAt = new Set<string>();
   for (let seed = 0; seed < 25; seed++) {
     for (let step = 0; step < 90; step++) {
-      const disk = makeDisk(seed * 1000 + step, CRASH_FAULTS);
-      // The first life ends at operation `step`, the next two a few operations after: within recovery, too.
+      const disk = createDisk(seed * 1000 + step, CRASH_FAULTS);
+      // The first run crashes at operation `step`. The next two crash early, possibly during recovery.
       const crashAfter = [step, (seed + step) % 5, seed % 7];
-      let certain = NOTHING;
-      let possible = [NOTHING];
-      for (let life = 0; life < 4; life++) {
-        let countdown = crashAfter[life] ?? Infinity;
+      let durable = EMPTY_STATE;
+      let possible = [EMPTY_STATE];
+      for (let incarnation = 0; incarnation < 4; incarnation++) {
+        let countdown = crashAfter[incarnation] ?? Infinity;
         disk.beforeOperation = (operation, path) => {
           if (countdown-- > 0) return;
           crashedAt.add(`${operation} ${/lock|log|snapshot|d$/.exec(path)?.[0]}`);
@@ -286,15 +286,20 @@ slowTest("a crash before any file operation loses nothing that was synced, and n
           const found = possible.find((state) => describe(state) === text);
           assert(
             found !== undefined,
-            `seed ${seed} step ${step} life ${life}: ${text} after ${describe(certain)}`,
+            `seed ${seed} step ${step} run ${incarnation}: ${text} after ${describe(durable)}`,
           );
           assertEquals(opened.storage.report.damage, undefined);
-          certain = found;
+          durable = found;
           possible = [found];
-          live(opened.storage, found, (batch) => possible = statesAfterEachRecord(certain, [batch]), () => {
-            certain = possible.at(-1) ?? certain;
-            possible = [certain];
-          });
+          runWorkload(
+            opened.storage,
+            found,
+            (batch) => possible = statesAfterEachRecord(durable, [batch]),
+            () => {
+              durable = possible.at(-1) ?? durable;
+              possible = [durable];
+            },
+          );
         } catch (error) {
           if (!(error instanceof Crash)) throw error;
         }
@@ -320,19 +325,19 @@ slowTest("a crash before any file operation loses nothing that was synced, and n
   }
 });
 
-Deno.test("disk-full: a batch that does not fit is taken back, and the log goes on when there is room", () => {
-  const disk = makeDisk();
+Deno.test("disk-full: a batch that does not fit is rolled back and succeeds once there is space", () => {
+  const disk = createDisk();
   const { storage } = open(disk);
   appendAndSync(storage, persist({ currentTerm: 1, votedFor: 1 }, entry(1, 1, 200)));
   const usedBytes = disk.paths().reduce((sum, path) => sum + disk.read(path).length, 0);
   const batch = persist({ currentTerm: 2, votedFor: 0 }, entry(2, 2, 300), entry(3, 2, 900));
   const before = disk.read(PATH);
-  for (let room = 0; room < 1300; room += 100) {
-    disk.capacityBytes = usedBytes + room;
+  for (let freeBytes = 0; freeBytes < 1300; freeBytes += 100) {
+    disk.capacityBytes = usedBytes + freeBytes;
     const error = assertThrows(() => storage.append(batch), StorageBlockedError);
     golden("disk-full", error.message);
     assertEquals(error.code, "noSpace");
-    assertEquals(disk.read(PATH), before, "nothing of it stays");
+    assertEquals(disk.read(PATH), before, "the partial write is rolled back");
     storage.sync();
   }
   assertEquals(disk.durableBytes(PATH), before);
@@ -343,14 +348,14 @@ Deno.test("disk-full: a batch that does not fit is taken back, and the log goes 
   assertEquals([recovered.hardState.currentTerm, recovered.entries.length], [2, 3]);
 });
 
-Deno.test("disk-full: no room at any operation, then room again, loses nothing and writes nothing twice", () => {
+Deno.test("disk-full: retrying after ENOSPC at any operation neither loses nor duplicates data", () => {
   const random = seededRandom(4);
   for (let round = 0; round < 60; round++) {
-    const disk = makeDisk(round, { shortWrite: 0.2 });
+    const disk = createDisk(round, { shortWrite: 0.2 });
     const opened = open(disk, { segmentBytes: 900 });
     const { storage } = opened;
-    let remembered = NOTHING;
-    let refused = 0;
+    let persisted = EMPTY_STATE;
+    let rejected = 0;
     for (let index = 1; index <= 25; index++) {
       const usedBytes = disk.paths().reduce((sum, path) => sum + disk.read(path).length, 0);
       disk.capacityBytes = usedBytes + Math.floor(random() * 900);
@@ -364,31 +369,31 @@ Deno.test("disk-full: no room at any operation, then room again, loses nothing a
           isDone = true;
         } catch (error) {
           assert(error instanceof StorageBlockedError, String(error));
-          refused++;
+          rejected++;
           disk.capacityBytes += 150;
         }
       }
-      remembered = after(remembered, batch);
+      persisted = after(persisted, batch);
       if (index % 6 === 0) {
         try {
-          takeSnapshot(storage, remembered, index - 1);
+          takeSnapshot(storage, persisted, index - 1);
         } catch (error) {
           assert(error instanceof StorageBlockedError, String(error));
           break;
         }
       }
     }
-    assert(refused > 0);
+    assert(rejected > 0);
     disk.capacityBytes = Infinity;
     disk.crash();
     const again = open(disk, { segmentBytes: 900 });
     assertEquals(again.storage.report.damage, undefined);
-    assertEquals(describeOpened(again), describe(remembered));
+    assertEquals(describeOpened(again), describe(persisted));
   }
 });
 
-Deno.test("disk-full: when what was written cannot be taken back, everything is refused", () => {
-  const disk = makeDisk();
+Deno.test("disk-full: a failed rollback fails all later writes", () => {
+  const disk = createDisk();
   const { storage } = open(disk);
   disk.capacityBytes = disk.paths().reduce((sum, path) => sum + disk.read(path).length, 0) + 50;
   disk.faults.syncError = 1;
@@ -398,10 +403,10 @@ Deno.test("disk-full: when what was written cannot be taken back, everything is 
   assertThrows(() => storage.append(persist(undefined, entry(1, 1))), StorageIoError);
 });
 
-Deno.test("a sync that lies is noticed at the next start, once a later batch was written", () => {
-  let noticed = 0;
+Deno.test("a lying fsync is detected at the next start if a later batch was written", () => {
+  let detected = 0;
   for (let seed = 0; seed < 50; seed++) {
-    const disk = makeDisk(seed, { loseSector: 0.5 });
+    const disk = createDisk(seed, { loseSector: 0.5 });
     const { storage } = open(disk);
     appendAndSync(storage, persist({ currentTerm: 1, votedFor: 1 }, entry(1, 1, 900)));
     disk.faults.lyingSync = 1;
@@ -411,7 +416,7 @@ Deno.test("a sync that lies is noticed at the next start, once a later batch was
     const { recovered, report } = open(disk).storage;
     const { entries } = recovered;
     assert(entries.length >= 1 && entries.every(({ data, index }) => data.every((byte) => byte === index)));
-    if (report.damage !== undefined) noticed++;
+    if (report.damage !== undefined) detected++;
   }
-  assert(noticed >= 10, `${noticed} of 50 were noticed`);
+  assert(detected >= 10, `${detected} of 50 were detected`);
 });

@@ -1,32 +1,32 @@
 /**
- * Reads the SQLite file of a `Deno.openKv(path)` or of a denokv, for `drafty import`.
+ * Reads the SQLite file of `Deno.openKv(path)` or denokv, for `drafty import`.
  *
  * @module
  */
-import { type EncodedValue, type ExpiryOptions, LAST_DATE_MS } from "../../../client/mod.ts";
+import { type EncodedValue, type ExpiryOptions, MAX_DATE_MS } from "../../../client/mod.ts";
 import { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "../../../encodings/mod.ts";
 import { UsageError } from "../../errors.ts";
 import { IoError } from "../../terminal/io.ts";
 
-const SQLITE_MARK = "SQLite format 3\0";
-/** What the numbers in the column `v_encoding` stand for. */
+const SQLITE_MAGIC = "SQLite format 3\0";
+/** Values of the `v_encoding` column. */
 const ENCODINGS: Readonly<Record<number, EncodedValue["encoding"]>> = { 1: "v8", 2: "u64", 3: "bytes" };
 
-export interface ImportedPair {
+export interface ImportedEntry {
   readonly key: Uint8Array;
   readonly value: EncodedValue;
-  readonly lifetime: ExpiryOptions;
+  readonly expiry: ExpiryOptions;
 }
 
 export async function isSqliteFile(path: string): Promise<boolean> {
   try {
-    if (!(await Deno.stat(path)).isFile) return false; // a pipe would lose what is read here
+    if (!(await Deno.stat(path)).isFile) return false; // reading a pipe would consume its data
     using file = await Deno.open(path);
-    const start = new Uint8Array(SQLITE_MARK.length);
+    const start = new Uint8Array(SQLITE_MAGIC.length);
     await file.read(start);
-    return new TextDecoder().decode(start) === SQLITE_MARK;
+    return new TextDecoder().decode(start) === SQLITE_MAGIC;
   } catch {
-    return false; // whoever reads it next says why it cannot be read
+    return false; // the next read reports the error
   }
 }
 
@@ -34,51 +34,51 @@ export async function isSqliteFile(path: string): Promise<boolean> {
 export async function readDenoKvVersion(path: string): Promise<number | undefined> {
   const { DatabaseSync } = await import("node:sqlite");
   try {
-    using tables = new DatabaseSync(path, { readOnly: true, timeout: 5_000 });
-    const version = tables.prepare(
+    using sqlite = new DatabaseSync(path, { readOnly: true, timeout: 5_000 });
+    const version = sqlite.prepare(
       "select max(version) * 1.0 as highest from (select version from data_version union all select version from kv)",
     ).get()?.highest;
     return typeof version === "number" && version >= 0 ? Math.ceil(version) : undefined;
   } catch {
-    return undefined; // if the keys are unreadable too, denoKvPairs reports why
+    return undefined; // if the keys are unreadable too, readDenoKvEntries reports why
   }
 }
 
 /**
- * All pairs that have not expired. They come from the table itself: Deno KV does not tell when a pair expires, and not
- * every key and value that it gives can be turned back into its bytes.
+ * Yields all unexpired entries. Reads the table directly, because the Deno KV API does not expose expiry
+ * times, and not all decoded keys and values can be re-encoded to the same bytes.
  */
-export async function* denoKvPairs(path: string): AsyncGenerator<ImportedPair, void> {
+export async function* readDenoKvEntries(path: string): AsyncGenerator<ImportedEntry, void> {
   const { DatabaseSync } = await import("node:sqlite");
   try {
-    using tables = new DatabaseSync(path, { readOnly: true, timeout: 5_000 });
-    const rows = tables.prepare("select k, v, v_encoding, expiration_ms from kv order by k");
+    using sqlite = new DatabaseSync(path, { readOnly: true, timeout: 5_000 });
+    const rows = sqlite.prepare("select k, v, v_encoding, expiration_ms from kv order by k");
     rows.setReadBigInts(true);
     for (const row of rows.iterate()) {
-      const endMs = Number(row.expiration_ms); // negative for never
-      if (endMs >= 0 && endMs <= Date.now()) continue;
-      if (!(row.k instanceof Uint8Array && row.v instanceof Uint8Array) || Number.isNaN(endMs)) {
+      const expiresAtMs = Number(row.expiration_ms); // negative if there is no expiry
+      if (expiresAtMs >= 0 && expiresAtMs <= Date.now()) continue;
+      if (!(row.k instanceof Uint8Array && row.v instanceof Uint8Array) || Number.isNaN(expiresAtMs)) {
         throw new TypeError(
           "table kv has a malformed row: k and v must be blobs, and expiration_ms a number",
         );
       }
       yield {
         key: row.k,
-        value: valueOf(row.v, Number(row.v_encoding)),
-        lifetime: endMs < 0 ? {} : { expiresAt: new Date(Math.min(endMs, LAST_DATE_MS)) },
+        value: toEncodedValue(row.v, Number(row.v_encoding)),
+        expiry: expiresAtMs < 0 ? {} : { expiresAt: new Date(Math.min(expiresAtMs, MAX_DATE_MS)) },
       };
     }
   } catch (error) {
     if (error instanceof Error && isMalformed(error)) {
       throw new UsageError(`${path} is not a valid Deno KV file: ${error.message}`);
     }
-    throw new IoError(`cannot read ${path}`, error, "name a file of Deno KV that you may read and write");
+    throw new IoError(`cannot read ${path}`, error, "specify a readable and writable Deno KV file");
   }
 }
 
-function valueOf(value: Uint8Array, number: number): EncodedValue {
+function toEncodedValue(value: Uint8Array, number: number): EncodedValue {
   const encoding = ENCODINGS[number];
-  if (encoding === undefined) throw new TypeError(`a value has the encoding ${number}, not 1 to 3`);
+  if (encoding === undefined) throw new TypeError(`unknown value encoding ${number}, expected 1 to 3`);
   // As in the KV Connect gateway: Node 20 rejects the newest format, which differs only in this byte.
   if (encoding === "v8" && value[0] === TAG.version && value[1] === NEWEST_VERSION) {
     value[1] = WRITTEN_VERSION;

@@ -1,126 +1,134 @@
 /**
- * `drafty export` writes all pairs as lines of JSON (`entry_json.ts`). The pairs of each space are those of one moment.
- * A line before them names the version of that moment and the number of pairs, and how many spaces follow, so that
- * `import` can tell whether it has all of them.
+ * `drafty export` writes entries as JSON Lines (see `entry_json.ts`). Each database is read at a single
+ * version. Its header line records that version, the key count and the number of remaining databases, so that
+ * `import` can detect a truncated file.
  *
  * @module
  */
-import { type Range, versionstampOf } from "../../../../packraft/mod.ts";
+import { formatVersionstamp, type Range } from "../../../../packraft/mod.ts";
 import { Entry } from "../../../client/mod.ts";
-import { counted } from "../../../diagnostics/explain/phrases.ts";
+import { formatCount } from "../../../diagnostics/explain/phrases.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { EXIT_CODES, suggestion, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
-import { pairJson } from "../../formats/entry_json.ts";
+import { entryToJson } from "../../formats/entry_json.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { printable } from "../../formats/render.ts";
-import { callsOf, ignoreForbidden, requireCluster, storeOf } from "../client/store_access.ts";
+import { createStore, createStoreCalls, ignoreForbidden, requireCluster } from "../client/store_access.ts";
 import { openOutput, type TextOutput } from "./text_files.ts";
-import { spaceOf } from "../../formats/key_syntax.ts";
+import { selectedDatabase } from "../../formats/key_syntax.ts";
 
-/** The output is written in pieces of about this many characters. */
-const PIECE_LENGTH = 256 * 1024;
-const NOTHING = new Uint8Array();
+/** Approximate size of each write, in characters. */
+const CHUNK_LENGTH = 256 * 1024;
+const UNBOUNDED = new Uint8Array();
 
-/** The line before the pairs of a space. */
+/** Precedes the entries of each database. */
 export interface ExportHeader {
   readonly export: {
     /** The name of the database; null for plain keys. */
     readonly db: string | null;
     readonly version: string;
-    readonly pairs: number;
+    readonly keys: number;
   };
-  readonly spaces_after: number;
+  readonly databases_remaining: number;
 }
 
-export async function exportPairs(context: ActionContext, [path = "-"]: readonly string[]): Promise<number> {
-  const { io, isJson, given } = context;
+export async function exportEntries(
+  context: ActionContext,
+  [path = "-"]: readonly string[],
+): Promise<number> {
+  const { io, isJson, args } = context;
   if (isJson && path === "-") {
     throw new UsageError(
-      "what is exported is JSON, and takes standard output for itself; leave --json out, or name a file",
+      "--json cannot be used when exporting to standard output; omit it or specify a file",
     );
   }
-  const isEverything = given.flags.has("everything");
-  if (isEverything && given.values.has("db")) {
-    throw new UsageError("--everything and --db exclude each other; give one of them");
+  const exportAll = args.flags.has("everything");
+  if (exportAll && args.values.has("db")) {
+    throw new UsageError("--everything and --db are mutually exclusive");
   }
   await requireCluster(context);
-  if (given.values.has("db") && path !== "-") await refuseSlip(context, spaceOf(given));
-  const spaces = isEverything ? ["", ...await filledDatabases(context)] : [spaceOf(given)];
-  const isChosen = isEverything || given.values.has("db");
-  const leftOut = isChosen ? [] : await filledDatabases(context).catch(ignoreForbidden) ?? [];
+  if (args.values.has("db") && path !== "-") await rejectMistypedDatabase(context, selectedDatabase(args));
+  const databases = exportAll ? ["", ...await listNonEmptyDatabases(context)] : [selectedDatabase(args)];
+  const isExplicit = exportAll || args.values.has("db");
+  const skipped = isExplicit ? [] : await listNonEmptyDatabases(context).catch(ignoreForbidden) ?? [];
   await using output = await openOutput(path, io);
   const progress = new Progress(io, { log: true });
   const headers: ExportHeader["export"][] = [];
-  for (const [at, space] of spaces.entries()) {
-    headers.push(await exportSpace(context, space, spaces.length - at - 1, output, progress));
+  for (const [i, database] of databases.entries()) {
+    headers.push(await exportDatabase(context, database, databases.length - i - 1, output, progress));
   }
   await output.finish();
-  const total = headers.reduce((sum, { pairs }) => sum + pairs, 0);
-  if (isJson) io.out(jsonLine({ ok: true, pairs: total, spaces: headers, databases_left_out: leftOut }));
-  else io.err(`exported ${counted(total, "pair")}, ${momentOf(headers.map(({ version }) => version))}\n`);
-  // People who keep their data in Deno KV would believe that they have a backup.
-  if (!isJson && leftOut.length > 0) {
-    const names = printable(leftOut.join(", "));
-    io.err(`these are the plain keys only; --everything also exports the databases: ${names}\n`);
+  const total = headers.reduce((sum, { keys }) => sum + keys, 0);
+  if (isJson) io.out(jsonLine({ ok: true, keys: total, databases: headers, databases_skipped: skipped }));
+  else {io.err(`exported ${formatCount(total, "key")}, ${
+      formatVersions(headers.map(({ version }) => version))
+    }\n`);}
+  // Otherwise a Deno KV user could mistake this for a full backup.
+  if (!isJson && skipped.length > 0) {
+    const names = printable(skipped.join(", "));
+    io.err(`only plain keys were exported; use --everything to include these databases: ${names}\n`);
   }
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
-/** Spaces are read one after the other, so under writes their versions differ. */
-export function momentOf(versions: readonly string[]): string {
+/** Databases are read sequentially, so their versions differ under concurrent writes. */
+export function formatVersions(versions: readonly string[]): string {
   const [first, last] = [versions[0], versions.at(-1)];
-  return first === last
-    ? `as of version ${last}`
-    : `each database as of a version of its own, from ${first} to ${last}`;
+  return first === last ? `as of version ${last}` : `as of versions ${first} to ${last} (one per database)`;
 }
 
-/** A slip in the name would replace a good backup by an empty one. But a database may well be empty. */
-async function refuseSlip(context: ActionContext, name: string): Promise<void> {
-  const known = await filledDatabases(context).catch(ignoreForbidden) ?? [];
-  const near = known.includes(name) ? "" : await suggestion(name, known);
-  if (near !== "") throw new UsageError(`--db ${name} has no pairs${near} If not, export to standard output`);
+/**
+ * A typo would overwrite a good backup with an empty one. Empty databases are valid, so only near misses
+ * fail.
+ */
+async function rejectMistypedDatabase(context: ActionContext, name: string): Promise<void> {
+  const known = await listNonEmptyDatabases(context).catch(ignoreForbidden) ?? [];
+  const match = known.includes(name) ? "" : await suggestion(name, known);
+  if (match !== "") {
+    throw new UsageError(`--db ${name} has no keys${match} If not, export to standard output`);
+  }
 }
 
-async function filledDatabases(context: ActionContext): Promise<string[]> {
-  const databases = await storeOf(context).databases();
+async function listNonEmptyDatabases(context: ActionContext): Promise<string[]> {
+  const databases = await createStore(context).databases();
   return databases.filter(({ keyCount }) => keyCount > 0).map(({ name }) => name);
 }
 
-async function exportSpace(
+async function exportDatabase(
   context: ActionContext,
-  space: string,
-  spacesAfter: number,
+  database: string,
+  databasesRemaining: number,
   output: TextOutput,
   progress: Progress,
 ): Promise<ExportHeader["export"]> {
   const all = (select: Range["select"]) => ({
-    from: NOTHING,
-    before: NOTHING,
+    from: UNBOUNDED,
+    before: UNBOUNDED,
     limit: 0,
     reverse: false,
     select,
   });
   let header: ExportHeader["export"] | undefined;
-  let piece = "";
-  // Both ranges show the same moment.
-  const read = { space, ranges: [all("count"), all("pairs")] };
-  for await (const { range, pairs, count, version } of callsOf(context).readStream(read)) {
+  let chunk = "";
+  // Both ranges are read at the same version.
+  const read = { database, ranges: [all("count"), all("entries")] };
+  for await (const { range, entries, count, version } of createStoreCalls(context).readStream(read)) {
     if (range === 0) {
-      header = { db: space === "" ? null : space, version: versionstampOf(version), pairs: count };
-      piece = jsonLine({ export: header, spaces_after: spacesAfter });
+      header = { db: database === "" ? null : database, version: formatVersionstamp(version), keys: count };
+      chunk = jsonLine({ export: header, databases_remaining: databasesRemaining });
       progress.total += count;
       continue;
     }
-    for (const pair of pairs) {
-      piece += jsonLine(pairJson(space, new Entry(pair), pair.lease !== 0));
-      if (piece.length < PIECE_LENGTH) continue;
-      await output.write(piece);
-      piece = "";
+    for (const entry of entries) {
+      chunk += jsonLine(entryToJson(database, new Entry(entry), entry.lease !== 0));
+      if (chunk.length < CHUNK_LENGTH) continue;
+      await output.write(chunk);
+      chunk = "";
     }
-    progress.update(progress.done + pairs.length, "keys exported");
+    progress.update(progress.done + entries.length, "keys exported");
   }
-  await output.write(piece);
-  if (header === undefined) throw new TypeError("a range was not answered");
+  await output.write(chunk);
+  if (header === undefined) throw new TypeError("the response is missing a range");
   return header;
 }

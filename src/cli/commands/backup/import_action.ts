@@ -1,83 +1,84 @@
 /**
- * `drafty import` sets the pairs in a file that `export` or another program has written, or in a file of Deno KV.
- * Other pairs in the store stay.
+ * `drafty import` writes the entries of a JSON Lines export or a Deno KV file. Other keys are left unchanged.
  *
  * @module
  */
 import {
   DEFAULT_DATABASE,
+  formatVersionstamp,
   MAX_ADVANCED_VERSION,
   MAX_COMMAND_BYTES,
   MAX_MUTATIONS,
   type Mutation,
-  PLAIN_MUTATION,
+  MUTATION_DEFAULTS,
+  parseVersionstamp,
   RESTORE_VERSION_MARGIN,
-  versionOf,
-  versionstampOf,
 } from "../../../../packraft/mod.ts";
 import {
   checkedDatabase,
   ClientError,
   encodedValue,
   keyBytes,
-  refusedBy,
   RequestError,
+  toRejectedError,
 } from "../../../client/mod.ts";
-import { counted } from "../../../diagnostics/explain/phrases.ts";
+import { formatCount } from "../../../diagnostics/explain/phrases.ts";
 import type { ActionContext } from "../client/client_context.ts";
-import { denoKvPairs, type ImportedPair, isSqliteFile, readDenoKvVersion } from "./deno_kv_file.ts";
+import { type ImportedEntry, isSqliteFile, readDenoKvEntries, readDenoKvVersion } from "./deno_kv_file.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import { IoError } from "../../terminal/io.ts";
 import { jsonLine } from "../../formats/json.ts";
-import { linesOf } from "../../terminal/lines.ts";
+import { readLines } from "../../terminal/lines.ts";
 import {
+  expiryFromJson,
   type JsonObject,
-  keyOfJson,
-  lifetimeOfJson,
-  objectOf,
-  valueOfJson,
+  keyFromJson,
+  parseJsonObject,
+  valueFromJson,
 } from "../../formats/entry_json.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { jsonExcerpt } from "../../formats/render.ts";
-import { beforeSignalsEnd } from "../serve/stop_signals.ts";
-import { callsOf, ignoreForbidden, requireCluster } from "../client/store_access.ts";
-import { chunksOf } from "./text_files.ts";
-import { keyText } from "../../formats/key_syntax.ts";
+import { onExitSignal } from "../serve/stop_signals.ts";
+import { createStoreCalls, ignoreForbidden, requireCluster } from "../client/store_access.ts";
+import { readChunks } from "./text_files.ts";
+import { formatKey } from "../../formats/key_syntax.ts";
 
-/** The longest line. JSON needs up to six characters for a byte that belongs to no character. */
+/** JSON escaping can expand one byte to six characters. */
 const MAX_LINE_LENGTH = 4 * MAX_COMMAND_BYTES;
-/** How many bytes of pairs go into one write. This leaves some room for the rest of the command. */
+/** Entry bytes per write, with headroom for the rest of the command. */
 const BATCH_BYTES = MAX_COMMAND_BYTES / 2;
-const PAIR_OVERHEAD_BYTES = 64;
-/** An import waits for minutes, for a leader or for room on a disk. After this long it says so. */
-const SILENCE_MS = 5_000;
+const ENTRY_OVERHEAD_BYTES = 64;
+/** An import can wait minutes for a leader or for disk space. A notice is printed after this long. */
+const SLOW_WRITE_MS = 5_000;
 
-export async function importPairs(context: ActionContext, [path = "-"]: readonly string[]): Promise<number> {
-  const { io, isJson, given } = context;
+export async function importEntries(
+  context: ActionContext,
+  [path = "-"]: readonly string[],
+): Promise<number> {
+  const { io, isJson, args } = context;
   const progress = new Progress(io, { log: true });
   const batch = new Batch(context, progress);
   await requireCluster(context);
-  const tellUnfinished = () => {
+  const reportIncomplete = () => {
     if (isJson || batch.count === 0) return;
     io.err(
-      `the import ends after ${
-        counted(batch.count, "pair")
-      } or a few more; they stay, and it can be repeated\n`,
+      `import stopped after at least ${formatCount(batch.count, "key")}; imported keys are kept, and ` +
+        "it is safe to retry\n",
     );
   };
-  using _onSignals = beforeSignalsEnd(tellUnfinished);
+  using _onSignals = onExitSignal(reportIncomplete);
   const isSqlite = path !== "-" && await isSqliteFile(path);
   try {
     if (isSqlite) {
-      const database = checkedDatabase(given.values.get("db") ?? DEFAULT_DATABASE);
+      const destination = checkedDatabase(args.values.get("db") ?? DEFAULT_DATABASE);
       await batch.advanceVersion(await readDenoKvVersion(path));
-      for await (const pair of denoKvPairs(path)) await batch.add(database, pair, path);
+      for await (const entry of readDenoKvEntries(path)) await batch.add(destination, entry, path);
       await batch.flush();
-      return tellImported(context, batch);
+      return reportImported(context, batch);
     }
     return await importLines(context, path, batch, progress);
   } catch (error) {
-    if (isSqlite || error instanceof ClientError || error instanceof IoError) tellUnfinished();
+    if (isSqlite || error instanceof ClientError || error instanceof IoError) reportIncomplete();
     throw error;
   } finally {
     // Also after a failure: the keys that were imported stay.
@@ -91,115 +92,134 @@ async function importLines(
   batch: Batch,
   progress: Progress,
 ): Promise<number> {
-  const { io, given } = context;
-  const database = given.values.get("db");
-  const source = path === "-" ? "the input" : path;
-  let [line, expected, count, spacesAfter] = [0, 0, 0, 0];
+  const { io, args } = context;
+  const destination = args.values.get("db");
+  const source = path === "-" ? "standard input" : path;
+  let [line, expected, count, databasesRemaining] = [0, 0, 0, 0];
   try {
-    for await (const text of linesOf(chunksOf(path, io), { maxLength: MAX_LINE_LENGTH, isStrict: true })) {
-      const where = `line ${++line}`;
+    for await (
+      const text of readLines(readChunks(path, io), { maxLength: MAX_LINE_LENGTH, isStrict: true })
+    ) {
+      const location = `line ${++line}`;
       if (text.trim() === "") continue;
-      const pair = objectOf(text, where);
-      if (pair.export !== undefined) {
-        const pairs = pairCountIn(pair.export, where);
-        const header = parseHeader(pair, where);
-        expected += pairs;
-        spacesAfter = header.spacesAfter;
-        if (database !== undefined) refuseMerging(database, pair.export as JsonObject, spacesAfter, source);
+      const entry = parseJsonObject(text, location);
+      if (entry.export !== undefined) {
+        const keys = parseKeyCount(entry.export, location);
+        const header = parseHeader(entry, location);
+        expected += keys;
+        databasesRemaining = header.databasesRemaining;
+        if (destination !== undefined) {
+          rejectMerge(destination, entry.export as JsonObject, databasesRemaining, source);
+        }
         await batch.advanceVersion(header.version);
-        progress.total += pairs;
+        progress.total += keys;
         continue;
       }
-      const db = pair.db ?? DEFAULT_DATABASE;
+      const db = entry.db ?? DEFAULT_DATABASE;
       if (typeof db !== "string" || !db.isWellFormed()) {
-        throw new UsageError(`${where}: db must be a database name, got ${jsonExcerpt(db)}`);
+        throw new UsageError(`${location}: db must be a database name, got ${jsonExcerpt(db)}`);
       }
-      await batch.addJson(pair, database ?? db, where);
+      await batch.addJson(entry, destination ?? db, location);
       count++;
     }
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;
     await batch.flush();
-    throw new UsageError(`${error.message}; imported before it: ${counted(batch.count, "pair")}`);
+    throw new UsageError(`${error.message}; ${formatCount(batch.count, "key")} imported before the error`);
   }
   await batch.flush();
   if (line === 0) {
     throw new CommandError(
       "incompleteFile",
-      `${source} is empty, which no export is; look for the whole file`,
+      `${source} is empty; a valid export has at least a header line`,
     );
   }
-  if (count < expected || spacesAfter > 0) {
-    const lack = count < expected
-      ? `${count} of ${expected} pairs`
-      : `${counted(count, "pair")}, and lacks ${counted(spacesAfter, "database")}`;
+  if (count < expected || databasesRemaining > 0) {
+    const detail = count < expected
+      ? `${count} of ${expected} keys`
+      : `${formatCount(count, "key")}, with ${formatCount(databasesRemaining, "database")} missing`;
     throw new CommandError(
       "incompleteFile",
-      `${source} ends after ${lack}: what it has is imported; look for the whole file`,
+      `${source} is truncated after ${detail}; its keys were imported; retry with the complete file`,
     );
   }
-  return tellImported(context, batch);
+  return reportImported(context, batch);
 }
 
-/** For `export` the option chooses a database. Whoever means that here would get the pairs of all others into it. */
-function refuseMerging(database: string, header: JsonObject, spacesAfter: number, source: string): void {
-  const count = spacesAfter + (header.db ? 1 : 0);
+/**
+ * `export --db` selects a database, but `import --db` sets the destination. Confusing them would merge
+ * databases.
+ */
+function rejectMerge(
+  destination: string,
+  header: JsonObject,
+  databasesRemaining: number,
+  source: string,
+): void {
+  const count = databasesRemaining + (header.db ? 1 : 0);
   if (count <= 1) return;
   throw new UsageError(
-    `--db ${database} does not choose a database, but would mix all ${count} of ${source} into one; ` +
-      "leave it out, or give only the lines of one database, without the line before them",
+    `--db ${destination} sets the destination and would merge all ${count} databases in ${source}; ` +
+      "omit it, or pass the lines of one database without its header",
   );
 }
 
-/** How many pairs the first line of a space announces. */
-function pairCountIn(header: unknown, where: string): number {
-  const pairs = (header as JsonObject | null)?.pairs;
-  if (typeof pairs === "number" && Number.isSafeInteger(pairs) && pairs >= 0) return pairs;
+function parseKeyCount(header: unknown, location: string): number {
+  const keys = (header as JsonObject | null)?.keys;
+  if (typeof keys === "number" && Number.isSafeInteger(keys) && keys >= 0) return keys;
   throw new UsageError(
-    `${where}: export does not say how many pairs follow; give the line as export wrote it`,
+    `${location}: invalid export header: keys must be a non-negative integer`,
   );
 }
 
-function parseHeader(line: JsonObject, where: string): { version: number | undefined; spacesAfter: number } {
+function parseHeader(
+  line: JsonObject,
+  location: string,
+): { version: number | undefined; databasesRemaining: number } {
   const { version } = line.export as JsonObject;
-  const spacesAfter = line.spaces_after ?? 0;
-  if (typeof spacesAfter !== "number" || !Number.isSafeInteger(spacesAfter) || spacesAfter < 0) {
+  const databasesRemaining = line.databases_remaining ?? 0;
+  if (
+    typeof databasesRemaining !== "number" || !Number.isSafeInteger(databasesRemaining) ||
+    databasesRemaining < 0
+  ) {
     throw new UsageError(
-      `${where}: spaces_after must be a non-negative integer, got ${jsonExcerpt(spacesAfter)}`,
+      `${location}: databases_remaining must be a non-negative integer, got ${
+        jsonExcerpt(databasesRemaining)
+      }`,
     );
   }
-  if (version === undefined) return { version, spacesAfter };
+  if (version === undefined) return { version, databasesRemaining };
   if (typeof version !== "string" || !/^[0-9a-f]{20}$/.test(version)) {
-    throw new UsageError(`${where}: version must be 20 hex digits, got ${jsonExcerpt(version)}`);
+    throw new UsageError(`${location}: version must be 20 hex digits, got ${jsonExcerpt(version)}`);
   }
-  return { version: versionOf(version), spacesAfter };
+  return { version: parseVersionstamp(version), databasesRemaining };
 }
 
-function tellImported({ io, isJson }: ActionContext, { count: pairs, leftOut, warning }: Batch): number {
+function reportImported({ io, isJson }: ActionContext, { count: keys, skipped, warning }: Batch): number {
   if (isJson) {
-    io.out(jsonLine({ ok: true, pairs, left_out: leftOut.values().reduce((a, b) => a + b, 0), warning }));
+    io.out(jsonLine({ ok: true, keys, skipped: skipped.values().reduce((a, b) => a + b, 0), warning }));
   } else {
-    const rest = [...leftOut].map(([which, count]) => `, and left out ${count} ${which}`).join("");
-    io.out(`imported ${counted(pairs, "pair")}${rest}\n`);
+    const rest = [...skipped].map(([label, count]) => `, skipped ${count} ${label}`).join("");
+    io.out(`imported ${formatCount(keys, "key")}${rest}\n`);
   }
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
-/** Pairs of one space that are written together. */
+/** Groups entries of one database into atomic writes. */
 class Batch {
   readonly #context: ActionContext;
   readonly #progress: Progress;
-  #space = "";
-  #pending: (ImportedPair & { readonly where: string })[] = [];
+  #database = "";
+  #pending: (ImportedEntry & { readonly location: string })[] = [];
   #bytes = 0;
-  /** Shrinks when a node refuses a write as too long. Nodes do not tell their `limits.frame_bytes` before. */
+  /** Shrinks when a node rejects a write as too large, since nodes do not advertise `limits.frame_bytes`. */
   #maxBytes = BATCH_BYTES;
   #hasVersion = false;
   #versionProblem: string | undefined;
-  /** How many pairs were written. */
+  /** Entries written so far. */
   count = 0;
-  /** How many were not, by the words for the reason. */
-  readonly leftOut = new Map<string, number>();
+  /** Counts of skipped entries, by reason. */
+  readonly skipped = new Map<string, number>();
 
   constructor(context: ActionContext, progress: Progress) {
     this.#context = context;
@@ -221,10 +241,10 @@ class Batch {
   async advanceVersion(fileVersion: number | undefined): Promise<void> {
     if (fileVersion === undefined) return;
     this.#hasVersion = true;
-    const calls = callsOf(this.#context);
+    const calls = createStoreCalls(this.#context);
     const version = fileVersion + RESTORE_VERSION_MARGIN;
     if (version > MAX_ADVANCED_VERSION) {
-      const limit = versionstampOf(MAX_ADVANCED_VERSION - RESTORE_VERSION_MARGIN);
+      const limit = formatVersionstamp(MAX_ADVANCED_VERSION - RESTORE_VERSION_MARGIN);
       this.#versionProblem =
         `the file's version exceeds the limit of ${limit}; check whether the file is corrupt`;
       return;
@@ -238,88 +258,91 @@ class Batch {
     }
   }
 
-  async addJson(pair: JsonObject, database: string, where: string): Promise<void> {
-    if (pair.leased === true) return this.#leaveOut("that went with a lease");
-    const { space, bytes: key } = keyOfJson(pair.key, database, where);
-    // Else it would replace a plain key, which the line does not mean.
+  async addJson(entry: JsonObject, destination: string, location: string): Promise<void> {
+    if (entry.leased === true) return this.#skip("attached to a lease");
+    const { database, bytes: key } = keyFromJson(entry.key, destination, location);
+    // Otherwise a line meant for a database would overwrite a plain key.
     if (
-      space === "" &&
-      (pair.db || Array.isArray(pair.key) || ["tuple", "no_tuple"].some((name) => name in Object(pair.key)))
+      database === "" &&
+      (entry.db || Array.isArray(entry.key) ||
+        ["tuple", "invalid_tuple"].some((name) => name in Object(entry.key)))
     ) {
       throw new UsageError(
-        `${where} has db ${JSON.stringify(pair.db ?? database)}, and would set a plain key; ` +
-          'give a name and a tuple, as in {"db":"shop","key":["colour"]}, or leave db out',
+        `${location} has db ${JSON.stringify(entry.db ?? destination)} but would set a plain key; use a ` +
+          'database name and a tuple, as in {"db":"shop","key":["colour"]}, or omit db',
       );
     }
-    const lifetime = lifetimeOfJson(pair, where);
-    if (lifetime.expiresAt !== undefined && lifetime.ttlMs !== undefined) {
-      throw new UsageError(`${where} has expires_at and ttl_ms; give one of them`);
+    const expiry = expiryFromJson(entry, location);
+    if (expiry.expiresAt !== undefined && expiry.ttlMs !== undefined) {
+      throw new UsageError(`${location}: expires_at and ttl_ms are mutually exclusive`);
     }
-    await this.add(space, { key, value: valueOfJson(pair, where), lifetime }, where);
+    await this.add(database, { key, value: valueFromJson(entry, location), expiry }, location);
   }
 
-  async add(space: string, { key, value, lifetime }: ImportedPair, where: string): Promise<void> {
-    // To set it would delete what its key has now.
-    if (Number(lifetime.expiresAt) <= Date.now()) return this.#leaveOut("whose time is up");
-    const bytes = key.length + value.value.length + PAIR_OVERHEAD_BYTES;
+  async add(database: string, { key, value, expiry }: ImportedEntry, location: string): Promise<void> {
+    // Writing an expired entry would delete the key's current value.
+    if (Number(expiry.expiresAt) <= Date.now()) return this.#skip("already expired");
+    const bytes = key.length + value.value.length + ENTRY_OVERHEAD_BYTES;
     const isFull = this.#pending.length === MAX_MUTATIONS || this.#bytes + bytes > this.#maxBytes;
-    if (space !== this.#space || isFull) {
+    if (database !== this.#database || isFull) {
       await this.flush();
-      this.#space = space;
+      this.#database = database;
     }
     try {
-      if (space !== "") checkedDatabase(space);
+      if (database !== "") checkedDatabase(database);
       // Only the length is validated: the store accepts database keys that are not tuples, and a backup restores them.
       keyBytes("", key);
-      encodedValue(space, value);
+      encodedValue(database, value);
     } catch (error) {
-      throw error instanceof RequestError ? new UsageError(`${where}: ${error.message}`) : error;
+      throw error instanceof RequestError ? new UsageError(`${location}: ${error.message}`) : error;
     }
-    this.#pending.push({ key, value, lifetime, where });
+    this.#pending.push({ key, value, expiry, location });
     this.#bytes += bytes;
   }
 
   async flush(): Promise<void> {
-    const [pairs, bytes] = [this.#pending, this.#bytes];
-    const [first] = pairs;
+    const [entries, bytes] = [this.#pending, this.#bytes];
+    const [first] = entries;
     if (first === undefined) return;
     [this.#pending, this.#bytes] = [[], 0];
     try {
-      const atomic = { space: this.#space, checks: [], mutations: pairs.map(toMutation) };
-      const { result } = await this.#reportIfSlow(callsOf(this.#context).write(atomic));
-      if (result.status !== "done") throw refusedBy(result);
+      const atomic = { database: this.#database, checks: [], mutations: entries.map(toMutation) };
+      const { result } = await this.#reportIfSlow(createStoreCalls(this.#context).write(atomic));
+      if (result.status !== "done") throw toRejectedError(result);
     } catch (error) {
       if (!(error instanceof RequestError && error.reason === "frameTooLong")) throw error;
-      if (pairs.length === 1) {
-        // With its key, because a file of Deno KV has no lines.
-        const which = `${first.where}, key ${keyText(this.#space, first.key)}`;
-        throw new RequestError(`${which}: ${error.message}`, error.reason);
+      if (entries.length === 1) {
+        // Include the key, because a Deno KV file has no line numbers.
+        const label = `${first.location}, key ${formatKey(this.#database, first.key)}`;
+        throw new RequestError(`${label}: ${error.message}`, error.reason);
       }
       this.#maxBytes = bytes / 2;
-      for (const pair of pairs) await this.add(this.#space, pair, pair.where);
+      for (const entry of entries) await this.add(this.#database, entry, entry.location);
       return await this.flush();
     }
-    this.count += pairs.length;
-    this.#progress.update(this.#progress.done + pairs.length, "keys imported");
+    this.count += entries.length;
+    this.#progress.update(this.#progress.done + entries.length, "keys imported");
   }
 
   async #reportIfSlow<Result>(write: Promise<Result>): Promise<Result> {
     const { io, isJson } = this.#context;
-    const waiting = setTimeout(() => {
+    const timer = setTimeout(() => {
       if (!isJson) {
         io.err(
-          `waits: the cluster has taken no write for ${SILENCE_MS / 1_000} s; drafty explain says why\n`,
+          `still waiting: no write has completed for ${
+            SLOW_WRITE_MS / 1_000
+          } s; run drafty explain for details\n`,
         );
       }
-    }, SILENCE_MS);
-    return await write.finally(() => clearTimeout(waiting));
+    }, SLOW_WRITE_MS);
+    return await write.finally(() => clearTimeout(timer));
   }
 
-  #leaveOut(which: string): void {
-    this.leftOut.set(which, (this.leftOut.get(which) ?? 0) + 1);
+  #skip(label: string): void {
+    this.skipped.set(label, (this.skipped.get(label) ?? 0) + 1);
   }
 }
 
-function toMutation({ key, value, lifetime: { expiresAt, ttlMs = 0 } }: ImportedPair): Mutation {
-  return { ...PLAIN_MUTATION, kind: "set", key, ...value, expiresAtMs: expiresAt?.getTime() ?? 0, ttlMs };
+function toMutation({ key, value, expiry: { expiresAt, ttlMs = 0 } }: ImportedEntry): Mutation {
+  return { ...MUTATION_DEFAULTS, kind: "set", key, ...value, expiresAtMs: expiresAt?.getTime() ?? 0, ttlMs };
 }

@@ -1,29 +1,27 @@
 /**
- * Reads and writes long text files line by line, because memory could not hold them. "-" stands for the standard
- * streams.
+ * Streaming I/O for text files that may not fit in memory. "-" means standard input or output.
  *
  * @module
  */
 import { type CliIo, IoError } from "../../terminal/io.ts";
-import { beforeSignalsEnd } from "../serve/stop_signals.ts";
+import { onExitSignal } from "../serve/stop_signals.ts";
 
-export function chunksOf(path: string, io: CliIo): AsyncIterable<Uint8Array> {
+export function readChunks(path: string, io: CliIo): AsyncIterable<Uint8Array> {
   return path === "-" ? io.stream() : fileChunks(path);
 }
 
 async function* fileChunks(path: string): AsyncGenerator<Uint8Array, void> {
   try {
     const file = await Deno.open(path);
-    yield* file.readable; // which closes it
+    yield* file.readable; // closes the file when done
   } catch (error) {
-    throw new IoError(`cannot read ${path}`, error, "name a file that can be read");
+    throw new IoError(`cannot read ${path}`, error, "check the path and its permissions");
   }
 }
 
-/** The destination of a long text. */
 export interface TextOutput extends AsyncDisposable {
   write(text: string): Promise<void>;
-  /** Completes the file. It gets its name only now, so that half of a new file never replaces an old one. */
+  /** Fsyncs the file and renames it into place, so that a partial file never replaces an existing one. */
   finish(): Promise<void>;
 }
 
@@ -55,72 +53,71 @@ class FileOutput implements TextOutput {
   readonly #path: string;
   readonly #file: Deno.FsFile;
   readonly #encoder = new TextEncoder();
-  /** The name of the file until it is whole. */
-  #unfinished: string | undefined;
+  #tempPath: string | undefined;
   readonly #onSignals: Disposable;
 
-  /** A link is followed, and a pipe or a device is written to: renaming a file to their name would remove them. */
-  static async open(named: string): Promise<FileOutput> {
-    const path = await Deno.realPath(named).catch(() => named);
+  /** Follows symlinks and writes directly to pipes and devices, because a rename would replace them. */
+  static async open(requestedPath: string): Promise<FileOutput> {
+    const path = await Deno.realPath(requestedPath).catch(() => requestedPath);
     const isFile = await Deno.lstat(path).then((found) => found.isFile, () => true);
-    // Two commands that write the same file must not write into each other's.
-    const unfinished = isFile ? `${path}.${Deno.pid}.unfinished` : undefined;
+    // The pid keeps concurrent exports to the same path apart.
+    const tempPath = isFile ? `${path}.${Deno.pid}.unfinished` : undefined;
     const options = { write: true, create: true, truncate: true, mode: 0o600 };
     return new FileOutput(
       path,
-      unfinished,
-      await attempt(named, () => Deno.open(unfinished ?? path, options)),
+      tempPath,
+      await wrapIoErrors(requestedPath, () => Deno.open(tempPath ?? path, options)),
     );
   }
 
-  private constructor(path: string, unfinished: string | undefined, file: Deno.FsFile) {
+  private constructor(path: string, tempPath: string | undefined, file: Deno.FsFile) {
     this.#path = path;
-    this.#unfinished = unfinished;
+    this.#tempPath = tempPath;
     this.#file = file;
-    this.#onSignals = beforeSignalsEnd(() => this.#removeUnfinished());
+    this.#onSignals = onExitSignal(() => this.#removeTempFile());
   }
 
   write(text: string): Promise<void> {
     const bytes = this.#encoder.encode(text);
-    return attempt(this.#path, async () => {
-      for (let at = 0; at < bytes.length;) at += await this.#file.write(bytes.subarray(at));
+    return wrapIoErrors(this.#path, async () => {
+      for (let i = 0; i < bytes.length;) i += await this.#file.write(bytes.subarray(i));
     });
   }
 
   async finish(): Promise<void> {
-    const unfinished = this.#unfinished;
-    if (unfinished === undefined) return;
-    await attempt(this.#path, async () => {
+    const tempPath = this.#tempPath;
+    if (tempPath === undefined) return;
+    await wrapIoErrors(this.#path, async () => {
       await this.#file.sync();
-      await Deno.rename(unfinished, this.#path);
+      await Deno.rename(tempPath, this.#path);
     });
-    this.#unfinished = undefined;
+    this.#tempPath = undefined;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     this.#onSignals[Symbol.dispose]();
     this.#file.close();
-    this.#removeUnfinished();
+    this.#removeTempFile();
     return Promise.resolve();
   }
 
-  #removeUnfinished(): void {
+  #removeTempFile(): void {
     try {
-      if (this.#unfinished !== undefined) Deno.removeSync(this.#unfinished);
+      if (this.#tempPath !== undefined) Deno.removeSync(this.#tempPath);
     } catch {
-      // The error that led here matters more.
+      // Don't mask the original error.
     }
   }
 }
 
-async function attempt<Result>(path: string, run: () => Promise<Result>): Promise<Result> {
+async function wrapIoErrors<Result>(path: string, run: () => Promise<Result>): Promise<Result> {
   try {
     return await run();
   } catch (error) {
     const isFull = ["ENOSPC", "EDQUOT"].includes(Object(error).code);
     const hint = isFull
-      ? "name a file on a disk with more room"
-      : "name a file in a folder that can be written to";
+      ? "use a disk with more free space"
+      : "check that the directory exists and is writable";
     throw new IoError(`cannot write ${path}`, error, hint);
   }
 }

@@ -1,74 +1,70 @@
 /**
- * `drafty bench` loads a cluster and measures it. It uses a given cluster or starts one, and compares the results with
- * the least time that the machine needs.
+ * `drafty bench` measures an existing or temporary cluster, and compares its latency with the host's lower
+ * bound.
  *
  * @module
  */
 import {
   benchKey,
   benchValue,
+  type HostLimits,
   LoadClients,
-  type LoadFigures,
-  type MachineLimits,
+  type LoadResult,
   measureLimits,
   preload,
   runLoad,
 } from "./load/mod.ts";
-import { nameOf, RpcClient, type ServerAddress } from "../../../client/mod.ts";
+import { formatServerAddress, RpcClient, type ServerAddress } from "../../../client/mod.ts";
 import type { Arguments } from "../../arguments.ts";
-import { type BenchOptions, benchOptionsOf, type Workload } from "./bench_options.ts";
-import { blockOf, headOf, jsonOfFigures, tableOf } from "./bench_report.ts";
+import { type BenchOptions, parseBenchOptions, type Workload } from "./bench_options.ts";
+import { formatHeader, formatResult, formatSummary, resultToJson } from "./bench_report.ts";
 import type { Credentials } from "../client/credentials.ts";
 import { CommandError, EXIT_CODES } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { JsonArray } from "../../formats/json.ts";
-import { inLocalCluster } from "../demo/local_cluster.ts";
+import { withLocalCluster } from "../demo/local_cluster.ts";
 import { Progress } from "../../terminal/progress.ts";
 
 const NODE_COUNT = 3;
-/**
- * How long to warm up, but never longer than the measurement: new code runs unoptimised, in the clients and in the
- * nodes.
- */
+/** JIT warm-up time for clients and nodes. Capped at the duration of the measurement. */
 const WARM_UP_SECONDS = 1;
-/** How long a new cluster may take to elect a leader while the machine is busy. */
-const ELECTION_LIMIT_MS = 30_000;
-const REACH_LIMIT_MS = 5_000;
+/** Allows for a slow first election on a busy host. */
+const ELECTION_WAIT_MS = 30_000;
+const CONNECT_TIMEOUT_MS = 5_000;
 const PRELOAD_CONNECTIONS = 4;
 
-/** A running cluster, and its description. */
 interface Target {
   readonly servers: readonly ServerAddress[];
   readonly name: string;
-  /** The folder of its data; undefined if the cluster keeps its data elsewhere. */
-  readonly folder: string | undefined;
-  readonly reachLimitMs: number;
+  /** The data directory of a temporary cluster; undefined with `--server`. */
+  readonly directory: string | undefined;
+  readonly connectTimeoutMs: number;
   readonly credentials: Credentials;
 }
 
-export async function runBench(given: Arguments, io: CliIo): Promise<number> {
-  const options = benchOptionsOf(given);
-  if (given.flags.has("connect")) {
+export async function runBench(args: Arguments, io: CliIo): Promise<number> {
+  const options = parseBenchOptions(args);
+  if (args.flags.has("connect")) {
     return await (await import("./connect_bench.ts")).runConnectBench(options, io);
   }
   const { servers } = options;
   if (servers === undefined) {
-    return await inLocalCluster("drafty-bench-", NODE_COUNT, async (cluster, folder) => {
+    return await withLocalCluster("drafty-bench-", NODE_COUNT, async (cluster, directory) => {
       for (const { address } of cluster.nodes) cluster.start(address.id);
-      const name = `three nodes on this machine, in ${folder}`;
+      const name = `three local nodes in ${directory}`;
       const target = {
         servers: cluster.servers,
         name,
-        folder,
-        reachLimitMs: ELECTION_LIMIT_MS,
+        directory,
+        connectTimeoutMs: ELECTION_WAIT_MS,
         credentials: {},
       };
       return await new Bench(options, target, io).run();
     });
   }
-  const name = `the cluster at ${servers.map(nameOf).join(", ")}`;
+  const name = `cluster at ${servers.map(formatServerAddress).join(", ")}`;
   const { credentials } = options;
-  const target = { servers, name, folder: undefined, reachLimitMs: REACH_LIMIT_MS, credentials };
+  const target = { servers, name, directory: undefined, connectTimeoutMs: CONNECT_TIMEOUT_MS, credentials };
   return await new Bench(options, target, io).run();
 }
 
@@ -78,7 +74,7 @@ class Bench {
   readonly #io: CliIo;
   readonly #value: Uint8Array;
   readonly #warmUpSeconds: number;
-  /** The results for `--json`, one load after another. */
+  /** Streams the results for `--json`. */
   readonly #array = new JsonArray();
   #progress: Progress | undefined;
 
@@ -92,34 +88,36 @@ class Bench {
 
   async run(): Promise<number> {
     const { workloads, isJson } = this.#options;
-    await this.#reach();
+    await this.#waitForLeader();
     const limits = await this.#limits();
-    if (!isJson) this.#io.out(headOf(this.#options, limits, this.#target.name));
-    const rows: { figures: LoadFigures; workload: Workload }[] = [];
+    if (!isJson) this.#io.out(formatHeader(this.#options, limits, this.#target.name));
+    const rows: { result: LoadResult; workload: Workload }[] = [];
     let isPreloaded = false;
     for (const [done, workload] of workloads.entries()) {
       this.#progress = new Progress(this.#io, { total: this.#totalSeconds(), quiet: isJson });
-      if (workload.work !== "put" && !isPreloaded) {
+      if (workload.operation !== "put" && !isPreloaded) {
         await this.#preload(done);
         isPreloaded = true;
       }
-      const figures = await this.#measure(workload, done);
+      const result = await this.#measure(workload, done);
       this.#progress?.stop();
-      rows.push({ figures, workload });
-      this.#tell(figures, workload, limits);
+      rows.push({ result, workload });
+      this.#printResult(result, workload, limits);
     }
-    this.#io.out(isJson ? this.#array.end() : tableOf(rows, limits, this.#io));
-    const idle = rows.find(({ figures }) => figures.latencies.count === 0);
-    if (idle === undefined) return EXIT_CODES.done;
-    const { work, inflight, firstError } = idle.figures;
-    const why = firstError === undefined ? "" : `: ${firstError}`;
-    throw new CommandError("timeout", `no ${work} with ${inflight} in flight was answered${why}`);
+    this.#io.out(isJson ? this.#array.end() : formatSummary(rows, limits, this.#io));
+    const idle = rows.find(({ result }) => result.latencies.count === 0);
+    if (idle === undefined) return EXIT_CODES.success;
+    const { operation, inflight, firstError } = idle.result;
+    const reason = firstError === undefined ? "" : `: ${firstError}`;
+    throw new CommandError(
+      "timeout",
+      `no ${operation} request succeeded with ${inflight} in flight${reason}`,
+    );
   }
 
-  /** Waits for a leader. If there is none, rejects with an error that has an exit code. */
-  async #reach(): Promise<void> {
-    const { servers, reachLimitMs, credentials } = this.#target;
-    using client = new RpcClient({ ...credentials, servers, timeoutMs: reachLimitMs });
+  async #waitForLeader(): Promise<void> {
+    const { servers, connectTimeoutMs, credentials } = this.#target;
+    using client = new RpcClient({ ...credentials, servers, timeoutMs: connectTimeoutMs });
     await client.get(benchKey(0));
   }
 
@@ -128,14 +126,14 @@ class Bench {
     return new LoadClients(servers, count, oneShot, credentials);
   }
 
-  async #limits(): Promise<MachineLimits> {
+  async #limits(): Promise<HostLimits> {
     const { valueBytes } = this.#options;
-    if (this.#target.folder !== undefined) return await measureLimits(this.#target.folder, valueBytes);
-    const folder = Deno.makeTempDirSync({ prefix: "drafty-bench-" });
+    if (this.#target.directory !== undefined) return await measureLimits(this.#target.directory, valueBytes);
+    const directory = Deno.makeTempDirSync({ prefix: "drafty-bench-" });
     try {
-      return await measureLimits(folder, valueBytes);
+      return await measureLimits(directory, valueBytes);
     } finally {
-      Deno.removeSync(folder, { recursive: true });
+      Deno.removeSync(directory, { recursive: true });
     }
   }
 
@@ -143,42 +141,45 @@ class Bench {
     const { keys } = this.#options;
     using clients = this.#clients(PRELOAD_CONNECTIONS);
     await preload(clients, keys, this.#value, (written) => {
-      this.#progress?.update(this.#secondsOf(done), `writing keys, ${written} of ${keys}`);
+      this.#progress?.update(this.#durationSeconds(done), `writing keys, ${written} of ${keys}`);
     });
   }
 
-  async #measure({ work, inflight, connections }: Workload, done: number): Promise<LoadFigures> {
+  async #measure({ operation, inflight, connections }: Workload, done: number): Promise<LoadResult> {
     const { seconds, keys, oneShot } = this.#options;
     using clients = this.#clients(connections, oneShot);
-    let [lastAnswered, lastMs] = [0, 0];
+    let [lastCompleted, lastMs] = [0, 0];
     return await runLoad(clients, {
-      work,
+      operation,
       inflight,
       seconds,
       warmUpSeconds: this.#warmUpSeconds,
       keys,
       value: this.#value,
-      onTick: (answered, elapsedMs) => {
-        const perSecond = Math.round((answered - lastAnswered) / (elapsedMs - lastMs) * 1_000);
-        [lastAnswered, lastMs] = [answered, elapsedMs];
-        const second = Math.min(this.#secondsOf(done) + elapsedMs / 1_000, this.#secondsOf(done + 1));
-        this.#progress?.update(Math.floor(second), `${work}, ${inflight} in flight, ${perSecond}/s`);
+      onTick: (completed, elapsedMs) => {
+        const perSecond = Math.round((completed - lastCompleted) / (elapsedMs - lastMs) * 1_000);
+        [lastCompleted, lastMs] = [completed, elapsedMs];
+        const second = Math.min(
+          this.#durationSeconds(done) + elapsedMs / 1_000,
+          this.#durationSeconds(done + 1),
+        );
+        this.#progress?.update(Math.floor(second), `${operation}, ${inflight} in flight, ${perSecond}/s`);
       },
     });
   }
 
-  #tell(figures: LoadFigures, workload: Workload, limits: MachineLimits): void {
+  #printResult(result: LoadResult, workload: Workload, limits: HostLimits): void {
     const text = this.#options.isJson
-      ? this.#array.item(jsonOfFigures(figures, limits))
-      : blockOf(figures, workload, limits);
+      ? this.#array.item(resultToJson(result, limits))
+      : formatResult(result, workload, limits);
     this.#io.out(text);
   }
 
-  #secondsOf(workloads: number): number {
+  #durationSeconds(workloads: number): number {
     return workloads * (this.#options.seconds + this.#warmUpSeconds);
   }
 
   #totalSeconds(): number {
-    return Math.ceil(this.#secondsOf(this.#options.workloads.length));
+    return Math.ceil(this.#durationSeconds(this.#options.workloads.length));
   }
 }

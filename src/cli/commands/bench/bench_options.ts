@@ -1,25 +1,25 @@
 /**
- * The options of `drafty bench`, read from its arguments.
+ * Parses the options of `drafty bench`.
  *
  * @module
  */
 import { MAX_VALUE_BYTES } from "../../../../packraft/mod.ts";
 import {
-  connectionsFor,
-  leastConnectionsFor,
+  defaultConnections,
+  LOAD_OPERATIONS,
+  type LoadOperation,
   MAX_KEYS,
-  type Work,
-  WORKS,
+  minConnections,
   WRITES_PER_CLIENT,
 } from "./load/mod.ts";
 import { MAX_VALUE_BYTES as MAX_KV_VALUE_BYTES, type ServerAddress } from "../../../client/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { addressPlatform } from "../client/client_tls.ts";
-import { type Credentials, credentialsOf } from "../client/credentials.ts";
+import { type Credentials, loadCredentials } from "../client/credentials.ts";
 import { UsageError } from "../../errors.ts";
-import { serverAddress, wholeNumber } from "../../values.ts";
+import { parseInteger, parseServerAddress } from "../../values.ts";
 
-const DEFAULT_WORKS: readonly Work[] = ["put", "get"];
+const DEFAULT_OPERATIONS: readonly LoadOperation[] = ["put", "get"];
 const DEFAULT_INFLIGHT: readonly number[] = [1, 16, 64, 256];
 const DEFAULT_VALUE_BYTES = 256;
 const DEFAULT_KEYS = 10_000;
@@ -28,94 +28,95 @@ const MAX_INFLIGHT = 16_384;
 const MAX_CONNECTIONS = 1_024;
 const MIN_SECONDS = 0.1;
 const MAX_SECONDS = 86_400;
-/** These would have no effect, and people would take the figures for those of what they have asked for. */
-const NOT_WITH_CONNECT = ["server", "token-file", "insecure", "one-shot", "connections", ...WORKS];
+/** Rejected with `--connect`: ignoring them would give misleading results. */
+const CONNECT_CONFLICTS = ["server", "token-file", "insecure", "one-shot", "connections", ...LOAD_OPERATIONS];
 
-/** One of the loads. */
 export interface Workload {
-  readonly work: Work;
+  readonly operation: LoadOperation;
   readonly inflight: number;
   readonly connections: number;
 }
 
 export interface BenchOptions {
-  /** The loads in their order. */
   readonly workloads: readonly Workload[];
   readonly valueBytes: number;
   readonly keys: number;
   readonly seconds: number;
   readonly oneShot: boolean;
-  /** The addresses of the cluster to load. Undefined if the command starts one. */
+  /** The cluster to benchmark; undefined to start a temporary one. */
   readonly servers: readonly ServerAddress[] | undefined;
-  /** Who asks that cluster. */
   readonly credentials: Credentials;
   readonly isJson: boolean;
 }
 
-export function benchOptionsOf(given: Arguments): BenchOptions {
-  const [extra] = given.positionals;
-  if (extra !== undefined) throw new UsageError(`unexpected "${extra}"; bench takes options only`);
-  const isConnect = given.flags.has("connect");
-  const clash = NOT_WITH_CONNECT.find((name) => given.flags.has(name) || given.values.has(name));
-  if (isConnect && clash !== undefined) {
+export function parseBenchOptions(args: Arguments): BenchOptions {
+  const [extra] = args.positionals;
+  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; bench takes only options`);
+  const isConnect = args.flags.has("connect");
+  const conflict = CONNECT_CONFLICTS.find((name) => args.flags.has(name) || args.values.has(name));
+  if (isConnect && conflict !== undefined) {
     throw new UsageError(
-      `--${clash} does not go with --connect, which has its own nodes, clients and loads; leave one out`,
+      `--${conflict} cannot be used with --connect, which sets up its own nodes, clients and workloads`,
     );
   }
   const maxValueBytes = isConnect ? MAX_KV_VALUE_BYTES : MAX_VALUE_BYTES;
-  const asked = WORKS.filter((work) => given.flags.has(work));
-  const works = asked.length === 0 ? DEFAULT_WORKS : asked;
-  const inflights = inflightOf(given.values.get("inflight"));
-  const connections = numberOf(given, "connections", 1, MAX_CONNECTIONS);
-  const workloads = works.flatMap((work) =>
+  const requested = LOAD_OPERATIONS.filter((operation) => args.flags.has(operation));
+  const operations = requested.length === 0 ? DEFAULT_OPERATIONS : requested;
+  const inflights = parseInflight(args.values.get("inflight"));
+  const connections = integerOption(args, "connections", 1, MAX_CONNECTIONS);
+  const workloads = operations.flatMap((operation) =>
     inflights.map((inflight) => ({
-      work,
+      operation,
       inflight,
-      connections: connectionsOf(connections, work, inflight),
+      connections: chooseConnections(connections, operation, inflight),
     }))
   );
   return {
     workloads,
-    valueBytes: numberOf(given, "value-bytes", 0, maxValueBytes) ?? DEFAULT_VALUE_BYTES,
-    keys: numberOf(given, "keys", 1, MAX_KEYS) ?? DEFAULT_KEYS,
-    seconds: secondsOf(given.values.get("seconds")),
-    oneShot: given.flags.has("one-shot"),
-    servers: given.values.get("server")?.split(",").map((text) => serverAddress("server", text)),
+    valueBytes: integerOption(args, "value-bytes", 0, maxValueBytes) ?? DEFAULT_VALUE_BYTES,
+    keys: integerOption(args, "keys", 1, MAX_KEYS) ?? DEFAULT_KEYS,
+    seconds: parseSeconds(args.values.get("seconds")),
+    oneShot: args.flags.has("one-shot"),
+    servers: args.values.get("server")?.split(",").map((text) => parseServerAddress("server", text)),
     credentials: {
-      ...credentialsOf(given),
-      platform: addressPlatform(given),
-      insecure: given.flags.has("insecure"),
+      ...loadCredentials(args),
+      platform: addressPlatform(args),
+      insecure: args.flags.has("insecure"),
     },
-    isJson: given.flags.has("json"),
+    isJson: args.flags.has("json"),
   };
 }
 
-function inflightOf(text: string | undefined): readonly number[] {
-  return text?.split(",").map((part) => wholeNumber("inflight", part, 1, MAX_INFLIGHT)) ?? DEFAULT_INFLIGHT;
+function parseInflight(text: string | undefined): readonly number[] {
+  return text?.split(",").map((part) => parseInteger("inflight", part, 1, MAX_INFLIGHT)) ?? DEFAULT_INFLIGHT;
 }
 
-function connectionsOf(asked: number | undefined, work: Work, inflight: number): number {
-  const connections = asked ?? connectionsFor(inflight);
-  const least = leastConnectionsFor(inflight);
-  if (work !== "get" && connections < least) {
+function chooseConnections(
+  requested: number | undefined,
+  operation: LoadOperation,
+  inflight: number,
+): number {
+  const connections = requested ?? defaultConnections(inflight);
+  const min = minConnections(inflight);
+  if (operation !== "get" && connections < min) {
     throw new UsageError(
-      `--connections ${connections} is too few for ${inflight} writes in flight, of which one carries ` +
-        `${WRITES_PER_CLIENT}; give at least ${least}`,
+      `--connections ${connections} is too low for ${inflight} concurrent writes (limit: ` +
+        `${WRITES_PER_CLIENT} per connection); use at least ${min}`,
     );
   }
   return Math.min(connections, inflight);
 }
 
-function secondsOf(text: string | undefined): number {
+function parseSeconds(text: string | undefined): number {
   if (text === undefined) return DEFAULT_SECONDS;
   const seconds = /^\d{1,5}(\.\d{1,3})?$/.test(text) ? Number(text) : NaN;
   if (seconds >= MIN_SECONDS && seconds <= MAX_SECONDS) return seconds;
   throw new UsageError(
-    `--seconds ${text} is not a number of seconds from ${MIN_SECONDS} to ${MAX_SECONDS}; give one such as 5 or 0.5`,
+    `invalid --seconds ${text}: expected a number from ${MIN_SECONDS} to ${MAX_SECONDS}`,
   );
 }
 
-function numberOf(given: Arguments, option: string, min: number, max: number): number | undefined {
-  const text = given.values.get(option);
-  return text === undefined ? undefined : wholeNumber(option, text, min, max);
+function integerOption(args: Arguments, option: string, min: number, max: number): number | undefined {
+  const text = args.values.get(option);
+  return text === undefined ? undefined : parseInteger(option, text, min, max);
 }

@@ -1,64 +1,69 @@
 /**
- * `drafty atomic` does the checks and writes in a file: all of them, or none.
+ * `drafty atomic` runs the checks and writes in a file as one transaction.
  *
  * @module
  */
-import { MAX_COMMAND_BYTES, versionOf } from "../../../../packraft/mod.ts";
+import { MAX_COMMAND_BYTES, parseVersionstamp } from "../../../../packraft/mod.ts";
 import type { AtomicOperation } from "../../../client/mod.ts";
-import { textOf } from "../../../diagnostics/explain/json.ts";
-import { type Step, stepsOf } from "../../formats/atomic_text.ts";
+import { tryDecodeUtf8 } from "../../../diagnostics/explain/json.ts";
+import { parseSteps, type Step } from "../../formats/atomic_text.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
-import { storeOf } from "./store_access.ts";
-import { jsonOfKey, keyText } from "../../formats/key_syntax.ts";
+import { createStore } from "./store_access.ts";
+import { formatKey, keyToJson } from "../../formats/key_syntax.ts";
 
-/** The text is longer than the command that it becomes, because of escapes and JSON. */
+/** Escapes and JSON make the input larger than the encoded command. */
 const MAX_TEXT_BYTES = 4 * MAX_COMMAND_BYTES;
 
 export async function atomic(context: ActionContext, [path = "-"]: readonly string[]): Promise<number> {
-  const { io, isJson, given } = context;
-  const source = path === "-" ? "the input" : path;
+  const { io, isJson, args } = context;
+  const source = path === "-" ? "standard input" : path;
   const bytes = io.input(path, MAX_TEXT_BYTES + 1);
   if (bytes.length > MAX_TEXT_BYTES) {
     throw new UsageError(
-      `${source} has more than ${MAX_TEXT_BYTES} B; give several operations, or use import`,
+      `${source} exceeds the limit of ${MAX_TEXT_BYTES} B; split the transaction or use import`,
     );
   }
-  const text = textOf(bytes);
+  const text = tryDecodeUtf8(bytes);
   if (text === undefined) {
-    throw new UsageError(`${path} is no UTF-8 text; write bytes as {"hex":"00ff"} in JSON`);
+    throw new UsageError(`${path} is not valid UTF-8; encode binary data as {"hex":"00ff"} in JSON`);
   }
-  const steps = await stepsOf(text, given);
-  const space = steps[0]?.key.space;
-  if (space === undefined) {
+  const steps = await parseSteps(text, args);
+  const database = steps[0]?.key.database;
+  if (database === undefined) {
     throw new UsageError(
-      `${source} has no check and no change; see drafty help client atomic`,
+      `${source} contains no checks or writes; see drafty help atomic`,
     );
   }
-  if (steps.some(({ key }) => key.space !== space)) {
-    throw new UsageError("tuples and plain keys cannot be changed together; give two operations");
+  if (steps.some(({ key }) => key.database !== database)) {
+    throw new UsageError("a transaction cannot mix tuple keys and plain keys; split it in two");
   }
-  const operation = storeOf(context, space).atomic();
+  const operation = createStore(context, database).atomic();
   for (const step of steps) add(operation, step);
   const committed = await operation.commit();
   if (committed.ok) {
     const { version } = committed;
-    io.out(isJson ? jsonLine({ ok: true, index: versionOf(version), version }) : `${version}\n`);
-    return EXIT_CODES.done;
+    io.out(isJson ? jsonLine({ ok: true, index: parseVersionstamp(version), version }) : `${version}\n`);
+    return EXIT_CODES.success;
   }
   const failed = committed.failed.map(({ key, version }) => ({ key: key as Uint8Array, version }));
   if (isJson) {
     io.out(
-      jsonLine({ ok: false, failed: failed.map((one) => ({ ...one, key: jsonOfKey(space, one.key) })) }),
+      jsonLine({
+        ok: false,
+        failed: failed.map((item) => ({ ...item, key: keyToJson(database, item.key) })),
+      }),
     );
   } else {
     for (const { key, version } of failed) {
-      io.err(`${keyText(space, key)} ${version === null ? "does not exist" : `has version ${version}`}\n`);
+      io.err(
+        `${formatKey(database, key)} ${version === null ? "does not exist" : `has version ${version}`}\n`,
+      );
     }
     io.err("nothing was changed\n");
   }
-  return EXIT_CODES.no;
+  return EXIT_CODES.failure;
 }
 
 function add(operation: AtomicOperation, step: Step): void {
@@ -67,7 +72,7 @@ function add(operation: AtomicOperation, step: Step): void {
     case "check":
       return void operation.check(key, step.version);
     case "set":
-      return void operation.set(key, step.value, step.lifetime);
+      return void operation.set(key, step.value, step.expiry);
     case "delete":
       return void operation.delete(key);
     case "deletePrefix":

@@ -1,65 +1,65 @@
 /**
- * `drafty client` sends one request, or opens the prompt.
+ * `drafty client` runs one client command or opens the REPL.
  *
  * @module
  */
-import { nameOf } from "../../../client/mod.ts";
+import { formatServerAddress } from "../../../client/mod.ts";
 import { loadClusterConfig } from "../../../config/mod.ts";
 import { notTheLeader } from "../../../observability/log/courtesy.ts";
 import type { Arguments } from "../../arguments.ts";
-import { type Asking, askingOf, MEMBERS_LIMIT_MS } from "./client_targets.ts";
-import { requestOf } from "./client_request.ts";
+import { type ClientSetup, MEMBERS_TIMEOUT_MS, setUpClient } from "./client_targets.ts";
+import { parseRequest } from "./client_request.ts";
 import type { CliIo } from "../../terminal/io.ts";
-import { QueuedErrors } from "../lock/buffered_stderr.ts";
+import { BufferedStderr } from "../lock/buffered_stderr.ts";
 import { showWaiting } from "../../terminal/progress.ts";
-import { isNodeNumber } from "../../values.ts";
+import { isNodeId } from "../../values.ts";
 
-export async function runClient(given: Arguments, io: CliIo): Promise<number> {
-  const [first] = given.positionals;
-  const isForPrompt = given.positionals.length === 0 ||
-    (given.positionals.length === 1 && isNodeNumber(first ?? ""));
-  if (isForPrompt) return await (await import("../../repl/prompt.ts")).runPrompt(given, io);
+export async function runClient(args: Arguments, io: CliIo): Promise<number> {
+  const [first] = args.positionals;
+  const isRepl = args.positionals.length === 0 ||
+    (args.positionals.length === 1 && isNodeId(first ?? ""));
+  if (isRepl) return await (await import("../../repl/prompt.ts")).runPrompt(args, io);
 
-  const { command, words, node } = await requestOf(given);
-  const isJson = given.flags.has("json");
-  const nodeAddress = node === undefined ? undefined : await addressOfNewcomer(given, node);
-  // Long commands show their own progress, or give the terminal to another program.
-  using spinner = command.isLong === true ? undefined : showWaiting(io);
-  // A command that hears signals holds a lock for a program.
-  await using errors = command.hearsSignals === true ? new QueuedErrors(io) : undefined;
-  const watchedIo = spinner?.io ?? errors?.io ?? io;
-  let toldLeader: number | undefined;
-  const asking: Asking = askingOf(given, node, {
+  const { command, words, node } = await parseRequest(args);
+  const isJson = args.flags.has("json");
+  const nodeAddress = node === undefined ? undefined : await lookUpMemberAddress(args, node);
+  // Long-running commands show their own progress, or hand the terminal to another program.
+  using spinner = command.longRunning === true ? undefined : showWaiting(io);
+  // Only `lock` and `elect` handle signals, and they must never block on standard error.
+  await using errors = command.handlesSignals === true ? new BufferedStderr(io) : undefined;
+  const commandIo = spinner?.io ?? errors?.io ?? io;
+  let reportedLeader: number | undefined;
+  const setup: ClientSetup = setUpClient(args, node, {
     nodeAddress,
     platform: io.platform,
     timeoutMs: command.timeoutMs,
-    oneShot: command.isLong !== true,
+    oneShot: command.longRunning !== true,
     ...(isJson ? {} : {
       onRedirect: (leader) => {
-        if (leader !== toldLeader) {
-          watchedIo.err(`${asking.isPolite ? notTheLeader(leader) : `redirecting to node ${leader}`}\n`);
+        if (leader !== reportedLeader) {
+          commandIo.err(`${setup.isPolite ? notTheLeader(leader) : `redirecting to node ${leader}`}\n`);
         }
-        toldLeader = leader;
+        reportedLeader = leader;
       },
     }),
   });
-  using _client = asking.client;
+  using _client = setup.client;
   const run = await command.loadAction();
-  return await run({ ...asking, io: watchedIo, isJson, given }, words);
+  return await run({ ...setup, io: commandIo, isJson, args }, words);
 }
 
-/** The address of a member that the configuration does not have, because it joined later. The cluster knows it. */
-async function addressOfNewcomer(given: Arguments, node: number): Promise<string | undefined> {
-  if (given.values.has("server")) return undefined;
-  const { nodes } = loadClusterConfig(given.values.get("config"));
+/** Looks up a member that joined later and is missing from the configuration. */
+async function lookUpMemberAddress(args: Arguments, node: number): Promise<string | undefined> {
+  if (args.values.has("server")) return undefined;
+  const { nodes } = loadClusterConfig(args.values.get("config"));
   if (nodes.some(({ id }) => id === node)) return undefined;
-  const { client } = askingOf(given, undefined, { oneShot: true });
+  const { client } = setUpClient(args, undefined, { oneShot: true });
   using _client = client;
   try {
-    const { members } = await client.members({ timeoutMs: MEMBERS_LIMIT_MS });
+    const { members } = await client.members({ timeoutMs: MEMBERS_TIMEOUT_MS });
     const member = members.find(({ id }) => id === node);
-    return member && nameOf({ host: member.host, port: member.clientPort });
+    return member && formatServerAddress({ host: member.host, port: member.clientPort });
   } catch {
-    return undefined; // then the configuration is all that is known
+    return undefined; // fall back to the configuration
   }
 }

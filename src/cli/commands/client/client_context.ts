@@ -1,5 +1,5 @@
 /**
- * What the commands of `drafty client` get to work with.
+ * Types shared by the client commands.
  *
  * @module
  */
@@ -11,39 +11,37 @@ import type { Target } from "../../../diagnostics/mod.ts";
 import type { CliIo } from "../../terminal/io.ts";
 
 export interface ActionContext {
-  /** A client that asks any node, or the one that was named. */
+  /** Connects to the selected node, or to any node if none was selected. */
   readonly client: RpcClient;
-  /** Who asks. */
   readonly credentials: Credentials;
-  /** The same nodes, for commands that ask each of them. */
+  /** The client's nodes, for commands that query each one. */
   readonly targets: readonly Target[];
-  /** The cluster that is meant; empty if any will do. */
+  /** The expected cluster; empty to accept any. */
   readonly cluster: NonNullable<ClientOptions["cluster"]>;
-  /** Whether one node was named. */
-  readonly isForOne: boolean;
-  /** Whether the answers are polite. */
+  /** Whether `--node` or `--server` selected one node. */
+  readonly isSingleNode: boolean;
+  /** Whether to use the courteous classroom wording. */
   readonly isPolite: boolean;
   readonly timeoutMs: number;
   readonly io: CliIo;
   readonly isJson: boolean;
-  /** The options that belong to this command alone. */
-  readonly given: Pick<Arguments, "flags" | "values">;
+  readonly args: Pick<Arguments, "flags" | "values">;
 }
 
 /** Runs a command. Resolves to the exit code. */
 export type Action = (context: ActionContext, words: readonly string[]) => Promise<number>;
 
-/** A request to a cluster: `drafty client COMMAND`. */
+/** A command that runs as `drafty COMMAND`, as `drafty client COMMAND` and in the REPL. */
 export interface ClientCommand extends CommandText {
-  /** The names of the parameters. `N` is the id of the node to ask. */
+  /** Parameter names. `N` is the ID of the node to contact. */
   readonly parameters: readonly string[];
-  /** How long to try by default, in ms, if the usual time does not fit. */
+  /** Overrides the default timeout. */
   readonly timeoutMs?: number;
-  /** Whether the command sends many requests and stays connected meanwhile. */
-  readonly isLong?: boolean;
-  /** Why the command does not work at a prompt: at any, or only with `--json`. */
-  readonly notAtPrompt?: string;
-  readonly notAtJsonPrompt?: string;
+  /** Whether the command keeps its connection open for multiple requests. */
+  readonly longRunning?: boolean;
+  /** Why the command is unavailable in the REPL, or in the REPL with `--json`. */
+  readonly unavailableInRepl?: string;
+  readonly unavailableInJsonRepl?: string;
   readonly loadAction: () => Promise<Action>;
   /** Replaces the action when the command is run as `drafty COMMAND`. */
   readonly load?: Command["load"];

@@ -1,5 +1,5 @@
 /**
- * Decides whom a command asks, and how: the nodes of a configuration, or one address.
+ * Creates a command's client from the cluster configuration or from `--server`.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import {
   type CallOptions,
   type ClientOptions,
   type ClientPlatform,
-  nameOf,
+  formatServerAddress,
   RpcClient,
   type ServerAddress,
 } from "../../../client/mod.ts";
@@ -21,59 +21,64 @@ import type { Arguments } from "../../arguments.ts";
 import type { ActionContext } from "./client_context.ts";
 import { addressPlatform, clientPlatform } from "./client_tls.ts";
 import type { Target } from "../../../diagnostics/mod.ts";
-import { credentialsOf } from "./credentials.ts";
+import { loadCredentials } from "./credentials.ts";
 import { UsageError } from "../../errors.ts";
-import { durationMs, guidBytes, serverAddress } from "../../values.ts";
+import { parseDurationMs, parseGuid, parseServerAddress } from "../../values.ts";
 
 export const DEFAULT_TIMEOUT_MS = 5_000;
-/** How long the search for the address of a node may take. */
-export const MEMBERS_LIMIT_MS = 1_000;
+/** Timeout for looking up a member's address. */
+export const MEMBERS_TIMEOUT_MS = 1_000;
 
-/** A client, and the nodes that it asks. */
-export type Asking = Pick<
+/** A client and the settings it was created with. */
+export type ClientSetup = Pick<
   ActionContext,
-  "client" | "credentials" | "targets" | "cluster" | "isForOne" | "isPolite" | "timeoutMs"
+  "client" | "credentials" | "targets" | "cluster" | "isSingleNode" | "isPolite" | "timeoutMs"
 >;
 
-/** A command that may take minutes does not wait that long in silence for nodes that are not there. */
-export function firstAnswerOptions(given: Pick<Arguments, "values">): CallOptions | undefined {
-  return given.values.has("timeout") ? undefined : { timeoutMs: DEFAULT_TIMEOUT_MS };
+/** A short timeout for the first request, so that long commands fail fast if the cluster is unreachable. */
+export function probeOptions(args: Pick<Arguments, "values">): CallOptions | undefined {
+  return args.values.has("timeout") ? undefined : { timeoutMs: DEFAULT_TIMEOUT_MS };
 }
 
-/** The client for these options. Their timeout wins over the one in `more`. */
-export function askingOf(
-  given: Arguments,
+/** `--timeout` takes precedence over `options.timeoutMs`. */
+export function setUpClient(
+  args: Arguments,
   node: number | undefined,
-  more: Pick<ClientOptions, "oneShot" | "onRedirect"> & {
+  options: Pick<ClientOptions, "oneShot" | "onRedirect"> & {
     readonly timeoutMs?: number | undefined;
-    /** Replaces the one that the options lead to. */
+    /** Overrides the platform derived from the arguments. */
     readonly platform?: ClientPlatform | undefined;
-    /** Other nodes of the cluster. They are asked if the named ones do not answer. */
+    /** Fallback addresses, tried if the selected nodes do not respond. */
     readonly others?: readonly ServerAddress[];
-    /** Where the cluster says that `node` is, as HOST:PORT. All else stays as the options say, TLS above all. */
+    /**
+     * The advertised HOST:PORT of `node`. Unlike `--server`, keeps the configuration's other settings,
+     * notably TLS.
+     */
     readonly nodeAddress?: string | undefined;
   },
-): Asking {
-  const timeout = given.values.get("timeout");
+): ClientSetup {
+  const timeout = args.values.get("timeout");
   const timeoutMs = timeout === undefined
-    ? more.timeoutMs ?? DEFAULT_TIMEOUT_MS
-    : durationMs("timeout", timeout);
-  const guid = given.values.get("guid");
-  const clientId = guid === undefined ? undefined : guidBytes("guid", guid);
-  const { targets, readFrom, cluster, isPolite, platform, insecure } = more.nodeAddress === undefined
-    ? targetsOf(given, node)
+    ? options.timeoutMs ?? DEFAULT_TIMEOUT_MS
+    : parseDurationMs("timeout", timeout);
+  const guid = args.values.get("guid");
+  const clientId = guid === undefined ? undefined : parseGuid("guid", guid);
+  const { targets, readFrom, cluster, isPolite, platform, insecure } = options.nodeAddress === undefined
+    ? resolveTargets(args, node)
     : {
-      ...targetsOf(given, undefined),
-      targets: [{ node, address: serverAddress("server", more.nodeAddress) }],
+      ...resolveTargets(args, undefined),
+      targets: [{ node, address: parseServerAddress("server", options.nodeAddress) }],
     };
-  const named = targets.map((target) => target.address);
-  const others = (more.others ?? []).filter((one) => !named.some((other) => nameOf(other) === nameOf(one)));
-  const credentials = { ...credentialsOf(given), platform: more.platform ?? platform, insecure };
+  const selected = targets.map((target) => target.address);
+  const others = (options.others ?? []).filter((item) =>
+    !selected.some((other) => formatServerAddress(other) === formatServerAddress(item))
+  );
+  const credentials = { ...loadCredentials(args), platform: options.platform ?? platform, insecure };
   const client = new RpcClient({
-    oneShot: more.oneShot,
-    onRedirect: more.onRedirect,
+    oneShot: options.oneShot,
+    onRedirect: options.onRedirect,
     ...credentials,
-    servers: [...named, ...others],
+    servers: [...selected, ...others],
     timeoutMs,
     readFrom,
     cluster,
@@ -84,30 +89,28 @@ export function askingOf(
     credentials,
     targets,
     cluster,
-    isForOne: node !== undefined || given.values.has("server"),
-    isPolite: isPolite || given.flags.has("polite"),
+    isSingleNode: node !== undefined || args.values.has("server"),
+    isPolite: isPolite || args.flags.has("polite"),
     timeoutMs,
   };
 }
 
-/** The nodes to ask, and how. */
 interface Targets {
   readonly targets: Target[];
   readonly readFrom: "leader" | "any";
-  /** The cluster that the options name; empty if they name none. */
+  /** The expected cluster; empty to accept any. */
   readonly cluster: ActionContext["cluster"];
-  /** Whether the cluster is configured to be polite. */
   readonly isPolite: boolean;
-  /** How to connect: with TLS, if the cluster uses it. */
+  /** Carries the TLS settings. */
   readonly platform: ClientPlatform;
   /** Allows sending the token without TLS. A configuration allows it only for its own cluster, not for `--server`. */
   readonly insecure: boolean;
 }
 
-/** Needs no configuration if the options give an address. */
-export function targetsOf(given: Arguments, node: number | undefined): Targets {
-  const server = given.values.get("server");
-  const configPath = given.values.get("config");
+/** No configuration file is required with `--server`. */
+export function resolveTargets(args: Arguments, node: number | undefined): Targets {
+  const server = args.values.get("server");
+  const configPath = args.values.get("config");
   if (server === undefined) {
     const config = loadClusterConfig(configPath);
     const nodes = node === undefined ? config.nodes : [nodeAddress(config, node)];
@@ -118,29 +121,29 @@ export function targetsOf(given: Arguments, node: number | undefined): Targets {
     return {
       targets,
       readFrom: config.readFrom,
-      cluster: clusterMeantBy(config),
-      isPolite: config.isPolite,
+      cluster: expectedCluster(config),
+      isPolite: config.polite,
       platform: clientPlatform(config.tls, config.clusterId),
-      insecure: config.isInsecure || given.flags.has("insecure"),
+      insecure: config.insecure || args.flags.has("insecure"),
     };
   }
-  if (node !== undefined) throw new UsageError("--server and a node exclude each other; give one of them");
+  if (node !== undefined) throw new UsageError("--server and a node ID are mutually exclusive");
   if (configPath !== undefined) {
-    throw new UsageError("--server and --config exclude each other; give one of them");
+    throw new UsageError("--server and --config are mutually exclusive");
   }
-  const target = { node: undefined, address: serverAddress("server", server) };
+  const target = { node: undefined, address: parseServerAddress("server", server) };
   return {
     targets: [target],
     readFrom: "leader",
     cluster: {},
     isPolite: false,
-    platform: addressPlatform(given),
-    insecure: given.flags.has("insecure"),
+    platform: addressPlatform(args),
+    insecure: args.flags.has("insecure"),
   };
 }
 
-/** The built-in configuration names no cluster: people who use it accept any. */
-export function clusterMeantBy({ source, clusterId, idPin }: ClusterConfig): Targets["cluster"] {
+/** The built-in default configuration accepts any cluster. */
+export function expectedCluster({ source, clusterId, expectedUid }: ClusterConfig): Targets["cluster"] {
   if (source === DEFAULT_CLUSTER_SOURCE) return {};
-  return { id: clusterId, ...(idPin === undefined ? {} : { uid: idPin }) };
+  return { id: clusterId, ...(expectedUid === undefined ? {} : { uid: expectedUid }) };
 }

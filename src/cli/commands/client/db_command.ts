@@ -1,29 +1,29 @@
 /**
- * `drafty db` manages the databases of a cluster. Their keys are tuples, for Deno's KV clients and others.
+ * `drafty db` lists and drops databases, the namespaces for Deno KV tuple keys.
  *
  * @module
  */
 import type { Arguments } from "../../arguments.ts";
-import { askingOf } from "./client_targets.ts";
+import { setUpClient } from "./client_targets.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { jsonLine } from "../../formats/json.ts";
-import { printable, sizeOf } from "../../formats/render.ts";
-import { storeOf } from "./store_access.ts";
+import { formatSize, printable } from "../../formats/render.ts";
+import { createStore } from "./store_access.ts";
 import { table } from "../../terminal/table.ts";
 
-export async function runDb(given: Arguments, io: CliIo): Promise<number> {
-  const [action, name, ...more] = given.positionals;
+export async function runDb(args: Arguments, io: CliIo): Promise<number> {
+  const [action, name, ...more] = args.positionals;
   const isList = action === "list" && name === undefined;
   const isDrop = action === "drop" && name !== undefined && more.length === 0;
   if (!isList && !isDrop) {
-    const typed = given.positionals.join(" ");
-    throw new UsageError(`drafty db ${typed} is not understood; give drafty db list, or drafty db drop NAME`);
+    const input = args.positionals.join(" ");
+    throw new UsageError(`invalid arguments "${input}"; usage: drafty db list, or drafty db drop NAME`);
   }
-  const asking = askingOf(given, undefined, { oneShot: true });
-  using _client = asking.client;
-  const isJson = given.flags.has("json");
-  const store = storeOf(asking);
+  const setup = setUpClient(args, undefined, { oneShot: true });
+  using _client = setup.client;
+  const isJson = args.flags.has("json");
+  const store = createStore(setup);
   const databases = await store.databases();
   if (isList) {
     if (isJson) {
@@ -35,24 +35,26 @@ export async function runDb(given: Arguments, io: CliIo): Promise<number> {
     } else {
       const rows = databases.map((
         { name, keyCount, sizeBytes },
-      ) => [printable(name), keyCount, sizeOf(sizeBytes)]);
+      ) => [printable(name), keyCount, formatSize(sizeBytes)]);
       io.out(rows.length === 0 ? "no databases\n" : table(["name", "keys", "data"], rows, io));
     }
-    return EXIT_CODES.done;
+    return EXIT_CODES.success;
   }
   const database = databases.find((database) => database.name === name);
   if (database === undefined) {
     const known = databases.map(({ name }) => name).join(", ") || "none";
-    throw new CommandError("noSuchName", `there is no database ${name}; there are: ${known}`);
+    throw new CommandError("noSuchName", `database ${name} not found; existing databases: ${known}`);
   }
-  if (io.terminal !== undefined && !given.flags.has("yes")) {
+  if (io.terminal !== undefined && !args.flags.has("yes")) {
     const keys = database.keyCount === 1 ? "1 key" : `${database.keyCount} keys`;
-    const answer = io.ask(
-      `Database ${printable(database.name)} has ${keys}. To remove it with all of them, type its name: `,
+    const confirmation = io.prompt(
+      `This deletes database ${printable(database.name)} and its ${keys}. Type its name to confirm: `,
     );
-    if (answer !== name) throw new CommandError("declined", `database ${name} is not removed`);
+    if (confirmation !== name) {
+      throw new CommandError("declined", `cancelled; database ${name} was not dropped`);
+    }
   }
   await store.dropDatabase(database.name);
   io.out(isJson ? jsonLine({ ok: true, name }) : `dropped ${printable(database.name)}\n`);
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }

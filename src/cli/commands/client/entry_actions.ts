@@ -1,144 +1,143 @@
 /**
- * `put`, `get` and `delete` for everything beyond bytes under a plain key: versions, conditions, lifetimes and
- * databases.
+ * The variants of `put`, `get` and `delete` that involve versions, conditions, TTLs or databases.
  *
  * @module
  */
-import { versionOf } from "../../../../packraft/mod.ts";
+import { parseVersionstamp } from "../../../../packraft/mod.ts";
 import { type CommitResult, type Entry, type ExpiryOptions } from "../../../client/mod.ts";
 import { AYE } from "../../../observability/log/courtesy.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { noSuchKey } from "./missing_key.ts";
-import { sizeOf } from "../../formats/render.ts";
-import { storeOf } from "./store_access.ts";
-import { jsonOfKey, keyText, type TypedKey, typedKey } from "../../formats/key_syntax.ts";
-import { typedValue, valueAlone, valueJson } from "../../formats/value_syntax.ts";
-import { lifetimeMs, versionstamp } from "../../values.ts";
+import { formatSize } from "../../formats/render.ts";
+import { createStore } from "./store_access.ts";
+import { formatKey, keyToJson, type ParsedKey, parseKey } from "../../formats/key_syntax.ts";
+import { formatRawValue, parseValue, valueToJson } from "../../formats/value_syntax.ts";
+import { parseTtlMs, validateVersion } from "../../values.ts";
 
 export async function putEntry(
   context: ActionContext,
-  { space, bytes: key }: TypedKey,
-  typed: Uint8Array | string,
+  { database, bytes: key }: ParsedKey,
+  input: Uint8Array | string,
 ): Promise<number> {
-  const { given } = context;
-  const operation = storeOf(context, space).atomic();
-  const version = conditionOf(given);
+  const { args } = context;
+  const operation = createStore(context, database).atomic();
+  const version = parseExpectedVersion(args);
   if (version !== undefined) operation.check(key, version);
-  const committed = await operation.set(key, typedValue(given, space, typed), lifetimeOf(given)).commit();
-  const exitCode = told(context, committed, { space, bytes: key }, "OK");
-  // In other stores, version 0 stands for a key that does not exist.
+  const committed = await operation.set(key, parseValue(args, database, input), parseExpiry(args)).commit();
+  const exitCode = reportCommit(context, committed, { database, bytes: key }, "OK");
+  // Other stores use version 0 to mean that the key does not exist.
   if (!context.isJson && /^0+$/.test(version ?? "")) {
-    context.io.err(`no key ever has version ${version}; to put a key only if it is new, give --if-absent\n`);
+    context.io.err(
+      `version ${version} never matches; use --if-absent to write only if the key does not exist\n`,
+    );
   }
   return exitCode;
 }
 
-/** Removes a key. With a required version, it removes the key only if it has that version. */
-export async function deleteEntry(context: ActionContext, key: TypedKey): Promise<number> {
-  const { given } = context;
-  const store = storeOf(context, key.space);
-  const wanted = conditionOf(given);
-  if (wanted !== undefined) {
-    const committed = await store.atomic().check(key.bytes, wanted).delete(key.bytes).commit();
-    return told(context, committed, key, "deleted");
+export async function deleteEntry(context: ActionContext, key: ParsedKey): Promise<number> {
+  const { args } = context;
+  const store = createStore(context, key.database);
+  const expected = parseExpectedVersion(args);
+  if (expected !== undefined) {
+    const committed = await store.atomic().check(key.bytes, expected).delete(key.bytes).commit();
+    return reportCommit(context, committed, key, "deleted");
   }
-  // Only a version shows whether the key existed. So the key is removed in the version that was read, and read again if
-  // it has changed.
+  // A commit does not report whether the key existed, so use a compare-and-swap loop.
   for (;;) {
     const entry = await store.get(key.bytes);
     if (entry === undefined) {
       if (context.isJson) context.io.out(jsonLine({ ok: true, found: false }));
-      return noSuchKey(context, key.bytes, key.space);
+      return noSuchKey(context, key.bytes, key.database);
     }
     const committed = await store.atomic().check(key.bytes, entry.version).delete(key.bytes).commit();
-    if (committed.ok) return told(context, committed, key, "deleted");
+    if (committed.ok) return reportCommit(context, committed, key, "deleted");
   }
 }
 
 export async function deletePrefix(context: ActionContext, word: string): Promise<number> {
-  const { io, isJson, given } = context;
-  if (given.values.has("if-version")) {
-    throw new UsageError("--if-version is about one key, and --prefix about many; give one of them");
+  const { io, isJson, args } = context;
+  if (args.values.has("if-version")) {
+    throw new UsageError("--if-version and --prefix are mutually exclusive");
   }
-  const { space, bytes } = typedKey(given, word);
-  const count = await storeOf(context, space).deleteRange({ prefix: bytes });
+  const { database, bytes } = parseKey(args, word);
+  const count = await createStore(context, database).deleteRange({ prefix: bytes });
   io.out(isJson ? jsonLine({ ok: true, deleted: count }) : `deleted ${count}\n`);
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
-export async function getEntry(context: ActionContext, key: TypedKey): Promise<number> {
-  if (context.given.flags.has("stale")) {
-    throw new UsageError("--stale goes with the values of plain keys; leave it out");
+export async function getEntry(context: ActionContext, key: ParsedKey): Promise<number> {
+  if (context.args.flags.has("stale")) {
+    throw new UsageError("--stale cannot be used with tuple keys or --print-version");
   }
-  return tellEntry(context, key, await storeOf(context, key.space).get(key.bytes));
+  return printEntry(context, key, await createStore(context, key.database).get(key.bytes));
 }
 
-export function tellEntry(
+export function printEntry(
   context: ActionContext,
-  { space, bytes: key }: TypedKey,
+  { database, bytes: key }: ParsedKey,
   entry: Entry | undefined,
 ): number {
-  const { io, isJson, given } = context;
-  const isVersion = given.flags.has("print-version");
-  const out = given.values.get("out");
+  const { io, isJson, args } = context;
+  const isVersion = args.flags.has("print-version");
+  const out = args.values.get("out");
   const path = out === "-" ? undefined : out;
-  if (entry !== undefined && path !== undefined) io.save(path, bytesOf(entry));
+  if (entry !== undefined && path !== undefined) io.save(path, outputBytes(entry));
   if (isJson) {
     const content = path === undefined
-      ? { value: entry === undefined ? null : valueJson(entry) }
+      ? { value: entry === undefined ? null : valueToJson(entry) }
       : { file: entry === undefined ? null : path };
     const version = entry?.version ?? null;
-    io.out(jsonLine({ key: jsonOfKey(space, key), ...content, found: entry !== undefined, version }));
+    io.out(jsonLine({ key: keyToJson(database, key), ...content, found: entry !== undefined, version }));
   } else if (entry !== undefined) {
     if (isVersion) io.out(`${entry.version}\n`);
-    else if (path !== undefined) io.out(`${path}: ${sizeOf(bytesOf(entry).length)}\n`);
+    else if (path !== undefined) io.out(`${path}: ${formatSize(outputBytes(entry).length)}\n`);
     else {
-      io.out(bytesOf(entry));
-      if (!given.flags.has("raw") && out !== "-") io.out("\n");
+      io.out(outputBytes(entry));
+      if (!args.flags.has("raw") && out !== "-") io.out("\n");
     }
   }
-  return entry === undefined ? noSuchKey(context, key, space) : EXIT_CODES.done;
+  return entry === undefined ? noSuchKey(context, key, database) : EXIT_CODES.success;
 }
 
-function bytesOf(entry: Entry): Uint8Array {
-  const value = valueAlone(entry);
+function outputBytes(entry: Entry): Uint8Array {
+  const value = formatRawValue(entry);
   return typeof value === "string" ? new TextEncoder().encode(value) : value;
 }
 
-/** The version that the key must have. Null if the key must not exist; undefined if there is no condition. */
-function conditionOf({ flags, values }: ActionContext["given"]): string | null | undefined {
+/** Returns null if the key must not exist, and undefined if the write is unconditional. */
+function parseExpectedVersion({ flags, values }: ActionContext["args"]): string | null | undefined {
   const version = values.get("if-version");
   if (!flags.has("if-absent")) {
-    return version === undefined ? undefined : versionstamp("--if-version", version);
+    return version === undefined ? undefined : validateVersion("--if-version", version);
   }
   if (version === undefined) return null;
-  throw new UsageError("--if-absent and --if-version exclude each other; give one of them");
+  throw new UsageError("--if-absent and --if-version are mutually exclusive");
 }
 
-function lifetimeOf({ values }: ActionContext["given"]): ExpiryOptions {
+function parseExpiry({ values }: ActionContext["args"]): ExpiryOptions {
   const ttl = values.get("ttl");
-  return ttl === undefined ? {} : { ttlMs: lifetimeMs("ttl", ttl) };
+  return ttl === undefined ? {} : { ttlMs: parseTtlMs("ttl", ttl) };
 }
 
-function told(
+function reportCommit(
   { io, isJson, isPolite }: ActionContext,
   committed: CommitResult,
-  { space, bytes }: TypedKey,
-  done: string,
+  { database, bytes }: ParsedKey,
+  successMessage: string,
 ): number {
   if (committed.ok) {
     const { version } = committed;
-    const result = { ok: true, index: versionOf(version), version };
-    io.out(isJson ? jsonLine(result) : isPolite ? `${AYE}\n` : `${done}\n`);
-    return EXIT_CODES.done;
+    const result = { ok: true, index: parseVersionstamp(version), version };
+    io.out(isJson ? jsonLine(result) : isPolite ? `${AYE}\n` : `${successMessage}\n`);
+    return EXIT_CODES.success;
   }
   const version = committed.failed[0]?.version ?? null;
-  if (isJson) io.out(jsonLine({ ok: false, key: jsonOfKey(space, bytes), version }));
+  if (isJson) io.out(jsonLine({ ok: false, key: keyToJson(database, bytes), version }));
   else {
     const state = version === null ? "does not exist" : `has version ${version}`;
-    io.err(`${keyText(space, bytes)} ${state}: nothing was changed\n`);
+    io.err(`${formatKey(database, bytes)} ${state}: nothing was changed\n`);
   }
-  return EXIT_CODES.no;
+  return EXIT_CODES.failure;
 }

@@ -1,43 +1,43 @@
 /**
- * The client's commands for keys: `put`, `set`, `get`, `delete`, `data` and `putrnd`.
+ * The `put`, `set`, `get`, `delete`, `data` and `putrnd` commands.
  *
  * @module
  */
-import { MAX_VALUE_BYTES, type Pair } from "../../../../packraft/mod.ts";
+import { type KeyValue, MAX_VALUE_BYTES } from "../../../../packraft/mod.ts";
 import { checkedKey, readAge, type RpcClient } from "../../../client/mod.ts";
 import { AYE } from "../../../observability/log/courtesy.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
-import { JsonArray, jsonLine, jsonOf } from "../../formats/json.ts";
+import { bytesToJson, JsonArray, jsonLine } from "../../formats/json.ts";
 import { noSuchKey } from "./missing_key.ts";
-import { lineOf, sizeOf } from "../../formats/render.ts";
-import { storeOf } from "./store_access.ts";
-import { typedKey } from "../../formats/key_syntax.ts";
+import { escapeBytes, formatSize } from "../../formats/render.ts";
+import { createStore } from "./store_access.ts";
+import { parseKey } from "../../formats/key_syntax.ts";
 
 const CONSONANTS = "bcdfghjklmnprstvwz";
 const VOWELS = "aeiou";
 const U64_BYTES = 8;
-/** Values that V8 has serialised begin with these two bytes. No text begins with the first one. */
+/** V8-serialized values start with this tag and a version byte. The tag never occurs in UTF-8. */
 const V8_START = 0xff;
 const V8_VERSIONS = [13, 14, 15, 16];
-/** Long answers are written in pieces of about this many characters, because one string could not hold them. */
-const PIECE_LENGTH = 64 * 1024;
+/** Approximate size of each write, in characters. The full output may exceed the maximum string length. */
+const CHUNK_LENGTH = 64 * 1024;
 
 export async function put(context: ActionContext, words: readonly string[]): Promise<number> {
   const [key = "", word] = words;
-  const path = context.given.values.get("from");
+  const path = context.args.values.get("from");
   if (word === undefined && path === undefined) {
-    throw new UsageError(`put ${key} has no value; give one, or - for standard input, or --from FILE`);
+    throw new UsageError(`put ${key}: missing value; pass a value, - for standard input, or --from FILE`);
   }
   if (word !== undefined && path !== undefined) {
-    throw new UsageError(`a value and --from exclude each other; give one of them`);
+    throw new UsageError("a value argument and --from are mutually exclusive");
   }
-  const value = path !== undefined || word === "-" ? valueFrom(path ?? "-", context.io) : word ?? "";
+  const value = path !== undefined || word === "-" ? readValue(path ?? "-", context.io) : word ?? "";
   return await write(context, key, value);
 }
 
-/** With one of these options, a write becomes an atomic operation. */
+/** Options that require an atomic operation instead of a plain put. */
 const ENTRY_OPTIONS = ["if-version", "ttl", "as"];
 
 export function set(context: ActionContext, words: readonly string[]): Promise<number> {
@@ -46,60 +46,62 @@ export function set(context: ActionContext, words: readonly string[]): Promise<n
 }
 
 async function write(context: ActionContext, key: string, value: Uint8Array | string): Promise<number> {
-  const { client, io, isJson, isPolite, given } = context;
-  const { space, bytes } = typedKey(given, key);
-  const isEntry = space !== "" || given.flags.has("if-absent") ||
-    ENTRY_OPTIONS.some((option) => given.values.has(option));
-  if (isEntry) return await (await import("./entry_actions.ts")).putEntry(context, { space, bytes }, value);
+  const { client, io, isJson, isPolite, args } = context;
+  const { database, bytes } = parseKey(args, key);
+  const isEntry = database !== "" || args.flags.has("if-absent") ||
+    ENTRY_OPTIONS.some((option) => args.values.has(option));
+  if (isEntry) {
+    return await (await import("./entry_actions.ts")).putEntry(context, { database, bytes }, value);
+  }
   const { index } = await client.put(bytes, value);
   io.out(isJson ? jsonLine({ ok: true, index }) : isPolite ? `${AYE}\n` : "OK\n");
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
-function valueFrom(path: string, io: CliIo): Uint8Array {
+function readValue(path: string, io: CliIo): Uint8Array {
   const bytes = io.input(path, MAX_VALUE_BYTES + 1);
   if (bytes.length <= MAX_VALUE_BYTES) return bytes;
-  const where = path === "-" ? "standard input" : path;
-  throw new UsageError(`${where} holds more than a value may have, ${MAX_VALUE_BYTES} B; give less`);
+  const location = path === "-" ? "standard input" : path;
+  throw new UsageError(`${location} exceeds the maximum value size of ${MAX_VALUE_BYTES} B`);
 }
 
 export async function get(context: ActionContext, words: readonly string[]): Promise<number> {
-  const { client, io, isJson, given } = context;
-  const { space, bytes: key } = typedKey(given, words[0] ?? "");
-  const out = given.values.get("out");
-  if (given.flags.has("raw") && (isJson || out !== undefined)) {
-    throw new UsageError(`--raw and --${isJson ? "json" : "out"} exclude each other; give one of them`);
+  const { client, io, isJson, args } = context;
+  const { database, bytes: key } = parseKey(args, words[0] ?? "");
+  const out = args.values.get("out");
+  if (args.flags.has("raw") && (isJson || out !== undefined)) {
+    throw new UsageError(`--raw and --${isJson ? "json" : "out"} are mutually exclusive`);
   }
-  if (space !== "" || given.flags.has("print-version")) {
-    return await (await import("./entry_actions.ts")).getEntry(context, { space, bytes: key });
+  if (database !== "" || args.flags.has("print-version")) {
+    return await (await import("./entry_actions.ts")).getEntry(context, { database, bytes: key });
   }
-  // "-" stands for a standard stream here too.
+  // "-" means standard output.
   const path = out === "-" ? undefined : out;
-  const isRaw = given.flags.has("raw") || out === "-";
-  const { value, ...age } = given.flags.has("stale")
+  const isRaw = args.flags.has("raw") || out === "-";
+  const { value, ...age } = args.flags.has("stale")
     ? await getStale(client, key)
     : { value: await client.get(key) };
-  if (value !== undefined && mayBeData(value) && !given.flags.has("stale")) {
-    const entry = await storeOf(context).get(key);
+  if (value !== undefined && mayBeEncoded(value) && !args.flags.has("stale")) {
+    const entry = await createStore(context).get(key);
     if (entry !== undefined && entry.encoding !== "bytes") {
-      return (await import("./entry_actions.ts")).tellEntry(context, { space, bytes: key }, entry);
+      return (await import("./entry_actions.ts")).printEntry(context, { database, bytes: key }, entry);
     }
   }
   if (value !== undefined && path !== undefined) io.save(path, value);
   if (isJson) {
     const found = value !== undefined;
     const content = path === undefined
-      ? { value: found ? jsonOf(value) : null }
+      ? { value: found ? bytesToJson(value) : null }
       : { file: found ? path : null, bytes: value?.length ?? null };
-    io.out(jsonLine({ key: jsonOf(key), ...content, found, ...ageJsonOf(age) }));
+    io.out(jsonLine({ key: bytesToJson(key), ...content, found, ...stalenessToJson(age) }));
   } else {
-    if (value !== undefined && path !== undefined) io.out(`${path}: ${sizeOf(value.length)}\n`);
+    if (value !== undefined && path !== undefined) io.out(`${path}: ${formatSize(value.length)}\n`);
     // Pipes and files get exactly the stored bytes.
     else if (value !== undefined) io.out(value);
     if (value !== undefined && path === undefined && !isRaw) io.out("\n");
-    tellAge(io, age);
+    printStaleness(io, age);
   }
-  return value === undefined ? noSuchKey(context, key) : EXIT_CODES.done;
+  return value === undefined ? noSuchKey(context, key) : EXIT_CODES.success;
 }
 
 async function getStale(client: RpcClient, key: Uint8Array) {
@@ -111,85 +113,85 @@ async function getStale(client: RpcClient, key: Uint8Array) {
 }
 
 /**
- * Whether a value may be a 64-bit number or data of JavaScript. A plain get returns only the bytes, so the encoding
- * needs another request.
+ * Whether the bytes could be a u64 or a V8 value. A plain get omits the encoding, so confirming it takes a
+ * second request.
  */
-function mayBeData(value: Uint8Array): boolean {
+function mayBeEncoded(value: Uint8Array): boolean {
   return value.length === U64_BYTES || (value[0] === V8_START && V8_VERSIONS.includes(value[1] ?? 0));
 }
 
 export async function remove(context: ActionContext, words: readonly string[]): Promise<number> {
-  const { client, io, isJson, isPolite, given } = context;
+  const { client, io, isJson, isPolite, args } = context;
   const [word] = words;
-  const prefix = given.values.get("prefix");
+  const prefix = args.values.get("prefix");
   if ((word === undefined) === (prefix === undefined)) {
     throw new UsageError(
-      "delete takes a key, or --prefix with what the keys begin with; give one of them",
+      "delete requires either a key or --prefix, but not both",
     );
   }
   if (word === undefined) {
     return await (await import("./entry_actions.ts")).deletePrefix(context, prefix ?? "");
   }
-  const { space, bytes: key } = typedKey(given, word);
-  if (space !== "" || given.values.has("if-version")) {
-    return await (await import("./entry_actions.ts")).deleteEntry(context, { space, bytes: key });
+  const { database, bytes: key } = parseKey(args, word);
+  if (database !== "" || args.values.has("if-version")) {
+    return await (await import("./entry_actions.ts")).deleteEntry(context, { database, bytes: key });
   }
   const { found, index } = await client.delete(key);
   if (isJson) io.out(jsonLine({ ok: true, index, found }));
   else if (found) io.out(isPolite ? `${AYE}\n` : "deleted\n");
-  return found ? EXIT_CODES.done : noSuchKey(context, key);
+  return found ? EXIT_CODES.success : noSuchKey(context, key);
 }
 
 export async function data(context: ActionContext): Promise<number> {
-  const { client, io, isJson, given } = context;
-  if (given.values.has("db")) return await (await import("./list_action.ts")).listAll(context);
-  const stale = given.flags.has("stale");
+  const { client, io, isJson, args } = context;
+  if (args.values.has("db")) return await (await import("./list_action.ts")).listAll(context);
+  const stale = args.flags.has("stale");
   const mode = stale ? "stale" : client.readFrom;
   const array = new JsonArray();
-  const textOf = ({ key, value }: Pair) =>
-    isJson ? array.item({ key: jsonOf(key), value: jsonOf(value) }) : `${lineOf(key)} = ${lineOf(value)}\n`;
+  const formatEntry = ({ key, value }: KeyValue) =>
+    isJson
+      ? array.item({ key: bytesToJson(key), value: bytesToJson(value) })
+      : `${escapeBytes(key)} = ${escapeBytes(value)}\n`;
   let isFirst = true;
   let isEmpty = true;
-  let piece = "";
+  let chunk = "";
   for await (const page of client.stream({ type: "DataRequest", mode }, "DataResponse")) {
-    if (isFirst && stale && !isJson) tellAge(io, readAge(page));
+    if (isFirst && stale && !isJson) printStaleness(io, readAge(page));
     isFirst = false;
-    for (const pair of page.pairs) {
+    for (const entry of page.entries) {
       isEmpty = false;
-      piece += textOf(pair);
-      if (piece.length < PIECE_LENGTH) continue;
-      await io.print(piece);
-      piece = "";
+      chunk += formatEntry(entry);
+      if (chunk.length < CHUNK_LENGTH) continue;
+      await io.print(chunk);
+      chunk = "";
     }
   }
-  await io.print(isJson ? piece + array.end() : piece);
-  if (isEmpty && !stale) await (await import("./list_action.ts")).tellOtherKeys(context);
-  return EXIT_CODES.done;
+  await io.print(isJson ? chunk + array.end() : chunk);
+  if (isEmpty && !stale) await (await import("./list_action.ts")).suggestDatabases(context);
+  return EXIT_CODES.success;
 }
 
 export async function putRandom({ client, io, isJson }: ActionContext): Promise<number> {
-  const one = (letters: string) => letters[Math.floor(Math.random() * letters.length)] ?? "";
-  const key = one(CONSONANTS) + one(VOWELS) + one(CONSONANTS);
+  const pick = (letters: string) => letters[Math.floor(Math.random() * letters.length)] ?? "";
+  const key = pick(CONSONANTS) + pick(VOWELS) + pick(CONSONANTS);
   const value = `${Math.floor(Math.random() * 1_000)}`;
   const { index } = await client.put(key, value);
   io.out(isJson ? jsonLine({ ok: true, index, key, value }) : `put ${key}=${value}\n`);
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
-/** The age of a stale read. Empty for a current one. */
+/** The staleness of a stale read. Empty for a linearizable read. */
 interface ReadAge {
   readonly appliedIndex?: number;
   readonly ageMs?: number | undefined;
 }
 
-export function tellAge(io: CliIo, { appliedIndex, ageMs }: ReadAge): void {
+export function printStaleness(io: CliIo, { appliedIndex, ageMs }: ReadAge): void {
   if (appliedIndex === undefined) return;
-  const age = ageMs === undefined
-    ? "how old that is the node cannot tell yet"
-    : `with every write that was answered more than ${ageMs} ms before`;
-  io.err(`as of entry ${appliedIndex}, ${age}\n`);
+  const age = ageMs === undefined ? "staleness unknown" : `at most ${ageMs} ms stale`;
+  io.err(`as of log index ${appliedIndex}, ${age}\n`);
 }
 
-function ageJsonOf({ appliedIndex, ageMs }: ReadAge): Record<string, unknown> {
+function stalenessToJson({ appliedIndex, ageMs }: ReadAge): Record<string, unknown> {
   return appliedIndex === undefined ? {} : { last_applied: appliedIndex, age_ms: ageMs ?? null };
 }

@@ -1,5 +1,5 @@
 /**
- * `drafty list` prints keys and their values in order, or their number.
+ * `drafty list` prints or counts the keys in a range.
  *
  * @module
  */
@@ -9,104 +9,106 @@ import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { JsonArray, jsonLine } from "../../formats/json.ts";
 import { printable } from "../../formats/render.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";
-import { ignoreForbidden, storeOf } from "./store_access.ts";
-import { jsonOfKey, keyText, spaceOf, typedKeys } from "../../formats/key_syntax.ts";
-import { valueJson, valueLine } from "../../formats/value_syntax.ts";
-import { wholeNumber } from "../../values.ts";
+import { createStore, ignoreForbidden } from "./store_access.ts";
+import { formatKey, keyToJson, parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
+import { formatValue, valueToJson } from "../../formats/value_syntax.ts";
+import { parseInteger } from "../../values.ts";
 
 const PAGE_SIZE = 1_000;
-/** The output is written in pieces of about this many characters. */
-const PIECE_LENGTH = 64 * 1024;
+/** Approximate size of each write, in characters. */
+const CHUNK_LENGTH = 64 * 1024;
 
 export async function list(context: ActionContext, words: readonly string[]): Promise<number> {
-  const { io, isJson, given: { flags, values } } = context;
-  const { space, selector } = rangeOf(context.given, words[0]);
+  const { io, isJson, args: { flags, values } } = context;
+  const { database, selector } = parseRange(context.args, words[0]);
   const limit = values.get("limit");
   if (flags.has("count")) {
     const other = ["keys", "reverse"].find((name) => flags.has(name)) ??
       (limit === undefined ? undefined : "limit");
-    if (other !== undefined) throw new UsageError(`--count and --${other} exclude each other; leave one out`);
-    const count = await storeOf(context, space).count(selector);
+    if (other !== undefined) throw new UsageError(`--count and --${other} are mutually exclusive`);
+    const count = await createStore(context, database).count(selector);
     io.out(isJson ? jsonLine({ count }) : `${count}\n`);
-    return EXIT_CODES.done;
+    return EXIT_CODES.success;
   }
-  const entries = storeOf(context, space).list(selector, {
+  const entries = createStore(context, database).list(selector, {
     pageSize: PAGE_SIZE,
     reverse: flags.has("reverse"),
     keysOnly: flags.has("keys"),
-    ...(limit === undefined ? {} : { limit: wholeNumber("limit", limit, 1, Number.MAX_SAFE_INTEGER) }),
+    ...(limit === undefined ? {} : { limit: parseInteger("limit", limit, 1, Number.MAX_SAFE_INTEGER) }),
   });
-  return await print(context, entries, space, flags.has("keys"));
+  return await print(context, entries, database, flags.has("keys"));
 }
 
-/** Prints a whole database as it is at one moment, as `data` does for the plain keys. */
+/** `data --db`: prints a consistent view of a whole database. */
 export async function listAll(context: ActionContext): Promise<number> {
-  if (context.given.flags.has("stale")) {
-    throw new UsageError("--stale goes with plain keys, and not with --db");
+  if (context.args.flags.has("stale")) {
+    throw new UsageError("--stale cannot be used with --db");
   }
-  const space = spaceOf(context.given);
-  return await print(context, storeOf(context, space).list({}, { consistent: true }), space, false);
+  const database = selectedDatabase(context.args);
+  return await print(context, createStore(context, database).list({}, { consistent: true }), database, false);
 }
 
 async function print(
   context: ActionContext,
   entries: AsyncIterable<Entry>,
-  space: string,
+  database: string,
   isKeysOnly: boolean,
 ): Promise<number> {
   const { io, isJson } = context;
   const array = new JsonArray();
-  const textOf = (entry: Entry) => {
-    if (isJson) return array.item(entryJson(space, entry, isKeysOnly));
-    const key = keyText(space, entry.key);
-    return isKeysOnly ? `${key}\n` : `${key} = ${valueLine(entry)}\n`;
+  const formatEntry = (entry: Entry) => {
+    if (isJson) return array.item(entryJson(database, entry, isKeysOnly));
+    const key = formatKey(database, entry.key);
+    return isKeysOnly ? `${key}\n` : `${key} = ${formatValue(entry)}\n`;
   };
-  let piece = "";
+  let chunk = "";
   let isEmpty = true;
   for await (const entry of entries) {
     isEmpty = false;
-    piece += textOf(entry);
-    if (piece.length < PIECE_LENGTH) continue;
-    await io.print(piece);
-    piece = "";
+    chunk += formatEntry(entry);
+    if (chunk.length < CHUNK_LENGTH) continue;
+    await io.print(chunk);
+    chunk = "";
   }
-  await io.print(isJson ? piece + array.end() : piece);
-  if (isEmpty && space === "") await tellOtherKeys(context);
-  return EXIT_CODES.done;
+  await io.print(isJson ? chunk + array.end() : chunk);
+  if (isEmpty && database === "") await suggestDatabases(context);
+  return EXIT_CODES.success;
 }
 
-/** Says where the keys are if there are no plain ones. Otherwise a user of Deno KV would believe that all is lost. */
-export async function tellOtherKeys(context: ActionContext): Promise<void> {
+/**
+ * If there are no plain keys, points to the databases, so that Deno KV users don't think their data is lost.
+ */
+export async function suggestDatabases(context: ActionContext): Promise<void> {
   if (context.isJson) return;
-  const store = storeOf(context);
+  const store = createStore(context);
   if (await store.count({}).catch(ignoreForbidden) !== 0) return;
-  const filled = (await store.databases().catch(ignoreForbidden) ?? []).filter(({ keyCount }) =>
+  const nonEmpty = (await store.databases().catch(ignoreForbidden) ?? []).filter(({ keyCount }) =>
     keyCount > 0
   );
-  if (filled.length === 0) return;
-  const names = filled.map(({ name, keyCount }) => `${name} has ${keyCount}`).join(", ");
-  const advice = `drafty list --db ${shellWord(filled[0]?.name ?? "")}`;
-  context.io.err(`${printable(`there are no plain keys; of the databases ${names}: ${advice}`)}\n`);
+  if (nonEmpty.length === 0) return;
+  const names = nonEmpty.map(({ name, keyCount }) => `${name} (${keyCount})`).join(", ");
+  const advice = `drafty list --db ${shellWord(nonEmpty[0]?.name ?? "")}`;
+  context.io.err(`${printable(`no plain keys, but these databases have keys: ${names}; try ${advice}`)}\n`);
 }
 
-function entryJson(space: string, entry: Entry, isKeysOnly: boolean): Record<string, unknown> {
+function entryJson(database: string, entry: Entry, isKeysOnly: boolean): Record<string, unknown> {
   const { expiresAt, ttlMs, version } = entry;
   return {
-    key: jsonOfKey(space, entry.key),
-    ...(isKeysOnly ? {} : { value: valueJson(entry) }),
+    key: keyToJson(database, entry.key),
+    ...(isKeysOnly ? {} : { value: valueToJson(entry) }),
     version,
     ...(expiresAt === undefined ? {} : { expires_at: expiresAt.toISOString() }),
     ...(ttlMs === undefined ? {} : { ttl_ms: ttlMs }),
   };
 }
 
-/** The range that `PREFIX`, `--from` and `--before` select. Without them, everything. */
-function rangeOf(
-  given: ActionContext["given"],
+/** The range selected by `PREFIX`, `--start` and `--end`. Defaults to all keys. */
+function parseRange(
+  args: ActionContext["args"],
   prefix: string | undefined,
-): { readonly space: string; readonly selector: Selector } {
-  const named = [["prefix", prefix], ["start", given.values.get("from")], ["end", given.values.get("before")]]
-    .filter((one): one is [string, string] => one[1] !== undefined && one[1] !== "");
-  const { space, keys } = typedKeys(given, named.map(([, word]) => word));
-  return { space, selector: Object.fromEntries(named.map(([name], at) => [name, keys[at]])) };
+): { readonly database: string; readonly selector: Selector } {
+  const bounds = [["prefix", prefix], ["start", args.values.get("start")], ["end", args.values.get("end")]]
+    .filter((item): item is [string, string] => item[1] !== undefined && item[1] !== "");
+  const { database, keys } = parseKeys(args, bounds.map(([, word]) => word));
+  return { database, selector: Object.fromEntries(bounds.map(([name], i) => [name, keys[i]])) };
 }

@@ -1,14 +1,14 @@
 /**
- * The answer if a key does not exist.
+ * Reports a missing key.
  *
  * @module
  */
-import { NOTHING_THERE } from "../../../observability/log/courtesy.ts";
+import { POLITE_NOT_FOUND } from "../../../observability/log/courtesy.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES } from "../../errors.ts";
-import { keyText } from "../../formats/key_syntax.ts";
+import { formatKey } from "../../formats/key_syntax.ts";
 
-export function noSuchKey({ io, isJson, isPolite }: ActionContext, key: Uint8Array, space = ""): number {
-  if (!isJson) io.err(isPolite ? `${NOTHING_THERE}\n` : `no such key: ${keyText(space, key)}\n`);
-  return EXIT_CODES.no;
+export function noSuchKey({ io, isJson, isPolite }: ActionContext, key: Uint8Array, database = ""): number {
+  if (!isJson) io.err(isPolite ? `${POLITE_NOT_FOUND}\n` : `no such key: ${formatKey(database, key)}\n`);
+  return EXIT_CODES.failure;
 }

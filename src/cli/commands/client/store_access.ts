@@ -1,29 +1,29 @@
 /**
- * Makes a store for a command that has a client.
+ * Wraps a command's RPC client in the key-value API.
  *
  * @module
  */
 import { Client, ForbiddenError, runtimePlatform, StoreCalls } from "../../../client/mod.ts";
-import { firstAnswerOptions } from "./client_targets.ts";
+import { probeOptions } from "./client_targets.ts";
 import type { ActionContext } from "./client_context.ts";
 
-/** @param space "" for plain keys, else the name of a database */
-export function storeOf(context: Pick<ActionContext, "client">, space = ""): Client {
-  const store = new Client(callsOf(context));
-  return space === "" ? store : store.database(space);
+/** @param database "" for plain keys */
+export function createStore(context: Pick<ActionContext, "client">, database = ""): Client {
+  const store = new Client(createStoreCalls(context));
+  return database === "" ? store : store.database(database);
 }
 
-export function callsOf({ client }: Pick<ActionContext, "client">): StoreCalls {
+export function createStoreCalls({ client }: Pick<ActionContext, "client">): StoreCalls {
   return new StoreCalls(client, runtimePlatform());
 }
 
-/** Fails soon if there is no leader. */
+/** Fails fast if there is no leader. */
 export async function requireCluster(context: ActionContext): Promise<void> {
-  const options = firstAnswerOptions(context.given);
+  const options = probeOptions(context.args);
   if (options !== undefined) await context.client.members(options);
 }
 
-/** For requests that only a hint needs: a token that may not make them gets no hint, and no error. */
+/** For optional requests, such as those behind hints, that a restricted token may not be allowed to make. */
 export function ignoreForbidden(error: unknown): undefined {
   if (!(error instanceof ForbiddenError)) throw error;
 }

@@ -1,5 +1,5 @@
 /**
- * The table of the requests to the key-value store. It is a part of the table in `client_commands.ts`.
+ * The key-value commands of the table in `client_commands.ts`.
  *
  * @module
  */
@@ -66,7 +66,7 @@ guard process kills them. Other signals are forwarded, and the lock is held unti
 The program can outlive the lock if drafty is stopped (SIGSTOP), if the guard is killed too, or if it
 daemonizes. To detach from a terminal, use setsid rather than nohup.`;
 
-/** The timeout for commands that write or read a large state. */
+/** For commands that may read or write the entire store. */
 export const LONG_TIMEOUT_MS = 10 * 60_000;
 
 const keys = () => import("./key_actions.ts");
@@ -192,10 +192,10 @@ bytes; list decodes them.`,
     group: "keys",
     summary: "list keys and values by prefix or range",
     parameters: ["[PREFIX]"],
-    isLong: true,
+    longRunning: true,
     options: [
-      { name: "from", value: "K", summary: "start of the range (inclusive)" },
-      { name: "before", value: "K", summary: "end of the range (exclusive)" },
+      { name: "start", value: "K", summary: "start of the range (inclusive)" },
+      { name: "end", value: "K", summary: "end of the range (exclusive)" },
       { name: "limit", value: "N", summary: "maximum number of keys" },
       { name: "reverse", summary: "list in descending order" },
       { name: "keys", summary: "print keys only" },
@@ -210,7 +210,7 @@ bytes; list decodes them.`,
 ${TUPLES} A tuple prefix matches the longer tuples that start with it; '[]' matches all.`,
     examples: [
       "drafty list users/",
-      "drafty list --from a --before b --keys",
+      "drafty list --start a --end b --keys",
       "drafty list orders/ --reverse --limit 10",
       "drafty list '[\"users\"]' --count",
     ],
@@ -245,8 +245,8 @@ ${TUPLES}`,
     group: "keys",
     summary: "stream changes to keys",
     parameters: ["[K...]"],
-    notAtJsonPrompt: "it streams events, but --json allows one line per command",
-    isLong: true,
+    unavailableInJsonRepl: "it streams events, but --json allows one line per command",
+    longRunning: true,
     options: [
       { name: "prefix", value: "P", summary: "watch all keys with this prefix" },
       { name: "all", summary: "watch all keys" },
@@ -282,10 +282,10 @@ ${TUPLES}`,
     summary: "run a program while holding a distributed lock",
     parameters: ["NAME", "COMMAND..."],
     usage: ["lock NAME [--wait TIME] [--ttl TIME] -- COMMAND..."],
-    isLong: true,
+    longRunning: true,
     options: LOCK_OPTIONS,
-    hearsSignals: true,
-    notAtPrompt: "the program it runs needs the terminal",
+    handlesSignals: true,
+    unavailableInRepl: "the program it runs needs the terminal",
     details: `${LOCKS}
 
 A paused program cannot notice that it has lost the lock. DRAFTY_LOCK_TOKEN therefore holds a fencing
@@ -303,10 +303,10 @@ has seen.`,
     summary: "campaign in an election and run a program while leader",
     parameters: ["NAME", "COMMAND..."],
     usage: ["elect NAME [--wait TIME] [--ttl TIME] -- COMMAND..."],
-    isLong: true,
+    longRunning: true,
     options: LOCK_OPTIONS,
-    hearsSignals: true,
-    notAtPrompt: "the program it runs needs the terminal",
+    handlesSignals: true,
+    unavailableInRepl: "the program it runs needs the terminal",
     details:
       `Run it on several hosts: one is elected, and the next takes over when it exits or fails. Use a service
 manager to restart it.
@@ -320,7 +320,7 @@ ${LOCKS}`,
     group: "backup",
     summary: "back up keys to a JSON Lines file",
     parameters: ["[FILE]"],
-    isLong: true,
+    longRunning: true,
     options: [{ name: "db", value: "NAME", summary: "export this database instead of the plain keys" }, {
       name: "everything",
       summary: "full backup: export the plain keys and all databases",
@@ -329,7 +329,7 @@ ${LOCKS}`,
     details: `Writes one JSON object per key, including its expiry time. The plain keys and each database are
 individually consistent, but are read at different times. FILE appears only once the export is complete.`,
     examples: ["drafty export --everything backup.jsonl", "drafty export - | gzip > all.gz"],
-    loadAction: async () => (await import("../backup/export_action.ts")).exportPairs,
+    loadAction: async () => (await import("../backup/export_action.ts")).exportEntries,
   },
   {
     name: "import",
@@ -337,7 +337,7 @@ individually consistent, but are read at different times. FILE appears only once
     destructive: true,
     summary: "restore keys from an export or a Deno KV file",
     parameters: ["[FILE]"],
-    isLong: true,
+    longRunning: true,
     options: [{
       name: "db",
       value: "NAME",
@@ -355,6 +355,6 @@ A malformed or truncated file exits with code 2. Keys imported before the error 
       "zcat all.gz | drafty import -",
       "drafty import old.sqlite --db shop",
     ],
-    loadAction: async () => (await import("../backup/import_action.ts")).importPairs,
+    loadAction: async () => (await import("../backup/import_action.ts")).importEntries,
   },
 ];

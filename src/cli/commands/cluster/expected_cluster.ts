@@ -1,38 +1,38 @@
 /**
- * Compares the cluster of the nodes that answer `status` or `explain` with the one in the configuration.
+ * Checks that the nodes responding to `status` or `explain` belong to the configured cluster.
  *
  * @module
  */
 import { ClusterMismatchError } from "../../../client/mod.ts";
 import type { NodeStatus } from "../../../diagnostics/mod.ts";
-import { type Cluster, isSameCluster, nameOfCluster } from "../../../replica/foreign_nodes.ts";
+import { type Cluster, formatClusterName, isSameCluster } from "../../../replica/foreign_nodes.ts";
 import type { ActionContext } from "../client/client_context.ts";
 
-export type MeantCluster = ActionContext["cluster"];
+export type ExpectedCluster = ActionContext["cluster"];
 
-/** The cluster that a node names as its own. */
-type Belonging = Pick<NodeStatus, "node" | "cluster" | "clusterUid">;
+type NodeIdentity = Pick<NodeStatus, "node" | "cluster" | "clusterUid">;
 
-/** Nodes tell anybody how they are. So another cluster at these addresses would seem to be the one that is well. */
-export function requireMeantCluster(statuses: readonly Belonging[], meant: MeantCluster): void {
-  const named = statuses.filter(({ cluster }) => cluster !== null);
-  const [stranger] = named;
-  if (stranger === undefined || !named.every((one) => isStranger(one, meant))) return;
+/**
+ * Nodes report their status to clients of any cluster, so another cluster's health could be mistaken for
+ * ours.
+ */
+export function requireExpectedCluster(statuses: readonly NodeIdentity[], expected: ExpectedCluster): void {
+  const identified = statuses.filter(({ cluster }) => cluster !== null);
+  const [foreign] = identified;
+  if (foreign === undefined || !identified.every((item) => isForeignNode(item, expected))) return;
   throw new ClusterMismatchError(
-    `node ${stranger.node} belongs to ${
-      nameOfCluster(clusterOf(stranger.cluster, stranger.clusterUid))
-    }, and the ` +
-      `configuration is for ${
-        nameOfCluster(clusterOf(meant.id, meant.uid))
-      }; correct its addresses, or its [cluster]`,
+    `node ${foreign.node} belongs to ` +
+      `${formatClusterName(toCluster(foreign.cluster, foreign.clusterUid))}, but the configuration ` +
+      `is for ${formatClusterName(toCluster(expected.id, expected.uid))}; check its addresses and its ` +
+      "[cluster] section",
   );
 }
 
-export function isStranger({ cluster, clusterUid }: Belonging, { id, uid }: MeantCluster): boolean {
+export function isForeignNode({ cluster, clusterUid }: NodeIdentity, { id, uid }: ExpectedCluster): boolean {
   if (id === undefined || cluster === null) return false;
-  return !isSameCluster(clusterOf(cluster, clusterUid), clusterOf(id, uid));
+  return !isSameCluster(toCluster(cluster, clusterUid), toCluster(id, uid));
 }
 
-function clusterOf(id?: string | null, uid?: string | null): Cluster {
+function toCluster(id?: string | null, uid?: string | null): Cluster {
   return { clusterId: id ?? "", clusterUid: uid ?? "" };
 }

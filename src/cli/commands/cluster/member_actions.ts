@@ -1,70 +1,71 @@
 /**
- * The client's commands for nodes: `ping`, `snapshot`, `members`, `register`, `deregister`, `move` and `transfer`.
+ * The `ping`, `snapshot`, `member` and `leader transfer` commands.
  *
  * @module
  */
-import { type MemberAddress, type MembersResponse, nameOf } from "../../../client/mod.ts";
-import { firstAnswerOptions } from "../client/client_targets.ts";
+import { formatServerAddress, type MemberAddress, type MembersResponse } from "../../../client/mod.ts";
+import { probeOptions } from "../client/client_targets.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { EXIT_CODES } from "../../errors.ts";
-import { clusterAdviceOf } from "../../hints.ts";
+import { clusterAdvice } from "../../hints.ts";
 import { jsonLine, snakeCase } from "../../formats/json.ts";
-import { sizeOf } from "../../formats/render.ts";
+import { formatSize } from "../../formats/render.ts";
 import { table } from "../../terminal/table.ts";
-import { memberAddress, memberId } from "../../values.ts";
+import { parseMemberAddress, parseMemberId } from "../../values.ts";
 
 export async function ping({ client, io, isJson }: ActionContext): Promise<number> {
   const { node, role, leader } = await client.ping();
   io.out(
     isJson
       ? jsonLine({ node, role: snakeCase(role), leader: leader === 0 ? null : leader })
-      : `pong from node ${node}, ${role}; ${leader === 0 ? "it knows no leader" : `node ${leader} leads`}\n`,
+      : `pong from node ${node}, ${role}; ${leader === 0 ? "no known leader" : `leader is node ${leader}`}\n`,
   );
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
-export async function snapshot({ client, io, isJson, given }: ActionContext): Promise<number> {
-  // A snapshot may take long. Nobody should wait that long to hear that no node answers.
-  await client.ping(firstAnswerOptions(given));
+export async function snapshot({ client, io, isJson, args }: ActionContext): Promise<number> {
+  // Snapshots have a long timeout, so fail fast if no node is reachable.
+  await client.ping(probeOptions(args));
   const { node, index, totalBytes } = await client.snapshot();
   io.out(
     isJson
       ? jsonLine({ node, index, bytes: totalBytes })
-      : `node ${node} has a snapshot up to entry ${index}, ${sizeOf(totalBytes)}\n`,
+      : `node ${node} has a snapshot at index ${index}, ${formatSize(totalBytes)}\n`,
   );
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
 export async function members(context: ActionContext): Promise<number> {
-  return tellMembers(context, await context.client.members());
+  return printMembers(context, await context.client.members());
 }
 
 export async function register(context: ActionContext, words: readonly string[]): Promise<number> {
   const { client, io, isJson } = context;
-  const [id, address] = memberOf(words);
+  const [id, address] = parseMember(words);
   const after = await client.register(id, address);
-  tellMembers(context, after);
+  printMembers(context, after);
   const leader = after.members.find((member) => member.id === after.leader);
   if (!isJson && leader !== undefined) {
-    const joinAt = nameOf({ host: leader.host, port: leader.clientPort });
-    // The node is registered: that must not look as if it had failed, only because this question does.
+    const joinAt = formatServerAddress({ host: leader.host, port: leader.clientPort });
+    // The member has been added, so a failure of this lookup must not fail the command.
     const machine = await client.status().then(({ machine }) => machine, () => undefined);
-    const advice = clusterAdviceOf({ code: "learnerNotBegun", node: id, joinAt, machine });
+    const advice = clusterAdvice({ code: "learnerNotStarted", node: id, joinAt, machine });
     io.err(
-      `node ${id} is a learner now. If it does not run yet, ${advice}. It becomes a voter when it has caught up\n`,
+      `added node ${id} as a learner. If it is not running yet, ${advice}. It becomes a voter once ` +
+        "it has caught up\n",
     );
   }
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
 export async function deregister(context: ActionContext, words: readonly string[]): Promise<number> {
   const [word = ""] = words;
-  return tellMembers(context, await context.client.deregister(memberId(word)));
+  return printMembers(context, await context.client.deregister(parseMemberId(word)));
 }
 
 export async function move(context: ActionContext, words: readonly string[]): Promise<number> {
-  const [id, address] = memberOf(words);
-  return tellMembers(context, await context.client.move(id, address));
+  const [id, address] = parseMember(words);
+  return printMembers(context, await context.client.move(id, address));
 }
 
 export async function transfer(
@@ -72,17 +73,17 @@ export async function transfer(
   words: readonly string[],
 ): Promise<number> {
   const [word] = words;
-  const to = word === undefined ? 0 : memberId(word);
+  const to = word === undefined ? 0 : parseMemberId(word);
   const { leader } = await client.transfer(to);
-  io.out(isJson ? jsonLine({ leader }) : `node ${leader} leads\n`);
-  return to === 0 || leader === to ? EXIT_CODES.done : EXIT_CODES.no;
+  io.out(isJson ? jsonLine({ leader }) : `leader is node ${leader}\n`);
+  return to === 0 || leader === to ? EXIT_CODES.success : EXIT_CODES.failure;
 }
 
-function memberOf([id = "", address = ""]: readonly string[]): [number, MemberAddress] {
-  return [memberId(id), memberAddress("HOST:PEER:CLIENT", address)];
+function parseMember([id = "", address = ""]: readonly string[]): [number, MemberAddress] {
+  return [parseMemberId(id), parseMemberAddress("HOST:PEER:CLIENT", address)];
 }
 
-function tellMembers({ io, isJson }: ActionContext, { members }: MembersResponse): number {
+function printMembers({ io, isJson }: ActionContext, { members }: MembersResponse): number {
   io.out(
     isJson
       ? jsonLine(members.map(({ id, host, peerPort, clientPort, role }) => (
@@ -91,11 +92,11 @@ function tellMembers({ io, isJson }: ActionContext, { members }: MembersResponse
       : table(
         ["node", "host", "peer port", "client port", "role"],
         members.map(({ id, host, peerPort, clientPort, role }) => {
-          const cell = role === "voter" ? role : { text: role, meaning: "unsettled" as const };
+          const cell = role === "voter" ? role : { text: role, style: "warning" as const };
           return [id, host, peerPort, clientPort, cell];
         }),
         io,
       ),
   );
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }

@@ -1,112 +1,121 @@
 /**
- * `drafty status` asks every node separately, because each knows only its own state.
+ * `drafty status` queries every node for its local state.
  *
  * @module
  */
-import { nameOf } from "../../../client/mod.ts";
+import { formatServerAddress } from "../../../client/mod.ts";
 import {
-  clusterStatuses,
+  adviseUnreachable,
+  diagnoseUnreachable,
+  fetchClusterStatuses,
+  fetchNodeStatus,
   MAX_WAIT_MS,
   type NodeStatus,
-  OBSTACLE_WORDS,
   REJECTION_LABELS,
-  remedyOf,
-  silenceAt,
-  SILENCES,
-  statusOf,
+  UNREACHABLE_MESSAGES,
+  WRITE_BLOCK_MESSAGES,
 } from "../../../diagnostics/mod.ts";
-import { duration } from "../../../diagnostics/explain/phrases.ts";
+import { formatDuration } from "../../../diagnostics/explain/phrases.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
-import { jsonFrom, jsonLine } from "../../formats/json.ts";
-import { isStranger, type MeantCluster, requireMeantCluster } from "./expected_cluster.ts";
-import { sizeOf } from "../../formats/render.ts";
+import { jsonLine, toJsonValue } from "../../formats/json.ts";
+import { type ExpectedCluster, isForeignNode, requireExpectedCluster } from "./expected_cluster.ts";
+import { formatSize } from "../../formats/render.ts";
 import { type Cell, table } from "../../terminal/table.ts";
 
-const WAITS = ["healthy", "leader"];
-/** The first pause between two checks while the command waits. Later pauses are a tenth of the time waited so far. */
+const WAIT_CONDITIONS = ["healthy", "leader"];
+/** The initial polling interval for `--wait`. It backs off to a tenth of the elapsed time. */
 const POLL_MS = 100;
 const MAX_POLL_MS = 1_000;
 
 export async function status(context: ActionContext): Promise<number> {
-  const { io, isJson, given, timeoutMs } = context;
-  if (given.flags.has("watch")) return await (await import("./status_watch.ts")).watchStatus(context);
-  const wanted = given.values.get("wait");
-  if (wanted !== undefined && !WAITS.includes(wanted)) {
-    throw new UsageError(`--wait ${wanted} is nothing to wait for; give ${WAITS.join(" or ")}`);
+  const { io, isJson, args, timeoutMs } = context;
+  if (args.flags.has("watch")) return await (await import("./status_watch.ts")).watchStatus(context);
+  const condition = args.values.get("wait");
+  if (condition !== undefined && !WAIT_CONDITIONS.includes(condition)) {
+    throw new UsageError(`invalid --wait ${condition}: expected ${WAIT_CONDITIONS.join(" or ")}`);
   }
-  const beganMs = performance.now();
-  const deadlineMs = beganMs + timeoutMs;
-  let statuses = await ask(context, timeoutMs);
-  // During writes, the newest entries are never everywhere. So the check uses what was committed a moment ago.
-  let committed = committedBy(statuses);
-  const troubleNow = () =>
-    (wanted === "healthy" ? troubleOf(statuses, committed) : undefined) ??
-      leaderless(withoutStrangers(statuses, context.cluster));
-  while (wanted !== undefined && troubleNow() !== undefined && performance.now() + POLL_MS < deadlineMs) {
+  const startedMs = performance.now();
+  const deadlineMs = startedMs + timeoutMs;
+  let statuses = await fetchStatuses(context, timeoutMs);
+  // Under load, followers always trail the latest commit index, so compare with the previous poll's.
+  let committed = maxCommitIndex(statuses);
+  const currentProblem = () =>
+    (condition === "healthy" ? findHealthProblem(statuses, committed) : undefined) ??
+      findLeaderProblem(excludeForeignNodes(statuses, context.cluster));
+  while (
+    condition !== undefined && currentProblem() !== undefined && performance.now() + POLL_MS < deadlineMs
+  ) {
     const nowMs = performance.now();
     const pauseMs = Math.min(
-      Math.max(POLL_MS, (nowMs - beganMs) / 10),
+      Math.max(POLL_MS, (nowMs - startedMs) / 10),
       MAX_POLL_MS,
       (deadlineMs - nowMs) / 2,
     );
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
-    committed = committedBy(statuses);
-    const leftMs = Math.max(1, deadlineMs - performance.now());
-    const latest = await ask(context, leftMs);
-    // The last looks are short. A node that is too far away or too busy for them is not down.
-    if (leftMs >= MAX_WAIT_MS || answersIn(latest) >= answersIn(statuses)) statuses = latest;
+    committed = maxCommitIndex(statuses);
+    const remainingMs = Math.max(1, deadlineMs - performance.now());
+    const latest = await fetchStatuses(context, remainingMs);
+    // The last polls have short timeouts. Don't report a slow or distant node as down because of them.
+    if (remainingMs >= MAX_WAIT_MS || responseScore(latest) >= responseScore(statuses)) statuses = latest;
   }
   io.out(
     isJson
-      ? jsonLine(jsonFrom(statuses))
+      ? jsonLine(toJsonValue(statuses))
       : statusTable(statuses, io) + clusterLines(statuses, io) + levelLine(statuses),
   );
   if (statuses.every(({ role }) => role === null)) {
-    const addresses = context.targets.map(({ address }) => nameOf(address)).join(", ");
+    const addresses = context.targets.map(({ address }) => formatServerAddress(address)).join(", ");
     const rejections = statuses.flatMap(({ rejection }) => rejection ?? []);
     if (rejections.length > 0) {
-      throw new CommandError("unreachable", `no status from ${addresses}: ${remedyOf(rejections)}`);
+      throw new CommandError("unreachable", `no status from ${addresses}: ${adviseUnreachable(rejections)}`);
     }
-    const silences = await Promise.all(
-      context.targets.map(({ address }) => silenceAt(address, context.credentials.platform)),
+    const failures = await Promise.all(
+      context.targets.map(({ address }) => diagnoseUnreachable(address, context.credentials.platform)),
     );
-    throw new CommandError("unreachable", `cannot reach ${addresses}: ${remedyOf(silences)}`);
+    throw new CommandError("unreachable", `cannot reach ${addresses}: ${adviseUnreachable(failures)}`);
   }
-  requireMeantCluster(statuses, context.cluster);
-  const trouble = troubleNow();
-  if (trouble === undefined) return EXIT_CODES.done;
-  const after = wanted === undefined ? "" : ` after ${duration(timeoutMs)}`;
-  throw new CommandError("notReady", `${trouble}${after}: drafty explain says why`);
+  requireExpectedCluster(statuses, context.cluster);
+  const problem = currentProblem();
+  if (problem === undefined) return EXIT_CODES.success;
+  const after = condition === undefined ? "" : ` after ${formatDuration(timeoutMs)}`;
+  throw new CommandError("notReady", `${problem}${after}; run drafty explain for details`);
 }
 
-async function ask({ targets, isForOne, credentials }: ActionContext, leftMs: number): Promise<NodeStatus[]> {
-  const asking = { ...credentials, timeoutMs: Math.min(leftMs, MAX_WAIT_MS) };
-  return isForOne
-    ? await Promise.all(targets.map((target) => statusOf(target, asking)))
-    : await clusterStatuses(targets, asking);
+async function fetchStatuses(
+  { targets, isSingleNode, credentials }: ActionContext,
+  remainingMs: number,
+): Promise<NodeStatus[]> {
+  const options = { ...credentials, timeoutMs: Math.min(remainingMs, MAX_WAIT_MS) };
+  return isSingleNode
+    ? await Promise.all(targets.map((target) => fetchNodeStatus(target, options)))
+    : await fetchClusterStatuses(targets, options);
 }
 
-/** A report counts for more than a rejection. */
-function answersIn(statuses: readonly NodeStatus[]): number {
+/** A status report scores higher than a rejection. */
+function responseScore(statuses: readonly NodeStatus[]): number {
   return statuses.filter(({ reachable }) => reachable).length +
     statuses.filter(({ version }) => version !== null).length;
 }
 
-// ------------------------------------------------------------------------------------------ verdicts
-
-/** The leader of another cluster serves nobody who means this one. If only strangers answer, there is no need to wait. */
-function withoutStrangers(statuses: readonly NodeStatus[], meant: MeantCluster): readonly NodeStatus[] {
-  const own = statuses.filter((one) => !isStranger(one, meant));
+/**
+ * Another cluster's leader must not satisfy `--wait`. If only foreign nodes respond, they are kept to fail
+ * fast.
+ */
+function excludeForeignNodes(
+  statuses: readonly NodeStatus[],
+  expected: ExpectedCluster,
+): readonly NodeStatus[] {
+  const own = statuses.filter((item) => !isForeignNode(item, expected));
   return own.some(({ role }) => role !== null) ? own : statuses;
 }
 
-function committedBy(statuses: readonly NodeStatus[]): number {
+function maxCommitIndex(statuses: readonly NodeStatus[]): number {
   return Math.max(0, ...statuses.map(({ commitIndex }) => commitIndex ?? 0));
 }
 
-function leaderless(statuses: readonly NodeStatus[]): string | undefined {
+function findLeaderProblem(statuses: readonly NodeStatus[]): string | undefined {
   if (statuses.some(({ leader }) => leader !== null)) return undefined;
   const running = statuses.filter(({ reachable }) => reachable);
   const isBootstrapping = running.length > 0 &&
@@ -116,41 +125,40 @@ function leaderless(statuses: readonly NodeStatus[]): string | undefined {
     : "no leader is known";
 }
 
-/** Why these nodes are not well; undefined if one leads, and all others follow it and have the committed entries. */
-function troubleOf(statuses: readonly NodeStatus[], committed: number): string | undefined {
-  const [one, ...others] = statuses.filter(({ clusterUid }) => clusterUid !== null);
-  const stranger = others.find(({ clusterUid }) => clusterUid !== one?.clusterUid);
-  if (stranger !== undefined) return `nodes ${one?.node} and ${stranger.node} belong to different clusters`;
+/** Returns undefined if there is a leader and all other members follow it and have applied `committed`. */
+function findHealthProblem(statuses: readonly NodeStatus[], committed: number): string | undefined {
+  const [item, ...others] = statuses.filter(({ clusterUid }) => clusterUid !== null);
+  const foreign = others.find(({ clusterUid }) => clusterUid !== item?.clusterUid);
+  if (foreign !== undefined) return `nodes ${item?.node} and ${foreign.node} belong to different clusters`;
   const members = statuses.filter(({ member }) => member !== null);
-  if (members.length === 0) return "no member answers";
-  for (const { node, reachable, rejection, role, leader, lastApplied, writeObstacle } of members) {
+  if (members.length === 0) return "no member is responding";
+  for (const { node, reachable, rejection, role, leader, lastApplied, writeBlock } of members) {
     if (!reachable) return `node ${node} is down`;
-    if (rejection !== null) return `no status from node ${node} (${SILENCES[rejection]})`;
+    if (rejection !== null) return `no status from node ${node} (${UNREACHABLE_MESSAGES[rejection]})`;
     if (role !== "leader" && role !== "follower") return `node ${node} is ${role}`;
-    if (leader === null) return `node ${node} knows no leader`;
-    // Such a node applies what it could not store, so it does not seem to lag.
-    if (writeObstacle !== null && writeObstacle !== "none") {
-      return OBSTACLE_WORDS[writeObstacle].trouble(`node ${node}`);
+    if (leader === null) return `node ${node} has no known leader`;
+    // A node that cannot write still applies entries, so the lag check would miss it.
+    if (writeBlock !== null && writeBlock !== "none") {
+      return WRITE_BLOCK_MESSAGES[writeBlock].describe(`node ${node}`);
     }
     const missing = committed - (lastApplied ?? 0);
     if (missing > 0) return `node ${node} lags by ${missing} entries`;
   }
-  // In an idle cluster such a follower lacks nothing. But it would not make a majority when the next node is stopped.
-  for (const { node, silentFollowers } of members) {
-    const silent = members.find((other) => silentFollowers?.includes(other.node ?? 0));
-    if (silent !== undefined) return `node ${node} leads, and does not hear node ${silent.node}`;
+  // In an idle cluster a disconnected follower has no lag, but stopping another node could lose the quorum.
+  for (const { node, unresponsiveFollowers } of members) {
+    const disconnected = members.find((other) => unresponsiveFollowers?.includes(other.node ?? 0));
+    if (disconnected !== undefined) {
+      return `the leader, node ${node}, has lost contact with node ${disconnected.node}`;
+    }
   }
   return undefined;
 }
 
-// ---------------------------------------------------------------------------------------- for people
-
-/** The table for people. */
 export function statusTable(
   statuses: readonly NodeStatus[],
-  screen: Pick<CliIo, "columns" | "isColourful">,
+  screen: Pick<CliIo, "columns" | "useColour">,
 ): string {
-  // People who upgrade a machine of their own need to see its version, and not only that of drafty.
+  // Upgrading a custom state machine requires seeing its version as well as drafty's.
   const hasMachine = statuses.some(({ machine }) => machine !== null);
   return table(
     [
@@ -161,8 +169,8 @@ export function statusTable(
       "applied",
       "keys",
       "data",
-      "room",
-      "up",
+      "free",
+      "uptime",
       "version",
       ...hasMachine ? ["machine"] : [],
     ],
@@ -175,9 +183,9 @@ export function statusTable(
         commitIndex,
         lastApplied,
         keys,
-        bytes === null ? null : sizeOf(bytes),
-        freeBytes === null ? null : sizeOf(freeBytes),
-        uptimeMs === null ? null : duration(uptimeMs),
+        bytes === null ? null : formatSize(bytes),
+        freeBytes === null ? null : formatSize(freeBytes),
+        uptimeMs === null ? null : formatDuration(uptimeMs),
         version,
         ...hasMachine ? [machineCell(status)] : [],
       ];
@@ -186,16 +194,16 @@ export function statusTable(
   );
 }
 
-/** Names the cluster, or several if the nodes belong to different ones. */
+/** One line per distinct cluster. */
 function clusterLines(
   statuses: readonly NodeStatus[],
   { columns = Infinity }: Pick<CliIo, "columns">,
 ): string {
   const names = statuses.flatMap(({ cluster, clusterUid }) => {
     if (cluster === null) return [];
-    // In a cluster that has just begun, followers learn its uid a moment after the leader.
-    const isKnownBetter = statuses.some((other) => other.cluster === cluster && other.clusterUid !== null);
-    if (clusterUid === null && isKnownBetter) return [];
+    // After bootstrap, followers learn the cluster's uid slightly later than the leader.
+    const isUidKnown = statuses.some((other) => other.cluster === cluster && other.clusterUid !== null);
+    if (clusterUid === null && isUidKnown) return [];
     const parts = [`cluster "${cluster}"`, ...(clusterUid === null ? [] : [`uid ${clusterUid}`])];
     const line = parts.join("  ");
     return [line.length > columns ? parts.join("\n") : line];
@@ -203,24 +211,26 @@ function clusterLines(
   return [...new Set(names)].map((name) => name + "\n").join("");
 }
 
-/** Tells whoever upgrades that there is no way back any more. The leader's log has that first. */
+/**
+ * Shows that a downgrade is no longer possible. Prefers the leader, whose log has the new feature level
+ * first.
+ */
 function levelLine(statuses: readonly NodeStatus[]): string {
   const raised = statuses.filter(({ needsVersion }) => needsVersion !== null);
   const newest = raised.find(({ role }) => role === "leader") ?? raised[0];
   if (newest === undefined) return "";
-  return `its log needs ${newest.machine ?? "drafty"} ${newest.needsVersion} or later\n`;
+  return `the log requires ${newest.machine ?? "drafty"} ${newest.needsVersion} or later\n`;
 }
 
 function machineCell({ machine, machineVersion }: NodeStatus): Cell {
   return machineVersion === null ? machine : `${machine} ${machineVersion}`;
 }
 
-/** The role of a node. The colour shows whether that is good. */
 function roleCell({ reachable, rejection, role, member }: NodeStatus): Cell {
-  if (rejection !== null) return { text: REJECTION_LABELS[rejection], meaning: "unsettled" };
-  if (!reachable || role === null) return { text: "down", meaning: "bad" };
-  if (role === "leader") return { text: role, meaning: "good" };
-  if (member === null) return { text: `${role}, no member`, meaning: "unsettled" };
-  if (role !== "follower") return { text: role, meaning: "unsettled" };
-  return member === "learner" ? { text: member, meaning: "unsettled" } : role;
+  if (rejection !== null) return { text: REJECTION_LABELS[rejection], style: "warning" };
+  if (!reachable || role === null) return { text: "down", style: "bad" };
+  if (role === "leader") return { text: role, style: "good" };
+  if (member === null) return { text: `${role}, not a member`, style: "warning" };
+  if (role !== "follower") return { text: role, style: "warning" };
+  return member === "learner" ? { text: member, style: "warning" } : role;
 }

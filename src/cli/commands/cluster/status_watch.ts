@@ -1,23 +1,23 @@
 /**
- * `drafty status --watch` shows the cluster again and again: on a terminal in one place, elsewhere one picture after
- * the other.
+ * `drafty status --watch` redraws the cluster overview on a terminal, or appends each update to other
+ * outputs.
  *
  * @module
  */
 import { pause, runtimePlatform } from "../../../client/mod.ts";
-import { ClusterWatcher, type Picture } from "../../../diagnostics/overview/mod.ts";
-import { type NodeOrder, pictureLines } from "./cluster_diagram.ts";
+import { ClusterWatcher, type Overview } from "../../../diagnostics/overview/mod.ts";
+import { type NodeOrder, renderDiagram } from "./cluster_diagram.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { EXIT_CODES } from "../../errors.ts";
-import { clusterAdviceOf } from "../../hints.ts";
-import { jsonFrom, jsonLine } from "../../formats/json.ts";
-import { requireMeantCluster } from "./expected_cluster.ts";
+import { clusterAdvice } from "../../hints.ts";
+import { jsonLine, toJsonValue } from "../../formats/json.ts";
+import { requireExpectedCluster } from "./expected_cluster.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
 
-const PAUSE_MS = 1_000;
+const REFRESH_MS = 1_000;
 const PLAIN_COLUMNS = 80;
 
-/** The keys that do something. In raw mode Ctrl-C is one of them. */
+/** In raw mode, Ctrl-C and Ctrl-D arrive as ordinary input. */
 const QUIT = ["q", "Q", "\x03", "\x04"];
 const SORT = ["s", "S"];
 
@@ -31,74 +31,74 @@ export async function watchStatus(context: ActionContext): Promise<number> {
     ...credentials,
     targets,
     wallNow: Date.now,
-    advise: clusterAdviceOf,
+    advise: clusterAdvice,
   });
-  const look = async () => {
-    const picture = await watcher.look();
-    requireMeantCluster(watcher.clusters, context.cluster);
-    return picture;
+  const poll = async () => {
+    const overview = await watcher.getOverview();
+    requireExpectedCluster(watcher.clusters, context.cluster);
+    return overview;
   };
   try {
-    if (io.terminal !== undefined && !isJson) return await showOn(io.terminal, look, io.isColourful);
+    if (io.terminal !== undefined && !isJson) return await runFullScreen(io.terminal, poll, io.useColour);
     for (;;) {
-      const picture = await look();
-      const screen = { columns: io.columns ?? PLAIN_COLUMNS, isColourful: io.isColourful };
+      const overview = await poll();
+      const screen = { columns: io.columns ?? PLAIN_COLUMNS, useColour: io.useColour };
       const text = isJson
-        ? jsonLine(jsonFrom(picture))
-        : [...pictureLines(picture, "number", screen), "", ""].join("\n");
+        ? jsonLine(toJsonValue(overview))
+        : [...renderDiagram(overview, "number", screen), "", ""].join("\n");
       await io.print(text);
-      await pause(runtimePlatform(), PAUSE_MS);
+      await pause(runtimePlatform(), REFRESH_MS);
     }
   } finally {
     watcher.close();
   }
 }
 
-/** Draws over the last picture, line by line, so that nothing flickers. */
-async function showOn(
+/** Overwrites the previous frame line by line to avoid flicker. */
+async function runFullScreen(
   terminal: Terminal,
-  look: () => Promise<Picture>,
-  isColourful: boolean,
+  poll: () => Promise<Overview>,
+  useColour: boolean,
 ): Promise<number> {
-  const over = Promise.withResolvers<void>();
-  let isOver = false;
+  const quit = Promise.withResolvers<void>();
+  let isDone = false;
   let order: NodeOrder = "number";
-  let picture: Picture | undefined;
+  let overview: Overview | undefined;
   const draw = () => {
-    if (picture === undefined || isOver) return;
+    if (overview === undefined || isDone) return;
     const columns = terminal.columns || PLAIN_COLUMNS;
     const rows = (terminal.rows ?? 24) - 1;
-    const lines = pictureLines(picture, order, { columns, rows: rows - 1, isColourful });
-    const help = `q quits, s sorts by ${order === "number" ? "lag" : "number"}`;
+    const lines = renderDiagram(overview, order, { columns, rows: rows - 1, useColour });
+    const help = `q: quit, s: sort by ${order === "number" ? "lag" : "node ID"}`;
     const all = [...lines, ...Array(Math.max(0, rows - 1 - lines.length)).fill(""), help];
     terminal.write(`\x1b[?2026h\x1b[H${all.map((line) => `${line}\x1b[K\r\n`).join("")}\x1b[J\x1b[?2026l`);
   };
   const listen = async () => {
     const decoder = new TextDecoder();
-    for await (const typed of terminal.typed) {
-      const keys = decoder.decode(typed);
+    for await (const input of terminal.input) {
+      const keys = decoder.decode(input);
       if (QUIT.some((key) => keys.includes(key))) break;
       if (!SORT.some((key) => keys.includes(key))) continue;
       order = order === "number" ? "lag" : "number";
       draw();
     }
-    isOver = true;
-    over.resolve();
+    isDone = true;
+    quit.resolve();
   };
   terminal.setRaw(true);
   terminal.write(ENTER);
   const stopListening = terminal.onResize?.(draw);
   try {
     void listen();
-    while (!isOver) {
-      picture = await look();
+    while (!isDone) {
+      overview = await poll();
       draw();
-      await Promise.race([over.promise, pause(runtimePlatform(), PAUSE_MS)]);
+      await Promise.race([quit.promise, pause(runtimePlatform(), REFRESH_MS)]);
     }
   } finally {
     stopListening?.();
     terminal.write(LEAVE);
     terminal.setRaw(false);
   }
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }

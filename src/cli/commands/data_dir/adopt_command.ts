@@ -1,5 +1,5 @@
 /**
- * `drafty adopt DIR`: a person confirms that a copied directory is the newest copy.
+ * `drafty adopt DIR` records the operator's confirmation that a copied data directory is the latest copy.
  *
  * @module
  */
@@ -7,50 +7,51 @@ import { DenoFileSystem } from "../../../platform/deno/mod.ts";
 import { Store } from "../../../kv/mod.ts";
 import { OpaqueState, type ReplicatedState } from "../../../state_machine/mod.ts";
 import { readSurvivor } from "../../../replica/mod.ts";
-import { adoptDirectory, otherMachineIn } from "../../../storage/mod.ts";
-import { onDirectory } from "./data_directory_argument.ts";
-import { summaryOf } from "./directory_summary.ts";
+import { adoptDirectory, findCustomMachineName } from "../../../storage/mod.ts";
+import { directoryCommand } from "./data_directory_argument.ts";
+import { formatSummary } from "./directory_summary.ts";
 import { CommandError, EXIT_CODES } from "../../errors.ts";
-import { showReading } from "./read_progress.ts";
+import { withReadProgress } from "./read_progress.ts";
 
-export const runAdopt = onDirectory("adopt", (path, given, io) => {
+export const runAdopt = directoryCommand("adopt", (path, args, io) => {
   const fileSystem = new DenoFileSystem();
-  const found = showReading(io, (files) => readSurvivor(files, path, stateFor(files, path)));
-  const { node, clusterId, inspection: { recall, missingSegment } } = found;
-  io.out(summaryOf(found, Date.now()));
+  const found = withReadProgress(io, (files) => readSurvivor(files, path, createState(files, path)));
+  const { node, clusterId, inspection: { diskState, missingSegment } } = found;
+  io.out(formatSummary(found, Date.now()));
   if (missingSegment !== undefined) {
     throw new CommandError(
       "incompleteLog",
-      `${path} lacks its last segment, ${missingSegment}: put it back, or start the node beside a majority of the ` +
-        `others; if neither can be done, "drafty recover ${path}" goes on from what is left`,
+      `${path} is missing its last segment, ${missingSegment}; restore it, or start the node while ` +
+        `a majority of its peers is running; as a last resort, "drafty recover ${path}" continues ` +
+        "from the remaining data",
     );
   }
-  if (recall === "lost") {
+  if (diskState === "damaged") {
     throw new CommandError(
       "incompleteLog",
-      `${path} does not hold all that its node promised: start the node, and it fetches what it lacks from the others`,
+      `${path} is missing data that the node had acknowledged; start the node to resync it from its peers`,
     );
   }
-  if (recall !== "copied") {
-    io.out("nothing to adopt: the files are where the node wrote them\n");
-    return Promise.resolve(EXIT_CODES.done);
+  if (diskState !== "restored") {
+    io.out("nothing to adopt: the files have not been copied or restored\n");
+    return Promise.resolve(EXIT_CODES.success);
   }
-  if (!given.flags.has("yes")) {
+  if (!args.flags.has("yes")) {
     io.out(
-      `If node ${node} has run anywhere since these files were copied,\nwhat it has acknowledged there may be lost.\n` +
-        "Started as it is, it asks the other nodes, and waits until they have answered.\n",
+      `If node ${node} has run since these files were copied,\nwrites that it acknowledged may be lost.\n` +
+        "Without adopt, the node waits until it has checked with its peers.\n",
     );
-    if (io.ask('adopt it? Type "yes": ')?.toLowerCase() !== "yes") {
-      throw new CommandError("declined", `${path} is not adopted, and nothing was changed`);
+    if (io.prompt('Adopt this directory? Type "yes": ')?.toLowerCase() !== "yes") {
+      throw new CommandError("declined", `cancelled; ${path} was not changed`);
     }
   }
   adoptDirectory(fileSystem, path, { clusterId, node });
-  io.out(`${path} is adopted: start node ${node}\n`);
-  return Promise.resolve(EXIT_CODES.done);
+  io.out(`adopted ${path}; you can now start node ${node}\n`);
+  return Promise.resolve(EXIT_CODES.success);
 });
 
-/** The command can adopt a directory without the code of its state machine. */
-function stateFor(fileSystem: DenoFileSystem, path: string): ReplicatedState {
-  const machineName = otherMachineIn(fileSystem, path);
+/** Adopting a directory does not require the code of its custom state machine. */
+function createState(fileSystem: DenoFileSystem, path: string): ReplicatedState {
+  const machineName = findCustomMachineName(fileSystem, path);
   return machineName === undefined ? new Store() : new OpaqueState(machineName);
 }

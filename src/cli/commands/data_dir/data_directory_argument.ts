@@ -1,69 +1,69 @@
 /**
- * The argument of the commands that read a data directory.
+ * Validates the DIR argument of the data directory commands.
  *
  * @module
  */
-import { nameOfDirectory } from "../../../server/recover.ts";
+import { normalizeDirectoryPath } from "../../../server/recover.ts";
 import { FileSystemError, SHORTAGE_REMEDIES } from "../../../storage/file_system.ts";
 import type { Arguments } from "../../arguments.ts";
 import type { Run } from "../../command.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
 
-/** The names of the files in which a node keeps its data. */
 const NODE_FILE = /^(log|snapshot)-\d+\.pack$/;
 
-/** Runs `drafty NAME DIR` with the directory. Errors of the system count as such, and not as bugs. */
-export function onDirectory(
+/**
+ * Wraps `drafty NAME DIR`, translating file system errors so that they are not reported as internal errors.
+ */
+export function directoryCommand(
   name: string,
-  run: (path: string, given: Arguments, io: CliIo) => number | Promise<number>,
+  run: (path: string, args: Arguments, io: CliIo) => number | Promise<number>,
 ): Run {
-  return async (given, io) => {
-    const path = directoryOf(name, given);
+  return async (args, io) => {
+    const path = parseDirectory(name, args);
     try {
-      refuseParent(name, path);
-      return await run(path, given, io);
+      rejectParentDirectory(name, path);
+      return await run(path, args, io);
     } catch (error) {
-      throw error instanceof FileSystemError ? refusalOf(error, path) : error;
+      throw error instanceof FileSystemError ? toCommandError(error, path) : error;
     }
   };
 }
 
-/** Whether the directory belongs to one node. A directory above those of several nodes does not. */
-export function isOfOneNode(path: string): boolean {
-  return namesIn(path).some((name) => NODE_FILE.test(name));
+/** True for a directory such as `data/1`, false for its parent. */
+export function isNodeDirectory(path: string): boolean {
+  return listDirectory(path).some((name) => NODE_FILE.test(name));
 }
 
-function directoryOf(command: string, given: Arguments): string {
-  const [directory, extra] = given.positionals;
+function parseDirectory(command: string, args: Arguments): string {
+  const [directory, extra] = args.positionals;
   if (directory === undefined || directory === "") {
-    throw new UsageError(`${command} needs a node's data directory: drafty ${command} data/1`);
+    throw new UsageError(`${command} requires a node's data directory: drafty ${command} data/1`);
   }
   if (extra !== undefined) {
     throw new UsageError(
-      `${command} takes one directory; "${extra}" is one too many: drafty ${command} data/1`,
+      `unexpected argument "${extra}"; usage: drafty ${command} DIR`,
     );
   }
-  return nameOfDirectory(directory);
+  return normalizeDirectoryPath(directory);
 }
 
-/**
- * Refuses a path such as `data`, the directory above those of the nodes. Otherwise it would be reported as empty, or as
- * full of unknown files.
- */
-function refuseParent(command: string, path: string): void {
-  if (isOfOneNode(path)) return;
-  const nodes = namesIn(path).filter((name) => /^[1-9]\d*$/.test(name) && isOfOneNode(`${path}/${name}`));
+/** A parent directory such as `data` would otherwise be reported as empty or full of unrecognized files. */
+function rejectParentDirectory(command: string, path: string): void {
+  if (isNodeDirectory(path)) return;
+  const nodes = listDirectory(path).filter((name) =>
+    /^[1-9]\d*$/.test(name) && isNodeDirectory(`${path}/${name}`)
+  );
   if (nodes.length === 0) return;
   throw new CommandError(
     "badDirectory",
-    `${path} is not a node's own directory; give one of those in it: ` +
-      `drafty ${command} ${path}/${Math.min(...nodes.map(Number))}`,
+    `${path} is not a node's data directory; specify one of its subdirectories: drafty ` +
+      `${command} ${path}/${Math.min(...nodes.map(Number))}`,
   );
 }
 
-/** The names in a directory. Empty if it cannot be read; the next step then reports why. */
-function namesIn(path: string): string[] {
+/** Empty if the directory is unreadable; the next access reports the error. */
+function listDirectory(path: string): string[] {
   try {
     return [...Deno.readDirSync(path)].map(({ name }) => name);
   } catch {
@@ -71,28 +71,28 @@ function namesIn(path: string): string[] {
   }
 }
 
-function refusalOf(error: FileSystemError, path: string): CommandError {
+function toCommandError(error: FileSystemError, path: string): CommandError {
   switch (error.code) {
     case "denied":
       return new CommandError(
         "badDirectory",
-        `data directory ${path} is not open to you (${error.message}): do this as the user that runs the node`,
+        `cannot access data directory ${path} (${error.message}); run this command as the node's user`,
       );
     case "badPath":
       return new CommandError(
         "badDirectory",
-        `data directory ${path}: ${error.detail}: check the path and the links in it`,
+        `data directory ${path}: ${error.detail}; check the path and its symlinks`,
       );
     case "noSpace":
     case "noDescriptor":
     case "fileTooLarge":
-      return new CommandError("noSpace", `${error.message}: ${SHORTAGE_REMEDIES[error.code]}, and try again`);
+      return new CommandError("noSpace", `${error.message}; ${SHORTAGE_REMEDIES[error.code]}, then retry`);
     case "io":
-      return new CommandError("diskFailed", `${error.message}: check the disk`);
+      return new CommandError("diskFailed", `${error.message}; check the disk`);
     default:
       return new CommandError(
         "directoryInUse",
-        `${error.message}: the files changed meanwhile; try again when the node is down`,
+        `${error.message}: the files changed while being read; retry when the node is stopped`,
       );
   }
 }

@@ -1,11 +1,11 @@
 /**
- * `drafty log DIR` shows the data directory of a node, record by record. It changes nothing and takes no lock.
+ * `drafty log DIR` dumps a data directory record by record. It is read-only and takes no lock.
  *
  * @module
  */
-import { decodeMembership, KEY_VALUE_NAME, type Membership, singlesOf } from "../../../../packraft/mod.ts";
-import { textOfMembership } from "../../../observability/console/mod.ts";
-import { decodeCommand, isSingleWrite, textOfCommand } from "../../../kv/mod.ts";
+import { decodeMembership, KEY_VALUE_NAME, type Membership, splitBatch } from "../../../../packraft/mod.ts";
+import { formatMembership } from "../../../observability/console/mod.ts";
+import { decodeCommand, formatStoreCommand, isSingleWrite } from "../../../kv/mod.ts";
 import { LoggedCommand } from "../../../state_machine/mod.ts";
 import {
   inspectDirectory,
@@ -14,101 +14,102 @@ import {
   type Inspection,
 } from "../../../storage/mod.ts";
 import type { Arguments } from "../../arguments.ts";
-import { onDirectory } from "./data_directory_argument.ts";
+import { directoryCommand } from "./data_directory_argument.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
-import { jsonFrom, jsonOf } from "../../formats/json.ts";
-import { jsonText, lineOf, sizeOf } from "../../formats/render.ts";
-import { showReading } from "./read_progress.ts";
+import { bytesToJson, toJsonValue } from "../../formats/json.ts";
+import { escapeBytes, formatSize, jsonText } from "../../formats/render.ts";
+import { withReadProgress } from "./read_progress.ts";
 
 type RecordContent = Extract<InspectedRecord, { kind: "record" }>["content"];
 type Entry = Extract<RecordContent, { type: "entry" }>["entry"];
 
-/** The entries to show. */
+/** An inclusive range of log indexes. */
 interface Range {
   readonly from: number;
   readonly to: number;
 }
 
-/** How much of a value is shown. More would not help people who read lines. */
+/** Longer keys and values are truncated in text output. */
 const MAX_SHOWN_BYTES = 60;
-/** How many lines are written together. One write for each would take most of the time. */
-const LINES_AT_ONCE = 500;
+/** One write per line would dominate the run time. */
+const LINES_PER_WRITE = 500;
 
-const DOUBTS = {
-  putBack: "was put back, as its leader has found",
-  vouchedFor: "begun by --new-cluster",
+const UNVERIFIED_LABELS = {
+  rolledBack: "restored from a copy (detected by the leader)",
+  forcedBootstrap: "bootstrapped with --new-cluster",
 } as const;
 
-export const runLog = onDirectory("log", (path, given, io) => {
-  const range = rangeOf(given);
-  const inspection = showReading(io, (files) => inspectDirectory(files, path));
-  const lines = given.flags.has("json") ? jsonLines(inspection, range) : textLines(inspection, range);
-  let waiting: string[] = [];
+export const runLog = directoryCommand("log", (path, args, io) => {
+  const range = parseRange(args);
+  const inspection = withReadProgress(io, (files) => inspectDirectory(files, path));
+  const lines = args.flags.has("json") ? jsonLines(inspection, range) : textLines(inspection, range);
+  let buffered: string[] = [];
   for (const line of lines) {
-    waiting.push(line);
-    if (waiting.length < LINES_AT_ONCE) continue;
-    io.out(waiting.join("\n") + "\n");
-    waiting = [];
+    buffered.push(line);
+    if (buffered.length < LINES_PER_WRITE) continue;
+    io.out(buffered.join("\n") + "\n");
+    buffered = [];
   }
-  if (waiting.length > 0) io.out(waiting.join("\n") + "\n");
-  return Promise.resolve(inspection.damage.length > 0 ? EXIT_CODES.corruption : EXIT_CODES.done);
+  if (buffered.length > 0) io.out(buffered.join("\n") + "\n");
+  return Promise.resolve(inspection.damage.length > 0 ? EXIT_CODES.corruption : EXIT_CODES.success);
 });
 
-function rangeOf(given: Arguments): Range {
-  const index = (name: string, otherwise: number) => {
-    const text = given.values.get(name);
-    if (text === undefined) return otherwise;
+function parseRange(args: Arguments): Range {
+  const index = (name: string, fallback: number) => {
+    const text = args.values.get(name);
+    if (text === undefined) return fallback;
     if (!/^[1-9]\d{0,15}$/.test(text)) {
-      throw new UsageError(`--${name} ${text} is not the index of an entry; give a whole number from 1`);
+      throw new UsageError(`invalid --${name} ${text}: expected a log index (1 or higher)`);
     }
     return Number(text);
   };
   const range = { from: index("from", 1), to: index("to", Infinity) };
   if (range.from > range.to) {
-    throw new UsageError(`--from ${range.from} is after --to ${range.to}; give a range that is not empty`);
+    throw new UsageError(`--from ${range.from} must not be greater than --to ${range.to}`);
   }
   return range;
 }
 
-// ---------------------------------------------------------------------------------------- for people
+// Text output
 
 function* textLines(inspection: Inspection, range: Range): Generator<string> {
-  const { owner, hardState, snapshots, segments, tear, damage, lastIndex } = inspection;
-  const whose = owner === undefined
-    ? "nobody's, as far as can be read"
+  const { owner, hardState, snapshots, segments, tornTail, damage, lastIndex } = inspection;
+  const identity = owner === undefined
+    ? "unknown owner"
     : `node ${owner.node} of cluster "${owner.clusterId}"`;
-  yield `${inspection.path}: ${whose}; ${termAndVote(hardState)}, entries up to ${lastIndex}`;
+  yield `${inspection.path}: ${identity}; ${termAndVote(hardState)}, last index ${lastIndex}`;
   for (const { path, index, bytes, use } of snapshots) {
-    yield `${nameOf(path)}: a snapshot up to entry ${index}, ${sizeOf(bytes)}${noteOfUse(use)}`;
+    yield `${basename(path)}: snapshot at index ${index}, ${formatSize(bytes)}${formatUse(use)}`;
   }
   for (const segment of segments) {
-    yield* textOfSegment(segment, inspection.records(segment), range, machineOf(inspection));
+    yield* formatSegment(segment, inspection.records(segment), range, getMachineName(inspection));
   }
-  for (const path of inspection.superfluous) {
-    yield `${nameOf(path)}: nothing depends on it; a start removes it`;
+  for (const path of inspection.obsolete) {
+    yield `${basename(path)}: obsolete; will be removed at startup`;
   }
-  if (tear !== undefined) {
+  if (tornTail !== undefined) {
     yield `${
-      nameOf(tear.path)
-    }: ends in a torn tail of ${tear.bytes} B at byte ${tear.offset}, which a start cuts: ${tear.problem}`;
+      basename(tornTail.path)
+    }: torn tail of ${tornTail.bytes} B at offset ${tornTail.offset}, will be ` +
+      `truncated at startup: ${tornTail.problem}`;
   }
   for (const { path, offset, index, problem } of damage) {
-    yield `${nameOf(path)}: DAMAGED at byte ${offset}, from entry ${index} on: ${problem}`;
+    yield `${basename(path)}: DAMAGED at offset ${offset}, starting at index ${index}: ${problem}`;
   }
 }
 
-function* textOfSegment(
+function* formatSegment(
   segment: InspectedSegment,
   records: Iterable<InspectedRecord>,
   range: Range,
   machine: string,
 ): Generator<string> {
   const { path, sequence, firstIndex, bytes, use, problem } = segment;
-  const from = firstIndex === undefined ? problem ?? "unreadable" : `from entry ${firstIndex} on`;
-  yield `${nameOf(path)}: segment ${sequence}, ${from}, ${sizeOf(bytes)}${noteOfUse(use)}`;
-  for (const record of singlesIn(records)) {
+  const from = firstIndex === undefined ? problem ?? "unreadable" : `first index ${firstIndex}`;
+  yield `${basename(path)}: segment ${sequence}, ${from}, ${formatSize(bytes)}${formatUse(use)}`;
+  for (const record of expandBatches(records)) {
     if (isShown(record, range)) {
-      yield `  ${String(record.offset).padStart(10)}  ${textOfRecord(record, machine)}`;
+      yield `  ${String(record.offset).padStart(10)}  ${formatRecord(record, machine)}`;
     }
   }
 }
@@ -117,73 +118,73 @@ function termAndVote({ currentTerm, votedFor }: Inspection["hardState"]): string
   return `term ${currentTerm}, ${votedFor === 0 ? "no vote" : `vote for node ${votedFor}`}`;
 }
 
-function textOfRecord(record: InspectedRecord, machine: string): string {
+function formatRecord(record: InspectedRecord, machine: string): string {
   if (record.kind !== "record") return `${record.kind.toUpperCase()} ${record.bytes} B: ${record.problem}`;
   const { content } = record;
   switch (content.type) {
     case "hardState": {
-      const { life, doubt } = content.hardState;
-      const since = life === undefined ? "" : `, in the life that began with entry ${life}`;
-      const doubted = doubt === undefined ? "" : `, ${DOUBTS[doubt.kind]}`;
-      return `${termAndVote(content.hardState)}${since}${doubted}`;
+      const { incarnation, suspicion } = content.hardState;
+      const since = incarnation === undefined ? "" : `, incarnation ${incarnation}`;
+      const note = suspicion === undefined ? "" : `, ${UNVERIFIED_LABELS[suspicion.kind]}`;
+      return `${termAndVote(content.hardState)}${since}${note}`;
     }
     case "mark":
       return `written at ${
         new Date(content.mark.writtenMs).toISOString()
-      }; committed up to entry ${content.mark.commitIndex}`;
+      }; commit index ${content.mark.commitIndex}`;
     case "sealed":
-      return `stopped in good order after entry ${content.lastIndex}`;
+      return `clean shutdown at index ${content.lastIndex}`;
     case "entry":
       return `entry ${content.entry.index} of term ${content.entry.term}: ${
-        textOfEntry(content.entry, machine)
+        formatEntry(content.entry, machine)
       }`;
   }
 }
 
-function textOfEntry(entry: Entry, machine: string): string {
+function formatEntry(entry: Entry, machine: string): string {
   if (entry.kind === "noop") return "no-op";
   if (entry.kind === "configuration") {
-    const membership = membershipOf(entry);
-    return membership === undefined ? unreadable(entry) : textOfMembership(membership);
+    const membership = tryDecodeMembership(entry);
+    return membership === undefined ? unreadable(entry) : formatMembership(membership);
   }
-  const write = writeOf(entry, machine);
+  const write = decodeWrite(entry, machine);
   if (write === undefined) return unreadable(entry);
-  const what = {
-    put: () => `put ${cut(write.key)} = ${cut(write.value)}`,
-    delete: () => `delete ${cut(write.key)}`,
-    command: () => `command ${cut(write.value)}`,
+  const details = {
+    put: () => `put ${truncate(write.key)} = ${truncate(write.value)}`,
+    delete: () => `delete ${truncate(write.key)}`,
+    command: () => `command ${truncate(write.value)}`,
   }[write.kind]();
-  return `${what} (write ${write.sequence} of ${write.clientId.toHex()})`;
+  return `${details} (client ${write.clientId.toHex()}, sequence ${write.sequence})`;
 }
 
 function unreadable({ data }: Entry): string {
-  return `${data.length} B that this version cannot read`;
+  return `${data.length} B that this version cannot decode`;
 }
 
-function cut(bytes: Uint8Array): string {
-  const text = lineOf(bytes.subarray(0, MAX_SHOWN_BYTES));
+function truncate(bytes: Uint8Array): string {
+  const text = escapeBytes(bytes.subarray(0, MAX_SHOWN_BYTES));
   return bytes.length > MAX_SHOWN_BYTES ? `${text}… (${bytes.length} B)` : text;
 }
 
-function noteOfUse(use: InspectedSegment["use"]): string {
+function formatUse(use: InspectedSegment["use"]): string {
   return {
     used: "",
-    notNeeded: " (not needed any more)",
-    spare: " (keep it: the newest snapshot cannot be used)",
-    damaged: " (cannot be relied on)",
+    notNeeded: " (obsolete)",
+    spare: " (keep: the newest snapshot is unusable)",
+    damaged: " (unreliable)",
   }[use];
 }
 
-// -------------------------------------------------------------------------------------- for programs
+// JSON output
 
 function* jsonLines(inspection: Inspection, range: Range): Generator<string> {
-  for (const value of valuesOf(inspection, range)) yield jsonText(jsonFrom(value));
+  for (const value of jsonRecords(inspection, range)) yield jsonText(toJsonValue(value));
 }
 
-function* valuesOf(inspection: Inspection, range: Range): Generator<unknown> {
-  const { path, owner, recall, lastIndex, hardState, snapshots, segments } = inspection;
-  const whose = { cluster: owner?.clusterId ?? null, node: owner?.node ?? null };
-  yield { kind: "directory", path, ...whose, recall, lastIndex, ...hardState };
+function* jsonRecords(inspection: Inspection, range: Range): Generator<unknown> {
+  const { path, owner, diskState, lastIndex, hardState, snapshots, segments } = inspection;
+  const identity = { cluster: owner?.clusterId ?? null, node: owner?.node ?? null };
+  yield { kind: "directory", path, ...identity, diskState, lastIndex, ...hardState };
   for (const { info, ...snapshot } of snapshots) {
     yield {
       kind: "snapshot",
@@ -193,31 +194,31 @@ function* valuesOf(inspection: Inspection, range: Range): Generator<unknown> {
   }
   for (const segment of segments) {
     yield { kind: "segment", ...segment };
-    for (const record of singlesIn(inspection.records(segment))) {
-      if (isShown(record, range)) yield jsonOfRecord(record, machineOf(inspection));
+    for (const record of expandBatches(inspection.records(segment))) {
+      if (isShown(record, range)) yield recordToJson(record, getMachineName(inspection));
     }
   }
-  for (const file of inspection.superfluous) yield { kind: "superfluous", path: file };
-  if (inspection.tear !== undefined) yield { kind: "tear", ...inspection.tear };
-  for (const one of inspection.damage) yield { kind: "damage", ...one };
+  for (const file of inspection.obsolete) yield { kind: "obsolete", path: file };
+  if (inspection.tornTail !== undefined) yield { kind: "tornTail", ...inspection.tornTail };
+  for (const item of inspection.damage) yield { kind: "damage", ...item };
 }
 
-function jsonOfRecord(record: InspectedRecord, machine: string): unknown {
+function recordToJson(record: InspectedRecord, machine: string): unknown {
   if (record.kind !== "record") return record;
   const { offset, bytes, content } = record;
-  const place = { offset, bytes };
-  if (content.type === "hardState") return { kind: "hardState", ...place, ...content.hardState };
-  if (content.type === "mark") return { kind: "mark", ...place, ...content.mark };
+  const position = { offset, bytes };
+  if (content.type === "hardState") return { kind: "hardState", ...position, ...content.hardState };
+  if (content.type === "mark") return { kind: "mark", ...position, ...content.mark };
   if (content.type === "sealed") {
-    return { kind: "sealed", ...place, lastIndex: content.lastIndex, ...content.mark };
+    return { kind: "sealed", ...position, lastIndex: content.lastIndex, ...content.mark };
   }
   const { index, term } = content.entry;
-  return { kind: "entry", ...place, index, term, ...jsonOfEntry(content.entry, machine) };
+  return { kind: "entry", ...position, index, term, ...logEntryToJson(content.entry, machine) };
 }
 
-function jsonOfEntry(entry: Entry, machine: string): Readonly<Record<string, unknown>> {
+function logEntryToJson(entry: Entry, machine: string): Readonly<Record<string, unknown>> {
   if (entry.kind === "noop") return { entry: "noop" };
-  const membership = entry.kind === "configuration" ? membershipOf(entry) : undefined;
+  const membership = entry.kind === "configuration" ? tryDecodeMembership(entry) : undefined;
   if (membership !== undefined) {
     const { members, levels = [] } = membership;
     return {
@@ -232,73 +233,72 @@ function jsonOfEntry(entry: Entry, machine: string): Readonly<Record<string, unk
       levels,
     };
   }
-  const write = writeOf(entry, machine);
+  const write = decodeWrite(entry, machine);
   if (write === undefined) return { entry: "unknown", data: { hex: entry.data.toHex() } };
-  const { kind, key, value, clientId, sequence, answeredUpTo, principal } = write;
-  const what = {
-    put: () => ({ key: jsonOf(key), value: jsonOf(value) }),
-    delete: () => ({ key: jsonOf(key) }),
-    command: () => ({ command: jsonOf(value) }),
+  const { kind, key, value, clientId, sequence, acknowledgedUpTo, principal } = write;
+  const details = {
+    put: () => ({ key: bytesToJson(key), value: bytesToJson(value) }),
+    delete: () => ({ key: bytesToJson(key) }),
+    command: () => ({ command: bytesToJson(value) }),
   }[kind]();
   return {
     entry: kind,
-    ...what,
+    ...details,
     client: clientId.toHex(),
     sequence,
-    answeredUpTo,
+    acknowledgedUpTo,
     ...(principal && { identity: principal.name }),
   };
 }
 
-// ---------------------------------------------------------------------------------------------- both
+// Shared helpers
 
-/** A batch is one record, and shown as the entries that it stands for. */
-function* singlesIn(records: Iterable<InspectedRecord>): Generator<InspectedRecord> {
+/** Expands each batch record into its individual entries. */
+function* expandBatches(records: Iterable<InspectedRecord>): Generator<InspectedRecord> {
   for (const record of records) {
     if (record.kind !== "record" || record.content.type !== "entry") yield record;
-    else {for (const entry of singlesOf(record.content.entry)) {
+    else {for (const entry of splitBatch(record.content.entry)) {
         yield { ...record, content: { type: "entry", entry } };
       }}
   }
 }
 
-/** Whether to show a record. Only entries outside of the range are left out. */
+/** The range filters only entries; other records are always shown. */
 function isShown(record: InspectedRecord, { from, to }: Range): boolean {
   if (record.kind !== "record" || record.content.type !== "entry") return true;
   const { index } = record.content.entry;
   return index >= from && index <= to;
 }
 
-function membershipOf({ data }: Entry): Membership | undefined {
-  return asFarAsReadable(() => decodeMembership(data));
+function tryDecodeMembership({ data }: Entry): Membership | undefined {
+  return tryDecode(() => decodeMembership(data));
 }
 
-/** The name of the state machine whose commands these are. */
-function machineOf({ owner }: Inspection): string {
+function getMachineName({ owner }: Inspection): string {
   return owner?.machineName ?? "";
 }
 
 type Write = Omit<ReturnType<typeof decodeCommand>, "kind"> & { readonly kind: "put" | "delete" | "command" };
 
 /**
- * The write in an entry. A command that is neither a put nor a delete has no key, and the whole command is its value:
- * in words, if it belongs to the store.
+ * For commands other than put and delete, `key` is empty and `value` holds the whole command: formatted as
+ * text for the key-value store, raw for a custom state machine.
  */
-function writeOf(entry: Entry, machine: string): Write | undefined {
+function decodeWrite(entry: Entry, machine: string): Write | undefined {
   if (entry.kind !== "command") return undefined;
-  return asFarAsReadable(() => {
-    const { clientId, sequence, answeredUpTo, principal, command } = new LoggedCommand(entry);
-    const isOfStore = machine === KEY_VALUE_NAME;
-    if (isOfStore && isSingleWrite(command)) return decodeCommand(entry.data);
-    const text = isOfStore ? textOfCommand(command, cut) : undefined;
-    if (isOfStore && text === undefined) return undefined;
+  return tryDecode(() => {
+    const { clientId, sequence, acknowledgedUpTo, principal, command } = new LoggedCommand(entry);
+    const isKeyValue = machine === KEY_VALUE_NAME;
+    if (isKeyValue && isSingleWrite(command)) return decodeCommand(entry.data);
+    const text = isKeyValue ? formatStoreCommand(command, truncate) : undefined;
+    if (isKeyValue && text === undefined) return undefined;
     const value = text === undefined ? command : new TextEncoder().encode(text);
-    return { kind: "command", clientId, sequence, answeredUpTo, principal, key: new Uint8Array(), value };
+    return { kind: "command", clientId, sequence, acknowledgedUpTo, principal, key: new Uint8Array(), value };
   });
 }
 
-/** Undefined if this version cannot read the entry. Then only its bytes can be shown. */
-function asFarAsReadable<T>(read: () => T): T | undefined {
+/** Returns undefined if this version cannot decode the entry. */
+function tryDecode<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch {
@@ -306,6 +306,6 @@ function asFarAsReadable<T>(read: () => T): T | undefined {
   }
 }
 
-function nameOf(path: string): string {
+function basename(path: string): string {
   return path.slice(path.lastIndexOf("/") + 1);
 }

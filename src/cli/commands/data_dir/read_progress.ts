@@ -1,27 +1,26 @@
 /**
- * Shows a person how much of a data directory has been read. A gigabyte takes some seconds, in which nothing else could
- * be seen.
+ * Shows progress while a data directory is read, which takes several seconds per gigabyte.
  *
  * @module
  */
 import { DenoFileSystem } from "../../../platform/deno/mod.ts";
 import type { ReadFile } from "../../../storage/file_system.ts";
 import { Progress, type ProgressIo } from "../../terminal/progress.ts";
-import { sizeOf } from "../../formats/render.ts";
+import { formatSize } from "../../formats/render.ts";
 
 /** Calls `read` with a file system that reports progress until `read` returns. */
-export function showReading<Result>(
+export function withReadProgress<Result>(
   io: ProgressIo,
   read: (files: DenoFileSystem) => Result,
   delayMs?: number,
 ): Result {
-  if (!io.isColourful) return read(new DenoFileSystem());
+  if (!io.useColour) return read(new DenoFileSystem());
   using progress = new Progress(io, { delayMs });
   let totalBytes = 0;
   return read(
     new CountingFileSystem((bytes) => {
       totalBytes += bytes;
-      progress.update(totalBytes, `read ${sizeOf(totalBytes)}`);
+      progress.update(totalBytes, `read ${formatSize(totalBytes)}`);
     }),
   );
 }

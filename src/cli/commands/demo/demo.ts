@@ -1,8 +1,8 @@
 /**
- * `drafty demo` starts a cluster of real processes, and shows that it loses its leader but no data.
+ * `drafty demo` starts a cluster of real processes, kills the leader and verifies that no data is lost.
  *
- * Each step announces what it does, and then shows the result and the time. If a result is wrong, the demo ends with
- * exit code 1. In every case it removes the processes and the folder at the end.
+ * Each step prints its result and timing; an unexpected result exits with code 1. The processes and the
+ * temporary directory are always cleaned up.
  *
  * @module
  */
@@ -10,12 +10,11 @@ import { RpcClient } from "../../../client/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
-import { inLocalCluster, type LocalCluster } from "./local_cluster.ts";
-import { typedCommand } from "../../self.ts";
-import { type NodeStatus, statusOf } from "../../../diagnostics/mod.ts";
+import { type LocalCluster, withLocalCluster } from "./local_cluster.ts";
+import { displayCommand } from "../../self.ts";
+import { fetchNodeStatus, type NodeStatus } from "../../../diagnostics/mod.ts";
 import { statusTable } from "../cluster/status_command.ts";
 
-/** A step had a wrong result. */
 export class DemoFailure extends CommandError {
   override readonly name = "DemoFailure";
 
@@ -25,51 +24,51 @@ export class DemoFailure extends CommandError {
 }
 
 const NODE_COUNT = 3;
-/** The limit for steps that should take a fraction of a second. */
-const PATIENCE_MS = 10_000;
+/** Steps normally take a fraction of a second. */
+const STEP_TIMEOUT_MS = 10_000;
 const POLL_MS = 10;
-const WRITES_BEFORE = 200;
-const WRITES_WITHOUT = 100;
+const INITIAL_WRITES = 200;
+const WRITES_WHILE_DOWN = 100;
 
-export async function runDemo(given: Arguments, io: CliIo): Promise<number> {
-  const [extra] = given.positionals;
-  if (extra !== undefined) throw new UsageError(`unexpected "${extra}"; demo takes no arguments`);
-  if (given.flags.has("classroom")) {
+export async function runDemo(args: Arguments, io: CliIo): Promise<number> {
+  const [extra] = args.positionals;
+  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; demo takes no arguments`);
+  if (args.flags.has("classroom")) {
     return await (await import("./classroom_demo.ts")).runClassroomDemo(io);
   }
-  return await inLocalCluster(
+  return await withLocalCluster(
     "drafty-demo-",
     NODE_COUNT,
-    (cluster, folder) => new Demo(cluster, folder, io).tell(),
+    (cluster, directory) => new Demo(cluster, directory, io).run(),
   );
 }
 
 class Demo {
   readonly #cluster: LocalCluster;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #io: CliIo;
   readonly #startMs = performance.now();
-  /** The acknowledged writes. All of them must exist at the end. */
+  /** Every acknowledged write must survive the failover. */
   readonly #acknowledged = new Map<string, string>();
 
-  constructor(cluster: LocalCluster, folder: string, io: CliIo) {
+  constructor(cluster: LocalCluster, directory: string, io: CliIo) {
     this.#cluster = cluster;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#io = io;
   }
 
-  async tell(): Promise<number> {
-    using client = new RpcClient({ servers: this.#cluster.servers, timeoutMs: PATIENCE_MS });
+  async run(): Promise<number> {
+    using client = new RpcClient({ servers: this.#cluster.servers, timeoutMs: STEP_TIMEOUT_MS });
     try {
       const first = await this.#election();
       await this.#writesAndReads(client);
-      await this.#loseLeader(client, first);
-      await this.#comeBack(client, first.node);
+      await this.#killLeader(client, first);
+      await this.#restartNode(client, first.node);
       await this.#openKv();
       await this.#stop();
       const seconds = ((performance.now() - this.#startMs) / 1_000).toFixed(1);
-      this.#say(`\n${this.#bold("All of it held.")} ${seconds} s, and the folder is removed again.`);
-      this.#adviseNext();
+      this.#print(`\n${this.#bold("All checks passed")} in ${seconds} s. Removing the temporary directory.`);
+      this.#printNextSteps();
       return 0;
     } catch (error) {
       this.#showLogs();
@@ -77,81 +76,86 @@ class Demo {
     }
   }
 
-  /** Shows commands that people can copy. */
-  #adviseNext(): void {
-    const drafty = typedCommand();
-    this.#chapter("The same by hand, each line in a terminal of its own");
+  #printNextSteps(): void {
+    const drafty = displayCommand();
+    this.#printHeading("To try it yourself, run each line in a separate terminal");
     for (const args of ["serve --node 1", "serve --node 2", "serve --node 3", "status"]) {
-      this.#say(`${drafty} ${args}`);
+      this.#print(`${drafty} ${args}`);
     }
-    this.#chapter("All commands");
-    this.#say(`${drafty} help`);
+    this.#printHeading("All commands");
+    this.#print(`${drafty} help`);
   }
 
   async #election(): Promise<Leader> {
-    this.#chapter(`Three nodes start, each a process of its own, with their data in ${this.#folder}`);
+    this.#printHeading(`Starting three node processes with data in ${this.#directory}`);
     for (const { address, server } of this.#cluster.nodes) {
       this.#cluster.start(address.id);
-      this.#say(`node ${address.id} serves clients on ${server.host}:${server.port}`);
+      this.#print(`node ${address.id} serves clients on ${server.host}:${server.port}`);
     }
     const { result: leader, ms } = await timed(() => this.#waitForLeader());
-    this.#say(`${inMs(ms)} later node ${leader.node} leads term ${leader.term}: a majority voted for it`);
+    this.#print(`node ${leader.node} was elected leader for term ${leader.term} after ${formatMs(ms)}`);
     return leader;
   }
 
   async #writesAndReads(client: RpcClient): Promise<void> {
-    this.#chapter("Writes go through the leader, and count once a majority has them on disk");
+    this.#printHeading("Writes go through the leader and commit once a majority has them on disk");
     await this.#put(client, "colour", "green");
     const value = await client.get("colour");
     const text = value === undefined ? "nothing" : new TextDecoder().decode(value);
-    if (text !== "green") throw new DemoFailure(`get colour: ${text}, where green was put`);
-    this.#say("put colour green → OK");
-    this.#say(`get colour → ${text}`);
-    const times = await this.#putMany(client, "before", WRITES_BEFORE);
-    this.#say(`${WRITES_BEFORE} more, one after the other: ${inMs(median(times))} each (median)`);
+    if (text !== "green") throw new DemoFailure(`get colour: expected green, got ${text}`);
+    this.#print("put colour green → OK");
+    this.#print(`get colour → ${text}`);
+    const times = await this.#putMany(client, "before", INITIAL_WRITES);
+    this.#print(`${INITIAL_WRITES} more sequential writes: median latency ${formatMs(median(times))}`);
   }
 
-  async #loseLeader(client: RpcClient, leader: Leader): Promise<void> {
-    this.#chapter(`kill -9: node ${leader.node}, the leader, is gone without a word`);
-    await this.#cluster.end(leader.node, "SIGKILL");
+  async #killLeader(client: RpcClient, leader: Leader): Promise<void> {
+    this.#printHeading(`Killing the leader, node ${leader.node}, with kill -9`);
+    await this.#cluster.kill(leader.node, "SIGKILL");
     const { ms } = await timed(() => this.#put(client, "after", "the leader was killed"));
     const next = await this.#waitForLeader();
     if (next.node === leader.node || next.term <= leader.term) {
-      throw new DemoFailure(`node ${next.node} leads term ${next.term} after node ${leader.node} was killed`);
+      throw new DemoFailure(
+        `no failover after killing node ${leader.node}: node ${next.node} is leader for term ${next.term}`,
+      );
     }
-    this.#say(`the next write is acknowledged ${inMs(ms)} later: node ${next.node} leads term ${next.term}`);
+    this.#print(
+      `next write acknowledged after ${formatMs(ms)}; node ${next.node} is leader for term ${next.term}`,
+    );
     await this.#checkAll(client);
-    await this.#putMany(client, "without", WRITES_WITHOUT);
-    this.#say(`${WRITES_WITHOUT} more writes, which node ${leader.node} knows nothing of`);
+    await this.#putMany(client, "without", WRITES_WHILE_DOWN);
+    this.#print(`${WRITES_WHILE_DOWN} more writes while node ${leader.node} is down`);
   }
 
-  async #comeBack(client: RpcClient, node: number): Promise<void> {
-    this.#chapter(`Node ${node} comes back with what it had on disk, and catches up`);
+  async #restartNode(client: RpcClient, node: number): Promise<void> {
+    this.#printHeading(`Restarting node ${node} from its data directory`);
     this.#cluster.start(node);
-    const { ms } = await timed(() => this.#waitUntil(`node ${node} has caught up`, () => this.#areEqual()));
-    this.#say(`caught up after ${inMs(ms)}, the start of the process included`);
+    const { ms } = await timed(() => this.#waitUntil(`node ${node} to catch up`, () => this.#allCaughtUp()));
+    this.#print(`caught up after ${formatMs(ms)}, including process startup`);
     this.#io.out(indented(statusTable(await this.#statuses(), this.#screen)));
     await this.#checkAll(client);
   }
 
   async #openKv(): Promise<void> {
-    // A compiled drafty contains no Deno that could run another program.
+    // A compiled executable cannot run other scripts.
     if (Deno.build.standalone) return;
-    this.#chapter("For programs that use Deno KV, each node is a database");
+    this.#printHeading("Deno KV programs can connect to any node");
     const node = this.#cluster.nodes.at(-1);
     const program = [
       `const kv = await Deno.openKv("${node?.kvUrl}");`,
       `await kv.set(["colours", 1], { name: "green" });`,
       `console.log((await kv.get(["colours", 1])).value);`,
     ];
-    for (const line of program) this.#say(line);
-    const printed = await this.#printedBy(program.join("\n"));
-    if (printed !== '{ name: "green" }') throw new DemoFailure(`it printed: ${printed}`);
-    this.#say(`→ ${printed}`);
+    for (const line of program) this.#print(line);
+    const printed = await this.#runScript(program.join("\n"));
+    if (printed !== '{ name: "green" }') {
+      throw new DemoFailure(`unexpected output from the Deno KV program: ${printed}`);
+    }
+    this.#print(`→ ${printed}`);
   }
 
-  /** The output of a program that this Deno runs. */
-  async #printedBy(program: string): Promise<string> {
+  /** Resolves to the script's stdout followed by its stderr. */
+  async #runScript(program: string): Promise<string> {
     const child = new Deno.Command(Deno.execPath(), {
       args: ["run", "--quiet", "--no-config", "--unstable-kv", "--allow-net", "--allow-env", "--ext=ts", "-"],
       env: { DENO_KV_ACCESS_TOKEN: "any", NO_COLOR: "1" },
@@ -168,22 +172,20 @@ class Demo {
   }
 
   async #stop(): Promise<void> {
-    this.#chapter("SIGTERM: all three end cleanly");
+    this.#printHeading("Shutting down all three nodes with SIGTERM");
     for (const { address: { id } } of this.#cluster.nodes) {
-      const code = await this.#cluster.end(id, "SIGTERM");
-      if (code !== 0) throw new DemoFailure(`node ${id} ended with exit code ${code}, not 0`);
+      const code = await this.#cluster.kill(id, "SIGTERM");
+      if (code !== 0) throw new DemoFailure(`node ${id} exited with code ${code}, expected 0`);
     }
-    this.#say("exit codes 0, 0, 0");
+    this.#print("exit codes 0, 0, 0");
   }
-
-  // ------------------------------------------------------------------------------------- the steps
 
   async #put(client: RpcClient, key: string, value: string): Promise<void> {
     await client.put(key, value);
     this.#acknowledged.set(key, value);
   }
 
-  /** Writes pairs. Resolves to the time of each write. */
+  /** Resolves to the latency of each write, in milliseconds. */
   async #putMany(client: RpcClient, prefix: string, count: number): Promise<number[]> {
     const times: number[] = [];
     for (let i = 1; i <= count; i++) {
@@ -196,35 +198,35 @@ class Demo {
   async #checkAll(client: RpcClient): Promise<void> {
     const decoder = new TextDecoder();
     const found = new Map(
-      (await client.call({ type: "DataRequest", mode: "leader" }, "DataResponse")).flatMap(({ pairs }) =>
-        pairs
+      (await client.call({ type: "DataRequest", mode: "leader" }, "DataResponse")).flatMap(({ entries }) =>
+        entries
       ).map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]),
     );
     for (const [key, value] of this.#acknowledged) {
       if (found.get(key) !== value) {
-        throw new DemoFailure(`${key} was acknowledged as "${value}", and is ${found.get(key) ?? "missing"}`);
+        throw new DemoFailure(`${key} was acknowledged as "${value}" but is ${found.get(key) ?? "missing"}`);
       }
     }
     if (found.size !== this.#acknowledged.size) {
-      throw new DemoFailure(`${found.size} pairs are there, ${this.#acknowledged.size} were written`);
+      throw new DemoFailure(`found ${found.size} keys, expected ${this.#acknowledged.size}`);
     }
-    this.#say(`all ${found.size} acknowledged writes are there`);
+    this.#print(`verified all ${found.size} acknowledged writes`);
   }
 
   async #waitForLeader(): Promise<Leader> {
     let leader: Leader | undefined;
-    await this.#waitUntil("a node leads", async () => {
+    await this.#waitUntil("a leader", async () => {
       const statuses = await this.#statuses();
       const leading = statuses.filter(({ role }) => role === "leader").toSorted(byTerm).at(-1);
       if (leading?.node != null && leading.term !== null) leader = { node: leading.node, term: leading.term };
       return leader !== undefined;
     });
-    if (leader === undefined) throw new DemoFailure("no node leads");
+    if (leader === undefined) throw new DemoFailure("no leader was elected");
     return leader;
   }
 
-  /** Whether all nodes have applied the same entries, and all that are committed. */
-  async #areEqual(): Promise<boolean> {
+  /** Whether every node has applied all committed entries. */
+  async #allCaughtUp(): Promise<boolean> {
     const statuses = await this.#statuses();
     const committed = Math.max(...statuses.map(({ commitIndex }) => commitIndex ?? 0));
     return statuses.every(({ lastApplied }) => lastApplied === committed);
@@ -232,41 +234,43 @@ class Demo {
 
   #statuses(): Promise<NodeStatus[]> {
     return Promise.all(
-      this.#cluster.nodes.map(({ address, server }) => statusOf({ node: address.id, address: server })),
+      this.#cluster.nodes.map(({ address, server }) =>
+        fetchNodeStatus({ node: address.id, address: server })
+      ),
     );
   }
 
-  async #waitUntil(what: string, isSo: () => Promise<boolean>): Promise<void> {
-    const deadlineMs = performance.now() + PATIENCE_MS;
-    while (!await isSo()) {
-      if (performance.now() > deadlineMs) throw new DemoFailure(`not so after ${inMs(PATIENCE_MS)}: ${what}`);
+  async #waitUntil(what: string, condition: () => Promise<boolean>): Promise<void> {
+    const deadlineMs = performance.now() + STEP_TIMEOUT_MS;
+    while (!await condition()) {
+      if (performance.now() > deadlineMs) {
+        throw new DemoFailure(`timed out after ${formatMs(STEP_TIMEOUT_MS)} waiting for ${what}`);
+      }
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
   }
 
-  // ----------------------------------------------------------------------------------- the telling
-
-  #chapter(title: string): void {
+  #printHeading(title: string): void {
     this.#io.out(`\n${this.#bold(title)}\n`);
   }
 
-  #say(sentence: string): void {
-    this.#io.out(sentence.startsWith("\n") ? `${sentence}\n` : `  ${sentence}\n`);
+  #print(line: string): void {
+    this.#io.out(line.startsWith("\n") ? `${line}\n` : `  ${line}\n`);
   }
 
-  /** Everything is indented. */
-  get #screen(): Pick<CliIo, "columns" | "isColourful"> {
-    const { columns, isColourful } = this.#io;
-    return { columns: columns === undefined ? undefined : columns - 2, isColourful };
+  /** Allows for the two-column indent. */
+  get #screen(): Pick<CliIo, "columns" | "useColour"> {
+    const { columns, useColour } = this.#io;
+    return { columns: columns === undefined ? undefined : columns - 2, useColour };
   }
 
   #bold(text: string): string {
-    return this.#io.isColourful ? `\x1b[1m${text}\x1b[0m` : text;
+    return this.#io.useColour ? `\x1b[1m${text}\x1b[0m` : text;
   }
 
   #showLogs(): void {
     for (const { address, log } of this.#cluster.nodes) {
-      this.#io.err(`\nthe last lines of node ${address.id}:\n${log.map((line) => `  ${line}\n`).join("")}`);
+      this.#io.err(`\nlast log lines of node ${address.id}:\n${log.map((line) => `  ${line}\n`).join("")}`);
     }
   }
 }
@@ -289,7 +293,7 @@ function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0;
 }
 
-function inMs(ms: number): string {
+function formatMs(ms: number): string {
   return ms < 10 ? `${ms.toFixed(1)} ms` : `${Math.round(ms)} ms`;
 }
 

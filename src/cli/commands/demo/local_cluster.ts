@@ -1,27 +1,26 @@
 /**
- * Starts real nodes on this machine. Each is a process with free ports, and keeps its data in a given folder.
+ * Runs a cluster of node processes on free local ports, for demos and benchmarks.
  *
  * @module
  */
 import type { ServerAddress } from "../../../client/mod.ts";
 import { type ClusterConfig, type NodeAddress, parseClusterConfig } from "../../../config/mod.ts";
 import { formatLogRecord, freePorts, type LogRecord, parseLogLine } from "../../../platform/deno/mod.ts";
-import { linesOf } from "../../terminal/lines.ts";
+import { readLines } from "../../terminal/lines.ts";
 import { type CommandLine, selfCommand } from "../../self.ts";
 
 const HOST = "127.0.0.1";
-/** How many lines of a node's log are kept, to show them if something fails. */
+/** Log lines retained per node for failure reports. */
 const KEPT_LOG_LINES = 20;
 const EXIT_INTERRUPTED = 130;
 
-/** A node that may or may not run. */
 export interface LocalNode {
   readonly address: NodeAddress;
-  /** The address for clients, and the one for clients of Deno KV. */
+  /** The client address. */
   readonly server: ServerAddress;
   readonly kvUrl: string;
   readonly isRunning: boolean;
-  /** The id of its process; undefined if none runs. */
+  /** Undefined while the node is stopped. */
   readonly pid: number | undefined;
   /** The last lines of the node's log. */
   readonly log: readonly string[];
@@ -30,7 +29,7 @@ export interface LocalNode {
 export interface LocalClusterOptions {
   /** The preset in `cluster.toml`. */
   readonly preset?: string;
-  /** Further tables for `cluster.toml`, such as `[tls]`. */
+  /** Additional TOML tables for `cluster.toml`, such as `[tls]`. */
   readonly tables?: string;
   /** Called with each line that a node logs. */
   readonly onLine?: (line: string, record: LogRecord) => void;
@@ -41,26 +40,34 @@ export class LocalCluster {
   readonly #nodes: ReadonlyMap<number, NodeProcess>;
 
   /**
-   * Prepares nodes 1 to `nodeCount`, but starts none.
+   * Configures nodes 1 to `nodeCount` without starting them.
    *
-   * @param folder an empty directory for the configuration and the data
-   * @param commandOf returns the command line that runs drafty with the given arguments
+   * @param directory an empty directory for the configuration and data
+   * @param buildCommand returns the command line that runs drafty with the given arguments
    */
   constructor(
-    folder: string,
+    directory: string,
     nodeCount: number,
-    commandOf: (args: readonly string[]) => CommandLine,
+    buildCommand: (args: readonly string[]) => CommandLine,
     { preset, tables = "", onLine = () => {} }: LocalClusterOptions = {},
   ) {
-    const configPath = `${folder}/cluster.toml`;
+    const configPath = `${directory}/cluster.toml`;
     const ports = freePorts(HOST, nodeCount * 3);
     const text = `${clusterToml(nodeCount, ports, preset, ports.slice(nodeCount * 2))}\n${tables}`;
     Deno.writeTextFileSync(configPath, text);
     this.config = parseClusterConfig(text, configPath);
     this.#nodes = new Map(this.config.nodes.map((address) => {
-      const form = ["--log", "json"];
-      const args = ["--node", `${address.id}`, "--config", configPath, "--data", `${folder}/data`, ...form];
-      return [address.id, new NodeProcess(address, commandOf(args), onLine)];
+      const logArgs = ["--log", "json"];
+      const args = [
+        "--node",
+        `${address.id}`,
+        "--config",
+        configPath,
+        "--data",
+        `${directory}/data`,
+        ...logArgs,
+      ];
+      return [address.id, new NodeProcess(address, buildCommand(args), onLine)];
     }));
   }
 
@@ -77,20 +84,19 @@ export class LocalCluster {
     this.#node(id).start();
   }
 
-  /** Sends a signal to a node and waits for the end of its process. Resolves to its exit code. */
-  async end(id: number, signal: Deno.Signal): Promise<number> {
-    return await this.#node(id).end(signal);
+  /** Signals a node and resolves to its exit code. */
+  async kill(id: number, signal: Deno.Signal): Promise<number> {
+    return await this.#node(id).kill(signal);
   }
 
-  /** Kills all nodes that still run. */
   async killAll(): Promise<void> {
     const running = [...this.#nodes.values()].filter((node) => node.isRunning);
-    await Promise.all(running.map((node) => node.end("SIGKILL")));
+    await Promise.all(running.map((node) => node.kill("SIGKILL")));
   }
 
   #node(id: number): NodeProcess {
     const node = this.#nodes.get(id);
-    if (node === undefined) throw new RangeError(`there is no node ${id}`);
+    if (node === undefined) throw new RangeError(`unknown node ${id}`);
     return node;
   }
 }
@@ -133,7 +139,7 @@ class NodeProcess implements LocalNode {
   }
 
   start(): void {
-    if (this.#child !== undefined) throw new RangeError(`node ${this.address.id} runs already`);
+    if (this.#child !== undefined) throw new RangeError(`node ${this.address.id} is already running`);
     const command = new Deno.Command(this.#command.program, {
       args: [...this.#command.args],
       stdin: "null",
@@ -142,22 +148,22 @@ class NodeProcess implements LocalNode {
     });
     const child = command.spawn();
     this.#child = child;
-    void this.#keepLog(child.stderr);
+    void this.#collectLog(child.stderr);
     void child.status.then(() => {
       if (this.#child === child) this.#child = undefined;
     });
   }
 
-  async end(signal: Deno.Signal): Promise<number> {
+  async kill(signal: Deno.Signal): Promise<number> {
     const child = this.#child;
-    if (child === undefined) throw new RangeError(`node ${this.address.id} does not run`);
+    if (child === undefined) throw new RangeError(`node ${this.address.id} is not running`);
     child.kill(signal);
     const { code } = await child.status;
     return code;
   }
 
-  async #keepLog(stream: ReadableStream<Uint8Array<ArrayBuffer>>): Promise<void> {
-    for await (const json of linesOf(stream)) {
+  async #collectLog(stream: ReadableStream<Uint8Array<ArrayBuffer>>): Promise<void> {
+    for await (const json of readLines(stream)) {
       const record = parseLogLine(json);
       const line = formatLogRecord(record);
       this.#log = [...this.#log, line].slice(-KEPT_LOG_LINES);
@@ -167,41 +173,41 @@ class NodeProcess implements LocalNode {
 }
 
 /**
- * Calls `use` with a cluster in a temporary folder; no node runs yet. Afterwards it always removes the processes and
- * the folder, even after Ctrl-C. Resolves to the exit code.
+ * Calls `use` with an unstarted cluster in a temporary directory, then kills the nodes and removes the
+ * directory, even after Ctrl-C. Resolves to the exit code.
  */
-export async function inLocalCluster(
+export async function withLocalCluster(
   prefix: string,
   nodeCount: number,
-  use: (cluster: LocalCluster, folder: string) => Promise<number>,
+  use: (cluster: LocalCluster, directory: string) => Promise<number>,
   options: LocalClusterOptions = {},
 ): Promise<number> {
-  const folder = Deno.makeTempDirSync({ prefix });
+  const directory = Deno.makeTempDirSync({ prefix });
   const interruption = Promise.withResolvers<number>();
   const interrupt = () => interruption.resolve(EXIT_INTERRUPTED);
   const signals = interrupts();
   for (const signal of signals) Deno.addSignalListener(signal, interrupt);
-  const cluster = new LocalCluster(folder, nodeCount, selfCommand, options);
+  const cluster = new LocalCluster(directory, nodeCount, selfCommand, options);
   try {
-    return await Promise.race([use(cluster, folder), interruption.promise]);
+    return await Promise.race([use(cluster, directory), interruption.promise]);
   } finally {
-    // A terminal that hangs up may say so twice: the second signal must not end this process before its nodes.
+    // Remove the listeners last: SIGHUP can arrive twice, and must not kill this process before its nodes.
     await cluster.killAll();
-    Deno.removeSync(folder, { recursive: true });
+    Deno.removeSync(directory, { recursive: true });
     for (const signal of signals) Deno.removeSignalListener(signal, interrupt);
   }
 }
 
 /**
- * The signals that end the command. Nodes serve on when their terminal hangs up, so they have to be killed then too.
- * Under `nohup` there is no terminal, and a listener would undo what `nohup` is for.
+ * Nodes ignore SIGHUP, so this process must kill them on a hangup. Without a terminal, SIGHUP is left alone,
+ * because a listener would defeat `nohup`.
  */
 function interrupts(): Deno.Signal[] {
   const hasTerminal = [Deno.stdin, Deno.stdout, Deno.stderr].some((stream) => stream.isTerminal());
   return hasTerminal ? ["SIGINT", "SIGTERM", "SIGHUP"] : ["SIGINT", "SIGTERM"];
 }
 
-/** The configuration of a cluster on this machine. Each node has two ports, or three with HTTP. */
+/** `ports` holds a peer port and a client port for each node. */
 export function clusterToml(
   nodeCount: number,
   ports: readonly number[],

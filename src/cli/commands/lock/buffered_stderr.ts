@@ -1,13 +1,13 @@
 /**
- * Standard error for a command that must never stand still. `drafty lock` shares the stream with its program, which may
- * have filled it. If a message waited for the reader, the lock would not be renewed, and the program not be ended.
+ * Non-blocking standard error for `drafty lock`. The child program shares the stream and may fill it. A
+ * blocked write would prevent both renewing the lease and terminating the program.
  *
  * @module
  */
 import type { CliIo } from "../../terminal/io.ts";
 
-export class QueuedErrors implements AsyncDisposable {
-  /** Its `err` returns at once. The messages keep their order. */
+export class BufferedStderr implements AsyncDisposable {
+  /** Its `err` queues messages in order and returns immediately. */
   readonly io: CliIo;
   #written = Promise.resolve();
 
@@ -16,7 +16,7 @@ export class QueuedErrors implements AsyncDisposable {
     this.io = { ...io, err: (text) => this.#written = this.#written.then(() => write(text)) };
   }
 
-  /** Waits until all messages are written. */
+  /** Flushes the queue. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.#written;
   }

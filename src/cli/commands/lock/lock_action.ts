@@ -1,5 +1,5 @@
 /**
- * `drafty lock` and `drafty elect` run a program while they hold a lock.
+ * `drafty lock` and `drafty elect` run a program while holding a lock.
  *
  * @module
  */
@@ -12,50 +12,54 @@ import { printable } from "../../formats/render.ts";
 import { RunningProgram } from "./running_program.ts";
 import type { CommandLine } from "../../self.ts";
 import { SignalRelay } from "./signal_relay.ts";
-import { storeOf } from "../client/store_access.ts";
-import { durationMs } from "../../values.ts";
+import { createStore } from "../client/store_access.ts";
+import { parseDurationMs } from "../../values.ts";
 
-/** How long others wait for the lock after this machine has fallen silent. */
+/** How long the lock stays held after this host fails. */
 const DEFAULT_TTL_MS = 10_000;
 /**
- * The part of that time which a program gets to end by itself after the lock is lost. Soon afterwards others can have
- * the lock.
+ * The fraction of the TTL between SIGTERM and SIGKILL when the lock is lost. Another client can acquire it
+ * soon after.
  */
-const GRACE_PART = 0.1;
+const GRACE_FRACTION = 0.1;
 
 export async function lock(context: ActionContext, words: readonly string[]): Promise<number> {
-  const { io, given: { values } } = context;
+  const { io, args: { values } } = context;
   const [name = "", program = "", ...args] = words;
-  // A limit for the whole command also limits the wait for the lock.
+  // --wait defaults to --timeout.
   const limit = ["wait", "timeout"].find((name) => values.has(name)) ?? "";
   const [wait, ttl] = [values.get(limit), values.get("ttl")];
-  const ttlMs = ttl === undefined ? DEFAULT_TTL_MS : Math.round(durationMs("ttl", ttl));
-  const timeoutMs = wait === undefined ? undefined : durationMs(limit, wait);
-  const store = storeOf(context);
+  const ttlMs = ttl === undefined ? DEFAULT_TTL_MS : Math.round(parseDurationMs("ttl", ttl));
+  const timeoutMs = wait === undefined ? undefined : parseDurationMs(limit, wait);
+  const store = createStore(context);
   const signals = new SignalRelay();
   try {
-    // Without --wait, a cluster that is not there is an error: the address may be wrong.
+    // An unreachable cluster is an error even without --wait, since the address may be wrong.
     const holder = await store.lockHolder(name, {
-      signal: signals.asked,
+      signal: signals.cancelled,
       timeoutMs: Math.max(timeoutMs ?? 0, context.timeoutMs),
     });
     if (holder !== undefined) {
-      io.err(`waits for ${name}: ${printable(holder.value)} has it, with token ${holder.fencingToken}\n`);
+      io.err(
+        `waiting for ${name}: held by ${printable(holder.value)} (fencing token ${holder.fencingToken})\n`,
+      );
     }
     const held = await store.lock(name, {
-      signal: signals.asked,
+      signal: signals.cancelled,
       value: `process ${Deno.pid}`,
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
       ttlMs,
     });
     await using _released = held;
-    return await runWhileHeld(context, { held, graceMs: ttlMs * GRACE_PART }, { program, args }, signals);
+    return await runWhileHeld(context, { held, graceMs: ttlMs * GRACE_FRACTION }, { program, args }, signals);
   } catch (error) {
     if (signals.exitCode !== undefined) return signals.exitCode;
     if (error instanceof LockBusyError) {
       const holder = await store.lockHolder(name).catch(() => undefined);
       if (holder !== undefined) {
-        throw new LockBusyError(`${name} was not free for ${timeoutMs} ms: ${holder.value} has it`);
+        throw new LockBusyError(
+          `timed out after ${timeoutMs} ms waiting for ${name}: held by ${holder.value}`,
+        );
       }
     }
     throw error;
@@ -72,20 +76,20 @@ async function runWhileHeld(
 ): Promise<number> {
   const guard = startGuard();
   const running = new RunningProgram(start({ program, args }, held.fencingToken, guard), guard);
-  signals.passOnTo((signal) => running.pass(signal));
-  let ending: Promise<void> | undefined;
-  const end = () => {
-    io.err(`drafty: ${reasonOf(held.signal.reason)}: ${program} is ended\n`);
-    ending = running.end(graceMs);
+  signals.forwardTo((signal) => running.forward(signal));
+  let termination: Promise<void> | undefined;
+  const terminate = () => {
+    io.err(`drafty: ${errorMessage(held.signal.reason)}; terminating ${program}\n`);
+    termination = running.terminate(graceMs);
   };
-  if (held.signal.aborted) end();
-  else held.signal.addEventListener("abort", end);
+  if (held.signal.aborted) terminate();
+  else held.signal.addEventListener("abort", terminate);
   const code = await running.exitCode((pids) =>
-    io.err(`keeps the lock until these processes of ${program} have ended: ${pids.join(", ")}\n`)
+    io.err(`holding the lock until these child processes of ${program} exit: ${pids.join(", ")}\n`)
   );
-  held.signal.removeEventListener("abort", end);
-  await (ending ?? guard.dismiss());
-  return held.signal.aborted ? EXIT_CODES.lost : code;
+  held.signal.removeEventListener("abort", terminate);
+  await (termination ?? guard.dismiss());
+  return held.signal.aborted ? EXIT_CODES.lockLost : code;
 }
 
 function startGuard(): ProcessGuard {
@@ -93,7 +97,7 @@ function startGuard(): ProcessGuard {
     return new ProcessGuard();
   } catch (error) {
     throw new UsageError(
-      `cannot start the guard process: ${reasonOf(error)}; lock and elect need to run ${SHELL}`,
+      `cannot start the guard process: ${errorMessage(error)}; lock and elect need to run ${SHELL}`,
     );
   }
 }
@@ -109,10 +113,10 @@ function start({ program, args }: CommandLine, token: string, guard: ProcessGuar
     }).spawn();
   } catch (error) {
     void guard.dismiss();
-    throw new UsageError(`${program} cannot be run: ${reasonOf(error)}; give a program that can, after --`);
+    throw new UsageError(`cannot run ${program}: ${errorMessage(error)}; specify an executable after --`);
   }
 }
 
-function reasonOf(error: unknown): string {
+function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message.replace(/ \(os error \d+\).*$/s, "") : String(error);
 }

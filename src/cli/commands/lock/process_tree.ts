@@ -1,5 +1,5 @@
 /**
- * Finds a process and everything that it has started. If only a shell is killed, its commands keep running.
+ * Finds a process's descendants. Killing only a shell would leave its commands running.
  *
  * @module
  */
@@ -55,13 +55,13 @@ walk_marked() {
   done
 }`;
 
-/** The processes and their present descendants. If the system does not list them, only the processes themselves. */
+/** Returns `pids` and their descendants, or just `pids` if processes cannot be listed. */
 export async function processTree(...pids: readonly number[]): Promise<number[]> {
-  return [...new Set([...pids, ...await survivorsOf(pids)])];
+  return [...new Set([...pids, ...await findLiveProcesses(pids)])];
 }
 
-/** Those of the processes that still run, and their present descendants. None if the system does not list them. */
-export async function survivorsOf(pids: readonly number[], marker?: string): Promise<number[]> {
+/** Returns the live `pids` and their descendants, or nothing if processes cannot be listed. */
+export async function findLiveProcesses(pids: readonly number[], marker?: string): Promise<number[]> {
   const walkMarked = marker === undefined ? "" : `walk_marked ${marker}`;
   try {
     const { stdout } = await new Deno.Command(SHELL, {
@@ -74,13 +74,12 @@ export async function survivorsOf(pids: readonly number[], marker?: string): Pro
   }
 }
 
-/** Sends a signal to those processes that still run. */
 export function killAll(pids: readonly number[], signal: Deno.Signal): void {
   for (const pid of pids) {
     try {
       Deno.kill(pid, signal);
     } catch {
-      // The process has ended already.
+      // Already exited.
     }
   }
 }

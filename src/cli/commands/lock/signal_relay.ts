@@ -26,10 +26,10 @@ const NOTIFICATIONS: readonly Signal[] = ["SIGUSR1", "SIGUSR2", "SIGWINCH", "SIG
 const FROM_TERMINAL: readonly Signal[] = ["SIGINT", "SIGQUIT", "SIGWINCH"];
 
 export class SignalRelay implements Disposable {
-  readonly #asked = new AbortController();
+  readonly #cancelled = new AbortController();
   readonly #listeners: (readonly [Signal, () => void])[];
-  #pass: ((signal: Signal) => void) | undefined;
-  /** The exit code for the signal that has ended the wait. */
+  #forward: ((signal: Signal) => void) | undefined;
+  /** Set if a signal cancelled the wait. */
   exitCode: number | undefined;
 
   constructor() {
@@ -38,13 +38,13 @@ export class SignalRelay implements Disposable {
     for (const [signal, listener] of this.#listeners) Deno.addSignalListener(signal, listener);
   }
 
-  /** Aborted by the first signal, as long as no program runs that could receive it. */
-  get asked(): AbortSignal {
-    return this.#asked.signal;
+  /** Aborted by a terminating signal that arrives before the program starts. */
+  get cancelled(): AbortSignal {
+    return this.#cancelled.signal;
   }
 
-  passOnTo(pass: (signal: Signal) => void): void {
-    this.#pass = pass;
+  forwardTo(forward: (signal: Signal) => void): void {
+    this.#forward = forward;
   }
 
   [Symbol.dispose](): void {
@@ -52,10 +52,10 @@ export class SignalRelay implements Disposable {
   }
 
   #handleSignal(signal: Signal): void {
-    if (this.#pass === undefined) {
+    if (this.#forward === undefined) {
       if (NOTIFICATIONS.includes(signal)) return;
       this.exitCode = EXIT_CODES[signal];
-      this.#asked.abort();
-    } else if (!FROM_TERMINAL.includes(signal) || !Deno.stdin.isTerminal()) this.#pass(signal);
+      this.#cancelled.abort();
+    } else if (!FROM_TERMINAL.includes(signal) || !Deno.stdin.isTerminal()) this.#forward(signal);
   }
 }

@@ -1,6 +1,5 @@
 /**
- * The commands that protect a cluster: certificates, by which nodes and clients know each other, and tokens, which say who
- * may do what.
+ * The security commands of the command table: access tokens, TLS certificates and Deno permissions.
  *
  * @module
  */
@@ -128,7 +127,7 @@ parent of the data directories must exist. See deploy/ for a systemd unit that u
     examples: ["deno run $(deno run -R drafty.js permissions --node 1) drafty.js serve --node 1"],
     load: async () => {
       const { runPermissions } = await import("../serve/permissions_command.ts");
-      return (given, io) => Promise.resolve(runPermissions(given, io));
+      return (args, io) => Promise.resolve(runPermissions(args, io));
     },
   },
 ];

@@ -1,207 +1,211 @@
 /**
- * `drafty cert`: a small private authority for the certificates of a cluster.
+ * `drafty cert` manages a cluster's private certificate authority (CA).
  *
  * @module
  */
-import { type CertifiedName, nameInCertificate } from "../../../../packraft/mod.ts";
+import { type CertificateIdentity, parseCertificateIdentity } from "../../../../packraft/mod.ts";
 import { type ClusterConfig, loadClusterConfig } from "../../../config/mod.ts";
-import { withoutTokens } from "../../../config/secrets.ts";
-import { isAddress } from "../../../platform/deno/mod.ts";
+import { redactTokens } from "../../../config/secrets.ts";
+import { isIpAddress } from "../../../platform/deno/mod.ts";
 import type { Arguments } from "../../arguments.ts";
-import { issue, isUsableKey, makeAuthority } from "./certificate_authority.ts";
+import { createCa, issue, isUsableKey } from "./certificate_authority.ts";
 import { CertificateFiles } from "./certificate_files.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { table } from "../../terminal/table.ts";
-import { nodeNumber } from "../../values.ts";
+import { parseNodeId } from "../../values.ts";
 
 const DEFAULT_DIRECTORY = "tls";
-const AUTHORITY_DAYS = 3_650;
+const CA_DAYS = 3_650;
 const CERTIFICATE_DAYS = 365;
 const MAX_DAYS = 36_500;
-/** The characters allowed in a client's name: it becomes the name of a file. */
+/** Restricted because the name becomes part of a file name. */
 const CLIENT_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 const HOST_NAME = /^(\*\.)?[A-Za-z0-9._-]{1,253}$/;
 
-export async function runCert(given: Arguments, io: CliIo): Promise<number> {
-  const [action, who, ...more] = given.positionals;
-  const files = new CertificateFiles(given.values.get("dir") ?? DEFAULT_DIRECTORY);
-  if (action === "init" && who === undefined) return await init(files, given, io);
-  if (action === "show" && who === undefined) return show(files, given, io);
-  if (action === "node" && who !== undefined && more.length === 0) {
-    return await certifyNode(files, nodeNumber("node", who), given, io);
+export async function runCert(args: Arguments, io: CliIo): Promise<number> {
+  const [action, subject, ...more] = args.positionals;
+  const files = new CertificateFiles(args.values.get("dir") ?? DEFAULT_DIRECTORY);
+  if (action === "init" && subject === undefined) return await init(files, args, io);
+  if (action === "show" && subject === undefined) return show(files, args, io);
+  if (action === "node" && subject !== undefined && more.length === 0) {
+    return await issueNodeCertificate(files, parseNodeId("node", subject), args, io);
   }
-  if (action === "client" && who !== undefined && more.length === 0) {
-    return await certifyClient(files, who, given, io);
+  if (action === "client" && subject !== undefined && more.length === 0) {
+    return await issueClientCertificate(files, subject, args, io);
   }
   throw new UsageError(
-    `drafty cert ${given.positionals.join(" ")} is not understood; give init, node N, client NAME or show`,
+    `invalid arguments "${args.positionals.join(" ")}"; usage: drafty cert init | node N | ` +
+      "client NAME | show",
   );
 }
 
-async function init(files: CertificateFiles, given: Arguments, io: CliIo): Promise<number> {
-  const authorities = files.authorities();
-  const [oldest] = authorities;
-  if (given.flags.has("retire")) return retire(files, authorities, given, io);
-  if (oldest !== undefined && !given.flags.has("next")) {
+async function init(files: CertificateFiles, args: Arguments, io: CliIo): Promise<number> {
+  const caCertificates = files.caCertificates();
+  const [oldest] = caCertificates;
+  if (args.flags.has("retire")) return retire(files, caCertificates, args, io);
+  if (oldest !== undefined && !args.flags.has("next")) {
     throw new CommandError(
-      "authorityExists",
-      `${files.authorityPath} is there already, and is not overwritten; for another authority beside it, give --next`,
+      "caExists",
+      `${files.caPath} already exists; use --next to start a CA rotation`,
     );
   }
-  const authority = await makeAuthority({ nowMs: Date.now(), days: daysOf(given, AUTHORITY_DAYS) });
-  files.addAuthority(authority);
-  const key = files.keyPathOf(authority.cert);
-  if (given.flags.has("json")) {
-    io.out(jsonLine({ ca: files.authorityPath, key }));
-    return EXIT_CODES.done;
+  const ca = await createCa({ nowMs: Date.now(), days: parseDays(args, CA_DAYS) });
+  files.addCa(ca);
+  const key = files.caKeyPath(ca.cert);
+  if (args.flags.has("json")) {
+    io.out(jsonLine({ ca: files.caPath, key }));
+    return EXIT_CODES.success;
   }
   io.out(
-    `${files.authorityPath}  its certificate, for every node and every client\n${key}  its key: it stays here\n`,
+    `${files.caPath}  CA certificate: copy to every node and client\n${key}  CA private ` +
+      "key: do not distribute\n",
   );
   io.out(
     oldest === undefined
       ? "\nNext, for each node: drafty cert node 1\n"
-      : "\nCopy ca.pem to all nodes and clients, so that they trust both authorities. Then make each certificate anew\n" +
-        "(drafty cert node 1) and copy it with its new key; and last: drafty cert init --retire\n",
+      : `\nCopy ca.pem to all nodes and clients so that they trust both CAs. Then reissue each certificate\n` +
+        "(drafty cert node 1) and deploy it with its new key. Finally, run: drafty cert init --retire\n",
   );
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
-/** From now on only the newest authority is trusted. */
+/** Removes all but the newest CA from `ca.pem`. */
 function retire(
   files: CertificateFiles,
-  authorities: readonly string[],
-  given: Arguments,
+  caCertificates: readonly string[],
+  args: Arguments,
   io: CliIo,
 ): number {
-  const newest = authorities.at(-1);
-  if (newest === undefined || authorities.length === 1) {
+  const newest = caCertificates.at(-1);
+  if (newest === undefined || caCertificates.length === 1) {
     throw new CommandError(
       "nothingToDo",
-      `${files.authorityPath} has no older authority, and was not changed`,
+      `${files.caPath} has no older CA to retire`,
     );
   }
   const stale = files.all().filter(({ path, certificate }) =>
-    path !== files.authorityPath && !files.isFrom(certificate, [newest])
+    path !== files.caPath && !files.isIssuedBy(certificate, [newest])
   ).map(({ path }) => path);
   files.trust([newest]);
   if (stale.length > 0) {
     io.err(
-      `not from the newest authority, and so not valid any more: ${
-        stale.join(", ")
-      }; make anew those that are in use\n`,
+      `no longer valid (not issued by the newest CA): ${stale.join(", ")}; reissue those still in use\n`,
     );
   }
   io.out(
-    given.flags.has("json")
-      ? jsonLine({ ca: files.authorityPath, retired: authorities.length - 1 })
-      : `${files.authorityPath} has the newest authority only: copy it to all nodes and clients\n`,
+    args.flags.has("json")
+      ? jsonLine({ ca: files.caPath, retired: caCertificates.length - 1 })
+      : `${files.caPath} now contains only the newest CA; copy it to all nodes and clients\n`,
   );
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
-async function certifyNode(
+async function issueNodeCertificate(
   files: CertificateFiles,
   node: number,
-  given: Arguments,
+  args: Arguments,
   io: CliIo,
 ): Promise<number> {
-  const config = loadClusterConfig(given.values.get("config"));
+  const config = loadClusterConfig(args.values.get("config"));
   const name = `node-${node}`;
-  const hosts = hostsOf(config, node, given.values.get("host")?.split(",") ?? hostsIn(files, name));
-  await certify(files, name, { cluster: config.clusterId, node }, hosts, given, io);
-  if (given.flags.has("json")) return EXIT_CODES.done;
-  const { cert, key } = files.pathsOf(name);
-  io.out(
-    `\nCopy ${files.authorityPath}, ${cert} and ${key} to the machine of node ${node}, to the same places. ` +
-      `The configuration of all nodes says:\n\n${tableOf(files)}`,
+  const hosts = resolveHosts(
+    config,
+    node,
+    args.values.get("host")?.split(",") ?? readExistingHosts(files, name),
   );
-  return EXIT_CODES.done;
+  await issueCertificate(files, name, { cluster: config.clusterId, node }, hosts, args, io);
+  if (args.flags.has("json")) return EXIT_CODES.success;
+  const { cert, key } = files.paths(name);
+  io.out(
+    `\nCopy ${files.caPath}, ${cert} and ${key} to the same paths on node ${node}. Add ` +
+      `this to every node's configuration:\n\n${formatTlsConfig(files)}`,
+  );
+  return EXIT_CODES.success;
 }
 
-async function certifyClient(
+async function issueClientCertificate(
   files: CertificateFiles,
   client: string,
-  given: Arguments,
+  args: Arguments,
   io: CliIo,
 ): Promise<number> {
   if (!CLIENT_NAME.test(client)) {
     throw new UsageError(
-      `client ${JSON.stringify(client)} is no name; give up to 64 letters, digits, ".", "_" and "-"`,
+      `invalid client name ${JSON.stringify(client)}: use up to 64 letters, digits, ".", "_" and "-"`,
     );
   }
-  const { clusterId } = loadClusterConfig(given.values.get("config"));
+  const { clusterId } = loadClusterConfig(args.values.get("config"));
   const name = `client-${client}`;
-  await certify(files, name, { cluster: clusterId, client }, [], given, io);
-  if (given.flags.has("json")) return EXIT_CODES.done;
-  const { cert, key } = files.pathsOf(name);
+  await issueCertificate(files, name, { cluster: clusterId, client }, [], args, io);
+  if (args.flags.has("json")) return EXIT_CODES.success;
+  const { cert, key } = files.paths(name);
   io.out(
-    `\nCopy ${files.authorityPath}, ${cert} and ${key} to the machine of the client, and name them there:\n\n` +
+    `\nCopy ${files.caPath}, ${cert} and ${key} to the client's host, and use them like this:\n\n` +
       `DRAFTY_TLS_CERT=${cert} DRAFTY_TLS_KEY=${key} drafty status\n`,
   );
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
-/** Makes a certificate, or renews it. */
-async function certify(
+/** Issues or renews a certificate. */
+async function issueCertificate(
   files: CertificateFiles,
   name: string,
-  owner: CertifiedName,
+  owner: CertificateIdentity,
   hosts: readonly string[],
-  given: Arguments,
+  args: Arguments,
   io: CliIo,
 ): Promise<void> {
-  const validity = { nowMs: Date.now(), days: daysOf(given, CERTIFICATE_DAYS) };
-  const { cert, key } = files.pathsOf(name);
-  const authority = files.newestAuthority();
-  await requireUsableKey(files.keyPathOf(authority.cert), authority.key, "put a copy of it in its place");
-  const foundKey = files.keyOf(name);
+  const validity = { nowMs: Date.now(), days: parseDays(args, CERTIFICATE_DAYS) };
+  const { cert, key } = files.paths(name);
+  const ca = files.newestCa();
+  await requireUsableKey(files.caKeyPath(ca.cert), ca.key, "restore it from a backup");
+  const foundKey = files.readKey(name);
   const hasKey = foundKey !== undefined;
-  const oldKey = keepsKey(files, name, authority.cert) ? foundKey : undefined;
-  if (oldKey !== undefined) await requireUsableKey(key, oldKey, "move it away, and a new one is made");
-  const pair = await issue(authority, owner, hosts, validity, oldKey);
-  if (hasKey && oldKey === undefined) files.setKeyAside(name);
-  files.keep(name, pair);
-  const until = files.endOf(pair.cert);
-  if (given.flags.has("json")) {
-    return io.out(jsonLine({ ca: files.authorityPath, cert, key, valid_until: until.toISOString() }));
+  const oldKey = canReuseKey(files, name, ca.cert) ? foundKey : undefined;
+  if (oldKey !== undefined) await requireUsableKey(key, oldKey, "move it aside to generate a new one");
+  const issued = await issue(ca, owner, hosts, validity, oldKey);
+  if (hasKey && oldKey === undefined) files.archiveKey(name);
+  files.save(name, issued);
+  const until = files.expiresAt(issued.cert);
+  if (args.flags.has("json")) {
+    return io.out(jsonLine({ ca: files.caPath, cert, key, valid_until: until.toISOString() }));
   }
-  const newKey = hasKey ? "a new key, as the authority is another: copy it too" : "its key";
+  const newKey = hasKey ? "new private key (the CA changed): copy it too" : "private key";
   io.out(
-    `${cert}  valid until ${dateOf(until)}\n${key}  ${
-      oldKey === undefined ? newKey : "the same key as before"
+    `${cert}  valid until ${formatDate(until)}\n${key}  ${
+      oldKey === undefined ? newKey : "private key (unchanged)"
     }\n`,
   );
 }
 
 /**
- * A key is not carried over to another authority. People change the authority to shut out a stolen key, and a node shows
- * its new certificate to whoever connects: with that, the stolen key would open everything again.
+ * Keys are not reused across CAs. A rotation is meant to lock out stolen keys, but a node presents its new
+ * certificate to anyone who connects, which would make a stolen key usable again.
  */
-function keepsKey(files: CertificateFiles, name: string, authority: string): boolean {
-  const before = files.certificateOf(name);
-  return before === undefined ? files.authorities().length === 1 : files.isFrom(before, [authority]);
+function canReuseKey(files: CertificateFiles, name: string, ca: string): boolean {
+  const before = files.readCertificate(name);
+  return before === undefined ? files.caCertificates().length === 1 : files.isIssuedBy(before, [ca]);
 }
 
 async function requireUsableKey(path: string, key: string, remedy: string): Promise<void> {
   if (await isUsableKey(key)) return;
-  throw new CommandError("badCertificate", `${path} is no key of ECDSA P-256 in PEM; ${remedy}`);
+  throw new CommandError("badCertificate", `${path} is not a PEM-encoded ECDSA P-256 key; ${remedy}`);
 }
 
-function show(files: CertificateFiles, given: Arguments, io: CliIo): number {
+function show(files: CertificateFiles, args: Arguments, io: CliIo): number {
   const nowMs = Date.now();
-  const authorities = files.authorities();
+  const caCertificates = files.caCertificates();
   const found = files.all().map(({ path, certificate }) => {
     const { subjectAltName, validFrom } = certificate;
-    const { cluster, node, client } = nameInCertificate(subjectAltName) ?? {};
-    const [from, until] = [new Date(validFrom), files.endOf(certificate.toString())];
-    const isTrusted = files.isFrom(certificate, authorities);
+    const { cluster, node, client } = parseCertificateIdentity(subjectAltName) ?? {};
+    const [from, until] = [new Date(validFrom), files.expiresAt(certificate.toString())];
+    const isTrusted = files.isIssuedBy(certificate, caCertificates);
     const isValid = isTrusted && +from <= nowMs && nowMs < +until;
     return { path, cluster, node, client, from, until, isTrusted, isValid };
   });
-  if (given.flags.has("json")) {
+  if (args.flags.has("json")) {
     io.out(jsonLine(found.map(({ path, cluster, node, client, from, until, isValid }) => ({
       file: path,
       cluster: cluster ?? null,
@@ -211,61 +215,59 @@ function show(files: CertificateFiles, given: Arguments, io: CliIo): number {
       valid_until: until.toISOString(),
       is_valid: isValid,
     }))));
-    return EXIT_CODES.done;
+    return EXIT_CODES.success;
   }
   const rows = found.map(({ path, cluster, node, client, until, isTrusted, isValid }) => [
     path,
-    node === undefined ? client === undefined ? "authority" : `client ${client}` : `node ${node}`,
+    node === undefined ? client === undefined ? "CA" : `client ${client}` : `node ${node}`,
     cluster ?? null,
     {
       text: isTrusted
-        ? `${isValid ? "until" : "not now: until"} ${dateOf(until)}`
-        : "no: not from an authority in ca.pem",
-      meaning: isValid ? "good" : "bad",
+        ? `${isValid ? "until" : "no: expired or not yet valid, end date"} ${formatDate(until)}`
+        : "no: not issued by a CA in ca.pem",
+      style: isValid ? "good" : "bad",
     } as const,
   ]);
   io.out(
     rows.length === 0
-      ? `${withoutTokens(files.directory)} has no certificates\n`
-      : table(["file", "of", "cluster", "valid"], rows, io),
+      ? `${redactTokens(files.directory)} has no certificates\n`
+      : table(["file", "subject", "cluster", "valid"], rows, io),
   );
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
-/** Where others find the node: clients over HTTP compare that with its certificate. */
-function hostsOf(config: ClusterConfig, node: number, others: readonly string[]): string[] {
+/** The host names and addresses that HTTPS clients verify against the certificate. */
+function resolveHosts(config: ClusterConfig, node: number, others: readonly string[]): string[] {
   const configured = config.nodes.find(({ id }) => id === node)?.host ?? "";
   const hosts = [...new Set([configured, ...others])].filter((host) => host !== "");
   const bad = hosts.find((host) => !isHost(host));
   if (bad !== undefined) {
     throw new UsageError(
-      `host ${
-        JSON.stringify(bad)
-      } does not fit into a certificate; give names in ASCII or IP addresses, without ` +
-        "ports, brackets or blanks: --host db.example,10.0.0.1,fd00::1",
+      `invalid certificate host ${JSON.stringify(bad)}: use ASCII names or IP addresses without ` +
+        "ports, brackets or spaces: --host db.example,10.0.0.1,fd00::1",
     );
   }
   if (hosts.length > 0) return hosts;
   throw new UsageError(
-    `${config.source} has no node ${node}; say where others find it: --host node${node}.example`,
+    `node ${node} is not in ${config.source}; specify its host: --host node${node}.example`,
   );
 }
 
-/** Anything else could not be encoded, or would make a certificate that no client accepts for this host. */
+/** Rejects hosts that cannot be encoded, or that clients would never match. */
 function isHost(host: string): boolean {
   if (host.includes(":")) return /^[\da-f:.]+$/i.test(host) && URL.canParse(`http://[${host}]`);
-  return isAddress(host) ? URL.parse(`http://${host}`)?.hostname === host : HOST_NAME.test(host);
+  return isIpAddress(host) ? URL.parse(`http://${host}`)?.hostname === host : HOST_NAME.test(host);
 }
 
-/** The hosts in the certificate that is there. A renewal without them would lock out clients over HTTP. */
-function hostsIn(files: CertificateFiles, name: string): string[] {
-  const names = files.certificateOf(name)?.subjectAltName ?? "";
+/** A renewal must keep the existing certificate's hosts, or HTTPS clients would reject it. */
+function readExistingHosts(files: CertificateFiles, name: string): string[] {
+  const names = files.readCertificate(name)?.subjectAltName ?? "";
   return [...names.matchAll(/(?:^|, )(?:DNS|IP Address):([^,]+)/g)].map(([, host = ""]) => host);
 }
 
-function tableOf({ directory, authorityPath }: CertificateFiles): string {
+function formatTlsConfig({ directory, caPath }: CertificateFiles): string {
   const lines = {
-    ca: authorityPath,
+    ca: caPath,
     cert: `${directory}/node-{node}.pem`,
     key: `${directory}/node-{node}.key`,
   };
@@ -275,14 +277,14 @@ function tableOf({ directory, authorityPath }: CertificateFiles): string {
     "\n";
 }
 
-function daysOf(given: Arguments, usual: number): number {
-  const text = given.values.get("days");
-  if (text === undefined) return usual;
+function parseDays(args: Arguments, fallback: number): number {
+  const text = args.values.get("days");
+  if (text === undefined) return fallback;
   const days = Number(text);
   if (/^\d+$/.test(text) && days >= 1 && days <= MAX_DAYS) return days;
-  throw new UsageError(`--days ${text} is no number of days; give 1 to ${MAX_DAYS}`);
+  throw new UsageError(`invalid --days ${text}: expected an integer from 1 to ${MAX_DAYS}`);
 }
 
-function dateOf(date: Date): string {
+function formatDate(date: Date): string {
   return date.toISOString().slice(0, 10);
 }

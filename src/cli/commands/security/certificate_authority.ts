@@ -1,5 +1,5 @@
 /**
- * A small private certificate authority. It makes the certificates of one cluster.
+ * A minimal private certificate authority (CA) for one cluster.
  *
  * @module
  */
@@ -17,13 +17,13 @@ import {
   X509Certificate,
   X509CertificateGenerator,
 } from "@peculiar/x509";
-import { type CertifiedName, uriOfName } from "../../../../packraft/mod.ts";
+import { type CertificateIdentity, formatIdentityUri } from "../../../../packraft/mod.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const SERIAL_BYTES = 16;
 const DAY_MS = 24 * 60 * 60 * 1_000;
-/** Certificates begin this much earlier, because the clocks of machines differ. */
-const EARLY_MS = 60 * 60 * 1_000;
+/** Certificates are backdated to allow for clock skew. */
+const BACKDATE_MS = 60 * 60 * 1_000;
 
 /** A certificate and its private key, both in PEM. */
 export interface KeyPair {
@@ -31,21 +31,20 @@ export interface KeyPair {
   readonly key: string;
 }
 
-/** For how long something is valid: from `nowMs` on, in milliseconds since 1970. */
+/** A validity period that starts at `nowMs` (Unix time). */
 export interface Validity {
   readonly nowMs: number;
   readonly days: number;
 }
 
-/** Makes a new authority. */
-export async function makeAuthority(validity: Validity): Promise<KeyPair> {
+export async function createCa(validity: Validity): Promise<KeyPair> {
   const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
   const serial = serialNumber();
   const certificate = await X509CertificateGenerator.createSelfSigned({
-    ...termOf(validity),
+    ...validityDates(validity),
     serialNumber: serial,
-    // While one authority replaces another, programs have to tell them apart.
-    name: [{ CN: [`drafty authority ${serial.slice(0, 8)}`] }],
+    // Unique, so that the old and new CA can be distinguished during a rotation.
+    name: [{ CN: [`drafty CA ${serial.slice(0, 8)}`] }],
     signingAlgorithm: ALGORITHM,
     keys,
     extensions: [
@@ -54,30 +53,29 @@ export async function makeAuthority(validity: Validity): Promise<KeyPair> {
       await SubjectKeyIdentifierExtension.create(keys.publicKey),
     ],
   });
-  return { cert: pemOf(certificate), key: await keyPem(keys.privateKey) };
+  return { cert: toPem(certificate), key: await keyPem(keys.privateKey) };
 }
 
 /**
- * Makes a certificate for a node, which serves at `hosts`, or for a client, which has none. With an old key, the new
- * certificate is for the same one.
+ * Issues a node certificate for `hosts`, or a client certificate without hosts. Reuses `oldKey` if provided.
  */
 export async function issue(
-  authority: KeyPair,
-  name: CertifiedName,
+  ca: KeyPair,
+  name: CertificateIdentity,
   hosts: readonly string[],
   validity: Validity,
   oldKey?: string,
 ): Promise<KeyPair> {
-  const issuer = new X509Certificate(authority.cert);
-  const signingKey = await privateKeyOf(authority.key);
+  const issuer = new X509Certificate(ca.cert);
+  const signingKey = await importPrivateKey(ca.key);
   const keys = oldKey === undefined
     ? await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"])
-    : await keysOf(oldKey);
+    : await importKeyPair(oldKey);
   const isNode = name.node !== undefined;
   const certificate = await X509CertificateGenerator.create({
-    ...termOf(validity),
+    ...validityDates(validity),
     serialNumber: serialNumber(),
-    // Only for people: what counts is the URI below.
+    // Informational only: the identity is the SAN URI below.
     subject: [{ CN: [name.node === undefined ? "drafty client" : `drafty node ${name.node}`] }],
     issuer: issuer.subjectName.toJSON(),
     signingAlgorithm: ALGORITHM,
@@ -86,30 +84,33 @@ export async function issue(
     extensions: [
       new BasicConstraintsExtension(false, undefined, true),
       new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
-      // A client's certificate must not let anybody pose as a server.
+      // A client certificate must not be able to impersonate a server.
       new ExtendedKeyUsageExtension([
         ExtendedKeyUsage.clientAuth,
         ...(isNode ? [ExtendedKeyUsage.serverAuth] : []),
       ]),
-      new SubjectAlternativeNameExtension([{ type: "url", value: uriOfName(name) }, ...hosts.map(hostName)]),
+      new SubjectAlternativeNameExtension([
+        { type: "url", value: formatIdentityUri(name) },
+        ...hosts.map(hostName),
+      ]),
       await SubjectKeyIdentifierExtension.create(keys.publicKey),
       await AuthorityKeyIdentifierExtension.create(issuer.publicKey),
     ],
   });
-  return { cert: pemOf(certificate), key: await keyPem(keys.privateKey) };
+  return { cert: toPem(certificate), key: await keyPem(keys.privateKey) };
 }
 
-/** Whether this is a key of the kind that is made here. No other can sign, or get a certificate. */
+/** Only ECDSA P-256 keys in PKCS #8 PEM are supported. */
 export function isUsableKey(pem: string): Promise<boolean> {
-  return Promise.try(() => privateKeyOf(pem)).then(() => true, () => false);
+  return Promise.try(() => importPrivateKey(pem)).then(() => true, () => false);
 }
 
-function privateKeyOf(pem: string): Promise<CryptoKey> {
+function importPrivateKey(pem: string): Promise<CryptoKey> {
   return crypto.subtle.importKey("pkcs8", PemConverter.decodeFirst(pem), ALGORITHM, true, ["sign"]);
 }
 
-async function keysOf(pem: string): Promise<CryptoKeyPair> {
-  const privateKey = await privateKeyOf(pem);
+async function importKeyPair(pem: string): Promise<CryptoKeyPair> {
+  const privateKey = await importPrivateKey(pem);
   const { kty, crv, x, y } = await crypto.subtle.exportKey("jwk", privateKey);
   const publicKey = await crypto.subtle.importKey("jwk", { kty, crv, x, y }, ALGORITHM, true, ["verify"]);
   return { privateKey, publicKey };
@@ -120,8 +121,8 @@ function hostName(host: string): JsonGeneralNames[number] {
   return { type: isAddress ? "ip" : "dns", value: host };
 }
 
-function termOf({ nowMs, days }: Validity): { notBefore: Date; notAfter: Date } {
-  return { notBefore: new Date(nowMs - EARLY_MS), notAfter: new Date(nowMs + days * DAY_MS) };
+function validityDates({ nowMs, days }: Validity): { notBefore: Date; notAfter: Date } {
+  return { notBefore: new Date(nowMs - BACKDATE_MS), notAfter: new Date(nowMs + days * DAY_MS) };
 }
 
 function serialNumber(): string {
@@ -130,7 +131,7 @@ function serialNumber(): string {
   return [...bytes].map((byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
-function pemOf(certificate: X509Certificate): string {
+function toPem(certificate: X509Certificate): string {
   return `${certificate.toString("pem")}\n`;
 }
 

@@ -1,25 +1,25 @@
 /**
- * The directory of `drafty cert`: the authorities of a cluster, and the certificates that they have made.
+ * The certificate directory of `drafty cert`.
  *
- * `ca.pem` holds the certificates of all authorities that the cluster trusts, the newest last. `ca-ID.key` is the key of
- * one of them. A node or a client has `NAME.pem` and `NAME.key`. No key is ever overwritten: one that is replaced
- * stays as `NAME.old-ID.key`.
+ * `ca.pem` holds all trusted CA certificates, newest last, and `ca-ID.key` is the private key of one CA. Each
+ * node or client has `NAME.pem` and `NAME.key`. Keys are never overwritten: a replaced key is renamed to
+ * `NAME.old-ID.key`.
  *
  * @module
  */
 import type { X509Certificate } from "node:crypto";
-import { isIssuedBy, issuersOf, pemsIn } from "../../../../packraft/mod.ts";
-import { lastEndMsOf } from "../../../platform/deno/tls/credentials.ts";
+import { findIssuers, isIssuedBy, splitPemCertificates } from "../../../../packraft/mod.ts";
+import { latestExpiryMs } from "../../../platform/deno/tls/credentials.ts";
 import type { KeyPair } from "./certificate_authority.ts";
 import { CommandError } from "../../errors.ts";
 import { IoError } from "../../terminal/io.ts";
 
-/** Loaded with this file: no other command should wait for it. */
+/** Imported dynamically to keep other commands' startup fast. */
 const { X509Certificate: Certificate } = await import("node:crypto");
 
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
-/** This much of the fingerprint names the key of an authority. */
+/** Length of the fingerprint prefix in a CA key's file name. */
 const ID_CHARACTERS = 8;
 
 export class CertificateFiles {
@@ -29,106 +29,103 @@ export class CertificateFiles {
     this.directory = directory;
   }
 
-  get authorityPath(): string {
+  get caPath(): string {
     return `${this.directory}/ca.pem`;
   }
 
-  /** The certificates of the trusted authorities, the newest last; none before the first is made. */
-  authorities(): string[] {
-    return certificatesIn(readIfThere(this.authorityPath) ?? "", this.authorityPath);
+  /** The trusted CA certificates, newest last. Empty before `cert init`. */
+  caCertificates(): string[] {
+    return parseCertificates(readIfExists(this.caPath) ?? "", this.caPath);
   }
 
-  /** The newest authority, with its key. */
-  newestAuthority(): KeyPair {
-    const cert = this.authorities().at(-1);
+  newestCa(): KeyPair {
+    const cert = this.caCertificates().at(-1);
     if (cert === undefined) {
       throw new CommandError(
-        "noAuthority",
-        `${this.directory} has no authority; make one first: drafty cert init`,
+        "noCa",
+        `no CA found in ${this.directory}; create one with drafty cert init`,
       );
     }
     const { validTo } = new Certificate(cert);
     if (Date.parse(validTo) < Date.now()) {
       throw new CommandError(
-        "noAuthority",
-        `the authority in ${this.authorityPath} ended on ${validTo}; make a new one first: drafty cert init --next`,
+        "noCa",
+        `the CA in ${this.caPath} expired on ${validTo}; create a new one with drafty cert init --next`,
       );
     }
-    const path = this.keyPathOf(cert);
-    const key = readIfThere(path);
+    const path = this.caKeyPath(cert);
+    const key = readIfExists(path);
     if (key !== undefined) return { cert, key };
     throw new CommandError(
       "noSecretFile",
-      `${path} is missing, the key of the authority; certificates are made where it is`,
+      `CA private key ${path} not found; issue certificates on the host that has it`,
     );
   }
 
-  addAuthority({ cert, key }: KeyPair): void {
-    attempt(this.directory, () => Deno.mkdirSync(this.directory, { recursive: true, mode: DIRECTORY_MODE }));
-    writeNew(this.keyPathOf(cert), key);
-    this.trust([...this.authorities(), cert]);
+  addCa({ cert, key }: KeyPair): void {
+    wrapIoErrors(
+      this.directory,
+      () => Deno.mkdirSync(this.directory, { recursive: true, mode: DIRECTORY_MODE }),
+    );
+    writeNew(this.caKeyPath(cert), key);
+    this.trust([...this.caCertificates(), cert]);
   }
 
-  /** From now on `ca.pem` has these authorities. */
-  trust(authorities: readonly string[]): void {
-    replace(this.authorityPath, authorities.join(""));
+  /** Replaces the contents of `ca.pem`. */
+  trust(caCertificates: readonly string[]): void {
+    replace(this.caPath, caCertificates.join(""));
   }
 
-  keyPathOf(authority: string): string {
-    const id = new Certificate(authority).fingerprint256.replaceAll(":", "").slice(0, ID_CHARACTERS);
+  caKeyPath(ca: string): string {
+    const id = new Certificate(ca).fingerprint256.replaceAll(":", "").slice(0, ID_CHARACTERS);
     return `${this.directory}/ca-${id.toLowerCase()}.key`;
   }
 
-  /** The paths of the certificate and the key with this name. */
-  pathsOf(name: string): { readonly cert: string; readonly key: string } {
+  paths(name: string): { readonly cert: string; readonly key: string } {
     return { cert: `${this.directory}/${name}.pem`, key: `${this.directory}/${name}.key` };
   }
 
-  /** The key with this name; undefined if it has none yet. */
-  keyOf(name: string): string | undefined {
-    return readIfThere(this.pathsOf(name).key);
+  readKey(name: string): string | undefined {
+    return readIfExists(this.paths(name).key);
   }
 
-  /** The certificate with this name; undefined if it has none yet. */
-  certificateOf(name: string): X509Certificate | undefined {
-    const path = this.pathsOf(name).cert;
-    const [pem] = certificatesIn(readIfThere(path) ?? "", path);
+  readCertificate(name: string): X509Certificate | undefined {
+    const path = this.paths(name).cert;
+    const [pem] = parseCertificates(readIfExists(path) ?? "", path);
     return pem === undefined ? undefined : new Certificate(pem);
   }
 
-  /** Whether one of these authorities has made the certificate, or is it. */
-  isFrom(certificate: X509Certificate, authorities: readonly string[]): boolean {
-    return isIssuedBy(certificate, authorities.map((pem) => new Certificate(pem)));
+  /** Also true for the CA certificates themselves. */
+  isIssuedBy(certificate: X509Certificate, caCertificates: readonly string[]): boolean {
+    return isIssuedBy(certificate, caCertificates.map((pem) => new Certificate(pem)));
   }
 
-  /** When the certificate ends, or its authority if that is earlier. */
-  endOf(pem: string): Date {
+  /** The earlier of the certificate's and its CA's expiry times. */
+  expiresAt(pem: string): Date {
     const certificate = new Certificate(pem);
-    const issuers = issuersOf(certificate, this.authorities().map((one) => new Certificate(one)));
-    const authorityEndsMs = issuers.length === 0 ? Infinity : lastEndMsOf(issuers);
-    return new Date(Math.min(Date.parse(certificate.validTo), authorityEndsMs));
+    const issuers = findIssuers(certificate, this.caCertificates().map((item) => new Certificate(item)));
+    const caExpiresAtMs = issuers.length === 0 ? Infinity : latestExpiryMs(issuers);
+    return new Date(Math.min(Date.parse(certificate.validTo), caExpiresAtMs));
   }
 
-  /** Takes the key with this name out of use. */
-  setKeyAside(name: string): void {
+  archiveKey(name: string): void {
     const id = crypto.randomUUID().slice(0, ID_CHARACTERS);
-    const { key } = this.pathsOf(name);
-    attempt(key, () => Deno.renameSync(key, this.pathsOf(`${name}.old-${id}`).key));
+    const { key } = this.paths(name);
+    wrapIoErrors(key, () => Deno.renameSync(key, this.paths(`${name}.old-${id}`).key));
   }
 
-  /** Keeps a certificate in the place of an older one, and its key if that is new. */
-  keep(name: string, { cert, key }: KeyPair): void {
-    const paths = this.pathsOf(name);
-    if (this.keyOf(name) === undefined) writeNew(paths.key, key);
+  /** Replaces the certificate. The key is written only if none exists. */
+  save(name: string, { cert, key }: KeyPair): void {
+    const paths = this.paths(name);
+    if (this.readKey(name) === undefined) writeNew(paths.key, key);
     replace(paths.cert, cert);
   }
 
-  /** All certificates that are there, with the names of their files. */
   all(): { readonly path: string; readonly certificate: X509Certificate }[] {
     const names = [...readDirectory(this.directory)].filter((name) => name.endsWith(".pem")).sort();
     return names.flatMap((name) => {
       const path = `${this.directory}/${name}`;
-      return certificatesIn(readIfThere(path) ?? "", path).map((pem) => ({
+      return parseCertificates(readIfExists(path) ?? "", path).map((pem) => ({
         path,
         certificate: new Certificate(pem),
       }));
@@ -136,25 +133,26 @@ export class CertificateFiles {
   }
 }
 
-function certificatesIn(text: string, path: string): string[] {
-  const found = pemsIn(text).map((pem) => `${pem}\n`);
+function parseCertificates(text: string, path: string): string[] {
+  const found = splitPemCertificates(text).map((pem) => `${pem}\n`);
   try {
     for (const pem of found) new Certificate(pem);
   } catch {
     throw new CommandError(
       "badCertificate",
-      `${path} holds a damaged certificate; put a copy of the file in its place`,
+      `${path} contains a malformed certificate; restore the file from a backup`,
     );
   }
   return found;
 }
 
-function readIfThere(path: string): string | undefined {
-  return attempt(path, () => unlessMissing(() => Deno.readTextFileSync(path)));
+function readIfExists(path: string): string | undefined {
+  return wrapIoErrors(path, () => unlessMissing(() => Deno.readTextFileSync(path)));
 }
 
 function readDirectory(path: string): string[] {
-  return attempt(path, () => unlessMissing(() => [...Deno.readDirSync(path)].map(({ name }) => name))) ?? [];
+  return wrapIoErrors(path, () => unlessMissing(() => [...Deno.readDirSync(path)].map(({ name }) => name))) ??
+    [];
 }
 
 function unlessMissing<Result>(read: () => Result): Result | undefined {
@@ -167,22 +165,22 @@ function unlessMissing<Result>(read: () => Result): Result | undefined {
 }
 
 function writeNew(path: string, text: string): void {
-  attempt(path, () => Deno.writeTextFileSync(path, text, { createNew: true, mode: FILE_MODE }));
+  wrapIoErrors(path, () => Deno.writeTextFileSync(path, text, { createNew: true, mode: FILE_MODE }));
 }
 
-/** A reader sees the old file or the new one, and never half of one. */
+/** Replaces the file atomically. */
 function replace(path: string, text: string): void {
-  const unfinished = `${path}.unfinished`;
-  attempt(path, () => {
-    Deno.writeTextFileSync(unfinished, text, { mode: FILE_MODE });
-    Deno.renameSync(unfinished, path);
+  const tempPath = `${path}.unfinished`;
+  wrapIoErrors(path, () => {
+    Deno.writeTextFileSync(tempPath, text, { mode: FILE_MODE });
+    Deno.renameSync(tempPath, path);
   });
 }
 
-function attempt<Result>(path: string, run: () => Result): Result {
+function wrapIoErrors<Result>(path: string, run: () => Result): Result {
   try {
     return run();
   } catch (error) {
-    throw new IoError(`cannot use ${path}`, error, "give --dir a directory that can be read and written");
+    throw new IoError(`cannot access ${path}`, error, "--dir must be a readable and writable directory");
   }
 }

@@ -1,16 +1,16 @@
 /**
- * `drafty token` makes, lists and removes the tokens of a cluster. It changes the file that the nodes read, and asks no
- * node.
+ * `drafty token` adds, lists, rotates and removes access tokens. It edits the token file without contacting
+ * any node.
  *
  * @module
  */
 import {
+  formatTokenTable,
   type Grant,
   parseTokenFile,
   type Role,
   ROLES,
-  type ScopeText,
-  tokenText,
+  type ScopeConfig,
 } from "../../../auth/mod.ts";
 import {
   type ClusterConfig,
@@ -18,8 +18,8 @@ import {
   DEFAULT_CONFIG_PATH,
   loadClusterConfig,
 } from "../../../config/mod.ts";
-import { TOKEN_START } from "../../../config/secrets.ts";
-import { readPrivateText, replacePrivateText, targetOf } from "../../../platform/deno/mod.ts";
+import { TOKEN_PREFIX } from "../../../config/secrets.ts";
+import { readPrivateText, replacePrivateText, resolveSymlinks } from "../../../platform/deno/mod.ts";
 import { DEFAULT_DATABASE } from "../../../../packraft/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { requireNoToken } from "../client/credentials.ts";
@@ -27,78 +27,76 @@ import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { table } from "../../terminal/table.ts";
-import { jsonOfKey, keyText } from "../../formats/key_syntax.ts";
+import { formatKey, keyToJson } from "../../formats/key_syntax.ts";
 
-/** Nobody can guess this many bytes, so the hash needs no salt and no slow function. */
+/** With this much entropy, the hash needs no salt or key stretching. */
 const TOKEN_BYTES = 32;
 const DEFAULT_FILE = "tokens.toml";
-/** Another command holds the lock for a moment only. After this long, people should know what keeps theirs. */
-const SILENCE_MS = 1_000;
+/** The lock is normally held only briefly, so a longer wait is reported. */
+const LOCK_NOTICE_MS = 1_000;
 
-export async function runToken(given: Arguments, io: CliIo): Promise<number> {
-  const [action, name, ...more] = given.positionals;
-  if (given.flags.has("retire") && action !== "rotate") {
+export async function runToken(args: Arguments, io: CliIo): Promise<number> {
+  const [action, name, ...more] = args.positionals;
+  if (args.flags.has("retire") && action !== "rotate") {
     throw new UsageError("--retire applies only to drafty token rotate NAME");
   }
-  if (action === "list" && name === undefined) return list(given, io);
+  if (action === "list" && name === undefined) return list(args, io);
   if (
     name !== undefined && more.length === 0 &&
     (action === "add" || action === "rotate" || action === "remove")
   ) {
-    // The configuration is read again under the lock: the command before may have named the file in it.
-    using _lock = await lockedFolderOf(pathOf(loadClusterConfig(given.values.get("config")), given), io);
-    return await { add, rotate, remove }[action](name, given, io);
+    // The action reloads the configuration under the lock, since a concurrent command may have set
+    // `access.tokens`.
+    using _lock = await lockDirectory(tokenFilePath(loadClusterConfig(args.values.get("config")), args), io);
+    return await { add, rotate, remove }[action](name, args, io);
   }
   throw new UsageError(
-    `"${
-      ["token", ...given.positionals].join(" ")
-    }" is not understood; give drafty token add NAME --role ROLE, ` +
-      "drafty token list, drafty token rotate NAME, or drafty token remove NAME",
+    `invalid command "${["token", ...args.positionals].join(" ")}"; usage: drafty token add ` +
+      "NAME --role ROLE | list | rotate NAME | remove NAME",
   );
 }
 
-async function add(name: string, given: Arguments, io: CliIo): Promise<number> {
-  const role = roleOf(given);
-  const scope = scopeOf(given);
+async function add(name: string, args: Arguments, io: CliIo): Promise<number> {
+  const role = parseRole(args);
+  const scope = parseScope(args);
   if (role === "admin" && scope !== undefined) {
     throw new UsageError(
-      "an admin may do everything, so --db, --native and --prefix limit nothing; leave them out",
+      "the admin role cannot be restricted; omit --db, --native and --prefix",
     );
   }
-  const file = new TokenFile(given);
+  const file = new TokenFile(args);
   if (file.grants.some((grant) => grant.name === name)) {
     throw new CommandError(
       "nameInUse",
-      `there is a token ${name} already; to replace it, use drafty token rotate`,
+      `token ${name} already exists; to replace it, use drafty token rotate`,
     );
   }
-  const token = given.flags.has("certificate") ? undefined : newToken();
+  const token = args.flags.has("certificate") ? undefined : newToken();
   const tokenHash = token === undefined ? undefined : await sha256(token);
   const before = file.text === "" || file.text.endsWith("\n\n") ? file.text : `${file.text.trimEnd()}\n\n`;
-  file.write(before + tokenText({ name, role, tokenHash, scope }));
-  if (given.flags.has("json")) {
+  file.write(before + formatTokenTable({ name, role, tokenHash, scope }));
+  if (args.flags.has("json")) {
     io.out(jsonLine({ name, role, ...scope, token: token ?? null, file: file.path }));
   } else if (token !== undefined) io.out(`${token}\n`);
-  else io.out(`a client certificate for ${name} will do\n`);
-  const configuration = file.tellConfiguration();
+  else io.out(`added ${name}, authenticated by client certificate\n`);
+  const configuration = file.updateConfiguration();
   if (configuration !== undefined) {
-    io.err(`${configuration} now says [access] tokens = "${file.path}": start the nodes anew
-`);
+    io.err(`added [access] tokens = "${file.path}" to ${configuration}; restart the nodes to apply it\n`);
   }
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
-function list(given: Arguments, io: CliIo): number {
-  const { grants } = new TokenFile(given);
+function list(args: Arguments, io: CliIo): number {
+  const { grants } = new TokenFile(args);
   const isPrevious = (name: string, index: number) =>
     index < grants.findLastIndex((grant) => grant.name === name);
-  if (given.flags.has("json")) {
+  if (args.flags.has("json")) {
     io.out(jsonLine(grants.map(({ name, role, scopes, tokenHash }, index) => ({
       name,
       role,
-      scopes: scopes === "everywhere" ? null : scopes.map(({ space, prefix }) => ({
-        database: space === "" ? null : space,
-        prefix: prefix.length === 0 ? null : jsonOfKey(space, prefix),
+      scopes: scopes === "everywhere" ? null : scopes.map(({ database, prefix }) => ({
+        database: database === "" ? null : database,
+        prefix: prefix.length === 0 ? null : keyToJson(database, prefix),
       })),
       has_token: tokenHash !== undefined,
       ...(isPrevious(name, index) ? { previous: true } : {}),
@@ -107,25 +105,30 @@ function list(given: Arguments, io: CliIo): number {
     const rows = grants.map((grant, index) => [
       grant.name,
       grant.role,
-      scopesText(grant),
+      formatScopes(grant),
       grant.tokenHash === undefined
         ? "certificate"
         : isPrevious(grant.name, index)
         ? "previous token (not retired)"
         : "token",
     ]);
-    io.out(rows.length === 0 ? "no tokens\n" : table(["name", "role", "for", "known by"], rows, io));
+    io.out(rows.length === 0 ? "no tokens\n" : table(["name", "role", "scope", "credential"], rows, io));
   }
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
-/** Adds a token with the same name and rights, so that clients can switch to it and keep their leases and sessions. */
-async function rotate(name: string, given: Arguments, io: CliIo): Promise<number> {
+/**
+ * Adds a token with the same name and permissions, so that clients keep their leases and sessions when they
+ * switch.
+ */
+async function rotate(name: string, args: Arguments, io: CliIo): Promise<number> {
   const option = ["role", "db", "prefix", "native", "certificate"]
-    .find((option) => given.values.has(option) || given.flags.has(option));
-  if (option !== undefined) throw new UsageError(`token rotate keeps the token's rights; omit --${option}`);
-  if (given.flags.has("retire")) return remove(name, given, io);
-  const file = new TokenFile(given);
+    .find((option) => args.values.has(option) || args.flags.has(option));
+  if (option !== undefined) {
+    throw new UsageError(`token rotate keeps the token's permissions; omit --${option}`);
+  }
+  if (args.flags.has("retire")) return remove(name, args, io);
+  const file = new TokenFile(args);
   const { blocks, indexes } = findBlocks(file, name);
   const newest = blocks[indexes.at(-1) ?? 0] ?? "";
   const oldHash = parseTokenFile(newest, file.path)[0]?.tokenHash;
@@ -135,16 +138,16 @@ async function rotate(name: string, given: Arguments, io: CliIo): Promise<number
   const token = newToken();
   const copy = newest.replace(/^\s*#.*\n?/gm, "").replaceAll(oldHash.toHex(), (await sha256(token)).toHex());
   file.write(`${file.text.trimEnd()}\n\n${copy.trim()}\n`);
-  io.out(given.flags.has("json") ? jsonLine({ name, token, file: file.path }) : `${token}\n`);
+  io.out(args.flags.has("json") ? jsonLine({ name, token, file: file.path }) : `${token}\n`);
   io.err(`the previous token stays valid; once no client uses it, repeat this command with --retire\n`);
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
 /** Removes every token with this name or, for `rotate --retire`, all but the newest. */
-function remove(name: string, given: Arguments, io: CliIo): number {
-  const file = new TokenFile(given);
+function remove(name: string, args: Arguments, io: CliIo): number {
+  const file = new TokenFile(args);
   const { blocks, indexes } = findBlocks(file, name);
-  const keepsNewest = given.flags.has("retire");
+  const keepsNewest = args.flags.has("retire");
   if (keepsNewest) indexes.pop();
   if (indexes.length === 0) {
     throw new CommandError(
@@ -152,67 +155,68 @@ function remove(name: string, given: Arguments, io: CliIo): number {
       `${name} has no previous token to retire; rotate it without --retire first`,
     );
   }
-  const kept = blocks.map((block, at) => indexes.includes(at) ? commentsAtEndOf(block) : block);
+  const kept = blocks.map((block, i) => indexes.includes(i) ? trailingComments(block) : block);
   file.write(kept.join("").replace(/\n{3,}/g, "\n\n"));
   const text = keepsNewest ? `retired the previous tokens of ${name}\n` : `removed ${name}\n`;
-  io.out(given.flags.has("json") ? jsonLine({ ok: true, name }) : text);
-  return EXIT_CODES.done;
+  io.out(args.flags.has("json") ? jsonLine({ ok: true, name }) : text);
+  return EXIT_CODES.success;
 }
 
 /** Splits the file at each `[[tokens]]`, and finds the blocks with this name, oldest first. */
 function findBlocks(file: TokenFile, name: string): { blocks: string[]; indexes: number[] } {
-  requireNoToken(name, "its name; drafty token list shows the names");
+  requireNoToken(name, "a token name; see drafty token list");
   const blocks = file.text.split(/^(?=\s*\[\[\s*tokens\s*\]\])/m);
-  const tokensIn = (at: number) => parseTokenFile(blocks[at] ?? "", file.path);
-  const indexes = [...blocks.keys()].filter((at) => tokensIn(at).some((grant) => grant.name === name));
+  const parseBlock = (i: number) => parseTokenFile(blocks[i] ?? "", file.path);
+  const indexes = [...blocks.keys()].filter((i) => parseBlock(i).some((grant) => grant.name === name));
   if (indexes.length === 0) {
     const known = [...new Set(file.grants.map((grant) => grant.name))].join(", ") || "none";
-    throw new CommandError("noSuchName", `there is no token ${name}; there are: ${known}`);
+    throw new CommandError("noSuchName", `token ${name} not found; existing tokens: ${known}`);
   }
-  if (indexes.some((at) => tokensIn(at).length > 1)) {
+  if (indexes.some((i) => parseBlock(i).length > 1)) {
     throw new CommandError(
       "badConfiguration",
-      `${file.path} has no [[tokens]] for ${name} alone, and others would be affected; edit the file by hand`,
+      `${file.path} has no separate [[tokens]] table for ${name}, so other tokens would be ` +
+        "affected; edit the file manually",
     );
   }
   return { blocks, indexes };
 }
 
-/** The comments behind a token: they are about the next one. */
-function commentsAtEndOf(block: string): string {
+/** Comments at the end of a block belong to the next token. */
+function trailingComments(block: string): string {
   const lines = block.split("\n");
   const end = lines.findLastIndex((line) => /^\s*[^#\s]/.test(line));
   return lines.slice(end + 1).join("\n").trimStart();
 }
 
-/** The file of tokens that a configuration names, or is to name. */
+/** The configured token file, or the default one if none is configured yet. */
 class TokenFile {
   readonly #config: ClusterConfig;
   readonly path: string;
   readonly text: string;
   readonly grants: readonly Grant[];
 
-  constructor(given: Arguments) {
-    this.#config = loadClusterConfig(given.values.get("config"));
-    this.path = pathOf(this.#config, given);
-    this.text = isThere(this.path) ? readPrivateText(this.path) : "";
+  constructor(args: Arguments) {
+    this.#config = loadClusterConfig(args.values.get("config"));
+    this.path = tokenFilePath(this.#config, args);
+    this.text = fileExists(this.path) ? readPrivateText(this.path) : "";
     this.grants = parseTokenFile(this.text, this.path);
   }
 
-  /** Throws, and changes nothing, if this is not a valid token file. */
+  /** Validates `text` before replacing the file. */
   write(text: string): void {
     parseTokenFile(text, this.path);
     replacePrivateText(this.path, text);
   }
 
   /**
-   * Names the file in the configuration, if that names none. Returns the path of the configuration if it was changed. The
-   * built-in one becomes a file.
+   * Sets `access.tokens` if it is unset, writing the built-in configuration to a file if necessary. Returns
+   * the configuration's path if it was changed.
    */
-  tellConfiguration(): string | undefined {
+  updateConfiguration(): string | undefined {
     const { source, tokensFile } = this.#config;
     if (tokensFile !== undefined) return undefined;
-    const [path, text] = isThere(source)
+    const [path, text] = fileExists(source)
       ? [source, Deno.readTextFileSync(source)]
       : [DEFAULT_CONFIG_PATH, DEFAULT_CLUSTER_TOML];
     const line = `tokens = ${JSON.stringify(this.path)}\n`;
@@ -225,37 +229,35 @@ class TokenFile {
   }
 }
 
-function pathOf({ tokensFile }: ClusterConfig, { values }: Arguments): string {
-  return tokensFile ?? `${folderOf(values.get("config") ?? "")}${DEFAULT_FILE}`;
+function tokenFilePath({ tokensFile }: ClusterConfig, { values }: Arguments): string {
+  return tokensFile ?? `${parentDirectory(values.get("config") ?? "")}${DEFAULT_FILE}`;
 }
 
-function folderOf(path: string): string {
+function parentDirectory(path: string): string {
   return path.slice(0, path.lastIndexOf("/") + 1);
 }
 
 /**
- * Waits until no other command changes the file. Else one would undo the other, and could bring back a removed token.
- * The lock is on the folder, because the file is replaced. It is the folder of the file itself: links to it may be in
- * several.
+ * Serializes edits, since a lost update could resurrect a removed token. Locks the directory because the file
+ * is replaced by a rename, and resolves symlinks first so that all paths to the file share one lock.
  */
-async function lockedFolderOf(path: string, io: CliIo): Promise<Disposable | undefined> {
-  let folder: Deno.FsFile | undefined;
-  let waiting: ReturnType<typeof setTimeout> | undefined;
+async function lockDirectory(path: string, io: CliIo): Promise<Disposable | undefined> {
+  let directory: Deno.FsFile | undefined;
+  let timer: ReturnType<typeof setTimeout> | undefined;
   try {
-    const name = folderOf(targetOf(path)) || ".";
-    folder = Deno.openSync(name);
-    const notice =
-      `waits: another program has locked the folder ${name} (flock); this goes on when that lets go\n`;
-    waiting = setTimeout(() => io.err(notice), SILENCE_MS);
-    await folder.lock(true);
+    const name = parentDirectory(resolveSymlinks(path)) || ".";
+    directory = Deno.openSync(name);
+    const notice = `waiting for another process to release its lock (flock) on directory ${name}\n`;
+    timer = setTimeout(() => io.err(notice), LOCK_NOTICE_MS);
+    await directory.lock(true);
   } catch {
-    // Some file systems have no such locks. If the folder is missing, the write says so.
+    // Some file systems do not support flock. A missing directory is reported by the write.
   }
-  clearTimeout(waiting);
-  return folder;
+  clearTimeout(timer);
+  return directory;
 }
 
-function isThere(path: string): boolean {
+function fileExists(path: string): boolean {
   try {
     return Deno.statSync(path).isFile;
   } catch {
@@ -265,36 +267,36 @@ function isThere(path: string): boolean {
 
 function newToken(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(TOKEN_BYTES));
-  return TOKEN_START + bytes.toBase64({ alphabet: "base64url", omitPadding: true });
+  return TOKEN_PREFIX + bytes.toBase64({ alphabet: "base64url", omitPadding: true });
 }
 
 async function sha256(text: string): Promise<Uint8Array> {
   return new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text)));
 }
 
-function roleOf({ values }: Arguments): Role {
+function parseRole({ values }: Arguments): Role {
   const role = ROLES.find((known) => known === values.get("role"));
   if (role !== undefined) return role;
-  throw new UsageError(`--role is ${values.get("role") ?? "missing"}; give read, write or admin`);
+  throw new UsageError(`--role is ${values.get("role") ?? "missing"}; expected read, write or admin`);
 }
 
-function scopeOf({ flags, values }: Arguments): ScopeText | undefined {
-  const [space, prefix] = [values.get("db"), values.get("prefix")];
+function parseScope({ flags, values }: Arguments): ScopeConfig | undefined {
+  const [database, prefix] = [values.get("db"), values.get("prefix")];
   const isNative = flags.has("native");
-  if (isNative && space !== undefined) {
-    throw new UsageError("--native and --db exclude each other; give one");
+  if (isNative && database !== undefined) {
+    throw new UsageError("--native and --db are mutually exclusive");
   }
-  if (prefix === undefined) return space === undefined ? isNative ? {} : undefined : { database: space };
+  if (prefix === undefined) return database === undefined ? isNative ? {} : undefined : { database };
   if (prefix.startsWith("[") && !isNative) {
-    return { database: space ?? DEFAULT_DATABASE, prefix: tupleOf(prefix) };
+    return { database: database ?? DEFAULT_DATABASE, prefix: parseTuple(prefix) };
   }
-  if (space === undefined) return { prefix };
+  if (database === undefined) return { prefix };
   throw new UsageError(
-    `--prefix ${prefix} is no tuple, and database ${space} has no other keys; give '["${prefix}"]'`,
+    `invalid --prefix ${prefix}: database ${database} requires a tuple, such as '["${prefix}"]'`,
   );
 }
 
-function tupleOf(text: string): (string | number | boolean)[] {
+function parseTuple(text: string): (string | number | boolean)[] {
   let parts: unknown;
   try {
     parts = JSON.parse(text);
@@ -304,14 +306,14 @@ function tupleOf(text: string): (string | number | boolean)[] {
   const isPart = (part: unknown) => ["string", "number", "boolean"].includes(typeof part);
   if (Array.isArray(parts) && parts.every(isPart)) return parts;
   throw new UsageError(
-    `--prefix ${text} is no list of text, numbers, true and false in JSON; give '["users",1]'`,
+    `invalid --prefix ${text}: expected a JSON array of strings, numbers and booleans, such as '["users",1]'`,
   );
 }
 
-function scopesText({ scopes }: Grant): string {
+function formatScopes({ scopes }: Grant): string {
   if (scopes === "everywhere") return "everything";
-  return scopes.map(({ space, prefix }) => {
-    const where = space === "" ? "plain keys" : `database ${space}`;
-    return prefix.length === 0 ? where : `${where}, ${keyText(space, prefix)}...`;
+  return scopes.map(({ database, prefix }) => {
+    const location = database === "" ? "plain keys" : `database ${database}`;
+    return prefix.length === 0 ? location : `${location}, ${formatKey(database, prefix)}...`;
   }).join("; ");
 }

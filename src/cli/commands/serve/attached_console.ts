@@ -1,34 +1,33 @@
 /**
- * The console that a node opens on its own terminal. It is a separate process, and uses the node like any other
- * visitor.
+ * The console that `serve --console` opens on the node's terminal.
  *
- * A terminal can stand still (Ctrl-S, or a window that nobody scrolls), hang up, or stop a process that reads from it
- * in the background. Whatever writes to the terminal then waits, and that must not be the node.
+ * It runs as a separate client process, because a terminal can block writes (Ctrl-S, a stalled window), hang
+ * up, or suspend a background reader. None of these may stall the node.
  *
  * @module
  */
 import type { MemberAddress } from "../../../client/mod.ts";
-import { isAnyAddress, type Log } from "../../../node/mod.ts";
+import { isWildcardAddress, type Log } from "../../../node/mod.ts";
 import { EXIT_CODES } from "../../errors.ts";
 import { pauseSync } from "../../terminal/pause.ts";
 import { selfCommand } from "../../self.ts";
 
 /**
- * After the end of the node, the console gets this time to give the terminal back. It needs more than a second to be
- * sure of that end (`console_command.ts`). If it is killed, the shell is left without echo and Ctrl-C.
+ * Time for the console to restore the terminal after the node stops, which takes it over a second to detect
+ * (`console_command.ts`). Killing it leaves the shell without echo or Ctrl-C.
  */
-const CLOSING_MS = 3_000;
-/** The time that it gets for that if this process ends at once. */
-const SIGNAL_MS = 300;
+const CLOSE_TIMEOUT_MS = 3_000;
+/** Time to restore the terminal when this process exits abruptly. */
+const TERMINATE_WAIT_MS = 300;
 
 export class AttachedConsole {
   readonly #process: Deno.ChildProcess;
-  /** Resolves when the console has ended: to whether the person wants to stop the node. */
-  readonly ended: Promise<boolean>;
+  /** Resolves when the console exits, to true if the user asked to stop the node. */
+  readonly exited: Promise<boolean>;
 
-  /** Opens a console for the node at `address`. `options` are those of `drafty console`. */
+  /** `options` are passed to `drafty console`. */
   constructor({ host, clientPort }: MemberAddress, options: readonly string[], env: Record<string, string>) {
-    const reachable = isAnyAddress(host) ? "127.0.0.1" : host;
+    const reachable = isWildcardAddress(host) ? "127.0.0.1" : host;
     const server = reachable.includes(":") ? `[${reachable}]:${clientPort}` : `${reachable}:${clientPort}`;
     const { program, args } = selfCommand(["console", "--attached", "--server", server, ...options]);
     this.#process = new Deno.Command(program, {
@@ -38,61 +37,65 @@ export class AttachedConsole {
       stdout: "inherit",
       stderr: "inherit",
     }).spawn();
-    this.ended = this.#process.status.then(({ code, signal }) => signal === null && code === EXIT_CODES.done);
-    addEventListener("unload", this.#endAtOnce);
-    void this.ended.then(() => removeEventListener("unload", this.#endAtOnce));
+    this.exited = this.#process.status.then(({ code, signal }) =>
+      signal === null && code === EXIT_CODES.success
+    );
+    addEventListener("unload", this.#terminate);
+    void this.exited.then(() => removeEventListener("unload", this.#terminate));
   }
 
-  /** For an uncaught error or a second signal. The shell keeps the modes that it finds when the node has gone. */
-  readonly #endAtOnce = (): void => {
+  /**
+   * Runs after an uncaught error or a second signal. The shell inherits the terminal modes in effect at exit.
+   */
+  readonly #terminate = (): void => {
     try {
       this.#process.kill("SIGTERM");
-      pauseSync(SIGNAL_MS);
+      pauseSync(TERMINATE_WAIT_MS);
     } catch {
-      // It has just ended. An error here would change the exit code.
+      // Already exited. Throwing here would change the exit code.
     }
   };
 
-  /** Call this after the end of the node. The console notices that end by itself, and restores the terminal. */
+  /** Call after the node has stopped. The console detects that, restores the terminal and exits. */
   async close(): Promise<void> {
-    const timer = setTimeout(() => this.#process.kill("SIGKILL"), CLOSING_MS);
-    await this.ended;
+    const timer = setTimeout(() => this.#process.kill("SIGKILL"), CLOSE_TIMEOUT_MS);
+    await this.exited;
     clearTimeout(timer);
   }
 }
 
 /**
- * The log of a node with an attached console. While the console shows the events, the log does not repeat them on the
- * same terminal. Lines from the end of the node wait until the console has gone.
+ * Suppresses log lines while an attached console shows the same events on the same terminal. Shutdown
+ * messages are buffered until the console exits.
  */
-export class LogBesideConsole {
+export class ConsoleAwareLog {
   readonly #log: Log;
-  #isShownThere = () => false;
-  #kept: Parameters<Log>[] | undefined;
+  #isSuppressed = () => false;
+  #buffered: Parameters<Log>[] | undefined;
 
   constructor(log: Log) {
     this.#log = log;
   }
 
-  readonly say: Log = (...line) => {
-    if (this.#kept !== undefined) this.#kept.push(line);
-    else if (!this.#isShownThere()) this.#log(...line);
+  readonly write: Log = (...line) => {
+    if (this.#buffered !== undefined) this.#buffered.push(line);
+    else if (!this.#isSuppressed()) this.#log(...line);
   };
 
-  /** A console is attached. `isOpen` returns whether it listens. */
-  leaveTo(isOpen: () => boolean): void {
-    if (Deno.stderr.isTerminal()) this.#isShownThere = isOpen;
+  /** `isOpen` reports whether the console is connected. */
+  suppressWhile(isOpen: () => boolean): void {
+    if (Deno.stderr.isTerminal()) this.#isSuppressed = isOpen;
   }
 
-  /** The node is about to end, so the console will not fetch all of its news. */
-  keep(): void {
-    if (this.#isShownThere()) this.#kept = [];
+  /** Call before shutdown, since the console will miss the final events. */
+  startBuffering(): void {
+    if (this.#isSuppressed()) this.#buffered = [];
   }
 
-  /** The console has gone. The log shows everything again. */
-  showAllAgain(): void {
-    this.#isShownThere = () => false;
-    for (const line of this.#kept ?? []) this.#log(...line);
-    this.#kept = undefined;
+  /** Flushes the buffer and resumes logging after the console exits. */
+  resume(): void {
+    this.#isSuppressed = () => false;
+    for (const line of this.#buffered ?? []) this.#log(...line);
+    this.#buffered = undefined;
   }
 }

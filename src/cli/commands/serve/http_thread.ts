@@ -1,66 +1,77 @@
 /**
- * Starts the thread of a node's HTTP port. That thread begins with this same file.
+ * Starts the worker thread for a node's HTTP port. This file is also the worker's entry point.
  *
- * Only the program does this. In the bundle of somebody who embeds a node, "this file" is his whole program.
+ * Only the CLI uses it: in the bundle of an application that embeds a node, the worker would run the whole
+ * application.
  *
  * @module
  */
-import { type Channel, type OpenDoor, openDoor, openDoorIn, serveDoor } from "../../../server/mod.ts";
+import {
+  type Channel,
+  runHttpWorker,
+  type StartHttpServer,
+  startHttpServer,
+  startHttpServerInWorker,
+} from "../../../server/mod.ts";
 import { VERSION } from "../../../version.ts";
-import { clusterAdviceOf } from "../../hints.ts";
+import { clusterAdvice } from "../../hints.ts";
 import { programPaths } from "../../self.ts";
 
 const THREAD_NAME = "drafty-http";
 
-/** Where no thread can be had, the port is opened without one, and the log says why. */
-export async function startHttpThread(): Promise<OpenDoor> {
+/** Falls back to the main thread, with a warning, if the worker cannot start. */
+export async function startHttpThread(): Promise<StartHttpServer> {
   const thread = await loadThread();
   return async (plan, node, advise) => {
-    const outcome = typeof thread === "string" ? thread : await openDoorIn(thread, plan, node).catch(String);
+    const outcome = typeof thread === "string"
+      ? thread
+      : await startHttpServerInWorker(thread, plan, node).catch(String);
     if (typeof outcome !== "string") return outcome;
-    // If the port is in use, this throws the error for that.
-    const door = await openDoor(plan, node, advise);
-    node.tell(`has no thread for its HTTP port, so a flood there can hold it up: ${outcome}`, {
+    // Throws the proper error if the port is in use.
+    const server = await startHttpServer(plan, node, advise);
+    node.log(`serving HTTP on the main thread, where heavy traffic can stall Raft: ${outcome}`, {
       level: "warn",
     });
-    return door;
+    return server;
   };
 }
 
 /**
- * Resolves to the thread, or to the reason why there is none. It ends with the process only: Deno can panic if it ends a
- * thread that still has connections.
+ * Resolves to the worker, or to the reason it could not start. The worker is never terminated, because Deno
+ * can panic if it still has connections.
  */
 async function loadThread(): Promise<Worker | string> {
-  // The node has given up the permission to import.
-  if (import.meta.url.startsWith("http")) return "its program comes from the network; run it from a file";
+  // The node has already revoked its import permission.
+  if (import.meta.url.startsWith("http")) return "drafty was loaded from a URL; run it from a local file";
   const unreadable = programPaths().filter((path) =>
     Deno.permissions.querySync({ name: "read", path }).state !== "granted"
   );
   if (unreadable.length > 0) {
-    return `it may not read its own program; add ${unreadable.join()} to --allow-read`;
+    return `no read access to the program files; add ${unreadable.join()} to --allow-read`;
   }
   const thread = new Worker(import.meta.url, { type: "module", name: THREAD_NAME });
   const outcome = await new Promise<Worker | string>((resolve) => {
     thread.onmessage = ({ data: version }) =>
       resolve(
-        version === VERSION ? thread : `its program was replaced by version ${version}; start it again`,
+        version === VERSION
+          ? thread
+          : `the program on disk was replaced by version ${version}; restart the node`,
       );
     thread.onerror = (event) => {
       event.preventDefault();
       resolve(event.message);
     };
   });
-  // From now on an error there ends the process, as it does here. A node without its port must not go on unnoticed.
+  // Later worker errors are fatal, so that a node never silently runs without its HTTP port.
   thread.onerror = (event) => {
     event.preventDefault();
-    reportError(new Error(`in the thread of the HTTP port: ${event.message}`));
+    reportError(new Error(`HTTP worker: ${event.message}`));
   };
   return outcome;
 }
 
 if (self.name === THREAD_NAME) {
   const channel = self as unknown as Channel;
-  serveDoor(channel, clusterAdviceOf);
+  runHttpWorker(channel, clusterAdvice);
   channel.postMessage(VERSION);
 }

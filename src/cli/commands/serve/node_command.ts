@@ -1,129 +1,129 @@
 /**
- * `drafty serve --node N` runs a node until somebody stops it.
+ * `drafty serve --node N` runs a node until it is stopped.
  *
  * @module
  */
 import { ClientClosedError, RpcClient, type ServerAddress } from "../../../client/mod.ts";
 import { loadClusterConfig } from "../../../config/mod.ts";
-import { withoutTokens } from "../../../config/secrets.ts";
-import { LOG_LEVELS, type LogLevel, type NodeEnd, type RunningNode } from "../../../node/mod.ts";
-import { type LineLog, lineLog, type LogFormat, logLine } from "../../../platform/deno/mod.ts";
-import { type ServingOptions, startNodeWith } from "../../../server/mod.ts";
+import { redactTokens } from "../../../config/secrets.ts";
+import { LOG_LEVELS, type LogLevel, type NodeExit, type RunningNode } from "../../../node/mod.ts";
+import { createLineLog, formatLogLine, type LineLog, type LogFormat } from "../../../platform/deno/mod.ts";
+import { type StartNodeOptions, startNodeWith } from "../../../server/mod.ts";
 import { VERSION } from "../../../version.ts";
 import type { Arguments } from "../../arguments.ts";
-import { CommandError, endOfError, EXIT_CODES, UsageError } from "../../errors.ts";
-import { adviceOf, clusterAdviceOf } from "../../hints.ts";
+import { CommandError, EXIT_CODES, toErrorReport, UsageError } from "../../errors.ts";
+import { clusterAdvice, nodeAdvice } from "../../hints.ts";
 import { processIo } from "../../terminal/io.ts";
 import { pauseSync } from "../../terminal/pause.ts";
 import { isInForeground } from "../../terminal/terminal.ts";
-import { memberAddress, nodeNumber, serverAddress } from "../../values.ts";
-import { clusterMeantBy } from "../client/client_targets.ts";
-import { nodePlatform, trustingEnvironment } from "../client/client_tls.ts";
-import { type Credentials, credentialsOf } from "../client/credentials.ts";
-import { isOfOneNode } from "../data_dir/data_directory_argument.ts";
-import { AttachedConsole, LogBesideConsole } from "./attached_console.ts";
+import { parseMemberAddress, parseNodeId, parseServerAddress } from "../../values.ts";
+import { expectedCluster } from "../client/client_targets.ts";
+import { caEnvironment, nodePlatform } from "../client/client_tls.ts";
+import { type Credentials, loadCredentials } from "../client/credentials.ts";
+import { isNodeDirectory } from "../data_dir/data_directory_argument.ts";
+import { AttachedConsole, ConsoleAwareLog } from "./attached_console.ts";
 import { startHttpThread } from "./http_thread.ts";
-import { giveUpPermissions } from "./node_permissions.ts";
+import { revokePermissions } from "./node_permissions.ts";
 import type { StopSignal, StopSignals } from "./stop_signals.ts";
 
-/** How long the last words get to leave. */
-const WRITING_MS = 250;
+/** Time allowed for writing a crash report. */
+const CRASH_WRITE_MS = 250;
 
 const FORMATS = ["text", "json"] as const;
-/** The first signal makes the node log everything, and the next one switches back. Windows lacks this signal. */
+/** Toggles debug logging. Not available on Windows. */
 const VERBOSE_SIGNAL = "SIGUSR2";
 
-/** How long the process waits for the last lines of the log to be read. */
-const LAST_LINES_MS = 100;
+/** Time allowed for flushing the log on exit. */
+const LOG_FLUSH_MS = 100;
 
-/** Runs a node. `signals` must listen already, from before this code was loaded. */
-export async function runNode(given: Arguments, signals: StopSignals): Promise<number> {
+/** `signals` must be created before this module is loaded. */
+export async function runNode(args: Arguments, signals: StopSignals): Promise<number> {
   using _signals = signals;
-  const { options, join } = optionsOf(given);
-  const credentials = credentialsOf(given);
+  const { options, join } = parseServeOptions(args);
+  const credentials = loadCredentials(args);
   const { node, config, dataDirectory } = options;
-  const lines = nodeLogOf(given);
-  using _errors = endOnUncaughtErrors(node, lines);
-  const beside = new LogBesideConsole(lines);
-  const log = beside.say;
+  const lines = createNodeLog(args);
+  using _errors = exitOnUncaughtErrors(node, lines);
+  const consoleLog = new ConsoleAwareLog(lines);
+  const log = consoleLog.write;
   log(
-    `node ${node} drafty ${VERSION} starts (process ${Deno.pid}): cluster "${config.clusterId}" (${config.source}), ` +
-      `data ${dataDirectory}`,
+    `node ${node} starting drafty ${VERSION} (pid ${Deno.pid}): cluster "${config.clusterId}" ` +
+      `(${config.source}), data ${dataDirectory}`,
     { level: "info", fields: { event: "starting" } },
   );
   signals.onDebuggerClosed = () =>
-    log(`node ${node} has closed the debugger that Deno opens on SIGUSR1; for a fuller log, send SIGUSR2`);
+    log(`node ${node} closed the debugger that Deno opens on SIGUSR1; send SIGUSR2 for debug logging`);
   try {
-    const { reason, error } = await runToItsEnd(options, join, {
+    const { reason, error } = await runUntilStopped(options, join, {
       credentials,
-      log: beside,
+      log: consoleLog,
       lines,
       signals,
-      hasConsole: given.flags.has("console"),
-      tokenFile: given.values.get("token-file"),
+      hasConsole: args.flags.has("console"),
+      tokenFile: args.values.get("token-file"),
     });
-    const end = error && endOfError(error);
+    const exit = error && toErrorReport(error);
     log(
-      `node ${node} ends: ${end?.message ?? reason}`,
+      `node ${node} stopped: ${exit?.message ?? reason}`,
       {
-        level: end ? "error" : "info",
-        fields: { event: "stopped", code: end?.code, exit_code: end?.exitCode },
+        level: exit ? "error" : "info",
+        fields: { event: "stopped", code: exit?.code, exit_code: exit?.exitCode },
       },
     );
-    return end?.exitCode ?? EXIT_CODES.done;
+    return exit?.exitCode ?? EXIT_CODES.success;
   } finally {
-    await lines.written(LAST_LINES_MS);
+    await lines.flush(LOG_FLUSH_MS);
   }
 }
 
-async function runToItsEnd(
-  options: ServingOptions,
+async function runUntilStopped(
+  options: StartNodeOptions,
   join: ServerAddress | undefined,
-  { credentials, log: beside, lines, signals, hasConsole, tokenFile }: {
+  { credentials, log: consoleLog, lines, signals, hasConsole, tokenFile }: {
     readonly credentials: Credentials;
-    readonly log: LogBesideConsole;
+    readonly log: ConsoleAwareLog;
     readonly lines: LineLog;
     readonly signals: StopSignals;
     readonly hasConsole: boolean;
-    /** Where the console finds its token, if not in the environment. */
+    /** Passed on to the attached console. */
     readonly tokenFile: string | undefined;
   },
-): Promise<NodeEnd> {
-  const log = beside.say;
+): Promise<NodeExit> {
+  const log = consoleLog.write;
   const { node, config, dataDirectory } = options;
-  // A service has no terminal. People can still reach its console through the client port.
+  // Without a terminal, the console is still available through the client port.
   const isOnTerminal = hasConsole && Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
-  giveUpPermissions({ hasConsole: isOnTerminal });
+  revokePermissions({ hasConsole: isOnTerminal });
   const running = await startUnlessStopped({ ...options, log }, join, credentials, signals);
-  if (running === undefined) return { reason: `${await signals.asked} while it waited to join` };
-  using _verbosity = new Verbosity(lines, (isWanted) => running.logMessages(isWanted));
+  if (running === undefined) return { reason: `${await signals.received} while waiting to join` };
+  using _verbosity = new Verbosity(lines, (enabled) => running.logMessages(enabled));
   let signal: StopSignal | undefined;
   const stop = () => {
-    beside.keep();
+    consoleLog.startBuffering();
     void running.stop();
   };
-  void signals.asked.then((asked) => {
-    signal = asked;
+  void signals.received.then((received) => {
+    signal = received;
     stop();
   });
-  sayThatItListens(
+  printReadyLine(
     `node ${node} of cluster "${config.clusterId}" (${config.source}): ` +
-      `peers ${shownAddress(running.address.host, running.address.peerPort)}, ` +
-      `clients ${shownAddress(running.address.host, running.address.clientPort)}, data ${dataDirectory}\n`,
+      `peers ${formatHostPort(running.address.host, running.address.peerPort)}, ` +
+      `clients ${formatHostPort(running.address.host, running.address.clientPort)}, data ${dataDirectory}\n`,
   );
   const isAttachable = isOnTerminal && await isInForeground();
   if (isOnTerminal && !isAttachable) {
-    log(`node ${node} runs in the background; its console: drafty console --node ${node}`);
+    log(`node ${node} is running in the background; open its console with drafty console --node ${node}`);
   }
-  const attached = isAttachable ? attachConsole(running, options, tokenFile, beside, stop) : undefined;
-  const end = await running.ended;
+  const attached = isAttachable ? attachConsole(running, options, tokenFile, consoleLog, stop) : undefined;
+  const exit = await running.exited;
   await attached?.close();
-  return end.error === undefined ? { reason: signal ?? end.reason } : end;
+  return exit.error === undefined ? { reason: signal ?? exit.reason } : exit;
 }
 
-/** Undefined if a signal came while the node waited to join. */
+/** Resolves to undefined if a stop signal arrives while waiting to join. */
 async function startUnlessStopped(
-  options: ServingOptions,
+  options: StartNodeOptions,
   server: ServerAddress | undefined,
   credentials: Credentials,
   signals: StopSignals,
@@ -134,11 +134,11 @@ async function startUnlessStopped(
   using join = new RpcClient({
     ...credentials,
     platform,
-    insecure: config.isInsecure,
+    insecure: config.insecure,
     servers: [server],
-    cluster: clusterMeantBy(config),
+    cluster: expectedCluster(config),
   });
-  void signals.asked.then(() => join.close());
+  void signals.received.then(() => join.close());
   try {
     return await startNodeWith(startHttpThread, { ...options, join });
   } catch (error) {
@@ -147,13 +147,13 @@ async function startUnlessStopped(
   }
 }
 
-/** Opens the console on this terminal. If it ends, the node goes on, unless the person wants to stop the node. */
+/** The node keeps running after the console exits, unless the user asked to stop it. */
 function attachConsole(
   running: RunningNode,
-  { node, config: { logsMessages, tls }, serverMsgs = logsMessages, clientMsgs = logsMessages }:
-    ServingOptions,
+  { node, config: { logMessages: logsMessages, tls }, serverMsgs = logsMessages, clientMsgs = logsMessages }:
+    StartNodeOptions,
   tokenFile: string | undefined,
-  log: LogBesideConsole,
+  log: ConsoleAwareLog,
   stop: () => void,
 ): AttachedConsole | undefined {
   const options = [
@@ -164,99 +164,99 @@ function attachConsole(
   ];
   let attached: AttachedConsole;
   try {
-    attached = new AttachedConsole(running.address, options, trustingEnvironment(tls, node));
+    attached = new AttachedConsole(running.address, options, caEnvironment(tls, node));
   } catch (error) {
-    // The node goes on without a console. The system may forbid another process, or there may be too many.
-    log.say(`node ${node} has no console on this terminal: ${endOfError(error).message}`);
+    // Spawning can fail on permissions or process limits. Continue without a console.
+    log.write(`node ${node} cannot attach a console to this terminal: ${toErrorReport(error).message}`);
     return undefined;
   }
-  log.leaveTo(() => running.isWatched);
-  void attached.ended.then((isToStop) => {
-    log.showAllAgain();
-    if (isToStop) stop();
+  log.suppressWhile(() => running.isConsoleAttached);
+  void attached.exited.then((shouldStop) => {
+    log.resume();
+    if (shouldStop) stop();
   });
   return attached;
 }
 
-/** The checked options in the form that a node takes, and the address to ask for the members. */
-function optionsOf(given: Arguments): { options: ServingOptions; join: ServerAddress | undefined } {
-  const [extra] = given.positionals;
+function parseServeOptions(args: Arguments): { options: StartNodeOptions; join: ServerAddress | undefined } {
+  const [extra] = args.positionals;
   if (extra !== undefined) {
     throw new UsageError(
       `unexpected argument "${extra}"; usage: drafty serve --node N, or drafty COMMAND [OPTIONS]`,
     );
   }
-  const number = given.values.get("node");
+  const number = args.values.get("node");
   if (number === undefined) {
-    throw new UsageError("--node is missing; give the node to run: drafty serve --node 1");
+    throw new UsageError("--node is required: drafty serve --node 1");
   }
-  const node = nodeNumber("node", number);
-  if (given.flags.has("new-cluster") && given.flags.has("rejoin")) {
+  const node = parseNodeId("node", number);
+  if (args.flags.has("new-cluster") && args.flags.has("rejoin")) {
     throw new UsageError(
-      "--new-cluster and --rejoin contradict each other; a new cluster has nothing to forget",
+      "--new-cluster and --rejoin are mutually exclusive",
     );
   }
-  const configured = loadClusterConfig(given.values.get("config"));
-  const config = given.flags.has("insecure") ? { ...configured, isInsecure: true } : configured;
-  const join = given.values.get("join");
-  const listen = given.values.get("listen");
-  const parent = given.values.get("data") ?? config.storageDirectory;
-  if (isOfOneNode(parent)) {
+  const configured = loadClusterConfig(args.values.get("config"));
+  const config = args.flags.has("insecure") ? { ...configured, insecure: true } : configured;
+  const join = args.values.get("join");
+  const listen = args.values.get("listen");
+  const parent = args.values.get("data") ?? config.storageDirectory;
+  if (isNodeDirectory(parent)) {
     throw new CommandError(
       "badDirectory",
-      `${parent} is a node's own directory; name the one above it, for node ${node} keeps its data in DIR/${node}: ` +
-        `--data ${directoryAbove(parent)}`,
+      `${parent} is a node's data directory; specify its parent, since node ${node} stores data in ` +
+        `DIR/${node}: --data ${parentDirectory(parent)}`,
     );
   }
   const options = {
     config,
     node,
     dataDirectory: `${parent}/${node}`,
-    ...(listen === undefined ? {} : { address: memberAddress("--listen", listen) }),
-    ...(given.flags.has("server-msgs") ? { serverMsgs: true } : {}),
-    ...(given.flags.has("client-msgs") ? { clientMsgs: true } : {}),
-    ...(given.flags.has("polite") ? { isPolite: true } : {}),
-    ...(given.flags.has("console") ? { hasConsole: true } : {}),
-    advise: adviceOf,
-    adviseOnCluster: clusterAdviceOf,
-    isNewCluster: given.flags.has("new-cluster"),
-    isRejoining: given.flags.has("rejoin"),
+    ...(listen === undefined ? {} : { address: parseMemberAddress("--listen", listen) }),
+    ...(args.flags.has("server-msgs") ? { serverMsgs: true } : {}),
+    ...(args.flags.has("client-msgs") ? { clientMsgs: true } : {}),
+    ...(args.flags.has("polite") ? { polite: true } : {}),
+    ...(args.flags.has("console") ? { consoleEnabled: true } : {}),
+    advise: nodeAdvice,
+    adviseOnCluster: clusterAdvice,
+    newCluster: args.flags.has("new-cluster"),
+    rejoin: args.flags.has("rejoin"),
   };
-  return { options, join: join === undefined ? undefined : serverAddress("join", join) };
+  return { options, join: join === undefined ? undefined : parseServerAddress("join", join) };
 }
 
-function directoryAbove(path: string): string {
+function parentDirectory(path: string): string {
   return path.replace(/\/*[^/]+\/*$/, "") || (path.startsWith("/") ? "/" : ".");
 }
 
 /**
- * Tells people and scripts that the node listens. A failure does not matter to the node: there may be no reader, or the
- * disk may be full.
+ * Signals readiness on standard output. Errors such as a closed pipe or a full disk must not stop the node.
  */
-function sayThatItListens(line: string): void {
+function printReadyLine(line: string): void {
   Deno.stdout.write(new TextEncoder().encode(line)).catch(() => {});
 }
 
-function shownAddress(host: string, port: number): string {
+function formatHostPort(host: string, port: number): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-export function nodeLogOf({ values }: Arguments): LineLog {
-  const log = lineLog(Deno.stderr, chosen("log", values.get("log"), FORMATS) ?? usualFormat());
-  log.level = chosen("log-level", values.get("log-level"), LOG_LEVELS) ?? "info";
+export function createNodeLog({ values }: Arguments): LineLog {
+  const log = createLineLog(
+    Deno.stderr,
+    parseChoice("log", values.get("log"), FORMATS) ?? defaultLogFormat(),
+  );
+  log.level = parseChoice("log-level", values.get("log-level"), LOG_LEVELS) ?? "info";
   return log;
 }
 
 /**
- * A person reads the log if there is a terminal anywhere: `drafty serve --node 1 2>&1 | tee log` is typed at one, though the log
- * goes into a pipe. A service, a container and a job of cron have none, and the programs that read their logs want
- * data.
+ * Text if any standard stream is a terminal, which covers `drafty serve --node 1 2>&1 | tee log`. Services,
+ * containers and cron jobs get JSON.
  */
-function usualFormat(): LogFormat {
+function defaultLogFormat(): LogFormat {
   return [Deno.stderr, Deno.stdout, Deno.stdin].some((stream) => stream.isTerminal()) ? "text" : "json";
 }
 
-function chosen<Choice extends string>(
+function parseChoice<Choice extends string>(
   option: string,
   value: string | undefined,
   choices: readonly Choice[],
@@ -264,75 +264,71 @@ function chosen<Choice extends string>(
   if (value === undefined) return undefined;
   const choice = choices.find((choice) => choice === value);
   if (choice !== undefined) return choice;
-  throw new UsageError(`--${option} ${value} is unknown; give ${choices.join(" or ")}`);
+  throw new UsageError(`invalid --${option} ${value}: expected one of ${choices.join(", ")}`);
 }
 
-/**
- * The log of `drafty serve --node N`: its form, and how much is in it.
- *
- * Changes the level while the node runs: at the level "debug" each message is logged too.
- */
+/** Toggles debug logging, which includes message tracing, on SIGUSR2. */
 export class Verbosity implements Disposable {
   readonly #log: LineLog;
-  readonly #usual: LogLevel;
-  readonly #logMessages: (isWanted: boolean) => void;
+  readonly #initialLevel: LogLevel;
+  readonly #logMessages: (enabled: boolean) => void;
 
-  constructor(log: LineLog, logMessages: (isWanted: boolean) => void) {
+  constructor(log: LineLog, logMessages: (enabled: boolean) => void) {
     this.#log = log;
-    this.#usual = log.level;
+    this.#initialLevel = log.level;
     this.#logMessages = logMessages;
-    logMessages(this.#usual === "debug");
-    if (Deno.build.os !== "windows") Deno.addSignalListener(VERBOSE_SIGNAL, this.#change);
+    logMessages(this.#initialLevel === "debug");
+    if (Deno.build.os !== "windows") Deno.addSignalListener(VERBOSE_SIGNAL, this.#toggle);
   }
 
-  readonly #change = (): void => {
+  readonly #toggle = (): void => {
     const isVerbose = this.#log.level === "debug";
-    this.#log.level = !isVerbose ? "debug" : this.#usual === "debug" ? "info" : this.#usual;
+    this.#log.level = !isVerbose ? "debug" : this.#initialLevel === "debug" ? "info" : this.#initialLevel;
     this.#logMessages(!isVerbose);
-    this.#log(`the log has the level ${this.#log.level} now`, { level: this.#log.level });
+    this.#log(`log level changed to ${this.#log.level}`, { level: this.#log.level });
   };
 
   [Symbol.dispose](): void {
-    if (Deno.build.os !== "windows") Deno.removeSignalListener(VERBOSE_SIGNAL, this.#change);
+    if (Deno.build.os !== "windows") Deno.removeSignalListener(VERBOSE_SIGNAL, this.#toggle);
   }
 }
 
 /**
- * Ends a node after an error that nobody caught, in its own thread or in that of its HTTP port.
+ * Exits on an uncaught error in the main thread or the HTTP worker.
  *
- * Deno would end it too, but with the exit code 1, which means "no", and without a line that a reader of the log finds.
- * The node must not take another step in a state that may be broken. So nothing here waits for a promise.
+ * Deno's default handler writes no structured log line and exits with code 1, which here means a negative
+ * result. Everything is synchronous, so that the node cannot continue in an inconsistent state.
  */
-function endOnUncaughtErrors(node: number, log: LineLog): Disposable {
-  const end = (error: unknown) => {
+function exitOnUncaughtErrors(node: number, log: LineLog): Disposable {
+  const exit = (error: unknown) => {
     try {
-      writeLast(lastWordsOf(node, error, log), log);
+      writeCrashReport(formatCrashReport(node, error, log), log);
     } finally {
       Deno.exit(EXIT_CODES.internal);
     }
   };
   const listening = new AbortController();
-  addEventListener("error", (event) => end(event.error), listening);
-  addEventListener("unhandledrejection", (event) => end(event.reason), listening);
+  addEventListener("error", (event) => exit(event.error), listening);
+  addEventListener("unhandledrejection", (event) => exit(event.reason), listening);
   return { [Symbol.dispose]: () => listening.abort() };
 }
 
-function lastWordsOf(node: number, error: unknown, { format }: LineLog): string {
-  const stack = withoutTokens(error instanceof Error ? error.stack ?? "" : "");
-  const sentence = withoutTokens(`node ${node} ends: ${endOfError(error).message}`);
+function formatCrashReport(node: number, error: unknown, { format }: LineLog): string {
+  const stack = redactTokens(error instanceof Error ? error.stack ?? "" : "");
+  const message = redactTokens(`node ${node} stopped: ${toErrorReport(error).message}`);
   const fields = { event: "stopped", code: "internal", exit_code: EXIT_CODES.internal, stack };
-  const line = logLine(format, sentence, { level: "error", fields });
+  const line = formatLogLine(format, message, { level: "error", fields });
   return format === "text" && stack !== "" ? `${stack}\n${line}\n` : `${line}\n`;
 }
 
-/** It must not wait for a reader that has stopped: no supervisor would see the node end. */
-function writeLast(text: string, log: LineLog): void {
+/** Must not block on a stalled reader, or the supervisor would never see the node exit. */
+function writeCrashReport(text: string, log: LineLog): void {
   switch (log.state()) {
     case "idle":
       Deno.stderr.write(new TextEncoder().encode(text)).catch(() => {});
-      return pauseSync(WRITING_MS);
+      return pauseSync(CRASH_WRITE_MS);
     case "writing":
-      // Deno would begin a write in the background only after that one. This waits if the reader has only just stopped.
+      // An async write would queue behind the one in flight. This blocks only if the reader has just stalled.
       return processIo().err(text);
     case "stalled":
       return;

@@ -1,42 +1,41 @@
 /**
- * What Deno has to allow a node, and what a running node gives up.
+ * The Deno permissions that a node needs, and those it revokes at startup.
  *
  * @module
  */
 import { type ClusterConfig, type NodeAddress, nodeAddress } from "../../../config/mod.ts";
 import { RELAY_HOST } from "../../../server/mod.ts";
-import { isAddress } from "../../../platform/deno/mod.ts";
+import { isIpAddress } from "../../../platform/deno/mod.ts";
 
-/** The variables that a node reads: who it is to the cluster that it joins. */
+/** The credentials for `--join`. */
 const VARIABLES = ["DRAFTY_TOKEN", "DRAFTY_TOKEN_FILE"];
 
 export interface PermissionsOptions {
   readonly config: ClusterConfig;
-  /** The file where the node looks for the configuration. */
   readonly configPath: string;
-  /** The directory above the data directories. */
+  /** The parent of the data directories. */
   readonly storageDirectory: string;
-  /** Where that is, if a link leads to it. Deno asks for both names when a node makes a file. */
+  /** Its real path, if it involves a symlink. Deno checks both paths when creating a file. */
   readonly linkedDirectory?: string | undefined;
-  /** Where the thread of an HTTP port reads the program. */
+  /** The program files that the HTTP worker loads. */
   readonly programPaths?: readonly string[];
   /** Undefined for flags that work for every node of the configuration. */
   readonly node: number | undefined;
 }
 
-/** The flags for `deno run` with which a node can do all that this configuration asks for, and nothing else. */
-export function permissionsOf(options: PermissionsOptions): string[] {
+/** The minimal `deno run` flags for this configuration. */
+export function permissionFlags(options: PermissionsOptions): string[] {
   const { config, configPath, storageDirectory, linkedDirectory, programPaths = [], node } = options;
   const directories = [storageDirectory, linkedDirectory].filter((path) => path !== undefined);
   const { tokensFile, tls, nodes } = config;
   const own = node === undefined ? nodes : [nodeAddress(config, node)];
   const secrets = [tokensFile, tls?.ca, tls?.cert, tls?.key].filter((path) => path !== undefined);
-  const secretsOfOwn = own.flatMap(({ id }) => secrets.map((path) => path.replaceAll("{node}", `${id}`)));
+  const secretPaths = own.flatMap(({ id }) => secrets.map((path) => path.replaceAll("{node}", `${id}`)));
   const program = own.some(({ httpPort }) => httpPort !== undefined) ? programPaths : [];
-  // The directory above is opened, too: to make a new data directory in it durable.
-  const readable = new Set([configPath, ...directories, ...secretsOfOwn, ...program]);
+  // The parent directory is opened to fsync the creation of a data directory.
+  const readable = new Set([configPath, ...directories, ...secretPaths, ...program]);
   return [
-    `--allow-net${netListOf(nodes, own)}`,
+    `--allow-net${netAllowList(nodes, own)}`,
     `--allow-read=${[...readable].join(",")}`,
     `--allow-write=${directories.flatMap((path) => own.map(({ id }) => `${path}/${id}`)).join(",")}`,
     `--allow-env=${VARIABLES.join(",")}`,
@@ -44,17 +43,17 @@ export function permissionsOf(options: PermissionsOptions): string[] {
   ];
 }
 
-/** Where our own nodes listen, and where they find the others. */
-function netListOf(nodes: readonly NodeAddress[], own: readonly NodeAddress[]): string {
-  // Deno asks for the permission of an address, and nobody knows today which one a name will have tomorrow.
-  if (!nodes.every(({ host, listen = host }) => isAddress(host) && isAddress(listen))) return "";
+/** All advertised addresses, plus the listen addresses of the `own` nodes. */
+function netAllowList(nodes: readonly NodeAddress[], own: readonly NodeAddress[]): string {
+  // Deno checks resolved addresses, and DNS records can change, so host names need unrestricted access.
+  if (!nodes.every(({ host, listen = host }) => isIpAddress(host) && isIpAddress(listen))) return "";
   const addresses = [
     ...nodes.flatMap((
       { host, peerPort, clientPort },
-    ) => [addressOf(host, peerPort), addressOf(host, clientPort)]),
+    ) => [formatHostPort(host, peerPort), formatHostPort(host, clientPort)]),
     ...own.flatMap(({ host, listen = host, peerPort, clientPort, httpPort }) =>
       [peerPort, clientPort, httpPort].filter((port) => port !== undefined).map((port) =>
-        addressOf(listen, port)
+        formatHostPort(listen, port)
       )
     ),
     ...own.some(({ httpPort }) => httpPort !== undefined) ? [RELAY_HOST] : [],
@@ -62,15 +61,12 @@ function netListOf(nodes: readonly NodeAddress[], own: readonly NodeAddress[]): 
   return `=${[...new Set(addresses)].join(",")}`;
 }
 
-function addressOf(host: string, port: number): string {
+function formatHostPort(host: string, port: number): string {
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
 }
 
-/**
- * Gives up what a node does not need once it runs, so that an intruder does not get it either. A console on this
- * terminal is a process of its own, and only it needs `run`.
- */
-export function giveUpPermissions({ hasConsole }: { readonly hasConsole: boolean }): void {
+/** Limits the damage that a compromised node can do. `run` is needed only to spawn an attached console. */
+export function revokePermissions({ hasConsole }: { readonly hasConsole: boolean }): void {
   if (!hasConsole) Deno.permissions.revokeSync({ name: "run" });
   for (const name of ["ffi", "env", "import"] as const) Deno.permissions.revokeSync({ name });
 }

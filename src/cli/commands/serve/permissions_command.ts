@@ -1,5 +1,5 @@
 /**
- * `drafty permissions` prints what Deno has to allow a node.
+ * `drafty permissions` prints the minimal Deno permission flags for a node.
  *
  * @module
  */
@@ -7,48 +7,50 @@ import { DEFAULT_CONFIG_PATH, loadClusterConfig } from "../../../config/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
-import { permissionsOf } from "./node_permissions.ts";
+import { permissionFlags } from "./node_permissions.ts";
 import { programPaths } from "../../self.ts";
-import { nodeNumber } from "../../values.ts";
+import { parseNodeId } from "../../values.ts";
 
-/** Loaded with this file: no other command should wait for it. */
+/** Imported dynamically to keep other commands' startup fast. */
 const { resolve } = await import("node:path");
 
-export function runPermissions(given: Arguments, io: CliIo): number {
-  const { values, positionals: [extra] } = given;
-  if (extra !== undefined) throw new UsageError(`unexpected "${extra}"; give drafty permissions --node N`);
+export function runPermissions(args: Arguments, io: CliIo): number {
+  const { values, positionals: [extra] } = args;
+  if (extra !== undefined) {
+    throw new UsageError(`unexpected argument "${extra}"; usage: drafty permissions --node N`);
+  }
   const config = loadClusterConfig(values.get("config"));
   const node = values.get("node");
   const storageDirectory = values.get("data") ?? config.storageDirectory;
-  const linkedDirectory = targetOf(storageDirectory);
-  // Deno would take it for two paths, and let the node into what stands before the comma.
+  const linkedDirectory = resolveSymlinks(storageDirectory);
+  // Deno would split the path at the comma and grant access to both parts.
   const split = [storageDirectory, linkedDirectory].find((path) => path?.includes(","));
   if (split !== undefined) {
     throw new CommandError(
       "badConfiguration",
-      `data directory ${split} has a comma in its path; name one without`,
+      `data directory ${split} must not contain a comma`,
     );
   }
-  const flags = permissionsOf({
+  const flags = permissionFlags({
     config,
     configPath: values.get("config") ?? DEFAULT_CONFIG_PATH,
     storageDirectory,
     linkedDirectory,
-    // No flag can name such a path. The node runs without it, and says what it lacks.
+    // Flags cannot express such paths. The node then runs without the HTTP worker and logs a warning.
     programPaths: programPaths().filter((path) => !/[\s,]/.test(path)),
-    node: node === undefined ? undefined : nodeNumber("node", node),
+    node: node === undefined ? undefined : parseNodeId("node", node),
   });
-  // A shell would take it apart.
+  // The shell would split the flag.
   const broken = flags.find((flag) => /\s/.test(flag));
   if (broken !== undefined) {
-    throw new CommandError("badConfiguration", `${broken} has a blank in a path; name paths without`);
+    throw new CommandError("badConfiguration", `${broken}: paths must not contain whitespace`);
   }
   io.out(`${flags.join(" ")}\n`);
-  return EXIT_CODES.done;
+  return EXIT_CODES.success;
 }
 
-/** Where the links in a path lead. Undefined if it has none, is not there yet, or may not be looked at. */
-function targetOf(path: string): string | undefined {
+/** Returns undefined if the path has no symlinks, does not exist or is inaccessible. */
+function resolveSymlinks(path: string): string | undefined {
   try {
     const target = Deno.realPathSync(path);
     return target === resolve(path) ? undefined : target;

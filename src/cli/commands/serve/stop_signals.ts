@@ -1,59 +1,60 @@
 /**
- * Handles the signals of a node.
+ * Signal handling for nodes and other commands.
  *
- * As the first process of a container (PID 1), a program loses every signal for which it has no handler: `docker stop`
- * then waits ten seconds and kills it. So a node installs its handlers before it loads anything else, and later asks
- * which signals came.
+ * PID 1 in a container ignores signals that have no handler, so `docker stop` would wait ten seconds and then
+ * kill it. A node therefore installs its handlers before loading anything else, and remembers early signals.
  *
  * @module
  */
 
 /**
- * The signals that ask a node to stop, and the exit codes if a second one ends it at once.
+ * The stop signals, with the exit codes used when a second signal forces an immediate exit.
  *
- * SIGTERM comes first, since containers are stopped with it. With its first listener Deno takes over both signals, and
- * it raises again one that has no listener yet. PID 1 survives that, so Deno aborts: the exit code is 139.
+ * SIGTERM, which stops containers, must be registered first. Deno takes over both signals with the first
+ * listener and re-raises one that has no listener yet. PID 1 survives that, so Deno aborts with exit code
+ * 139.
  */
 const STOP_EXIT_CODES = { SIGTERM: 143, SIGINT: 130 } as const;
 /**
- * These signals must not end or suspend a node. A terminal that hangs up is no reason to stop serving. A file at its
- * size limit (`ulimit -f`) is like a full disk, and the node waits until that is over. A terminal also suspends a
- * process that reads from it in the background, and with a console the node that has opened it. SIGUSR2 asks for a
- * fuller log (`node_command.ts`), and may come before the node is ready for it.
+ * Signals that must not terminate or suspend a node:
  *
- * SIGTTOU, which suspends a process that writes in the background after `stty tostop`, is not among them: with a
- * handler, such a write would begin again for ever. The signal can only be ignored, and only by the program that starts
- * the node (`tools/build.ts`).
+ * - SIGHUP: the node keeps serving after its terminal hangs up.
+ * - SIGXFSZ: the file size limit (`ulimit -f`) is handled like a full disk.
+ * - SIGTTIN: a background read by the attached console would also suspend the node.
+ * - SIGUSR2: toggles debug logging (`node_command.ts`), and may arrive before that handler is installed.
+ *
+ * SIGTTOU (a background write after `stty tostop`) is excluded, because with a handler the write would
+ * restart forever. Only the launcher can ignore it (`tools/build.ts`).
  */
-const BORNE_SIGNALS = ["SIGHUP", "SIGXFSZ", "SIGTTIN", "SIGUSR2"] as const;
+const IGNORED_SIGNALS = ["SIGHUP", "SIGXFSZ", "SIGTTIN", "SIGUSR2"] as const;
 
 export type StopSignal = keyof typeof STOP_EXIT_CODES;
 
-/** Makes signals end the process where the system does not do so. For commands that leave nothing behind. */
-export function endOnSignals(): void {
+/** Emulates the default signal behaviour when running as PID 1. For commands that need no cleanup. */
+export function exitOnSignals(): void {
   if (Deno.pid !== 1) return;
   for (const [signal, exitCode] of Object.entries(STOP_EXIT_CODES)) {
     Deno.addSignalListener(signal as StopSignal, () => Deno.exit(exitCode));
   }
 }
 
-/** Calls `run` before a signal ends the process, to undo what would outlive it. */
-export function beforeSignalsEnd(run: () => void): Disposable {
+/** On SIGINT or SIGTERM, calls `run` to clean up and then exits. */
+export function onExitSignal(run: () => void): Disposable {
   const listeners = Object.entries(STOP_EXIT_CODES).map(([signal, exitCode]) => {
-    const end = () => {
+    const exit = () => {
       run();
       Deno.exit(exitCode);
     };
-    Deno.addSignalListener(signal as StopSignal, end);
-    return () => Deno.removeSignalListener(signal as StopSignal, end);
+    Deno.addSignalListener(signal as StopSignal, exit);
+    return () => Deno.removeSignalListener(signal as StopSignal, exit);
   });
   return { [Symbol.dispose]: () => listeners.forEach((remove) => remove()) };
 }
 
 export class StopSignals implements Disposable {
-  readonly #asked = Promise.withResolvers<StopSignal>();
+  readonly #received = Promise.withResolvers<StopSignal>();
   readonly #listeners: (readonly [Deno.Signal, () => void])[];
-  #isAsked = false;
+  #isStopping = false;
   /** Called on SIGUSR1, for logging; `inspector.ts` closes the inspector. */
   onDebuggerClosed: () => void = () => {};
 
@@ -63,26 +64,25 @@ export class StopSignals implements Disposable {
     );
     this.#listeners = [
       ...stops,
-      ...BORNE_SIGNALS.map((signal) => [signal, () => {}] as const),
+      ...IGNORED_SIGNALS.map((signal) => [signal, () => {}] as const),
       ["SIGUSR1", () => this.onDebuggerClosed()],
     ];
     for (const [signal, listener] of this.#listeners) Deno.addSignalListener(signal, listener);
   }
 
-  /** Resolves to the first signal that asks to stop, even if it came earlier. */
-  get asked(): Promise<StopSignal> {
-    return this.#asked.promise;
+  /** Resolves to the first stop signal, even if it has already arrived. */
+  get received(): Promise<StopSignal> {
+    return this.#received.promise;
   }
 
-  /** Removes the handlers. */
   [Symbol.dispose](): void {
     for (const [signal, listener] of this.#listeners) Deno.removeSignalListener(signal, listener);
   }
 
   #handleSignal(signal: StopSignal): void {
-    // People who ask twice do not want to wait for a clean end.
-    if (this.#isAsked) Deno.exit(STOP_EXIT_CODES[signal]);
-    this.#isAsked = true;
-    this.#asked.resolve(signal);
+    // A second signal skips the graceful shutdown.
+    if (this.#isStopping) Deno.exit(STOP_EXIT_CODES[signal]);
+    this.#isStopping = true;
+    this.#received.resolve(signal);
   }
 }

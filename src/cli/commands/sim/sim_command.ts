@@ -1,62 +1,62 @@
 /**
- * `drafty sim` runs the cluster in a simulated world, seed after seed.
+ * `drafty sim` runs the deterministic simulator over a range of seeds.
  *
  * @module
  */
 import {
   campaign,
-  columnsOf,
-  exhibitOf,
+  CampaignTotals,
   type Failure,
-  hunt,
-  type Lesson,
-  type MutantVerdict,
+  findKnownBug,
+  formatColumns,
+  formatReport,
+  formatTrace,
+  generateStorm,
+  invariantTitle,
+  type MutantResult,
   type Outcome,
   runMutant,
   type Runner,
   type RunOptions,
   type RunResult,
   runSeed,
+  runUntilKilled,
   runWithLibrary,
   type Scenario,
-  sentencesOfTrace,
-  shrinking,
-  type Shrunk,
-  stormOf,
-  storyOf,
-  Tally,
-  titleOf,
+  type ShrinkResult,
+  shrinkSteps,
+  type TestedProperty,
 } from "../../../sim/mod.ts";
 import { MUTANTS } from "../../../sim/mutants/mod.ts";
-import { runScenario, scenarioNamed, SCENARIOS } from "../../../sim/scenarios/mod.ts";
+import { findScenario, runScenario, SCENARIOS } from "../../../sim/scenarios/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { selfCommand } from "../../self.ts";
 import { type CliIo, ClosedPipe } from "../../terminal/io.ts";
-import { linesOf } from "../../terminal/lines.ts";
+import { readLines } from "../../terminal/lines.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { table } from "../../terminal/table.ts";
 import { killAll } from "../lock/process_tree.ts";
-import { beforeSignalsEnd } from "../serve/stop_signals.ts";
-import { argumentsOfRun, HUNT_SEEDS, type SimOptions, simOptionsOf } from "./sim_options.ts";
-import { failedList, failureReport, jsonOfTally, mutantTable, summaryOf } from "./sim_report.ts";
+import { onExitSignal } from "../serve/stop_signals.ts";
+import { MUTANT_SEARCH_SEEDS, parseSimOptions, replayArguments, type SimOptions } from "./sim_options.ts";
+import { failedList, failureReport, formatSummary, mutantTable, tallyToJson } from "./sim_report.ts";
 import { createYielder } from "./yielder.ts";
 
 const EXIT_INTERRUPTED = 130;
 
 /** The width if there is no terminal. */
-const USUAL_WIDTH = 100;
+const DEFAULT_COLUMNS = 100;
 
 const EXIT_FAILED = 1;
 
-export function runSim(given: Arguments, io: CliIo): Promise<number> {
-  // The exit code is the verdict, so a reader who has seen enough must not end the run with "done".
-  return simulate(given, given.flags.has("each") ? io : { ...io, out: (text) => printIfRead(text, io) });
+export function runSim(args: Arguments, io: CliIo): Promise<number> {
+  // The exit code is the test result, so a closed pipe must not turn a failure into a success.
+  return simulate(args, args.flags.has("each") ? io : { ...io, out: (text) => tryPrint(text, io) });
 }
 
-/** Returns whether anybody still reads. */
-function printIfRead(text: string | Uint8Array, io: CliIo): boolean {
+/** Returns false if standard output is closed. */
+function tryPrint(text: string | Uint8Array, io: CliIo): boolean {
   try {
     io.out(text);
     return true;
@@ -66,94 +66,94 @@ function printIfRead(text: string | Uint8Array, io: CliIo): boolean {
   }
 }
 
-async function simulate(given: Arguments, io: CliIo): Promise<number> {
-  const [extra] = given.positionals;
-  if (extra !== undefined) throw new UsageError(`sim takes no "${extra}"; leave it out`);
-  if (given.flags.has("mutants")) return await runMutants(given, io);
-  if (given.values.get("bug") === "list") return listMutants(io, given.flags.has("json"));
-  if (given.values.get("scenario") === "list") return listScenarios(io, given.flags.has("json"));
-  const options = await simOptionsOf(given, drawSeed);
-  if (options.told !== undefined) {
+async function simulate(args: Arguments, io: CliIo): Promise<number> {
+  const [extra] = args.positionals;
+  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; sim takes only options`);
+  if (args.flags.has("mutants")) return await runMutants(args, io);
+  if (args.values.get("bug") === "list") return listMutants(io, args.flags.has("json"));
+  if (args.values.get("scenario") === "list") return listScenarios(io, args.flags.has("json"));
+  const options = await parseSimOptions(args, drawSeed);
+  if (options.reportedScenario !== undefined) {
     const startMs = performance.now();
-    const result = play(options.told, options);
-    // If the scenario does not show the bug on this seed, others are tried.
+    const result = recordScenario(options.reportedScenario, options);
+    // If this seed does not trigger the bug, fall through to a search.
     if (options.mutant === undefined || result.failure !== undefined) {
       if (options.tracePath !== undefined) saveTrace(options.tracePath, result, io);
-      if (options.isJson) io.out(jsonOfTally(tallyOf(result), performance.now() - startMs));
-      else io.out(playReport(options.told, result, options, io));
+      if (options.isJson) io.out(tallyToJson(createTally(result), performance.now() - startMs));
+      else io.out(formatScenarioReport(options.reportedScenario, result, options, io));
       return result.failure === undefined ? 0 : EXIT_FAILED;
     }
   }
-  const run = runnerOf(options);
-  if (options.tellsEach) return await tellEach(options, run, io);
-  if (!options.isJson) io.out(headOf(options));
+  const run = createRunner(options);
+  if (options.printEach) return await printEachSeed(options, run, io);
+  if (!options.isJson) io.out(formatHeader(options));
   using progress = new Progress(io, { total: options.seeds, quiet: options.isJson });
-  const tally = new Tally();
+  const tally = new CampaignTotals();
   const startMs = performance.now();
-  const note = (outcome: Outcome) => {
+  const onOutcome = (outcome: Outcome) => {
     tally.add(outcome);
     showProgress(progress, tally, performance.now() - startMs);
   };
-  const traced = await (options.jobs > 1 ? runAllShared : runAll)(options, run, tally, note);
+  const traced = await (options.jobs > 1 ? runAllParallel : runAll)(options, run, tally, onOutcome);
   const wallMs = performance.now() - startMs;
   progress.stop();
   if (options.tracePath !== undefined && traced === undefined) {
-    saveTrace(options.tracePath, await run(options.firstSeed, { records: true }), io);
+    saveTrace(options.tracePath, await run(options.firstSeed, { recordTrace: true }), io);
   }
-  // People who look at a bug want its story, and not the cost of the search.
-  if (options.mutant === undefined && !options.isJson) io.out(summaryOf(tally, wallMs, io.isColourful));
-  const isTold = !options.isJson || options.tracePath !== undefined;
-  const failures = isTold ? await failuresOf(options, tally, traced, run, io) : "";
-  io.out(options.isJson ? jsonOfTally(tally, wallMs) : failures);
+  // With --bug, only the failure report is of interest.
+  if (options.mutant === undefined && !options.isJson) io.out(formatSummary(tally, wallMs, io.useColour));
+  const needsReport = !options.isJson || options.tracePath !== undefined;
+  const failures = needsReport ? await reportFailures(options, tally, traced, run, io) : "";
+  io.out(options.isJson ? tallyToJson(tally, wallMs) : failures);
   return tally.failed.length > 0 ? EXIT_FAILED : 0;
 }
 
-/** Runs the seeds in this process. Returns the first result with a failure. */
+/** Returns the first failing result. */
 async function runAll(
   { firstSeed, seeds, mutant }: SimOptions,
   run: Runner,
-  _tally: Tally,
-  note: (outcome: Outcome) => void,
+  _tally: CampaignTotals,
+  onOutcome: (outcome: Outcome) => void,
 ): Promise<RunResult | undefined> {
-  const breathe = createYielder();
+  const maybeYield = createYielder();
   let traced: RunResult | undefined;
   for await (const result of campaign(firstSeed, seeds, run)) {
-    note(result);
+    onOutcome(result);
     if (result.failure !== undefined) traced ??= result;
     // One failure is enough to show a bug.
     if (mutant !== undefined && result.failure !== undefined) break;
-    await breathe();
+    await maybeYield();
   }
   return traced;
 }
 
-/** The same in several processes. The first seed that failed runs again here, for its story. */
-async function runAllShared(
+/** Reruns the lowest failing seed in this process to get its full result. */
+async function runAllParallel(
   options: SimOptions,
   run: Runner,
-  { failed }: Tally,
-  note: (outcome: Outcome) => void,
+  { failed }: CampaignTotals,
+  onOutcome: (outcome: Outcome) => void,
 ): Promise<RunResult | undefined> {
-  await runShared(options, note);
+  await runInChildProcesses(options, onOutcome);
   failed.sort((a, b) => a.seed - b.seed);
   const [first] = failed;
-  return first === undefined ? undefined : run(first.seed, { records: false });
+  return first === undefined ? undefined : run(first.seed, { recordTrace: false });
 }
 
-async function tellEach({ firstSeed, seeds }: SimOptions, run: Runner, io: CliIo): Promise<number> {
-  const breathe = createYielder();
+async function printEachSeed({ firstSeed, seeds }: SimOptions, run: Runner, io: CliIo): Promise<number> {
+  const maybeYield = createYielder();
   let exitCode = 0;
   for await (const result of campaign(firstSeed, seeds, run)) {
     const { seed, failure, simulatedMs, events, faults, operations } = result;
     if (failure !== undefined) exitCode = EXIT_FAILED;
-    // A process of a campaign ends with its reader.
-    if (!printIfRead(jsonLine({ seed, failure, simulatedMs, events, faults, operations }), io)) break;
-    await breathe();
+    // A child process exits when its parent stops reading.
+    if (!tryPrint(jsonLine({ seed, failure, simulatedMs, events, faults, operations }), io)) break;
+    await maybeYield();
   }
   return exitCode;
 }
 
-function headOf(options: SimOptions): string {
+function formatHeader(options: SimOptions): string {
   const { firstSeed, seeds, nodes, mutant, scenario } = options;
   const lines = [
     seeds === 1
@@ -161,131 +161,139 @@ function headOf(options: SimOptions): string {
       : `${mutant === undefined ? "" : "up to "}${seeds} seeds from ${firstSeed}`,
   ];
   if (nodes !== undefined) lines[0] += `, ${nodes} ${nodes === 1 ? "node" : "nodes"}`;
-  if (options.hasStorm) lines[0] += seeds === 1 ? ", in a storm" : ", in storms";
-  if (options.hasLibrary) lines[0] += ", through the promises of the client";
+  if (options.hasStorm) lines[0] += seeds === 1 ? ", with a fault storm" : ", with fault storms";
+  if (options.hasLibrary) lines[0] += ", using the async client API";
   if (mutant !== undefined) lines.push(`bug ${mutant.name}: ${mutant.summary} (${mutant.origin})`);
   if (scenario !== undefined) {
-    lines.push(`scenario ${scenario.name}: ${scenario.says} (${scenario.source})`);
+    lines.push(`scenario ${scenario.name}: ${scenario.description} (${scenario.source})`);
   }
   return lines.join("\n") + "\n\n";
 }
 
-function runnerOf(options: SimOptions): Runner {
+function createRunner(options: SimOptions): Runner {
   const { scenario, mutant } = options;
   if (options.hasLibrary) {
-    return (seed, { records }) => runWithLibrary({ ...runOptionsOf(options, seed), records });
+    return (seed, { recordTrace }) => runWithLibrary({ ...toRunOptions(options, seed), recordTrace });
   }
   if (scenario === undefined) {
-    return (seed, { records }) => runSeed({ ...runOptionsOf(options, seed), records });
+    return (seed, { recordTrace }) => runSeed({ ...toRunOptions(options, seed), recordTrace });
   }
-  return (seed, { records }) =>
-    runScenario(scenario, seed, { records, ...(mutant === undefined ? {} : { mutant }) });
+  return (seed, { recordTrace }) =>
+    runScenario(scenario, seed, { recordTrace, ...(mutant === undefined ? {} : { mutant }) });
 }
 
-function runOptionsOf({ mutant, nodes, hasStorm }: SimOptions, seed: number): RunOptions {
+function toRunOptions({ mutant, nodes, hasStorm }: SimOptions, seed: number): RunOptions {
   return {
     seed,
     ...(mutant === undefined ? {} : { mutant }),
-    override: { ...(hasStorm ? stormOf(seed) : {}), ...(nodes === undefined ? {} : { nodes }) },
+    override: { ...(hasStorm ? generateStorm(seed) : {}), ...(nodes === undefined ? {} : { nodes }) },
   };
 }
 
-/** Shows the first failure in full, and each other one in a line. */
-async function failuresOf(
+/** Reports the first failure in full, and the others in one line each. */
+async function reportFailures(
   options: SimOptions,
-  tally: Tally,
+  tally: CampaignTotals,
   first: RunResult | undefined,
   run: Runner,
   io: CliIo,
 ): Promise<string> {
   const [failed, ...others] = tally.failed;
   if (failed === undefined || first === undefined) {
-    return options.mutant === undefined ? "" : `bug ${options.mutant.name} was not noticed\n`;
+    return options.mutant === undefined ? "" : `bug ${options.mutant.name} was not detected\n`;
   }
-  // A scenario is short already, and a run that does not repeat cannot be made smaller. Shrinking cannot wait for promises.
+  // Scenarios are already minimal, nondeterministic runs cannot be shrunk, and the shrinker is synchronous.
   const isShrinkable = options.scenario === undefined && !options.hasLibrary &&
     failed.failure.invariant !== "determinism";
   const { result, runs } = isShrinkable
-    ? await shrunk(runOptionsOf(options, failed.seed), first, io, options.isJson)
-    : { result: await run(failed.seed, { records: true }), runs: 0 };
+    ? await shrinkWithProgress(toRunOptions(options, failed.seed), first, io, options.isJson)
+    : { result: await run(failed.seed, { recordTrace: true }), runs: 0 };
   if (options.tracePath !== undefined) saveTrace(options.tracePath, result, io);
-  const replay = (seed: number) => replayOf(options, seed);
-  const story = tellingOf(result, result.failure ?? failed.failure, options, io, options.scenario);
+  const replay = (seed: number) => replayCommand(options, seed);
+  const report = formatRun(result, result.failure ?? failed.failure, options, io, options.scenario);
   const size = { faults: result.plan.length, faultsBefore: first.plan.length, runs };
-  return failureReport(failed, size, story, replay(failed.seed)) +
-    (others.length === 0 ? "" : `\nAlso:\n${failedList(others, replay)}`);
+  return failureReport(failed, size, report, replay(failed.seed)) +
+    (others.length === 0 ? "" : `\nOther failures:\n${failedList(others, replay)}`);
 }
 
-function replayOf(options: SimOptions, seed: number): string {
-  return [`drafty sim --seed ${seed}`, ...argumentsOfRun(options)].join(" ");
+function replayCommand(options: SimOptions, seed: number): string {
+  return [`drafty sim --seed ${seed}`, ...replayArguments(options)].join(" ");
 }
-
-// ---------------------------------------------------------------------------------------- the museum
 
 function listMutants(io: CliIo, isJson: boolean): number {
-  const exhibits = MUTANTS.map((mutant) => {
-    const exhibit = exhibitOf(mutant);
-    const scenario = scenarioNamed(exhibit.scenario);
-    // Shows only the first part of "Raft §5.4.1; drafty #2", which is the paper.
+  const knownBugs = MUTANTS.map((mutant) => {
+    const knownBug = findKnownBug(mutant);
+    const scenario = findScenario(knownBug.scenario);
+    // Keep only the paper reference from a source such as "Raft §5.4.1; drafty #2".
     const section = scenario?.source.split(/[;:]/)[0] ?? null;
-    return { bug: mutant.name, section, scenario: exhibit.scenario, breaks: titleOf(exhibit.breaks) };
+    return {
+      bug: mutant.name,
+      section,
+      scenario: knownBug.scenario,
+      violates: invariantTitle(knownBug.violates),
+    };
   });
   if (isJson) {
-    io.out(jsonLine(exhibits));
+    io.out(jsonLine(knownBugs));
     return 0;
   }
-  const rows = exhibits.map(({ bug, section, scenario, breaks }) => [bug, section, scenario, breaks]);
-  io.out(table(["bug", "section", "scenario", "breaks"], rows, io));
-  io.out("\ndrafty sim --bug NAME puts one back, says what is wrong with it, and tells what comes of it.\n");
+  const rows = knownBugs.map(({ bug, section, scenario, violates }) => [bug, section, scenario, violates]);
+  io.out(table(["bug", "section", "scenario", "violates"], rows, io));
+  io.out("\nRun drafty sim --bug NAME to inject a bug and see its consequences.\n");
   return 0;
 }
 
 function listScenarios(io: CliIo, isJson: boolean): number {
-  const all = SCENARIOS.map(({ name, says, source }) => ({ scenario: name, says, source }));
-  const lines = all.map(({ scenario, says, source }) => `${scenario}\n    ${says} (${source})\n`);
+  const all = SCENARIOS.map(({ name, description, source }) => ({ scenario: name, description, source }));
+  const lines = all.map(({ scenario, description, source }) =>
+    `${scenario}\n    ${description} (${source})\n`
+  );
   io.out(isJson ? jsonLine(all) : lines.join(""));
   return 0;
 }
 
-/** Runs each known bug in turn. */
-async function runMutants(given: Arguments, io: CliIo): Promise<number> {
-  const clash = ["library", "storm"].find((flag) => given.flags.has(flag)) ?? [...given.values.keys()][0];
-  if (clash !== undefined) throw new UsageError(`--${clash} does not go with --mutants; leave it out`);
-  const isJson = given.flags.has("json");
+async function runMutants(args: Arguments, io: CliIo): Promise<number> {
+  const conflict = ["library", "storm"].find((flag) => args.flags.has(flag)) ?? [...args.values.keys()][0];
+  if (conflict !== undefined) throw new UsageError(`--${conflict} cannot be used with --mutants`);
+  const isJson = args.flags.has("json");
   using progress = new Progress(io, { total: MUTANTS.length, quiet: isJson });
-  const breathe = createYielder();
+  const maybeYield = createYielder();
   const startMs = performance.now();
-  const verdicts: MutantVerdict[] = [];
+  const results: MutantResult[] = [];
   for (const mutant of MUTANTS) {
-    verdicts.push(hunt(mutant, HUNT_SEEDS, (seed, { records }) => runMutant(mutant, seed, records)));
-    progress.update(verdicts.length, mutant.name);
-    await breathe();
+    results.push(
+      runUntilKilled(
+        mutant,
+        MUTANT_SEARCH_SEEDS,
+        (seed, { recordTrace }) => runMutant(mutant, seed, recordTrace),
+      ),
+    );
+    progress.update(results.length, mutant.name);
+    await maybeYield();
   }
   progress.stop();
-  const survivors = verdicts.filter(({ killed }) => killed === undefined);
+  const survivors = results.filter(({ killed }) => killed === undefined);
   if (isJson) {
-    const mutants = verdicts.map(({ mutant, killed, seeds }) => (
+    const mutants = results.map(({ mutant, killed, seeds }) => (
       { name: mutant.name, killed_by: killed?.failure.invariant ?? null, seeds }
     ));
     io.out(JSON.stringify({ mutants, survivors: survivors.length }) + "\n");
   } else {
-    io.out(mutantTable(verdicts, io.isColourful));
+    io.out(mutantTable(results, io.useColour));
     const seconds = ((performance.now() - startMs) / 1_000).toFixed(1);
-    io.out(`${verdicts.length - survivors.length} of ${verdicts.length} mutants killed in ${seconds} s\n`);
+    io.out(`${results.length - survivors.length} of ${results.length} mutants killed in ${seconds} s\n`);
   }
   return survivors.length > 0 ? EXIT_FAILED : 0;
 }
 
-// ------------------------------------------------------------------------------------------- within
-
-function showProgress(progress: Progress, tally: Tally, wallMs: number): void {
+function showProgress(progress: Progress, tally: CampaignTotals, wallMs: number): void {
   const perSecond = (tally.seeds * 1_000 / Math.max(wallMs, 1)).toFixed(1);
   const ratio = Math.round(tally.simulatedMs / Math.max(wallMs, 1));
   progress.update(tally.seeds, `${perSecond} seeds/s, ${ratio} × real time, ${tally.failed.length} failed`);
 }
 
-function tallyOf(result: RunResult): Tally {
-  const tally = new Tally();
+function createTally(result: RunResult): CampaignTotals {
+  const tally = new CampaignTotals();
   tally.add(result);
   return tally;
 }
@@ -295,124 +303,120 @@ function drawSeed(): number {
 }
 
 /**
- * `drafty sim --jobs`: shares the seeds of a campaign among several processes of this program.
+ * Splits the seeds across child processes for `--jobs`. `onOutcome` is called in seed order only within each
+ * child.
  *
- * They are processes and not threads, because a program that is built into one file has no module that a thread could
- * begin with. Each runs long enough for its code to become fast, and ends with this process: a signal from the terminal
- * reaches all of them, and a process that is left alone ends when it cannot report its next seed.
- *
- * Runs the seeds, and calls `ended` for each: in order within each share, and among them as they come.
+ * Workers are not an option, because a single-file build has no separate entry module for them. Each child
+ * runs long enough to amortize JIT warm-up. None outlives this process: terminal signals reach them all, and
+ * an orphan exits when it cannot report its next seed.
  */
-async function runShared(options: SimOptions, ended: (outcome: Outcome) => void): Promise<void> {
-  const children = sharesOf(options).map((args) => {
+async function runInChildProcesses(
+  options: SimOptions,
+  onOutcome: (outcome: Outcome) => void,
+): Promise<void> {
+  const children = partitionSeeds(options).map((args) => {
     const { program, args: all } = selfCommand(args);
     return new Deno.Command(program, { args: [...all], stdin: "null", stdout: "piped" }).spawn();
   });
-  const end = () => killAll(children.map(({ pid }) => pid), "SIGKILL");
-  using _ending = beforeSignalsEnd(end);
+  const killChildren = () => killAll(children.map(({ pid }) => pid), "SIGKILL");
+  using _cleanup = onExitSignal(killChildren);
   try {
-    await Promise.all(children.map((child) => follow(child, ended)));
+    await Promise.all(children.map((child) => readOutcomes(child, onOutcome)));
   } finally {
-    end();
+    killChildren();
   }
 }
 
-/** The arguments of each process: seeds that follow each other. */
-function sharesOf(options: SimOptions): string[][] {
+/** Assigns each child a contiguous range of seeds. */
+function partitionSeeds(options: SimOptions): string[][] {
   const { firstSeed, seeds, jobs } = options;
-  const common = ["sim", "--each", ...argumentsOfRun(options)];
+  const common = ["sim", "--each", ...replayArguments(options)];
   return Array.from({ length: jobs }, (_, job) => {
-    const [from, upTo] = [job, job + 1].map((place) => Math.floor(place * seeds / jobs)) as [number, number];
+    const [from, upTo] = [job, job + 1].map((index) => Math.floor(index * seeds / jobs)) as [number, number];
     return [...common, "--seed", `${firstSeed + from}`, "--seeds", `${upTo - from}`];
   });
 }
 
-async function follow(child: Deno.ChildProcess, ended: (outcome: Outcome) => void): Promise<void> {
-  for await (const line of linesOf(child.stdout)) ended(JSON.parse(line));
+async function readOutcomes(child: Deno.ChildProcess, onOutcome: (outcome: Outcome) => void): Promise<void> {
+  for await (const line of readLines(child.stdout)) onOutcome(JSON.parse(line));
   const { code, signal } = await child.status;
-  // 1 says that a seed failed, and that has been told.
-  if (code > 1) throw new Error(`a process of this campaign ended with ${signal ?? `exit code ${code}`}`);
+  // Code 1 means a failed seed, which has already been reported.
+  if (code > 1) throw new Error(`a simulator child process terminated with ${signal ?? `exit code ${code}`}`);
 }
 
-// Tells a simulated scenario as a story. The scenario can have a known bug put back.
-
-/** Runs the chosen scenario on the first seed. */
-function play(scenario: Scenario, { firstSeed, mutant }: SimOptions): RunResult {
-  // A run with a bug continues after the first broken promise, to show the consequences.
-  const options = mutant === undefined ? {} : { mutant, goesOn: true };
-  return runScenario(scenario, firstSeed, { ...options, records: true });
+/** Runs the scenario on the first seed, with the selected bug injected, if any. */
+function recordScenario(scenario: Scenario, { firstSeed, mutant }: SimOptions): RunResult {
+  // With a bug, continue past the first violation to show its consequences.
+  const options = mutant === undefined ? {} : { mutant, continueOnFailure: true };
+  return runScenario(scenario, firstSeed, { ...options, recordTrace: true });
 }
 
-/** The report on the run for people. */
-function playReport(scenario: Scenario, result: RunResult, options: SimOptions, io: CliIo): string {
+function formatScenarioReport(scenario: Scenario, result: RunResult, options: SimOptions, io: CliIo): string {
   const { mutant } = options;
   const more = [
-    options.isInColumns ? "" : "side by side: --columns",
+    options.useColumns ? "" : "side by side: --columns",
     options.tracePath === undefined ? "every message: --trace FILE" : "",
     result.failure === undefined ? "on many seeds: --seeds 100" : "",
   ].filter((hint) => hint !== "");
   return [
     ...(mutant === undefined ? [] : [`bug ${mutant.name}: ${mutant.summary} (${mutant.origin})`]),
-    `scenario ${scenario.name}: ${scenario.says} (${scenario.source})`,
+    `scenario ${scenario.name}: ${scenario.description} (${scenario.source})`,
     "",
-    ...tellingOf(result, result.failure, options, io, scenario),
-    ...(result.failure === undefined ? ["So it is: every promise has held."] : []),
+    ...formatRun(result, result.failure, options, io, scenario),
+    ...(result.failure === undefined ? ["Passed: all invariants held."] : []),
     "",
     `More: ${more.join("; ")}`,
     "",
   ].join("\n");
 }
 
-/** A recorded run as a story, or as a table with a column for each node. */
-function tellingOf(
+/** Formats a recorded run as a timeline, or with one column per node. */
+function formatRun(
   result: RunResult,
   failure: Failure | undefined,
-  { isInColumns }: SimOptions,
+  { useColumns }: SimOptions,
   io: CliIo,
-  lesson?: Lesson,
+  lesson?: TestedProperty,
 ): string[] {
-  if (!isInColumns) return storyOf(result, failure, lesson);
-  return columnsOf(result, failure, io.columns ?? USUAL_WIDTH, lesson);
+  if (!useColumns) return formatReport(result, failure, lesson);
+  return formatColumns(result, failure, io.columns ?? DEFAULT_COLUMNS, lesson);
 }
 
-/** Saves all events of a recorded run. */
 function saveTrace(path: string, { lines, traceHash }: RunResult, io: CliIo): void {
-  const text = [...sentencesOfTrace(lines), `trace hash ${traceHash}`].join("\n") + "\n";
+  const text = [...formatTrace(lines), `trace hash ${traceHash}`].join("\n") + "\n";
   if (path === "-") io.out(text);
   else io.save(path, new TextEncoder().encode(text));
 }
 
-/**
- * Makes a failing run smaller and shows the progress. Ctrl-C ends the search, and the smallest run so far is told.
- */
-async function shrunk(
+/** Shrinks a failing run. Ctrl-C stops early and returns the smallest run so far. */
+async function shrinkWithProgress(
   options: RunOptions,
   failed: RunResult,
   io: CliIo,
   isQuiet: boolean,
-): Promise<Shrunk> {
-  using impatience = new Impatience();
-  const breathe = createYielder();
-  const steps = shrinking(options, failed);
+): Promise<ShrinkResult> {
+  using interrupt = new InterruptListener();
+  const maybeYield = createYielder();
+  const steps = shrinkSteps(options, failed);
   let step = steps.next();
   if (step.done === true) return step.value;
   using progress = new Progress(io, { total: step.value.maxRuns, quiet: isQuiet });
   while (step.done !== true) {
     const { runs, faultsLeft } = step.value;
-    progress.update(runs, `making it small: ${faultsLeft} faults left; Ctrl-C tells it as it is`);
-    await breathe();
-    step = steps.next(impatience.isShown ? "enough" : undefined);
+    progress.update(runs, `shrinking: ${faultsLeft} faults left; Ctrl-C to stop and report`);
+    await maybeYield();
+    step = steps.next(interrupt.received ? "stop" : undefined);
   }
   progress.stop();
   return step.value;
 }
 
-/** Listens for Ctrl-C. The second one ends the process, as always. */
-class Impatience implements Disposable {
-  isShown = false;
+/** Records the first Ctrl-C, and exits on the second. */
+class InterruptListener implements Disposable {
+  received = false;
   readonly #listener = () => {
-    if (this.isShown) Deno.exit(EXIT_INTERRUPTED);
-    this.isShown = true;
+    if (this.received) Deno.exit(EXIT_INTERRUPTED);
+    this.received = true;
   };
 
   constructor() {

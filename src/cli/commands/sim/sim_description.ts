@@ -1,5 +1,5 @@
 /**
- * What `drafty help sim` says. It is apart from the command, which loads the whole simulator.
+ * The command table entry for `drafty sim`, kept separate so that help does not load the simulator.
  *
  * @module
  */

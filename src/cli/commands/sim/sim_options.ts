@@ -1,18 +1,18 @@
 /**
- * The options of `drafty sim`, read from its arguments. Errors name the wrong value and what would be right.
+ * Parses the options of `drafty sim`.
  *
  * @module
  */
-import { exhibitOf, type Mutant, type Scenario } from "../../../sim/mod.ts";
+import { findKnownBug, type Mutant, type Scenario } from "../../../sim/mod.ts";
 import { MUTANTS } from "../../../sim/mutants/mod.ts";
-import { scenarioNamed, SCENARIOS } from "../../../sim/scenarios/mod.ts";
+import { findScenario, SCENARIOS } from "../../../sim/scenarios/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { suggestion, UsageError } from "../../errors.ts";
-import { wholeNumber } from "../../values.ts";
+import { parseInteger } from "../../values.ts";
 
 const DEFAULT_SEEDS = 100;
-/** How many seeds to try for a bug before it counts as a survivor. */
-export const HUNT_SEEDS = 1_000;
+/** Seeds to try before a mutant counts as a survivor. */
+export const MUTANT_SEARCH_SEEDS = 1_000;
 const MAX_SEEDS = 10_000_000;
 const MAX_NODES = 7;
 const MAX_JOBS = 256;
@@ -20,88 +20,90 @@ const MAX_JOBS = 256;
 export interface SimOptions {
   readonly firstSeed: number;
   readonly seeds: number;
-  /** How many processes share the seeds. */
+  /** The number of parallel processes. */
   readonly jobs: number;
   readonly nodes: number | undefined;
-  /** Whether the programs use all of `RpcClient`, with its promises. */
+  /** Whether simulated clients use the async `RpcClient` API. */
   readonly hasLibrary: boolean;
-  /** Whether a few kinds of faults strike far more often. */
+  /** Whether to inject a few kinds of fault at a much higher rate. */
   readonly hasStorm: boolean;
   readonly scenario: Scenario | undefined;
   readonly mutant: Mutant | undefined;
-  /** The scenario to tell as a story. It runs on the first seed, before all other runs. */
-  readonly told: Scenario | undefined;
+  /** The scenario to report in full. It runs on the first seed, before any search. */
+  readonly reportedScenario: Scenario | undefined;
   readonly tracePath: string | undefined;
-  readonly isInColumns: boolean;
+  readonly useColumns: boolean;
   readonly isJson: boolean;
-  /** Whether each seed gets a line of JSON, and the sum none. */
-  readonly tellsEach: boolean;
+  /** Print one line of JSON per seed instead of a summary. */
+  readonly printEach: boolean;
 }
 
-/** `drawSeed` returns the first seed if the arguments name none. */
-export async function simOptionsOf(given: Arguments, drawSeed: () => number): Promise<SimOptions> {
-  const bug = given.values.get("bug");
-  const name = given.values.get("scenario");
-  const nodes = numberOf(given, "nodes", 1, MAX_NODES);
+/** `drawSeed` supplies the first seed if `--seed` is absent. */
+export async function parseSimOptions(args: Arguments, drawSeed: () => number): Promise<SimOptions> {
+  const bug = args.values.get("bug");
+  const name = args.values.get("scenario");
+  const nodes = integerOption(args, "nodes", 1, MAX_NODES);
   if (name !== undefined && nodes !== undefined) {
-    throw new UsageError("--nodes does not go with --scenario, which has its own number; leave --nodes out");
+    throw new UsageError("--nodes cannot be used with --scenario, which sets the cluster size");
   }
-  const hasLibrary = given.flags.has("library");
+  const hasLibrary = args.flags.has("library");
   if (hasLibrary && (name ?? bug) !== undefined) {
     throw new UsageError(
-      "--library does not go with --scenario or --bug, which have their own clients; leave it out",
+      "--library cannot be used with --scenario or --bug, which define their own clients",
     );
   }
-  const hasStorm = given.flags.has("storm");
+  const hasStorm = args.flags.has("storm");
   if (hasStorm && (name ?? bug) !== undefined) {
     throw new UsageError(
-      "--storm does not go with --scenario or --bug, which have their own faults; leave it out",
+      "--storm cannot be used with --scenario or --bug, which define their own faults",
     );
   }
-  const mutant = bug === undefined ? undefined : await mutantOf(bug);
-  // A bug that only one scenario shows is run in that scenario.
+  const mutant = bug === undefined ? undefined : await requireMutant(bug);
+  // Some bugs are triggered only by a specific scenario.
   const scenarioName = name ?? mutant?.scenario;
-  const scenario = scenarioName === undefined ? undefined : await scenarioOf(scenarioName);
-  const tellsEach = given.flags.has("each");
-  const clash = ["trace", "jobs", "columns"].find((name) => given.values.has(name) || given.flags.has(name));
-  if (tellsEach && clash !== undefined) {
-    throw new UsageError(`--${clash} does not go with --each; leave one out`);
+  const scenario = scenarioName === undefined ? undefined : await requireScenario(scenarioName);
+  const printEach = args.flags.has("each");
+  const conflict = ["trace", "jobs", "columns"].find((name) => args.values.has(name) || args.flags.has(name));
+  if (printEach && conflict !== undefined) {
+    throw new UsageError(`--${conflict} cannot be used with --each`);
   }
-  const givenSeeds = numberOf(given, "seeds", 1, MAX_SEEDS);
-  const seed = numberOf(given, "seed", 0, Number.MAX_SAFE_INTEGER - (givenSeeds ?? 1));
-  const seeds = givenSeeds ??
+  const requestedSeeds = integerOption(args, "seeds", 1, MAX_SEEDS);
+  const seed = integerOption(args, "seed", 0, Number.MAX_SAFE_INTEGER - (requestedSeeds ?? 1));
+  const seeds = requestedSeeds ??
     (mutant !== undefined && name === undefined && seed === undefined
-      ? HUNT_SEEDS
+      ? MUTANT_SEARCH_SEEDS
       : seed === undefined
       ? DEFAULT_SEEDS
       : 1);
-  const told = given.values.has("seeds") || tellsEach || nodes !== undefined
+  const reportedScenario = args.values.has("seeds") || printEach || nodes !== undefined
     ? undefined
     : name !== undefined
     ? scenario
     : mutant !== undefined && seed === undefined
-    ? scenarioNamed(exhibitOf(mutant).scenario)
+    ? findScenario(findKnownBug(mutant).scenario)
     : undefined;
-  const tracePath = given.values.get("trace");
-  if (tracePath !== undefined && seeds > 1 && mutant === undefined && told === undefined) {
-    throw new UsageError("--trace writes the trace of one run; name it with --seed, and leave --seeds out");
+  const tracePath = args.values.get("trace");
+  if (tracePath !== undefined && seeds > 1 && mutant === undefined && reportedScenario === undefined) {
+    throw new UsageError("--trace requires a single run; use --seed without --seeds");
   }
-  if (tracePath === "-" && given.flags.has("json")) {
-    throw new UsageError("--trace - and --json both take standard output; leave --json out, or name a file");
+  if (tracePath === "-" && args.flags.has("json")) {
+    throw new UsageError(
+      "--trace - and --json both write to standard output; omit --json or trace to a file",
+    );
   }
-  const jobs = numberOf(given, "jobs", 1, MAX_JOBS);
+  const jobs = integerOption(args, "jobs", 1, MAX_JOBS);
   if (jobs !== undefined && mutant !== undefined) {
     throw new UsageError(
-      "--jobs shares many seeds, and --bug ends at the first that shows it; leave --jobs out",
+      "--jobs cannot be used with --bug, which stops at the first failing seed",
     );
   }
-  if (jobs !== undefined && (told !== undefined || tracePath !== undefined)) {
+  if (jobs !== undefined && (reportedScenario !== undefined || tracePath !== undefined)) {
     throw new UsageError(
-      "--jobs shares many seeds, and this is about one; leave --jobs out, or give --seeds",
+      "--jobs requires multiple seeds; omit it or specify --seeds",
     );
   }
-  // A known bug or a story uses the same seed every time, so that everybody sees the same.
-  const firstSeed = seed ?? (mutant === undefined && told === undefined ? drawSeed() : 1);
+  // Known bugs and scenario reports default to a fixed seed for reproducible output.
+  const firstSeed = seed ?? (mutant === undefined && reportedScenario === undefined ? drawSeed() : 1);
   return {
     firstSeed,
     seeds,
@@ -111,16 +113,16 @@ export async function simOptionsOf(given: Arguments, drawSeed: () => number): Pr
     hasStorm,
     scenario,
     mutant,
-    told,
+    reportedScenario,
     tracePath,
-    isInColumns: given.flags.has("columns"),
-    isJson: given.flags.has("json"),
-    tellsEach,
+    useColumns: args.flags.has("columns"),
+    isJson: args.flags.has("json"),
+    printEach,
   };
 }
 
-/** The arguments that, with its seed, give the same run again. */
-export function argumentsOfRun({ nodes, mutant, scenario, hasStorm, hasLibrary }: SimOptions): string[] {
+/** The arguments, other than the seed, that reproduce a run. */
+export function replayArguments({ nodes, mutant, scenario, hasStorm, hasLibrary }: SimOptions): string[] {
   return [
     ...(nodes === undefined ? [] : ["--nodes", `${nodes}`]),
     ...(scenario === undefined ? [] : ["--scenario", scenario.name]),
@@ -130,23 +132,23 @@ export function argumentsOfRun({ nodes, mutant, scenario, hasStorm, hasLibrary }
   ];
 }
 
-async function mutantOf(name: string): Promise<Mutant> {
+async function requireMutant(name: string): Promise<Mutant> {
   const mutant = MUTANTS.find((mutant) => mutant.name === name);
   if (mutant !== undefined) return mutant;
-  const near = await suggestion(name, MUTANTS.map((mutant) => mutant.name));
-  throw new UsageError(`--bug ${name} is not known${near || "; --bug list shows all"}`);
+  const match = await suggestion(name, MUTANTS.map((mutant) => mutant.name));
+  throw new UsageError(`unknown bug ${name}${match || "; --bug list shows all"}`);
 }
 
-async function scenarioOf(name: string): Promise<Scenario> {
+async function requireScenario(name: string): Promise<Scenario> {
   const scenario = SCENARIOS.find((scenario) => scenario.name === name);
   if (scenario === undefined) {
-    const near = await suggestion(name, SCENARIOS.map((scenario) => scenario.name));
-    throw new UsageError(`--scenario ${name} is not known${near || "; --scenario list shows all"}`);
+    const match = await suggestion(name, SCENARIOS.map((scenario) => scenario.name));
+    throw new UsageError(`unknown scenario ${name}${match || "; --scenario list shows all"}`);
   }
   return scenario;
 }
 
-function numberOf(given: Arguments, option: string, min: number, max: number): number | undefined {
-  const text = given.values.get(option);
-  return text === undefined ? undefined : wholeNumber(option, text, min, max);
+function integerOption(args: Arguments, option: string, min: number, max: number): number | undefined {
+  const text = args.values.get(option);
+  return text === undefined ? undefined : parseInteger(option, text, min, max);
 }

@@ -1,18 +1,16 @@
 /**
- * The output of `drafty sim`: the totals of a campaign, and the story of a failure.
+ * Formats the campaign summaries and failure reports of `drafty sim`.
  *
  * @module
  */
 import Table from "cli-table3";
-import { type FailedSeed, type MutantVerdict, type Tally, titleOf } from "../../../sim/mod.ts";
+import { type CampaignTotals, type FailedSeed, invariantTitle, type MutantResult } from "../../../sim/mod.ts";
 import { snakeCase } from "../../formats/json.ts";
 
-/** How many failed seeds are listed at most. */
 const MAX_LISTED = 20;
 const FAULT_COLUMNS = 3;
 
-/** The object that `--json` prints. */
-export function jsonOfTally(tally: Tally, wallMs: number): string {
+export function tallyToJson(tally: CampaignTotals, wallMs: number): string {
   const { ok, unknown } = tally.operations;
   return JSON.stringify({
     seeds: tally.seeds,
@@ -25,41 +23,41 @@ export function jsonOfTally(tally: Tally, wallMs: number): string {
   }) + "\n";
 }
 
-/** How often each fault happened. Faults of the disks ("disk shortWrite") are in an object of their own. */
-function faultsJson({ faults }: Tally): unknown {
+/** Counts by fault kind. Disk faults, such as "disk shortWrite", are nested under `disk`. */
+function faultsJson({ faults }: CampaignTotals): unknown {
   const disk: Record<string, number> = {};
   const others: Record<string, unknown> = { disk };
   for (const [kind, count] of Object.entries(faults)) {
-    const [, ofDisk] = /^disk (.+)$/.exec(kind) ?? [];
-    if (ofDisk === undefined) others[snakeCase(kind)] = count;
-    else disk[snakeCase(ofDisk)] = count;
+    const [, diskFault] = /^disk (.+)$/.exec(kind) ?? [];
+    if (diskFault === undefined) others[snakeCase(kind)] = count;
+    else disk[snakeCase(diskFault)] = count;
   }
   return others;
 }
 
-/** The totals for people. */
-export function summaryOf(tally: Tally, wallMs: number, isColourful: boolean): string {
+export function formatSummary(tally: CampaignTotals, wallMs: number, useColour: boolean): string {
   const { ok, unknown, retries } = tally.operations;
   const wallSeconds = Math.max(wallMs, 1) / 1_000;
   const rows = [
-    ["seeds", `${whole(tally.seeds)}, ${whole(tally.failed.length)} failed`],
+    ["seeds", `${formatInteger(tally.seeds)}, ${formatInteger(tally.failed.length)} failed`],
     ["speed", `${(tally.seeds / wallSeconds).toFixed(1)} seeds per second`],
     [
       "time",
       `${duration(tally.simulatedMs)} simulated in ${duration(wallMs)}, ` +
-      `${whole(tally.simulatedMs / 1_000 / wallSeconds)} times as fast as real time`,
+      `${formatInteger(tally.simulatedMs / 1_000 / wallSeconds)} times as fast as real time`,
     ],
-    ["events", whole(tally.events)],
+    ["events", formatInteger(tally.events)],
     [
       "operations",
-      `${whole(ok)} answered, ${whole(unknown)} with an unknown outcome, ${whole(retries)} retries`,
+      `${formatInteger(ok)} completed, ${formatInteger(unknown)} with an unknown outcome, ${
+        formatInteger(retries)
+      } retries`,
     ],
   ];
   const text = rows.map(([name = "", value]) => `${name.padEnd(12)}${value}\n`).join("");
-  return `${text}\n${faultTable(tally, isColourful)}\n`;
+  return `${text}\n${faultTable(tally, useColour)}\n`;
 }
 
-/** A complete failure: the broken promise, the few faults that break it, the story, and how to repeat it. */
 export function failureReport(
   failed: FailedSeed,
   { faults, faultsBefore, runs }: {
@@ -67,51 +65,49 @@ export function failureReport(
     readonly faultsBefore: number;
     readonly runs: number;
   },
-  story: readonly string[],
+  report: readonly string[],
   replay: string,
 ): string {
-  const size = runs === 0 ? "" : `; it takes ${faults} of ${faultsBefore} faults (shrunk in ${runs} runs)`;
+  const size = runs === 0 ? "" : `; shrunk from ${faultsBefore} faults to ${faults} in ${runs} runs`;
   return [
-    `seed ${failed.seed} breaks ${titleOf(failed.failure.invariant)}${size}`,
+    `seed ${failed.seed} violates ${invariantTitle(failed.failure.invariant)}${size}`,
     "",
-    ...story,
+    ...report,
     "",
-    `To see it again: ${replay}`,
+    `To reproduce: ${replay}`,
     "",
   ].join("\n");
 }
 
-/** The failed seeds, one on each line. */
 export function failedList(failed: readonly FailedSeed[], replay: (seed: number) => string): string {
   const lines = failed.slice(0, MAX_LISTED).map(({ seed, failure }) =>
-    `seed ${seed} breaks ${titleOf(failure.invariant)}: ${replay(seed)}`
+    `seed ${seed} violates ${invariantTitle(failure.invariant)}: ${replay(seed)}`
   );
   if (failed.length > MAX_LISTED) lines.push(`… and ${failed.length - MAX_LISTED} more`);
   return lines.map((line) => line + "\n").join("");
 }
 
-/** The known bugs, and which check noticed each. */
-export function mutantTable(verdicts: readonly MutantVerdict[], isColourful: boolean): string {
+export function mutantTable(results: readonly MutantResult[], useColour: boolean): string {
   const table = new Table({
     head: ["mutant", "found in", "killed by", "seeds"],
-    style: styleOf(isColourful),
+    style: tableStyle(useColour),
     colWidths: [28, 44, 28, 8],
     wordWrap: true,
   });
-  for (const { mutant, killed, seeds } of verdicts) {
+  for (const { mutant, killed, seeds } of results) {
     table.push([mutant.name, mutant.origin, killed?.failure.invariant ?? "SURVIVES", seeds]);
   }
   return table.toString() + "\n";
 }
 
-function faultTable(tally: Tally, isColourful: boolean): string {
+function faultTable(tally: CampaignTotals, useColour: boolean): string {
   const faults = Object.entries(tally.faults).filter(([, count]) => count > 0)
     .map(([kind, count]) => [FAULT_NAMES[kind] ?? kind, count] as const)
     .sort(([a], [b]) => a < b ? -1 : 1);
   if (faults.length === 0) return "no faults were injected";
   const table = new Table({
-    head: Array.from({ length: FAULT_COLUMNS }, () => ["fault", "times"]).flat(),
-    style: styleOf(isColourful),
+    head: Array.from({ length: FAULT_COLUMNS }, () => ["fault", "count"]).flat(),
+    style: tableStyle(useColour),
     colAligns: Array.from({ length: FAULT_COLUMNS }, () => ["left", "right"] as const).flat(),
     chars: NO_LINES_BETWEEN_ROWS,
   });
@@ -120,7 +116,7 @@ function faultTable(tally: Tally, isColourful: boolean): string {
     const cells: string[] = [];
     for (let column = 0; column < FAULT_COLUMNS; column++) {
       const [name, count] = faults[column * height + row] ?? ["", undefined];
-      cells.push(name, count === undefined ? "" : whole(count));
+      cells.push(name, count === undefined ? "" : formatInteger(count));
     }
     table.push(cells);
   }
@@ -129,21 +125,21 @@ function faultTable(tally: Tally, isColourful: boolean): string {
 
 const NO_LINES_BETWEEN_ROWS = { mid: "", "left-mid": "", "mid-mid": "", "right-mid": "" };
 
-/** Faults of single messages are listed with those of links. */
+/** Display names that distinguish per-message faults from link faults. */
 const FAULT_NAMES: Readonly<Record<string, string>> = {
   lost: "message lost",
-  duplicated: "message repeated",
-  straggled: "message held up",
+  duplicated: "message duplicated",
+  straggled: "message delayed",
   cutOff: "message cut off",
   clogged: "message clogged",
   intercepted: "message intercepted",
 };
 
-function styleOf(isColourful: boolean): { head: string[]; border: string[] } {
-  return { head: isColourful ? ["bold"] : [], border: isColourful ? ["grey"] : [] };
+function tableStyle(useColour: boolean): { head: string[]; border: string[] } {
+  return { head: useColour ? ["bold"] : [], border: useColour ? ["grey"] : [] };
 }
 
-function whole(value: number): string {
+function formatInteger(value: number): string {
   return Math.round(value).toLocaleString("en-US");
 }
 

@@ -1,60 +1,60 @@
 /**
- * What an admin may do here. The admin has to confirm each action.
+ * Admin actions and their confirmation dialog.
  *
  * @module
  */
-import { ask, Refusal, wish } from "./api.js";
+import { ApiError, post, request } from "./api.js";
 import { draw, h } from "./dom.js";
 
-/** @typedef {import("../../../diagnostics/overview/overview.ts").NodePicture} NodePicture */
+/** @typedef {import("../../../diagnostics/overview/overview.ts").NodeOverview} NodeOverview */
 
-/** The status of an answer that says so (`user_client.ts`). */
+/** The HTTP status for an unknown outcome (see `user_client.ts`). */
 const OUTCOME_UNKNOWN = 504;
 
 const state = { isAdmin: false };
 
-/** Finds out whether to offer anything. @param {() => void} redraw */
-export async function lookForRights(redraw) {
-  state.isAdmin = await ask("admin").then(() => true, () => false);
+/** Actions are shown only to admins. @param {() => void} redraw */
+export async function checkAdmin(redraw) {
+  state.isAdmin = await request("admin").then(() => true, () => false);
   redraw();
 }
 
-/** @param {NodePicture} node @param {number} leader */
-export function actionsFor({ node, report, member }, leader) {
+/** @param {NodeOverview} node @param {number} leader */
+export function nodeActions({ node, report, member }, leader) {
   if (!state.isAdmin || member === null) return null;
   const name = `node ${node}`;
   return h(
     "div",
     { class: "actions", role: "group", "aria-label": `Actions for ${name}` },
     report !== null && node !== leader && member === "voter" && button(
-      "Let it lead",
-      `Let ${name} lead?`,
-      "Writes wait for some milliseconds while the leadership is handed over.",
+      "Make leader",
+      `Transfer leadership to ${name}?`,
+      "Writes pause for a few milliseconds during the transfer.",
       "transfer",
       { node },
     ),
     report !== null && button(
       "Take a snapshot",
       `Take a snapshot on ${name}?`,
-      "It writes its whole state to its disk, and then drops the log before it.",
+      "The node writes its state to disk and then compacts its log.",
       "snapshot",
       { node },
     ),
     button(
       "Remove",
       `Remove ${name} from the cluster?`,
-      "It stops, and the others go on without it. To have it back, register it again.",
+      "The node shuts down and the cluster continues without it. To undo this, add it again.",
       "deregister",
       { node },
     ),
   );
 }
 
-export function registration() {
+export function addNodeButton() {
   if (!state.isAdmin) return null;
   return h(
     "button",
-    { key: "register", type: "button", class: "quiet", onclick: () => question(NEW_MEMBER) },
+    { key: "register", type: "button", class: "quiet", onclick: () => showDialog(NEW_MEMBER) },
     "Add a node",
   );
 }
@@ -65,7 +65,7 @@ function button(label, title, text, path, fields) {
     type: "button",
     class: "quiet",
     "data-action": path,
-    onclick: () => question({ title, text, label, path, fields }),
+    onclick: () => showDialog({ title, text, label, path, fields }),
   }, label);
 }
 
@@ -73,31 +73,31 @@ function button(label, title, text, path, fields) {
  * @typedef {{
  *   title: string, text: string, label: string, path: string, fields: Record<string, unknown>,
  *   inputs?: readonly { name: string, label: string, type: string }[]
- * }} Question
+ * }} Action
  */
 
-/** @type {Question} */
+/** @type {Action} */
 const NEW_MEMBER = {
   title: "Add a node to the cluster?",
-  text: "It learns until it has caught up, and then it votes. Start it when this is done.",
-  label: "Add it",
+  text: "The node joins as a learner and becomes a voter once it has caught up. Start it after adding it.",
+  label: "Add node",
   path: "register",
   fields: {},
   inputs: [
-    { name: "node", label: "Its number", type: "number" },
+    { name: "node", label: "Node ID", type: "number" },
     { name: "host", label: "Host", type: "text" },
-    { name: "peerPort", label: "Port for nodes", type: "number" },
-    { name: "clientPort", label: "Port for clients", type: "number" },
+    { name: "peerPort", label: "Peer port", type: "number" },
+    { name: "clientPort", label: "Client port", type: "number" },
   ],
 };
 
 /**
- * Asks for confirmation, does the action, and says what came of it.
- * @param {Question} question @param {string} [outcome]
+ * Shows the confirmation dialog, with the outcome once the action has run.
+ * @param {Action} action @param {string} [outcome]
  */
-function question(question, outcome = "") {
-  const { title, text, label, inputs = [] } = question;
-  const dialog = /** @type {HTMLDialogElement} */ (document.querySelector("#question"));
+function showDialog(action, outcome = "") {
+  const { title, text, label, inputs = [] } = action;
+  const dialog = /** @type {HTMLDialogElement} */ (document.querySelector("#confirm"));
   const close = () => dialog.close();
   draw(
     dialog,
@@ -106,9 +106,9 @@ function question(question, outcome = "") {
       {
         key: title,
         method: "dialog",
-        onsubmit: (/** @type {SubmitEvent} */ event) => answer(event, question),
+        onsubmit: (/** @type {SubmitEvent} */ event) => submit(event, action),
       },
-      h("h2", { id: "question-title" }, title),
+      h("h2", { id: "confirm-title" }, title),
       h("p", null, text),
       ...inputs.map(({ name, label, type }) =>
         h("label", { key: name }, label, h("input", { name, type, min: 1, required: true }))
@@ -117,7 +117,7 @@ function question(question, outcome = "") {
       h(
         "button",
         { key: "close", type: "button", class: "quiet", onclick: close },
-        outcome === "" ? "No" : "Close",
+        outcome === "" ? "Cancel" : "Close",
       ),
       outcome === "" && h("button", { key: "do" }, label),
     ),
@@ -125,20 +125,20 @@ function question(question, outcome = "") {
   if (!dialog.open) dialog.showModal();
 }
 
-/** @param {SubmitEvent} event @param {Question} asked */
-async function answer(event, asked) {
+/** @param {SubmitEvent} event @param {Action} action */
+async function submit(event, action) {
   event.preventDefault();
-  const given = [...new FormData(/** @type {HTMLFormElement} */ (event.target))].map(([name, value]) => {
+  const values = [...new FormData(/** @type {HTMLFormElement} */ (event.target))].map(([name, value]) => {
     return [name, name === "host" ? value : Number(value)];
   });
-  const outcome = await wish(asked.path, { ...asked.fields, ...Object.fromEntries(given) })
-    .then(({ done }) => `${done}.`, wordsOfFailure);
-  question(asked, outcome);
+  const outcome = await post(action.path, { ...action.fields, ...Object.fromEntries(values) })
+    .then(({ done }) => `${done}.`, formatFailure);
+  showDialog(action, outcome);
 }
 
-/** Only a node that refuses knows that nothing was done. @param {Error} error */
-function wordsOfFailure(error) {
-  if (error instanceof Refusal && error.status !== OUTCOME_UNKNOWN) return `Not done: ${error.message}`;
-  const why = error instanceof Refusal ? error.message : "the node has not answered";
-  return `It may have been done, or may yet be: ${why}`;
+/** Only an explicit rejection proves that the action had no effect. @param {Error} error */
+function formatFailure(error) {
+  if (error instanceof ApiError && error.status !== OUTCOME_UNKNOWN) return `Failed: ${error.message}`;
+  const reason = error instanceof ApiError ? error.message : "no response from the node";
+  return `Outcome unknown (the action may still take effect): ${reason}`;
 }

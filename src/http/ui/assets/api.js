@@ -1,14 +1,14 @@
 /**
- * Asks the node that has the page, with the token that was typed in. The token stays in this tab.
+ * Client for the dashboard's JSON API. The user's token is kept in this tab's session storage.
  *
  * @module
  */
 
-const LIMIT_MS = 5_000;
-const TOKEN = "drafty token";
+const TIMEOUT_MS = 5_000;
+const TOKEN_KEY = "drafty token";
 
-/** The node did not do what was asked; the message says why. */
-export class Refusal extends Error {
+/** A non-2xx response. The message is its body. */
+export class ApiError extends Error {
   /** @param {number} status @param {string} message */
   constructor(status, message) {
     super(message);
@@ -18,39 +18,39 @@ export class Refusal extends Error {
 
 /** @param {string} token */
 export function rememberToken(token) {
-  // No header can hold other characters, and no token has them. They come along unseen when a token is pasted.
-  sessionStorage.setItem(TOKEN, token.replaceAll(/[^!-~]/g, ""));
+  // Strip invisible characters picked up by copy and paste. They are invalid in both tokens and headers.
+  sessionStorage.setItem(TOKEN_KEY, token.replaceAll(/[^!-~]/g, ""));
 }
 
 /**
  * @param {string} path
  * @param {RequestInit} [options]
- * @returns {Promise<any>} what the answer says
+ * @returns {Promise<any>} the parsed response body
  */
-export async function ask(path, { headers, ...options } = {}) {
-  const token = sessionStorage.getItem(TOKEN);
-  const response = await fetch(`page/${path}`, {
+export async function request(path, { headers, ...options } = {}) {
+  const token = sessionStorage.getItem(TOKEN_KEY);
+  const response = await fetch(`dashboard/${path}`, {
     headers: {
       ...headers,
-      "x-drafty-page": "yes",
+      "x-drafty-dashboard": "yes",
       ...(token === null ? {} : { authorization: `Bearer ${token}` }),
     },
     cache: "no-store",
-    signal: AbortSignal.timeout(LIMIT_MS),
+    signal: AbortSignal.timeout(TIMEOUT_MS),
     ...options,
   });
-  if (!response.ok) throw new Refusal(response.status, (await response.text()).trim());
+  if (!response.ok) throw new ApiError(response.status, (await response.text()).trim());
   return response.status === 204 ? undefined : await response.json();
 }
 
-/** Asks for something to be done. @param {string} path @param {Record<string, unknown>} wish */
-export function wish(path, wish) {
+/** @param {string} path @param {Record<string, unknown>} body */
+export function post(path, body) {
   const headers = { "content-type": "application/json" };
-  return ask(path, { method: "POST", headers, body: JSON.stringify(wish) });
+  return request(path, { method: "POST", headers, body: JSON.stringify(body) });
 }
 
-/** Resolves when somebody sees the page: until then it has nothing to ask. */
-export async function seen() {
+/** Resolves when the tab is visible. Hidden tabs do not poll. */
+export async function whenVisible() {
   while (document.hidden) {
     await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
   }

@@ -1,6 +1,5 @@
 /**
- * Draws elements from a description, and changes only what differs from the last one. So a focus stays where it is, and
- * what moves goes on from where it was.
+ * A minimal virtual DOM. Patching elements in place preserves focus and running animations.
  *
  * @module
  */
@@ -8,7 +7,7 @@
 /**
  * @typedef {{ name: string, props: Record<string, unknown>, children: readonly Child[] }} Element
  * @typedef {Element | string} Child
- * @typedef {Child | number | null | undefined | false | readonly (Child | null | undefined | false)[]} Given
+ * @typedef {Child | number | null | undefined | false | readonly (Child | null | undefined | false)[]} Content
  */
 
 const SVG = "http://www.w3.org/2000/svg";
@@ -16,43 +15,43 @@ const SVG = "http://www.w3.org/2000/svg";
 const drawn = new WeakMap();
 
 /**
- * Describes an element. `key` tells it from its neighbours; `onclick` and the like are functions.
+ * Creates a virtual element. `key` identifies it among its siblings, and `on*` props are event handlers.
  *
  * @param {string} name
  * @param {Record<string, unknown> | null} [props]
- * @param {...Given} children
+ * @param {...Content} children
  * @returns {Element}
  */
 export function h(name, props, ...children) {
-  return { name, props: props ?? {}, children: childrenOf(children) };
+  return { name, props: props ?? {}, children: normalizeChildren(children) };
 }
 
-/** Leaves out what is not to be there. @param {readonly Given[]} children @returns {Child[]} */
-function childrenOf(children) {
-  const there = children.flat().filter((child) =>
+/** Flattens the list and drops empty children. @param {readonly Content[]} children @returns {Child[]} */
+function normalizeChildren(children) {
+  const present = children.flat().filter((child) =>
     child !== null && child !== undefined && child !== false && child !== ""
   );
-  return /** @type {Child[]} */ (there.map((child) => typeof child === "number" ? `${child}` : child));
+  return /** @type {Child[]} */ (present.map((child) => typeof child === "number" ? `${child}` : child));
 }
 
 /**
- * Makes the content of an element what the descriptions say.
+ * Patches the children of `parent` to match the virtual elements.
  *
  * @param {globalThis.Element} parent
- * @param {...Given} given
+ * @param {...Content} content
  */
-export function draw(parent, ...given) {
-  const children = childrenOf(given);
+export function draw(parent, ...content) {
+  const children = normalizeChildren(content);
   const old = new Map([...parent.childNodes].map((node, at) => [keyOf(drawn.get(node) ?? "", at), node]));
-  let place = parent.firstChild;
+  let cursor = parent.firstChild;
   for (const [at, child] of children.entries()) {
     const key = keyOf(child, at);
-    const known = old.get(key);
-    const node = known !== undefined && isFor(known, child) ? known : made(parent, child);
-    if (node === known) old.delete(key);
+    const existing = old.get(key);
+    const node = existing !== undefined && canReuse(existing, child) ? existing : createNode(parent, child);
+    if (node === existing) old.delete(key);
     update(node, child);
-    if (node === place) place = place.nextSibling;
-    else parent.insertBefore(node, place);
+    if (node === cursor) cursor = cursor.nextSibling;
+    else parent.insertBefore(node, cursor);
   }
   for (const node of old.values()) parent.removeChild(node);
 }
@@ -63,12 +62,12 @@ function keyOf(child, at) {
 }
 
 /** @param {globalThis.Node} node @param {Child} child */
-function isFor(node, child) {
+function canReuse(node, child) {
   return typeof child === "string" ? node.nodeType === 3 : drawn.get(node)?.name === child.name;
 }
 
 /** @param {globalThis.Element} parent @param {Child} child @returns {globalThis.Node} */
-function made(parent, child) {
+function createNode(parent, child) {
   if (typeof child === "string") return document.createTextNode(child);
   const isSvg = child.name === "svg" || (parent.namespaceURI === SVG && parent.localName !== "foreignObject");
   return isSvg ? document.createElementNS(SVG, child.name) : document.createElement(child.name);

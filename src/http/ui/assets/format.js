@@ -1,5 +1,5 @@
 /**
- * Numbers as people read them.
+ * Display formatting.
  *
  * @module
  */
@@ -11,9 +11,9 @@ export function count(value) {
   return NUMBER.format(value);
 }
 
-/** "1 entry", "3 entries" @param {number} value @param {string} one @param {string} several */
-export function counted(value, one, several) {
-  return `${count(value)} ${value === 1 ? one : several}`;
+/** "1 entry", "3 entries" @param {number} value @param {string} singular @param {string} plural */
+export function pluralize(value, singular, plural) {
+  return `${count(value)} ${value === 1 ? singular : plural}`;
 }
 
 /** "310 ms", "4.2 s", "12 min", "5 h", "3 days" @param {number} ms */
@@ -43,11 +43,11 @@ export function timeOfDay(wallMs) {
   return new Date(wallMs).toLocaleTimeString("en-GB");
 }
 
-/** What a node is, in the words of a person. @param {import("../../../diagnostics/overview/overview.ts").NodePicture} node */
-export function roleOf({ report, member, rejection }) {
+/** @param {import("../../../diagnostics/overview/overview.ts").NodeOverview} node */
+export function displayRole({ report, member, rejection }) {
   if (rejection) return "running";
-  if (report === null) return "silent";
+  if (report === null) return "unreachable";
   if (report.role === "preCandidate" || report.role === "candidate") return "candidate";
-  if (report.role === "rejoining") return "coming back";
+  if (report.role === "rejoining") return "rejoining";
   return member === "learner" ? "learner" : report.role;
 }

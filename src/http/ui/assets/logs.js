@@ -1,41 +1,43 @@
 /**
- * The log of each node as a strip. All strips show the same part of the log, so that a node that is behind stands out.
+ * Draws each node's log as a bar. All bars cover the same index range, so a lagging node stands out.
  *
  * @module
  */
 import { h } from "./dom.js";
-import { counted, duration } from "./format.js";
+import { duration, pluralize } from "./format.js";
 
 /**
- * @typedef {import("../../../diagnostics/overview/overview.ts").Picture} Picture
- * @typedef {import("../../../diagnostics/overview/overview.ts").LogPicture} LogPicture
+ * @typedef {import("../../../diagnostics/overview/overview.ts").Overview} Overview
+ * @typedef {import("../../../diagnostics/overview/overview.ts").LogOverview} LogOverview
  * @typedef {import("../../../diagnostics/overview/overview.ts").NodeDetails} NodeDetails
- * @typedef {{ first: number, last: number }} Part
+ * @typedef {{ first: number, last: number }} IndexRange
  */
 
-/** Up to this many entries are drawn one by one. */
-const FEW = 30;
+/** Up to this many entries are drawn as individual cells. */
+const MAX_CELLS = 30;
 const WIDTH = 600;
 const HEIGHT = 26;
 
-/** The end of the log, as far back as the node that is furthest behind. @param {Picture} picture @returns {Part} */
-export function partOf({ nodes }) {
+/** The tail of the log, back to the slowest node. @param {Overview} overview @returns {IndexRange} */
+export function visibleRange({ nodes }) {
   const logs = nodes.flatMap(({ report }) => report === null ? [] : [report.log]);
   const last = Math.max(1, ...logs.map((log) => log.last));
   const behind = Math.min(last, ...logs.map(({ applied, durable }) => Math.min(applied, durable)));
-  const needed = Math.max(FEW, (last - behind) * 1.25);
+  const needed = Math.max(MAX_CELLS, (last - behind) * 1.25);
   // Steps of 1, 2 and 5, so that the scale does not change with every entry.
   const power = 10 ** Math.floor(Math.log10(needed));
-  const length = needed <= FEW ? FEW : ([1, 2, 5, 10].find((step) => step * power >= needed) ?? 10) * power;
-  return { first: Math.max(1, last - length + 1), last: Math.max(last, Math.min(length, FEW)) };
+  const length = needed <= MAX_CELLS
+    ? MAX_CELLS
+    : ([1, 2, 5, 10].find((step) => step * power >= needed) ?? 10) * power;
+  return { first: Math.max(1, last - length + 1), last: Math.max(last, Math.min(length, MAX_CELLS)) };
 }
 
-/** @param {LogPicture} log @param {Part} part */
-export function strip(log, part) {
-  const entries = part.last - part.first + 1;
+/** @param {LogOverview} log @param {IndexRange} range */
+export function strip(log, range) {
+  const entries = range.last - range.first + 1;
   const unit = WIDTH / entries;
   /** The right edge of an entry. @param {number} index */
-  const edge = (index) => Math.max(0, Math.min(WIDTH, (index - part.first + 1) * unit));
+  const edge = (index) => Math.max(0, Math.min(WIDTH, (index - range.first + 1) * unit));
   /** @param {string} name @param {number} after @param {number} upTo */
   const bar = (name, after, upTo) => {
     const [from, to] = [edge(after), edge(upTo)];
@@ -51,7 +53,7 @@ export function strip(log, part) {
     bar("committed", 0, log.committed),
     bar("applied", 0, log.applied),
     bar("snapshot", 0, log.snapshot),
-    entries <= FEW && h(
+    entries <= MAX_CELLS && h(
       "path",
       {
         key: "cells",
@@ -62,28 +64,28 @@ export function strip(log, part) {
   );
 }
 
-/** @param {Part} part */
+/** @param {IndexRange} range */
 export function scale({ first, last }) {
   return h("div", { class: "scale" }, h("span", null, `entry ${first}`), h("span", null, last));
 }
 
-/** Whether a node lacks entries, or cannot know whether it does. @param {NodeDetails} report */
-export function isBehind({ lagEntries, isOld, role }) {
-  return lagEntries > 0 || (role !== "leader" && isOld);
+/** Whether a node is lagging, or is too stale to know. @param {NodeDetails} report */
+export function isBehind({ lagEntries, isStale, role }) {
+  return lagEntries > 0 || (role !== "leader" && isStale);
 }
 
-/** How far behind a node is. @param {NodeDetails} report */
+/** @param {NodeDetails} report */
 export function lag(report) {
   const { lagEntries, ageMs, role } = report;
-  if (role === "leader") return "has all";
-  const behind = counted(lagEntries, "entry", "entries");
-  if (ageMs === null) return lagEntries === 0 ? "in step" : `${behind} behind`;
+  if (role === "leader") return "up to date";
+  const behind = pluralize(lagEntries, "entry", "entries");
+  if (ageMs === null) return lagEntries === 0 ? "in sync" : `${behind} behind`;
   if (lagEntries > 0) return `${behind} behind, ${duration(ageMs)} old`;
-  return isBehind(report) ? `in step ${duration(ageMs)} ago` : `in step, ${duration(ageMs)} old`;
+  return isBehind(report) ? `last in sync ${duration(ageMs)} ago` : `in sync, ${duration(ageMs)} old`;
 }
 
-/** The marks as text, for those who do not see the strip. @param {LogPicture} log */
-export function marks({ snapshot, applied, committed, durable, last }) {
+/** Text alternative for screen readers. @param {LogOverview} log */
+export function describeLog({ snapshot, applied, committed, durable, last }) {
   const kept = snapshot === 0 ? "no snapshot" : `snapshot up to ${snapshot}`;
   return `last entry ${last}, durable ${durable}, committed ${committed}, applied ${applied}, ${kept}`;
 }
@@ -91,12 +93,12 @@ export function marks({ snapshot, applied, committed, durable, last }) {
 export function legend() {
   return h(
     "ul",
-    { class: "legend", "aria-label": "What the colours of the strips mean" },
+    { class: "legend", "aria-label": "Log legend" },
     ...[
-      ["snapshot", "in the snapshot"],
+      ["snapshot", "in snapshot"],
       ["applied", "applied"],
       ["committed", "committed"],
-      ["durable", "on its disk"],
+      ["durable", "on disk"],
       ["last", "in memory only"],
     ].map(([name, text]) => h("li", null, h("i", { class: `swatch ${name}` }), text)),
   );

@@ -1,137 +1,140 @@
 /**
- * The page: asks its node for a picture once a second, and draws it. While nobody sees the page, it asks nothing.
+ * Dashboard entry point. Polls the cluster overview once a second while the tab is visible, and renders it.
  *
  * @module
  */
-import { lookForRights } from "./actions.js";
-import { ask, Refusal, rememberToken, seen } from "./api.js";
+import { checkAdmin } from "./actions.js";
+import { ApiError, rememberToken, request, whenVisible } from "./api.js";
 import { draw, h } from "./dom.js";
 import { nodes } from "./node.js";
-import { pace } from "./charts.js";
-import { fly, ring } from "./ring.js";
+import { charts } from "./charts.js";
+import { animateMessages, ring } from "./ring.js";
 import { store } from "./store.js";
 import { duration, timeOfDay } from "./format.js";
 
-/** @typedef {import("../../../diagnostics/overview/overview.ts").Picture} Picture */
+/** @typedef {import("../../../diagnostics/overview/overview.ts").Overview} Overview */
 
-const PAUSE_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 
-/** What is shown now. */
 const state = {
-  /** @type {Picture | undefined} */
-  picture: undefined,
-  /** Why there is no newer picture, and since when. */
-  trouble: "",
-  troubleSinceMs: 0,
-  /** Whether the node wants to know who looks. */
-  isLocked: false,
+  /** @type {Overview | undefined} */
+  overview: undefined,
+  /** The current polling error, and when polling started to fail. */
+  errorMessage: "",
+  errorSinceMs: 0,
+  /** Whether the last poll failed with 401 or 403. */
+  needsToken: false,
 };
 
-async function look() {
+async function poll() {
   try {
-    const before = state.picture;
-    const picture = /** @type {Picture} */ (await ask("picture"));
-    Object.assign(state, { picture, trouble: "", isLocked: false });
-    show();
-    if (before !== undefined) fly(document.body, before, picture);
+    const before = state.overview;
+    const overview = /** @type {Overview} */ (await request("overview"));
+    Object.assign(state, { overview, errorMessage: "", needsToken: false });
+    render();
+    if (before !== undefined) animateMessages(document.body, before, overview);
   } catch (error) {
-    state.isLocked = error instanceof Refusal && (error.status === 401 || error.status === 403);
-    if (state.trouble === "") state.troubleSinceMs = Date.now();
-    state.trouble = error instanceof Refusal ? error.message : "This node does not answer";
-    show();
+    state.needsToken = error instanceof ApiError && (error.status === 401 || error.status === 403);
+    if (state.errorMessage === "") state.errorSinceMs = Date.now();
+    state.errorMessage = error instanceof ApiError ? error.message : "This node is not responding";
+    render();
   }
 }
 
-async function live() {
+async function pollLoop() {
   for (;;) {
-    await seen();
-    const begunMs = performance.now();
-    await look();
-    const leftMs = Math.max(50, PAUSE_MS - (performance.now() - begunMs));
+    await whenVisible();
+    const startMs = performance.now();
+    await poll();
+    const leftMs = Math.max(50, POLL_INTERVAL_MS - (performance.now() - startMs));
     await new Promise((resolve) => setTimeout(resolve, leftMs));
   }
 }
 
-function show() {
-  const { picture, trouble } = state;
+function render() {
+  const { overview, errorMessage } = state;
   const top = document.querySelector("#top");
   const main = document.querySelector("#main");
   if (top === null || main === null) return;
-  document.body.classList.toggle("stale", trouble !== "");
-  draw(top, header(picture));
+  document.body.classList.toggle("stale", errorMessage !== "");
+  draw(top, header(overview));
   draw(
     main,
-    state.isLocked && lock(),
-    picture !== undefined &&
-      h("div", { key: "left", class: "column" }, cluster(picture), nodes(picture), store(show)),
-    picture !== undefined &&
-      h("div", { key: "right", class: "column" }, words(picture), pace(picture), timeline(picture)),
+    state.needsToken && loginForm(),
+    overview !== undefined &&
+      h("div", { key: "left", class: "column" }, cluster(overview), nodes(overview), store(render)),
+    overview !== undefined &&
+      h("div", { key: "right", class: "column" }, summary(overview), charts(overview), timeline(overview)),
   );
 }
 
-/** @param {Picture} picture */
-function cluster(picture) {
+/** @param {Overview} overview */
+function cluster(overview) {
   return h(
     "section",
     { key: "cluster", class: "card cluster", "aria-labelledby": "cluster-title" },
     h("h2", { id: "cluster-title" }, "Cluster"),
-    ring(picture),
+    ring(overview),
   );
 }
 
-/** @param {Picture | undefined} picture */
-function header(picture) {
-  const { trouble, troubleSinceMs, isLocked } = state;
-  const name = picture?.clusterId ?? "";
-  const mood = trouble === "" ? picture?.verdict.mood ?? "waiting" : isLocked ? "waiting" : "down";
-  const text = trouble === "" ? picture?.verdict.text ?? "Looking" : isLocked ? "Who are you?" : trouble;
-  const since = trouble === "" || isLocked
+/** @param {Overview | undefined} overview */
+function header(overview) {
+  const { errorMessage, errorSinceMs, needsToken } = state;
+  const name = overview?.clusterId ?? "";
+  const status = errorMessage === "" ? overview?.health.status ?? "waiting" : needsToken ? "waiting" : "down";
+  const text = errorMessage === ""
+    ? overview?.health.text ?? "Loading"
+    : needsToken
+    ? "Authentication required"
+    : errorMessage;
+  const since = errorMessage === "" || needsToken
     ? ""
-    : `for ${duration(Date.now() - troubleSinceMs)}; asking again`;
+    : `for ${duration(Date.now() - errorSinceMs)}; retrying`;
   return [
     h("p", { class: "brand" }, h("b", null, "drafty"), name === "drafty" ? "" : ` ${name}`),
-    h("div", { class: `verdict ${mood}`, role: "status" }, h("h1", null, text)),
+    h("div", { class: `health ${status}`, role: "status" }, h("h1", null, text)),
     h("p", { class: "since" }, since),
   ];
 }
 
-function lock() {
+function loginForm() {
   return h(
     "form",
-    { key: "lock", class: "card lock", onsubmit: enter },
-    h("label", { for: "token" }, "This cluster shows itself to those who have a token."),
+    { key: "login", class: "card login", onsubmit: submitToken },
+    h("label", { for: "token" }, "Access token"),
     h("input", { id: "token", name: "token", type: "password", autocomplete: "off", required: true }),
-    h("button", null, "Look"),
-    h("p", null, "It stays in this tab, and is forgotten when the tab closes."),
+    h("button", null, "Sign in"),
+    h("p", null, "The token is stored only in this tab and is discarded when you close it."),
   );
 }
 
 /** @param {SubmitEvent} event */
-function enter(event) {
+function submitToken(event) {
   event.preventDefault();
   const form = /** @type {HTMLFormElement} */ (event.target);
   rememberToken(`${new FormData(form).get("token")}`);
-  void look();
-  void lookForRights(show);
+  void poll();
+  void checkAdmin(render);
 }
 
-/** @param {Picture} picture */
-function words({ sentences }) {
+/** @param {Overview} overview */
+function summary({ explanation }) {
   return h(
     "section",
-    { key: "words", class: "card words", "aria-labelledby": "words-title" },
-    h("h2", { id: "words-title" }, "What goes on, and why"),
-    ...sentences.map((sentence, at) => h("p", { key: at }, sentence)),
+    { key: "summary", class: "card summary", "aria-labelledby": "summary-title" },
+    h("h2", { id: "summary-title" }, "Summary"),
+    ...explanation.map((text, at) => h("p", { key: at }, text)),
   );
 }
 
-/** @param {Picture} picture */
+/** @param {Overview} overview */
 function timeline({ timeline }) {
   return h(
     "section",
     { key: "timeline", class: "card timeline", "aria-labelledby": "timeline-title" },
-    h("h2", { id: "timeline-title" }, "What happened"),
-    timeline.length === 0 && h("p", { class: "aside" }, "Nothing that these nodes remember."),
+    h("h2", { id: "timeline-title" }, "Events"),
+    timeline.length === 0 && h("p", { class: "aside" }, "No recent events."),
     h(
       "ol",
       { tabindex: "0", "aria-labelledby": "timeline-title" },
@@ -148,5 +151,5 @@ function timeline({ timeline }) {
   );
 }
 
-void live();
-void lookForRights(show);
+void pollLoop();
+void checkAdmin(render);

@@ -1,39 +1,39 @@
 /**
- * A row for each node: who it is, how far its log goes, and how it is.
+ * One row per node, showing its role, address, log progress and status.
  *
  * @module
  */
-import { actionsFor, registration } from "./actions.js";
+import { addNodeButton, nodeActions } from "./actions.js";
 import { h } from "./dom.js";
-import { isBehind, lag, legend, marks, partOf, scale, strip } from "./logs.js";
-import { count, duration, roleOf, size } from "./format.js";
+import { describeLog, isBehind, lag, legend, scale, strip, visibleRange } from "./logs.js";
+import { count, displayRole, duration, size } from "./format.js";
 
-/** @typedef {import("../../../diagnostics/overview/overview.ts").Picture} Picture */
+/** @typedef {import("../../../diagnostics/overview/overview.ts").Overview} Overview */
 
-/** @param {Picture} picture */
-export function nodes(picture) {
-  const part = partOf(picture);
+/** @param {Overview} overview */
+export function nodes(overview) {
+  const range = visibleRange(overview);
   return h(
     "section",
     { key: "nodes", id: "nodes", class: "card nodes", tabindex: "-1", "aria-labelledby": "nodes-title" },
     h("h2", { id: "nodes-title" }, "Logs"),
-    h("ul", { class: "rows" }, ...picture.nodes.map((node) => row(node, part, picture.leader))),
-    scale(part),
+    h("ul", { class: "rows" }, ...overview.nodes.map((node) => row(node, range, overview.leader))),
+    scale(range),
     legend(),
-    registration(),
+    addNodeButton(),
   );
 }
 
-/** @param {Picture["nodes"][number]} node @param {import("./logs.js").Part} part @param {number} leader */
-function row(node, part, leader) {
-  const { report, silence, host, clientPort } = node;
-  const role = roleOf(node);
+/** @param {Overview["nodes"][number]} node @param {import("./logs.js").IndexRange} range @param {number} leader */
+function row(node, range, leader) {
+  const { report, unreachableReason, host, clientPort } = node;
+  const role = displayRole(node);
   return h(
     "li",
-    { key: node.node, class: `row ${role.replace(" ", "-")}` },
+    { key: node.node, class: `row ${role}` },
     h(
       "div",
-      { class: "who" },
+      { class: "node-header" },
       h("strong", null, `Node ${node.node}`),
       " ",
       h("span", { class: "role" }, role),
@@ -45,24 +45,24 @@ function row(node, part, leader) {
         report === null ? "" : lag(report),
       ),
     ),
-    report === null ? h("p", { class: "silence" }, silence) : h(
+    report === null ? h("p", { class: "error" }, unreachableReason) : h(
       "div",
       { class: "log" },
-      strip(report.log, part),
-      h("span", { class: "unseen" }, marks(report.log)),
+      strip(report.log, range),
+      h("span", { class: "sr-only" }, describeLog(report.log)),
     ),
     report !== null && h(
       "p",
-      { class: "facts" },
+      { class: "stats" },
       [
         report.keyCount === null ? "" : `${count(report.keyCount)} keys`,
         size(report.dataBytes),
-        report.writeObstacle === "none" ? "" : "cannot write",
+        report.writeBlock === "none" ? "" : "writes blocked",
         report.freeBytes === null ? "" : `${size(report.freeBytes)} free`,
         `up ${duration(report.uptimeMs)}`,
         `version ${report.version}`,
       ].filter((text) => text !== "").join(" · "),
     ),
-    actionsFor(node, leader),
+    nodeActions(node, leader),
   );
 }

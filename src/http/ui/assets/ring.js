@@ -1,43 +1,44 @@
 /**
- * The nodes in a ring: who leads, who follows whom, who does not hear whom, and the messages between them.
+ * The cluster diagram: nodes in a ring, with replication links, broken links and animated messages.
  *
  * @module
  */
 import { h } from "./dom.js";
-import { roleOf } from "./format.js";
+import { displayRole } from "./format.js";
 
 /**
- * @typedef {import("../../../diagnostics/overview/overview.ts").Picture} Picture
- * @typedef {import("../../../diagnostics/overview/overview.ts").NodePicture} NodePicture
+ * @typedef {import("../../../diagnostics/overview/overview.ts").Overview} Overview
+ * @typedef {import("../../../diagnostics/overview/overview.ts").NodeOverview} NodeOverview
  * @typedef {{ x: number, y: number }} Point
  */
 
 const WIDTH = 640;
 const CENTRE = { x: WIDTH / 2, y: 290 };
 const RADIUS = { x: 225, y: 190 };
-/** The room for a node and its words above and below its middle. */
-const ROOM = 98;
-/** A link that would run through the words in the middle bends around them. */
-const MIDDLE = 64;
+/** Vertical space for a node and its labels, on each side of its centre. */
+const NODE_MARGIN = 98;
+/** Links bend around this radius to avoid the central label. */
+const CENTRE_CLEARANCE = 64;
 
-/** @param {Picture} picture */
-export function ring(picture) {
-  const { nodes, leader, term } = picture;
-  const centres = centresOf(nodes);
+/** @param {Overview} overview */
+export function ring(overview) {
+  const { nodes, leader, term } = overview;
+  const centres = layOut(nodes);
   const heights = [...centres.values()].map(({ y }) => y);
-  const top = Math.min(...heights) - ROOM;
-  const bottom = Math.max(...heights, CENTRE.y + (nodes.length > 1 ? RADIUS.y - ROOM : 0)) + ROOM;
+  const top = Math.min(...heights) - NODE_MARGIN;
+  const bottom = Math.max(...heights, CENTRE.y + (nodes.length > 1 ? RADIUS.y - NODE_MARGIN : 0)) +
+    NODE_MARGIN;
   return h(
     "svg",
     {
       class: "ring",
       viewBox: `0 ${top} ${WIDTH} ${bottom - top}`,
       role: "img",
-      "aria-label": inWords(picture),
+      "aria-label": describeCluster(overview),
     },
     nodes.length > 1 &&
       h("ellipse", { class: "orbit", cx: CENTRE.x, cy: CENTRE.y, rx: RADIUS.x, ry: RADIUS.y }),
-    h("g", { key: "links" }, ...links(picture, centres)),
+    h("g", { key: "links" }, ...links(overview, centres)),
     h("g", { key: "messages", class: "messages" }),
     nodes.length > 1 && h(
       "g",
@@ -47,7 +48,7 @@ export function ring(picture) {
       h(
         "text",
         { x: CENTRE.x, y: CENTRE.y + 48, class: "small" },
-        leader === 0 ? "no leader" : `node ${leader} leads`,
+        leader === 0 ? "no leader" : `leader: node ${leader}`,
       ),
     ),
     h(
@@ -58,8 +59,8 @@ export function ring(picture) {
   );
 }
 
-/** @param {readonly NodePicture[]} nodes @returns {Map<number, Point>} */
-function centresOf(nodes) {
+/** @param {readonly NodeOverview[]} nodes @returns {Map<number, Point>} */
+function layOut(nodes) {
   if (nodes.length === 1) return new Map(nodes.map(({ node }) => [node, CENTRE]));
   return new Map(nodes.map(({ node }, at) => {
     const angle = 2 * Math.PI * at / nodes.length - Math.PI / 2;
@@ -67,42 +68,42 @@ function centresOf(nodes) {
   }));
 }
 
-/** @param {NodePicture} node @param {Point} place @param {number} count */
+/** @param {NodeOverview} node @param {Point} centre @param {number} count */
 function disc(node, { x, y }, count) {
-  const role = roleOf(node);
+  const role = displayRole(node);
   const r = (role === "leader" ? 43 : 35) * (count > 7 ? 0.7 : 1);
   const address = `${node.host}:${node.clientPort}`;
-  // The words are on the side to which no links go.
+  // Put labels on the outside, away from the links.
   const isAbove = count > 1 && y < CENTRE.y;
-  const words = isAbove ? { role: -r - 34, address: -r - 16 } : { role: r + 28, address: r + 46 };
+  const labels = isAbove ? { role: -r - 34, address: -r - 16 } : { role: r + 28, address: r + 46 };
   return h(
     "g",
-    { key: node.node, class: `node ${role.replace(" ", "-")}`, transform: `translate(${x} ${y})` },
+    { key: node.node, class: `node ${role}`, transform: `translate(${x} ${y})` },
     h("circle", { class: "halo", r: r + 7 }),
     h("circle", { class: "body", r }),
     h("text", { class: "number", y: r * 0.3, "font-size": r * 0.9 }, node.node),
-    h("text", { class: "role", y: words.role }, role),
-    count <= 7 && h("text", { class: "address", y: words.address }, address),
-    (node.report?.writeObstacle ?? "none") !== "none" &&
-      h("text", { class: "alarm", y: isAbove ? r + 26 : -r - 16 }, "cannot write"),
+    h("text", { class: "role", y: labels.role }, role),
+    count <= 7 && h("text", { class: "address", y: labels.address }, address),
+    (node.report?.writeBlock ?? "none") !== "none" &&
+      h("text", { class: "alarm", y: isAbove ? r + 26 : -r - 16 }, "writes blocked"),
   );
 }
 
 /**
- * Lines from the leader to its followers, and from each node to the nodes that it does not hear.
- * @param {Picture} picture @param {Map<number, Point>} centres
+ * Draws leader-to-follower links, and broken links between nodes that have lost contact.
+ * @param {Overview} overview @param {Map<number, Point>} centres
  */
-function links({ nodes, leader, deafness }, centres) {
-  const cut = new Set(deafness.flatMap(({ node, to }) => [`${node}-${to}`, `${to}-${node}`]));
+function links({ nodes, leader, brokenLinks }, centres) {
+  const cut = new Set(brokenLinks.flatMap(({ node, to }) => [`${node}-${to}`, `${to}-${node}`]));
   const followers = nodes.filter(({ node, report }) => {
     return report !== null && node !== leader && report.leader === leader && !cut.has(`${node}-${leader}`);
   });
   const broken = new Map(
-    deafness.map(({ node, to }) => [`${Math.min(node, to)}-${Math.max(node, to)}`, { node, to }]),
+    brokenLinks.map(({ node, to }) => [`${Math.min(node, to)}-${Math.max(node, to)}`, { node, to }]),
   );
   return [
     ...(leader === 0 ? [] : followers).map(({ node }) => {
-      return h("path", { key: `link ${node}`, class: "link", d: pathOf(curve(centres, leader, node)) });
+      return h("path", { key: `link ${node}`, class: "link", d: svgPath(curve(centres, leader, node)) });
     }),
     ...[...broken].map(([key, { node, to }]) => {
       const points = curve(centres, node, to);
@@ -110,7 +111,7 @@ function links({ nodes, leader, deafness }, centres) {
       return h(
         "g",
         { key: `cut ${key}`, class: "cut" },
-        h("path", { d: pathOf(points) }),
+        h("path", { d: svgPath(points) }),
         h("circle", { cx: x, cy: y, r: 11 }),
         h("path", { class: "cross", d: `M${x - 4} ${y - 4}l8 8m0 -8l-8 8` }),
       );
@@ -125,11 +126,11 @@ function curve(centres, from, to) {
   const half = { x: (a.x + b.x) / 2, y: (a.y + b.y) / 2 };
   const away = { x: half.x - CENTRE.x, y: half.y - CENTRE.y };
   const distance = Math.hypot(away.x, away.y);
-  if (distance >= MIDDLE) return [a, half, b];
-  // Always to the same side, whichever way the message goes.
+  if (distance >= CENTRE_CLEARANCE) return [a, half, b];
+  // Bend to the same side in both directions.
   const [first, second] = from < to ? [a, b] : [b, a];
   const length = Math.hypot(second.x - first.x, second.y - first.y) || 1;
-  const bend = 2 * MIDDLE + 20;
+  const bend = 2 * CENTRE_CLEARANCE + 20;
   const control = {
     x: half.x + bend * (second.y - first.y) / length,
     y: half.y - bend * (second.x - first.x) / length,
@@ -138,7 +139,7 @@ function curve(centres, from, to) {
 }
 
 /** @param {[Point, Point, Point]} points */
-function pathOf([a, control, b]) {
+function svgPath([a, control, b]) {
   return `M${a.x} ${a.y}Q${control.x} ${control.y} ${b.x} ${b.y}`;
 }
 
@@ -148,62 +149,63 @@ function pointAt([a, c, b], t) {
   return { x: u * a.x + v * c.x + w * b.x, y: u * a.y + v * c.y + w * b.y };
 }
 
-/** @param {Picture} picture */
-function inWords({ nodes, leader, term, deafness }) {
-  const each = nodes.map((node) => `node ${node.node} is ${roleOf(node)}`);
-  const deaf = deafness.map(({ node, to }) => `node ${node} does not hear node ${to}`);
-  return [`Term ${term}`, leader === 0 ? "nobody leads" : `node ${leader} leads`, ...each, ...deaf].join(
-    ", ",
-  );
+/** @param {Overview} overview */
+function describeCluster({ nodes, leader, term, brokenLinks }) {
+  const each = nodes.map((node) => `node ${node.node} is ${displayRole(node)}`);
+  const broken = brokenLinks.map(({ node, to }) => `node ${node} has no contact with node ${to}`);
+  return [`Term ${term}`, leader === 0 ? "no leader" : `node ${leader} is the leader`, ...each, ...broken]
+    .join(
+      ", ",
+    );
 }
 
 // ------------------------------------------------------------------------------------------- messages
 
-const SUBJECTS = /** @type {const} */ (["entries", "elections", "snapshots", "others", "heartbeats"]);
+const CATEGORIES = /** @type {const} */ (["entries", "elections", "snapshots", "others", "heartbeats"]);
 const FLIGHT_MS = 750;
 const SAMPLES = 12;
 
 /**
- * Animates some of the messages that were sent between two pictures: more if there were more, but never many.
+ * Animates a logarithmically scaled sample of the messages sent between two overviews.
  *
  * @param {Element} parent
- * @param {Picture} before
- * @param {Picture} now
+ * @param {Overview} before
+ * @param {Overview} now
  */
-export function fly(parent, before, now) {
+export function animateMessages(parent, before, now) {
   const group = parent.querySelector(".messages");
   if (group === null || matchMedia("(prefers-reduced-motion: reduce)").matches) return;
-  const centres = centresOf(now.nodes);
+  const centres = layOut(now.nodes);
   const spanMs = Math.min(1_000, now.atMs - before.atMs);
   for (const { node, report } of now.nodes) {
     const old = before.nodes.find((other) => other.node === node)?.report;
     for (const traffic of report?.traffic ?? []) {
       const known = old?.traffic.find(({ id }) => id === traffic.id);
       if (known === undefined || !centres.has(traffic.id)) continue;
-      for (const subject of SUBJECTS) {
-        const sent = traffic[subject] - known[subject];
+      for (const category of CATEGORIES) {
+        const sent = traffic[category] - known[category];
         const shown = sent <= 0
           ? 0
-          : subject === "heartbeats"
+          : category === "heartbeats"
           ? 1
           : Math.min(5, Math.ceil(Math.log2(1 + sent)));
         for (let i = 0; i < shown; i++) {
-          launch(group, curve(centres, node, traffic.id), subject, (i + Math.random()) / shown * spanMs);
+          launch(group, curve(centres, node, traffic.id), category, (i + Math.random()) / shown * spanMs);
         }
       }
     }
   }
 }
 
-/** @param {Element} group @param {[Point, Point, Point]} way @param {string} subject @param {number} delayMs */
-function launch(group, way, subject, delayMs) {
+/** @param {Element} group @param {[Point, Point, Point]} path @param {string} category @param {number} delayMs */
+function launch(group, path, category, delayMs) {
   const dot = document.createElementNS("http://www.w3.org/2000/svg", "circle");
-  dot.setAttribute("class", `message ${subject}`);
-  dot.setAttribute("r", subject === "heartbeats" ? "2.5" : "4");
+  dot.setAttribute("class", `message ${category}`);
+  dot.setAttribute("r", category === "heartbeats" ? "2.5" : "4");
   group.append(dot);
   const frames = Array.from({ length: SAMPLES + 1 }, (_, i) => {
     const t = i / SAMPLES;
-    const { x, y } = pointAt(way, t);
+    const { x, y } = pointAt(path, t);
     return { transform: `translate(${x}px, ${y}px)`, opacity: t < 0.12 || t > 0.88 ? 0 : 1 };
   });
   const flight = dot.animate(frames, {

@@ -1,40 +1,40 @@
 /**
- * The databases, their keys and values, and changes as they happen. Nothing is asked for before somebody opens a database.
+ * The key browser: databases, keys, values and live changes. Keys are fetched only when a database is opened.
  *
  * @module
  */
-import { ask, seen } from "./api.js";
+import { request, whenVisible } from "./api.js";
 import { h } from "./dom.js";
 import { count, duration, size } from "./format.js";
 
 /**
- * @typedef {{ space: string, prefix?: string, pairCount?: number, sizeBytes?: number }} Space a database, or for a token
- *   with scopes the keys in it that begin with a prefix
- * @typedef {{ key: string, value: string, ttlMs: number | null }} Pair
+ * @typedef {{ database: string, prefix?: string, keyCount?: number, sizeBytes?: number }} Database a database,
+ *   or one key prefix in it if the token is scoped
+ * @typedef {{ key: string, value: string, ttlMs: number | null }} Entry
  * @typedef {{ kind: string, key: string, value: string, number: number }} Change
  */
 
-const SPACES_EVERY_MS = 5_000;
+const DATABASES_REFRESH_MS = 5_000;
 const MAX_SHOWN_CHANGES = 12;
-/** After more changes than can be told, the page looks away for a moment. */
-const REST_MS = 1_000;
+/** Backoff after an error or a truncated batch of changes. */
+const BACKOFF_MS = 1_000;
 
 const state = {
-  /** @type {readonly Space[]} */
-  spaces: [],
-  spacesAskedMs: -Infinity,
-  /** Another state machine has no keys. */
-  hasSpaces: false,
-  /** @type {Space | undefined} */
+  /** @type {readonly Database[]} */
+  databases: [],
+  databasesFetchedMs: -Infinity,
+  /** False for custom state machines. */
+  hasDatabases: false,
+  /** @type {Database | undefined} */
   open: undefined,
   prefix: "",
-  /** @type {readonly Pair[]} */
-  pairs: [],
-  /** Where the keys go on; empty at their end. */
+  /** @type {readonly Entry[]} */
+  entries: [],
+  /** Cursor for the next page; empty on the last page. */
   next: "",
-  trouble: "",
+  errorMessage: "",
   isWatching: false,
-  /** A watch that is not the last one to begin ends with its next answer. */
+  /** Generation counter: a superseded watch stops at its next response. */
   watchCount: 0,
   /** @type {readonly Change[]} */
   changes: [],
@@ -43,56 +43,56 @@ const state = {
 
 /** @param {() => void} redraw */
 export function store(redraw) {
-  void lookForSpaces(redraw);
-  const { spaces, open, trouble, hasSpaces } = state;
-  if (!hasSpaces) return null;
+  void refreshDatabases(redraw);
+  const { databases, open, errorMessage, hasDatabases } = state;
+  if (!hasDatabases) return null;
   return h(
     "section",
     { key: "store", class: "card store", "aria-labelledby": "store-title" },
     h("h2", { id: "store-title" }, "Keys"),
     h(
       "div",
-      { class: "spaces" },
-      ...spaces.map((space) =>
+      { class: "databases" },
+      ...databases.map((database) =>
         h(
           "button",
           {
-            key: nameOf(space),
+            key: displayName(database),
             type: "button",
             class: "quiet",
-            "aria-pressed": `${isOpen(space)}`,
-            onclick: () => toggle(space, redraw),
+            "aria-pressed": `${isOpen(database)}`,
+            onclick: () => toggle(database, redraw),
           },
-          nameOf(space),
+          displayName(database),
           " ",
-          space.pairCount !== undefined &&
-            h("small", null, `${count(space.pairCount)} keys, ${size(space.sizeBytes ?? 0)}`),
+          database.keyCount !== undefined &&
+            h("small", null, `${count(database.keyCount)} keys, ${size(database.sizeBytes ?? 0)}`),
         )
       ),
     ),
-    spaces.length === 0 && trouble === "" && h("p", { class: "aside" }, "There are no keys yet."),
-    trouble !== "" && h("p", { key: "trouble", class: "silence", role: "alert" }, trouble),
+    databases.length === 0 && errorMessage === "" && h("p", { class: "aside" }, "There are no keys yet."),
+    errorMessage !== "" && h("p", { key: "error", class: "error", role: "alert" }, errorMessage),
     open !== undefined && browser(open, redraw),
   );
 }
 
-/** @param {Space} space */
-function nameOf({ space, prefix = "" }) {
-  const name = space === "" ? "Plain keys" : `Database ${space}`;
+/** @param {Database} database */
+function displayName({ database, prefix = "" }) {
+  const name = database === "" ? "Plain keys" : `Database ${database}`;
   return prefix === "" ? name : `${name} under ${prefix}`;
 }
 
-/** @param {Space} space */
-function isOpen(space) {
-  return state.open !== undefined && nameOf(state.open) === nameOf(space);
+/** @param {Database} database */
+function isOpen(database) {
+  return state.open !== undefined && displayName(state.open) === displayName(database);
 }
 
-/** @param {Space} open @param {() => void} redraw */
+/** @param {Database} open @param {() => void} redraw */
 function browser(open, redraw) {
-  const { pairs, next, isWatching, changes } = state;
+  const { entries, next, isWatching, changes } = state;
   return h(
     "div",
-    { key: `browser ${nameOf(open)}`, class: "browser" },
+    { key: `browser ${displayName(open)}`, class: "browser" },
     h(
       "form",
       {
@@ -105,7 +105,7 @@ function browser(open, redraw) {
       h(
         "label",
         { for: "prefix" },
-        open.space === "" ? "Keys that begin with" : 'Keys that begin with, such as ["users"]',
+        open.database === "" ? "Key prefix" : 'Key prefix, such as ["users"]',
       ),
       h("input", {
         id: "prefix",
@@ -118,7 +118,7 @@ function browser(open, redraw) {
     ),
     h(
       "div",
-      { class: "table", tabindex: "0", role: "region", "aria-label": `Keys of ${nameOf(open)}` },
+      { class: "table", tabindex: "0", role: "region", "aria-label": `Keys of ${displayName(open)}` },
       h(
         "table",
         null,
@@ -126,20 +126,20 @@ function browser(open, redraw) {
         h(
           "tbody",
           null,
-          ...pairs.map(({ key, value, ttlMs }) =>
+          ...entries.map(({ key, value, ttlMs }) =>
             h(
               "tr",
               { key },
               h("th", { scope: "row" }, key),
-              h("td", null, value, ttlMs !== null && h("small", null, ` for another ${duration(ttlMs)}`)),
+              h("td", null, value, ttlMs !== null && h("small", null, ` expires in ${duration(ttlMs)}`)),
             )
           ),
         ),
       ),
     ),
-    pairs.length === 0 && h("p", { class: "aside" }, "No keys."),
+    entries.length === 0 && h("p", { class: "aside" }, "No keys."),
     next !== "" &&
-      h("button", { class: "quiet", type: "button", onclick: () => load(redraw, next) }, "More keys"),
+      h("button", { class: "quiet", type: "button", onclick: () => load(redraw, next) }, "Load more"),
     h(
       "label",
       { class: "watch" },
@@ -152,12 +152,12 @@ function browser(open, redraw) {
           redraw();
         },
       }),
-      " Show changes as they happen",
+      " Watch for changes",
     ),
     isWatching && h(
       "ol",
       { class: "changes", "aria-live": "off" },
-      changes.length === 0 && h("li", { key: "none", class: "aside" }, "Nothing has changed since."),
+      changes.length === 0 && h("li", { key: "none", class: "aside" }, "No changes yet."),
       ...changes.map(({ kind, key, value, number }) =>
         h(
           "li",
@@ -172,28 +172,28 @@ function browser(open, redraw) {
 }
 
 /** @param {() => void} redraw */
-async function lookForSpaces(redraw) {
-  if (performance.now() - state.spacesAskedMs < SPACES_EVERY_MS) return;
-  state.spacesAskedMs = performance.now();
+async function refreshDatabases(redraw) {
+  if (performance.now() - state.databasesFetchedMs < DATABASES_REFRESH_MS) return;
+  state.databasesFetchedMs = performance.now();
   try {
-    const spaces = /** @type {Space[]} */ (await ask("databases"));
-    state.spaces = spaces.filter((space) => space.pairCount !== 0 || isOpen(space));
-    state.hasSpaces = true;
+    const databases = /** @type {Database[]} */ (await request("databases"));
+    state.databases = databases.filter((database) => database.keyCount !== 0 || isOpen(database));
+    state.hasDatabases = true;
     redraw();
   } catch {
-    state.hasSpaces = false;
+    state.hasDatabases = false;
   }
 }
 
-/** @param {Space} space @param {() => void} redraw */
-function toggle(space, redraw) {
+/** @param {Database} database @param {() => void} redraw */
+function toggle(database, redraw) {
   Object.assign(state, {
-    open: isOpen(space) ? undefined : space,
+    open: isOpen(database) ? undefined : database,
     prefix: "",
-    pairs: [],
+    entries: [],
     next: "",
     isWatching: false,
-    trouble: "",
+    errorMessage: "",
   });
   redraw();
   void load(redraw);
@@ -205,35 +205,41 @@ async function load(redraw, from = "") {
   if (open === undefined) return;
   const prefix = state.prefix || (open.prefix ?? "");
   try {
-    const { pairs, next } = await ask(`keys?${new URLSearchParams({ database: open.space, prefix, from })}`);
+    const { entries, next } = await request(
+      `keys?${new URLSearchParams({ database: open.database, prefix, from })}`,
+    );
     if (state.open !== open) return;
-    Object.assign(state, { pairs: from === "" ? pairs : [...state.pairs, ...pairs], next, trouble: "" });
+    Object.assign(state, {
+      entries: from === "" ? entries : [...state.entries, ...entries],
+      next,
+      errorMessage: "",
+    });
   } catch (error) {
-    state.trouble = error instanceof Error ? error.message : `${error}`;
+    state.errorMessage = error instanceof Error ? error.message : `${error}`;
   }
   redraw();
 }
 
-/** @param {Space} open @param {() => void} redraw */
-async function watch({ space, prefix = "" }, redraw) {
+/** @param {Database} open @param {() => void} redraw */
+async function watch({ database, prefix = "" }, redraw) {
   state.changes = [];
   const number = ++state.watchCount;
-  const isWanted = () => state.isWatching && state.watchCount === number;
-  for (let after = ""; isWanted();) {
+  const isCurrent = () => state.isWatching && state.watchCount === number;
+  for (let after = ""; isCurrent();) {
     try {
-      const answer = await ask(`changes?${new URLSearchParams({ database: space, prefix, after })}`);
-      if (!isWanted()) return;
-      after = answer.after;
-      const news = answer.changes.map((/** @type {Change} */ change) => ({
+      const response = await request(`changes?${new URLSearchParams({ database, prefix, after })}`);
+      if (!isCurrent()) return;
+      after = response.after;
+      const received = response.changes.map((/** @type {Change} */ change) => ({
         ...change,
         number: state.changeCount++,
       }));
-      state.changes = [...news.reverse(), ...state.changes].slice(0, MAX_SHOWN_CHANGES);
-      if (news.length > 0) redraw();
+      state.changes = [...received.reverse(), ...state.changes].slice(0, MAX_SHOWN_CHANGES);
+      if (received.length > 0) redraw();
     } catch {
       after = "";
     }
-    if (after === "") await new Promise((resolve) => setTimeout(resolve, REST_MS));
-    await seen();
+    if (after === "") await new Promise((resolve) => setTimeout(resolve, BACKOFF_MS));
+    await whenVisible();
   }
 }

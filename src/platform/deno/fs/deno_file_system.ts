@@ -1,5 +1,5 @@
 /**
- * The file system of storage, over `Deno`: synchronous calls, real syncs, and one class of errors.
+ * The storage layer's `FileSystem` on Deno's synchronous file APIs. All failures become `FileSystemError`.
  *
  * @module
  */
@@ -12,16 +12,16 @@ import {
   FileSystemError,
   type FileSystemErrorCode,
   LOCK_FILE_NAME,
-  LockNotes,
+  LockFileWriter,
   type ReadFile,
-  type Removal,
+  type RemoveOptions,
 } from "../../../storage/mod.ts";
 import { GarbageFiles } from "./garbage_files.ts";
 
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
 
-/** The code of storage for each code of POSIX. All others become `io`. */
+/** Maps errno names to storage error codes. Anything else becomes `io`. */
 const CODES: Readonly<Record<string, FileSystemErrorCode>> = {
   ENOENT: "notFound",
   EEXIST: "exists",
@@ -38,12 +38,9 @@ const CODES: Readonly<Record<string, FileSystemErrorCode>> = {
   EMFILE: "noDescriptor",
   ENFILE: "noDescriptor",
 };
-/**
- * Deno gives this error no `code`, only its number in the message: EFBIG on Linux and macOS, the limit for a file's
- * size.
- */
+/** EFBIG on Linux and macOS. Deno sets no `code` for it, so match the errno in the message. */
 const FILE_TOO_LARGE = / \(os error 27\)/;
-/** Deno's advice to give all permissions would not help: a node gives up those that it does not need. */
+/** Deno's advice to grant all permissions would mislead, because a node drops those it does not need. */
 const SYSTEM_PATH = /^Requires all access/;
 
 export class DenoFileSystem implements FileSystem {
@@ -51,16 +48,16 @@ export class DenoFileSystem implements FileSystem {
   readonly #renamed = new RenamedFile();
 
   makeDirectory(path: string): void {
-    attempt("makeDirectory", path, () => {
-      const missing = missingFrom(path);
+    withFsErrors("makeDirectory", path, () => {
+      const missing = findMissingDirectories(path);
       if (missing.length === 0) return syncParentIfAllowed(path);
       Deno.mkdirSync(path, { recursive: true, mode: DIRECTORY_MODE });
-      for (const made of missing) syncDirectory(parentOf(made));
+      for (const created of missing) syncDirectory(dirname(created));
     });
   }
 
   kindOf(path: string): "file" | "directory" | "other" | "nothing" {
-    return attempt("stat", path, () => {
+    return withFsErrors("stat", path, () => {
       const info = statOrUndefined(path);
       if (info === undefined) return "nothing";
       if (info.isSymlink) return "other";
@@ -69,26 +66,26 @@ export class DenoFileSystem implements FileSystem {
   }
 
   modeOf(path: string): number | undefined {
-    return attempt("stat", path, () => {
+    return withFsErrors("stat", path, () => {
       const mode = Deno.lstatSync(path).mode;
       return mode === null ? undefined : mode & 0o7777;
     });
   }
 
   makePrivate(path: string): void {
-    attempt("chmod", path, () => Deno.chmodSync(path, FILE_MODE));
+    withFsErrors("chmod", path, () => Deno.chmodSync(path, FILE_MODE));
   }
 
   list(path: string): string[] {
-    return attempt("list", path, () => [...Deno.readDirSync(path)].map((entry) => entry.name).sort());
+    return withFsErrors("list", path, () => [...Deno.readDirSync(path)].map((entry) => entry.name).sort());
   }
 
   read(path: string): Uint8Array {
-    return attempt("read", path, () => Deno.readFileSync(path));
+    return withFsErrors("read", path, () => Deno.readFileSync(path));
   }
 
   openRead(path: string): ReadFile {
-    return attempt(
+    return withFsErrors(
       "open",
       path,
       () => new DenoReadFile(path, this.#renamed.take(path) ?? Deno.openSync(path), this.#garbage),
@@ -96,18 +93,18 @@ export class DenoFileSystem implements FileSystem {
   }
 
   identityOf(path: string): number | undefined {
-    return attempt("stat", path, () => {
+    return withFsErrors("stat", path, () => {
       const { ino, birthtime } = Deno.lstatSync(path);
       if (ino === null || ino === 0) return undefined;
-      // The inode alone is not enough: where a directory is removed and restored, the new file gets the old number.
-      // The device's number is left out: it may be another after the machine has started again.
-      const born = new TextEncoder().encode(`${ino} ${birthtime?.getTime() ?? 0}`);
-      return (ino % 2 ** 20) * 2 ** 32 + crc32(born) + 1;
+      // Include the birth time, because a restored file can reuse its old inode number. Exclude the device
+      // number, which can change across reboots.
+      const fingerprint = new TextEncoder().encode(`${ino} ${birthtime?.getTime() ?? 0}`);
+      return (ino % 2 ** 20) * 2 ** 32 + crc32(fingerprint) + 1;
     });
   }
 
   changedMsOf(path: string): number | undefined {
-    return attempt("stat", path, () => Deno.lstatSync(path).ctime?.getTime());
+    return withFsErrors("stat", path, () => Deno.lstatSync(path).ctime?.getTime());
   }
 
   nowMs(): number {
@@ -115,7 +112,7 @@ export class DenoFileSystem implements FileSystem {
   }
 
   openAppend(path: string, options: { create: boolean }): AppendFile {
-    return attempt("open", path, () => {
+    return withFsErrors("open", path, () => {
       const held = options.create ? undefined : this.#renamed.take(path);
       const file = held ?? Deno.openSync(path, { append: true, createNew: options.create, mode: FILE_MODE });
       return new DenoAppendFile(path, file);
@@ -123,65 +120,66 @@ export class DenoFileSystem implements FileSystem {
   }
 
   rename(from: string, to: string): void {
-    attempt("rename", from, () => {
-      if (Deno.lstatSync(from).isFile) return this.#renamed.rename(from, to, parentOf(to));
+    withFsErrors("rename", from, () => {
+      if (Deno.lstatSync(from).isFile) return this.#renamed.rename(from, to, dirname(to));
       this.#renamed.release();
       Deno.renameSync(from, to);
     });
   }
 
-  remove(path: string, { isGarbage, isUnfinished }: Removal = {}): void {
+  remove(path: string, { isGarbage, isUnfinished }: RemoveOptions = {}): void {
     this.#renamed.take(path)?.close();
-    attempt("remove", path, () => {
+    withFsErrors("remove", path, () => {
       if (isGarbage) this.#garbage.remove(path);
       else if (isUnfinished) this.#garbage.removeUnfinished(path);
       else Deno.removeSync(path);
     });
   }
 
-  /** Resolves when no file is open for its removal any more. */
+  /** Resolves once background truncation has closed all its files. */
   whenRemoved(): Promise<void> {
-    return this.#garbage.emptied;
+    return this.#garbage.truncations;
   }
 
   syncDirectory(path: string): void {
-    attempt("syncDirectory", path, () => syncDirectory(path, this.#renamed.take(path)));
+    withFsErrors("syncDirectory", path, () => syncDirectory(path, this.#renamed.take(path)));
   }
 
   lock(path: string): DirectoryLock {
     const lockPath = `${path}/${LOCK_FILE_NAME}`;
-    return attempt("lock", lockPath, () => {
+    return withFsErrors("lock", lockPath, () => {
       const options = { read: true, write: true, create: true, mode: FILE_MODE };
       const file = Deno.openSync(lockPath, options);
       try {
         if (!file.tryLockSync(true)) {
           throw new FileSystemError("locked", "lock", lockPath, describeHolder(lockPath));
         }
-        // The text only tells the next process something. The lock itself is the kernel's and ends with this process.
-        const notes = new LockNotes(
+        // The contents are only metadata for the next process. The kernel holds the lock and releases it on
+        // exit.
+        const notes = new LockFileWriter(
           Deno.readFileSync(lockPath),
           Deno.pid,
           Date.now,
           {
             write: (text, resize) =>
-              attempt("note", lockPath, () => {
-                // Over the old text: notes are made when the disk is full, and a block that is freed is gone.
+              withFsErrors("note", lockPath, () => {
+                // Overwrite in place: the disk may be full, and a freed block might not be available again.
                 file.seekSync(0, Deno.SeekMode.Start);
                 writeAll(file, text);
                 if (resize) file.truncateSync(text.length);
               }),
-            sync: () => attempt("note", lockPath, () => file.syncDataSync()),
+            sync: () => withFsErrors("note", lockPath, () => file.syncDataSync()),
           },
         );
         const { ino } = Deno.lstatSync(lockPath);
         return Object.assign(notes, {
           isReplaced: () => {
-            const found = attempt("stat", lockPath, () => statOrUndefined(lockPath));
+            const found = withFsErrors("stat", lockPath, () => statOrUndefined(lockPath));
             return found !== undefined && found.ino !== ino;
           },
           close: () => {
-            this.#garbage.finish(); // files must not vanish under whoever has the lock next
-            notes.leave();
+            this.#garbage.finish(); // files must not vanish under the next lock holder
+            notes.release();
             file.close();
           },
         });
@@ -196,7 +194,7 @@ export class DenoFileSystem implements FileSystem {
 class DenoAppendFile implements AppendFile {
   readonly path: string;
   readonly #file: Deno.FsFile;
-  /** No other file can get this number while this one is open. */
+  /** An inode number cannot be reused while the file is open. */
   readonly #inode: number | null;
   #sizeBytes: number;
 
@@ -213,7 +211,7 @@ class DenoAppendFile implements AppendFile {
   }
 
   append(bytes: Uint8Array): number {
-    return attempt("append", this.path, () => {
+    return withFsErrors("append", this.path, () => {
       const count = this.#file.writeSync(bytes);
       this.#sizeBytes += count;
       return count;
@@ -221,18 +219,18 @@ class DenoAppendFile implements AppendFile {
   }
 
   sync(): void {
-    attempt("sync", this.path, () => this.#file.syncDataSync());
+    withFsErrors("sync", this.path, () => this.#file.syncDataSync());
   }
 
   truncate(sizeBytes: number): void {
-    attempt("truncate", this.path, () => {
+    withFsErrors("truncate", this.path, () => {
       this.#file.truncateSync(sizeBytes);
       this.#sizeBytes = sizeBytes;
     });
   }
 
   isInPlace(): boolean {
-    const found = attempt("stat", this.path, () => statOrUndefined(this.path));
+    const found = withFsErrors("stat", this.path, () => statOrUndefined(this.path));
     return found?.ino === this.#inode && found.size === this.#sizeBytes;
   }
 
@@ -246,7 +244,7 @@ class DenoReadFile implements ReadFile {
   readonly sizeBytes: number;
   readonly #file: Deno.FsFile;
   readonly #garbage: GarbageFiles;
-  /** The position of the next read without a seek. */
+  /** The current file offset, tracked to avoid seeks. */
   #position = 0;
 
   constructor(path: string, file: Deno.FsFile, garbage: GarbageFiles) {
@@ -254,11 +252,11 @@ class DenoReadFile implements ReadFile {
     this.#file = file;
     this.#garbage = garbage;
     this.sizeBytes = statOrClose(file).size;
-    garbage.noteOpened(path);
+    garbage.addReader(path);
   }
 
   read(offset: number, into: Uint8Array): number {
-    return attempt("read", this.path, () => {
+    return withFsErrors("read", this.path, () => {
       if (offset !== this.#position) this.#file.seekSync(offset, Deno.SeekMode.Start);
       let done = 0;
       while (done < into.length) {
@@ -273,11 +271,11 @@ class DenoReadFile implements ReadFile {
 
   close(): void {
     this.#file.close();
-    this.#garbage.noteClosed(this.path);
+    this.#garbage.removeReader(this.path);
   }
 }
 
-/** For constructors: if they throw, nobody has the file to close it. */
+/** Avoids leaking the descriptor when a constructor throws. */
 function statOrClose(file: Deno.FsFile): Deno.FileInfo {
   try {
     return file.statSync();
@@ -300,28 +298,28 @@ function syncDirectory(path: string, directory = Deno.openSync(path)): void {
 }
 
 /**
- * Syncs the parent of an existing directory: the process that made the directory may have been killed before it did so.
- * If this process may not open the parent, another user made the directory for the node.
+ * Fsyncs the parent of an existing directory, in case its creator was killed before doing so. If the parent
+ * is inaccessible, another user created the directory for the node.
  */
 function syncParentIfAllowed(path: string): void {
   try {
-    syncDirectory(parentOf(path));
+    syncDirectory(dirname(path));
   } catch (error) {
     if (!isDenied(error)) throw error;
   }
 }
 
-/** The missing directories on the way to `path`, the outermost first. */
-function missingFrom(path: string): string[] {
+/** The directories to create for `path`, outermost first. */
+function findMissingDirectories(path: string): string[] {
   const missing: string[] = [];
-  for (let at = path; statOrUndefined(at) === undefined; at = parentOf(at)) {
+  for (let at = path; statOrUndefined(at) === undefined; at = dirname(at)) {
     missing.unshift(at);
-    if (parentOf(at) === at) break;
+    if (dirname(at) === at) break;
   }
   return missing;
 }
 
-function parentOf(path: string): string {
+function dirname(path: string): string {
   const trimmed = path.replace(/\/+$/, "");
   const slash = trimmed.lastIndexOf("/");
   if (slash < 0) return ".";
@@ -332,20 +330,20 @@ function statOrUndefined(path: string): Deno.FileInfo | undefined {
   try {
     return Deno.lstatSync(path);
   } catch (error) {
-    // Nothing is below a file.
+    // NotADirectory: a parent component is a file, so the path does not exist.
     if (error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotADirectory) return undefined;
     throw error;
   }
 }
 
-/** The process that has locked this directory; undefined if none has. This takes no lock and writes nothing. */
-export function holderOf(path: string): string | undefined {
+/** Describes the process that holds the directory's lock, if any. Writes nothing and retains no lock. */
+export function findLockHolder(path: string): string | undefined {
   const lockPath = `${path}/${LOCK_FILE_NAME}`;
   try {
     using file = Deno.openSync(lockPath);
     return file.tryLockSync(false) ? undefined : describeHolder(lockPath);
   } catch {
-    return undefined; // it is not there, or not for us to read
+    return undefined; // missing or unreadable
   }
 }
 
@@ -354,7 +352,7 @@ function describeHolder(lockPath: string): string {
   return pid > 0 ? `by process ${pid}` : "by another process";
 }
 
-function attempt<T>(operation: string, path: string, run: () => T): T {
+function withFsErrors<T>(operation: string, path: string, run: () => T): T {
   try {
     return run();
   } catch (error) {
@@ -363,14 +361,14 @@ function attempt<T>(operation: string, path: string, run: () => T): T {
       ? error as Error & { readonly code?: string }
       : { code: undefined, message: String(error) };
     if (SYSTEM_PATH.test(message)) {
-      throw new FileSystemError("badPath", operation, path, "Deno keeps drafty out of /dev, /proc and /sys");
+      throw new FileSystemError("badPath", operation, path, "Deno denies access to /dev, /proc and /sys");
     }
     const ourCode = isDenied(error)
       ? "denied"
       : FILE_TOO_LARGE.test(message)
       ? "fileTooLarge"
       : CODES[code ?? ""] ?? "io";
-    // Deno adds the call and the path to the words of the system, and FileSystemError has both already.
+    // Strip the operation and path that Deno appends; FileSystemError already has both.
     throw new FileSystemError(ourCode, operation, path, message.replace(/ \(os error \d+\).*$/s, ""));
   }
 }
@@ -380,16 +378,16 @@ function isDenied(error: unknown): boolean {
 }
 
 /**
- * Keeps a file and its directory open across a rename, until the present task ends.
+ * Keeps a file and its directory open across a rename, until the current task ends.
  *
- * Storage gives a file its final name, syncs the directory, and opens the file again. After the rename it cannot go back,
- * so a lack of descriptors would end the node. And the thread of the HTTP port can take the last one at any moment. So
- * both are opened before the rename, where a lack only makes the write wait.
+ * Storage renames a file, fsyncs the directory and reopens the file. Running out of descriptors after the
+ * rename would be fatal, and the HTTP thread can take the last one at any time. Both are therefore opened
+ * beforehand, when a failure only delays the write.
  */
 class RenamedFile {
   readonly #held = new Map<string, Deno.FsFile>();
 
-  /** @param directory the one that `to` is in */
+  /** @param directory the parent of `to` */
   rename(from: string, to: string, directory: string): void {
     this.release();
     try {
@@ -403,7 +401,7 @@ class RenamedFile {
     queueMicrotask(() => this.release());
   }
 
-  /** Hands over the file or the directory at this path, if it is held. The caller closes it. */
+  /** Transfers ownership of the handle for `path`, if one is held. The caller must close it. */
   take(path: string): Deno.FsFile | undefined {
     const file = this.#held.get(path);
     this.#held.delete(path);

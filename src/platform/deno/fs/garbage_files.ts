@@ -1,94 +1,104 @@
 /**
- * Removes large files beside the event loop. The kernel needs about half a millisecond for each megabyte that it frees.
- * After a snapshot of some hundred megabytes a leader would stand still for longer than its followers wait.
+ * Deletes large files off the event loop. The kernel takes about 0.5 ms per megabyte freed, so deleting a
+ * snapshot of a few hundred megabytes would stall a leader beyond the election timeout.
  *
- * The kernel frees a file when its name and its last descriptor are gone. So that must not be a `close`, which cannot
- * run beside the loop.
+ * A file is freed when its last link and last descriptor are gone. That final step must not be `close`, which
+ * is always synchronous.
  *
  * @module
  */
 
-/** A shorter file goes at once. */
+/** Smaller files can be deleted synchronously. */
 const LARGE_BYTES = 4 * 1024 * 1024;
 
 export class GarbageFiles {
-  /** The oldest first, which is being removed. They go in order, so that whoever looks sees a log without a gap. */
+  /** Deletion queue. It is processed in order, so that the log never has a gap. */
   readonly #paths = new Set<string>();
-  /** How many readers each file has. */
+  /** Open reader count per path. */
   readonly #readers = new Map<string, number>();
-  /** Those that go after their last reader, with their inodes: an old snapshot that a follower is still being sent. */
-  readonly #stillRead = new Map<string, string | undefined>();
-  #emptied: Promise<void> = Promise.resolve();
+  /**
+   * Files to delete after their last reader closes, such as a snapshot still being sent, mapped to their
+   * inodes.
+   */
+  readonly #deferred = new Map<string, string | undefined>();
+  #truncations: Promise<void> = Promise.resolve();
 
   remove(path: string): void {
-    if (this.#readers.has(path) && isLarge(path)) this.#stillRead.set(path, inodesOf(path));
+    if (this.#readers.has(path) && isLarge(path)) this.#deferred.set(path, readInodes(path));
     else if (this.#paths.size === 0 && !isLarge(path)) Deno.removeSync(path);
     else this.#removeLater(path);
   }
 
-  /** Removes the name at once, because the next attempt may need it. The content is cut away beside the loop. */
+  /** Unlinks immediately, since a retry may reuse the name, and truncates the contents in the background. */
   removeUnfinished(path: string): void {
     const file = isLarge(path) ? openIfPossible(path) : undefined;
-    // If the cut fails, to close the file frees it too.
+    // If truncation fails, closing the file still frees it.
     if (file) {
-      this.#emptied = this.#emptied.then(() => file.truncate()).catch(() => {}).then(() => file.close());
+      this.#truncations = this.#truncations.then(() => file.truncate()).catch(() => {}).then(() =>
+        file.close()
+      );
     }
     Deno.removeSync(path);
   }
 
-  /** Resolves when the unfinished files that have been removed are closed. */
-  get emptied(): Promise<void> {
-    return this.#emptied;
+  /** Resolves once all files passed to `removeUnfinished` are closed. */
+  get truncations(): Promise<void> {
+    return this.#truncations;
   }
 
-  noteOpened(path: string): void {
+  addReader(path: string): void {
     this.#readers.set(path, (this.#readers.get(path) ?? 0) + 1);
   }
 
-  noteClosed(path: string): void {
+  removeReader(path: string): void {
     const left = (this.#readers.get(path) ?? 0) - 1;
     if (left > 0) return void this.#readers.set(path, left);
     this.#readers.delete(path);
     if (this.#isStillGarbage(path)) this.#removeLater(path);
-    this.#stillRead.delete(path);
+    this.#deferred.delete(path);
   }
 
-  /** A transfer can take minutes. A backup may have been put back meanwhile, whose only snapshot has this name. */
+  /**
+   * A transfer can take minutes, during which a backup whose only snapshot has this name may have been
+   * restored.
+   */
   #isStillGarbage(path: string): boolean {
-    const inodes = this.#stillRead.get(path);
-    return inodes !== undefined && inodes === inodesOf(path);
+    const inodes = this.#deferred.get(path);
+    return inodes !== undefined && inodes === readInodes(path);
   }
 
   #removeLater(path: string): void {
     const isIdle = this.#paths.size === 0;
     this.#paths.add(path);
-    if (isIdle) void this.#removeInTurn();
+    if (isIdle) void this.#drainQueue();
   }
 
-  /** Removes what is left, now. */
+  /** Synchronously deletes everything still queued. */
   finish(): void {
-    const stillRead = this.#stillRead.keys().filter((path) => this.#isStillGarbage(path));
-    for (const path of [...this.#paths, ...stillRead]) {
+    const deferred = this.#deferred.keys().filter((path) => this.#isStillGarbage(path));
+    for (const path of [...this.#paths, ...deferred]) {
       try {
         Deno.removeSync(path);
       } catch {
-        // It has just gone, or the next start removes it.
+        // Already deleted, or left for the next start.
       }
     }
     this.#paths.clear();
-    this.#stillRead.clear();
+    this.#deferred.clear();
   }
 
-  async #removeInTurn(): Promise<void> {
+  async #drainQueue(): Promise<void> {
     for (const path of this.#paths) {
-      await Deno.remove(path).catch(() => {}); // the next start tries again
+      await Deno.remove(path).catch(() => {}); // retried at the next start
       this.#paths.delete(path);
     }
   }
 }
 
-/** Of a file and of its directory, because a backup may consist of hard links. Undefined if it is not there. */
-function inodesOf(path: string): string | undefined {
+/**
+ * The inodes of a file and its directory (a backup may use hard links), or undefined if the file is missing.
+ */
+function readInodes(path: string): string | undefined {
   try {
     return `${Deno.lstatSync(path).ino} ${Deno.statSync(path.replace(/[^/]*$/, ".")).ino}`;
   } catch {
@@ -100,7 +110,7 @@ function openIfPossible(path: string): Deno.FsFile | undefined {
   try {
     return Deno.openSync(path, { write: true });
   } catch {
-    return undefined; // no descriptor is left, and the file must go all the same
+    return undefined; // out of descriptors; the file must be deleted anyway
   }
 }
 

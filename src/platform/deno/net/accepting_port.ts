@@ -1,5 +1,5 @@
 /**
- * Accepts connections until the port is closed.
+ * The TCP accept loop.
  *
  * @module
  */
@@ -8,30 +8,32 @@ import type { AcceptFailure, ByteStream, Port } from "../../../node/mod.ts";
 import { closeQuietly, isSocketError, SocketStream } from "./socket_stream.ts";
 import { after } from "../timers.ts";
 
-/** The codes for a lack of descriptors or memory. An immediate retry would fail immediately. */
+/** Out of file descriptors or memory. These need a backoff, since an immediate retry would fail too. */
 const SHORTAGE_CODES = ["EMFILE", "ENFILE", "ENOBUFS", "ENOMEM"];
-/** How long to wait after such a failure. */
-const PAUSE_MS = 50;
+const BACKOFF_MS = 50;
 /**
- * After this many connections, everything else gets a turn. In a flood, connections come without a pause, and closed
- * ones give their descriptors back only in that turn.
+ * Yield after this many accepts. In a flood the loop never blocks, and closed connections release their
+ * descriptors only when it yields.
  */
-const CONNECTIONS_PER_TURN = 32;
-/** Or after this much work. The first connections of a crowd meet cold code, and each may have to close another. */
-const WORK_MS_PER_TURN = 1;
+const ACCEPTS_PER_ITERATION = 32;
+/**
+ * Also yield after this much work: the first accepts of a burst run cold code, and each may evict a
+ * connection.
+ */
+const WORK_MS_PER_ITERATION = 1;
 
-/** One port, which may be open at several addresses. */
+/** A port bound on one or more addresses. */
 export class AcceptingPort implements Port {
   readonly listeners: readonly Deno.TcpListener[];
-  /** Of all its connections. */
+  /** Total over all accepted connections. */
   readonly traffic: Traffic = { receivedBytes: 0, sentBytes: 0 };
-  #ended: Promise<unknown> = Promise.resolve();
+  #acceptLoops: Promise<unknown> = Promise.resolve();
 
   constructor(listeners: readonly Deno.TcpListener[]) {
     this.listeners = listeners;
   }
 
-  begin(serve: (stream: ByteStream) => void, failed: (failure: AcceptFailure) => void): void {
+  start(serve: (stream: ByteStream) => void, onError: (failure: AcceptFailure) => void): void {
     const serveConnection = (connection: Deno.TcpConn) => {
       // The connection may have been reset already.
       try {
@@ -42,50 +44,49 @@ export class AcceptingPort implements Port {
       }
       serve(new SocketStream(connection, this.traffic));
     };
-    this.#ended = Promise.all(
-      this.listeners.map((listener) => acceptAll(listener, serveConnection, failed)),
+    this.#acceptLoops = Promise.all(
+      this.listeners.map((listener) => acceptAll(listener, serveConnection, onError)),
     );
   }
 
-  close(freed: () => void = () => {}): void {
+  close(onClosed: () => void = () => {}): void {
     for (const listener of this.listeners) closeQuietly(listener);
-    void this.#ended.then(freed);
+    void this.#acceptLoops.then(onClosed);
   }
 }
 
 /**
- * Hands each connection to `serve`. It reports a failed accept and tries again: the port must survive a flood.
+ * Passes each connection to `serve` until the listener closes. Failures are reported and retried.
  *
- * Most failures concern only one connection, for example because its client has reset it. So the next one is accepted
- * at once. If the loop paused for each failure, ten such clients would keep a leader from hearing its followers until
- * it lost its leadership.
+ * Only resource exhaustion triggers a backoff. Most failures, such as a reset, affect one connection; backing
+ * off on those would let ten clients cut a leader off from its followers long enough to depose it.
  */
 export async function acceptAll<Connection>(
   listener: { accept(): Promise<Connection> },
   serve: (connection: Connection) => void,
-  failed: (failure: AcceptFailure) => void,
+  onError: (failure: AcceptFailure) => void,
 ): Promise<void> {
   for (let count = 1, workedMs = 0;; count++) {
-    if (count === CONNECTIONS_PER_TURN || workedMs >= WORK_MS_PER_TURN) {
+    if (count === ACCEPTS_PER_ITERATION || workedMs >= WORK_MS_PER_ITERATION) {
       count = workedMs = 0;
       await pause(0);
     }
     try {
       const connection = await listener.accept();
-      const beganMs = performance.now();
+      const startMs = performance.now();
       serve(connection);
-      workedMs += performance.now() - beganMs;
+      workedMs += performance.now() - startMs;
     } catch (error) {
       if (error instanceof Deno.errors.BadResource || error instanceof Deno.errors.Interrupted) return;
-      const failure = failureOf(error);
-      failed(failure);
-      if (failure.isShortage) await pause(PAUSE_MS);
+      const failure = toAcceptFailure(error);
+      onError(failure);
+      if (failure.isShortage) await pause(BACKOFF_MS);
     }
   }
 }
 
-/** What an error of `accept` or `connect` means for a port. */
-export function failureOf(error: unknown): AcceptFailure {
+/** Classifies an error from `accept` or `connect`. */
+export function toAcceptFailure(error: unknown): AcceptFailure {
   if (!(error instanceof Error)) return { message: String(error), isShortage: false };
   const isShortage = "code" in error && SHORTAGE_CODES.includes(String(error.code));
   return { message: error.message, isShortage };

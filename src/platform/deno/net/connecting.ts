@@ -8,67 +8,67 @@ import type { ByteStream } from "../../../node/mod.ts";
 import type { HostNames } from "./host_names.ts";
 import { closeQuietly, SocketStream } from "./socket_stream.ts";
 
-/** Opens a connection to an IP address. Rejects with the reason if that fails. */
-export type Open = (
+/** Opens a connection to an IP address. */
+export type Dialer = (
   address: string,
   port: number,
   signal: AbortSignal,
   traffic: Traffic,
 ) => Promise<ByteStream>;
 
-/** Opens a connection. Rejects with the reason of the last attempt. */
+/** Tries each of the host's addresses in order. Rejects with the last error. */
 export async function connectTo(
   names: HostNames,
   host: string,
   port: number,
   signal: AbortSignal,
   traffic: Traffic = { receivedBytes: 0, sentBytes: 0 },
-  open: Open = openWithoutTls,
+  dial: Dialer = dialPlaintext,
 ): Promise<ByteStream> {
-  let failure: unknown = new Error(`${host} has no address`);
-  for (const address of await whileWanted(names.addressesOf(host), signal)) {
+  let failure: unknown = new Error(`no addresses found for ${host}`);
+  for (const address of await abortable(names.resolve(host), signal)) {
     try {
-      return await open(address, port, signal, traffic);
+      return await dial(address, port, signal, traffic);
     } catch (error) {
       failure = error;
     }
-    names.failed(host, address);
+    names.reportFailure(host, address);
     if (signal.aborted) break;
   }
   throw failure;
 }
 
-export const openWithoutTls: Open = async (address, port, signal, traffic) => {
+export const dialPlaintext: Dialer = async (address, port, signal, traffic) => {
   signal.throwIfAborted();
-  // Deno looks at its signal once more when the connection stands, and then throws without closing the socket.
+  // Deno rechecks the signal after connecting and, if it was aborted, throws and leaks the socket.
   const unchecked = Object.assign(AbortSignal.any([signal]), { throwIfAborted() {} });
   const connection = await Deno.connect({ hostname: address, port, signal: unchecked });
   if (signal.aborted) {
     closeQuietly(connection);
     throw signal.reason;
   }
-  if (isToItself(connection)) {
+  if (isSelfConnect(connection)) {
     closeQuietly(connection);
-    throw new Error("nobody listens there: the connection came back to itself");
+    throw new Error("nothing is listening (TCP self-connect)");
   }
   connection.setNoDelay(true);
   return new SocketStream(connection, traffic);
 };
 
 /**
- * Whether a connection leads to itself. This happens when the system gives an outgoing connection the very port that it
- * connects to, because nobody listens there. Whatever is sent then comes back.
+ * Detects a TCP self-connect: with no listener on a local port, the OS can pick it as the ephemeral source
+ * port, and the socket then receives its own writes.
  */
-function isToItself({ localAddr, remoteAddr }: Deno.TcpConn): boolean {
+function isSelfConnect({ localAddr, remoteAddr }: Deno.TcpConn): boolean {
   return localAddr.port === remoteAddr.port && localAddr.hostname === remoteAddr.hostname;
 }
 
-/** Stops waiting for a resolver when the signal comes. The resolver itself cannot be stopped. */
-function whileWanted<Result>(promise: Promise<Result>, signal: AbortSignal): Promise<Result> {
+/** Rejects on abort. The underlying lookup cannot be cancelled. */
+function abortable<Result>(promise: Promise<Result>, signal: AbortSignal): Promise<Result> {
   return new Promise((resolve, reject) => {
-    const giveUp = () => reject(signal.reason);
-    if (signal.aborted) return giveUp();
-    signal.addEventListener("abort", giveUp, { once: true });
-    promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", giveUp));
+    const onAbort = () => reject(signal.reason);
+    if (signal.aborted) return onAbort();
+    signal.addEventListener("abort", onAbort, { once: true });
+    promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", onAbort));
   });
 }

@@ -1,30 +1,30 @@
 /**
- * Free ports for nodes that run for a short time, in a demo or a test.
+ * Finds free ports for short-lived nodes in demos and tests.
  *
  * @module
  */
 import { MAX_PORT } from "../../../../packraft/mod.ts";
 import { ListenError } from "./listen.ts";
 
-/** Below the ports of outgoing connections: one of those could take the port of a node that is about to come back. */
-const USUAL_PORTS = "10000-30000";
-/** `fetch` and browsers refuse this port, and no higher one. A node with its HTTP port there could not be reached. */
+/** Below the ephemeral range, where an outbound connection could take the port of a restarting node. */
+const DEFAULT_RANGE = "10000-30000";
+/** The highest port that `fetch` and browsers block. An HTTP port here would be unreachable. */
 const BLOCKED_PORT = 10_080;
 
 /**
- * Finds ports on which nobody listens. It opens all of them before it closes one, so that they differ.
+ * Finds `count` distinct free ports.
  *
- * Programs that run side by side can have separate ranges, as in `DRAFTY_PORTS=10000-14999`. Then none takes the port
- * of another program's node that is down for a moment.
+ * Give concurrent programs separate ranges, as in `DRAFTY_PORTS=10000-14999`, so that one cannot take the
+ * port of another's restarting node.
  */
 export function freePorts(host: string, count: number): number[] {
-  const range = portsOfItsOwn() || USUAL_PORTS;
+  const range = readRangeFromEnv() || DEFAULT_RANGE;
   const [, lowest = 0, highest = 0] = /^(\d+)-(\d+)$/.exec(range)?.map(Number) ?? [];
   if (lowest < 1 || lowest > highest || highest > MAX_PORT) {
     throw new ListenError(
       `DRAFTY_PORTS is ${
         JSON.stringify(range)
-      }; specify a range within 1-${MAX_PORT}, such as ${USUAL_PORTS}`,
+      }; specify a range within 1-${MAX_PORT}, such as ${DEFAULT_RANGE}`,
     );
   }
   const listeners: Deno.TcpListener[] = [];
@@ -32,7 +32,9 @@ export function freePorts(host: string, count: number): number[] {
   while (listeners.length < count) {
     if (port === BLOCKED_PORT) port++;
     if (port > highest) {
-      throw new ListenError(`no free ports up to ${highest}; end some programs that listen`);
+      throw new ListenError(
+        `no free ports up to ${highest}; free some, or set DRAFTY_PORTS to another range`,
+      );
     }
     try {
       listeners.push(Deno.listen({ hostname: host, port: port++ }));
@@ -45,8 +47,7 @@ export function freePorts(host: string, count: number): number[] {
   return ports;
 }
 
-/** The range from the environment, if this program may read it. */
-function portsOfItsOwn(): string | undefined {
+function readRangeFromEnv(): string | undefined {
   const { state } = Deno.permissions.querySync({ name: "env", variable: "DRAFTY_PORTS" });
   return state === "granted" ? Deno.env.get("DRAFTY_PORTS") : undefined;
 }

@@ -1,9 +1,7 @@
 /**
- * Finds the addresses of host names, without delaying the traffic.
- *
- * A resolver may take a third of a second, or be silent for ten. A node that asked it before each connection would seem
- * dead although all links work. So the node keeps the addresses that it has found and uses them while it asks again. It
- * finds a name that has moved a moment later.
+ * A stale-while-revalidate DNS cache. A lookup can take 300 ms or hang for 10 s, so a node that resolved
+ * before every connection could appear dead on a healthy network. The cost is that address changes are
+ * noticed slightly late.
  *
  * @module
  */
@@ -11,39 +9,38 @@
 /** Resolves to all addresses of a name, the preferred one first. Rejects if there are none. */
 export type Lookup = (name: string) => Promise<readonly string[]>;
 
-/** Asks the system: `/etc/hosts`, then its name servers. */
+/** Uses the system resolver, including `/etc/hosts`. */
 export const systemLookup: Lookup = async (name) => {
-  // Imported here because most clusters are configured with addresses.
+  // Imported lazily, since most clusters are configured with IP addresses.
   const { lookup } = await import("node:dns/promises");
   const found = await lookup(name, { all: true, verbatim: true });
   return [...new Set(found.map(({ address }) => address))];
 };
 
-/** Whether a host is an IP address, which needs no lookup. */
-export function isAddress(host: string): boolean {
+export function isIpAddress(host: string): boolean {
   return host.includes(":") || /^[\d.]+$/.test(host);
 }
 
-/** A name in use is looked up again after this time. */
+/** An older entry is refreshed on its next use. */
 const STALE_MS = 30_000;
-/** A name whose addresses do not work is looked up again, but not more often than this. */
-const PAUSE_MS = 1_000;
-/** Anyone may claim to be found at some name. A cluster has only a few. */
+/** Minimum interval between refreshes triggered by connection failures. */
+const MIN_REFRESH_INTERVAL_MS = 1_000;
+/** Bounds the cache, since senders can advertise any host name. */
 const MAX_NAMES = 32;
-/** A lookup cannot be stopped, and takes a thread. Behind thousands of made-up names, those of members would wait. */
+/** Each lookup occupies a thread and cannot be cancelled, so bogus names could starve those of members. */
 const MAX_LOOKUPS = 16;
 
-interface Known {
+interface CacheEntry {
   addresses: readonly string[];
-  askedMs: number;
-  /** The present lookup. It rejects if it finds nothing. */
+  lastLookupMs: number;
+  /** The lookup in flight. Rejects if the name does not resolve. */
   lookup: Promise<void> | undefined;
 }
 
 export class HostNames {
   readonly #lookup: Lookup;
   readonly #now: () => number;
-  readonly #known = new Map<string, Known>();
+  readonly #cache = new Map<string, CacheEntry>();
   #lookupCount = 0;
 
   constructor(lookup: Lookup, now: () => number) {
@@ -51,55 +48,55 @@ export class HostNames {
     this.#now = now;
   }
 
-  /**
-   * The addresses of a host, the one to try first in front. Waits for the resolver only if no address was ever found.
-   */
-  async addressesOf(host: string): Promise<readonly string[]> {
-    if (isAddress(host)) return [host];
-    if (this.#lookupCount >= MAX_LOOKUPS && !this.#known.has(host)) {
-      throw new Error(`cannot resolve ${host} while ${MAX_LOOKUPS} other names wait for the resolver`);
+  /** Returns the host's addresses in the order to try. Waits for the resolver only if none are cached. */
+  async resolve(host: string): Promise<readonly string[]> {
+    if (isIpAddress(host)) return [host];
+    if (this.#lookupCount >= MAX_LOOKUPS && !this.#cache.has(host)) {
+      throw new Error(`cannot resolve ${host}: ${MAX_LOOKUPS} DNS lookups are already pending`);
     }
-    const known = this.#entryOf(host);
-    const ageMs = this.#now() - known.askedMs;
-    if (known.lookup === undefined && ageMs > (known.addresses.length > 0 ? STALE_MS : 0)) {
-      this.#ask(host, known);
+    const entry = this.#getOrCreateEntry(host);
+    const ageMs = this.#now() - entry.lastLookupMs;
+    if (entry.lookup === undefined && ageMs > (entry.addresses.length > 0 ? STALE_MS : 0)) {
+      this.#refresh(host, entry);
     }
-    if (known.addresses.length === 0) await known.lookup;
-    return known.addresses;
+    if (entry.addresses.length === 0) await entry.lookup;
+    return entry.addresses;
   }
 
-  /** Nobody answers at this address. The next attempt begins with another, and the name is looked up again. */
-  failed(host: string, address: string): void {
-    const known = this.#known.get(host);
-    if (known === undefined) return;
-    if (known.addresses[0] === address) known.addresses = [...known.addresses.slice(1), address];
-    if (known.lookup === undefined && this.#now() - known.askedMs > PAUSE_MS) this.#ask(host, known);
-  }
-
-  #entryOf(host: string): Known {
-    const known = this.#known.get(host) ?? { addresses: [], askedMs: -Infinity, lookup: undefined };
-    this.#known.delete(host);
-    this.#known.set(host, known);
-    for (const oldest of this.#known.keys()) {
-      if (this.#known.size <= MAX_NAMES) break;
-      this.#known.delete(oldest);
+  /** Moves an unreachable address to the back and refreshes the entry. */
+  reportFailure(host: string, address: string): void {
+    const entry = this.#cache.get(host);
+    if (entry === undefined) return;
+    if (entry.addresses[0] === address) entry.addresses = [...entry.addresses.slice(1), address];
+    if (entry.lookup === undefined && this.#now() - entry.lastLookupMs > MIN_REFRESH_INTERVAL_MS) {
+      this.#refresh(host, entry);
     }
-    return known;
   }
 
-  #ask(host: string, known: Known): void {
-    known.askedMs = this.#now();
+  #getOrCreateEntry(host: string): CacheEntry {
+    const entry = this.#cache.get(host) ?? { addresses: [], lastLookupMs: -Infinity, lookup: undefined };
+    this.#cache.delete(host);
+    this.#cache.set(host, entry);
+    for (const oldest of this.#cache.keys()) {
+      if (this.#cache.size <= MAX_NAMES) break;
+      this.#cache.delete(oldest);
+    }
+    return entry;
+  }
+
+  #refresh(host: string, entry: CacheEntry): void {
+    entry.lastLookupMs = this.#now();
     this.#lookupCount++;
-    known.lookup = this.#lookup(host).then((addresses) => {
-      // The address that works stays in front.
-      const [first] = known.addresses;
+    entry.lookup = this.#lookup(host).then((addresses) => {
+      // Keep the working address first.
+      const [first] = entry.addresses;
       const isKept = first !== undefined && addresses.includes(first);
-      known.addresses = isKept ? [first, ...addresses.filter((address) => address !== first)] : addresses;
+      entry.addresses = isKept ? [first, ...addresses.filter((address) => address !== first)] : addresses;
     }).finally(() => {
-      known.lookup = undefined;
+      entry.lookup = undefined;
       this.#lookupCount--;
     });
-    // A caller that has addresses does not wait for the lookup.
-    known.lookup.catch(() => {});
+    // Background refreshes are not awaited, so avoid an unhandled rejection.
+    entry.lookup.catch(() => {});
   }
 }

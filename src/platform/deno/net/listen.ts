@@ -1,5 +1,5 @@
 /**
- * Opens the ports of a node. The errors say what to do.
+ * Binds a node's ports and turns bind failures into actionable errors.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { isLoopback, type Port, type Ports } from "../../../node/mod.ts";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
 import type { MemberAddress } from "../../../raft/mod.ts";
 import { AcceptingPort } from "./accepting_port.ts";
-import { isAddress, type Lookup, systemLookup } from "./host_names.ts";
+import { isIpAddress, type Lookup, systemLookup } from "./host_names.ts";
 import { closeQuietly } from "./socket_stream.ts";
 
 const RANGE_PATH = "/proc/sys/net/ipv4/ip_local_port_range";
@@ -17,14 +17,14 @@ const RESERVED_PATH = "/proc/sys/net/ipv4/ip_local_reserved_ports";
 export type ListenErrorCode =
   | "cannotListen"
   | "portInUse"
-  /** The same node already runs and has the port. */
-  | "alreadyRuns"
-  /** The host name has no address here, or the address belongs to another machine. */
+  /** Another instance of this node holds the port. */
+  | "alreadyRunning"
+  /** The host name does not resolve, or the address is not local. */
   | "foreignAddress"
-  /** Others could reach the node, and nothing would stop them. */
+  /** The address is not loopback, and TLS or authentication is missing. */
   | "exposed";
 
-/** A port cannot be opened. The address has to change. */
+/** The node cannot listen on the configured address. */
 export class ListenError extends DraftyError {
   override readonly name: string = "ListenError";
   override readonly code: ListenErrorCode;
@@ -36,13 +36,13 @@ export class ListenError extends DraftyError {
   }
 }
 
-/** Another process has the port. */
+/** Another process holds the port. */
 export class PortInUseError extends ListenError {
   override readonly name = "PortInUseError";
   override readonly code = "portInUse";
 }
 
-/** The address belongs to another machine. */
+/** The address is not assigned to this host. */
 class ForeignAddressError extends ListenError {
   override readonly name = "ForeignAddressError";
   override readonly code = "foreignAddress";
@@ -51,11 +51,11 @@ class ForeignAddressError extends ListenError {
 type Purpose = "peer" | "client" | "http";
 
 /**
- * A closed connection keeps its port for a minute, and nobody can listen there meanwhile. A node that was away meets
- * this if its port is one that the system gives to outgoing connections.
+ * A closed connection blocks its port for a minute (TIME_WAIT). A restarting node can hit this if its port is
+ * in the ephemeral range.
  */
-const HELD_LIMIT_MS = 120_000;
-const HELD_PAUSE_MS = 500;
+const BIND_TIMEOUT_MS = 120_000;
+const BIND_RETRY_MS = 500;
 
 /** A port that counts the bytes of its connections. */
 export interface CountingPort extends Port {
@@ -67,34 +67,35 @@ export interface OpenPorts extends Ports {
   readonly client: CountingPort;
 }
 
-/** Makes a port of what is open at all its addresses. */
-export type MakePort = (listeners: readonly Deno.TcpListener[]) => CountingPort;
+/** Creates a port from its listeners, one per address. */
+export type PortFactory = (listeners: readonly Deno.TcpListener[]) => CountingPort;
 
-const withoutTls: MakePort = (listeners) => new AcceptingPort(listeners);
+const createPlaintextPort: PortFactory = (listeners) => new AcceptingPort(listeners);
 
 export function closePorts({ peer, client }: Ports): void {
   for (const port of [peer, client]) port.close(() => {});
 }
 
 /**
- * Opens both ports at all addresses of the host. Calls `tell` with what a person should know about them, and `approve`
- * with the addresses before anything is opened; it throws if the node may not listen there.
+ * Binds the peer and client ports on all addresses of the host.
+ *
+ * @param approve called with the resolved addresses before binding; throws to forbid them
  */
 export async function openPorts(
   { host, peerPort, clientPort }: MemberAddress,
-  tell: (sentence: string) => void,
+  log: (message: string) => void,
   lookup: Lookup = systemLookup,
-  makePort: MakePort = withoutTls,
+  createPort: PortFactory = createPlaintextPort,
   approve: (addresses: readonly string[]) => void = () => {},
 ): Promise<OpenPorts> {
-  const addresses = await addressesToListenAt(host, tell, lookup);
+  const addresses = await resolveListenAddresses(host, log, lookup);
   approve(addresses);
   const warning = portWarning({ peerPort, clientPort });
-  if (warning !== undefined) tell(warning);
+  if (warning !== undefined) log(warning);
   const open = async (port: number, purpose: Purpose) => {
-    const listeners = await listenAtAll(addresses, port, purpose, tell);
+    const listeners = await listenOnAll(addresses, port, purpose, log);
     try {
-      return makePort(listeners);
+      return createPort(listeners);
     } catch (error) {
       for (const listener of listeners) closeQuietly(listener);
       throw error;
@@ -109,46 +110,43 @@ export async function openPorts(
   }
 }
 
-async function addressesToListenAt(
+async function resolveListenAddresses(
   host: string,
-  tell: (sentence: string) => void,
+  log: (message: string) => void,
   lookup: Lookup,
 ): Promise<readonly string[]> {
-  if (isAddress(host)) return [host];
+  if (isIpAddress(host)) return [host];
   const addresses = await lookup(host).catch((error) => {
     throw new ListenError(
-      `the name ${host} of this node has no address here (${reasonOf(error)}): add it to /etc/hosts, ` +
-        "or say where to listen",
+      `cannot resolve this node's host name ${host} (${errorMessage(error)}); add it to /etc/hosts ` +
+        "or specify a listen address",
       "foreignAddress",
     );
   });
   if (host !== "localhost" && addresses.every(isLoopback)) {
-    tell(
-      `listens at ${
-        addresses.join(" and ")
-      } only, for that is what ${host} is here (/etc/hosts): other machines do not ` +
-        "find it there. Give the name its real address, or listen everywhere, at 0.0.0.0",
+    log(
+      `is unreachable from other hosts: ${host} resolves only to loopback (${addresses.join(" and ")}); ` +
+        "fix its address in /etc/hosts or listen on 0.0.0.0",
     );
   }
   return addresses;
 }
 
 /**
- * Listens at all addresses of a name. Some may not exist on this machine (IPv6 can be off, for example), so one that
- * works is enough.
+ * Binds every address that exists on this host, requiring at least one. IPv6 may be disabled, for example.
  */
-async function listenAtAll(
+async function listenOnAll(
   addresses: readonly string[],
   port: number,
   purpose: Purpose,
-  tell: (sentence: string) => void,
+  log: (message: string) => void,
 ): Promise<Deno.TcpListener[]> {
   const listeners: Deno.TcpListener[] = [];
   let foreign: ForeignAddressError | undefined;
   try {
     for (const address of addresses) {
       try {
-        listeners.push(await listenWhenFree(address, port, purpose, tell));
+        listeners.push(await listenWhenFree(address, port, purpose, log));
       } catch (error) {
         if (!(error instanceof ForeignAddressError)) throw error;
         foreign = error;
@@ -162,37 +160,37 @@ async function listenAtAll(
   }
 }
 
-/** Waits for a port on which nobody listens although the system reports it as in use. */
+/** Retries while the port is reported as in use but has no listener. */
 async function listenWhenFree(
   address: string,
   port: number,
   purpose: Purpose,
-  tell: (sentence: string) => void,
+  log: (message: string) => void,
 ): Promise<Deno.TcpListener> {
-  const untilMs = performance.now() + HELD_LIMIT_MS;
-  for (let hasTold = false;; hasTold = true) {
+  const deadlineMs = performance.now() + BIND_TIMEOUT_MS;
+  for (let hasLogged = false;; hasLogged = true) {
     try {
       return listenOn(address, port, purpose);
     } catch (error) {
-      const isHeld = error instanceof PortInUseError && !await isListenedOn(address, port);
-      if (!isHeld || performance.now() > untilMs) throw error;
+      const isHeld = error instanceof PortInUseError && !await hasListener(address, port);
+      if (!isHeld || performance.now() > deadlineMs) throw error;
     }
-    if (!hasTold) {
-      tell(
-        `waits for ${purpose}_port ${port} on ${address}: nobody listens there, but connections that were closed hold it ` +
-          "for up to a minute. A port below those for outgoing connections is never held",
+    if (!hasLogged) {
+      log(
+        `is waiting for ${purpose}_port ${port} on ${address}: closed connections can hold it for up to ` +
+          "a minute (TIME_WAIT); use a port below the ephemeral range to avoid this",
       );
     }
-    await new Promise((resolve) => setTimeout(resolve, HELD_PAUSE_MS));
+    await new Promise((resolve) => setTimeout(resolve, BIND_RETRY_MS));
   }
 }
 
-async function isListenedOn(address: string, port: number): Promise<boolean> {
+async function hasListener(address: string, port: number): Promise<boolean> {
   try {
     const connection = await Deno.connect({ hostname: address, port });
     const { localAddr } = connection;
     closeQuietly(connection);
-    return localAddr.port !== port; // else it is connected to itself
+    return localAddr.port !== port; // equal ports mean a TCP self-connect
   } catch {
     return false;
   }
@@ -202,88 +200,81 @@ export function listenOn(host: string, port: number, purpose: Purpose): Deno.Tcp
   try {
     return Deno.listen({ hostname: host, port });
   } catch (error) {
-    throw listenErrorOf(error, host, port, purpose);
+    throw toListenError(error, host, port, purpose);
   }
 }
 
-/** The error to show when the system refuses to open the port. */
-export function listenErrorOf(error: unknown, host: string, port: number, purpose: Purpose): ListenError {
+export function toListenError(error: unknown, host: string, port: number, purpose: Purpose): ListenError {
   if (error instanceof ListenError) return error;
   const address = `${purpose}_port ${port} on ${host}`;
   if (error instanceof Deno.errors.AddrInUse) {
     return new PortInUseError(
-      `${address} is in use: stop what listens there, or give this node another ${purpose}_port`,
+      `${address} is in use; stop the process using it or choose another ${purpose}_port`,
     );
   }
   if (error instanceof Deno.errors.AddrNotAvailable) {
     return new ForeignAddressError(
-      `${address} cannot be opened: this machine does not have that address. If others find the node there all the ` +
-        "same, say where to listen",
+      `cannot bind ${address}: address is not assigned to this host; ` +
+        "if the node is behind NAT or in a container, specify a listen address",
     );
   }
   const fix = error instanceof Deno.errors.NotCapable
-    ? "let the program use the network"
-    : "give an address of this machine and a free port";
-  return new ListenError(`${address} cannot be opened: ${reasonOf(error)}; ${fix}`);
+    ? "grant network permission"
+    : "specify a local address and a free port";
+  return new ListenError(`cannot bind ${address}: ${errorMessage(error)}; ${fix}`);
 }
 
-function reasonOf(error: unknown): string {
+function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
 /** First and last, both inclusive. */
 type Range = readonly [number, number];
 
-interface OutgoingPorts {
-  readonly given: Range;
-  /** Ports in this range that the system never gives out. */
+interface EphemeralPorts {
+  readonly localRange: Range;
+  /** Ports excluded from ephemeral allocation. */
   readonly reserved: readonly Range[];
 }
 
 /**
- * The ports that the system gives to outgoing connections. A node should not use one of them: while the node is down,
- * any program of the machine may get its port.
- *
- * A warning if the ports of a node are badly chosen.
+ * Returns a warning if a port is in the ephemeral range, where any process could take it while the node is
+ * down.
  */
 export function portWarning(
   { peerPort, clientPort }: Pick<MemberAddress, "peerPort" | "clientPort">,
-  outgoing = outgoingPorts(),
+  ephemeral = readEphemeralPorts(),
 ): string | undefined {
-  if (outgoing === undefined) return undefined;
-  const { given, reserved } = outgoing;
-  const taken = [peerPort, clientPort].filter((port) =>
-    isIn(given, port) && !reserved.some((range) => isIn(range, port))
+  if (ephemeral === undefined) return undefined;
+  const { localRange, reserved } = ephemeral;
+  const atRisk = [peerPort, clientPort].filter((port) =>
+    inRange(localRange, port) && !reserved.some((range) => inRange(range, port))
   );
-  if (taken.length === 0) return undefined;
-  const ports = taken.length === 1 ? `port ${taken[0]} is` : `ports ${taken.join(" and ")} are`;
-  return `${ports} among those that the system gives to outgoing connections (${
-    given.join(" to ")
-  }): while this node ` +
-    `is down another program may take them. Choose ports below ${given[0]}, or reserve them: ` +
-    `sysctl net.ipv4.ip_local_reserved_ports=${taken.join(",")}`;
+  if (atRisk.length === 0) return undefined;
+  const ports = atRisk.length === 1 ? `port ${atRisk[0]} is` : `ports ${atRisk.join(" and ")} are`;
+  return `${ports} in the ephemeral port range (${
+    localRange.join(" to ")
+  }) and may be taken while this node ` + `is down; choose ports below ${localRange[0]}, or reserve them: ` +
+    `sysctl net.ipv4.ip_local_reserved_ports=${atRisk.join(",")}`;
 }
 
-function isIn([first, last]: Range, port: number): boolean {
+function inRange([first, last]: Range, port: number): boolean {
   return port >= first && port <= last;
 }
 
-/**
- * The range as the system reports it, if this process may read it (Deno asks for `--allow-all`). Else the default of
- * Linux.
- */
-function outgoingPorts(): OutgoingPorts | undefined {
+/** Reads the range from /proc, for which Deno requires `--allow-all`. Falls back to the Linux default. */
+function readEphemeralPorts(): EphemeralPorts | undefined {
   if (Deno.build.os !== "linux") return undefined;
   try {
     const [first = 0, last = 0] = Deno.readTextFileSync(RANGE_PATH).trim().split(/\s+/).map(Number);
-    return { given: [first, last], reserved: rangesOf(Deno.readTextFileSync(RESERVED_PATH)) };
+    return { localRange: [first, last], reserved: parsePortRanges(Deno.readTextFileSync(RESERVED_PATH)) };
   } catch {
-    return { given: [32_768, 60_999], reserved: [] };
+    return { localRange: [32_768, 60_999], reserved: [] };
   }
 }
 
-/** Reads the format of the system: `8080,9000-9010`. */
-export function rangesOf(text: string): Range[] {
+/** Parses the sysctl format, such as `8080,9000-9010`. */
+export function parsePortRanges(text: string): Range[] {
   return text.trim().split(",").filter((part) => part !== "").map((part) => {
     const [first = 0, last = first] = part.split("-").map(Number);
     return [first, last];

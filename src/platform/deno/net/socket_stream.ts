@@ -1,31 +1,31 @@
 /**
- * A TCP connection of Deno in the form that a node needs: with calls where Deno has promises.
+ * Adapts a `Deno.TcpConn` to the callback-based `ByteStream`.
  *
  * @module
  */
 import type { Traffic } from "../../../observability/metrics/mod.ts";
-import type { ByteStream, StreamUser } from "../../../node/mod.ts";
+import type { ByteStream, StreamHandler } from "../../../node/mod.ts";
 
 export class SocketStream implements ByteStream {
   readonly remoteHost: string;
   readonly localHost: string;
   readonly #connection: Deno.TcpConn;
   readonly #traffic: Traffic;
-  #user: StreamUser | undefined;
-  /** The present write, and how much of it the other side has taken. */
+  #handler: StreamHandler | undefined;
+  /** The write in flight. */
   #bytes: Uint8Array = new Uint8Array();
-  #takenBytes = 0;
+  #sentBytes = 0;
 
-  /** @param traffic counts the bytes, with those of other connections */
+  /** @param traffic byte counters, shared with other connections */
   constructor(connection: Deno.TcpConn, traffic: Traffic = { receivedBytes: 0, sentBytes: 0 }) {
     this.#connection = connection;
     this.#traffic = traffic;
-    this.remoteHost = hostOf(connection.remoteAddr);
-    this.localHost = hostOf(connection.localAddr);
+    this.remoteHost = normalizeHost(connection.remoteAddr);
+    this.localHost = normalizeHost(connection.localAddr);
   }
 
-  begin(user: StreamUser): void {
-    this.#user = user;
+  start(handler: StreamHandler): void {
+    this.#handler = handler;
   }
 
   read(buffer: Uint8Array): void {
@@ -34,42 +34,39 @@ export class SocketStream implements ByteStream {
 
   write(bytes: Uint8Array): void {
     this.#bytes = bytes;
-    this.#takenBytes = 0;
+    this.#sentBytes = 0;
     this.#connection.write(bytes).then(this.#onWritten, this.#onError);
   }
 
   close(): void {
-    this.#user = undefined;
+    this.#handler = undefined;
     closeQuietly(this.#connection);
   }
 
   readonly #onRead = (byteCount: number | null): void => {
     this.#traffic.receivedBytes += byteCount ?? 0;
-    this.#user?.came(byteCount);
+    this.#handler?.onRead(byteCount);
   };
 
-  /**
-   * One write may take only a part of the bytes. Each part is reported, so that a slow reader does not count as
-   * stalled.
-   */
+  /** Reports each partial write, so that a slow reader is not mistaken for a stalled one. */
   readonly #onWritten = (byteCount: number): void => {
-    if (this.#user === undefined) return;
-    this.#takenBytes += byteCount;
+    if (this.#handler === undefined) return;
+    this.#sentBytes += byteCount;
     this.#traffic.sentBytes += byteCount;
-    const bytesLeft = this.#bytes.length - this.#takenBytes;
+    const bytesLeft = this.#bytes.length - this.#sentBytes;
     if (bytesLeft > 0) {
-      const rest = this.#bytes.subarray(this.#takenBytes);
+      const rest = this.#bytes.subarray(this.#sentBytes);
       this.#connection.write(rest).then(this.#onWritten, this.#onError);
     }
-    this.#user.taken(bytesLeft);
+    this.#handler.onWritten(bytesLeft);
   };
 
   readonly #onError = (error: unknown): void => {
     if (!(error instanceof Error) || !isSocketError(error)) throw error;
-    const user = this.#user;
-    if (user === undefined) return; // it is closed, and to close it again would build another error
+    const handler = this.#handler;
+    if (handler === undefined) return; // already closed; closing again would allocate another error
     this.close();
-    user.ended(error);
+    handler.onError(error);
   };
 }
 
@@ -78,14 +75,14 @@ export function closeQuietly(resource: { close(): void }): void {
   try {
     resource.close();
   } catch {
-    // Its other user has closed it. It does not matter who was first.
+    // Already closed.
   }
 }
 
 /**
- * Whether the other side, a sweep or the network ended the connection, and not a bug here. Errors of the system carry
- * their name as `code`, or only their number in the message, as EHOSTDOWN does. A list of names would lack one some day
- * (EHOSTUNREACH comes when a router says so), and that one would end the process.
+ * Distinguishes connection failures and local closes from bugs. OS errors carry an errno name in `code` or,
+ * like EHOSTDOWN, only a number in the message. Any errno matches: an allowlist would eventually miss one,
+ * such as EHOSTUNREACH, and crash the process.
  */
 export function isSocketError(error: unknown): boolean {
   return error instanceof Deno.errors.BadResource || error instanceof Deno.errors.Interrupted ||
@@ -95,7 +92,7 @@ export function isSocketError(error: unknown): boolean {
       /^E[A-Z0-9]+$/.test(error.code));
 }
 
-/** The host without the prefix that a socket for both families puts before an IPv4 address. */
-function hostOf({ hostname }: Deno.NetAddr): string {
+/** Strips the prefix of an IPv4-mapped IPv6 address. */
+function normalizeHost({ hostname }: Deno.NetAddr): string {
   return hostname.replace(/^::ffff:(?=[\d.]+$)/, "");
 }

@@ -1,31 +1,33 @@
 /**
- * The certificate and the key of a node, and the authorities that it trusts, as the configured files hold them.
+ * Loads and validates a node's certificate, private key and trusted CAs.
  *
  * @module
  */
 import type { KeyObject, X509Certificate } from "node:crypto";
 import {
-  type CertifiedName,
+  type CertificateIdentity,
   DraftyError,
-  issuersOf,
-  nameInCertificate,
-  pemsIn,
-  wordsOfName,
+  findIssuers,
+  formatCertificateIdentity,
+  parseCertificateIdentity,
+  splitPemCertificates,
 } from "../../../../packraft/mod.ts";
 import { readPrivateText } from "../fs/private_files.ts";
 
 const CURVES = ["prime256v1", "secp384r1", "secp521r1"];
-const LEAST_RSA_BITS = 2_048;
-/** Object identifiers in DER (RFC 5280, 4.2.1.12): of the list of a certificate's uses, and of the two that a node has. */
-const LIST_OF_USES = "0603551d25";
-const USES = { servers: "06082b06010505070301", clients: "06082b06010505070302" };
-/** The mark of a critical extension, after another identifier than those of uses, names and constraints. */
+const MIN_RSA_BITS = 2_048;
+/** DER-encoded OIDs of extendedKeyUsage, serverAuth and clientAuth (RFC 5280, 4.2.1.12). */
+const EXTENDED_KEY_USAGE_OID = "0603551d25";
+const USAGE_OIDS = { servers: "06082b06010505070301", clients: "06082b06010505070302" };
+/**
+ * Matches the critical flag of any extension except key usages, alternative names, constraints and CRL
+ * distribution points.
+ */
 const UNKNOWN_CRITICAL = /^(..)*?(?<!0603551d(0f|11|13|1e|1f|25))0101ff04/;
 
-/** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
+/** A dynamic import, so that CLI commands that don't use TLS never load it. */
 const { createPrivateKey, X509Certificate: Certificate } = await import("node:crypto");
 
-/** The paths of the files. */
 export interface CredentialPaths {
   readonly ca: string;
   readonly cert: string;
@@ -33,19 +35,19 @@ export interface CredentialPaths {
 }
 
 export interface Credentials {
-  /** The certificates of the authorities, in PEM. */
+  /** `ca`, `cert` and `key` are PEM-encoded. */
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
-  /** When the certificate of the node ends, or its authority if that is earlier; in milliseconds since 1970. */
-  readonly endsMs: number;
-  /** Whether it is the authority. Then a renewal by the same one does not help. */
-  readonly endsWithAuthority?: boolean;
+  /** Expiry of the certificate or its CA, whichever is earlier, in Unix milliseconds. */
+  readonly expiresAtMs: number;
+  /** If true, renewing the certificate with the same CA does not help. */
+  readonly expiresWithCa?: boolean;
 }
 
 export type CredentialsErrorCode = "badCertificate";
 
-/** A file of `[tls]` cannot be used. */
+/** A file configured in `[tls]` is unusable. */
 export class CredentialsError extends DraftyError {
   override readonly name = "CredentialsError";
   override readonly code: CredentialsErrorCode = "badCertificate";
@@ -53,145 +55,152 @@ export class CredentialsError extends DraftyError {
 }
 
 /**
- * Reads the files. Checks all that would else only show when no other node listens to this one.
+ * Reads and validates the files, to catch problems that would otherwise surface only as rejections by peers.
  *
  * @throws {CredentialsError | ConfigError}
  */
-export function readCredentials(paths: CredentialPaths, owner: CertifiedName, nowMs: number): Credentials {
+export function readCredentials(
+  paths: CredentialPaths,
+  owner: CertificateIdentity,
+  nowMs: number,
+): Credentials {
   const key = readPrivateText(
     paths.key,
-    "each node has a key of its own, which is made with its certificate",
+    "each node needs its own key, generated with its certificate",
   );
-  const [ca, cert] = [certificatesAt(paths.ca), certificatesAt(paths.cert)];
-  const authorities = certificatesIn(ca, paths.ca);
-  const [own] = certificatesIn(cert, paths.cert) as [X509Certificate];
-  const problem = problemOf(own, owner, nowMs);
+  const [ca, cert] = [readCertificates(paths.ca), readCertificates(paths.cert)];
+  const caCertificates = parseCertificates(ca, paths.ca);
+  const [certificate] = parseCertificates(cert, paths.cert) as [X509Certificate];
+  const problem = validateCertificate(certificate, owner, nowMs);
   if (problem !== undefined) throw new CredentialsError(`tls.cert ${paths.cert}: ${problem}`);
-  if (!own.checkPrivateKey(privateKeyIn(key, paths.key))) {
+  if (!certificate.checkPrivateKey(parsePrivateKey(key, paths.key))) {
     throw new CredentialsError(
-      `tls.key ${paths.key} is not the key of the certificate in ${paths.cert}; give the two files that were made together`,
+      `tls.key ${paths.key} does not match the certificate in ${paths.cert}; use the key generated with it`,
     );
   }
-  const issuers = issuersOf(own, authorities);
+  const issuers = findIssuers(certificate, caCertificates);
   if (issuers.length === 0) {
     throw new CredentialsError(
-      `tls.cert ${paths.cert} is not from an authority in ${paths.ca}; give a certificate that is, or add ` +
-        "its authority, also an intermediate one (it has to sign with P-256, P-384, Ed25519, or RSA without PSS)",
+      `tls.cert ${paths.cert} was not issued by a CA in ${paths.ca}; use a certificate that was, or add ` +
+        "its issuing CA, even if intermediate (it must sign with P-256, P-384, Ed25519, or RSA without PSS)",
     );
   }
-  const authorityEndsMs = lastEndMsOf(issuers);
-  if (authorityEndsMs < nowMs) {
+  const caExpiresAtMs = latestExpiryMs(issuers);
+  if (caExpiresAtMs < nowMs) {
     throw new CredentialsError(
-      `tls.ca ${paths.ca}: the authority of ${paths.cert} ended on ${
-        new Date(authorityEndsMs).toISOString()
-      }; ` +
-        "make a new authority, and new certificates with it",
+      `tls.ca ${paths.ca}: the CA of ${paths.cert} expired on ` +
+        `${new Date(caExpiresAtMs).toISOString()}; create a new CA and reissue the certificates`,
     );
   }
-  const endsMs = Math.min(Date.parse(own.validTo), authorityEndsMs);
-  return { ca, cert, key, endsMs, endsWithAuthority: endsMs === authorityEndsMs };
+  const expiresAtMs = Math.min(Date.parse(certificate.validTo), caExpiresAtMs);
+  return { ca, cert, key, expiresAtMs, expiresWithCa: expiresAtMs === caExpiresAtMs };
 }
 
-/** When the last of these certificates ends. */
-export function lastEndMsOf(certificates: readonly X509Certificate[]): number {
+export function latestExpiryMs(certificates: readonly X509Certificate[]): number {
   return Math.max(...certificates.map(({ validTo }) => Date.parse(validTo)));
 }
 
-function problemOf(own: X509Certificate, owner: CertifiedName, nowMs: number): string | undefined {
-  const name = nameInCertificate(own.subjectAltName);
+function validateCertificate(
+  certificate: X509Certificate,
+  owner: CertificateIdentity,
+  nowMs: number,
+): string | undefined {
+  const name = parseCertificateIdentity(certificate.subjectAltName);
   if (name?.cluster !== owner.cluster || name.node !== owner.node) {
-    const whose = name === undefined ? "names no node" : `is that of ${wordsOfName(name)}`;
-    return `the certificate ${whose}, and this is ${wordsOfName(owner)}; give each node its own`;
+    const subject = name === undefined
+      ? "has no node identity"
+      : `was issued to ${formatCertificateIdentity(name)}`;
+    return `certificate ${subject}, but this is ${formatCertificateIdentity(owner)}; each node needs its own`;
   }
-  if (Date.parse(own.validTo) < nowMs) return `the certificate ended on ${own.validTo}; make a new one`;
-  if (Date.parse(own.validFrom) > nowMs) {
-    return `the certificate begins on ${own.validFrom} only; is the clock of this machine right?`;
+  if (Date.parse(certificate.validTo) < nowMs) {
+    return `certificate expired on ${certificate.validTo}; renew it`;
   }
-  return unfitnessOf(own);
+  if (Date.parse(certificate.validFrom) > nowMs) {
+    return `certificate is not valid until ${certificate.validFrom}; check this host's clock`;
+  }
+  return checkUsability(certificate);
 }
 
-/** @throws {CredentialsError} if there is none */
-export function certificatesIn(text: string, path: string): X509Certificate[] {
+/** @throws {CredentialsError} if the text contains no certificate or a malformed one */
+export function parseCertificates(text: string, path: string): X509Certificate[] {
   try {
-    const found = pemsIn(text).map((pem) => new Certificate(pem));
+    const found = splitPemCertificates(text).map((pem) => new Certificate(pem));
     if (found.length > 0) return found;
   } catch {
-    // It looks like one, and is none.
+    // Malformed; reported below.
   }
   throw new CredentialsError(
-    `${path} holds no certificate; give a file in PEM, with BEGIN CERTIFICATE in it`,
+    `no valid certificate in ${path}; expected a PEM file with a BEGIN CERTIFICATE block`,
   );
 }
 
-function privateKeyIn(text: string, path: string): KeyObject {
+function parsePrivateKey(text: string, path: string): KeyObject {
   try {
     return createPrivateKey(text);
   } catch {
-    // Not the words of the error: they may quote the file.
+    // Omit the original error, which could quote the key.
     throw new CredentialsError(
-      `tls.key ${path} holds no key that drafty can read; give one in PEM, as drafty cert node writes it: ` +
-        "without a password, a byte order mark or indented lines",
+      `cannot parse tls.key ${path}; expected a PEM key as written by drafty cert node, ` +
+        "without a password, byte order mark or indentation",
     );
   }
 }
 
 /**
- * The certificates of a file, and nothing else. TLS silently skips one that does not begin a line, as after a byte order
- * mark. The checks here would pass, and no handshake.
+ * Reads a file and keeps only its PEM certificates. The TLS stack silently skips a block that does not start
+ * a line, as after a byte order mark, so validation would pass but every handshake would fail.
  */
-function certificatesAt(path: string): string {
-  const text = textOf(path);
-  const pems = pemsIn(text);
+function readCertificates(path: string): string {
+  const text = readText(path);
+  const pems = splitPemCertificates(text);
   if (text.split(/-----BEGIN CERTIFICATE(?! REQUEST)/).length - 1 > pems.length) {
-    throw new CredentialsError(`${path} has a certificate without its end; copy the whole file again`);
+    throw new CredentialsError(`${path} contains a truncated certificate; copy the complete file again`);
   }
   return pems.map((pem) => `${pem}\n`).join("");
 }
 
-function textOf(path: string): string {
+function readText(path: string): string {
   try {
     return Deno.readTextFileSync(path);
   } catch (error) {
-    const why = error instanceof Deno.errors.NotFound
-      ? "there is no such file"
-      : String(error).split("\n")[0];
-    throw new CredentialsError(`${path} cannot be read: ${why}; see [tls] in the configuration`);
+    const reason = error instanceof Deno.errors.NotFound ? "no such file" : String(error).split("\n")[0];
+    throw new CredentialsError(`cannot read ${path}: ${reason}; check [tls] in the configuration`);
   }
 }
 
 /**
- * Whether a node can use a certificate: as a server and as a client, with what Deno's TLS knows.
- *
- * Open connections outlive a renewal. So an unfit certificate would seem to work, and the cluster would fall apart weeks
+ * Returns an error message unless Deno's TLS can use the certificate as both server and client. Existing
+ * connections survive a reload, so an unusable certificate would appear to work and break the cluster weeks
  * later.
- *
- * What is wrong with the certificate, and what to give instead; undefined if it is fit.
  */
-function unfitnessOf(own: X509Certificate): string | undefined {
-  const refusal = refusalOf(own);
-  if (refusal !== undefined) return `the certificate ${refusal}`;
-  if (isUsable(own.publicKey)) return undefined;
-  return "the key of the certificate is of a kind that TLS cannot use here; give one of P-256, P-384, P-521, Ed25519, " +
-    `or RSA with at least ${LEAST_RSA_BITS} bits and without PSS`;
+function checkUsability(certificate: X509Certificate): string | undefined {
+  const rejection = checkConstraints(certificate);
+  if (rejection !== undefined) return `certificate ${rejection}`;
+  if (isSupportedKey(certificate.publicKey)) return undefined;
+  return "unsupported certificate key type; use P-256, P-384, P-521, Ed25519, " +
+    `or RSA with at least ${MIN_RSA_BITS} bits and without PSS`;
 }
 
-/** Why other nodes would refuse it. */
-function refusalOf(own: X509Certificate): string | undefined {
-  if (own.ca) return "is that of an authority; give one with CA:FALSE";
-  const { signatureAlgorithm = "" } = own as { signatureAlgorithm?: string }; // newer than Deno's types
-  if (/sha1/i.test(signatureAlgorithm)) return "is signed with SHA-1; give one with SHA-256";
-  // Deno does not tell the extensions. Four bytes are there by chance in one certificate of ten million.
-  const has = (identifier: string) => own.raw.includes(identifier, 0, "hex");
-  if (UNKNOWN_CRITICAL.test(own.raw.toString("hex"))) {
-    return "has a critical extension that Deno does not know; give one in which only names and uses are critical";
+/** Returns the reason why peers would reject the certificate, if any. */
+function checkConstraints(certificate: X509Certificate): string | undefined {
+  if (certificate.ca) return "is a CA certificate; use one with CA:FALSE";
+  const { signatureAlgorithm = "" } = certificate as { signatureAlgorithm?: string }; // missing from Deno's types
+  if (/sha1/i.test(signatureAlgorithm)) return "is signed with SHA-1; use SHA-256";
+  // Deno does not expose extensions, so search the DER. Four bytes match by chance in 1 of 10 million
+  // certificates.
+  const has = (oid: string) => certificate.raw.includes(oid, 0, "hex");
+  if (UNKNOWN_CRITICAL.test(certificate.raw.toString("hex"))) {
+    return "has a critical extension that Deno does not support; mark only names and key usages as critical";
   }
-  const [missing] = Object.entries(USES).find(([, use]) => has(LIST_OF_USES) && !has(use)) ?? [];
+  const [missing] = Object.entries(USAGE_OIDS).find(([, use]) => has(EXTENDED_KEY_USAGE_OID) && !has(use)) ??
+    [];
   if (missing === undefined) return undefined;
-  return `is not for ${missing}, and a node is server and client; give one with extendedKeyUsage = serverAuth, clientAuth`;
+  return `is not valid for ${missing}, but a node is both server and client; ` +
+    "use extendedKeyUsage = serverAuth, clientAuth";
 }
 
-/** Deno takes some other keys at first, and fails only when it opens the port for HTTPS. */
-function isUsable({ asymmetricKeyType: type, asymmetricKeyDetails: details }: KeyObject): boolean {
-  if (type === "rsa") return (details?.modulusLength ?? 0) >= LEAST_RSA_BITS;
+/** Deno initially accepts some other key types and fails only when it opens the HTTPS port. */
+function isSupportedKey({ asymmetricKeyType: type, asymmetricKeyDetails: details }: KeyObject): boolean {
+  if (type === "rsa") return (details?.modulusLength ?? 0) >= MIN_RSA_BITS;
   return type === "ed25519" || (type === "ec" && CURVES.includes(details?.namedCurve ?? ""));
 }

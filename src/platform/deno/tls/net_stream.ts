@@ -1,76 +1,79 @@
 /**
- * A connection of `node:net` or `node:tls` in the form that a node needs.
+ * Adapts a `node:net` or `node:tls` socket to `ByteStream`.
  *
  * @module
  */
 import type { Socket } from "node:net";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
-import { type ByteStream, type Proof, type StreamUser, UnreadBytes } from "../../../node/mod.ts";
+import {
+  type ByteStream,
+  type CertificateVerification,
+  ReceiveBuffer,
+  type StreamHandler,
+} from "../../../node/mod.ts";
 import { setTlsReading } from "../workarounds/node_sockets.ts";
 
-/** A longer write is made in parts, so that a slow reader does not count as stalled. */
+/** Writes are chunked to report progress, so that a slow reader is not mistaken for a stalled one. */
 const WRITE_BYTES = 256 * 1024;
 
 export class NetStream implements ByteStream {
   readonly remoteHost: string;
   readonly localHost: string;
-  readonly proof: Proof | undefined;
+  readonly verification: CertificateVerification | undefined;
   readonly #socket: Socket;
   readonly #traffic: Traffic;
-  #user: StreamUser | undefined;
-  readonly #unread = new UnreadBytes();
-  #isAtEnd = false;
-  /** The buffer of the present read. */
+  #handler: StreamHandler | undefined;
+  readonly #unread = new ReceiveBuffer();
+  #isEof = false;
+  /** The buffer of the pending read. */
   #buffer: Uint8Array | undefined;
-  /** The part of the present write that has not been handed to the system. */
+  /** The remainder of the write in flight. */
   #unwritten: Uint8Array = new Uint8Array();
   #isClosed = false;
 
-  /** @param traffic counts the bytes, with those of other connections */
-  constructor(socket: Socket, proof: Proof | undefined, traffic: Traffic) {
+  /** @param traffic byte counters, shared with other connections */
+  constructor(socket: Socket, verification: CertificateVerification | undefined, traffic: Traffic) {
     this.#socket = socket;
     this.#traffic = traffic;
-    this.proof = proof;
-    this.remoteHost = hostOf(socket.remoteAddress);
-    this.localHost = hostOf(socket.localAddress);
-    socket.on("data", (bytes: Uint8Array) => this.#handle(bytes));
-    socket.on("end", () => this.#end());
-    socket.on("error", (error) => this.#break(error));
-    socket.on("close", () => this.#break(new Error("the connection was closed")));
+    this.verification = verification;
+    this.remoteHost = normalizeHost(socket.remoteAddress);
+    this.localHost = normalizeHost(socket.localAddress);
+    socket.on("data", (bytes: Uint8Array) => this.#onData(bytes));
+    socket.on("end", () => this.#onEnd());
+    socket.on("error", (error) => this.#fail(error));
+    socket.on("close", () => this.#fail(new Error("the connection was closed")));
   }
 
-  begin(user: StreamUser): void {
-    this.#user = user;
+  start(handler: StreamHandler): void {
+    this.#handler = handler;
   }
 
   read(buffer: Uint8Array): void {
     this.#buffer = buffer;
-    if (this.#unread.length > 0 || this.#isAtEnd) queueMicrotask(this.#give);
+    if (this.#unread.length > 0 || this.#isEof) queueMicrotask(this.#deliver);
     else if (this.#socket.isPaused()) this.#resume();
   }
 
   write(bytes: Uint8Array): void {
     this.#unwritten = bytes;
-    this.#writeOn();
+    this.#writeNextChunk();
   }
 
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#user = undefined;
+    this.#handler = undefined;
     this.#unread.clear();
-    // What was written still leaves, and the other side learns that this is the end.
+    // Unless a write is in flight, flush and close gracefully.
     if (this.#unwritten.length === 0) this.#socket.destroySoon();
     else this.#socket.destroy();
   }
 
-  // ------------------------------------------------------------------------------------------- within
-
-  #handle(bytes: Uint8Array): void {
+  #onData(bytes: Uint8Array): void {
     if (this.#isClosed) return;
     this.#unread.push(bytes);
     if (this.#buffer === undefined) this.#pause();
-    else this.#give();
+    else this.#deliver();
   }
 
   #pause(): void {
@@ -83,42 +86,42 @@ export class NetStream implements ByteStream {
     this.#socket.resume();
   }
 
-  #end(): void {
-    this.#isAtEnd = true;
-    setTlsReading(this.#socket, false); // Deno would keep all that follows the end of TLS
-    this.#give();
+  #onEnd(): void {
+    this.#isEof = true;
+    setTlsReading(this.#socket, false); // Deno would buffer everything that follows close_notify
+    this.#deliver();
   }
 
-  #break(error: Error): void {
-    const user = this.#user;
+  #fail(error: Error): void {
+    const handler = this.#handler;
     this.close();
-    user?.ended(error);
+    handler?.onError(error);
   }
 
-  readonly #give = (): void => {
+  readonly #deliver = (): void => {
     const buffer = this.#buffer;
     if (buffer === undefined || this.#isClosed) return;
     const byteCount = this.#unread.readInto(buffer);
-    if (byteCount === 0 && !this.#isAtEnd) return;
+    if (byteCount === 0 && !this.#isEof) return;
     this.#buffer = undefined;
     this.#traffic.receivedBytes += byteCount;
-    this.#user?.came(byteCount === 0 ? null : byteCount);
+    this.#handler?.onRead(byteCount === 0 ? null : byteCount);
   };
 
-  readonly #writeOn = (): void => {
-    const part = this.#unwritten.subarray(0, WRITE_BYTES);
-    this.#socket.write(part, (error) => {
+  readonly #writeNextChunk = (): void => {
+    const chunk = this.#unwritten.subarray(0, WRITE_BYTES);
+    this.#socket.write(chunk, (error) => {
       if (error || this.#isClosed) return; // the socket reports the error itself
-      this.#unwritten = this.#unwritten.subarray(part.length);
-      this.#traffic.sentBytes += part.length;
+      this.#unwritten = this.#unwritten.subarray(chunk.length);
+      this.#traffic.sentBytes += chunk.length;
       const bytesLeft = this.#unwritten.length;
-      if (bytesLeft > 0) this.#writeOn();
-      this.#user?.taken(bytesLeft);
+      if (bytesLeft > 0) this.#writeNextChunk();
+      this.#handler?.onWritten(bytesLeft);
     });
   };
 }
 
-/** The host without the prefix that a socket for both families puts before an IPv4 address. */
-function hostOf(address = ""): string {
+/** Strips the prefix of an IPv4-mapped IPv6 address. */
+function normalizeHost(address = ""): string {
   return address.replace(/^::ffff:(?=[\d.]+$)/, "");
 }

@@ -1,56 +1,56 @@
 /**
- * Puts TLS over connections that Deno has accepted, for the port for HTTPS.
+ * Terminates TLS on accepted connections for the HTTPS port.
  *
- * A socket of `Deno.listenTls` cannot be closed during its handshake, nor while its client does not take the last bytes.
- * Deno keeps it until the other side goes on or hangs up. A socket of `node:tls` can be closed at any time.
+ * It uses `node:tls`, whose sockets can be closed at any time. A `Deno.listenTls` socket cannot be closed
+ * during its handshake or while its final bytes are unread, so a client could hold it open indefinitely.
  *
  * @module
  */
 import type { Server, Socket } from "node:net";
-import { builtIn } from "../built_in_modules.ts";
-import { firstByteOf, socketMaker, tlsSocketOver } from "../workarounds/socket_adoption.ts";
+import { loadBuiltIn } from "../built_in_modules.ts";
+import { createSocketAdopter, getTlsWrapper, peekFirstByte } from "../workarounds/socket_adoption.ts";
 import { NetStream } from "./net_stream.ts";
 import { limitTlsIntake } from "../workarounds/node_sockets.ts";
 
-/** A certificate and its key, in PEM. */
+/** A PEM-encoded certificate and private key. */
 export interface ServerCertificate {
   readonly cert: string;
   readonly key: string;
 }
 
 export class TlsAcceptor {
-  readonly #socketOf = socketMaker();
-  /** Makes the handshakes. It listens nowhere itself. */
+  readonly #adoptSocket = createSocketAdopter();
+  /** Only performs handshakes; it never listens. */
   readonly #server: Server;
 
   /** @throws if the certificate cannot be used */
   constructor({ cert, key }: ServerCertificate, protocols: string[]) {
-    const { createPrivateKey, X509Certificate } = builtIn("node:crypto") as typeof import("node:crypto");
-    // The server would notice that only in each handshake.
+    const { createPrivateKey, X509Certificate } = loadBuiltIn("node:crypto") as typeof import("node:crypto");
+    // Check now; the server would only fail later, on each handshake.
     if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) {
-      throw new Error("tls.key is not the key of tls.cert");
+      throw new Error("tls.key does not match tls.cert");
     }
-    const { createServer } = builtIn("node:tls") as typeof import("node:tls");
-    // No time limit of Deno: its timer would keep each failed handshake in memory for two minutes.
+    const { createServer } = loadBuiltIn("node:tls") as typeof import("node:tls");
+    // Disable Deno's handshake timeout, which would retain each failed handshake for two minutes.
     const options = { cert, key, ALPNProtocols: protocols, allowHalfOpen: true, handshakeTimeout: -1 };
     this.#server = createServer(options).on("tlsClientError", (_error, socket) => socket.destroy());
   }
 
-  /** Closes the connection and throws if the system has no second descriptor for it. */
+  /** Closes the connection and throws if its file descriptor cannot be duplicated. */
   accept(connection: Deno.TcpConn): SecureSocket {
-    return new SecureSocket(this.#socketOf(connection), connection.remoteAddr, this.#server);
+    return new SecureSocket(this.#adoptSocket(connection), connection.remoteAddr, this.#server);
   }
 }
 
 type Call = "handshake" | "read" | "write" | "end";
 
-/** A connection with TLS, with the calls of a socket of Deno. One read and one write may be under way. */
+/** A TLS connection with a `Deno.Conn`-style API. At most one read and one write may be pending. */
 export class SecureSocket {
   readonly remoteAddr: Deno.NetAddr;
   readonly #plain: Socket;
   readonly #server: Server;
-  /** The calls under way. They reject when the connection is closed or has broken. */
-  readonly #waiting = new Map<Call, PromiseWithResolvers<number | null>>();
+  /** Pending calls. They reject when the connection closes or fails. */
+  readonly #pending = new Map<Call, PromiseWithResolvers<number | null>>();
   #secure: Socket | undefined;
   #stream: NetStream | undefined;
   #writtenBytes = 0;
@@ -65,17 +65,17 @@ export class SecureSocket {
 
   handshake(): Promise<unknown> {
     const plain = this.#plain;
-    // A silent connection gets no state of TLS.
+    // Allocate TLS state only once the first byte arrives.
     return this.#call("handshake", () =>
       plain.once("readable", () => {
-        if (this.#isClosed || firstByteOf(plain) === undefined) return this.close();
+        if (this.#isClosed || peekFirstByte(plain) === undefined) return this.close();
         this.#server.emit("connection", plain);
-        const secure = this.#secure = tlsSocketOver(plain);
+        const secure = this.#secure = getTlsWrapper(plain);
         limitTlsIntake(secure);
         this.#closeWith(secure);
-        // Deno would leave it half open. After the handshake that is right: the client may wait for its answer.
+        // Allow a half-close only after the handshake, when the client may be waiting for a response.
         secure.once("end", () => this.#stream === undefined && this.close());
-        secure.once("secure", () => this.#begin(secure));
+        secure.once("secure", () => this.#onSecure(secure));
       }));
   }
 
@@ -83,13 +83,13 @@ export class SecureSocket {
     return this.#call("read", () => this.#stream?.read(buffer));
   }
 
-  /** Resolves when the system has all bytes. */
+  /** Resolves once the OS has accepted all bytes. */
   write(bytes: Uint8Array): Promise<number> {
     this.#writtenBytes = bytes.length;
     return this.#call("write", () => this.#stream?.write(bytes)).then(Number);
   }
 
-  /** Resolves when the system has the goodbye of TLS. */
+  /** Resolves once the OS has accepted the close_notify alert. */
   async closeWrite(): Promise<void> {
     await this.#call("end", () => this.#secure?.end(() => this.#settle("end", null)));
   }
@@ -99,35 +99,35 @@ export class SecureSocket {
     this.#isClosed = true;
     this.#secure?.destroy();
     this.#plain.destroy();
-    for (const { reject } of this.#waiting.values()) reject(closedError());
-    this.#waiting.clear();
+    for (const { reject } of this.#pending.values()) reject(closedError());
+    this.#pending.clear();
   }
 
   #closeWith(socket: Socket): void {
     socket.on("error", () => this.close()).once("close", () => this.close());
   }
 
-  #begin(secure: Socket): void {
+  #onSecure(secure: Socket): void {
     this.#stream = new NetStream(secure, undefined, { receivedBytes: 0, sentBytes: 0 });
-    this.#stream.begin({
-      came: (byteCount) => this.#settle("read", byteCount),
-      taken: (bytesLeft) => bytesLeft === 0 && this.#settle("write", this.#writtenBytes),
-      ended: () => this.close(),
+    this.#stream.start({
+      onRead: (byteCount) => this.#settle("read", byteCount),
+      onWritten: (bytesLeft) => bytesLeft === 0 && this.#settle("write", this.#writtenBytes),
+      onError: () => this.close(),
     });
     this.#settle("handshake", null);
   }
 
-  #call(call: Call, begin: () => void): Promise<number | null> {
+  #call(call: Call, start: () => void): Promise<number | null> {
     if (this.#isClosed) return Promise.reject(closedError());
     const result = Promise.withResolvers<number | null>();
-    this.#waiting.set(call, result);
-    begin();
+    this.#pending.set(call, result);
+    start();
     return result.promise;
   }
 
   #settle(call: Call, result: number | null): void {
-    this.#waiting.get(call)?.resolve(result);
-    this.#waiting.delete(call);
+    this.#pending.get(call)?.resolve(result);
+    this.#pending.delete(call);
   }
 }
 

@@ -1,56 +1,56 @@
 /**
- * What TLS changes for a node on this machine: how it opens its ports and its connections.
+ * A node's TLS transport: ports, outbound connections, certificate reloading and expiry warnings.
  *
  * @module
  */
 import type { Log, NodeCertificate, TlsConfig } from "../../../node/mod.ts";
-import { type Open, openWithoutTls } from "../net/connecting.ts";
+import { type Dialer, dialPlaintext } from "../net/connecting.ts";
 import { type CredentialPaths, CredentialsError, readCredentials } from "./credentials.ts";
-import type { MakePort } from "../net/listen.ts";
-import { followFiles } from "../fs/private_files.ts";
+import type { PortFactory } from "../net/listen.ts";
+import { watchFiles } from "../fs/private_files.ts";
 import { TlsIdentity } from "./tls.ts";
 import { TlsPort } from "./tls_port.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1_000;
-/** From so long before the end of the certificate on, the log says once a day that it has to be renewed. */
+/** A daily renewal warning is logged starting this long before expiry. */
 const WARNING_MS = 30 * DAY_MS;
-/** How often the certificates of open connections are checked for their end. */
+/** How often open connections are checked for expired certificates. */
 const CHECK_MS = 1_000;
 
-export interface TlsDoorOptions {
+export interface TlsTransportOptions {
   readonly tls: TlsConfig;
   readonly clusterId: string;
   readonly node: number;
-  readonly tell: Log;
+  readonly log: Log;
 }
 
-export class TlsDoor implements NodeCertificate {
-  readonly #options: TlsDoorOptions;
+export class TlsTransport implements NodeCertificate {
+  readonly #options: TlsTransportOptions;
   readonly #paths: CredentialPaths;
   readonly #identity: TlsIdentity;
   readonly #listeners = new Set<() => void>();
-  readonly #stopFollowing: () => void;
+  readonly #stopWatching: () => void;
   readonly #timers: readonly ReturnType<typeof setInterval>[];
 
   /** @throws {DraftyError} if the files cannot be used */
-  constructor(options: TlsDoorOptions) {
+  constructor(options: TlsTransportOptions) {
     this.#options = options;
-    this.#paths = pathsOf(options.tls, options.node);
+    this.#paths = resolvePaths(options.tls, options.node);
     this.#identity = new TlsIdentity(this.#read());
-    this.#stopFollowing = followFiles(
+    this.#stopWatching = watchFiles(
       Object.values(this.#paths),
-      () => this.#renew(),
-      (why) =>
-        options.tell(`goes on with the certificate that it had, as it cannot use the new files: ${why}`, {
+      () => this.#reload(),
+      (reason) =>
+        options.log(`failed to reload its certificate, keeping the previous one: ${reason}`, {
           level: "warn",
           fields: { event: "certificate_reload_failed" },
         }),
     );
     this.#timers = [
-      setInterval(() => this.#remind(), DAY_MS),
-      setInterval(() => this.#identity.proven.closeEnded(Date.now()), CHECK_MS),
+      setInterval(() => this.#logExpiryWarning(), DAY_MS),
+      setInterval(() => this.#identity.connections.closeExpired(Date.now()), CHECK_MS),
     ];
-    this.#remind();
+    this.#logExpiryWarning();
   }
 
   get cert(): string {
@@ -65,53 +65,56 @@ export class TlsDoor implements NodeCertificate {
     return this.#identity.credentials.ca;
   }
 
-  get endsMs(): number {
-    return this.#identity.credentials.endsMs;
+  get expiresAtMs(): number {
+    return this.#identity.credentials.expiresAtMs;
   }
 
-  onChange(changed: () => void): () => void {
-    this.#listeners.add(changed);
-    return () => this.#listeners.delete(changed);
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
-  readonly makePort: MakePort = (listeners) => new TlsPort(listeners, this.#identity);
+  readonly createPort: PortFactory = (listeners) => new TlsPort(listeners, this.#identity);
 
-  readonly open: Open = async (...place) => {
+  readonly dial: Dialer = async (...args) => {
     try {
-      return await this.#identity.connect(...place);
+      return await this.#identity.connect(...args);
     } catch (error) {
-      const [, , signal] = place;
+      const [, , signal] = args;
       if (!this.#options.tls.optional || signal.aborted) throw error;
-      return await openWithoutTls(...place);
+      return await dialPlaintext(...args);
     }
   };
 
   close(): void {
-    this.#stopFollowing();
+    this.#stopWatching();
     for (const timer of this.#timers) clearInterval(timer);
   }
 
-  /** Uses the files anew. Wrong ones change nothing: one of them may have been replaced, and the other not yet. */
-  #renew(): void {
+  /**
+   * Invalid files leave the current credentials in place, since a rotation may have replaced only some so
+   * far.
+   */
+  #reload(): void {
     this.#identity.renew(this.#read());
-    this.#options.tell(`uses its new certificate, which ends on ${dateOf(this.endsMs)}`, {
+    this.#options.log(`reloaded its certificate, valid until ${formatDate(this.expiresAtMs)}`, {
       level: "info",
       fields: { event: "certificate_reloaded" },
     });
-    for (const changed of this.#listeners) changed();
+    for (const listener of this.#listeners) listener();
   }
 
-  /** What people should know about the certificate, as the rest of a sentence about the node. */
+  /** A warning if the certificate or its CA has expired or will soon. */
   get warning(): string | undefined {
-    const leftMs = this.endsMs - Date.now();
-    if (leftMs > WARNING_MS) return undefined;
-    const end = leftMs < 0 ? "that has ended" : `that ends in ${Math.floor(leftMs / DAY_MS)} days`;
-    const what = this.#identity.credentials.endsWithAuthority ? "authority" : "certificate";
-    return `in need of a new ${what}: it has one ${end}, and without one no other node talks to it`;
+    const remainingMs = this.expiresAtMs - Date.now();
+    if (remainingMs > WARNING_MS) return undefined;
+    const expiry = remainingMs < 0 ? "has expired" : `expires in ${Math.floor(remainingMs / DAY_MS)} days`;
+    const subject = this.#identity.credentials.expiresWithCa ? "CA certificate" : "certificate";
+    return `${subject} ${expiry}; renew it, or peers will reject this node`;
   }
 
-  #remind(): void {
-    if (this.warning !== undefined) this.#options.tell(`is ${this.warning}`, { level: "warn" });
+  #logExpiryWarning(): void {
+    if (this.warning !== undefined) this.#options.log(this.warning, { level: "warn" });
   }
 
   #read() {
@@ -120,16 +123,16 @@ export class TlsDoor implements NodeCertificate {
   }
 }
 
-function pathsOf({ ca, cert, key }: TlsConfig, node: number): CredentialPaths {
+function resolvePaths({ ca, cert, key }: TlsConfig, node: number): CredentialPaths {
   if (cert === undefined || key === undefined) {
     throw new CredentialsError(
-      "[tls] has no cert and no key, and a node needs both; give their paths, with {node} for the id of the node",
+      "a node requires both cert and key in [tls]; specify their paths ({node} expands to the node id)",
     );
   }
-  const own = (path: string) => path.replaceAll("{node}", `${node}`);
-  return { ca: own(ca), cert: own(cert), key: own(key) };
+  const expand = (path: string) => path.replaceAll("{node}", `${node}`);
+  return { ca: expand(ca), cert: expand(cert), key: expand(key) };
 }
 
-function dateOf(ms: number): string {
+function formatDate(ms: number): string {
   return new Date(ms).toISOString().slice(0, 10);
 }

@@ -15,9 +15,9 @@ type Handler = (
 type ErrorHandler = (error: unknown) => Response;
 
 export interface ConnectionServer {
-  /** Takes no more requests, and ends the connection when those under way have their answers. */
+  /** Stops accepting requests and closes the connection once those in flight have completed. */
   shutdown(): void;
-  /** Ends the connection, whatever is under way. After a shutdown that needs the other end to close, too. */
+  /** Aborts the connection. After `shutdown`, this takes effect only when the remote side also closes. */
   close(): void;
 }
 
@@ -27,7 +27,7 @@ export type ServeConnection = (
   onError: ErrorHandler,
 ) => ConnectionServer;
 
-type HiddenServe = (
+type InternalServe = (
   socket: Deno.Conn,
   signal: Pick<AbortSignal, "addEventListener">,
   handler: Handler,
@@ -35,30 +35,31 @@ type HiddenServe = (
   onListen: () => void,
 ) => { readonly finished: Promise<void>; shutdown(): Promise<void>; unref(): void };
 
-/** @throws {ListenError} if this Deno has no such server */
+/** @throws {ListenError} if this Deno version lacks `serveHttpOnConnection` */
 export function connectionServer(): ServeConnection {
   const internals: unknown = Reflect.get(Deno, Reflect.get(Deno, "internal"));
-  const serve: HiddenServe | undefined = Object(internals).serveHttpOnConnection;
+  const serve: InternalServe | undefined = Object(internals).serveHttpOnConnection;
   if (typeof serve !== "function") {
     throw new ListenError(
-      `Deno ${Deno.version.deno} cannot serve HTTP with limits: use the one that README.md names, or leave out http_port`,
+      `Deno ${Deno.version.deno} cannot enforce HTTP connection limits; ` +
+        "use the version listed in README.md, or remove http_port",
     );
   }
   return (socket, handler, onError) => {
     let abort = () => {};
-    // A whole signal costs more, and it would end the process with an error if the connection has just ended by itself.
+    // A real AbortSignal costs more, and would crash the process if the connection has just closed.
     const addEventListener = (_type: string, listener: unknown) => {
       if (typeof listener === "function") abort = () => listener();
     };
     const server = serve(socket, { addEventListener }, handler, onError, () => {});
     const shutdown = () => void server.shutdown().catch(() => {});
-    // The relay notices the end. But after an error Deno keeps the server for ever, unless it is shut down.
+    // The relay handles the disconnect, but after an error Deno leaks the server unless it is shut down.
     server.finished.catch(shutdown);
     return {
       shutdown,
       close() {
         closeQuietly({ close: abort });
-        server.unref(); // after a shutdown the signal has no effect, and nobody waits for the end
+        server.unref(); // abort has no effect after shutdown, so don't keep the process alive
       },
     };
   };

@@ -67,8 +67,8 @@ export function limitTlsIntake(socket: Socket): void {
     const result = receive(bytes);
     withoutData = getBytesRead() > before ? 0 : withoutData + bytes.length;
     if (withoutData > MAX_BYTES_WITHOUT_DATA) {
-      const message = `it sent ${withoutData} bytes of TLS without any data, and the limit is ` +
-        `${MAX_BYTES_WITHOUT_DATA}; find out who is at that address`;
+      const message = `received ${withoutData} bytes of TLS without application data, limit is ` +
+        `${MAX_BYTES_WITHOUT_DATA}; check what is running at that address`;
       socket.destroy(Object.assign(new Error(message), { code: "EPROTO" }));
     }
     return result;

@@ -7,7 +7,7 @@
  * @module
  */
 import type { Socket, SocketConstructorOpts } from "node:net";
-import { builtIn } from "../built_in_modules.ts";
+import { loadBuiltIn } from "../built_in_modules.ts";
 import { ListenError } from "../net/listen.ts";
 import { closeQuietly } from "../net/socket_stream.ts";
 import { TESTED_DENO } from "../deno_version.ts";
@@ -16,27 +16,27 @@ import { getHandle } from "./node_sockets.ts";
 interface TcpBinding {
   readonly constants: { readonly SOCKET: number };
   readonly TCP: new (kind: number) => {
-    /** Copies the descriptor of the connection. Returns 0, or -1 if the system has none left. */
+    /** Duplicates the connection's file descriptor. Returns 0, or -1 if none is available. */
     openFromRid(rid: number): number;
     close(): void;
   };
 }
 
 /**
- * Returns the function that hands a connection over. That closes the connection and throws if it cannot.
+ * Returns a function that wraps a connection. On failure, that function closes the connection and throws.
  *
- * @throws {ListenError} if this Deno cannot do it
+ * @throws {ListenError} if this Deno version lacks the required internals
  */
-export function socketMaker(): (connection: Deno.TcpConn) => Socket {
-  const net = builtIn("node:net") as typeof import("node:net");
-  const binding: TcpBinding | undefined = Reflect.get(Object(builtIn("node:process")), "binding")?.(
+export function createSocketAdopter(): (connection: Deno.TcpConn) => Socket {
+  const net = loadBuiltIn("node:net") as typeof import("node:net");
+  const binding: TcpBinding | undefined = Reflect.get(Object(loadBuiltIn("node:process")), "binding")?.(
     "tcp_wrap",
   );
   if (typeof binding?.TCP?.prototype?.openFromRid !== "function") {
     throw unsupported("openFromRid");
   }
   return (connection) => {
-    const rid = hiddenIn<number>(connection, "Deno.internal.rid");
+    const rid = getBySymbolName<number>(connection, "Deno.internal.rid");
     if (rid === undefined) {
       closeQuietly(connection);
       throw unsupported("Deno.internal.rid");
@@ -45,22 +45,24 @@ export function socketMaker(): (connection: Deno.TcpConn) => Socket {
     if (handle.openFromRid(rid) !== 0) {
       handle.close();
       closeQuietly(connection);
-      throw Object.assign(new Error("no second descriptor for a connection with TLS"), { code: "EMFILE" });
+      throw Object.assign(new Error("out of file descriptors (a TLS connection needs two)"), {
+        code: "EMFILE",
+      });
     }
     const socket = new net.Socket({ handle, allowHalfOpen: true } as SocketConstructorOpts);
-    // Not before: to close the original ends the sending side of the copy too.
+    // Closing the original any earlier would shut down the duplicate's write side too.
     socket.once("close", () => closeQuietly(connection));
     return socket.setNoDelay(true);
   };
 }
 
 /**
- * The first byte of a socket that is readable; undefined if it has ended without one. The socket keeps all that came.
+ * Returns the first byte of a readable socket without consuming it, or undefined at EOF.
  *
- * It keeps that as one piece. Deno 2.9 gives TLS piece after piece, also when the first has ended the handshake. That
- * throws where nobody can catch it, so anybody could end the process.
+ * The buffered input is put back as a single chunk. Deno 2.9 keeps feeding chunks to TLS even after one has
+ * aborted the handshake, which throws an uncatchable error and would let any client crash the process.
  */
-export function firstByteOf(socket: Socket): number | undefined {
+export function peekFirstByte(socket: Socket): number | undefined {
   const bytes: Uint8Array | null = socket.read(socket.readableLength);
   if (bytes === null) return undefined;
   socket.unshift(bytes);
@@ -71,8 +73,8 @@ export function firstByteOf(socket: Socket): number | undefined {
  * The TLS socket that a server has wrapped around `socket`; the public API exposes it only after the handshake.
  * Falls back to `socket` itself, for which `limitTlsIntake` emits a warning.
  */
-export function tlsSocketOver(socket: Socket): Socket {
-  return hiddenIn(getHandle(socket), "ownerSymbol") ?? socket;
+export function getTlsWrapper(socket: Socket): Socket {
+  return getBySymbolName(getHandle(socket), "ownerSymbol") ?? socket;
 }
 
 function unsupported(internal: string): ListenError {
@@ -81,7 +83,7 @@ function unsupported(internal: string): ListenError {
   );
 }
 
-function hiddenIn<Value>(holder: object, name: string): Value | undefined {
+function getBySymbolName<Value>(holder: object, name: string): Value | undefined {
   const key = Object.getOwnPropertySymbols(holder).find(({ description }) => description === name);
   return key === undefined ? undefined : Reflect.get(holder, key);
 }

@@ -1,48 +1,48 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { denoKvPairs } from "../../../../src/cli/commands/backup/deno_kv_file.ts";
+import { readDenoKvEntries } from "../../../../src/cli/commands/backup/deno_kv_file.ts";
 import { UsageError } from "../../../../src/cli/errors.ts";
 import { IoError } from "../../../../src/cli/terminal/io.ts";
 import { permitted } from "../../capture.ts";
 
 const { isAllowed, named } = await permitted("read", "write");
 
-/** The pairs that an import finds in a file that Deno KV has written. */
-async function pairsAfter(fill: (kv: Deno.Kv) => Promise<void>) {
+/** Populates a real Deno KV file and returns the entries that an import reads from it. */
+async function roundTrip(fill: (kv: Deno.Kv) => Promise<void>) {
   const folder = Deno.makeTempDirSync({ prefix: "drafty-test-" });
   try {
     {
       using kv = await Deno.openKv(`${folder}/old.sqlite`);
       await fill(kv);
     }
-    return await Array.fromAsync(denoKvPairs(`${folder}/old.sqlite`));
+    return await Array.fromAsync(readDenoKvEntries(`${folder}/old.sqlite`));
   } finally {
     Deno.removeSync(folder, { recursive: true });
   }
 }
 
 Deno.test({
-  name: named("a key of Deno KV keeps its bytes, also with the other NaN that a calculation can give"),
+  name: named("Deno KV keys are imported byte for byte, including negative NaN"),
   ignore: !isAllowed,
   async fn() {
     const negative = new DataView(Uint8Array.fromHex("fff8000000000000").buffer).getFloat64(0);
-    const pairs = await pairsAfter(async (kv) => {
+    const entries = await roundTrip(async (kv) => {
       await kv.set([negative], 1);
       await kv.set([NaN], 2);
     });
-    assertEquals(pairs.map(({ key }) => key.toHex()), ["210007ffffffffffff", "21fff8000000000000"]);
+    assertEquals(entries.map(({ key }) => key.toHex()), ["210007ffffffffffff", "21fff8000000000000"]);
   },
 });
 
 Deno.test({
-  name: named("a value that only Deno can read does not end the import of its file"),
+  name: named("a value that only Deno can deserialize does not abort the import"),
   ignore: !isAllowed,
   async fn() {
-    const pairs = await pairsAfter(async (kv) => {
+    const entries = await roundTrip(async (kv) => {
       await kv.set(["a"], { error: new DOMException("too late") });
       await kv.set(["b"], 1);
     });
-    assertEquals(pairs.map(({ value }) => value.encoding), ["v8", "v8"]);
-    assertEquals(new TextDecoder().decode(pairs[0]?.value.value).includes("too late"), true);
+    assertEquals(entries.map(({ value }) => value.encoding), ["v8", "v8"]);
+    assertEquals(new TextDecoder().decode(entries[0]?.value.value).includes("too late"), true);
   },
 });
 
@@ -53,10 +53,10 @@ Deno.test({
     const path = Deno.makeTempFileSync();
     try {
       Deno.writeTextFileSync(path, "SQLite format 3\0".padEnd(4096, "x"));
-      await assertRejects(() => denoKvPairs(path).next(), UsageError);
+      await assertRejects(() => readDenoKvEntries(path).next(), UsageError);
     } finally {
       Deno.removeSync(path);
     }
-    await assertRejects(() => denoKvPairs(path).next(), IoError);
+    await assertRejects(() => readDenoKvEntries(path).next(), IoError);
   },
 });

@@ -9,17 +9,17 @@ import expected from "./testdata/import_action.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-testOnLoopback("a line that names a database never sets a plain key", async () => {
+testOnLoopback("a line with a db field never sets a plain key", async () => {
   await using cluster = new HttpCluster(1);
   await cluster.start(1);
   const server = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
-  const importing = (pair: object) => {
-    const stream = () => ReadableStream.from([new TextEncoder().encode(JSON.stringify(pair))]);
+  const importLine = (entry: object) => {
+    const stream = () => ReadableStream.from([new TextEncoder().encode(JSON.stringify(entry))]);
     return runWith({ stream }, "client", "--server", server, "--timeout", "20s", "import", "-");
   };
-  assertEquals((await importing({ db: null, key: "colour", value: "green" })).exitCode, 0);
+  assertEquals((await importLine({ db: null, key: "colour", value: "green" })).exitCode, 0);
   for (const [db, key] of [["shop", "colour"], ["", ["colour"]]]) {
-    const { exitCode, err } = await importing({ db, key, value: "red" });
+    const { exitCode, err } = await importLine({ db, key, value: "red" });
     assertEquals(exitCode, 2, err);
     golden(`key-mismatch db="${db}"`, err);
   }
@@ -28,7 +28,7 @@ testOnLoopback("a line that names a database never sets a plain key", async () =
   assertEquals(await client.get("colour"), new TextEncoder().encode("green"));
 });
 
-testOnLoopback("--db renames the one database of a backup, and does not mix several", async () => {
+testOnLoopback("--db renames a backup's only database and refuses to merge several", async () => {
   await using cluster = new HttpCluster(1);
   await cluster.start(1);
   const server = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();

@@ -1,15 +1,17 @@
-/**
- * `drafty bench` as people and programs call it.
- */
+/** Tests the options, output and cleanup of `drafty bench`. */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import {
   benchValue,
   fillKv,
   LatencyHistogram,
-  type LoadFigures,
+  type LoadResult,
 } from "../../../../src/cli/commands/bench/load/mod.ts";
-import { blockOf, jsonOfFigures, tableOf } from "../../../../src/cli/commands/bench/bench_report.ts";
-import { connectTableOf } from "../../../../src/cli/commands/bench/connect_bench.ts";
+import {
+  formatResult,
+  formatSummary,
+  resultToJson,
+} from "../../../../src/cli/commands/bench/bench_report.ts";
+import { formatConnectTable } from "../../../../src/cli/commands/bench/connect_bench.ts";
 import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
 import { PROGRAM_PATH, programCommand } from "../../../chaos/program.ts";
 import { failureText, permitted, run, SILENT_IO } from "../../capture.ts";
@@ -59,7 +61,7 @@ for (const args of USAGE_ERRORS) {
 }
 
 Deno.test({
-  name: named("drafty bench with a cluster that is not there: exit 8 and a line that names the address"),
+  name: named("drafty bench exits with 8 and reports the address if the cluster is unreachable"),
   ignore: !isAllowed,
   async fn() {
     const [port] = freePorts("127.0.0.1", 1);
@@ -71,7 +73,7 @@ Deno.test({
 
 Deno.test({
   name: named(
-    "drafty bench --json prints one array, an object for each load of a cluster of its own, and removes that",
+    "drafty bench --json prints one object per workload and removes its temporary cluster",
   ),
   ignore: !isAllowed,
   async fn() {
@@ -100,38 +102,41 @@ Deno.test({
 });
 
 Deno.test({
-  name: named("drafty bench that is interrupted leaves no process and no folder, exit 130"),
+  name: named("an interrupted drafty bench cleans up and exits with 130"),
   ignore: !isAllowed,
   async fn() {
     await inTempDirectory(async (folder) => {
       const child = bench(folder, ["--put", "--seconds", "60"]);
       const errors = child.stderr.pipeThrough(new TextDecoderStream()).values();
-      const complaints = Array.fromAsync(errors);
+      const stderr = Array.fromAsync(errors);
       let out = "";
-      // The first lines are printed when the cluster serves.
+      // Output starts once the cluster is ready.
       for await (const text of child.stdout.pipeThrough(new TextDecoderStream())) {
         if (out === "") child.kill("SIGINT");
         out += text;
       }
-      assertEquals([(await child.status).code, (await complaints).join("")], [130, ""]);
+      assertEquals([(await child.status).code, (await stderr).join("")], [130, ""]);
       assertStringIncludes(out, folder);
       assertEquals([...Deno.readDirSync(folder)], []);
     });
   },
 });
 
-Deno.test("what drafty bench prints for people has the figures, a picture and the multiple of the limit", () => {
-  const figures = figuresOf([0.5, 1, 1, 1, 2, 40]);
-  const limits = { syncMs: 0.15, exchangeMs: 0.1 };
-  const workload = { work: "put", inflight: 16, connections: 4 } as const;
-  golden("histogram", blockOf(figures, workload, limits));
-  const table = tableOf([{ figures, workload }], limits, { columns: undefined, isColourful: false });
+Deno.test("text output shows the results, a histogram and the ratio to the hardware limit", () => {
+  const result = createResult([0.5, 1, 1, 1, 2, 40]);
+  const limits = { fsyncMs: 0.15, roundTripMs: 0.1 };
+  const workload = { operation: "put", inflight: 16, connections: 4 } as const;
+  golden("histogram", formatResult(result, workload, limits));
+  const table = formatSummary([{ result, workload }], limits, {
+    columns: undefined,
+    useColour: false,
+  });
   golden("table", table);
 });
 
-Deno.test("the --json of a load that nothing answered has null for what cannot be said", () => {
-  const figures = { ...figuresOf([]), perSecond: 0 };
-  assertEquals(JSON.parse(JSON.stringify(jsonOfFigures(figures, { syncMs: 0.15, exchangeMs: 0.1 }))), {
+Deno.test("JSON latencies are null if no request succeeded", () => {
+  const result = { ...createResult([]), perSecond: 0 };
+  assertEquals(JSON.parse(JSON.stringify(resultToJson(result, { fsyncMs: 0.15, roundTripMs: 0.1 }))), {
     workload: "put",
     inflight: 16,
     per_s: 0,
@@ -144,24 +149,24 @@ Deno.test("the --json of a load that nothing answered has null for what cannot b
   });
 });
 
-function figuresOf(latenciesMs: readonly number[]): LoadFigures {
+function createResult(latenciesMs: readonly number[]): LoadResult {
   const latencies = new LatencyHistogram();
   for (const ms of latenciesMs) latencies.add(ms);
   return {
-    work: "put",
+    operation: "put",
     inflight: 16,
     perSecond: 12_345.678,
     latencies,
     errors: 2,
-    firstError: "no answer in 10000 ms",
+    firstError: "no response in 10000 ms",
   };
 }
 
-/** `drafty bench` as a process of its own, with its temporary files in `folder`. */
+/** Spawns `drafty bench` with its temporary files in `folder`. */
 function bench(folder: string, args: readonly string[]): Deno.ChildProcess {
   const command = programCommand(["bench", ...args]);
   return new Deno.Command(command.program, {
-    // It starts nodes, which a node may not.
+    // Spawning nodes needs more permissions than running one.
     args: command.args.flatMap((arg) => arg === "--allow-net" ? [arg, "--allow-run", "--allow-env"] : [arg]),
     env: { TMPDIR: folder, NO_COLOR: "1" },
     stdin: "null",
@@ -180,7 +185,7 @@ async function inTempDirectory(use: (folder: string) => Promise<void>): Promise<
 }
 
 Deno.test({
-  name: named("drafty bench --connect: three nodes beside a file, through Deno's own client"),
+  name: named("drafty bench --connect compares three nodes with a local file, using Deno's client"),
   ignore: !isAllowed,
   async fn() {
     const args = ["bench", "--connect", "--inflight", "2", "--seconds", "0.1", "--keys", "10", "--json"];
@@ -201,7 +206,7 @@ Deno.test({
 
 Deno.test({
   name: named(
-    "drafty bench --connect writes its keys within the limits of Deno KV, however large the values",
+    "drafty bench --connect preloads large values within Deno KV's limits",
   ),
   ignore: !isAllowed,
   async fn() {
@@ -213,8 +218,11 @@ Deno.test({
   },
 });
 
-Deno.test("drafty bench --connect shows a dash where nothing was measured", () => {
-  const nothing = { perSecond: 0, latencies: new LatencyHistogram() };
-  const text = connectTableOf([{ work: "get", inflight: 8, cluster: nothing, file: nothing }], SILENT_IO);
+Deno.test("drafty bench --connect shows a dash for missing measurements", () => {
+  const empty = { perSecond: 0, latencies: new LatencyHistogram() };
+  const text = formatConnectTable(
+    [{ operation: "get", inflight: 8, cluster: empty, file: empty }],
+    SILENT_IO,
+  );
   assertMatch(text, /get +8 +0 +- +- +0 +-\n/);
 });

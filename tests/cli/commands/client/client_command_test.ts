@@ -2,10 +2,10 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import {
   type ClientRequest,
   type ClientResponse,
+  type KeyValue,
   MAX_VALUE_BYTES,
-  type Pair,
 } from "../../../../packraft/mod.ts";
-import { nameOf } from "../../../../src/client/mod.ts";
+import { formatServerAddress } from "../../../../src/client/mod.ts";
 import { errorResponse, FakeServer, type Handler, refusingAddress } from "../../../client/fake_server.ts";
 import { main } from "../../../../src/cli/main.ts";
 import {
@@ -30,16 +30,16 @@ function bytes(text: string): Uint8Array {
 }
 
 const BINARY = new Uint8Array([0xff, 0x00, 0x41]);
-const PAIRS: readonly Pair[] = [
+const ENTRIES: readonly KeyValue[] = [
   { key: bytes("10"), value: bytes("ten") },
   { key: bytes("9"), value: bytes("two\nlines \\ é") },
   { key: BINARY, value: BINARY },
 ];
 
-/** Of a read that is no stale one. */
+/** The age fields of a linearizable read. */
 const CURRENT = { appliedIndex: 12, isAgeKnown: true, ageMs: 0 };
 
-/** A leader with three pairs. */
+/** A fake leader that stores three keys. */
 function leader(request: ClientRequest): ClientResponse {
   switch (request.type) {
     case "PutRequest":
@@ -47,9 +47,9 @@ function leader(request: ClientRequest): ClientResponse {
     case "DeleteRequest":
       return { type: "DeleteResponse", index: 13, found: request.key.length === 1 };
     case "GetRequest": {
-      const pair = PAIRS.find(({ key }) => key.toHex() === request.key.toHex());
+      const entry = ENTRIES.find(({ key }) => key.toHex() === request.key.toHex());
       const isBinary = request.key.toHex() === bytes("binary").toHex();
-      const value = isBinary ? BINARY : pair?.value;
+      const value = isBinary ? BINARY : entry?.value;
       return {
         type: "GetResponse",
         found: value !== undefined,
@@ -58,7 +58,7 @@ function leader(request: ClientRequest): ClientResponse {
       };
     }
     case "DataRequest":
-      return { type: "DataResponse", more: false, pairs: PAIRS, ...CURRENT };
+      return { type: "DataResponse", more: false, entries: ENTRIES, ...CURRENT };
     case "PingRequest":
       return { type: "PingResponse", node: 2, role: "leader", leader: 2 };
     case "SnapshotRequest":
@@ -69,12 +69,12 @@ function leader(request: ClientRequest): ClientResponse {
 }
 
 function netTest(
-  sentence: string,
+  name: string,
   body: (server: FakeServer) => Promise<void>,
   handler: Handler = leader,
 ): void {
   Deno.test({
-    name: named(sentence),
+    name: named(name),
     ignore: !isAllowed,
     async fn() {
       const server = new FakeServer(handler);
@@ -87,9 +87,8 @@ function netTest(
   });
 }
 
-/** `drafty client --server …` with more arguments. */
 function client(server: FakeServer, ...args: string[]): Promise<Captured> {
-  return run("client", "--server", nameOf(server.address), "--timeout", "2s", ...args);
+  return run("client", "--server", formatServerAddress(server.address), "--timeout", "2s", ...args);
 }
 
 /** Output that scripts depend on. */
@@ -148,7 +147,7 @@ for (const [command, exitCode] of Object.entries(MESSAGES)) {
   });
 }
 
-/** The key and the value that are sent for what is typed. */
+/** Arguments, and the key and value that they must write. */
 const WRITTEN: readonly (readonly [args: string[], key: string, value: string])[] = [
   [["put", "k", "two words"], "k", "two words"],
   [["put", "k", ""], "k", ""],
@@ -170,13 +169,13 @@ for (const [args, key, value] of WRITTEN) {
   });
 }
 
-netTest("client put takes bytes from standard input or a file, as they are", async (server) => {
+netTest("client put reads raw bytes from stdin or a file", async (server) => {
   const asked: unknown[] = [];
   const input = (path: string, upToBytes: number) => {
     asked.push([path, upToBytes]);
     return BINARY;
   };
-  const options = ["--server", nameOf(server.address)];
+  const options = ["--server", formatServerAddress(server.address)];
   assertEquals((await runWith({ input }, "client", ...options, "put", "k", "-")).out, "OK\n");
   assertEquals((await runWith({ input }, "client", ...options, "put", "k", "--from", "f")).out, "OK\n");
   assertEquals(asked, [["-", MAX_VALUE_BYTES + 1], ["f", MAX_VALUE_BYTES + 1]]);
@@ -191,12 +190,21 @@ netTest("client put takes bytes from standard input or a file, as they are", asy
 });
 
 netTest(
-  "client get --out writes the bytes into a file, and no file where there is no key",
+  "client get --out saves the value, and creates no file for a missing key",
   async (server) => {
     const saved: unknown[] = [];
     const save = (path: string, value: Uint8Array) => void saved.push([path, value]);
     const get = (...args: string[]) =>
-      runWith({ save }, "client", "--server", nameOf(server.address), "get", ...args, "--out", "f");
+      runWith(
+        { save },
+        "client",
+        "--server",
+        formatServerAddress(server.address),
+        "get",
+        ...args,
+        "--out",
+        "f",
+      );
     golden("saved-to-file", successText(await get("binary")));
     assertEquals((await get("binary", "--json")).out, '{"key":"binary","file":"f","bytes":3,"found":true}\n');
     assertEquals((await get("none")).exitCode, 1);
@@ -204,22 +212,28 @@ netTest(
   },
 );
 
-netTest("client data writes what is long in pieces: no string could hold all of it", async (server) => {
-  const value = new Uint8Array(100_000);
-  const pairs = ["a", "b", "c"].map((key) => ({ key: bytes(key), value }));
-  server.handler = () => ({ type: "DataResponse", more: false, pairs, ...CURRENT });
-  for (const more of [[], ["--json"]]) {
-    const pieces: string[] = [];
-    const print = (piece: string) => {
-      pieces.push(piece);
-      return Promise.resolve();
-    };
-    const io = { ...SILENT_IO, print };
-    assertEquals(await main(["client", "--server", nameOf(server.address), "data", ...more], io), 0);
-    assertEquals(pieces.filter((piece) => piece !== "").length >= 3, true, `${pieces.length} pieces`);
-    if (more.length > 0) assertEquals(JSON.parse(pieces.join("")).length, 3);
-  }
-});
+netTest(
+  "client data prints in chunks, since the output may exceed the maximum string length",
+  async (server) => {
+    const value = new Uint8Array(100_000);
+    const entries = ["a", "b", "c"].map((key) => ({ key: bytes(key), value }));
+    server.handler = () => ({ type: "DataResponse", more: false, entries, ...CURRENT });
+    for (const more of [[], ["--json"]]) {
+      const chunks: string[] = [];
+      const print = (chunk: string) => {
+        chunks.push(chunk);
+        return Promise.resolve();
+      };
+      const io = { ...SILENT_IO, print };
+      assertEquals(
+        await main(["client", "--server", formatServerAddress(server.address), "data", ...more], io),
+        0,
+      );
+      assertEquals(chunks.filter((chunk) => chunk !== "").length >= 3, true, `${chunks.length} chunks`);
+      if (more.length > 0) assertEquals(JSON.parse(chunks.join("")).length, 3);
+    }
+  },
+);
 
 netTest("client putrnd puts a pronounceable key and a number below 1000", async (server) => {
   const { exitCode, out } = await client(server, "putrnd");
@@ -231,7 +245,7 @@ netTest("client putrnd puts a pronounceable key and a number below 1000", async 
   assertEquals(out, `put ${decoder.decode(request.key)}=${decoder.decode(request.value)}\n`);
 });
 
-netTest("client --guid is the id of the write, with dashes or without", async (server) => {
+netTest("client --guid sets the client id, with or without dashes", async (server) => {
   await client(server, "--guid", "00112233-4455-6677-8899-AABBCCDDEEFF", "put", "k", "v");
   await client(server, "--guid", "00112233445566778899aabbccddeeff", "delete", "k");
   const ids = server.requests.map((request) => "clientId" in request ? request.clientId.toHex() : "");
@@ -239,7 +253,7 @@ netTest("client --guid is the id of the write, with dashes or without", async (s
   for (const request of server.requests) assertEquals("sequence" in request ? request.sequence : 0, 1);
 });
 
-netTest("client says on standard error where it is redirected to", async (server) => {
+netTest("client reports redirects on stderr", async (server) => {
   const follower = new FakeServer(() => server.redirectTo(2));
   try {
     const { exitCode, out, err } = await client(follower, "put", "k", "v");
@@ -250,18 +264,22 @@ netTest("client says on standard error where it is redirected to", async (server
   }
 });
 
-netTest("client tells no leader, unreachable and unknown apart, all with exit 8", async (server) => {
-  const put = async (address: string) => {
-    const result = await run("client", "--json", "--timeout", "1s", "--server", address, "put", "k", "v");
-    return JSON.parse(failureText(result, 8)).code;
-  };
-  assertEquals(await put(nameOf(server.address)), "noLeader");
-  assertEquals(await put(nameOf(refusingAddress())), "unreachable");
-  server.handler = () => "silence";
-  assertEquals(await put(nameOf(server.address)), "outcomeUnknown");
-}, () => errorResponse("noLeader"));
+netTest(
+  "client distinguishes noLeader, unreachable and outcomeUnknown, all with exit code 8",
+  async (server) => {
+    const put = async (address: string) => {
+      const result = await run("client", "--json", "--timeout", "1s", "--server", address, "put", "k", "v");
+      return JSON.parse(failureText(result, 8)).code;
+    };
+    assertEquals(await put(formatServerAddress(server.address)), "noLeader");
+    assertEquals(await put(formatServerAddress(refusingAddress())), "unreachable");
+    server.handler = () => "silence";
+    assertEquals(await put(formatServerAddress(server.address)), "outcomeUnknown");
+  },
+  () => errorResponse("noLeader"),
+);
 
-/** A configuration of nodes 1 and 2: one does not run, the other does. */
+/** Writes a configuration in which node 1 is down and node 2 is `server`. */
 async function withConfig(server: FakeServer, body: (path: string) => Promise<void>): Promise<void> {
   const path = Deno.makeTempFileSync({ suffix: ".toml" });
   const node = (id: number, port: number) =>
@@ -275,7 +293,7 @@ async function withConfig(server: FakeServer, body: (path: string) => Promise<vo
 }
 
 netTest(
-  "a node number before a command is --node, and after ping and putrnd",
+  "a node id before a command, or after ping and putrnd, means --node",
   (server) =>
     withConfig(server, async (config) => {
       for (
@@ -292,7 +310,7 @@ netTest(
         const { exitCode } = await run("client", "--config", config, "--timeout", "1s", ...args);
         assertEquals(exitCode, 8);
       }
-      // One argument is the key, whatever it looks like.
+      // A single argument is the key, even if it looks like a node id.
       const before = server.requests.length;
       await run("client", "--config", config, "get", "1");
       const request = server.requests[before];
@@ -304,17 +322,17 @@ netTest(
 );
 
 netTest(
-  "without a node the client asks any that can be reached",
+  "without --node the client uses any reachable node",
   (server) =>
     withConfig(server, async (config) => {
       assertEquals((await run("client", "--config", config, "get", "10")).out, "ten\n");
     }),
 );
 
-netTest("a number names a member, too, that came after the configuration was written", async (server) => {
+netTest("a node id can refer to a member added after the configuration was written", async (server) => {
   const later = new FakeServer(leader);
   const [{ host, port }, laterAddress] = [server.address, later.address];
-  const member = { role: "voter", life: 0, admission: 0 } as const;
+  const member = { role: "voter", incarnation: 0, admission: 0 } as const;
   server.handler = (request) =>
     request.type !== "MembersRequest" ? errorResponse("noLeader") : {
       type: "MembersResponse",

@@ -1,12 +1,12 @@
-/** Watches, locks and elections as people run them: real nodes, real processes. */
+/** Tests import, export, watch, lock and elect with real node and client processes. */
 import { DatabaseSync } from "node:sqlite";
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { LOCK_DATABASE } from "../../../../packraft/mod.ts";
 import { LocalCluster } from "../../../../src/cli/commands/demo/local_cluster.ts";
-import { linesOf } from "../../../../src/cli/terminal/lines.ts";
-import { storeOf } from "../../../../src/cli/commands/client/store_access.ts";
+import { readLines } from "../../../../src/cli/terminal/lines.ts";
+import { createStore } from "../../../../src/cli/commands/client/store_access.ts";
 import { encodeV8, RpcClient, runtimePlatform, StoreCalls } from "../../../../src/client/mod.ts";
-import { encodeTupleKey, prefixRangeOf } from "../../../../src/encodings/mod.ts";
+import { encodeTupleKey, tuplePrefixRange } from "../../../../src/encodings/mod.ts";
 import { programCommand } from "../../../chaos/program.ts";
 import { eventually } from "../../../chaos/waiting.ts";
 import { permitted, run } from "../../capture.ts";
@@ -31,8 +31,8 @@ class Fixture implements AsyncDisposable {
     for (const { address } of this.cluster.nodes) this.cluster.start(address.id);
   }
 
-  /** Begins a command of the client. */
-  begin(...words: string[]): Deno.ChildProcess {
+  /** Spawns a `drafty client` command. */
+  spawn(...words: string[]): Deno.ChildProcess {
     const timeout = words.includes("--timeout") ? [] : ["--timeout", "20s"];
     const { program, args } = drafty(["client", ...timeout, ...words]);
     return new Deno.Command(program, {
@@ -45,7 +45,7 @@ class Fixture implements AsyncDisposable {
   }
 
   async run(...words: string[]): Promise<{ code: number; out: string; err: string }> {
-    const { code, stdout, stderr } = await this.begin(...words).output();
+    const { code, stdout, stderr } = await this.spawn(...words).output();
     const decoder = new TextDecoder();
     return {
       code,
@@ -66,14 +66,14 @@ class Fixture implements AsyncDisposable {
   }
 }
 
-/** They share a cluster, in this order. */
-const steps: [sentence: string, body: (fixture: Fixture) => Promise<void>][] = [];
+/** The steps share one cluster and run in order. */
+const steps: [name: string, body: (fixture: Fixture) => Promise<void>][] = [];
 
-function processTest(sentence: string, body: (fixture: Fixture) => Promise<void>): void {
-  steps.push([sentence, body]);
+function processTest(name: string, body: (fixture: Fixture) => Promise<void>): void {
+  steps.push([name, body]);
 }
 
-processTest("whoever finds no plain keys is told of those in databases", async (fixture) => {
+processTest("an empty listing points to databases that have keys", async (fixture) => {
   assertEquals((await fixture.run("list")).err, "");
   await fixture.run("put", '["user",1]', "ada");
   for (const command of ["list", "data"]) {
@@ -84,15 +84,15 @@ processTest("whoever finds no plain keys is told of those in databases", async (
   await fixture.run("delete", '["user",1]');
 });
 
-processTest("whoever takes version 0 for a new key is told of --if-absent", async (fixture) => {
+processTest("--if-version with version 0 suggests --if-absent", async (fixture) => {
   const { code, err } = await fixture.run("put", "new", "v", "--if-version", "0".repeat(20));
   assertEquals(code, 1);
   golden("version-zero", err);
 });
 
-processTest("names that other clients have chosen cannot steer the terminal", async (fixture) => {
+processTest("names chosen by other clients cannot inject terminal escapes", async (fixture) => {
   const name = "x\x1b[2J";
-  const store = storeOf(fixture);
+  const store = createStore(fixture);
   await store.database(name).put(["k"], "v");
   await using _held = await store.lock("odd", { value: name });
   const commands = [["list"], ["export", "-"], ["lock", "odd", "--wait", "100ms", "--", "true"]];
@@ -101,10 +101,10 @@ processTest("names that other clients have chosen cannot steer the terminal", as
   texts.push((await run("db", "list", "--config", config, "--timeout", "20s")).out);
   await store.dropDatabase(name);
   for (const text of texts) assert(text.includes("x\\x1b[2J") && !text.includes(name), JSON.stringify(text));
-  assertMatch(texts[0] ?? "", /--db 'x.*'\n/, "the advice is one word for a shell");
+  assertMatch(texts[0] ?? "", /--db 'x.*'\n/, "the suggested argument is shell-quoted");
 });
 
-processTest("an export says what it leaves out, and an import what a file lacks", async (fixture) => {
+processTest("export reports omitted databases, and import detects a truncated file", async (fixture) => {
   const file = `${fixture.folder}/all.jsonl`;
   await fixture.run("put", '["stock"]', "7", "--db", "shop");
   const plain = await fixture.run("export", "-");
@@ -119,15 +119,15 @@ processTest("an export says what it leaves out, and an import what a file lacks"
     Deno.writeTextFileSync(file, lines.slice(0, count).join("\n"));
     assertEquals((await fixture.run("import", file)).code, code, `${count} of ${lines.length} lines`);
   }
-  const slip = await fixture.run("export", "--db", "shpo", file);
-  assertEquals([slip.code, Deno.readTextFileSync(file)], [2, lines.join("\n")]);
-  golden("export-misspelled-database", slip.err);
+  const typo = await fixture.run("export", "--db", "shpo", file);
+  assertEquals([typo.code, Deno.readTextFileSync(file)], [2, lines.join("\n")]);
+  golden("export-misspelled-database", typo.err);
   assertEquals((await fixture.run("export", "--db", "unused", file)).code, 0);
   await fixture.run("delete", '["stock"]', "--db", "shop");
 });
 
 processTest(
-  "an import leaves out a pair whose time is up, and so keeps what its key has now",
+  "import skips an expired entry and keeps the key's current value",
   async (fixture) => {
     Deno.writeTextFileSync(
       `${fixture.folder}/old.jsonl`,
@@ -141,11 +141,11 @@ processTest(
   },
 );
 
-processTest("an import that is interrupted says that it has written something", async (fixture) => {
+processTest("an interrupted import reports its partial progress", async (fixture) => {
   await new Deno.Command("mkfifo", { args: [`${fixture.folder}/pipe`] }).output();
-  const importing = fixture.begin("import", "pipe");
+  const importing = fixture.spawn("import", "pipe");
   using pipe = await Deno.open(`${fixture.folder}/pipe`, { write: true });
-  // Each other database ends a write, and the second write begins when the first is counted.
+  // A change of database flushes the batch, and the second write starts only after the first is counted.
   const lines = [
     '{"key":"i","value":"v"}',
     ...["j", "k"].map((db) => `{"db":"${db}","key":["i"],"value":"v"}`),
@@ -161,7 +161,7 @@ processTest("an import that is interrupted says that it has written something", 
   await fixture.run("delete", '["i"]', "--db", "j");
 });
 
-processTest("an import names the line that it cannot take, and what it has imported", async (fixture) => {
+processTest("import reports the invalid line and how much was imported", async (fixture) => {
   const file = `${fixture.folder}/wrong.jsonl`;
   const wrongLines = {
     "invalid-utf8": '{"key":"p","value":"gr\xffen"}',
@@ -180,7 +180,7 @@ processTest("an import names the line that it cannot take, and what it has impor
   await fixture.client.delete("right");
 });
 
-processTest("an import takes a file of Deno KV, with encodings and expiry", async (fixture) => {
+processTest("import reads a Deno KV file, preserving encodings and expiry", async (fixture) => {
   const dayMs = 86_400_000;
   const startMs = Date.now();
   {
@@ -193,10 +193,10 @@ processTest("an import takes a file of Deno KV, with encodings and expiry", asyn
   }
   golden("import-sqlite", (await fixture.run("import", "old.sqlite", "--db", "old")).out);
   const { out } = await fixture.run("export", "-", "--db", "old");
-  const pairs = out.trimEnd().split("\n").slice(1).map((line) => JSON.parse(line));
-  const setMs = Date.parse(pairs.pop().expires_at) - dayMs;
+  const entries = out.trimEnd().split("\n").slice(1).map((line) => JSON.parse(line));
+  const setMs = Date.parse(entries.pop().expires_at) - dayMs;
   assert(setMs >= startMs && setMs <= Date.now(), out);
-  assertEquals(pairs, [
+  assertEquals(entries, [
     { db: "old", key: ["a", { bigint: "7" }], v8: encodeV8(new Date(0)).toHex() },
     { db: "old", key: ["b"], u64: "5" },
     { db: "old", key: ["c"], value: { hex: "ff" } },
@@ -204,26 +204,26 @@ processTest("an import takes a file of Deno KV, with encodings and expiry", asyn
 });
 
 processTest(
-  "an import says that it has written something if a file of Deno KV is damaged",
+  "importing a corrupt Deno KV file reports partial progress",
   async (fixture) => {
     const file = `${fixture.folder}/damaged.sqlite`;
     {
       using tables = new DatabaseSync(file);
       tables.exec("create table kv (k blob primary key, v blob, v_encoding integer, expiration_ms integer)");
-      // Two of these values do not fit into one write, and the last one has no encoding.
+      // Each value needs its own batch, and the last has an invalid encoding.
       const insert = tables.prepare("insert into kv values (?, ?, ?, -1)");
       for (const [i, encoding] of [3, 3, 0].entries()) {
         insert.run(encodeTupleKey([i]), new Uint8Array(600_000), encoding);
       }
     }
     const { code, err } = await fixture.run("import", file, "--db", "damaged");
-    await storeOf(fixture).dropDatabase("damaged");
+    await createStore(fixture).dropDatabase("damaged");
     assertEquals(code, 2);
     golden("import-corrupt-sqlite", err);
   },
 );
 
-processTest("an import leaves the SQLite file of another program as it is", async (fixture) => {
+processTest("import does not modify another application's SQLite file", async (fixture) => {
   const file = `${fixture.folder}/other.sqlite`;
   {
     using tables = new DatabaseSync(file);
@@ -236,41 +236,41 @@ processTest("an import leaves the SQLite file of another program as it is", asyn
   assertEquals(Deno.readFileSync(file), before);
 });
 
-processTest("a watch tells each change once and in order, while the leader dies", async (fixture) => {
+processTest("watch prints each change once and in order across a leader crash", async (fixture) => {
   const { client, cluster } = fixture;
   await client.put("before", "0");
-  const watch = fixture.begin("watch", "--prefix", "k", "--limit", "20");
-  const lines = linesOf(watch.stderr)[Symbol.asyncIterator]();
-  // From this line on nothing is missed.
+  const watch = fixture.spawn("watch", "--prefix", "k", "--limit", "20");
+  const lines = readLines(watch.stderr)[Symbol.asyncIterator]();
+  // The watch is established once it prints its start version.
   for (let line = await lines.next(); !/[0-9a-f]{20}/.test(line.value ?? ""); line = await lines.next()) {
-    assert(line.done !== true, "the watch has ended before it began");
+    assert(line.done !== true, "watch exited before it was established");
   }
-  const told = Array.fromAsync(linesOf(watch.stdout));
+  const printed = Array.fromAsync(readLines(watch.stdout));
   for (let i = 0; i < 20; i++) {
     await client.put(`k${i % 3}`, `${i}`);
-    if (i === 9) await cluster.end(await fixture.leader(), "SIGKILL");
+    if (i === 9) await cluster.kill(await fixture.leader(), "SIGKILL");
   }
-  const values = (await told).map((line) => Number(/ = (\d+)$/.exec(line)?.[1]));
+  const values = (await printed).map((line) => Number(/ = (\d+)$/.exec(line)?.[1]));
   assertEquals(values, Array.from({ length: 20 }, (_, i) => i));
   assertEquals((await watch.status).code, 0);
   await lines.return?.();
 });
 
 processTest(
-  "lock ends with its program's code, and waits or gives up while others have it",
+  "lock returns the program's exit code, and waits or times out under contention",
   async (fixture) => {
     const first = await fixture.run("lock", "deploy", "--", "sh", "-c", "echo $DRAFTY_LOCK_TOKEN; exit 3");
     assertMatch(first.out, /^[0-9a-f]{16}0000\n$/);
     assertEquals(first.code, 3, first.err);
 
-    const holder = fixture.begin("lock", "deploy", "--", "sh", "-c", "echo begun; exec sleep 60");
-    const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();
-    assertEquals((await lines.next()).value, "begun");
-    const refused = await fixture.run("lock", "deploy", "--wait", "100ms", "--", "echo", "never");
-    assertEquals([refused.code, refused.out], [8, ""]);
+    const holder = fixture.spawn("lock", "deploy", "--", "sh", "-c", "echo started; exec sleep 60");
+    const lines = readLines(holder.stdout)[Symbol.asyncIterator]();
+    assertEquals((await lines.next()).value, "started");
+    const busy = await fixture.run("lock", "deploy", "--wait", "100ms", "--", "echo", "never");
+    assertEquals([busy.code, busy.out], [8, ""]);
     golden(
       "lock-busy",
-      refused.err.slice(refused.err.indexOf("drafty: ")).replaceAll(
+      busy.err.slice(busy.err.indexOf("drafty: ")).replaceAll(
         new RegExp(`\\b${holder.pid}\\b`, "g"),
         "PID",
       ),
@@ -279,27 +279,27 @@ processTest(
     assertEquals(
       [late.code, late.out],
       [8, ""],
-      "whoever limits the time of all of it does not wait for ever",
+      "--timeout also limits the wait for the lock",
     );
 
-    // Who is told to stop tells its program, and lets go of the lock when that has ended.
+    // The holder forwards SIGTERM and releases the lock after its program exits.
     const next = fixture.run("elect", "deploy", "--", "sh", "-c", "echo $DRAFTY_LOCK_TOKEN");
     holder.kill("SIGTERM");
     assertEquals((await holder.status).code, 143);
     const { code, out } = await next;
     assertEquals(code, 0);
-    assert(out > first.out, "a later holder has a greater token");
+    assert(out > first.out, "fencing tokens increase");
     await Promise.all([lines.return?.(), holder.stderr.cancel()]);
   },
 );
 
 processTest(
-  "lock keeps its lock until the commands of a shell that a signal has killed have ended",
+  "lock is held until the children of a killed shell have exited",
   async (fixture) => {
-    const worker = `trap 'sleep 1; echo > ended; exit' TERM; echo begun; while :; do sleep 0.1; done`;
-    const holder = fixture.begin("lock", "shell", "--", "sh", "-c", 'sh -c "$0" & wait', worker);
-    const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();
-    assertEquals((await lines.next()).value, "begun");
+    const worker = `trap 'sleep 1; echo > ended; exit' TERM; echo started; while :; do sleep 0.1; done`;
+    const holder = fixture.spawn("lock", "shell", "--", "sh", "-c", 'sh -c "$0" & wait', worker);
+    const lines = readLines(holder.stdout)[Symbol.asyncIterator]();
+    assertEquals((await lines.next()).value, "started");
     holder.kill("SIGINT");
     holder.kill("SIGHUP");
     const next = await fixture.run("lock", "shell", "--ttl", "16.1s", "--", "test", "-e", "ended");
@@ -308,24 +308,24 @@ processTest(
   },
 );
 
-processTest("a lock that is lost ends the program though nobody reads standard error", async (fixture) => {
+processTest("losing the lock stops the program even if stderr is blocked", async (fixture) => {
   const script = "head -c 1000000 /dev/zero >&2 & sleep 0.2; echo $$; exec sleep 60";
-  const holder = fixture.begin("lock", "full", "--ttl", "6s", "--", "sh", "-c", script);
-  const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();
+  const holder = fixture.spawn("lock", "full", "--ttl", "6s", "--", "sh", "-c", script);
+  const lines = readLines(holder.stdout)[Symbol.asyncIterator]();
   const pid = Number((await lines.next()).value);
   const calls = new StoreCalls(fixture.client, runtimePlatform());
   const range = {
-    ...prefixRangeOf(encodeTupleKey(["full"])),
+    ...tuplePrefixRange(encodeTupleKey(["full"])),
     limit: 1,
     reverse: false,
     select: "keys",
   } as const;
-  const { ranges: [queue] } = await calls.read({ space: LOCK_DATABASE, ranges: [range] });
-  await calls.command("endLease", { lease: queue?.pairs[0]?.lease ?? 0 });
-  const asking = new Deno.Command("sh", { args: ["-c", `kill -0 ${pid}`], stderr: "null" });
+  const { ranges: [queue] } = await calls.read({ database: LOCK_DATABASE, ranges: [range] });
+  await calls.command("revokeLease", { lease: queue?.entries[0]?.lease ?? 0 });
+  const probe = new Deno.Command("sh", { args: ["-c", `kill -0 ${pid}`], stderr: "null" });
   let err = "";
   try {
-    await eventually("the end of the program", 30_000, async () => !(await asking.output()).success);
+    await eventually("the program to exit", 30_000, async () => !(await probe.output()).success);
   } finally {
     err = await new Response(holder.stderr).text();
     await lines.return?.();
@@ -334,32 +334,32 @@ processTest("a lock that is lost ends the program though nobody reads standard e
 });
 
 processTest(
-  "a lock that is lost ends the program with all that it has started, and the code is 9",
+  "losing the lock kills the program and its descendants, and exits with 9",
   async (fixture) => {
     const script =
       "trap 'sleep 60 & echo $!; wait' TERM; sleep 60 & echo $!; wait; while :; do sleep 1; done";
-    const holder = fixture.begin("lock", "x", "--ttl", "3s", "--", "sh", "-c", script);
-    const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();
+    const holder = fixture.spawn("lock", "x", "--ttl", "3s", "--", "sh", "-c", script);
+    const lines = readLines(holder.stdout)[Symbol.asyncIterator]();
     const pid = Number((await lines.next()).value);
     assert(pid > 0);
     await fixture.cluster.killAll();
     assertEquals((await holder.status).code, 9);
-    // On a busy machine the shell may be killed before it has started its last process.
+    // On a busy host the shell may be killed before it spawns its last process.
     const pids = [pid, (await lines.next()).value ?? pid].join();
     const { success } = await new Deno.Command("sh", {
       args: ["-c", `ps -o stat= -p ${pids} | grep -v Z`],
       stdout: "null",
     }).output();
-    assertEquals(success, false, "what the shell had in the background has ended too");
+    assertEquals(success, false, "the shell's background jobs have exited too");
     await Promise.all([lines.return?.(), holder.stderr.cancel()]);
   },
 );
 
 Deno.test({
-  name: named("drafty client watches keys, and holds locks while programs run"),
+  name: named("drafty client commands against a real cluster"),
   ignore: !isAllowed,
   async fn(context) {
     await using fixture = new Fixture();
-    for (const [sentence, body] of steps) await context.step(sentence, () => body(fixture));
+    for (const [name, body] of steps) await context.step(name, () => body(fixture));
   },
 });

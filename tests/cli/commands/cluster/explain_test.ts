@@ -2,13 +2,13 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { Member } from "../../../../packraft/mod.ts";
 import { LocalCluster } from "../../../../src/cli/commands/demo/local_cluster.ts";
 import type { NodeReport } from "../../../../src/diagnostics/explain/cluster_reports.ts";
-import { denoPlatform, nameOf, type ServerAddress } from "../../../../src/client/mod.ts";
-import { silenceAt } from "../../../../src/diagnostics/explain/unreachable_reason.ts";
+import { denoPlatform, formatServerAddress, type ServerAddress } from "../../../../src/client/mod.ts";
+import { diagnoseUnreachable } from "../../../../src/diagnostics/explain/unreachable_reason.ts";
 import { programCommand } from "../../../chaos/program.ts";
 import { FakeServer, refusingAddress } from "../../../client/fake_server.ts";
 import { SocketTime } from "../../../client/fake_time.ts";
-import { assertSpelling, failureText, permitted } from "../../capture.ts";
-import { run } from "../../patient_capture.ts";
+import { assertSnakeCase, failureText, permitted } from "../../capture.ts";
+import { run } from "../../fake_clock_capture.ts";
 import { follower, leader, member, report, voters } from "../../../diagnostics/explain/node_reports.ts";
 import { pause } from "../../../node/loopback.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
@@ -19,10 +19,10 @@ const golden = goldenFile(import.meta, expected);
 const { isAllowed, named } = await permitted("net", "read", "write");
 const real = await permitted("net", "read", "write", "run");
 
-/** Nodes that answer with these reports, at addresses that the reports know; node 3 does not run. */
+/** Starts fake nodes 1 and 2, whose reports list their actual addresses. Node 3 is down. */
 async function withNodes(
-  reportOf: (node: number) => NodeReport,
-  body: (setting: { servers: FakeServer[]; config: string; missing: ServerAddress }) => Promise<void>,
+  createReport: (node: number) => NodeReport,
+  body: (fixture: { servers: FakeServer[]; config: string; missing: ServerAddress }) => Promise<void>,
 ): Promise<void> {
   const missing = refusingAddress();
   const servers: FakeServer[] = [];
@@ -31,12 +31,12 @@ async function withNodes(
   for (const node of [1, 2]) {
     servers.push(
       new FakeServer(() => ({
-        ...reportOf(node),
+        ...createReport(node),
         configuration: { ...voters(3), index: 5, term: 1, members: [at(1), at(2), at(3)] },
       })),
     );
   }
-  // The file is older than the membership: it knows node 1 only, and a node 7 that is none any more.
+  // The file is out of date: it lists only node 1 and the removed node 7.
   const config = Deno.makeTempFileSync({ suffix: ".toml" });
   const nodes = [[1, servers[0]?.address.port], [7, missing.port]];
   Deno.writeTextFileSync(
@@ -53,49 +53,71 @@ async function withNodes(
   }
 }
 
-function netTest(sentence: string, fn: () => Promise<void>): void {
-  Deno.test({ name: named(sentence), ignore: !isAllowed, fn });
+function netTest(name: string, fn: () => Promise<void>): void {
+  Deno.test({ name: named(name), ignore: !isAllowed, fn });
 }
 
-function reportOf(node: number): NodeReport {
+function createReport(node: number): NodeReport {
   return node === 1
-    ? leader({ followers: [follower(2), follower(3, { silentMs: 5_000, matchIndex: 50 })] })
+    ? leader({ followers: [follower(2), follower(3, { sinceContactMs: 5_000, matchIndex: 50 })] })
     : report(node);
 }
 
 netTest(
-  "explain asks the members that the nodes of the configuration tell of",
+  "explain queries members discovered through the configured nodes",
   () =>
-    withNodes(reportOf, async ({ servers, config, missing }) => {
+    withNodes(createReport, async ({ servers, config, missing }) => {
       const { exitCode, out, err } = await run("explain", "--config", config, "--timeout", "1s");
       assertEquals([exitCode, err], [0, ""]);
-      golden("cluster", out.replaceAll(nameOf(missing), "ADDRESS"));
+      golden("cluster", out.replaceAll(formatServerAddress(missing), "ADDRESS"));
       for (const { requests } of servers) {
-        // Once more after the wait for the others: what was told before it is old.
+        // Polled again because the first reports are stale after waiting for the unreachable nodes.
         assertEquals(requests.map(({ type }) => type), ["StatusRequest", "StatusRequest"]);
       }
     }),
 );
 
 netTest(
-  "explain --server finds the other nodes by itself",
+  "explain --server discovers the other nodes",
   () =>
-    withNodes(reportOf, async ({ servers, missing }) => {
+    withNodes(createReport, async ({ servers, missing }) => {
       const address = servers[1]?.address ?? missing;
-      const { exitCode, out } = await run("explain", "--server", nameOf(address), "--timeout", "1s");
+      const { exitCode, out } = await run(
+        "explain",
+        "--server",
+        formatServerAddress(address),
+        "--timeout",
+        "1s",
+      );
       assertEquals(exitCode, 0);
-      golden("discovered-cluster", out.replaceAll(nameOf(missing), "ADDRESS"));
-      const one = await run("explain", "--server", nameOf(address), "--timeout", "1s", "--node", "2");
+      golden("discovered-cluster", out.replaceAll(formatServerAddress(missing), "ADDRESS"));
+      const one = await run(
+        "explain",
+        "--server",
+        formatServerAddress(address),
+        "--timeout",
+        "1s",
+        "--node",
+        "2",
+      );
       golden("follower", one.out);
-      const same = await run("client", "--server", nameOf(address), "--timeout", "1s", "explain", "2");
+      const same = await run(
+        "client",
+        "--server",
+        formatServerAddress(address),
+        "--timeout",
+        "1s",
+        "explain",
+        "2",
+      );
       assertEquals(same, one);
     }),
 );
 
 netTest(
-  "explain --node tells of one node, also of one that the configuration does not know",
+  "explain --node describes one node, even if it is not in the configuration",
   () =>
-    withNodes(reportOf, async ({ config }) => {
+    withNodes(createReport, async ({ config }) => {
       const { exitCode, out } = await run("explain", "--config", config, "--timeout", "1s", "--node", "2");
       assertEquals(exitCode, 0);
       golden("follower", out);
@@ -105,19 +127,19 @@ netTest(
 );
 
 netTest(
-  "explain --json has the sentences, and every node's report in snake_case",
+  "explain --json includes the explanation and each node's report in snake_case",
   () =>
-    withNodes(reportOf, async ({ config, missing }) => {
+    withNodes(createReport, async ({ config, missing }) => {
       const { exitCode, out } = await run("explain", "--config", config, "--timeout", "1s", "--json");
       assertEquals(exitCode, 0);
-      const { sentences, nodes } = JSON.parse(out);
-      golden("leader", sentences[0]);
+      const { explanation, nodes } = JSON.parse(out);
+      golden("leader", explanation[0]);
       assertEquals(nodes.map(({ node }: { node: number }) => node), [1, 2, 3, 7]);
       assertEquals(nodes[2], {
         node: 3,
         reachable: false,
-        address: nameOf(missing),
-        silence: "refused",
+        address: formatServerAddress(missing),
+        cause: "refused",
       });
       const { reachable, role, role_reason, last_applied, followers, type } = nodes[0];
       assertEquals(
@@ -130,21 +152,21 @@ netTest(
           type: undefined,
         },
       );
-      assertSpelling({ sentences, nodes });
+      assertSnakeCase({ explanation, nodes });
       assertEquals(followers[1], {
         node: 3,
         role: "voter",
         mode: "replicate",
         match_index: 50,
-        silent_ms: 5_000,
+        since_contact_ms: 5_000,
       });
     }),
 );
 
 netTest(
-  "these tests give a node more than the time of explain, as a busy machine needs it",
+  "the test clock lets a node respond later than --timeout, to tolerate busy hosts",
   () =>
-    withNodes(reportOf, async ({ servers, config }) => {
+    withNodes(createReport, async ({ servers, config }) => {
       for (const server of servers) {
         const { handler } = server;
         server.handler = (request) => pause(50).then(() => handler(request, server));
@@ -157,9 +179,9 @@ netTest(
 );
 
 netTest(
-  "client explain reads the file of its token once, as a pipe needs it",
+  "client explain reads the token file only once, so it can be a pipe",
   () =>
-    withNodes(reportOf, async ({ servers, config }) => {
+    withNodes(createReport, async ({ servers, config }) => {
       using stack = new DisposableStack();
       const { readTextFileSync } = Deno;
       stack.defer(() => Deno.readTextFileSync = readTextFileSync);
@@ -167,14 +189,14 @@ netTest(
       Deno.readTextFileSync = (path) => path === "pipe" ? piped.pop() ?? "" : readTextFileSync(path);
       const { exitCode, err } = await run("client", "--config", config, "--token-file", "pipe", "explain");
       assertEquals([exitCode, err], [0, ""]);
-      assertEquals(servers[0]?.greetings[0]?.token, "secret");
+      assertEquals(servers[0]?.hellos[0]?.token, "secret");
     }),
 );
 
 netTest(
-  "explain does not take another cluster for the one in its file",
+  "explain rejects a cluster that does not match the configuration",
   () =>
-    withNodes(reportOf, async ({ config }) => {
+    withNodes(createReport, async ({ config }) => {
       const nodes = Deno.readTextFileSync(config);
       const [uid, other] = ["0123456789abcdef0123456789abcdef", "f".repeat(32)];
       for (const command of [["explain"], ["explain", "--node", "9"], ["client", "explain"]]) {
@@ -188,38 +210,38 @@ netTest(
     }),
 );
 
-netTest("explain exits with 8 when no node answers", async () => {
-  const address = nameOf(refusingAddress());
-  const people = await run("explain", "--server", address, "--timeout", "1s");
-  const line = failureText(people, 8).slice("drafty: ".length, -1);
-  golden("unreachable", people.err.replaceAll(address, "ADDRESS"));
+netTest("explain exits with 8 when no node responds", async () => {
+  const address = formatServerAddress(refusingAddress());
+  const plain = await run("explain", "--server", address, "--timeout", "1s");
+  const line = failureText(plain, 8).slice("drafty: ".length, -1);
+  golden("unreachable", plain.err.replaceAll(address, "ADDRESS"));
   const { exitCode, out } = await run("explain", "--server", address, "--timeout", "1s", "--json");
   assertEquals(exitCode, 8);
   assertEquals(JSON.parse(out), {
-    sentences: [line],
-    nodes: [{ node: null, reachable: false, address: address, silence: "refused" }],
+    explanation: [line],
+    nodes: [{ node: null, reachable: false, address, cause: "refused" }],
   });
 });
 
-netTest("silenceAt() tells why there is no answer", async () => {
-  using mute = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+netTest("diagnoseUnreachable() identifies the cause", async () => {
+  using unresponsive = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const time = new SocketTime();
-  assertEquals(await silenceAt({ host: "127.0.0.1", port: mute.addr.port }, time), "slow");
-  assertEquals(await silenceAt(refusingAddress(), time), "refused");
-  assertEquals(await silenceAt({ host: "nowhere.invalid", port: 1 }, time), "unresolvable");
+  assertEquals(await diagnoseUnreachable({ host: "127.0.0.1", port: unresponsive.addr.port }, time), "slow");
+  assertEquals(await diagnoseUnreachable(refusingAddress(), time), "refused");
+  assertEquals(await diagnoseUnreachable({ host: "nowhere.invalid", port: 1 }, time), "unresolvable");
   const lost = (_: ServerAddress, signal: AbortSignal) =>
     new Promise<never>((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
-  assertEquals(await silenceAt(refusingAddress(), { ...denoPlatform(), connect: lost }), "silent");
+  assertEquals(await diagnoseUnreachable(refusingAddress(), { ...denoPlatform(), connect: lost }), "timeout");
 });
 
-netTest("explain refuses what makes no sense", async () => {
+netTest("explain rejects invalid arguments", async () => {
   golden("positional-node", failureText(await run("explain", "2", "3"), 2));
   golden("invalid-node", failureText(await run("explain", "--node", "0"), 2));
 });
 
 Deno.test({
   name: real.named(
-    "explain tells of real nodes who leads, and why nobody does before the last has begun and after kill -9 of a majority",
+    "explain describes a real cluster during bootstrap, with a leader, and after losing quorum",
   ),
   ignore: !real.isAllowed,
   async fn() {
@@ -229,15 +251,15 @@ Deno.test({
     try {
       for (const id of [1, 2]) nodes.start(id);
       const waiting = await explainWhen(config, (reports) => reports.length === 2);
-      golden("bootstrap", waiting.sentences);
+      golden("bootstrap", waiting.explanation);
       nodes.start(3);
       // Once it has settled, the real cluster ends its explanation like the idle fake one.
-      await withNodes(reportOf, async (fake) => {
-        const idle = (await explainWhen(fake.config, () => true)).sentences.at(-1);
-        await explainWhen(config, (_, sentences) => sentences.at(-1) === idle);
+      await withNodes(createReport, async (fake) => {
+        const idle = (await explainWhen(fake.config, () => true)).explanation.at(-1);
+        await explainWhen(config, (_, explanation) => explanation.at(-1) === idle);
       });
       for (const running of [3, 2]) {
-        const { reports, sentences } = await explainWhen(
+        const { reports, explanation } = await explainWhen(
           config,
           (reports) =>
             reports.length === running && reports.some(({ role }) => role === "leader") &&
@@ -245,11 +267,15 @@ Deno.test({
         );
         const elected = reports.find(({ role }) => role === "leader");
         assert(elected);
-        assertMatch(sentences[0] ?? "", new RegExp(`^Node ${elected.node} .*\\b[23] of 3\\b`));
-        assertEquals(sentences.join().includes("ADDRESS"), running < 3, "only a stopped node is unreachable");
-        await nodes.end(elected.node, "SIGKILL");
+        assertMatch(explanation[0] ?? "", new RegExp(`^Node ${elected.node} .*\\b[23] of 3\\b`));
+        assertEquals(
+          explanation.join().includes("ADDRESS"),
+          running < 3,
+          "only a stopped node is unreachable",
+        );
+        await nodes.kill(elected.node, "SIGKILL");
       }
-      const { reports: [survivor], sentences: [summary = ""] } = await explainWhen(
+      const { reports: [survivor], explanation: [summary = ""] } = await explainWhen(
         config,
         ([only]) => /^pre_?candidate$/i.test(only?.role ?? ""),
       );
@@ -271,14 +297,14 @@ interface JsonReport {
 /** Polls `explain --json` until the reports of the reachable nodes satisfy `condition`. */
 async function explainWhen(
   config: string,
-  condition: (reports: JsonReport[], sentences: string[]) => boolean,
+  condition: (reports: JsonReport[], explanation: string[]) => boolean,
 ) {
   let out = "";
   for (const deadlineMs = performance.now() + 20_000; performance.now() < deadlineMs;) {
     out = (await run("explain", "--config", config, "--json")).out.replace(/127\.0\.0\.1:\d+/g, "ADDRESS");
-    const { nodes, sentences }: { nodes: JsonReport[]; sentences: string[] } = JSON.parse(out);
+    const { nodes, explanation }: { nodes: JsonReport[]; explanation: string[] } = JSON.parse(out);
     const reports = nodes.filter(({ reachable }) => reachable);
-    if (condition(reports, sentences)) return { reports, sentences };
+    if (condition(reports, explanation)) return { reports, explanation };
   }
-  throw new Error(`not so within 20 s: ${out}`);
+  throw new Error(`condition not met within 20 s: ${out}`);
 }

@@ -1,21 +1,21 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { UsageError } from "../../../../src/cli/errors.ts";
-import { memberAddress } from "../../../../src/cli/values.ts";
+import { parseMemberAddress } from "../../../../src/cli/values.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/member_address.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-Deno.test("memberAddress() takes a host with the ports for nodes and clients, and maybe one for HTTP", () => {
+Deno.test("parseMemberAddress() parses a host, peer port, client port and optional HTTP port", () => {
   const address = { host: "::1", peerPort: 8004, clientPort: 9004 };
-  assertEquals(memberAddress("--listen", "[::1]:8004:9004"), address);
-  assertEquals(memberAddress("--listen", "[::1]:8004:9004:9104"), {
+  assertEquals(parseMemberAddress("--listen", "[::1]:8004:9004"), address);
+  assertEquals(parseMemberAddress("--listen", "[::1]:8004:9004:9104"), {
     ...address,
     endpoints: [{ name: "http", port: 9104 }],
   });
 });
 
-Deno.test("memberAddress() refuses too few ports, too many, and one for two things", () => {
+Deno.test("parseMemberAddress() rejects invalid hosts and missing, extra or duplicate ports", () => {
   for (
     const text of [
       "h:1",
@@ -29,7 +29,7 @@ Deno.test("memberAddress() refuses too few ports, too many, and one for two thin
       "h h:1:2",
     ]
   ) {
-    const { message } = assertThrows(() => memberAddress("--listen", text), UsageError);
+    const { message } = assertThrows(() => parseMemberAddress("--listen", text), UsageError);
     golden("invalid-address", message.replace(text, "ADDRESS"));
   }
 });

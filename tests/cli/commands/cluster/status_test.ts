@@ -1,15 +1,15 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { askingOf } from "../../../../src/cli/commands/client/client_targets.ts";
-import { endOfError, sentenceOf } from "../../../../src/cli/errors.ts";
+import { setUpClient } from "../../../../src/cli/commands/client/client_targets.ts";
+import { formatErrorReport, toErrorReport } from "../../../../src/cli/errors.ts";
 import { status } from "../../../../src/cli/commands/cluster/status_command.ts";
-import { nameOf } from "../../../../src/client/mod.ts";
+import { formatServerAddress } from "../../../../src/client/mod.ts";
 import type { NodeReport } from "../../../../src/diagnostics/explain/cluster_reports.ts";
-import { clusterStatuses } from "../../../../src/diagnostics/explain/node_status.ts";
+import { fetchClusterStatuses } from "../../../../src/diagnostics/explain/node_status.ts";
 import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
 import { FakeServer, refusingAddress } from "../../../client/fake_server.ts";
 import { SocketTime } from "../../../client/fake_time.ts";
 import { type Captured, failureText, permitted, SILENT_IO } from "../../capture.ts";
-import { run, runWith } from "../../patient_capture.ts";
+import { run, runWith } from "../../fake_clock_capture.ts";
 import { follower, leader, member, report, voters } from "../../../diagnostics/explain/node_reports.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/status.golden" with { type: "text" };
@@ -18,29 +18,29 @@ const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("net", "read", "write");
 
-interface Setting {
+interface Fixture {
   readonly config: string;
-  /** Node 1, which leads. */
+  /** Node 1, the leader. */
   readonly first: FakeServer;
 }
 
 /**
- * The members are nodes 1 to 3: node 2 does not run, node 3 is a learner that the file does not know. The file has nodes
- * 6 and 7 too, which are no members, and of which node 7 runs.
+ * The members are nodes 1 to 3. Node 2 is down, and node 3 is a learner missing from the configuration file.
+ * The file also lists two non-members: node 6 (down) and node 7 (running).
  */
-function statusTest(sentence: string, body: (setting: Setting) => Promise<void>): void {
+function statusTest(name: string, body: (setting: Fixture) => Promise<void>): void {
   Deno.test({
-    name: named(sentence),
+    name: named(name),
     ignore: !isAllowed,
     async fn() {
       const ports = new Map<number, number>();
       const servers = new Map<number, FakeServer>();
       const at = (id: number) => ({ clientPort: servers.get(id)?.address.port ?? ports.get(id) ?? 1 });
-      const start = (node: number, answer: NodeReport) => {
+      const start = (node: number, response: NodeReport) => {
         const server = new FakeServer(() => {
           const members = [member(1, at(1)), member(2, at(2)), member(3, { ...at(3), role: "learner" })];
           return ({
-            ...answer,
+            ...response,
             configuration: { ...voters(3), index: 9, term: 2, members },
           });
         });
@@ -53,7 +53,7 @@ function statusTest(sentence: string, body: (setting: Setting) => Promise<void>)
         7,
         report(7, { role: "rejoining", leader: 0, term: 0, lastLogIndex: 0, commitIndex: 0, lastApplied: 0 }),
       );
-      // Only now: a port that was free before may be that of a server.
+      // Pick unused ports after starting the servers, which could otherwise bind them.
       for (const [at, port] of freePorts("127.0.0.1", 2).entries()) ports.set([2, 6][at] ?? 0, port);
       const config = Deno.makeTempFileSync({ suffix: ".toml" });
       const known = [1, 2, 6, 7].map((id) =>
@@ -71,32 +71,35 @@ function statusTest(sentence: string, body: (setting: Setting) => Promise<void>)
 }
 
 /**
- * Runs `client status --timeout 1s` with these options, and expects it to fail. The time for an answer passes only when
- * the test says so: on a busy machine, even the first one may take more than that second.
+ * Runs `client status --timeout 1s` and expects it to fail. Request timeouts use a fake clock, because on a
+ * busy host even the first response can take more than a second.
  */
-async function waitInVain(options: Record<string, string>, time = new SocketTime()): Promise<Captured> {
+async function expectWaitFailure(
+  options: Record<string, string>,
+  time = new SocketTime(),
+): Promise<Captured> {
   const values = new Map(Object.entries({ timeout: "1s", ...options }));
-  const given = { positionals: [], flags: new Set<string>(), values };
-  const asking = askingOf(given, undefined, {});
-  using _client = asking.client;
+  const args = { positionals: [], flags: new Set<string>(), values };
+  const setup = setUpClient(args, undefined, {});
+  using _client = setup.client;
   let out = "";
   const io = { ...SILENT_IO, out: (text: string | Uint8Array) => out += text };
-  const context = { ...asking, credentials: { platform: time }, io, isJson: false, given };
-  const end = endOfError(await assertRejects(() => status(context)));
-  return { exitCode: end.exitCode, out, err: sentenceOf(end, false) };
+  const context = { ...setup, credentials: { platform: time }, io, isJson: false, args };
+  const failure = toErrorReport(await assertRejects(() => status(context)));
+  return { exitCode: failure.exitCode, out, err: formatErrorReport(failure, false) };
 }
 
-/** Gives a busy machine time. */
+/** Uses a long timeout to tolerate busy hosts. */
 function waitUntilHealthy(config: string): Promise<Captured> {
   return run("client", "--config", config, "status", "--wait", "healthy", "--timeout", "60s");
 }
 
-function cellsOf(table: string): string[][] {
+function parseTable(table: string): string[][] {
   return table.trimEnd().split("\n").map((line) => line.trim().split(/ {2,}/));
 }
 
 statusTest(
-  "client status shows all members, also those out of reach, and others that answer",
+  "client status lists all members, reachable or not, and responding non-members",
   async ({ config }) => {
     const { exitCode, out, err } = await run("client", "--config", config, "--timeout", "1s", "status");
     assertEquals([exitCode, err], [0, ""]);
@@ -104,7 +107,7 @@ statusTest(
   },
 );
 
-statusTest("client status --json has null for what is not known", async ({ config }) => {
+statusTest("client status --json uses null for unknown fields", async ({ config }) => {
   const { out } = await run("client", "--config", config, "--timeout", "1s", "--json", "status");
   const [first, second, third, seventh] = JSON.parse(out);
   assertEquals(first, {
@@ -120,7 +123,7 @@ statusTest("client status --json has null for what is not known", async ({ confi
     commit_index: 57,
     last_applied: 57,
     leader: 1,
-    silent_followers: [],
+    unresponsive_followers: [],
     version: "0.1.0",
     machine: null,
     machine_version: null,
@@ -129,7 +132,7 @@ statusTest("client status --json has null for what is not known", async ({ confi
     keys: 2,
     bytes: 300,
     free_bytes: 41_000_000_000,
-    write_obstacle: "none",
+    write_block: "none",
   });
   assertEquals(second, {
     node: 2,
@@ -144,7 +147,7 @@ statusTest("client status --json has null for what is not known", async ({ confi
     commit_index: null,
     last_applied: null,
     leader: null,
-    silent_followers: null,
+    unresponsive_followers: null,
     version: null,
     machine: null,
     machine_version: null,
@@ -153,13 +156,13 @@ statusTest("client status --json has null for what is not known", async ({ confi
     keys: null,
     bytes: null,
     free_bytes: null,
-    write_obstacle: null,
+    write_block: null,
   });
   assertEquals([third.member, seventh.member, seventh.leader], ["learner", null, null]);
 });
 
-statusTest("client status of one node asks and shows no other", async ({ config, first }) => {
-  const server = nameOf(first.address);
+statusTest("client status for one node queries and shows only that node", async ({ config, first }) => {
+  const server = formatServerAddress(first.address);
   for (const options of [["--server", server], ["--config", config, "--node", "1"]]) {
     const { exitCode, out } = await run("client", ...options, "status");
     assertEquals(exitCode, 0);
@@ -169,19 +172,19 @@ statusTest("client status of one node asks and shows no other", async ({ config,
 });
 
 statusTest(
-  "client status names the version that the log needs, once the level is raised",
+  "client status shows the required version once the feature level is raised",
   async ({ first }) => {
     const configuration = { ...report(1).configuration, levels: ["0.2.0", "0.3.0"] };
     first.handler = () => report(1, { configuration });
     const status = (...flags: string[]) =>
-      run("client", "--server", nameOf(first.address), ...flags, "status");
+      run("client", "--server", formatServerAddress(first.address), ...flags, "status");
     golden("required-version", (await status()).out);
     assertEquals(JSON.parse((await status("--json")).out)[0].needs_version, "0.3.0");
   },
 );
 
-statusTest("client status exits with 8 when no node answers", async () => {
-  const server = nameOf(refusingAddress());
+statusTest("client status exits with 8 when no node responds", async () => {
+  const server = formatServerAddress(refusingAddress());
   const { exitCode, out, err } = await run("client", "--server", server, "--timeout", "1s", "status");
   assertEquals(exitCode, 8);
   golden("unreachable-table", out);
@@ -190,81 +193,104 @@ statusTest("client status exits with 8 when no node answers", async () => {
 
 statusTest("client status reports that a new cluster waits for all its members", async ({ first }) => {
   first.handler = () => report(1, { leader: 0, term: 0, role: "rejoining" });
-  const { exitCode, err } = await run("client", "--server", nameOf(first.address), "status");
+  const { exitCode, err } = await run("client", "--server", formatServerAddress(first.address), "status");
   assertEquals(exitCode, 8);
   golden("bootstrap", err);
 });
 
-statusTest("client status exits with 8 when nodes answer and none knows a leader", async ({ first }) => {
+statusTest("client status exits with 8 when no responding node knows a leader", async ({ first }) => {
   first.handler = () => report(1, { leader: 0, role: "candidate" });
-  const { exitCode, out, err } = await run("client", "--server", nameOf(first.address), "status");
-  assertEquals([exitCode, cellsOf(out)[1]?.[1]], [8, "candidate"]);
+  const { exitCode, out, err } = await run(
+    "client",
+    "--server",
+    formatServerAddress(first.address),
+    "status",
+  );
+  assertEquals([exitCode, parseTable(out)[1]?.[1]], [8, "candidate"]);
   golden("no-leader", err);
 });
 
-statusTest("client status --wait waits for a leader, or until all is well", async ({ first }) => {
+statusTest("client status --wait waits for a leader or a healthy cluster", async ({ first }) => {
   const status = (...args: string[]) =>
-    run("client", "--server", nameOf(first.address), "status", "--timeout", "60s", "--wait", ...args);
-  let asked = 0;
+    run(
+      "client",
+      "--server",
+      formatServerAddress(first.address),
+      "status",
+      "--timeout",
+      "60s",
+      "--wait",
+      ...args,
+    );
+  let requestCount = 0;
   const becomes = (after: number, before: Partial<NodeReport>): void => {
-    asked = 0;
-    first.handler = () => report(1, asked++ < after ? before : { commitIndex: 60 });
+    requestCount = 0;
+    first.handler = () => report(1, requestCount++ < after ? before : { commitIndex: 60 });
   };
   becomes(4, { leader: 0, role: "candidate" });
   assertEquals((await status("leader")).exitCode, 0);
   becomes(6, { role: "rejoining" });
   assertEquals((await status("healthy")).exitCode, 0);
-  // What was committed at the last time is applied now, and more is committed.
+  // Under load: each poll has applied the previous poll's commit index, which has since advanced.
   first.handler = () => {
-    const entry = 57 + 3 * asked++;
+    const entry = 57 + 3 * requestCount++;
     return report(1, { lastApplied: entry, commitIndex: entry + 3 });
   };
   assertEquals((await status("healthy")).exitCode, 0);
   becomes(0, {});
-  const late = await waitInVain({ server: nameOf(first.address), wait: "healthy" });
+  const late = await expectWaitFailure({ server: formatServerAddress(first.address), wait: "healthy" });
   assertEquals(late.exitCode, 8);
   golden("wait-lagging", late.err);
   golden("wait-invalid", failureText(await status("forever"), 2));
 });
 
-statusTest("client status --wait healthy goes on waiting while a disk is full", async ({ first }) => {
-  first.handler = () => leader({ writeObstacle: "noSpace" });
-  const { exitCode, err } = await waitInVain({ server: nameOf(first.address), wait: "healthy" });
+statusTest("client status --wait healthy keeps waiting while a disk is full", async ({ first }) => {
+  first.handler = () => leader({ writeBlock: "noSpace" });
+  const { exitCode, err } = await expectWaitFailure({
+    server: formatServerAddress(first.address),
+    wait: "healthy",
+  });
   assertEquals(exitCode, 8);
   golden("wait-disk-full", err);
 });
 
 statusTest(
-  "client status --wait does not call a node down that had too little time at the end",
+  "client status --wait does not report a node as down if the deadline cut off the last poll",
   async ({ first }) => {
-    // The first look has two questions. No later one is answered, as if the node were far away.
+    // Only the first poll gets a response, as if the node were too distant for the remaining time.
     const time = new SocketTime();
-    let asked = 0;
-    first.handler = () => asked++ < 1 ? report(1, { leader: 0, role: "candidate" }) : "silence";
-    const ticking = setInterval(() => asked > 1 && time.pass(20), 20);
-    const { out, err } = await waitInVain({ server: nameOf(first.address), wait: "leader" }, time)
+    let requestCount = 0;
+    first.handler = () => requestCount++ < 1 ? report(1, { leader: 0, role: "candidate" }) : "silence";
+    const ticking = setInterval(() => requestCount > 1 && time.pass(20), 20);
+    const { out, err } = await expectWaitFailure(
+      { server: formatServerAddress(first.address), wait: "leader" },
+      time,
+    )
       .finally(() => clearInterval(ticking));
-    assertEquals(cellsOf(out)[1]?.[1], "candidate");
+    assertEquals(parseTable(out)[1]?.[1], "candidate");
     golden("wait-no-leader", err);
   },
 );
 
-statusTest("client status --wait healthy does not take two clusters for one", async ({ config, first }) => {
-  const configuration = { ...voters(1), index: 20, term: 9, clusterUid: "f".repeat(32) };
-  first.handler = () => {
-    const answer = leader({ configuration, followers: [] });
-    return { ...answer, clusterUid: configuration.clusterUid };
-  };
-  // Only the nodes that run: the others would be tried again for as long as the clock stands still.
-  const running = Deno.readTextFileSync(config).split("\n\n").filter((node) => /^id = [17]$/m.test(node));
-  Deno.writeTextFileSync(config, running.join("\n\n"));
-  const { exitCode, err } = await waitInVain({ config, wait: "healthy" });
-  assertEquals(exitCode, 8);
-  golden("wait-two-clusters", err);
-});
+statusTest(
+  "client status --wait healthy fails if the nodes belong to two clusters",
+  async ({ config, first }) => {
+    const configuration = { ...voters(1), index: 20, term: 9, clusterUid: "f".repeat(32) };
+    first.handler = () => {
+      const response = leader({ configuration, followers: [] });
+      return { ...response, clusterUid: configuration.clusterUid };
+    };
+    // List only running nodes: the others would be retried forever while the clock is stopped.
+    const running = Deno.readTextFileSync(config).split("\n\n").filter((node) => /^id = [17]$/m.test(node));
+    Deno.writeTextFileSync(config, running.join("\n\n"));
+    const { exitCode, err } = await expectWaitFailure({ config, wait: "healthy" });
+    assertEquals(exitCode, 8);
+    golden("wait-two-clusters", err);
+  },
+);
 
 statusTest(
-  "client status does not take another cluster for the one in its file",
+  "client status rejects a cluster that does not match the configuration",
   async ({ config, first }) => {
     first.handler = () => leader({ leader: 1, configuration: voters(1) });
     const [node] = Deno.readTextFileSync(config).split("\n\n");
@@ -280,35 +306,35 @@ statusTest(
       const found = await waitUntilHealthy(config);
       assertEquals(found.exitCode, exitCode);
       golden(setting, found.err);
-      assertEquals(cellsOf(found.out)[1]?.[1], "leader", "it still shows who answers");
+      assertEquals(parseTable(found.out)[1]?.[1], "leader", "the table is still printed");
     }
   },
 );
 
 statusTest(
-  "client status does not take the leader of another cluster for its own",
+  "client status ignores the leader of another cluster",
   async ({ config, first }) => {
-    // Node 7 is of the cluster that is meant, and knows no leader.
+    // Node 7 belongs to the expected cluster and has no leader.
     const configuration = { ...voters(1), index: 20, term: 9, clusterUid: "f".repeat(32) };
     first.handler = () => {
-      const answer = leader({ leader: 1, configuration, followers: [] });
-      return { ...answer, clusterId: "shop" };
+      const response = leader({ leader: 1, configuration, followers: [] });
+      return { ...response, clusterId: "shop" };
     };
     const running = Deno.readTextFileSync(config).split("\n\n").filter((node) => /^id = [17]$/m.test(node));
     Deno.writeTextFileSync(config, running.join("\n\n"));
-    const { exitCode, err } = await waitInVain({ config, wait: "leader" });
+    const { exitCode, err } = await expectWaitFailure({ config, wait: "leader" });
     assertEquals(exitCode, 8);
     golden("wait-foreign-leader", err);
   },
 );
 
-statusTest("tables fold on a narrow screen, with the first column again", async ({ config }) => {
+statusTest("tables wrap on a narrow terminal and repeat the first column", async ({ config }) => {
   const args = ["client", "--config", config, "--timeout", "1s", "status"];
-  const wide = cellsOf((await run(...args)).out).slice(0, -1);
+  const wide = parseTable((await run(...args)).out).slice(0, -1);
   for (const columns of [80, 40]) {
     const { out } = await runWith({ columns }, ...args);
     for (const line of out.split("\n")) assertEquals(line.length <= columns, true, line);
-    const blocks = out.slice(0, out.indexOf("cluster")).split("\n\n").map(cellsOf);
+    const blocks = out.slice(0, out.indexOf("cluster")).split("\n\n").map(parseTable);
     const joined = wide.map((_, row) =>
       blocks.flatMap((block, at) => block[row]?.slice(at === 0 ? 0 : 1) ?? [])
     );
@@ -316,9 +342,9 @@ statusTest("tables fold on a narrow screen, with the first column again", async 
   }
 });
 
-statusTest("colours say how a node is", async ({ config }) => {
+statusTest("client status colours each node by its state", async ({ config }) => {
   const { out, err } = await runWith(
-    { isColourful: true },
+    { useColour: true },
     "client",
     "--config",
     config,
@@ -333,14 +359,16 @@ statusTest("colours say how a node is", async ({ config }) => {
 });
 
 Deno.test({
-  name: named("client status --wait healthy goes on waiting while the leader does not hear a follower"),
+  name: named("client status --wait healthy keeps waiting while a follower does not respond to the leader"),
   ignore: !isAllowed,
   async fn() {
-    let silentMs = 5_000;
+    let sinceContactMs = 5_000;
     const servers: FakeServer[] = [1, 2].map((node) =>
       new FakeServer(() => {
         const members = servers.map(({ address }, at) => member(at + 1, { clientPort: address.port }));
-        const own = node === 1 ? leader({ leader: 1, followers: [follower(2, { silentMs })] }) : report(2);
+        const own = node === 1
+          ? leader({ leader: 1, followers: [follower(2, { sinceContactMs })] })
+          : report(2);
         return ({ ...own, configuration: { ...voters(2), members } });
       })
     );
@@ -351,11 +379,11 @@ Deno.test({
       `[[nodes]]\nid = 1\nhost = "127.0.0.1"\npeer_port = 1\nclient_port = ${port}\n`,
     );
     try {
-      const { err } = await waitInVain({ config, wait: "healthy" });
+      const { err } = await expectWaitFailure({ config, wait: "healthy" });
       golden("wait-unresponsive-follower", err);
-      silentMs = 20;
-      const patient = await waitUntilHealthy(config);
-      assertEquals(patient.exitCode, 0);
+      sinceContactMs = 20;
+      const healthy = await waitUntilHealthy(config);
+      assertEquals(healthy.exitCode, 0);
     } finally {
       Deno.removeSync(config);
       await Promise.all(servers.map((server) => server.stop()));
@@ -364,7 +392,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: named("client status does not say by the members of another cluster that a node is no member"),
+  name: named("client status determines each node's membership from its own cluster"),
   ignore: !isAllowed,
   async fn() {
     const servers: FakeServer[] = [];
@@ -390,7 +418,7 @@ Deno.test({
     );
     try {
       const targets = servers.map(({ address }, index) => ({ node: index + 1, address }));
-      const statuses = await clusterStatuses(targets, { timeoutMs: 20_000 });
+      const statuses = await fetchClusterStatuses(targets, { timeoutMs: 20_000 });
       assertEquals(statuses.map(({ node, member }) => [node, member]), [[1, "voter"], [2, "voter"]]);
     } finally {
       await Promise.all(servers.map((server) => server.stop()));

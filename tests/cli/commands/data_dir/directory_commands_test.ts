@@ -1,17 +1,17 @@
-/** `drafty log` and `drafty check`, on directories of real files. */
+/** Tests `drafty log` and `drafty check` on real data directories. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { encodeMembership } from "../../../../packraft/mod.ts";
-import { onDirectory } from "../../../../src/cli/commands/data_dir/data_directory_argument.ts";
-import { CommandError, endOfError } from "../../../../src/cli/errors.ts";
+import { directoryCommand } from "../../../../src/cli/commands/data_dir/data_directory_argument.ts";
+import { CommandError, toErrorReport } from "../../../../src/cli/errors.ts";
 import { FileSystemError } from "../../../../src/storage/file_system.ts";
-import { assertSpelling, run, SILENT_IO } from "../../capture.ts";
-import { append, contentOf, directoryTest, flip, normalize } from "../../node_directory.ts";
+import { assertSnakeCase, run, SILENT_IO } from "../../capture.ts";
+import { append, directoryTest, flipBit, normalize, readFiles } from "../../node_directory.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/directory_commands.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-directoryTest("drafty log shows whose directory it is, each segment and each entry", async (path) => {
+directoryTest("drafty log prints the node identity, segments and entries", async (path) => {
   const { exitCode, out, err } = await run("log", path);
   assertEquals([exitCode, err], [0, ""]);
   const lines = out.split("\n");
@@ -19,53 +19,59 @@ directoryTest("drafty log shows whose directory it is, each segment and each ent
   assert(lines.filter((line) => line.startsWith("log-")).length > 2);
 });
 
-directoryTest("drafty log --from --to shows these entries, and --json one object a line", async (path) => {
-  const { exitCode, out } = await run("log", path, "--from", "5", "--to", "6", "--json");
-  assertEquals(exitCode, 0);
-  const objects = out.trim().split("\n").map((line) => JSON.parse(line));
-  assertEquals(objects[0].kind, "directory");
-  assertSpelling(objects);
-  assert(objects.some(({ kind }) => kind === "hard_state"));
-  const entries = objects.filter(({ kind }) => kind === "entry");
-  assertEquals(entries.map(({ index, entry, key, value }) => [index, entry, key, value]), [
-    [5, "put", "key 5", "value 5"],
-    [6, "put", "key 6", "value 6"],
-  ]);
-  for (const args of [["--from", "0"], ["--to", "x"], ["--from", "7", "--to", "6"]]) {
-    assertEquals((await run("log", path, ...args)).exitCode, 2);
-  }
-});
+directoryTest(
+  "drafty log --from --to selects a range, and --json prints one object per line",
+  async (path) => {
+    const { exitCode, out } = await run("log", path, "--from", "5", "--to", "6", "--json");
+    assertEquals(exitCode, 0);
+    const objects = out.trim().split("\n").map((line) => JSON.parse(line));
+    assertEquals(objects[0].kind, "directory");
+    assertSnakeCase(objects);
+    assert(objects.some(({ kind }) => kind === "hard_state"));
+    const entries = objects.filter(({ kind }) => kind === "entry");
+    assertEquals(entries.map(({ index, entry, key, value }) => [index, entry, key, value]), [
+      [5, "put", "key 5", "value 5"],
+      [6, "put", "key 6", "value 6"],
+    ]);
+    for (const args of [["--from", "0"], ["--to", "x"], ["--from", "7", "--to", "6"]]) {
+      assertEquals((await run("log", path, ...args)).exitCode, 2);
+    }
+  },
+);
 
 directoryTest(
-  "drafty check finds a sound directory sound, with exit code 0, and changes nothing",
+  "drafty check passes an intact directory without modifying it",
   async (path) => {
-    const before = contentOf(path);
+    const before = readFiles(path);
     const { exitCode, out } = await run("check", path);
     assertEquals(exitCode, 0, out);
     golden("check-intact", normalize(out, path));
     const found = JSON.parse((await run("check", `${path}/`, "--json")).out);
-    assertSpelling(found);
-    const { ok, last_index: lastIndex, recall, node } = found;
-    assertEquals([ok, lastIndex, found.last_term, recall, node], [true, 31, 2, "whole", 3]);
-    assertEquals(contentOf(path), before);
+    assertSnakeCase(found);
+    const { ok, last_index: lastIndex, disk_state: diskState, node } = found;
+    assertEquals([ok, lastIndex, found.last_term, diskState, node], [true, 31, 2, "intact", 3]);
+    assertEquals(readFiles(path), before);
   },
 );
 
-directoryTest("damage in the middle: both end with 5, say where, and show what can be read", async (path) => {
-  flip(`${path}/log-0000000000000002.pack`, 700);
-  const before = contentOf(path);
-  const check = await run("check", path);
-  assertEquals(check.exitCode, 5);
-  golden("check-corrupt", normalize(check.out, path));
-  const log = await run("log", path);
-  assertEquals(log.exitCode, 5);
-  assertStringIncludes(log.out, "value 31");
-  golden("log-corrupt", normalize(log.out, path));
-  assertEquals(contentOf(path), before);
-});
+directoryTest(
+  "log and check locate mid-log corruption, print what is readable and exit with 5",
+  async (path) => {
+    flipBit(`${path}/log-0000000000000002.pack`, 700);
+    const before = readFiles(path);
+    const check = await run("check", path);
+    assertEquals(check.exitCode, 5);
+    golden("check-corrupt", normalize(check.out, path));
+    const log = await run("log", path);
+    assertEquals(log.exitCode, 5);
+    assertStringIncludes(log.out, "value 31");
+    golden("log-corrupt", normalize(log.out, path));
+    assertEquals(readFiles(path), before);
+  },
+);
 
-directoryTest("a torn tail is no damage: check says that a start cuts it", async (path) => {
-  const last = [...contentOf(path).keys()].filter((name) => name.startsWith("log-")).sort().at(-1) ?? "";
+directoryTest("check accepts a torn tail and reports that startup truncates it", async (path) => {
+  const last = [...readFiles(path).keys()].filter((name) => name.startsWith("log-")).sort().at(-1) ?? "";
   Deno.truncateSync(`${path}/${last}`, Deno.statSync(`${path}/${last}`).size - 9);
   const { exitCode, out } = await run("check", path);
   assertEquals(exitCode, 0, out);
@@ -73,12 +79,12 @@ directoryTest("a torn tail is no damage: check says that a start cuts it", async
 });
 
 directoryTest(
-  "a stranger's file is found with exit code 4, and a copied directory is told from its original",
+  "check exits with 4 for an unknown file, and detects a copied directory",
   async (path) => {
     Deno.writeTextFileSync(`${path}/notes.txt`, "mine");
-    const stranger = await run("check", path);
-    assertEquals(stranger.exitCode, 4);
-    golden("check-unknown-file", normalize(stranger.out, path));
+    const unknownFile = await run("check", path);
+    assertEquals(unknownFile.exitCode, 4);
+    golden("check-unknown-file", normalize(unknownFile.out, path));
     Deno.removeSync(`${path}/notes.txt`);
     const copy = `${path}-copy`;
     Deno.mkdirSync(copy, { mode: 0o700 });
@@ -90,7 +96,7 @@ directoryTest(
 );
 
 directoryTest(
-  "what is no data directory is refused with 4, and a wrong command line with 2",
+  "an invalid data directory exits with 4, and invalid arguments with 2",
   async (path) => {
     for (const command of ["log", "check"]) {
       assertEquals((await run(command)).exitCode, 2);
@@ -104,8 +110,8 @@ directoryTest(
   },
 );
 
-directoryTest("drafty log says who the members are since an entry that changes them", async (path) => {
-  const common = { host: "127.0.0.1", life: 0, admission: 0 } as const;
+directoryTest("drafty log lists the members of a configuration entry", async (path) => {
+  const common = { host: "127.0.0.1", incarnation: 0, admission: 0 } as const;
   const data = encodeMembership({
     clusterUid: "",
     hasAddresses: false,
@@ -119,7 +125,7 @@ directoryTest("drafty log says who the members are since an entry that changes t
   golden("log-membership", (await run("log", path)).out.split("\n").filter((line) => line.includes("0.3.0")));
   const lines = (await run("log", path, "--from", "32", "--json")).out.trim().split("\n");
   const entry = lines.map((line) => JSON.parse(line)).find(({ kind }) => kind === "entry");
-  assertSpelling(entry);
+  assertSnakeCase(entry);
   assertEquals([entry.entry, entry.levels, entry.members[1]], [
     "configuration",
     ["0.3.0"],
@@ -127,7 +133,7 @@ directoryTest("drafty log says who the members are since an entry that changes t
   ]);
 });
 
-directoryTest("the directory that holds those of the nodes is taken for what it is", async (path) => {
+directoryTest("commands detect a mix-up between a node's directory and its parent", async (path) => {
   const parent = path.replace(/\/3$/, "");
   for (const command of ["log", "check", "adopt", "recover"]) {
     const { exitCode, err } = await run(command, parent);
@@ -140,21 +146,21 @@ directoryTest("the directory that holds those of the nodes is taken for what it 
   assertEquals([...Deno.readDirSync(path)].filter(({ isDirectory }) => isDirectory), []);
 });
 
-Deno.test("what the system refuses is told as that, and not as a bug", async () => {
-  // Root may read everything, so no real file is refused to everybody who runs this.
+Deno.test("file system errors are not reported as internal errors", async () => {
+  // Inject the error, because file permissions do not apply when the tests run as root.
   for (const [code, exitCode] of [["denied", 4], ["io", 6]] as const) {
-    const run = onDirectory("log", () => {
+    const run = directoryCommand("log", () => {
       throw new FileSystemError(code, "list", "nowhere/1", "Permission denied");
     });
     const given = { positionals: ["nowhere/1"], flags: new Set<string>(), values: new Map<string, string>() };
     const error = await assertRejects(() => run(given, SILENT_IO), CommandError);
     golden(`file-system-${code}`, error.message);
-    assertEquals(endOfError(error).exitCode, exitCode);
+    assertEquals(toErrorReport(error).exitCode, exitCode);
   }
 });
 
-directoryTest("a directory that has lost its last segment, or all, is not found sound", async (path) => {
-  const segments = [...contentOf(path).keys()].filter((name) => name.startsWith("log-")).sort();
+directoryTest("check fails if the last segment or all segments are missing", async (path) => {
+  const segments = [...readFiles(path).keys()].filter((name) => name.startsWith("log-")).sort();
   for (const lost of [segments.slice(-1), segments.slice(0, -1)]) {
     for (const name of lost) Deno.removeSync(`${path}/${name}`);
     const { exitCode, out } = await run("check", path);
@@ -166,18 +172,21 @@ directoryTest("a directory that has lost its last segment, or all, is not found 
   golden("check-empty", normalize((await run("check", path)).out, path));
 });
 
-directoryTest("check promises no repair by a start that would refuse the directory", async (path) => {
-  Deno.renameSync(`${path}/log-0000000000000002.pack`, `${path}/log-0000000000000002.pack.gz`);
-  golden("check-renamed-segment", normalize((await run("check", path)).out, path));
-});
+directoryTest(
+  "check does not claim that startup repairs a directory that startup would reject",
+  async (path) => {
+    Deno.renameSync(`${path}/log-0000000000000002.pack`, `${path}/log-0000000000000002.pack.gz`);
+    golden("check-renamed-segment", normalize((await run("check", path)).out, path));
+  },
+);
 
-directoryTest("check does not pass a directory whose mode a start refuses", async (path) => {
+directoryTest("check fails for directory permissions that startup would reject", async (path) => {
   Deno.chmodSync(path, 0o755);
   const { exitCode, out } = await run("check", path);
   assertEquals(exitCode, 4, out);
   golden("check-mode", normalize(out, path));
   assertEquals(JSON.parse((await run("check", path, "--json")).out).ok, false);
-  flip(`${path}/log-0000000000000002.pack`, 700);
+  flipBit(`${path}/log-0000000000000002.pack`, 700);
   const damaged = await run("check", path);
   assertEquals(damaged.exitCode, 5);
   golden("check-mode-and-corrupt", normalize(damaged.out, path));

@@ -1,6 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { assertEquals } from "@std/assert";
-import { showReading } from "../../../../src/cli/commands/data_dir/read_progress.ts";
+import { withReadProgress } from "../../../../src/cli/commands/data_dir/read_progress.ts";
 import { permitted } from "../../capture.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/read_progress.golden" with { type: "text" };
@@ -10,14 +10,14 @@ const golden = goldenFile(import.meta, expected);
 const { isAllowed, named } = await permitted("read");
 
 Deno.test({
-  name: named("showReading() tells a person how much was read, and leaves nothing behind"),
+  name: named("withReadProgress() shows the bytes read on a terminal and then clears the line"),
   ignore: !isAllowed,
   fn() {
     const path = fileURLToPath(new URL(import.meta.url));
-    const read = (isColourful: boolean) => {
+    const read = (useColour: boolean) => {
       let shown = "";
-      const io = { isColourful, err: (text: string) => void (shown += text) };
-      const later = showReading(io, (files) => {
+      const io = { useColour, err: (text: string) => void (shown += text) };
+      const later = withReadProgress(io, (files) => {
         const file = files.openRead(path);
         file.read(0, new Uint8Array(100));
         return () => {
@@ -25,7 +25,7 @@ Deno.test({
           file.close();
         };
       }, 0);
-      later(); // what is read while lines are printed is not shown between them
+      later(); // later reads must not interleave progress with the output
       return shown;
     };
     golden("progress", JSON.stringify(read(true)));

@@ -1,4 +1,7 @@
-/** The nodes that `drafty demo` and `drafty bench` start, when the terminal goes. `script` (util-linux) provides it. */
+/**
+ * Tests that the local cluster of `drafty demo` and `drafty bench` is cleaned up on hangup. `script`
+ * (util-linux) provides the pty.
+ */
 import { assertStringIncludes } from "@std/assert";
 import { killAll, processTree } from "../../../../src/cli/commands/lock/process_tree.ts";
 import { PROGRAM_PATH, shellLine } from "../../../chaos/program.ts";
@@ -6,14 +9,14 @@ import { eventually } from "../../../chaos/waiting.ts";
 import { permitted } from "../../capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
-const hasScript = isAllowed && await isThere("script");
-const lack = hasScript || !isAllowed ? "" : " (ignored: needs script, of util-linux)";
+const hasScript = isAllowed && await isInstalled("script");
+const ignoreReason = hasScript || !isAllowed ? "" : " (ignored: needs script from util-linux)";
 const BENCH = [
   ...[Deno.execPath(), "run", "--quiet", "--allow-all", PROGRAM_PATH],
   ...["bench", "--put", "--inflight", "1", "--seconds", "60"],
 ];
 
-async function isThere(program: string): Promise<boolean> {
+async function isInstalled(program: string): Promise<boolean> {
   try {
     return (await new Deno.Command(program, { args: ["--version"], stdout: "null" }).output()).success;
   } catch {
@@ -22,7 +25,7 @@ async function isThere(program: string): Promise<boolean> {
 }
 
 Deno.test({
-  name: named(`a command whose terminal hangs up leaves none of its nodes, and no folder${lack}`),
+  name: named(`a terminal hangup stops the nodes and removes their directory${ignoreReason}`),
   ignore: !hasScript,
   async fn() {
     const folder = Deno.makeTempDirSync({ prefix: "drafty-test-" });
@@ -38,14 +41,18 @@ Deno.test({
       for await (const text of terminal.stdout.pipeThrough(new TextDecoderStream())) {
         const isFirst = !shown.includes(folder);
         shown += text;
-        // The first lines are printed when the cluster serves.
+        // Output starts once the cluster is ready.
         if (!isFirst || !shown.includes(folder)) continue;
         processes = [...await processTree(terminal.pid)];
         terminal.kill("SIGKILL");
       }
       assertStringIncludes(shown, folder);
-      // The folder is removed when the nodes have ended.
-      await eventually("the removal of the folder", 20_000, () => [...Deno.readDirSync(folder)].length === 0);
+      // The directory is removed only after the nodes have exited.
+      await eventually(
+        "the directory to be removed",
+        20_000,
+        () => [...Deno.readDirSync(folder)].length === 0,
+      );
     } finally {
       killAll(processes, "SIGKILL");
       await terminal.stdin.close().catch(() => {});

@@ -1,13 +1,13 @@
-/** `drafty cert` as a person uses it, and whether a node takes what it makes. */
+/** Tests `drafty cert` and a node's validation of its TLS files. */
 import { X509Certificate } from "node:crypto";
 import * as x509 from "@peculiar/x509";
 import { assertEquals, assertMatch, assertNotEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { DraftyError } from "../../../../packraft/mod.ts";
-import { makeAuthority } from "../../../../src/cli/commands/security/certificate_authority.ts";
+import { createCa } from "../../../../src/cli/commands/security/certificate_authority.ts";
 import { parseClusterConfig } from "../../../../src/config/mod.ts";
 import { readCredentials } from "../../../../src/platform/deno/tls/credentials.ts";
-import { altered, CLUSTER, HOME } from "../../../platform/deno/certificates.ts";
-import { assertSpelling, permitted, run } from "../../capture.ts";
+import { CLUSTER, issueModifiedCertificate, TRUSTED_CA } from "../../../platform/deno/certificates.ts";
+import { assertSnakeCase, permitted, run } from "../../capture.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/cert_command.golden" with { type: "text" };
 
@@ -47,13 +47,13 @@ function normalize(text: string, directory: string): string {
     .replace(/(?<=\S) {2,}/g, "  "); // column widths depend on the directory's length
 }
 
-certTest("drafty cert makes what a node takes, in files that nobody else can read", async (dir) => {
-  const made = await run("cert", "init", "--dir", dir);
-  golden("init", normalize(made.out, dir));
+certTest("drafty cert creates valid node credentials with mode 0600", async (dir) => {
+  const created = await run("cert", "init", "--dir", dir);
+  golden("init", normalize(created.out, dir));
   const { out } = await run("cert", "node", "1", "--dir", dir);
   const { tls } = parseClusterConfig(
     out.slice(out.indexOf("[tls]")) + '[[nodes]]\nid = 1\nhost = "a"\npeer_port = 1\nclient_port = 2\n',
-    "what it says",
+    "suggested configuration",
   );
   assertEquals(tls, {
     ...nodeFiles(dir),
@@ -61,18 +61,18 @@ certTest("drafty cert makes what a node takes, in files that nobody else can rea
     key: `${dir}/node-{node}.key`,
     optional: false,
   });
-  const { endsMs } = readCredentials(nodeFiles(dir), NODE_1, Date.now());
-  assertEquals(Math.round((endsMs - Date.now()) / 86_400_000), 365);
+  const { expiresAtMs } = readCredentials(nodeFiles(dir), NODE_1, Date.now());
+  assertEquals(Math.round((expiresAtMs - Date.now()) / 86_400_000), 365);
   for (const { name } of Deno.readDirSync(dir)) {
     assertEquals([name, (Deno.statSync(`${dir}/${name}`).mode ?? 0) & 0o777], [name, 0o600]);
   }
 });
 
-certTest("drafty cert overwrites no key, and renews a certificate for the same one", async (dir) => {
+certTest("drafty cert never overwrites a key, and reuses it for a renewal", async (dir) => {
   await run("cert", "init", "--dir", dir);
-  const refused = await run("cert", "init", "--dir", dir);
-  assertEquals(refused.exitCode, 3);
-  golden("init-existing", normalize(refused.err, dir));
+  const rejected = await run("cert", "init", "--dir", dir);
+  assertEquals(rejected.exitCode, 3);
+  golden("init-existing", normalize(rejected.err, dir));
   await run("cert", "node", "1", "--dir", dir);
   const before = readCredentials(nodeFiles(dir), NODE_1, Date.now());
   golden("renew", normalize((await run("cert", "node", "1", "--dir", dir, "--days", "30")).out, dir));
@@ -80,35 +80,38 @@ certTest("drafty cert overwrites no key, and renews a certificate for the same o
   assertEquals([after.key === before.key, after.cert === before.cert], [true, false]);
 });
 
-certTest("one authority replaces another in three steps, and each leaves what nodes take", async (dir) => {
+certTest("node credentials stay valid through all three steps of a CA rotation", async (dir) => {
   await run("cert", "init", "--dir", dir);
   await run("cert", "node", "1", "--dir", dir);
-  const take = () => readCredentials(nodeFiles(dir), NODE_1, Date.now());
+  const load = () => readCredentials(nodeFiles(dir), NODE_1, Date.now());
   assertEquals((await run("cert", "init", "--retire", "--dir", dir)).exitCode, 1);
   assertStringIncludes((await run("cert", "init", "--next", "--dir", dir)).out, "drafty cert init --retire");
-  take();
+  load();
   await run("cert", "node", "1", "--dir", dir);
-  take();
+  load();
   assertEquals((await run("cert", "init", "--retire", "--dir", dir)).exitCode, 0);
-  take();
+  load();
 });
 
-certTest("another authority certifies no old key, which may be stolen, and none is lost", async (dir) => {
-  await run("cert", "init", "--dir", dir);
-  await run("cert", "node", "1", "--dir", dir);
-  const key = () => readCredentials(nodeFiles(dir), NODE_1, Date.now()).key;
-  const stolen = key();
-  await run("cert", "init", "--next", "--dir", dir);
-  golden("renew-with-new-ca", normalize((await run("cert", "node", "1", "--dir", dir)).out, dir));
-  const renewed = key();
-  assertNotEquals(renewed, stolen);
-  await run("cert", "node", "1", "--dir", dir);
-  assertEquals(key(), renewed);
-  const aside = [...Deno.readDirSync(dir)].filter(({ name }) => name.startsWith("node-1.old-"));
-  assertEquals(aside.map(({ name }) => Deno.readTextFileSync(`${dir}/${name}`)), [stolen]);
-});
+certTest(
+  "a new CA certifies a new key, since the old one may be compromised, and the old key is backed up",
+  async (dir) => {
+    await run("cert", "init", "--dir", dir);
+    await run("cert", "node", "1", "--dir", dir);
+    const key = () => readCredentials(nodeFiles(dir), NODE_1, Date.now()).key;
+    const stolen = key();
+    await run("cert", "init", "--next", "--dir", dir);
+    golden("renew-with-new-ca", normalize((await run("cert", "node", "1", "--dir", dir)).out, dir));
+    const renewed = key();
+    assertNotEquals(renewed, stolen);
+    await run("cert", "node", "1", "--dir", dir);
+    assertEquals(key(), renewed);
+    const backups = [...Deno.readDirSync(dir)].filter(({ name }) => name.startsWith("node-1.old-"));
+    assertEquals(backups.map(({ name }) => Deno.readTextFileSync(`${dir}/${name}`)), [stolen]);
+  },
+);
 
-certTest("a renewal keeps the hosts of a certificate, unless it is told others", async (dir) => {
+certTest("a renewal keeps the certificate's hosts unless --host is given", async (dir) => {
   await run("cert", "init", "--dir", dir);
   const hostsAfter = async (...words: string[]) => {
     await run("cert", "node", "1", "--dir", dir, ...words);
@@ -120,7 +123,7 @@ certTest("a renewal keeps the hosts of a certificate, unless it is told others",
   assertMatch(await hostsAfter("--host", "other.example"), /127.0.0.1, DNS:other.example$/);
 });
 
-certTest("a host that no certificate can name is refused, and the old certificate stays", async (dir) => {
+certTest("an invalid host is rejected and the existing certificate is kept", async (dir) => {
   await run("cert", "init", "--dir", dir);
   await run("cert", "node", "1", "--dir", dir, "--host", "*.db.example");
   const before = Deno.readTextFileSync(nodeFiles(dir).cert);
@@ -134,7 +137,7 @@ certTest("a host that no certificate can name is refused, and the old certificat
   assertEquals(Deno.readTextFileSync(nodeFiles(dir).cert), before);
 });
 
-certTest("whoever retires an authority is told which certificates go with it", async (dir) => {
+certTest("retiring a CA lists the certificates that become invalid", async (dir) => {
   await run("cert", "init", "--dir", dir);
   for (const node of ["1", "2"]) await run("cert", "node", node, "--dir", dir);
   await run("cert", "init", "--next", "--dir", dir);
@@ -144,38 +147,38 @@ certTest("whoever retires an authority is told which certificates go with it", a
   golden("show-retired", normalize((await run("cert", "show", "--dir", dir)).out, dir));
 });
 
-certTest("drafty cert names a file that it cannot use", async (dir) => {
+certTest("drafty cert reports the path of an unusable file", async (dir) => {
   await run("cert", "init", "--dir", dir);
-  const errorOf = async (...words: string[]) => (await run("cert", ...words)).err;
-  golden("not-a-directory", normalize(await errorOf("init", "--dir", `${dir}/ca.pem`), dir));
+  const runForStderr = async (...words: string[]) => (await run("cert", ...words)).err;
+  golden("not-a-directory", normalize(await runForStderr("init", "--dir", `${dir}/ca.pem`), dir));
   Deno.writeTextFileSync(nodeFiles(dir).key, "junk");
-  golden("corrupt-key", normalize(await errorOf("node", "1", "--dir", dir), dir));
+  golden("corrupt-key", normalize(await runForStderr("node", "1", "--dir", dir), dir));
   Deno.writeTextFileSync(nodeFiles(dir).ca, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n");
-  golden("corrupt-ca", normalize(await errorOf("show", "--dir", dir), dir));
+  golden("corrupt-ca", normalize(await runForStderr("show", "--dir", dir), dir));
 });
 
-certTest("a node refuses files that are not its own, not a pair, or open to others", async (dir) => {
+certTest("a node rejects mismatched, expired, untrusted or group-readable credentials", async (dir) => {
   await run("cert", "init", "--dir", dir);
   for (const node of ["1", "2"]) await run("cert", "node", node, "--dir", dir);
-  const refuse = (files: ReturnType<typeof nodeFiles>, name: string, nowMs = Date.now()) => {
+  const assertRejected = (files: ReturnType<typeof nodeFiles>, name: string, nowMs = Date.now()) => {
     const { message } = assertThrows(() => readCredentials(files, NODE_1, nowMs), DraftyError);
     golden(name, normalize(message, dir));
   };
-  refuse(nodeFiles(dir, 2), "wrong-node");
-  refuse({ ...nodeFiles(dir), key: `${dir}/node-2.key` }, "wrong-key");
-  refuse(nodeFiles(dir), "expired", Date.now() + 366 * 86_400_000);
-  refuse(nodeFiles(dir), "not-yet-valid", Date.now() - 86_400_000);
-  refuse({ ...nodeFiles(dir), ca: `${dir}/node-2.pem` }, "untrusted");
-  refuse({ ...nodeFiles(dir), ca: `${dir}/node-2.key` }, "empty-ca");
-  refuse({ ...nodeFiles(dir), ca: `${dir}/nothing` }, "missing-file");
+  assertRejected(nodeFiles(dir, 2), "wrong-node");
+  assertRejected({ ...nodeFiles(dir), key: `${dir}/node-2.key` }, "wrong-key");
+  assertRejected(nodeFiles(dir), "expired", Date.now() + 366 * 86_400_000);
+  assertRejected(nodeFiles(dir), "not-yet-valid", Date.now() - 86_400_000);
+  assertRejected({ ...nodeFiles(dir), ca: `${dir}/node-2.pem` }, "untrusted");
+  assertRejected({ ...nodeFiles(dir), ca: `${dir}/node-2.key` }, "empty-ca");
+  assertRejected({ ...nodeFiles(dir), ca: `${dir}/nothing` }, "missing-file");
   const { key } = nodeFiles(dir);
   Deno.writeTextFileSync(key, Deno.readTextFileSync(key).replace(/^/gm, "  "));
-  refuse(nodeFiles(dir), "unreadable-key");
+  assertRejected(nodeFiles(dir), "unreadable-key");
   Deno.chmodSync(`${dir}/node-1.key`, 0o640);
-  refuse(nodeFiles(dir), "key-mode");
+  assertRejected(nodeFiles(dir), "key-mode");
 });
 
-certTest("drafty cert show lists whose certificates there are, and until when", async (dir) => {
+certTest("drafty cert show lists each certificate's subject and expiry", async (dir) => {
   golden("show-empty", normalize((await run("cert", "show", "--dir", dir)).out, dir));
   const token = `drafty_${"A".repeat(43)}`;
   const redacted = (await run("cert", "show", "--dir", token)).out;
@@ -186,20 +189,20 @@ certTest("drafty cert show lists whose certificates there are, and until when", 
   const { out } = await run("cert", "show", "--dir", dir);
   golden("show", normalize(out, dir));
   const shown = JSON.parse((await run("cert", "show", "--dir", dir, "--json")).out);
-  assertSpelling(shown);
+  assertSnakeCase(shown);
   assertEquals(shown.map(({ client }: { client: string | null }) => client), [null, "web"]);
 });
 
-certTest("drafty cert says what is wrong with what was typed", async (dir) => {
-  const errorOf = async (...words: string[]) => (await run("cert", ...words, "--dir", dir)).err;
-  golden("missing-ca", normalize(await errorOf("node", "1"), dir));
-  golden("unknown-subcommand", await errorOf("nod", "1"));
-  golden("invalid-client-name", await errorOf("client", "../x"));
-  assertStringIncludes(await errorOf("node", "9"), "--host");
-  golden("invalid-days", await errorOf("init", "--days", "0"));
+certTest("drafty cert reports invalid arguments", async (dir) => {
+  const runForStderr = async (...words: string[]) => (await run("cert", ...words, "--dir", dir)).err;
+  golden("missing-ca", normalize(await runForStderr("node", "1"), dir));
+  golden("unknown-subcommand", await runForStderr("nod", "1"));
+  golden("invalid-client-name", await runForStderr("client", "../x"));
+  assertStringIncludes(await runForStderr("node", "9"), "--host");
+  golden("invalid-days", await runForStderr("init", "--days", "0"));
 });
 
-certTest("a node refuses a key that TLS cannot use, before it opens a port with it", async (dir) => {
+certTest("a node rejects a weak key before listening", async (dir) => {
   await run("cert", "init", "--dir", dir);
   await run("cert", "node", "1", "--dir", dir);
   const files = nodeFiles(dir);
@@ -214,23 +217,23 @@ certTest("a node refuses a key that TLS cannot use, before it opens a port with 
     ["sign", "verify"],
   );
   const { extensions } = new x509.X509Certificate(Deno.readTextFileSync(files.cert));
-  const made = await x509.X509CertificateGenerator.createSelfSigned({
+  const created = await x509.X509CertificateGenerator.createSelfSigned({
     name: "CN=weak",
     keys: weak,
     extensions,
   });
-  Deno.writeTextFileSync(files.cert, made.toString("pem"));
+  Deno.writeTextFileSync(files.cert, created.toString("pem"));
   const { message } = assertThrows(() => readCredentials(files, NODE_1, Date.now()), DraftyError);
   golden("weak-key", normalize(message, dir));
 });
 
-certTest("a node refuses a certificate of its own that the other nodes would refuse", async (dir) => {
+certTest("a node rejects its own certificate if its peers would", async (dir) => {
   Deno.mkdirSync(dir);
   const [files, name] = [nodeFiles(dir), { cluster: CLUSTER, node: 1 }];
   const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
-  const reading = async (change: Parameters<typeof altered>[1]) => {
-    const { cert, key } = await altered(name, change);
-    Deno.writeTextFileSync(files.ca, HOME.cert);
+  const install = async (change: Parameters<typeof issueModifiedCertificate>[1]) => {
+    const { cert, key } = await issueModifiedCertificate(name, change);
+    Deno.writeTextFileSync(files.ca, TRUSTED_CA.cert);
     Deno.writeTextFileSync(files.cert, cert);
     Deno.writeTextFileSync(files.key, key, { mode: 0o600 });
     return () => readCredentials(files, name, Date.now());
@@ -243,48 +246,51 @@ certTest("a node refuses a certificate of its own that the other nodes would ref
       [{ extension: new x509.CertificatePolicyExtension(["1.2.3.4"], true) }, "critical-extension"],
       [{ hash: "SHA-1" }, "sha1"],
     ] as const
-  ) golden(section, normalize(assertThrows(await reading(change), DraftyError).message, dir));
-  (await reading({ hash: "SHA-384" }))();
+  ) golden(section, normalize(assertThrows(await install(change), DraftyError).message, dir));
+  (await install({ hash: "SHA-384" }))();
 });
 
 certTest(
-  "a node gives TLS its certificates in the form that TLS reads, and takes no half file",
+  "a node normalizes PEM files and rejects truncated ones",
   async (dir) => {
     await run("cert", "init", "--dir", dir);
     await run("cert", "init", "--next", "--dir", dir);
     await run("cert", "node", "1", "--dir", dir);
     const files = nodeFiles(dir);
-    const take = () => readCredentials(files, NODE_1, Date.now());
-    const usual = take();
+    const load = () => readCredentials(files, NODE_1, Date.now());
+    const usual = load();
     for (const path of [files.ca, files.cert]) {
       const text = Deno.readTextFileSync(path);
-      // With a byte order mark, and as `cat` joins files that lack their last line break.
+      // A byte order mark, and files concatenated without a trailing newline.
       for (const odd of [`\ufeff${text}`, text.replace("-\n-", "--")]) {
         Deno.writeTextFileSync(path, odd);
-        assertEquals(take(), usual);
+        assertEquals(load(), usual);
       }
-      // The request for a certificate is none, though it begins with the same words.
-      Deno.writeTextFileSync(path, HOME.cert.replaceAll("CERTIFICATE", "CERTIFICATE REQUEST") + text);
-      assertEquals(take(), usual);
-      Deno.writeTextFileSync(path, text + HOME.cert.slice(0, 100));
-      golden("truncated-file", assertThrows(take, DraftyError).message.replaceAll(path, "FILE"));
+      // A CSR is ignored, although its PEM label starts with CERTIFICATE.
+      Deno.writeTextFileSync(path, TRUSTED_CA.cert.replaceAll("CERTIFICATE", "CERTIFICATE REQUEST") + text);
+      assertEquals(load(), usual);
+      Deno.writeTextFileSync(path, text + TRUSTED_CA.cert.slice(0, 100));
+      golden("truncated-file", assertThrows(load, DraftyError).message.replaceAll(path, "FILE"));
       Deno.writeTextFileSync(path, text);
     }
   },
 );
 
-certTest("a certificate ends with its authority", async (dir) => {
+certTest("a certificate expires no later than its CA", async (dir) => {
   await run("cert", "init", "--dir", dir, "--days", "2");
-  const made = JSON.parse((await run("cert", "node", "1", "--dir", dir, "--json")).out);
-  const [authority, own] = JSON.parse((await run("cert", "show", "--dir", dir, "--json")).out);
-  const endsMs = Date.parse(authority.valid_until);
-  assertEquals([made.valid_until, own.valid_until], [authority.valid_until, authority.valid_until]);
-  const taken = readCredentials(nodeFiles(dir), NODE_1, endsMs);
-  assertEquals([taken.endsMs, taken.endsWithAuthority], [endsMs, true]);
-  const { message } = assertThrows(() => readCredentials(nodeFiles(dir), NODE_1, endsMs + 1), DraftyError);
+  const created = JSON.parse((await run("cert", "node", "1", "--dir", dir, "--json")).out);
+  const [ca, own] = JSON.parse((await run("cert", "show", "--dir", dir, "--json")).out);
+  const expiresAtMs = Date.parse(ca.valid_until);
+  assertEquals([created.valid_until, own.valid_until], [ca.valid_until, ca.valid_until]);
+  const loaded = readCredentials(nodeFiles(dir), NODE_1, expiresAtMs);
+  assertEquals([loaded.expiresAtMs, loaded.expiresWithCa], [expiresAtMs, true]);
+  const { message } = assertThrows(
+    () => readCredentials(nodeFiles(dir), NODE_1, expiresAtMs + 1),
+    DraftyError,
+  );
   golden("expired-ca", normalize(message, dir));
 
-  const ended = await makeAuthority({ nowMs: Date.now() - 5 * 86_400_000, days: 2 });
-  Deno.writeTextFileSync(nodeFiles(dir).ca, ended.cert);
+  const expired = await createCa({ nowMs: Date.now() - 5 * 86_400_000, days: 2 });
+  Deno.writeTextFileSync(nodeFiles(dir).ca, expired.cert);
   golden("issue-with-expired-ca", normalize((await run("cert", "node", "1", "--dir", dir)).err, dir));
 });

@@ -1,10 +1,10 @@
-/** `drafty token`, on real files. */
+/** Tests `drafty token` on real files. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { parseTokenFile } from "../../../../src/auth/mod.ts";
 import { main } from "../../../../src/cli/main.ts";
 import { DEFAULT_CLUSTER_TOML, loadClusterConfig } from "../../../../src/config/mod.ts";
 import { eventually } from "../../../chaos/waiting.ts";
-import { assertSpelling, permitted, run, SILENT_IO } from "../../capture.ts";
+import { assertSnakeCase, permitted, run, SILENT_IO } from "../../capture.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/token_command.golden" with { type: "text" };
 
@@ -12,10 +12,10 @@ const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("read", "write");
 
-/** A test in a folder of its own with the built-in configuration as `cluster.toml`. */
-function tokenTest(sentence: string, test: (folder: string, config: string) => Promise<void>): void {
+/** Runs a test in a temporary directory that contains the default `cluster.toml`. */
+function tokenTest(name: string, test: (folder: string, config: string) => Promise<void>): void {
   Deno.test({
-    name: named(sentence),
+    name: named(name),
     ignore: !isAllowed,
     async fn() {
       const folder = Deno.makeTempDirSync({ prefix: "drafty-token-" });
@@ -30,7 +30,7 @@ function tokenTest(sentence: string, test: (folder: string, config: string) => P
 }
 
 tokenTest(
-  "drafty token add shows the token once, and the files have its hash and its scope",
+  "drafty token add prints the token once and stores only its hash",
   async (folder, config) => {
     const { exitCode, out, err } = await run("token", "add", "shop", "--role", "write", "--config", config);
     assertEquals(exitCode, 0);
@@ -49,53 +49,57 @@ tokenTest(
   },
 );
 
-tokenTest("drafty token list and remove know the tokens and their scopes", async (folder, config) => {
-  const token = (...words: string[]) => run("token", ...words, "--config", config);
-  await token("add", "operator", "--role", "admin");
-  await token("add", "shop", "--role", "write", "--prefix", "shop/");
-  await token("add", "report", "--role", "read", "--prefix", '["orders",1]');
-  await token("add", "plain", "--role", "read", "--native", "--certificate");
-  const { out } = await token("list", "--json");
-  const found = JSON.parse(out);
-  assertSpelling(found);
-  assertEquals(found, [
-    { name: "operator", role: "admin", scopes: null, has_token: true },
-    { name: "shop", role: "write", scopes: [{ database: null, prefix: "shop/" }], has_token: true },
-    {
-      name: "report",
-      role: "read",
-      scopes: [{ database: "default", prefix: ["orders", 1] }],
-      has_token: true,
-    },
-    { name: "plain", role: "read", scopes: [{ database: null, prefix: null }], has_token: false },
-  ]);
-  golden("list", (await token("list")).out);
+tokenTest(
+  "drafty token list shows scopes, and remove preserves the other entries",
+  async (folder, config) => {
+    const token = (...words: string[]) => run("token", ...words, "--config", config);
+    await token("add", "operator", "--role", "admin");
+    await token("add", "shop", "--role", "write", "--prefix", "shop/");
+    await token("add", "report", "--role", "read", "--prefix", '["orders",1]');
+    await token("add", "plain", "--role", "read", "--native", "--certificate");
+    const { out } = await token("list", "--json");
+    const found = JSON.parse(out);
+    assertSnakeCase(found);
+    assertEquals(found, [
+      { name: "operator", role: "admin", scopes: null, has_token: true },
+      { name: "shop", role: "write", scopes: [{ database: null, prefix: "shop/" }], has_token: true },
+      {
+        name: "report",
+        role: "read",
+        scopes: [{ database: "default", prefix: ["orders", 1] }],
+        has_token: true,
+      },
+      { name: "plain", role: "read", scopes: [{ database: null, prefix: null }], has_token: false },
+    ]);
+    golden("list", (await token("list")).out);
 
-  const path = `${folder}/tokens.toml`;
-  Deno.writeTextFileSync(
-    path,
-    Deno.readTextFileSync(path).replace(/(?=\[\[tokens\]\]\nname = "report")/, "# for Ada\n"),
-  );
-  assertEquals((await token("remove", "shop")).exitCode, 0);
-  assertMatch(Deno.readTextFileSync(path), /# for Ada\n\[\[tokens\]\]\nname = "report"/);
-  const left = JSON.parse((await token("list", "--json")).out) as { name: string }[];
-  assertEquals(left.map(({ name }) => name), ["operator", "report", "plain"]);
-  const { exitCode, err } = await token("remove", "shop");
-  assertEquals(exitCode, 1);
-  golden("unknown-name", err);
-});
+    const path = `${folder}/tokens.toml`;
+    Deno.writeTextFileSync(
+      path,
+      Deno.readTextFileSync(path).replace(/(?=\[\[tokens\]\]\nname = "report")/, "# for Ada\n"),
+    );
+    assertEquals((await token("remove", "shop")).exitCode, 0);
+    assertMatch(Deno.readTextFileSync(path), /# for Ada\n\[\[tokens\]\]\nname = "report"/);
+    const left = JSON.parse((await token("list", "--json")).out) as { name: string }[];
+    assertEquals(left.map(({ name }) => name), ["operator", "report", "plain"]);
+    const { exitCode, err } = await token("remove", "shop");
+    assertEquals(exitCode, 1);
+    golden("unknown-name", err);
+  },
+);
 
 tokenTest(
-  "drafty token refuses what makes no sense, and files that others can read",
+  "drafty token rejects invalid arguments and a world-readable token file",
   async (folder, config) => {
-    const codeOf = async (...words: string[]) => (await run("token", ...words, "--config", config)).exitCode;
-    assertEquals(await codeOf("add", "a"), 2);
-    assertEquals(await codeOf("add", "a", "--role", "root"), 2);
-    assertEquals(await codeOf("add", "a", "--role", "admin", "--db", "db"), 2);
-    assertEquals(await codeOf("add", "a", "--role", "read", "--db", "db", "--prefix", "text"), 2);
-    assertEquals(await codeOf("add", "a", "--role", "read", "--prefix", "[oops"), 2);
+    const runForExitCode = async (...words: string[]) =>
+      (await run("token", ...words, "--config", config)).exitCode;
+    assertEquals(await runForExitCode("add", "a"), 2);
+    assertEquals(await runForExitCode("add", "a", "--role", "root"), 2);
+    assertEquals(await runForExitCode("add", "a", "--role", "admin", "--db", "db"), 2);
+    assertEquals(await runForExitCode("add", "a", "--role", "read", "--db", "db", "--prefix", "text"), 2);
+    assertEquals(await runForExitCode("add", "a", "--role", "read", "--prefix", "[oops"), 2);
     assertEquals([...Deno.readDirSync(folder)].map(({ name }) => name), ["cluster.toml"]);
-    await codeOf("add", "a", "--role", "read");
+    await runForExitCode("add", "a", "--role", "read");
     Deno.chmodSync(`${folder}/tokens.toml`, 0o644);
     const { exitCode, err } = await run("token", "list", "--config", config);
     assertEquals(exitCode, 3);
@@ -103,7 +107,7 @@ tokenTest(
   },
 );
 
-Deno.test("a token on a command line is refused, and not repeated", async () => {
+Deno.test("a token on the command line is rejected without being echoed", async () => {
   for (const words of [["--token", "drafty_secret"], ["--token=drafty_secret"]]) {
     const { exitCode, out, err } = await run("client", "get", "k", ...words);
     assertEquals([exitCode, out, err.includes("secret")], [2, "", false]);
@@ -111,7 +115,7 @@ Deno.test("a token on a command line is refused, and not repeated", async () => 
   }
 });
 
-tokenTest("a token in the place of its name or its file is not printed", async (_folder, config) => {
+tokenTest("a token passed as a name or path is not echoed", async (_folder, config) => {
   const token = (await run("token", "add", "shop", "--role", "write", "--config", config)).out.trim();
   for (const words of [["token", "remove", token], ["client", "get", "k", "--token-file", token]]) {
     const { exitCode, err } = await run(...words, "--config", config);
@@ -120,7 +124,7 @@ tokenTest("a token in the place of its name or its file is not printed", async (
   }
 });
 
-tokenTest("drafty token add finds the table [access] however it is written", async (folder, config) => {
+tokenTest("drafty token add recognizes every spelling of the [access] table", async (folder, config) => {
   const node = '[[nodes]]\nid = 1\nhost = "127.0.0.1"\npeer_port = 1\nclient_port = 2\n';
   for (const [number, table] of ["[access]", "[ access ]\n", '["access"]\n'].entries()) {
     Deno.writeTextFileSync(config, node + table);
@@ -129,32 +133,32 @@ tokenTest("drafty token add finds the table [access] however it is written", asy
   }
 });
 
-async function namesIn(config: string): Promise<string[]> {
+async function listNames(config: string): Promise<string[]> {
   const { out } = await run("token", "list", "--json", "--config", config);
   return (JSON.parse(out) as { name: string }[]).map(({ name }) => name).sort();
 }
 
-tokenTest("commands that run side by side lose no token, and bring none back", async (_folder, config) => {
+tokenTest("concurrent commands neither lose nor resurrect tokens", async (_folder, config) => {
   const token = (...words: string[]) => run("token", ...words, "--config", config);
   const add = (name: string) => token("add", name, "--role", "read");
   await Promise.all([add("a"), add("b")]);
-  assertEquals(await namesIn(config), ["a", "b"]);
+  assertEquals(await listNames(config), ["a", "b"]);
   await Promise.all([add("c"), token("remove", "a"), add("d")]);
-  assertEquals(await namesIn(config), ["b", "c", "d"]);
+  assertEquals(await listNames(config), ["b", "c", "d"]);
 });
 
-tokenTest("drafty token remove takes no other token with it", async (folder, config) => {
+tokenTest("drafty token remove never removes other tokens from an inline table", async (folder, config) => {
   await run("token", "add", "a", "--role", "read", "--config", config);
   const text = 'tokens = [{ name = "a", role = "read" }, { name = "b", role = "admin" }]\n';
   Deno.writeTextFileSync(`${folder}/tokens.toml`, text);
   for (const name of ["a", "b"]) {
     const { exitCode, err } = await run("token", "remove", name, "--config", config);
-    assertEquals([exitCode, await namesIn(config)], [3, ["a", "b"]]);
+    assertEquals([exitCode, await listNames(config)], [3, ["a", "b"]]);
     golden(`inline-table-${name}`, err.replaceAll(folder, "DIR"));
   }
 });
 
-tokenTest("drafty token changes the file that a link leads to", async (folder, config) => {
+tokenTest("drafty token updates the target of a symlink", async (folder, config) => {
   await run("token", "add", "a", "--role", "read", "--config", config);
   Deno.renameSync(`${folder}/tokens.toml`, `${folder}/shared.toml`);
   Deno.symlinkSync("shared.toml", `${folder}/tokens.toml`);
@@ -163,7 +167,7 @@ tokenTest("drafty token changes the file that a link leads to", async (folder, c
 });
 
 tokenTest(
-  "commands wait for each other if one comes through a link in another folder",
+  "commands are serialized even through a symlink in another directory",
   async (folder, config) => {
     const add = (name: string, path: string) => run("token", "add", name, "--role", "read", "--config", path);
     await add("a", config);
@@ -172,30 +176,33 @@ tokenTest(
     Deno.writeTextFileSync(other, DEFAULT_CLUSTER_TOML);
     Deno.symlinkSync("../tokens.toml", `${folder}/other/tokens.toml`);
     await Promise.all([add("b", other), add("c", config)]);
-    assertEquals(await namesIn(config), ["a", "b", "c"]);
+    assertEquals(await listNames(config), ["a", "b", "c"]);
   },
 );
 
-tokenTest("a command that has to wait for the folder says so, and then goes on", async (folder, config) => {
-  await run("token", "add", "a", "--role", "read", "--config", config);
-  using holder = Deno.openSync(folder);
-  holder.lockSync(false);
-  let told = "";
-  const io = { ...SILENT_IO, err: (text: string) => told += text };
-  const removing = main(["token", "remove", "a", "--config", config], io);
-  try {
-    await eventually("a word about the lock", 20_000, () => told !== "");
-    assertEquals(await namesIn(config), ["a"]);
-  } finally {
-    holder.unlockSync();
-    await removing;
-  }
-  golden("directory-locked", told.replaceAll(Deno.realPathSync(folder), "DIR"));
-  assertEquals([await removing, await namesIn(config)], [0, []]);
-});
+tokenTest(
+  "a command reports that it is waiting for the directory lock, then proceeds",
+  async (folder, config) => {
+    await run("token", "add", "a", "--role", "read", "--config", config);
+    using holder = Deno.openSync(folder);
+    holder.lockSync(false);
+    let stderr = "";
+    const io = { ...SILENT_IO, err: (text: string) => stderr += text };
+    const removing = main(["token", "remove", "a", "--config", config], io);
+    try {
+      await eventually("the waiting message", 20_000, () => stderr !== "");
+      assertEquals(await listNames(config), ["a"]);
+    } finally {
+      holder.unlockSync();
+      await removing;
+    }
+    golden("directory-locked", stderr.replaceAll(Deno.realPathSync(folder), "DIR"));
+    assertEquals([await removing, await listNames(config)], [0, []]);
+  },
+);
 
 tokenTest(
-  "drafty token rotate keeps the name and rights, and the old token until --retire",
+  "drafty token rotate keeps the name and permissions, and the old token until --retire",
   async (folder, config) => {
     const token = (...words: string[]) => run("token", ...words, "--config", config);
     const grants = () => parseTokenFile(Deno.readTextFileSync(`${folder}/tokens.toml`), "tokens.toml");

@@ -1,4 +1,4 @@
-/** A node with its console on its own terminal, which `script` (util-linux) provides. */
+/** Tests a node with an attached console. `script` (util-linux) provides the pty. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { TlsFiles } from "../../../../bench/tls_files.ts";
 import { FEATURE_LEVELS } from "../../../../packraft/mod.ts";
@@ -10,14 +10,14 @@ import { programCommand, shellLine } from "../../../chaos/program.ts";
 import { permitted } from "../../capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
-/** The log of a new node. A feature level takes an entry. */
+/** The log length of a new node. Raising the feature level adds an entry. */
 const FIRST_ENTRIES = FEATURE_LEVELS.length === 0 ? /\b2 entries\D+2\b/ : /\b3 entries\D+3\b/;
 const PID = /\b(?:process|pid) (\d+)/i;
-const PATIENCE_MS = 20_000;
-const hasScript = isAllowed && await isThere("script");
-const sentence = named(hasScript || !isAllowed ? "" : " (ignored: needs script, of util-linux)");
+const TIMEOUT_MS = 20_000;
+const hasScript = isAllowed && await isInstalled("script");
+const ignoreReason = named(hasScript || !isAllowed ? "" : " (ignored: needs script from util-linux)");
 
-async function isThere(program: string): Promise<boolean> {
+async function isInstalled(program: string): Promise<boolean> {
   try {
     return (await new Deno.Command(program, { args: ["--version"], stdout: "null" }).output()).success;
   } catch {
@@ -25,7 +25,7 @@ async function isThere(program: string): Promise<boolean> {
   }
 }
 
-/** A terminal on which a node of a cluster of one was started with its console. */
+/** A pty that runs a single-node cluster with `--console`. */
 class NodeTerminal implements AsyncDisposable {
   readonly #folder = Deno.makeTempDirSync({ prefix: "drafty-attached-" });
   readonly #terminal: Deno.ChildProcess;
@@ -34,7 +34,7 @@ class NodeTerminal implements AsyncDisposable {
   readonly client: RpcClient;
   shown = "";
 
-  /** What the terminal's shell does, with the node's command in the place of NODE. */
+  /** @param shell Shell command to run, with NODE as a placeholder for the node's command line. */
   constructor(shell?: string, moreConfig = "") {
     const ports = freePorts("127.0.0.1", 2);
     const config = `${this.#folder}/cluster.toml`;
@@ -57,9 +57,9 @@ class NodeTerminal implements AsyncDisposable {
     return this.#keys.write(new TextEncoder().encode(text));
   }
 
-  /** Waits until this is shown, and forgets all that was before it. */
+  /** Waits for `pattern` and consumes the output through the match. */
   async until(pattern: RegExp): Promise<RegExpExecArray> {
-    for (const deadlineMs = performance.now() + PATIENCE_MS; performance.now() < deadlineMs;) {
+    for (const deadlineMs = performance.now() + TIMEOUT_MS; performance.now() < deadlineMs;) {
       const match = pattern.exec(this.shown);
       if (match !== null) {
         this.shown = this.shown.slice(match.index + match[0].length);
@@ -67,11 +67,11 @@ class NodeTerminal implements AsyncDisposable {
       }
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
-    throw new Error(`never shown: ${pattern}\n${this.shown}`);
+    throw new Error(`timed out waiting for ${pattern}\n${this.shown}`);
   }
 
   /** Resolves to the exit code of the node. */
-  async ended(): Promise<number> {
+  async exited(): Promise<number> {
     return (await this.#terminal.status).code;
   }
 
@@ -85,7 +85,7 @@ class NodeTerminal implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.client.close();
-    // If the test has failed, the node still runs. To wait for it would hide the failure for ever.
+    // After a test failure the node is still running, and waiting for it would hang.
     const limit = setTimeout(async () => killAll(await processTree(this.#terminal.pid), "SIGKILL"), 10_000);
     await this.#terminal.status;
     clearTimeout(limit);
@@ -96,7 +96,7 @@ class NodeTerminal implements AsyncDisposable {
 }
 
 Deno.test({
-  name: `quit at the console on its own terminal ends a node in good order${sentence}`,
+  name: `quit in an attached console shuts the node down gracefully${ignoreReason}`,
   ignore: !hasScript,
   async fn() {
     await using terminal = new NodeTerminal();
@@ -104,13 +104,13 @@ Deno.test({
     await terminal.type("log_length\r");
     await terminal.until(FIRST_ENTRIES);
     await terminal.type("quit\r");
-    assertEquals(await terminal.ended(), 0);
+    assertEquals(await terminal.exited(), 0);
     await terminal.until(/node 1 .*stopped/);
   },
 });
 
 Deno.test({
-  name: `Ctrl-Z at the console on its own terminal stops neither${sentence}`,
+  name: `Ctrl-Z suspends neither the attached console nor the node${ignoreReason}`,
   ignore: !hasScript,
   async fn() {
     await using terminal = new NodeTerminal();
@@ -120,12 +120,12 @@ Deno.test({
     await terminal.type("log_length\r");
     await terminal.until(FIRST_ENTRIES);
     await terminal.type("quit\r");
-    assertEquals(await terminal.ended(), 0);
+    assertEquals(await terminal.exited(), 0);
   },
 });
 
 Deno.test({
-  name: `a node in the background leaves the terminal to others, and has its console elsewhere${sentence}`,
+  name: `a background node leaves the terminal alone and suggests drafty console${ignoreReason}`,
   ignore: !hasScript,
   async fn() {
     await using terminal = new NodeTerminal("set -m; NODE & wait; echo over");
@@ -134,12 +134,12 @@ Deno.test({
     await terminal.client.put("k", "v");
     Deno.kill(Number(pid), "SIGTERM");
     await terminal.until(/over/);
-    assertEquals(await terminal.ended(), 0);
+    assertEquals(await terminal.exited(), 0);
   },
 });
 
 Deno.test({
-  name: `a node serves on when its terminal hangs up${sentence}`,
+  name: `a node keeps serving after a terminal hangup${ignoreReason}`,
   ignore: !hasScript,
   async fn() {
     await using terminal = new NodeTerminal();
@@ -148,7 +148,7 @@ Deno.test({
     terminal.hangUp();
     try {
       await terminal.client.put("k", "v");
-      await new Promise((resolve) => setTimeout(resolve, 500)); // its console ends
+      await new Promise((resolve) => setTimeout(resolve, 500)); // let the console exit
       assertMatch(new TextDecoder().decode(await terminal.client.get("k")), /^v$/);
     } finally {
       Deno.kill(Number(pid), "SIGTERM");
@@ -159,13 +159,13 @@ Deno.test({
 
 for (const signals of [["SIGTERM"], ["SIGTERM", "SIGINT"]] as const) {
   Deno.test({
-    name: `after ${signals.join(" and ")} the terminal has its echo again${sentence}`,
+    name: `terminal echo is restored after ${signals.join(" and ")}${ignoreReason}`,
     ignore: !hasScript,
     async fn() {
-      await using terminal = new NodeTerminal("NODE; sleep 0.6; stty -a"); // by itself, the console needs over 1 s
+      await using terminal = new NodeTerminal("NODE; sleep 0.6; stty -a"); // the console alone takes over 1 s
       const [, pid] = await terminal.until(PID);
       await terminal.until(/cmd: /);
-      // A second signal ends the node at once.
+      // A second signal forces an immediate exit.
       for (const signal of signals) Deno.kill(Number(pid), signal);
       assertEquals((await terminal.until(/(-?)echo /))[1], "");
     },
@@ -174,7 +174,7 @@ for (const signals of [["SIGTERM"], ["SIGTERM", "SIGINT"]] as const) {
 
 function isRunning(pid: number): boolean {
   try {
-    // A process that has ended and was not waited for is none any more.
+    // A zombie does not count as running.
     return !/^State:\s+Z/m.test(Deno.readTextFileSync(`/proc/${pid}/status`));
   } catch {
     return false;
@@ -182,17 +182,17 @@ function isRunning(pid: number): boolean {
 }
 
 Deno.test({
-  name: `a node that demands TLS has its console too${sentence}`,
+  name: `the attached console works when TLS is required${ignoreReason}`,
   ignore: !hasScript,
   async fn() {
     const folder = Deno.makeTempDirSync({ prefix: "drafty-attached-" });
     using _removal = { [Symbol.dispose]: () => Deno.removeSync(folder, { recursive: true }) };
     const tls = new TlsFiles(folder);
-    await tls.addAuthority();
-    await tls.certify(1);
+    await tls.addCa();
+    await tls.issueNodeCertificates(1);
     await using terminal = new NodeTerminal(undefined, tls.table);
     await terminal.until(/\[node 1:leader:1\] cmd: /);
     await terminal.type("quit\r");
-    assertEquals(await terminal.ended(), 0);
+    assertEquals(await terminal.exited(), 0);
   },
 });

@@ -1,17 +1,17 @@
-/** What a node logs for programs, and how much of it. */
+/** Tests JSON log lines and log levels. */
 import { assertEquals, assertThrows } from "@std/assert";
 import { UsageError } from "../../../../src/cli/errors.ts";
-import { nodeLogOf, Verbosity } from "../../../../src/cli/commands/serve/node_command.ts";
-import { detailsOfEvent } from "../../../../src/observability/console/mod.ts";
-import { TroubleLog } from "../../../../src/node/mod.ts";
-import { lineLog } from "../../../../src/platform/deno/mod.ts";
+import { createNodeLog, Verbosity } from "../../../../src/cli/commands/serve/node_command.ts";
+import { eventLogDetails } from "../../../../src/observability/console/mod.ts";
+import { ThrottledLog } from "../../../../src/node/mod.ts";
+import { createLineLog } from "../../../../src/platform/deno/mod.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/node_log.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-/** A reader that takes everything at once. */
-class Reader {
+/** A log destination without backpressure. */
+class LogSink {
   text = "";
 
   write(bytes: Uint8Array): Promise<number> {
@@ -28,12 +28,12 @@ class Reader {
   }
 }
 
-Deno.test("a line of JSON has what a program looks for beside the sentence", async () => {
-  const reader = new Reader();
-  const log = lineLog(reader, "json");
+Deno.test("a JSON log line has structured fields as well as the message", async () => {
+  const sink = new LogSink();
+  const log = createLineLog(sink, "json");
   log(
-    "node 2 turn-7 goes from follower to preCandidate in term 3: election timeout",
-    detailsOfEvent({
+    "node 2 iteration-7 changed from follower to preCandidate in term 3: election timeout",
+    eventLogDetails({
       kind: "role",
       from: "follower",
       to: "preCandidate",
@@ -41,73 +41,79 @@ Deno.test("a line of JSON has what a program looks for beside the sentence", asy
       reason: "election timeout",
     }),
   );
-  log("node 2 turn-8 ignores it", detailsOfEvent({ kind: "snapshotInstalled", from: 1, index: 9 }));
-  new TroubleLog(log, () => 0).say("client idle", "node 2 client-connection-5: closed, silent for 60 s");
+  log(
+    "node 2 iteration-8 installed a snapshot",
+    eventLogDetails({ kind: "snapshotInstalled", from: 1, index: 9 }),
+  );
+  new ThrottledLog(log, () => 0).warn("client idle", "node 2 client-connection-5: closed, idle for 60 s");
   log('what "others"\nsent');
-  await log.written(1_000);
-  assertEquals(reader.lines, [
+  await log.flush(1_000);
+  assertEquals(sink.lines, [
     {
       level: "info",
       node: 2,
-      turn: "turn-7",
+      iteration: "iteration-7",
       event: "role",
       from: "follower",
       to: "pre_candidate",
       term: 3,
       reason: "election timeout",
-      text: "goes from follower to preCandidate in term 3: election timeout",
+      text: "changed from follower to preCandidate in term 3: election timeout",
     },
     {
       level: "info",
       node: 2,
-      turn: "turn-8",
+      iteration: "iteration-8",
       event: "snapshot_installed",
       peer: 1,
       index: 9,
-      text: "ignores it",
+      text: "installed a snapshot",
     },
     {
       level: "warn",
       node: 2,
       luid: "client-connection-5",
-      trouble: "client idle",
-      text: "client-connection-5: closed, silent for 60 s",
+      warning: "client idle",
+      text: "client-connection-5: closed, idle for 60 s",
     },
     { level: "info", text: 'what "others"\nsent' },
   ]);
 });
 
-Deno.test("a log leaves out what matters less than its level, which a signal changes and changes back", async () => {
-  const reader = new Reader();
-  const log = lineLog(reader, "json");
+Deno.test("the log filters by level, and SIGUSR2 toggles debug logging", async () => {
+  const sink = new LogSink();
+  const log = createLineLog(sink, "json");
   log.level = "warn";
   const isVerbose: boolean[] = [];
-  const say = () => {
+  const logAllLevels = () => {
     for (const level of ["error", "warn", "info", "debug"] as const) log(level, { level });
   };
   {
-    using _ = new Verbosity(log, (isWanted) => isVerbose.push(isWanted));
-    say();
+    using _ = new Verbosity(log, (enabled) => isVerbose.push(enabled));
+    logAllLevels();
     for (const count of [2, 3]) {
       Deno.kill(Deno.pid, "SIGUSR2");
       while (isVerbose.length < count) await new Promise((resolve) => setTimeout(resolve, 1));
-      say();
+      logAllLevels();
     }
   }
-  await log.written(1_000);
-  const texts = reader.lines.map(({ text }) => `${text}`);
+  await log.flush(1_000);
+  const texts = sink.lines.map(({ text }) => `${text}`);
   const [raised = "", restored = ""] = [texts[2], texts[7]];
   assertEquals(texts, ["error", "warn", raised, "error", "warn", "info", "debug", restored, "error", "warn"]);
   golden("level-changes", [raised, restored]);
   assertEquals(isVerbose, [false, true, false]);
 });
 
-Deno.test("a form or a level that does not exist is refused", () => {
-  const given = (option: string, value: string) => ({
+Deno.test("an unknown log format or level is rejected", () => {
+  const createArgs = (option: string, value: string) => ({
     positionals: [],
     flags: new Set<string>(),
     values: new Map([[option, value]]),
   });
-  golden("unknown-format", assertThrows(() => nodeLogOf(given("log", "xml")), UsageError).message);
-  golden("unknown-level", assertThrows(() => nodeLogOf(given("log-level", "loud")), UsageError).message);
+  golden("unknown-format", assertThrows(() => createNodeLog(createArgs("log", "xml")), UsageError).message);
+  golden(
+    "unknown-level",
+    assertThrows(() => createNodeLog(createArgs("log-level", "loud")), UsageError).message,
+  );
 });

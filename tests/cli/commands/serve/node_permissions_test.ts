@@ -1,6 +1,6 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { ConfigError, parseClusterConfig } from "../../../../src/config/mod.ts";
-import { permissionsOf } from "../../../../src/cli/commands/serve/node_permissions.ts";
+import { permissionFlags } from "../../../../src/cli/commands/serve/node_permissions.ts";
 import { run } from "../../capture.ts";
 import { directoryTest } from "../../node_directory.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
@@ -24,10 +24,10 @@ client_port = 9002
 
 function flagsFor(toml: string, node: number | undefined): string[] {
   const config = parseClusterConfig(toml, "cluster.toml");
-  return permissionsOf({ config, configPath: "cluster.toml", storageDirectory: "/data", node });
+  return permissionFlags({ config, configPath: "cluster.toml", storageDirectory: "/data", node });
 }
 
-Deno.test("a node may reach the addresses of the cluster, and its own files and secrets", () => {
+Deno.test("a node is granted only the cluster's addresses and its own files", () => {
   const secrets =
     `[access]\ntokens = "tokens.toml"\n[tls]\nca = "ca.pem"\ncert = "{node}.pem"\nkey = "{node}.key"\n`;
   const [net, read, write] = flagsFor(secrets + NODES, 1);
@@ -39,14 +39,14 @@ Deno.test("a node may reach the addresses of the cluster, and its own files and 
   assertEquals(write, "--allow-write=/data/1");
 });
 
-Deno.test("where nodes have names any address is allowed, and a node that is not there is an error", () => {
+Deno.test("host names require unrestricted network access, and an unknown node is an error", () => {
   assertEquals(flagsFor(NODES.replace("fd00::2", "node2.example"), 2)[0], "--allow-net");
   assertEquals(flagsFor(NODES, undefined)[2], "--allow-write=/data/1,/data/2");
   assertEquals(assertThrows(() => flagsFor(NODES, 3), ConfigError).code, "unknownNode");
 });
 
 directoryTest(
-  "the flags name the target of a link, and no path that Deno would take for two",
+  "the flags include symlink targets, and a path with a comma is rejected",
   async (path) => {
     const parent = Deno.realPathSync(`${path}/..`);
     const writable = async (data: string) => {

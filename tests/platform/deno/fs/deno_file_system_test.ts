@@ -7,11 +7,11 @@ import { eventually } from "../../../chaos/waiting.ts";
 import {
   after,
   appendAndSync,
-  bodyOf,
+  buildSnapshotBody,
   describe,
   describeOpened,
+  EMPTY_STATE,
   entry,
-  NOTHING,
   open as openIn,
   type Opened,
   persist,
@@ -32,15 +32,19 @@ async function missingPermission(...wanted: Deno.PermissionDescriptor[]): Promis
   }
 }
 
-const lacking = await missingPermission({ name: "read" }, { name: "write" });
-const lackingPosix = Deno.build.os === "windows" ? "POSIX modes" : lacking;
-const lackingFull = Deno.build.os === "linux" ? lacking : "/dev/full";
-const lackingRun = lacking ?? await missingPermission({ name: "run" });
-function test(name: string, run: (directory: string) => void | Promise<void>, lacks = lacking): void {
-  if (lacks !== undefined) console.log(`ignored for lack of ${lacks}: ${name}`);
+const missingForFiles = await missingPermission({ name: "read" }, { name: "write" });
+const missingForPosix = Deno.build.os === "windows" ? "POSIX modes" : missingForFiles;
+const missingForDevFull = Deno.build.os === "linux" ? missingForFiles : "/dev/full";
+const missingForRun = missingForFiles ?? await missingPermission({ name: "run" });
+function test(
+  name: string,
+  run: (directory: string) => void | Promise<void>,
+  missing = missingForFiles,
+): void {
+  if (missing !== undefined) console.log(`ignored for lack of ${missing}: ${name}`);
   Deno.test({
     name,
-    ignore: lacks !== undefined,
+    ignore: missing !== undefined,
     async fn() {
       const directory = Deno.makeTempDirSync({ prefix: "drafty-storage-" });
       try {
@@ -56,25 +60,25 @@ function open(path: string, system = fileSystem): Opened {
   return openIn(system, {}, path);
 }
 
-function codeOf(run: () => unknown): string {
+function errorCode(run: () => unknown): string {
   return assertThrows(run, FileSystemError).code;
 }
 
-test("a log on real files is recovered with its torn tail cut", (temp) => {
+test("recovery truncates a torn tail on real files", (temp) => {
   const path = `${temp}/new/deep/1`;
   const { storage: first } = open(path);
   first.append(persist({ currentTerm: 1, votedFor: 2 }, entry(1, 1, 300)));
   first.sync();
   first.append(persist(undefined, entry(2, 1, 500_000)));
   first.sync();
-  const whole = first.logBytes;
+  const fullBytes = first.logBytes;
   first.close();
 
   const logPath = `${path}/${segmentName(1)}`;
-  Deno.truncateSync(logPath, whole - 10);
+  Deno.truncateSync(logPath, fullBytes - 10);
   const { storage: second } = open(path);
   assertEquals(second.recovered.entries.map(({ index }) => index), [1]);
-  assert(second.report.cutBytes > 500_000);
+  assert(second.report.truncatedBytes > 500_000);
   assertEquals(Deno.statSync(logPath).size, second.report.logBytes);
   second.append(persist({ currentTerm: 2, votedFor: 0 }, entry(2, 2, 500_000)));
   second.close();
@@ -85,28 +89,28 @@ test("a log on real files is recovered with its torn tail cut", (temp) => {
   third.close();
 });
 
-test("a node that was stopped misses its last segment on real files too", (temp) => {
+test("a missing last segment is detected after a clean shutdown on real files", (temp) => {
   checkLostSegment(fileSystem, `${temp}/1`, (storage) => storage.close());
 });
 
-test("segments and snapshots on real files are what a restart needs, and no more", (temp) => {
+test("compaction keeps only the segments and snapshots needed for a restart", (temp) => {
   const path = `${temp}/1`;
   const first = open(path);
-  let remembered = NOTHING;
+  let model = EMPTY_STATE;
   for (let index = 1; index <= 60; index++) {
     const batch = persist({ currentTerm: index, votedFor: 1 }, entry(index, index, 500));
-    remembered = after(remembered, batch);
+    model = after(model, batch);
     appendAndSync(first.storage, batch);
-    if (index % 25 === 0) takeSnapshot(first.storage, remembered, index - 3);
+    if (index % 25 === 0) takeSnapshot(first.storage, model, index - 3);
   }
   first.storage.close();
   const names = fileSystem.list(path);
   assertEquals(names.filter((name) => name.startsWith("snapshot-")), ["snapshot-0000000000000047.pack"]);
   assert(names.length < 8 && !names.includes(segmentName(1)));
   const second = open(path);
-  assertEquals(describeOpened(second), describe(remembered));
-  const others = after(remembered, persist(undefined, entry(60, 99, 5), entry(61, 99, 5))).log;
-  const { info, body } = bodyOf(others, 61);
+  assertEquals(describeOpened(second), describe(model));
+  const others = after(model, persist(undefined, entry(60, 99, 5), entry(61, 99, 5))).log;
+  const { info, body } = buildSnapshotBody(others, 61);
   const old = second.storage.openSnapshot();
   const receiver = second.storage.beginReceiving(info);
   receiver.write(body.subarray(0, 999));
@@ -117,11 +121,11 @@ test("segments and snapshots on real files are what a restart needs, and no more
   second.storage.close();
   assertEquals(fileSystem.list(path).length, 3);
   const third = open(path);
-  assertEquals(describeOpened(third), describe({ ...remembered, log: others }));
+  assertEquals(describeOpened(third), describe({ ...model, log: others }));
   third.storage.close();
 });
 
-test("a flip in a real file is found and changes nothing", (temp) => {
+test("a bit flip is detected and the file is left unmodified", (temp) => {
   const path = `${temp}/1`;
   const { storage } = open(path);
   storage.append(persist({ currentTerm: 1, votedFor: 2 }, entry(1, 1, 300)));
@@ -132,12 +136,12 @@ test("a flip in a real file is found and changes nothing", (temp) => {
   Deno.writeFileSync(logPath, bytes);
   const { storage: damaged } = open(path);
   assertEquals([damaged.report.damage?.path, damaged.report.damage?.index], [logPath, 1]);
-  assertEquals(damaged.recovered.recall, "lost");
+  assertEquals(damaged.recovered.diskState, "damaged");
   damaged.close();
   assertEquals(Deno.readFileSync(logPath), bytes);
 });
 
-test("a copy of a directory is noticed, and one that was renamed is none", (temp) => {
+test("a copied directory is detected as restored, but a renamed one is intact", (temp) => {
   const path = `${temp}/1`;
   const { storage } = open(path);
   appendAndSync(storage, persist({ currentTerm: 1, votedFor: 2 }, entry(1, 1, 300)));
@@ -145,20 +149,20 @@ test("a copy of a directory is noticed, and one that was renamed is none", (temp
   Deno.mkdirSync(`${temp}/copy`, { mode: 0o700 });
   for (const name of fileSystem.list(path)) Deno.copyFileSync(`${path}/${name}`, `${temp}/copy/${name}`);
   const copy = open(`${temp}/copy`).storage;
-  assertEquals(copy.recovered.recall, "copied");
+  assertEquals(copy.recovered.diskState, "restored");
   copy.close();
   Deno.renameSync(path, `${temp}/moved`);
   const moved = open(`${temp}/moved`).storage;
-  assertEquals(moved.recovered.recall, "whole");
+  assertEquals(moved.recovered.diskState, "intact");
   moved.close();
-  // Restored in place of the removed one: the file system may well give the same inodes out again.
+  // Restore to the original path, where the file system may reuse inode numbers.
   Deno.removeSync(`${temp}/moved`, { recursive: true });
   Deno.renameSync(`${temp}/copy`, `${temp}/moved`);
-  assertEquals(open(`${temp}/moved`).storage.recovered.recall, "copied");
-}, lackingPosix);
+  assertEquals(open(`${temp}/moved`).storage.recovered.diskState, "restored");
+}, missingForPosix);
 
 test(
-  "openRead() reads any part of a file, and identityOf() tells a file from the one that takes its place",
+  "openRead() supports random access, and identityOf() detects a replaced file",
   (temp) => {
     const path = `${temp}/file`;
     Deno.writeFileSync(path, Uint8Array.from({ length: 1000 }, (_, i) => i & 0xff));
@@ -172,36 +176,36 @@ test(
     Deno.renameSync(path, `${path}2`);
     assertEquals(fileSystem.identityOf(`${path}2`), identity);
     Deno.removeSync(`${path}2`);
-    assertEquals(file.read(0, into), 10, "it stays readable");
+    assertEquals(file.read(0, into), 10, "an unlinked file stays readable");
     file.close();
     const until = performance.now() + 20;
     while (performance.now() < until);
     Deno.writeFileSync(path, into);
     assertNotEquals(fileSystem.identityOf(path), identity);
-    assertEquals(codeOf(() => fileSystem.openRead(`${temp}/nothing`)), "notFound");
-    assertEquals(codeOf(() => fileSystem.identityOf(`${temp}/nothing`)), "notFound");
+    assertEquals(errorCode(() => fileSystem.openRead(`${temp}/nothing`)), "notFound");
+    assertEquals(errorCode(() => fileSystem.identityOf(`${temp}/nothing`)), "notFound");
   },
-  lackingPosix,
+  missingForPosix,
 );
 
-test("a segment that is a symbolic link is refused, not followed", (temp) => {
+test("a symlinked segment is rejected", (temp) => {
   const path = `${temp}/1`;
   open(path).storage.close();
   Deno.renameSync(`${path}/${segmentName(1)}`, `${temp}/elsewhere`);
   Deno.symlinkSync(`${temp}/elsewhere`, `${path}/${segmentName(1)}`);
   golden("symlinked-segment", redact(assertThrows(() => open(path), StorageError).message, { temp }));
-}, lackingPosix);
+}, missingForPosix);
 
-test("files are made with mode 0600 and directories with 0700", (temp) => {
+test("files are created with mode 0600 and directories with 0700", (temp) => {
   const path = `${temp}/outer/inner`;
   open(path).storage.close();
   assertEquals(fileSystem.modeOf(`${temp}/outer`), 0o700);
   assertEquals(fileSystem.modeOf(path), 0o700);
   for (const name of fileSystem.list(path)) assertEquals(fileSystem.modeOf(`${path}/${name}`), 0o600, name);
-}, lackingPosix);
+}, missingForPosix);
 
 test(
-  "files that others could read are closed to them, and do not look as if they had been put back",
+  "world-readable files are made private without being flagged as restored",
   (temp) => {
     const path = `${temp}/1`;
     open(path).storage.close();
@@ -213,10 +217,10 @@ test(
     assertEquals([storage.report.copied, storage.report.damage], [undefined, undefined]);
     storage.close();
   },
-  lackingPosix,
+  missingForPosix,
 );
 
-test("a directory with mode 0755 and a symbolic link to a directory are refused", (temp) => {
+test("a directory with mode 0755 and a symlinked directory are rejected", (temp) => {
   Deno.mkdirSync(`${temp}/open`, { mode: 0o755 });
   Deno.chmodSync(`${temp}/open`, 0o755);
   const error = assertThrows(
@@ -224,25 +228,25 @@ test("a directory with mode 0755 and a symbolic link to a directory are refused"
     DataDirectoryError,
   );
   assertMatch(error.message, /0755.*chmod 700/);
-  assertEquals(fileSystem.list(`${temp}/open`), [], "nothing was made in it");
+  assertEquals(fileSystem.list(`${temp}/open`), [], "no files were created");
   Deno.mkdirSync(`${temp}/real`, { mode: 0o700 });
   Deno.symlinkSync(`${temp}/real`, `${temp}/link`);
   golden(
     "symlinked-directory",
     redact(assertThrows(() => open(`${temp}/link`), DataDirectoryError).message, { temp }),
   );
-}, lackingPosix);
+}, missingForPosix);
 
-test("every failure of the system is a FileSystemError with a code", (temp) => {
+test("OS errors are mapped to FileSystemError codes", (temp) => {
   Deno.writeTextFileSync(`${temp}/file`, "x");
-  assertEquals(codeOf(() => fileSystem.read(`${temp}/nothing`)), "notFound");
-  assertEquals(codeOf(() => fileSystem.list(`${temp}/nothing`)), "notFound");
-  assertEquals(codeOf(() => fileSystem.rename(`${temp}/nothing`, `${temp}/else`)), "notFound");
-  assertEquals(codeOf(() => fileSystem.remove(`${temp}/nothing`)), "notFound");
-  assertEquals(codeOf(() => fileSystem.syncDirectory(`${temp}/nothing`)), "notFound");
-  assertEquals(codeOf(() => fileSystem.openAppend(`${temp}/nothing`, { create: false })), "notFound");
-  assertEquals(codeOf(() => fileSystem.openAppend(`${temp}/file`, { create: true })), "exists");
-  assertEquals(codeOf(() => fileSystem.makeDirectory(`${temp}/file/under`)), "denied");
+  assertEquals(errorCode(() => fileSystem.read(`${temp}/nothing`)), "notFound");
+  assertEquals(errorCode(() => fileSystem.list(`${temp}/nothing`)), "notFound");
+  assertEquals(errorCode(() => fileSystem.rename(`${temp}/nothing`, `${temp}/else`)), "notFound");
+  assertEquals(errorCode(() => fileSystem.remove(`${temp}/nothing`)), "notFound");
+  assertEquals(errorCode(() => fileSystem.syncDirectory(`${temp}/nothing`)), "notFound");
+  assertEquals(errorCode(() => fileSystem.openAppend(`${temp}/nothing`, { create: false })), "notFound");
+  assertEquals(errorCode(() => fileSystem.openAppend(`${temp}/file`, { create: true })), "exists");
+  assertEquals(errorCode(() => fileSystem.makeDirectory(`${temp}/file/under`)), "denied");
   assertEquals(fileSystem.kindOf(`${temp}/nothing`), "nothing");
   assertEquals(fileSystem.kindOf(`${temp}/file`), "file");
   assertEquals(fileSystem.kindOf(temp), "directory");
@@ -250,19 +254,19 @@ test("every failure of the system is a FileSystemError with a code", (temp) => {
   golden("not-found", redact(error.message, { temp }));
 });
 
-test("a process that may open no more files lacks a descriptor, and not space", () => {
+test("EMFILE is reported as noDescriptor, not noSpace", () => {
   const open = Deno.openSync;
   try {
     Deno.openSync = () => {
       throw Object.assign(new Error("Too many open files (os error 24)"), { code: "EMFILE" });
     };
-    assertEquals(codeOf(() => fileSystem.openAppend("log", { create: true })), "noDescriptor");
+    assertEquals(errorCode(() => fileSystem.openAppend("log", { create: true })), "noDescriptor");
   } finally {
     Deno.openSync = open;
   }
 });
 
-test("wherever descriptors run out while a segment or a snapshot is begun, the log goes on afterwards", (temp) => {
+test("the log recovers from EMFILE at any step of creating a segment or snapshot", (temp) => {
   const { openSync } = Deno;
   for (let granted = 0, left = -1; left < 0; granted++) {
     const { storage } = openIn(fileSystem, { segmentBytes: 1_000 }, `${temp}/${granted}`);
@@ -274,7 +278,7 @@ test("wherever descriptors run out while a segment or a snapshot is begun, the l
     };
     try {
       appendAndSync(storage, persist(undefined, entry(2, 1, 2_000)));
-      takeSnapshot(storage, { ...NOTHING, log: [entry(1, 1, 2_000)] }, 1);
+      takeSnapshot(storage, { ...EMPTY_STATE, log: [entry(1, 1, 2_000)] }, 1);
     } catch (error) {
       if (!(error instanceof StorageBlockedError)) throw error;
       assertMatch(error.message, /Too many open files.*limit/);
@@ -283,14 +287,14 @@ test("wherever descriptors run out while a segment or a snapshot is begun, the l
     }
     appendAndSync(storage, persist({ currentTerm: 2, votedFor: 1 }, entry(2, 2, 10)));
     storage.close();
-    const { storage: again } = open(`${temp}/${granted}`);
-    assertEquals(again.recovered.hardState, { currentTerm: 2, votedFor: 1 });
-    again.close();
+    const { storage: reopened } = open(`${temp}/${granted}`);
+    assertEquals(reopened.recovered.hardState, { currentTerm: 2, votedFor: 1 });
+    reopened.close();
   }
 });
 
-test("disk-full: a full device is told as such, and nothing is lost by it", (temp) => {
-  // The log's file is opened as it is, but what is appended goes to a device that is full for a while.
+test("disk-full: a full device is reported as noSpace and loses no data", (temp) => {
+  // Redirect appends to /dev/full while this is set.
   let isFull = false;
   class FullDisk extends DenoFileSystem {
     override openAppend(path: string, options: { create: boolean }): AppendFile {
@@ -323,12 +327,12 @@ test("disk-full: a full device is told as such, and nothing is lost by it", (tem
   isFull = false;
   storage.append(persist({ currentTerm: 1, votedFor: 1 }));
   storage.close();
-  const { storage: again } = open(`${temp}/1`);
-  assertEquals(again.recovered.hardState, { currentTerm: 1, votedFor: 1 });
-  again.close();
-}, lackingFull);
+  const { storage: reopened } = open(`${temp}/1`);
+  assertEquals(reopened.recovered.hardState, { currentTerm: 1, votedFor: 1 });
+  reopened.close();
+}, missingForDevFull);
 
-test("a note in the lock file frees no block, which a full disk would not give back", (temp) => {
+test("updating the lock file never frees its block, which a full disk could not reallocate", (temp) => {
   const lock = fileSystem.lock(temp);
   const { prototype } = Deno.FsFile;
   const { writeSync } = prototype;
@@ -337,17 +341,17 @@ test("a note in the lock file frees no block, which a full disk would not give b
     throw Object.assign(new Error("No space left on device"), { code: "ENOSPC" });
   };
   try {
-    lock.note({}, true);
+    lock.recordTails({}, true);
   } finally {
     prototype.writeSync = writeSync;
     lock.close();
   }
   const next = fileSystem.lock(temp);
   next.close();
-  assertEquals(next.notedMs, lock.notedMs);
+  assertEquals(next.recordedMs, lock.recordedMs);
 });
 
-test("a link in the place of the lock file is refused, and what it leads to stays", (temp) => {
+test("a symlinked lock file is rejected and its target is untouched", (temp) => {
   Deno.mkdirSync(`${temp}/1`, { mode: 0o700 });
   Deno.writeTextFileSync(`${temp}/letter`, "dear");
   Deno.symlinkSync(`${temp}/letter`, `${temp}/1/lock`);
@@ -358,7 +362,7 @@ test("a link in the place of the lock file is refused, and what it leads to stay
   assertEquals(Deno.readTextFileSync(`${temp}/letter`), "dear");
 });
 
-test("a link above the directory is followed, unless it leads nowhere", (temp) => {
+test("a symlinked parent directory is followed unless it dangles", (temp) => {
   Deno.symlinkSync(`${temp}/volume`, `${temp}/data`);
   golden(
     "dangling-symlink",
@@ -368,7 +372,7 @@ test("a link above the directory is followed, unless it leads nowhere", (temp) =
   open(`${temp}/data/1`).storage.close();
 });
 
-test("a loop of links and a name that is too long are faults of the path, and not of the disk", (temp) => {
+test("symlink loops and overlong names are path errors, not disk failures", (temp) => {
   Deno.symlinkSync("loop", `${temp}/loop`);
   for (const [name, path] of Object.entries({ loop: `${temp}/loop/1`, long: `${temp}/${"n".repeat(300)}` })) {
     golden(
@@ -378,7 +382,7 @@ test("a loop of links and a name that is too long are faults of the path, and no
   }
 });
 
-test("a file whose size cannot be found out does not stay open", (temp) => {
+test("a file is closed if stat fails", (temp) => {
   Deno.writeTextFileSync(`${temp}/a`, "");
   const { prototype } = Deno.FsFile;
   const { statSync } = prototype;
@@ -388,8 +392,8 @@ test("a file whose size cannot be found out does not stay open", (temp) => {
     throw new Error("Input/output error");
   };
   try {
-    assertEquals(codeOf(() => fileSystem.openRead(`${temp}/a`)), "io");
-    assertEquals(codeOf(() => fileSystem.openAppend(`${temp}/a`, { create: false })), "io");
+    assertEquals(errorCode(() => fileSystem.openRead(`${temp}/a`)), "io");
+    assertEquals(errorCode(() => fileSystem.openAppend(`${temp}/a`, { create: false })), "io");
   } finally {
     prototype.statSync = statSync;
   }
@@ -397,15 +401,15 @@ test("a file whose size cannot be found out does not stay open", (temp) => {
   for (const file of opened) assertThrows(() => file.statSync(), Deno.errors.BadResource);
 });
 
-test("two handles of one process cannot hold the lock at once", (temp) => {
+test("the lock is exclusive within one process", (temp) => {
   const lock = fileSystem.lock(temp);
-  assertEquals(codeOf(() => fileSystem.lock(temp)), "locked");
+  assertEquals(errorCode(() => fileSystem.lock(temp)), "locked");
   lock.close();
   fileSystem.lock(temp).close();
 });
 
 test(
-  "a directory held by another process is refused with its pid, and free once that is killed",
+  "a lock held by another process is reported with its pid and released when it is killed",
   async (temp) => {
     const holder = `
     import { DenoFileSystem } from ${
@@ -415,7 +419,7 @@ test(
       JSON.stringify(import.meta.resolve("../../../../src/storage/data_directory.ts"))
     };
     DataDirectory.open(new DenoFileSystem(), ${JSON.stringify(`${temp}/1`)}, {
-      clusterId: "test-cluster", node: 2 }, { drawId: () => new Uint8Array(16).fill(5) }, { restore: () => {} });
+      clusterId: "test-cluster", node: 2 }, { generateId: () => new Uint8Array(16).fill(5) }, { restore: () => {} });
     console.log("held");
     setInterval(() => {}, 1000);
   `;
@@ -439,24 +443,24 @@ test(
       await child.status;
       await reader.cancel();
       const { storage } = open(`${temp}/1`);
-      assertEquals(storage.report.created, false, "the killed process had made the log");
+      assertEquals(storage.report.created, false, "the killed process had created the log");
       storage.close();
     } finally {
       try {
         child.kill("SIGKILL");
       } catch {
-        // It has ended already.
+        // It has already exited.
       }
     }
   },
-  lackingRun,
+  missingForRun,
 );
 
 const LARGE_BYTES = 8 * 1024 * 1024;
 
-test("large garbage goes beside the event loop, at the latest with the lock", async (directory) => {
+test("large obsolete files are deleted in the background, at the latest on unlock", async (directory) => {
   const lock = fileSystem.lock(directory);
-  const throwAway = (...names: string[]) => {
+  const discard = (...names: string[]) => {
     for (const name of names) {
       Deno.writeFileSync(`${directory}/${name}`, new Uint8Array(LARGE_BYTES));
       fileSystem.remove(`${directory}/${name}`, { isGarbage: true });
@@ -464,38 +468,42 @@ test("large garbage goes beside the event loop, at the latest with the lock", as
   };
   const before = fileSystem.list(directory);
 
-  throwAway("a", "b");
+  discard("a", "b");
   assertEquals(fileSystem.kindOf(`${directory}/b`), "file");
-  await eventually("both to go", 20_000, () => fileSystem.list(directory).length === before.length);
+  await eventually(
+    "both files to be deleted",
+    20_000,
+    () => fileSystem.list(directory).length === before.length,
+  );
 
-  throwAway("c", "d");
+  discard("c", "d");
   lock.close();
   assertEquals(fileSystem.list(directory), before);
 });
 
-test("large garbage keeps its name while it is read, so that no close has to free it", async (directory) => {
+test("a large obsolete file is not unlinked while open, so that close() never blocks on freeing it", async (directory) => {
   const lock = fileSystem.lock(directory);
   const exists = (name: string) => fileSystem.list(directory).includes(name);
-  const throwAway = (name: string, readerCount: number) => {
+  const discard = (name: string, readerCount: number) => {
     Deno.writeFileSync(`${directory}/${name}`, new Uint8Array(LARGE_BYTES));
     const readers = Array.from({ length: readerCount }, () => fileSystem.openRead(`${directory}/${name}`));
     fileSystem.remove(`${directory}/${name}`, { isGarbage: true });
     return readers;
   };
-  const [first, second, other] = [...throwAway("a", 2), ...throwAway("b", 1)];
+  const [first, second, other] = [...discard("a", 2), ...discard("b", 1)];
   first?.close();
-  throwAway("later", 0);
-  await eventually("later garbage to go", 20_000, () => !exists("later"));
+  discard("later", 0);
+  await eventually("the later file to be deleted", 20_000, () => !exists("later"));
   assertEquals([exists("a"), exists("b")], [true, true]);
 
   second?.close();
-  await eventually("it to go after its last reader", 20_000, () => !exists("a"));
+  await eventually("deletion after the last reader closes", 20_000, () => !exists("a"));
   lock.close();
   assertEquals(exists("b"), false);
   other?.close();
 });
 
-test("a large unfinished file is emptied later, and a new one of its name is not", async (directory) => {
+test("background truncation of an unfinished file spares a new file with the same name", async (directory) => {
   const path = `${directory}/a.tmp`;
   Deno.writeFileSync(path, new Uint8Array(LARGE_BYTES));
   using old = Deno.openSync(path);
@@ -506,7 +514,7 @@ test("a large unfinished file is emptied later, and a new one of its name is not
 });
 
 for (const [kind, copy] of Object.entries({ copies: Deno.copyFileSync, links: Deno.linkSync })) {
-  test(`garbage that was still read takes nothing from a backup of ${kind} in its place`, (temp) => {
+  test(`deferred deletion spares a backup of ${kind} that replaces the directory`, (temp) => {
     const [data, backup] = [`${temp}/data`, `${temp}/backup`];
     for (const directory of [data, backup]) Deno.mkdirSync(directory);
     const lock = fileSystem.lock(data);

@@ -1,15 +1,15 @@
-/** What a person or a tool does to the files of a node that runs. */
+/** Files that are moved, replaced or deleted under a running node. */
 import { assertEquals, assertThrows } from "@std/assert";
 import { DenoFileSystem } from "../../../../src/platform/deno/fs/deno_file_system.ts";
 import { adoptDirectory } from "../../../../src/storage/adoption.ts";
 import type { DataDirectory } from "../../../../src/storage/data_directory.ts";
 import { StorageBlockedError } from "../../../../src/storage/errors.ts";
-import { LOOK_EVERY_MS } from "../../../../src/storage/file_watch.ts";
+import { CHECK_INTERVAL_MS } from "../../../../src/storage/file_watch.ts";
 import { inspectDirectory } from "../../../../src/storage/inspect.ts";
 import { segmentName } from "../../../../src/storage/wal/segment_format.ts";
 import {
   appendAndSync,
-  bodyOf,
+  buildSnapshotBody,
   entry,
   IDENTITY,
   open,
@@ -27,16 +27,16 @@ const mayUseFiles = (["read", "write"] as const).every((name) =>
 );
 const SECOND = persist(undefined, entry(2, 1));
 
-/** Its clock moves only when the test says so. */
+/** A file system with a manual clock. */
 class TimedFileSystem extends DenoFileSystem {
-  timeMs = Date.now() + 60_000; // ahead of the times of the files, which would else seem to be put back
+  timeMs = Date.now() + 60_000; // ahead of the file timestamps, or the files would look restored
 
   override nowMs(): number {
     return this.timeMs;
   }
 }
 
-/** `run` gets an open directory with one entry, and the next batch looks at the files. */
+/** `run` gets an open directory with one entry. The next append triggers a file check. */
 function test(
   name: string,
   run: (storage: DataDirectory, path: string, clock: { timeMs: number }) => void,
@@ -48,7 +48,7 @@ function test(
     const { storage } = open(files, {}, `${temp}/1`);
     try {
       appendAndSync(storage, persist({ currentTerm: 1, votedFor: 2 }, entry(1, 1)));
-      files.timeMs += LOOK_EVERY_MS;
+      files.timeMs += CHECK_INTERVAL_MS;
       run(storage, storage.path, files);
     } finally {
       storage.close();
@@ -57,20 +57,20 @@ function test(
   });
 }
 
-const MISHAPS: Record<string, (segment: string, directory: string) => void> = {
+const DISRUPTIONS: Record<string, (segment: string, directory: string) => void> = {
   "its segment was removed": (segment) => Deno.removeSync(segment),
-  "its segment was cut": (segment) => Deno.truncateSync(segment),
-  "a copy took the place of its segment": (segment) => {
+  "its segment was truncated": (segment) => Deno.truncateSync(segment),
+  "its segment was replaced by a copy": (segment) => {
     Deno.copyFileSync(segment, `${segment}.copy`);
     Deno.renameSync(`${segment}.copy`, segment);
   },
   "its directory was removed": (_, directory) => Deno.removeSync(directory, { recursive: true }),
 };
 
-for (const [what, happen] of Object.entries(MISHAPS)) {
-  test(`a log takes no batch after ${what}`, (storage, path) => {
+for (const [what, disrupt] of Object.entries(DISRUPTIONS)) {
+  test(`the log rejects appends after ${what}`, (storage, path) => {
     const segment = `${path}/${segmentName(1)}`;
-    happen(segment, path);
+    disrupt(segment, path);
     golden(
       "segment-displaced",
       redact(assertThrows(() => storage.append(SECOND), StorageBlockedError).message, { segment, path }),
@@ -78,7 +78,7 @@ for (const [what, happen] of Object.entries(MISHAPS)) {
   });
 }
 
-test("a directory that was moved takes no batch and no snapshot, until it is back", (storage, path) => {
+test("a moved directory rejects appends and snapshots until it is moved back", (storage, path) => {
   Deno.renameSync(path, `${path}.away`);
   golden(
     "moved-append",
@@ -92,17 +92,17 @@ test("a directory that was moved takes no batch and no snapshot, until it is bac
   );
   Deno.renameSync(`${path}.away`, path);
   appendAndSync(storage, SECOND);
-  const { recall, lastIndex } = inspectDirectory(new DenoFileSystem(), path, new PagesState());
-  assertEquals([recall, lastIndex], ["whole", 2]);
+  const { diskState, lastIndex } = inspectDirectory(new DenoFileSystem(), path, new PagesState());
+  assertEquals([diskState, lastIndex], ["intact", 2]);
 });
 
 test(
-  "a log goes on without its lock file, but not after another process has come in",
+  "the log tolerates a deleted lock file until another process takes the lock",
   (storage, path, clock) => {
     Deno.removeSync(`${path}/lock`);
     appendAndSync(storage, SECOND);
     adoptDirectory(new DenoFileSystem(), path, IDENTITY);
-    clock.timeMs += LOOK_EVERY_MS;
+    clock.timeMs += CHECK_INTERVAL_MS;
     const third = persist(undefined, entry(3, 1));
     golden(
       "lock-replaced",
@@ -112,11 +112,11 @@ test(
 );
 
 test(
-  "batches that follow each other share one look, also when the clock is set back",
+  "files are checked once per interval, and again if the clock steps back",
   (storage, path, clock) => {
     appendAndSync(storage, SECOND);
     Deno.removeSync(`${path}/${segmentName(1)}`);
-    clock.timeMs += LOOK_EVERY_MS - 1;
+    clock.timeMs += CHECK_INTERVAL_MS - 1;
     appendAndSync(storage, persist(undefined, entry(3, 1)));
     clock.timeMs -= 3_600_000;
     for (let tries = 0; tries < 2; tries++) {
@@ -127,11 +127,11 @@ test(
 
 const FIRST = [entry(1, 1)];
 
-/** Each begins a file, and returns what gives that file its name. */
+/** Each starts a temporary file, which `finish` renames into place. */
 const NEW_FILES: Record<string, (storage: DataDirectory) => { finish(): unknown; abort(): void }> = {
   "a snapshot": (storage) => storage.beginSnapshot({ index: 1, term: 1 }),
   "a received snapshot": (storage) => {
-    const { info, body } = bodyOf(FIRST, 1);
+    const { info, body } = buildSnapshotBody(FIRST, 1);
     const receiver = storage.beginReceiving(info);
     receiver.write(body);
     return { finish: () => receiver.finish(new PagesState(), true), abort: () => receiver.abort() };
@@ -140,7 +140,7 @@ const NEW_FILES: Record<string, (storage: DataDirectory) => { finish(): unknown;
 
 for (const [what, begin] of Object.entries(NEW_FILES)) {
   test(
-    `${what} whose directory is moved meanwhile is given up, and the log goes on later`,
+    `${what} fails if the directory is moved, and the log recovers when it is moved back`,
     (storage, path) => {
       const file = begin(storage);
       Deno.renameSync(path, `${path}.away`);
@@ -160,7 +160,7 @@ for (const [what, begin] of Object.entries(NEW_FILES)) {
   );
 }
 
-test("a segment that is due between two looks waits for its directory", (storage, path) => {
+test("segment rotation detects a moved directory between periodic checks", (storage, path) => {
   appendAndSync(storage, persist(undefined, entry(2, 1, 5_000)));
   const third = persist(undefined, entry(3, 1));
   Deno.renameSync(path, `${path}.away`);
@@ -173,7 +173,7 @@ test("a segment that is due between two looks waits for its directory", (storage
 });
 
 for (const [what, begin] of Object.entries(NEW_FILES)) {
-  test(`${what} changes nothing in a copy that has taken the place of the directory`, (storage, path) => {
+  test(`${what} does not modify a copy that replaced the directory`, (storage, path) => {
     const file = begin(storage);
     Deno.renameSync(path, `${path}.away`);
     Deno.mkdirSync(path);

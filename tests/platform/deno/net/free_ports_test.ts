@@ -4,7 +4,7 @@ import expected from "./testdata/free_ports.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-testOnProcesses("freePorts() never gives the port that fetch refuses", async () => {
+testOnProcesses("freePorts() never returns the port that fetch blocks", async () => {
   const module = import.meta.resolve("../../../../src/platform/deno/net/free_ports.ts");
   const { stdout } = await new Deno.Command(Deno.execPath(), {
     args: [

@@ -7,16 +7,16 @@ import expected from "./testdata/host_names.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-/** A resolver that answers when the test says so, and a clock that moves when it does. */
+/** A fake DNS resolver with manual responses and a manual clock. */
 class Resolver {
-  readonly asked: string[] = [];
+  readonly lookups: string[] = [];
   readonly names: HostNames;
   nowMs = 0;
   #waiting: PromiseWithResolvers<readonly string[]>[] = [];
 
   constructor() {
     const lookup: Lookup = (name) => {
-      this.asked.push(name);
+      this.lookups.push(name);
       const waiting = Promise.withResolvers<readonly string[]>();
       this.#waiting.push(waiting);
       return waiting.promise;
@@ -24,61 +24,61 @@ class Resolver {
     this.names = new HostNames(lookup, () => this.nowMs);
   }
 
-  async answer(...addresses: string[]): Promise<void> {
+  async respond(...addresses: string[]): Promise<void> {
     for (const { resolve } of this.#waiting.splice(0)) resolve(addresses);
     await new Promise((resolve) => setTimeout(resolve, 0));
   }
 }
 
-Deno.test("HostNames asks nobody for an address", async () => {
+Deno.test("HostNames does not look up IP addresses", async () => {
   const resolver = new Resolver();
-  assertEquals(await resolver.names.addressesOf("10.0.0.1"), ["10.0.0.1"]);
-  assertEquals(await resolver.names.addressesOf("fd00::1"), ["fd00::1"]);
-  assertEquals(resolver.asked, []);
+  assertEquals(await resolver.names.resolve("10.0.0.1"), ["10.0.0.1"]);
+  assertEquals(await resolver.names.resolve("fd00::1"), ["fd00::1"]);
+  assertEquals(resolver.lookups, []);
 });
 
-Deno.test("HostNames waits for a resolver only the first time, and asks once however many want to know", async () => {
+Deno.test("HostNames blocks only on the first lookup, and deduplicates concurrent ones", async () => {
   const resolver = new Resolver();
-  const first = Promise.all([resolver.names.addressesOf("node1"), resolver.names.addressesOf("node1")]);
-  await resolver.answer("10.0.0.1");
+  const first = Promise.all([resolver.names.resolve("node1"), resolver.names.resolve("node1")]);
+  await resolver.respond("10.0.0.1");
   assertEquals(await first, [["10.0.0.1"], ["10.0.0.1"]]);
-  assertEquals(resolver.asked, ["node1"]);
-  // The resolver says nothing from now on: that is in nobody's way.
+  assertEquals(resolver.lookups, ["node1"]);
+  // The resolver hangs from here on, so the cached address is used.
   resolver.nowMs = 60_000;
-  assertEquals(await resolver.names.addressesOf("node1"), ["10.0.0.1"]);
-  assertEquals(await resolver.names.addressesOf("node1"), ["10.0.0.1"]);
-  assertEquals(resolver.asked, ["node1", "node1"]);
+  assertEquals(await resolver.names.resolve("node1"), ["10.0.0.1"]);
+  assertEquals(await resolver.names.resolve("node1"), ["10.0.0.1"]);
+  assertEquals(resolver.lookups, ["node1", "node1"]);
 });
 
-Deno.test("made-up names that wait for a silent resolver do not push out those that are known", async () => {
+Deno.test("hanging lookups of bogus names are bounded and do not evict cached names", async () => {
   const resolver = new Resolver();
-  void resolver.names.addressesOf("node1");
-  await resolver.answer("10.0.0.1");
-  for (let count = 0; count < 100; count++) resolver.names.addressesOf(`made-up-${count}`).catch(() => {});
-  assertEquals(resolver.asked.length, 1 + 16);
-  golden("too-many-lookups", (await assertRejects(() => resolver.names.addressesOf("node2"), Error)).message);
-  assertEquals(await resolver.names.addressesOf("node1"), ["10.0.0.1"]);
-  await resolver.answer("10.0.0.9");
-  void resolver.names.addressesOf("node2");
-  assertEquals(resolver.asked.at(-1), "node2");
+  void resolver.names.resolve("node1");
+  await resolver.respond("10.0.0.1");
+  for (let count = 0; count < 100; count++) resolver.names.resolve(`made-up-${count}`).catch(() => {});
+  assertEquals(resolver.lookups.length, 1 + 16);
+  golden("too-many-lookups", (await assertRejects(() => resolver.names.resolve("node2"), Error)).message);
+  assertEquals(await resolver.names.resolve("node1"), ["10.0.0.1"]);
+  await resolver.respond("10.0.0.9");
+  void resolver.names.resolve("node2");
+  assertEquals(resolver.lookups.at(-1), "node2");
 });
 
-Deno.test("HostNames tries another address after one that failed, and finds a name that has moved", async () => {
+Deno.test("HostNames rotates addresses after a failure and re-resolves the name", async () => {
   const resolver = new Resolver();
-  const first = resolver.names.addressesOf("node1");
-  await resolver.answer("10.0.0.1", "10.0.0.2");
+  const first = resolver.names.resolve("node1");
+  await resolver.respond("10.0.0.1", "10.0.0.2");
   await first;
-  resolver.names.failed("node1", "10.0.0.1");
-  assertEquals(await resolver.names.addressesOf("node1"), ["10.0.0.2", "10.0.0.1"]);
-  assertEquals(resolver.asked.length, 1, "it was asked a moment ago");
+  resolver.names.reportFailure("node1", "10.0.0.1");
+  assertEquals(await resolver.names.resolve("node1"), ["10.0.0.2", "10.0.0.1"]);
+  assertEquals(resolver.lookups.length, 1, "lookups are rate-limited");
   resolver.nowMs = 2_000;
-  resolver.names.failed("node1", "10.0.0.2");
-  await resolver.answer("10.0.0.3");
-  assertEquals(await resolver.names.addressesOf("node1"), ["10.0.0.3"]);
+  resolver.names.reportFailure("node1", "10.0.0.2");
+  await resolver.respond("10.0.0.3");
+  assertEquals(await resolver.names.resolve("node1"), ["10.0.0.3"]);
 });
 
 testOnLoopback(
-  "connectTo() goes on to the address that works, and begins with it the next time",
+  "connectTo() falls back to a working address and prefers it next time",
   async () => {
     using listener = Deno.listen({ hostname: HOST, port: 0 });
     const names = new HostNames(() => Promise.resolve(["127.0.0.2", HOST]), () => performance.now());
@@ -89,11 +89,11 @@ testOnLoopback(
       assertEquals(stream.remoteHost, HOST);
       stream.close();
     }
-    assertEquals(await names.addressesOf("node1"), [HOST, "127.0.0.2"]);
+    assertEquals(await names.resolve("node1"), [HOST, "127.0.0.2"]);
   },
 );
 
-testOnLoopback("connectTo() gives up on a resolver that says nothing when it is told to", async () => {
+testOnLoopback("connectTo() can be aborted during a hanging lookup", async () => {
   const names = new HostNames(() => new Promise(() => {}), () => performance.now());
   const attempt = new AbortController();
   const connecting = connectTo(names, "node1", 1, attempt.signal);
@@ -101,17 +101,17 @@ testOnLoopback("connectTo() gives up on a resolver that says nothing when it is 
   await assertRejects(() => connecting, Error, "no connection within 1000 ms");
 });
 
-testOnLoopback("connectTo() takes no connection of a port to itself for one to a node", async () => {
+testOnLoopback("connectTo() rejects a TCP self-connection", async () => {
   const names = new HostNames(() => Promise.reject(new Error("no name")), () => performance.now());
   const { signal } = new AbortController();
-  // Nobody listens there, and sooner or later the system gives a connection this very port, if it is an even one.
+  // With no listener on an even ephemeral port, the OS eventually picks it as the source port.
   const holder = Deno.listen({ hostname: HOST, port: 0 });
   const port = holder.addr.port & ~1;
   holder.close();
-  const isBack = /self/;
+  const selfConnect = /self/;
   let reason = "";
-  for (let attempt = 0; attempt < 20_000 && !isBack.test(reason); attempt++) {
+  for (let attempt = 0; attempt < 20_000 && !selfConnect.test(reason); attempt++) {
     reason = (await assertRejects(() => connectTo(names, HOST, port, signal), Error)).message;
   }
-  assertEquals(/refused/.test(reason) || isBack.test(reason), true, reason);
+  assertEquals(/refused/.test(reason) || selfConnect.test(reason), true, reason);
 });

@@ -6,8 +6,8 @@ import {
   ListenError,
   listenOn,
   openPorts,
+  parsePortRanges,
   portWarning,
-  rangesOf,
 } from "../../../../src/platform/deno/net/listen.ts";
 import { LuidSource } from "../../../../src/node/luids.ts";
 import { HOST, testOnLoopback, until } from "../../../node/loopback.ts";
@@ -27,7 +27,7 @@ testOnLoopback("listenOn() names the field, the port and the fix when the port i
   return Promise.resolve();
 });
 
-testOnLoopback("listenOn() refuses an address that is not of this machine with one line", () => {
+testOnLoopback("listenOn() rejects a non-local address with a one-line error", () => {
   const error = assertThrows(() => listenOn("192.0.2.1", 4_000, "client"));
   assertInstanceOf(error, ListenError);
   golden("foreign-address", error.message);
@@ -35,21 +35,21 @@ testOnLoopback("listenOn() refuses an address that is not of this machine with o
   return Promise.resolve();
 });
 
-/** A name that has these addresses, and two ports that are free there. */
-function named(...addresses: string[]) {
+/** A host name that resolves to `addresses`, with two free ports. */
+function fakeHost(...addresses: string[]) {
   const [peerPort = 0, clientPort = 0] = freePorts(HOST, 2);
   return { address: { host: "node1", peerPort, clientPort }, lookup: () => Promise.resolve(addresses) };
 }
 
-testOnLoopback("openPorts() listens at all addresses of a name that this machine has", async () => {
-  const { address, lookup } = named("127.0.0.1", "192.0.2.1", "127.0.0.2");
+testOnLoopback("openPorts() binds to every local address of a host name", async () => {
+  const { address, lookup } = fakeHost("127.0.0.1", "192.0.2.1", "127.0.0.2");
   const ports = await openPorts(address, () => {}, lookup);
-  const places = [ports.peer, ports.client].flatMap((port) => (port as AcceptingPort).listeners).map((
+  const addresses = [ports.peer, ports.client].flatMap((port) => (port as AcceptingPort).listeners).map((
     { addr: { hostname, port } },
   ) => `${hostname} ${port}`);
   closePorts(ports);
   const { peerPort, clientPort } = address;
-  assertEquals(places, [
+  assertEquals(addresses, [
     `127.0.0.1 ${peerPort}`,
     `127.0.0.2 ${peerPort}`,
     `127.0.0.1 ${clientPort}`,
@@ -57,23 +57,23 @@ testOnLoopback("openPorts() listens at all addresses of a name that this machine
   ]);
 });
 
-testOnLoopback("openPorts() tells if others cannot find the node where its name is here", async () => {
-  const told: string[] = [];
-  const { address, lookup } = named("127.0.1.1");
-  closePorts(await openPorts(address, (sentence) => told.push(sentence), lookup));
-  assertEquals(told.length, 1);
-  golden("loopback-only", told.join());
+testOnLoopback("openPorts() warns if the host name resolves only to loopback", async () => {
+  const warnings: string[] = [];
+  const { address, lookup } = fakeHost("127.0.1.1");
+  closePorts(await openPorts(address, (message) => warnings.push(message), lookup));
+  assertEquals(warnings.length, 1);
+  golden("loopback-only", warnings.join());
 });
 
-testOnLoopback("openPorts() refuses a name without an address, and says where one can be given", async () => {
-  const { address } = named();
+testOnLoopback("openPorts() rejects an unresolvable host name and suggests a fix", async () => {
+  const { address } = fakeHost();
   const lookup = () => Promise.reject(new Error("ENOTFOUND"));
   const error = await assertRejects(() => openPorts(address, () => {}, lookup), ListenError);
   golden("unknown-host", error.message);
 });
 
 testOnLoopback(
-  "openPorts() refuses a port that somebody listens on at once, and lets go of the other",
+  "openPorts() fails immediately if a port has a listener, and releases the other port",
   async () => {
     const [peerPort = 0, clientPort = 0] = freePorts(HOST, 2);
     using _taken = Deno.listen({ hostname: HOST, port: clientPort });
@@ -86,34 +86,37 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("openPorts() waits for a port that only a connection holds, and says so", async () => {
+testOnLoopback("openPorts() warns and waits if an outgoing connection holds the port", async () => {
   using listener = Deno.listen({ hostname: HOST, port: 0 });
   const holder = await Deno.connect({ hostname: HOST, port: listener.addr.port });
   const other = await listener.accept();
   const [clientPort = 0] = freePorts(HOST, 1);
   const peerPort = holder.localAddr.port;
-  const told: string[] = [];
-  const isOfHolder = (sentence: string) => sentence.includes(`peer_port ${peerPort}`);
-  const opening = openPorts({ host: HOST, peerPort, clientPort }, (sentence) => told.push(sentence));
-  await until(() => told.some(isOfHolder), "it is told");
-  // Who closes first keeps the port for a minute: that must be the other side.
+  const warnings: string[] = [];
+  const mentionsPort = (message: string) => message.includes(`peer_port ${peerPort}`);
+  const opening = openPorts({ host: HOST, peerPort, clientPort }, (message) => warnings.push(message));
+  await until(() => warnings.some(mentionsPort), "the warning is logged");
+  // The other side must close first, or TIME_WAIT would hold the port for a minute.
   other.close();
   assertEquals(await holder.read(new Uint8Array(1)), null);
   holder.close();
   closePorts(await opening);
-  assertEquals(told.filter(isOfHolder).length, 1);
-  golden("waiting-for-port", redact(told.find(isOfHolder) ?? "", { peerPort }));
+  assertEquals(warnings.filter(mentionsPort).length, 1);
+  golden("waiting-for-port", redact(warnings.find(mentionsPort) ?? "", { peerPort }));
 });
 
-Deno.test("portWarning() names ports that the system may give to others, unless they are reserved", () => {
-  const outgoing = { given: [32_768, 60_999], reserved: rangesOf("40001,50000-50010\n") } as const;
+Deno.test("portWarning() flags ports in the ephemeral range unless they are reserved", () => {
+  const outgoing = {
+    localRange: [32_768, 60_999],
+    reserved: parsePortRanges("40001,50000-50010\n"),
+  } as const;
   assertEquals(portWarning({ peerPort: 8_001, clientPort: 9_001 }, outgoing), undefined);
   assertEquals(portWarning({ peerPort: 40_001, clientPort: 50_010 }, outgoing), undefined);
   golden("ephemeral-port", portWarning({ peerPort: 40_002, clientPort: 9_001 }, outgoing) ?? "");
-  assertEquals(rangesOf("\n"), []);
+  assertEquals(parsePortRanges("\n"), []);
 });
 
-testOnLoopback("freePorts() gives different ports that can be listened on, below the outgoing ones", () => {
+testOnLoopback("freePorts() returns distinct bindable ports below the ephemeral range", () => {
   const ports = freePorts(HOST, 6);
   assertEquals(new Set(ports).size, 6);
   for (const port of ports) {
@@ -123,19 +126,19 @@ testOnLoopback("freePorts() gives different ports that can be listened on, below
   return Promise.resolve();
 });
 
-Deno.test("LuidSource.next() counts each kind by itself from 1", () => {
+Deno.test("LuidSource.next() numbers each kind separately from 1", () => {
   const luids = new LuidSource();
   assertEquals(
-    [luids.next("turn"), luids.next("turn"), luids.next("client-request"), luids.next("turn")],
-    ["turn-1", "turn-2", "client-request-1", "turn-3"],
+    [luids.next("iteration"), luids.next("iteration"), luids.next("client-request"), luids.next("iteration")],
+    ["iteration-1", "iteration-2", "client-request-1", "iteration-3"],
   );
 });
 
-testOnLoopback("openPorts() leaves nothing open if no port can be made of its listeners", async () => {
-  const { address, lookup } = named(HOST);
-  const makePort = () => {
+testOnLoopback("openPorts() closes its listeners if the port factory throws", async () => {
+  const { address, lookup } = fakeHost(HOST);
+  const createPort = () => {
     throw new ListenError("this Deno cannot accept connections with TLS");
   };
-  await assertRejects(() => openPorts(address, () => {}, lookup, makePort), ListenError, "TLS");
+  await assertRejects(() => openPorts(address, () => {}, lookup, createPort), ListenError, "TLS");
   listenOn(HOST, address.peerPort, "peer").close();
 });

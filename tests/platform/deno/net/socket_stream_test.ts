@@ -3,7 +3,7 @@ import { isSocketError } from "../../../../src/platform/deno/net/socket_stream.t
 import { pause, SocketPair, testOnLoopback } from "../../../node/loopback.ts";
 
 testOnLoopback(
-  "isSocketError() knows what ends a connection from what is a mistake of this program",
+  "isSocketError() distinguishes connection errors from bugs",
   async () => {
     using pair = await SocketPair.open();
     const reading = pair.near.read(new Uint8Array(1)).catch((error) => error);

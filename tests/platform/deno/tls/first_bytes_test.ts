@@ -1,15 +1,15 @@
-/** The first bytes of a connection may come in several pieces before a port with TLS looks at them. */
+/** Several chunks may be buffered before a TLS port inspects a connection's first bytes. */
 import { assertEquals } from "@std/assert";
 import { Socket } from "node:net";
 import { HttpListener } from "../../../../src/http/mod.ts";
 import { TlsPort } from "../../../../src/platform/deno/tls/tls_port.ts";
-import { HOST, readToEnd, testOnLoopback, told } from "../../../node/loopback.ts";
-import { certified, CLUSTER, HOME, identityOf } from "../certificates.ts";
+import { HOST, readToEnd, testOnLoopback, untilCalled } from "../../../node/loopback.ts";
+import { CLUSTER, createTlsIdentity, issueCertificate, TRUSTED_CA } from "../certificates.ts";
 
 const NODE = { cluster: CLUSTER, node: 1 };
 
-/** Makes two pieces of all that comes. The network does that only by chance. */
-function inPieces(): Disposable {
+/** Splits every received chunk in two, which the network does only occasionally. */
+function fragmentReads(): Disposable {
   const { push } = Socket.prototype;
   Socket.prototype.push = function (bytes: Uint8Array | null) {
     if (bytes === null) return push.call(this, null);
@@ -20,32 +20,32 @@ function inPieces(): Disposable {
 }
 
 /** Resolves when the port has closed the connection. */
-async function sendNonsense(port: number): Promise<void> {
-  using stranger = await Deno.connect({ hostname: HOST, port });
-  await stranger.write(new Uint8Array(20).fill(0x16));
-  await readToEnd(stranger);
+async function sendGarbage(port: number): Promise<void> {
+  using attacker = await Deno.connect({ hostname: HOST, port });
+  await attacker.write(new Uint8Array(20).fill(0x16));
+  await readToEnd(attacker);
 }
 
-testOnLoopback("a port for nodes or clients outlives nonsense that comes in pieces", async () => {
-  using _pieces = inPieces();
+testOnLoopback("a TLS port survives fragmented garbage", async () => {
+  using _fragmented = fragmentReads();
   const listener = Deno.listen({ hostname: HOST, port: 0 });
-  const port = new TlsPort([listener], await identityOf(NODE));
+  const port = new TlsPort([listener], await createTlsIdentity(NODE));
   let failedCount = 0;
-  port.begin(() => {}, () => failedCount++);
-  await sendNonsense(listener.addr.port);
-  await told((done) => port.close(done));
+  port.start(() => {}, () => failedCount++);
+  await sendGarbage(listener.addr.port);
+  await untilCalled((done) => port.close(done));
   assertEquals(failedCount, 1);
 });
 
-testOnLoopback("the port for HTTPS outlives it too, and serves a client whose bytes come so", async () => {
-  using _pieces = inPieces();
-  const listener = new HttpListener({ answer: () => new Response("hello"), close() {} }, {
+testOnLoopback("the HTTPS port survives fragmented garbage and serves a fragmented request", async () => {
+  using _fragmented = fragmentReads();
+  const listener = new HttpListener({ handle: () => new Response("hello"), close() {} }, {
     hostname: HOST,
     port: 0,
-    certificate: await certified(NODE),
+    certificate: await issueCertificate(NODE),
   });
   await using _open = { [Symbol.asyncDispose]: () => listener.close(() => {}) };
-  await sendNonsense(listener.port);
-  using client = Deno.createHttpClient({ caCerts: [HOME.cert] });
+  await sendGarbage(listener.port);
+  using client = Deno.createHttpClient({ caCerts: [TRUSTED_CA.cert] });
   assertEquals(await (await fetch(`https://localhost:${listener.port}/`, { client })).text(), "hello");
 });

@@ -1,32 +1,32 @@
 import { connect } from "node:net";
 import { assertEquals, assertLess, assertMatch, assertRejects } from "@std/assert";
-import type { CertifiedName } from "../../../../packraft/mod.ts";
-import { linesOf } from "../../../../src/cli/terminal/lines.ts";
+import type { CertificateIdentity } from "../../../../packraft/mod.ts";
+import { readLines } from "../../../../src/cli/terminal/lines.ts";
 import { tlsPlatform } from "../../../../src/client/mod.ts";
 import { DEFAULT_LIMITS } from "../../../../src/config/mod.ts";
 import { LuidSource } from "../../../../src/node/luids.ts";
-import { memorySharesOf } from "../../../../src/node/net/memory_pools.ts";
+import { computeMemoryPools } from "../../../../src/node/net/memory_pools.ts";
 import { PeerLink } from "../../../../src/node/peers/peer_link.ts";
 import { PeerListener } from "../../../../src/node/peers/peer_listener.ts";
 import type { AcceptFailure, ByteStream } from "../../../../src/node/platform.ts";
-import { peerProblemOf, type Trust } from "../../../../src/node/net/certificate_policy.ts";
-import { TroubleLog } from "../../../../src/node/throttled_log.ts";
+import { checkPeerIdentity, type TrustConfig } from "../../../../src/node/net/certificate_policy.ts";
+import { ThrottledLog } from "../../../../src/node/throttled_log.ts";
 import { AcceptingPort } from "../../../../src/platform/deno/net/accepting_port.ts";
 import { DenoPlatform } from "../../../../src/platform/deno/deno_platform.ts";
 import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
 import { TlsIdentity } from "../../../../src/platform/deno/tls/tls.ts";
 import { TlsPort } from "../../../../src/platform/deno/tls/tls_port.ts";
-import { HOST, pause, testOnLoopback, told, until, writeAll } from "../../../node/loopback.ts";
+import { HOST, pause, testOnLoopback, until, untilCalled, writeAll } from "../../../node/loopback.ts";
 import {
-  certified,
+  type CertificateOptions,
   CLUSTER,
+  createTlsIdentity,
   credentials,
-  FOREIGN,
-  forged,
-  HOME,
-  identityOf,
-  serverOnly,
-  type Wish,
+  FOREIGN_CA,
+  forgeCertificate,
+  issueCertificate,
+  issueServerOnlyCertificate,
+  TRUSTED_CA,
 } from "../certificates.ts";
 import { run } from "../../../http/kv_clients.ts";
 import { processProblem, testOnProcesses } from "../../../chaos/registration.ts";
@@ -38,23 +38,23 @@ import expected from "./testdata/tls.golden" with { type: "text" };
 const golden = goldenFile(import.meta, expected);
 
 const TLS = { clusterId: CLUSTER, tls: { ca: "", optional: false } };
-const BOTH = { clusterId: CLUSTER, tls: { ca: "", optional: true } };
+const OPTIONAL_TLS = { clusterId: CLUSTER, tls: { ca: "", optional: true } };
 const NO_TLS = { clusterId: CLUSTER, tls: undefined };
 
-function nodeNamed(node: number, cluster = CLUSTER): CertifiedName {
+function nodeIdentity(node: number, cluster = CLUSTER): CertificateIdentity {
   return { cluster, node };
 }
 
-/** Node 1 listens; node 2, or whoever claims to be it, sends it messages. */
-class Meeting implements AsyncDisposable {
+/** Node 1 listens, and node 2 or an impostor sends to it. */
+class PeerPair implements AsyncDisposable {
   readonly received: number[] = [];
-  readonly said: string[] = [];
+  readonly warnings: string[] = [];
   readonly losses: string[] = [];
   readonly #listener: PeerListener;
   readonly #links: PeerLink[] = [];
   #port = 0;
 
-  constructor(readonly trust: Trust = TLS) {
+  constructor(readonly trust: TrustConfig = TLS) {
     const { now, after, soon } = new DenoPlatform();
     this.#listener = new PeerListener({
       cluster: () => ({ clusterId: CLUSTER, clusterUid: "0".repeat(32) }),
@@ -63,12 +63,12 @@ class Meeting implements AsyncDisposable {
       trust,
       onShortage: () => {},
       luids: new LuidSource(),
-      trouble: new TroubleLog((line) => this.said.push(line), now, 0),
+      warnings: new ThrottledLog((line) => this.warnings.push(line), now, 0),
       timers: { now, after, soon },
-      shares: memorySharesOf(undefined, 0),
+      pools: computeMemoryPools(undefined, 0),
       limits: DEFAULT_LIMITS,
       receive: ({ from }) => void this.received.push(from),
-      receiveStranger: () => {},
+      receiveForeign: () => {},
     });
   }
 
@@ -76,12 +76,15 @@ class Meeting implements AsyncDisposable {
     const listener = Deno.listen({ hostname: HOST, port: 0 });
     this.#port = listener.addr.port;
     const port = identity === undefined ? new AcceptingPort([listener]) : new TlsPort([listener], identity);
-    this.#listener.listenAt(port);
+    this.#listener.listen(port);
   }
 
-  /** Sends messages as node `from` until something comes of it: both sides are asked. */
-  async send(identity: TlsIdentity | undefined, from = 2): Promise<{ there: string; here: string }> {
-    const platform = new DenoPlatform(identity && ((...place) => identity.connect(...place)));
+  /** Sends a message as node `from`, waits for its delivery or loss, and returns what both sides logged. */
+  async send(
+    identity: TlsIdentity | undefined,
+    from = 2,
+  ): Promise<{ receiverLog: string; senderLog: string }> {
+    const platform = new DenoPlatform(identity && ((...args) => identity.connect(...args)));
     const trust = identity === undefined ? NO_TLS : TLS;
     const link = new PeerLink({
       host: HOST,
@@ -90,160 +93,166 @@ class Meeting implements AsyncDisposable {
       lingerMs: 10_000,
       stallMs: 10_000,
       maxQueuedBytes: 1024 * 1024,
-      problemOf: (stream) => peerProblemOf(stream, trust, 1),
+      verifyPeer: (stream) => checkPeerIdentity(stream, trust, 1),
       onLoss: (reason) => this.losses.push(reason),
     });
     this.#links.push(link);
     const count = this.received.length;
     link.send(voteRequestFrame({ clusterId: CLUSTER, from }));
-    await until(() => this.received.length > count || this.losses.length > 0, "it comes, or is lost", 20_000);
-    if (this.losses.length > 0) await until(() => this.said.length > 0, "the other side says why", 20_000);
+    await until(() => this.received.length > count || this.losses.length > 0, "delivery or loss", 20_000);
+    if (this.losses.length > 0) await until(() => this.warnings.length > 0, "the receiver's warning", 20_000);
     link.close();
-    return { there: this.said.splice(0).join("\n"), here: this.losses.splice(0).join("\n") };
+    return { receiverLog: this.warnings.splice(0).join("\n"), senderLog: this.losses.splice(0).join("\n") };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const link of this.#links) link.close();
-    await told((done) => this.#listener.close(done));
+    await untilCalled((done) => this.#listener.close(done));
     await pause(20);
   }
 }
 
 testOnLoopback(
-  "over TLS a node takes the messages of another node of its cluster, and its own only",
+  "a peer message is accepted only if its sender matches the certificate",
   async () => {
-    await using meeting = new Meeting();
-    meeting.listen(await identityOf(nodeNamed(1)));
-    const second = await identityOf(nodeNamed(2));
-    assertEquals(await meeting.send(second), { there: "", here: "" });
-    assertEquals(meeting.received, [2]);
-    const { there, here } = await meeting.send(second, 3);
-    golden("wrong-sender", redact(`${there}\n${here}`));
-    assertEquals(meeting.received, [2]);
+    await using peers = new PeerPair();
+    peers.listen(await createTlsIdentity(nodeIdentity(1)));
+    const second = await createTlsIdentity(nodeIdentity(2));
+    assertEquals(await peers.send(second), { receiverLog: "", senderLog: "" });
+    assertEquals(peers.received, [2]);
+    const { receiverLog, senderLog } = await peers.send(second, 3);
+    golden("wrong-sender", redact(`${receiverLog}\n${senderLog}`));
+    assertEquals(peers.received, [2]);
   },
 );
 
-const STRANGERS: readonly (readonly [string, CertifiedName, Wish, string])[] = [
+const INVALID_CERTIFICATES: readonly (readonly [string, CertificateIdentity, CertificateOptions, string])[] =
   [
-    "another authority's certificate",
-    nodeNamed(2),
-    { authority: FOREIGN },
-    "untrusted-ca",
-  ],
-  ["a certificate that has ended", nodeNamed(2), { fromDay: -5 }, "expired"],
-  ["a certificate that is not valid yet", nodeNamed(2), { fromDay: 5 }, "not-yet-valid"],
-  [
-    "a client's certificate",
-    { cluster: CLUSTER, client: "web" },
-    {},
-    "client-certificate",
-  ],
-  [
-    "another cluster's certificate",
-    nodeNamed(2, "away"),
-    {},
-    "wrong-cluster",
-  ],
-];
+    [
+      "a certificate from an untrusted CA",
+      nodeIdentity(2),
+      { ca: FOREIGN_CA },
+      "untrusted-ca",
+    ],
+    ["an expired certificate", nodeIdentity(2), { validFromDay: -5 }, "expired"],
+    ["a certificate that is not valid yet", nodeIdentity(2), { validFromDay: 5 }, "not-yet-valid"],
+    [
+      "a client's certificate",
+      { cluster: CLUSTER, client: "web" },
+      {},
+      "client-certificate",
+    ],
+    [
+      "another cluster's certificate",
+      nodeIdentity(2, "away"),
+      {},
+      "wrong-cluster",
+    ],
+  ];
 
-for (const [what, name, wish, section] of STRANGERS) {
-  testOnLoopback(`over TLS ${what} is refused, and both sides are told why`, async () => {
-    await using meeting = new Meeting();
-    meeting.listen(await identityOf(nodeNamed(1)));
-    const { there, here } = await meeting.send(await identityOf(name, wish));
-    golden(`inbound-${section}`, redact(`${there}\n${here}`));
-    assertEquals(meeting.received, []);
+for (const [what, name, options, section] of INVALID_CERTIFICATES) {
+  testOnLoopback(`${what} is rejected, and both sides log the reason`, async () => {
+    await using peers = new PeerPair();
+    peers.listen(await createTlsIdentity(nodeIdentity(1)));
+    const { receiverLog, senderLog } = await peers.send(await createTlsIdentity(name, options));
+    golden(`inbound-${section}`, redact(`${receiverLog}\n${senderLog}`));
+    assertEquals(peers.received, []);
   });
 
-  testOnLoopback(`over TLS nothing is sent to who shows ${what}`, async () => {
-    await using meeting = new Meeting();
-    meeting.listen(await identityOf(name.node === undefined ? name : { ...name, node: 1 }, wish));
-    meeting.said.push("(the other side need not know)");
-    const { here } = await meeting.send(await identityOf(nodeNamed(2)));
-    golden(`outbound-${section}`, redact(here));
-    assertEquals(meeting.received, []);
+  testOnLoopback(`nothing is sent to a peer that presents ${what}`, async () => {
+    await using peers = new PeerPair();
+    peers.listen(await createTlsIdentity(name.node === undefined ? name : { ...name, node: 1 }, options));
+    peers.warnings.push("(no receiver warning expected)");
+    const { senderLog } = await peers.send(await createTlsIdentity(nodeIdentity(2)));
+    golden(`outbound-${section}`, redact(senderLog));
+    assertEquals(peers.received, []);
   });
 }
 
 testOnLoopback(
-  "a certificate of the trusted authority that is for servers only is not blamed on the authority",
+  "a server-only certificate is not misreported as having an untrusted CA",
   async () => {
-    await using meeting = new Meeting();
-    meeting.listen(await identityOf(nodeNamed(1)));
-    const { there, here } = await meeting.send(new TlsIdentity(credentials(await serverOnly(nodeNamed(2)))));
-    golden("server-only-certificate", redact(`${there}\n${here}`));
-    assertEquals(meeting.received, []);
+    await using peers = new PeerPair();
+    peers.listen(await createTlsIdentity(nodeIdentity(1)));
+    const { receiverLog, senderLog } = await peers.send(
+      new TlsIdentity(credentials(await issueServerOnlyCertificate(nodeIdentity(2)))),
+    );
+    golden("server-only-certificate", redact(`${receiverLog}\n${senderLog}`));
+    assertEquals(peers.received, []);
   },
 );
 
-testOnLoopback("over TLS nothing is sent to another node than the one that is meant", async () => {
-  await using meeting = new Meeting();
-  meeting.listen(await identityOf(nodeNamed(3)));
-  meeting.said.push("(the other side need not know)");
-  const { here } = await meeting.send(await identityOf(nodeNamed(2)));
-  golden("wrong-recipient", redact(here));
+testOnLoopback("nothing is sent to a peer that presents another node's certificate", async () => {
+  await using peers = new PeerPair();
+  peers.listen(await createTlsIdentity(nodeIdentity(3)));
+  peers.warnings.push("(no receiver warning expected)");
+  const { senderLog } = await peers.send(await createTlsIdentity(nodeIdentity(2)));
+  golden("wrong-recipient", redact(senderLog));
 });
 
-testOnLoopback("a node with TLS refuses who comes without, and both sides are told why", async () => {
-  await using meeting = new Meeting();
-  meeting.listen(await identityOf(nodeNamed(1)));
-  const { there, here } = await meeting.send(undefined);
-  golden("plaintext-sender", redact(`${there}\n${here}`));
+testOnLoopback("a TLS node rejects a plaintext peer, and both sides log the reason", async () => {
+  await using peers = new PeerPair();
+  peers.listen(await createTlsIdentity(nodeIdentity(1)));
+  const { receiverLog, senderLog } = await peers.send(undefined);
+  golden("plaintext-sender", redact(`${receiverLog}\n${senderLog}`));
 });
 
-testOnLoopback("while a cluster changes over to TLS, a node takes messages with it and without", async () => {
-  await using meeting = new Meeting(BOTH);
-  meeting.listen(await identityOf(nodeNamed(1)));
-  assertEquals((await meeting.send(undefined)).there, "");
-  assertEquals((await meeting.send(await identityOf(nodeNamed(3)), 3)).there, "");
-  assertEquals(meeting.received, [2, 3]);
-  golden("optional-wrong-sender", redact((await meeting.send(await identityOf(nodeNamed(3)), 2)).there));
+testOnLoopback("with optional TLS, a node accepts both TLS and plaintext peers", async () => {
+  await using peers = new PeerPair(OPTIONAL_TLS);
+  peers.listen(await createTlsIdentity(nodeIdentity(1)));
+  assertEquals((await peers.send(undefined)).receiverLog, "");
+  assertEquals((await peers.send(await createTlsIdentity(nodeIdentity(3)), 3)).receiverLog, "");
+  assertEquals(peers.received, [2, 3]);
+  golden(
+    "optional-wrong-sender",
+    redact((await peers.send(await createTlsIdentity(nodeIdentity(3)), 2)).receiverLog),
+  );
 });
 
-testOnLoopback("a node without TLS refuses who comes with it, and both sides are told why", async () => {
-  await using meeting = new Meeting(NO_TLS);
-  meeting.listen(undefined);
-  const { there, here } = await meeting.send(await identityOf(nodeNamed(2)));
-  golden("plaintext-listener", redact(there, { bytes: /16 03( [0-9a-f]{2})+/g }));
-  assertMatch(here, /TLS handshake/);
+testOnLoopback("a plaintext node rejects a TLS peer, and both sides log the reason", async () => {
+  await using peers = new PeerPair(NO_TLS);
+  peers.listen(undefined);
+  const { receiverLog, senderLog } = await peers.send(await createTlsIdentity(nodeIdentity(2)));
+  golden("plaintext-listener", redact(receiverLog, { bytes: /16 03( [0-9a-f]{2})+/g }));
+  assertMatch(senderLog, /TLS handshake/);
 });
 
-testOnLoopback("a certificate can be replaced, and an authority too, while others trust both", async () => {
-  await using meeting = new Meeting();
-  const identity = await identityOf(nodeNamed(1));
-  meeting.listen(identity);
-  const second = await identityOf(nodeNamed(2));
-  const renewed = await certified(nodeNamed(1), { authority: FOREIGN });
+testOnLoopback("a certificate and its CA can be rotated while peers trust both CAs", async () => {
+  await using peers = new PeerPair();
+  const identity = await createTlsIdentity(nodeIdentity(1));
+  peers.listen(identity);
+  const second = await createTlsIdentity(nodeIdentity(2));
+  const renewed = await issueCertificate(nodeIdentity(1), { ca: FOREIGN_CA });
   identity.renew(credentials(renewed));
-  meeting.said.push("(the other side need not know)");
-  golden("outbound-untrusted-ca", redact((await meeting.send(second)).here));
-  second.renew({ ...second.credentials, ca: second.credentials.ca + FOREIGN.cert });
-  assertEquals((await meeting.send(second)).here, "");
-  assertEquals(meeting.received, [2]);
+  peers.warnings.push("(no receiver warning expected)");
+  golden("outbound-untrusted-ca", redact((await peers.send(second)).senderLog));
+  second.renew({ ...second.credentials, ca: second.credentials.ca + FOREIGN_CA.cert });
+  assertEquals((await peers.send(second)).senderLog, "");
+  assertEquals(peers.received, [2]);
 });
 
 testOnLoopback(
-  "an open connection ends with the certificate of its other side, or with its authority",
+  "an open connection is closed when the peer's certificate expires or its CA is removed",
   async () => {
-    const both = HOME.cert + FOREIGN.cert;
-    const own = await certified(nodeNamed(1), { authority: FOREIGN });
+    const both = TRUSTED_CA.cert + FOREIGN_CA.cert;
+    const own = await issueCertificate(nodeIdentity(1), { ca: FOREIGN_CA });
     const identity = new TlsIdentity(credentials(own, both));
     const listener = Deno.listen({ hostname: HOST, port: 0 });
     const address = listener.addr;
     const port = new TlsPort([listener], identity);
     const open = new Set<number | undefined>();
-    port.begin((stream) => {
-      const node = stream.proof?.name?.node;
+    port.start((stream) => {
+      const node = stream.verification?.name?.node;
       open.add(node);
-      stream.begin({ came() {}, taken() {}, ended: () => open.delete(node) });
+      stream.start({ onRead() {}, onWritten() {}, onError: () => open.delete(node) });
     }, () => {});
-    const wishes: [node: number, wish: Wish][] = [
-      [2, { authority: HOME }],
-      [3, { authority: FOREIGN, fromDay: -1 }],
-      [4, { authority: FOREIGN }],
+    const certificates: [node: number, options: CertificateOptions][] = [
+      [2, { ca: TRUSTED_CA }],
+      [3, { ca: FOREIGN_CA, validFromDay: -1 }],
+      [4, { ca: FOREIGN_CA }],
     ];
-    const streams = await Promise.all(wishes.map(async ([node, wish]) => {
-      const other = new TlsIdentity(credentials(await certified(nodeNamed(node), wish), both));
+    const streams = await Promise.all(certificates.map(async ([node, options]) => {
+      const other = new TlsIdentity(credentials(await issueCertificate(nodeIdentity(node), options), both));
       return await other.connect(HOST, address.port, new AbortController().signal, { ...port.traffic });
     }));
     const untilOpen = async (...nodes: number[]) => {
@@ -251,20 +260,20 @@ testOnLoopback(
       assertEquals(open, new Set(nodes));
     };
     await untilOpen(2, 3, 4);
-    identity.renew(credentials(own, FOREIGN.cert));
+    identity.renew(credentials(own, FOREIGN_CA.cert));
     await untilOpen(3, 4);
     const DAY_MS = 86_400_000;
-    identity.proven.closeEnded(Date.now() + 1.5 * DAY_MS);
+    identity.connections.closeExpired(Date.now() + 1.5 * DAY_MS);
     await untilOpen(4);
-    identity.proven.closeEnded(Date.now() + 3 * DAY_MS);
+    identity.connections.closeExpired(Date.now() + 3 * DAY_MS);
     await untilOpen();
     for (const stream of streams) stream.close();
-    await told((done) => port.close(done));
+    await untilCalled((done) => port.close(done));
   },
 );
 
 testOnLoopback(
-  "a port with TLS tells of a failed accept, goes on, and leaves no descriptor of a connection",
+  "a TLS port reports a failed accept, keeps accepting and leaks no descriptor",
   async () => {
     const listener = Deno.listen({ hostname: HOST, port: 0 });
     const accept = listener.accept.bind(listener);
@@ -276,20 +285,20 @@ testOnLoopback(
       accepted.push(connection);
       return connection;
     };
-    const port = new TlsPort([listener], await identityOf(nodeNamed(1)));
+    const port = new TlsPort([listener], await createTlsIdentity(nodeIdentity(1)));
     const streams: ByteStream[] = [];
-    port.begin((stream) => streams.push(stream), (failure) => failures.push(failure));
-    const other = await identityOf(nodeNamed(2));
+    port.start((stream) => streams.push(stream), (failure) => failures.push(failure));
+    const other = await createTlsIdentity(nodeIdentity(2));
     const far = await other.connect(HOST, listener.addr.port, new AbortController().signal, {
       ...port.traffic,
     });
-    await until(() => streams.length === 1, "the handshake is over");
+    await until(() => streams.length === 1, "the handshake completes");
     assertEquals(failures, [{ message: "Too many open files", isShortage: true }]);
     assertEquals(accepted.map(isClosed), [false]);
     streams[0]?.close();
     await until(() => accepted.every(isClosed), "Deno's own descriptor is closed too");
     far.close();
-    await told((done) => port.close(done));
+    await untilCalled((done) => port.close(done));
   },
 );
 
@@ -302,8 +311,8 @@ function isClosed(connection: Deno.TcpConn): boolean {
   }
 }
 
-testOnLoopback("a handshake does not hide an earlier one of the same address from the limits", async () => {
-  // Two listeners stand for a stranger who resets, and comes again from the same port.
+testOnLoopback("handshakes from the same address and port are tracked separately", async () => {
+  // Two listeners emulate an attacker that resets and reconnects from the same source port.
   const listeners = [0, 0].map((port) => Deno.listen({ hostname: HOST, port }));
   const accepted: Deno.TcpConn[] = [];
   for (const listener of listeners) {
@@ -314,60 +323,63 @@ testOnLoopback("a handshake does not hide an earlier one of the same address fro
       return connection;
     };
   }
-  const port = new TlsPort(listeners, await identityOf(nodeNamed(1)));
-  port.begin(() => {}, () => {});
+  const port = new TlsPort(listeners, await createTlsIdentity(nodeIdentity(1)));
+  port.start(() => {}, () => {});
   const [localPort] = freePorts(HOST, 1);
-  const strangers = listeners.map(({ addr }) =>
+  const attackers = listeners.map(({ addr }) =>
     connect({ host: HOST, port: addr.port, localAddress: HOST, localPort }).on("error", () => {})
   );
   await until(() => accepted.length === 2, "both are accepted");
-  await told((done) => port.close(done));
+  await untilCalled((done) => port.close(done));
   await until(() => accepted.every(isClosed), "both are closed");
-  for (const stranger of strangers) stranger.destroy();
+  for (const attacker of attackers) attacker.destroy();
 });
 
-testOnLoopback("what somebody sends after the end of his TLS stays with him", async () => {
+testOnLoopback("data sent after a TLS close_notify is not buffered", async () => {
   const listener = Deno.listen({ hostname: HOST, port: 0 });
-  const port = new TlsPort([listener], await identityOf(nodeNamed(1)));
+  const port = new TlsPort([listener], await createTlsIdentity(nodeIdentity(1)));
   const ended: ByteStream[] = [];
-  port.begin((stream) => {
-    stream.begin({ came: () => ended.push(stream), taken() {}, ended() {} });
+  port.start((stream) => {
+    stream.start({ onRead: () => ended.push(stream), onWritten() {}, onError() {} });
     stream.read(new Uint8Array(1));
   }, () => {});
-  // It hands on the end of TLS, but not that of TCP.
-  using between = Deno.listen({ hostname: HOST, port: 0 });
-  const other = await identityOf(nodeNamed(2));
-  const opening = other.connect(HOST, between.addr.port, new AbortController().signal, { ...port.traffic });
+  // Forwards the close_notify but not the TCP FIN.
+  using proxy = Deno.listen({ hostname: HOST, port: 0 });
+  const other = await createTlsIdentity(nodeIdentity(2));
+  const opening = other.connect(HOST, proxy.addr.port, new AbortController().signal, { ...port.traffic });
   const [near, far] = [
-    await between.accept(),
+    await proxy.accept(),
     await Deno.connect({ hostname: HOST, port: listener.addr.port }),
   ];
-  const handOn = async (from: Deno.Conn, to: Deno.Conn) => {
+  const forward = async (from: Deno.Conn, to: Deno.Conn) => {
     const buffer = new Uint8Array(4_096);
     for (let count; (count = await from.read(buffer)) !== null;) {
       await writeAll(to, buffer.subarray(0, count));
     }
   };
-  const handing = Promise.allSettled([handOn(near, far), handOn(far, near)]);
+  const forwarding = Promise.allSettled([forward(near, far), forward(far, near)]);
   (await opening).close();
-  await until(() => ended.length > 0, "the end has come");
-  const [noise, most] = [new Uint8Array(256 * 1024), 256];
+  await until(() => ended.length > 0, "EOF");
+  const [noise, maxWrites] = [new Uint8Array(256 * 1024), 256];
   let count = 0;
   const sending = (async () => {
-    for (; count < most; count++) await writeAll(far, noise);
+    for (; count < maxWrites; count++) await writeAll(far, noise);
   })().catch(() => {});
   for (let before = -1; before < count; await pause(50)) before = count;
   const sentCount = count;
   for (const end of [...ended, near, far]) end.close();
-  await Promise.all([handing, sending, told((done) => port.close(done))]);
-  assertLess(sentCount, most);
+  await Promise.all([forwarding, sending, untilCalled((done) => port.close(done))]);
+  assertLess(sentCount, maxWrites);
 });
 
 const nodeProblem = processProblem ??
-  await run("node", ["--version"]).then(() => undefined, () => "there is no node here");
+  await run("node", ["--version"]).then(() => undefined, () => "Node.js is not installed");
 
-/** Connects twice, the second time with the ticket of the first, and prints whether that worked. Deno cannot do it. */
-const RESUMING = `
+/**
+ * Connects twice and prints whether each session was resumed. Runs in Node, because Deno cannot resume
+ * sessions.
+ */
+const RESUMING_CLIENT = `
   const { PORT: port, CERT: cert, KEY: key } = process.env;
   const visit = (session, ticketed) => {
     const socket = require("node:tls").connect({ host: "${HOST}", port, cert, key, session, rejectUnauthorized: false });
@@ -378,52 +390,57 @@ const RESUMING = `
 `;
 
 testOnProcesses(
-  "a certificate that was refused does not count when its session is resumed",
+  "session resumption does not authenticate a rejected certificate",
   async () => {
     const listener = Deno.listen({ hostname: HOST, port: 0 });
     const env = { PORT: `${listener.addr.port}` };
-    const port = new TlsPort([listener], await identityOf(nodeNamed(1)));
-    const names: (CertifiedName | undefined)[] = [];
-    port.begin((stream) => {
-      names.push(stream.proof?.name);
-      stream.begin({ came() {}, taken() {}, ended() {} });
+    const port = new TlsPort([listener], await createTlsIdentity(nodeIdentity(1)));
+    const names: (CertificateIdentity | undefined)[] = [];
+    port.start((stream) => {
+      names.push(stream.verification?.name);
+      stream.start({ onRead() {}, onWritten() {}, onError() {} });
       stream.write(Uint8Array.of(0));
       stream.close();
     }, () => {});
-    const { cert, key } = await certified(nodeNamed(2), { authority: FOREIGN });
-    assertEquals(await run("node", ["-e", RESUMING], { ...env, CERT: cert, KEY: key }), "false\ntrue\n");
+    const { cert, key } = await issueCertificate(nodeIdentity(2), { ca: FOREIGN_CA });
+    assertEquals(
+      await run("node", ["-e", RESUMING_CLIENT], { ...env, CERT: cert, KEY: key }),
+      "false\ntrue\n",
+    );
     assertEquals(names, [undefined, undefined]);
-    await told((done) => port.close(done));
+    await untilCalled((done) => port.close(done));
   },
   nodeProblem,
 );
 
-/** Serves TLS with a certificate that Deno would not serve with, prints its port, and ends with its input. */
-const POSING = `
+/**
+ * A Node TLS server, since Deno would not load this certificate. Prints its port and exits when stdin closes.
+ */
+const IMPOSTOR_SERVER = `
   const { CERT: cert, KEY: key } = process.env;
   const server = require("node:tls").createServer({ cert, key }, (socket) => socket.on("error", () => {}));
   server.listen(0, "${HOST}", () => console.log(server.address().port));
   process.stdin.on("end", () => process.exit()).resume();
 `;
 
-testOnProcesses("neither a node nor a client believes a forged certificate of an old version", async () => {
-  const { cert, key } = await forged(nodeNamed(3));
+testOnProcesses("nodes and clients reject a forged X.509 v1 certificate", async () => {
+  const { cert, key } = await forgeCertificate(nodeIdentity(3));
   const options: Deno.CommandOptions = {
-    args: ["-e", POSING],
+    args: ["-e", IMPOSTOR_SERVER],
     env: { CERT: cert, KEY: key },
     stdin: "piped",
     stdout: "piped",
   };
   await using impostor = new Deno.Command("node", options).spawn();
-  const lines = linesOf(impostor.stdout);
+  const lines = readLines(impostor.stdout);
   try {
     const port = Number((await lines.next()).value);
     const { signal } = new AbortController();
-    const node = await identityOf(nodeNamed(1));
+    const node = await createTlsIdentity(nodeIdentity(1));
     const stream = await node.connect(HOST, port, signal, { receivedBytes: 0, sentBytes: 0 });
     stream.close();
-    assertEquals(stream.proof?.name, undefined);
-    const connecting = tlsPlatform({ ca: HOME.cert }).connect({ host: HOST, port }, signal);
+    assertEquals(stream.verification?.name, undefined);
+    const connecting = tlsPlatform({ ca: TRUSTED_CA.cert }).connect({ host: HOST, port }, signal);
     await assertRejects(() => connecting, Error, "certificate");
   } finally {
     await impostor.stdin.close();

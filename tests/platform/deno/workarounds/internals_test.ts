@@ -12,7 +12,10 @@ import {
   limitTlsIntake,
   setTlsReading,
 } from "../../../../src/platform/deno/workarounds/node_sockets.ts";
-import { socketMaker, tlsSocketOver } from "../../../../src/platform/deno/workarounds/socket_adoption.ts";
+import {
+  createSocketAdopter,
+  getTlsWrapper,
+} from "../../../../src/platform/deno/workarounds/socket_adoption.ts";
 import { testOnProcesses } from "../../../chaos/registration.ts";
 
 const HOST = "127.0.0.1";
@@ -20,7 +23,7 @@ const HOST = "127.0.0.1";
 Deno.test("Deno provides serveHttpOnConnection", () => void connectionServer());
 
 testOnProcesses("Deno provides the socket internals and calls the hooks during a TLS handshake", async () => {
-  const { certified, CLUSTER, HOME } = await import("../certificates.ts");
+  const { issueCertificate: certified, CLUSTER, TRUSTED_CA: HOME } = await import("../certificates.ts");
   const server = createServer(await certified({ cluster: CLUSTER, node: 1 }));
   using listener = Deno.listen({ hostname: HOST, port: 0 });
   const client = connect({
@@ -33,9 +36,9 @@ testOnProcesses("Deno provides the socket internals and calls the hooks during a
   cleanup.defer(() => void client.destroy());
   assertEquals(typeof getHandle(client).setNetPermToken, "function");
 
-  const plain = socketMaker()(await listener.accept());
+  const plain = createSocketAdopter()(await listener.accept());
   server.emit("connection", plain);
-  const secure = tlsSocketOver(plain);
+  const secure = getTlsWrapper(plain);
   cleanup.defer(() => void secure.destroy());
   assertInstanceOf(secure, TLSSocket);
   const handle = getHandle(secure);
@@ -77,7 +80,7 @@ Deno.test("a connection without a resource id is closed with an error", () => {
       closed = true;
     },
   } as Deno.TcpConn;
-  const adopt = socketMaker();
+  const adopt = createSocketAdopter();
   assertThrows(() => adopt(connection), ListenError);
   assert(closed);
 });

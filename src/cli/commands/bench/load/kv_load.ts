@@ -1,55 +1,54 @@
 /**
- * Loads a database through Deno's own client of Deno KV. The loops are like those for a cluster (`load.ts`). They work
- * with whatever `Deno.openKv` opens, drafty or a file.
+ * A load generator like `load.ts` for the Deno KV API. Works with anything that `Deno.openKv` can open.
  *
  * @module
  */
 import { LatencyHistogram } from "./latencies.ts";
 
-/** An "atomic" is a check, a sum and a set. A "list" reads 100 pairs from a random key on. */
-export const KV_WORKS = ["get", "set", "atomic", "list"] as const;
-export type KvWork = typeof KV_WORKS[number];
+/** "atomic" is a check, a sum and a set. "list" reads 100 entries starting at a random key. */
+export const KV_OPERATIONS = ["get", "set", "atomic", "list"] as const;
+export type KvOperation = typeof KV_OPERATIONS[number];
 
 const LIST_LENGTH = 100;
-const PAIRS_IN_ATOMIC = 500;
-/** Deno KV takes 819,200 B in one atomic operation. The rest is for the keys. */
-const VALUE_BYTES_IN_ATOMIC = 700_000;
+const KEYS_PER_ATOMIC = 500;
+/** Deno KV limits an atomic operation to 819,200 B. The remainder is reserved for keys. */
+const VALUE_BYTES_PER_ATOMIC = 700_000;
 
 export interface KvLoad {
-  readonly work: KvWork;
-  /** How many calls are always under way. */
+  readonly operation: KvOperation;
+  /** The number of concurrent calls. */
   readonly inflight: number;
   readonly seconds: number;
   readonly keys: number;
   readonly value: Uint8Array;
 }
 
-export interface KvFigures {
+export interface KvLoadResult {
   readonly perSecond: number;
   readonly latencies: LatencyHistogram;
 }
 
 /** Writes each key once. */
 export async function fillKv(kv: Deno.Kv, { keys, value }: Pick<KvLoad, "keys" | "value">): Promise<void> {
-  const atOnce = Math.min(PAIRS_IN_ATOMIC, Math.floor(VALUE_BYTES_IN_ATOMIC / value.length));
-  for (let from = 0; from < keys; from += atOnce) {
+  const batchSize = Math.min(KEYS_PER_ATOMIC, Math.floor(VALUE_BYTES_PER_ATOMIC / value.length));
+  for (let from = 0; from < keys; from += batchSize) {
     const atomic = kv.atomic();
-    for (let key = from; key < Math.min(from + atOnce, keys); key++) {
+    for (let key = from; key < Math.min(from + batchSize, keys); key++) {
       atomic.set(["bench", key], value);
     }
     await atomic.commit();
   }
 }
 
-/** Warms up for half of the time, and then measures. */
+/** Warms up for half of `seconds`, then measures for `seconds`. */
 export async function runKvLoad(
   kv: Deno.Kv,
-  { work, inflight, seconds, keys, value }: KvLoad,
-): Promise<KvFigures> {
+  { operation, inflight, seconds, keys, value }: KvLoad,
+): Promise<KvLoadResult> {
   const latencies = new LatencyHistogram();
   const fromMs = performance.now() + seconds * 500;
   const endMs = fromMs + seconds * 1_000;
-  const calls: Readonly<Record<KvWork, (key: number) => Promise<unknown>>> = {
+  const calls: Readonly<Record<KvOperation, (key: number) => Promise<unknown>>> = {
     get: (key) => kv.get(["bench", key]),
     set: (key) => kv.set(["bench", key], value),
     atomic: (key) =>
@@ -58,13 +57,13 @@ export async function runKvLoad(
     list: (key) =>
       Array.fromAsync(kv.list({ prefix: ["bench"], start: ["bench", key] }, { limit: LIST_LENGTH })),
   };
-  const call = calls[work];
+  const call = calls[operation];
   const loop = async () => {
-    for (let beganMs = performance.now(); beganMs < endMs;) {
+    for (let startedMs = performance.now(); startedMs < endMs;) {
       await call(Math.floor(Math.random() * keys));
       const nowMs = performance.now();
-      if (beganMs >= fromMs && nowMs <= endMs) latencies.add(nowMs - beganMs);
-      beganMs = nowMs;
+      if (startedMs >= fromMs && nowMs <= endMs) latencies.add(nowMs - startedMs);
+      startedMs = nowMs;
     }
   };
   await Promise.all(Array.from({ length: inflight }, loop));

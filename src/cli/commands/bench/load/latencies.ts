@@ -17,7 +17,7 @@ export class LatencyHistogram extends Histogram {
   }
 }
 
-/** The median; for an even number of values the lower of the two in the middle. NaN if there are none. */
-export function medianOf(values: readonly number[]): number {
+/** The lower median, or NaN for an empty array. */
+export function lowerMedian(values: readonly number[]): number {
   return [...values].sort((a, b) => a - b)[Math.floor((values.length - 1) / 2)] ?? NaN;
 }

@@ -1,23 +1,30 @@
 /**
- * Loads a cluster and measures it, together with the lower limits of its machine.
+ * Load generators and host baseline measurements for benchmarks.
  *
  * @module
  */
-export { fillKv, KV_WORKS, type KvFigures, type KvLoad, type KvWork, runKvLoad } from "./kv_load.ts";
-export { LatencyHistogram, medianOf } from "./latencies.ts";
-export { limitMsOf, type MachineLimits, measureLimits } from "./limits.ts";
+export {
+  fillKv,
+  KV_OPERATIONS,
+  type KvLoad,
+  type KvLoadResult,
+  type KvOperation,
+  runKvLoad,
+} from "./kv_load.ts";
+export { LatencyHistogram, lowerMedian } from "./latencies.ts";
+export { type HostLimits, measureLimits, minWriteLatencyMs } from "./limits.ts";
 export {
   benchKey,
   benchValue,
-  connectionsFor,
-  leastConnectionsFor,
+  defaultConnections,
+  LOAD_OPERATIONS,
   LoadClients,
-  type LoadFigures,
+  type LoadOperation,
   type LoadOptions,
+  type LoadResult,
   MAX_KEYS,
+  minConnections,
   preload,
   runLoad,
-  type Work,
-  WORKS,
   WRITES_PER_CLIENT,
 } from "./load.ts";

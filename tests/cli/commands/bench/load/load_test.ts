@@ -1,42 +1,42 @@
 /**
- * The load generator and the measured limits, against a server that answers at once.
+ * Tests the load generator against a server that responds immediately, and the hardware limit measurement.
  */
 import { assert, assertEquals } from "@std/assert";
 import { type ClientResponse, encodePacket, type Packet, PacketReader } from "../../../../../packraft/mod.ts";
 import {
   benchKey,
   benchValue,
-  connectionsFor,
-  limitMsOf,
+  defaultConnections,
+  LOAD_OPERATIONS,
   LoadClients,
+  type LoadOperation,
   measureLimits,
+  minWriteLatencyMs,
   preload,
   runLoad,
-  type Work,
-  WORKS,
 } from "../../../../../src/cli/commands/bench/load/mod.ts";
 import { permitted } from "../../../capture.ts";
-import { putsOf, replyToAll } from "../../../../client/fake_server.ts";
+import { combineReplies, splitBatch } from "../../../../client/fake_server.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write");
 
-function netTest(sentence: string, fn: () => Promise<void>): void {
-  Deno.test({ name: named(sentence), ignore: !isAllowed, fn });
+function netTest(name: string, fn: () => Promise<void>): void {
+  Deno.test({ name: named(name), ignore: !isAllowed, fn });
 }
 
-/** Answers puts and gets, and counts them by key. Every `refusesEach`-th request is one that cannot be served. */
+/** Serves puts and gets and counts them by key. Rejects one in every `rejectEvery` requests. */
 class FakeNode implements AsyncDisposable {
   readonly puts = new Map<string, number>();
   readonly gets = new Map<string, number>();
   connections = 0;
-  readonly #refusesEach: number;
+  readonly #rejectEvery: number;
   readonly #listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   readonly #serving: Promise<void>[] = [];
   readonly #accepting: Promise<void>;
   #requests = 0;
 
-  constructor(refusesEach = Infinity) {
-    this.#refusesEach = refusesEach;
+  constructor(rejectEvery = Infinity) {
+    this.#rejectEvery = rejectEvery;
     this.#accepting = this.#accept();
   }
 
@@ -75,12 +75,12 @@ class FakeNode implements AsyncDisposable {
         for (let packet = reader.next(); packet !== undefined; packet = reader.next()) {
           const { envelope, message } = packet;
           if (!("transactionId" in envelope)) throw new Error("not a request");
-          const answer = encodePacket({ family: "response", envelope, message: this.#answerTo(message) });
-          for (let at = 0; at < answer.length;) at += await connection.write(answer.subarray(at));
+          const frame = encodePacket({ family: "response", envelope, message: this.#respond(message) });
+          for (let at = 0; at < frame.length;) at += await connection.write(frame.subarray(at));
         }
       }
     } catch (error) {
-      // The clients were closed with requests under way.
+      // The clients closed with requests in flight.
       if (!(error instanceof Deno.errors.ConnectionReset) && !(error instanceof Deno.errors.BrokenPipe)) {
         throw error;
       }
@@ -89,16 +89,16 @@ class FakeNode implements AsyncDisposable {
     }
   }
 
-  #answerTo(message: Packet["message"]): ClientResponse {
+  #respond(message: Packet["message"]): ClientResponse {
     if (message.type === "PutManyRequest") {
-      return replyToAll(putsOf(message).map((put) => this.#answerTo(put)));
+      return combineReplies(splitBatch(message).map((put) => this.#respond(put)));
     }
-    // What a client says first on each connection is none of the requests that are counted.
+    // The handshake is not counted as a request.
     if (message.type === "HelloRequest") {
       return { type: "HelloResponse", node: 1, clusterId: "bench", clusterUid: "" };
     }
     const key = new TextDecoder().decode("key" in message ? message.key : undefined);
-    if (++this.#requests % this.#refusesEach === 0) {
+    if (++this.#requests % this.#rejectEvery === 0) {
       return {
         type: "ErrorResponse",
         code: "badRequest",
@@ -124,64 +124,64 @@ class FakeNode implements AsyncDisposable {
 
 const LOAD = { inflight: 8, seconds: 0.1, warmUpSeconds: 0.05, keys: 10, value: benchValue(16) } as const;
 
-/** On a machine that is busy with other things, a tenth of a second may pass without an answer. */
-async function answeredLoad(...load: Parameters<typeof runLoad>): ReturnType<typeof runLoad> {
+/** Repeats the run until it has samples: on a busy host, 100 ms can pass without a response. */
+async function runLoadUntilSampled(...load: Parameters<typeof runLoad>): ReturnType<typeof runLoad> {
   for (let attempt = 0; attempt < 100; attempt++) {
-    const figures = await runLoad(...load);
-    if (figures.perSecond > 0 && figures.latencies.count > LOAD.inflight) return figures;
+    const result = await runLoad(...load);
+    if (result.perSecond > 0 && result.latencies.count > LOAD.inflight) return result;
   }
-  throw new Error("100 loads measured next to nothing");
+  throw new Error("too few samples in each of 100 runs");
 }
 
-for (const work of WORKS) {
-  netTest(`runLoad() with ${work} sends that and measures each request`, async () => {
+for (const operation of LOAD_OPERATIONS) {
+  netTest(`runLoad() sends the ${operation} workload and measures each request`, async () => {
     await using node = new FakeNode();
     using clients = new LoadClients(node.servers, 2);
-    const figures = await answeredLoad(clients, { ...LOAD, work });
-    assertEquals([figures.work, figures.inflight, figures.errors], [work, 8, 0]);
+    const result = await runLoadUntilSampled(clients, { ...LOAD, operation });
+    assertEquals([result.operation, result.inflight, result.errors], [operation, 8, 0]);
     const sent = (counts: Map<string, number>) => [...counts.values()].reduce((sum, count) => sum + count, 0);
     const all = sent(node.puts) + sent(node.gets);
-    assert(all >= figures.latencies.count);
-    const share: Record<Work, number> = { put: 1, get: 0, mixed: 0.5 };
-    assert(Math.abs(sent(node.puts) / all - share[work]) < 0.2);
+    assert(all >= result.latencies.count);
+    const fraction: Record<LoadOperation, number> = { put: 1, get: 0, mixed: 0.5 };
+    assert(Math.abs(sent(node.puts) / all - fraction[operation]) < 0.2);
     const known = Array.from({ length: 10 }, (_, number) => new TextDecoder().decode(benchKey(number)));
     for (const key of [...node.puts.keys(), ...node.gets.keys()]) assert(known.includes(key), key);
     assertEquals(node.connections, 2);
   });
 }
 
-netTest("runLoad() counts what fails, and goes on", async () => {
+netTest("runLoad() counts errors and continues", async () => {
   await using node = new FakeNode(3);
   using clients = new LoadClients(node.servers, 1);
-  const figures = await answeredLoad(clients, { ...LOAD, work: "get" });
-  assert(figures.errors > 0 && figures.latencies.count > 0);
-  assertEquals(figures.firstError?.includes("no"), true);
+  const result = await runLoadUntilSampled(clients, { ...LOAD, operation: "get" });
+  assert(result.errors > 0 && result.latencies.count > 0);
+  assertEquals(result.firstError?.includes("no"), true);
 });
 
-netTest("runLoad() begins no more requests a second than it may", async () => {
+netTest("runLoad() respects maxPerSecond", async () => {
   await using node = new FakeNode();
   using clients = new LoadClients(node.servers, 1);
   const startMs = performance.now();
-  await runLoad(clients, { ...LOAD, work: "put", mostPerSecond: 100 });
+  await runLoad(clients, { ...LOAD, operation: "put", maxPerSecond: 100 });
   const elapsedMs = performance.now() - startMs;
   const sent = [...node.puts.values()].reduce((sum, count) => sum + count, 0);
-  // One more for each loop, which begins at once.
+  // Allow one extra request per worker, since each starts immediately.
   assert(sent <= LOAD.inflight + 1 + elapsedMs / 10, `${sent} in ${elapsedMs} ms`);
 });
 
-netTest("runLoad() tells now and then how far it is", async () => {
+netTest("runLoad() reports progress periodically", async () => {
   await using node = new FakeNode();
   using clients = new LoadClients(node.servers, 1);
-  const ticks: [answered: number, elapsedMs: number][] = [];
-  await runLoad(clients, { ...LOAD, seconds: 0.5, work: "put", onTick: (...tick) => ticks.push(tick) });
+  const ticks: [completed: number, elapsedMs: number][] = [];
+  await runLoad(clients, { ...LOAD, seconds: 0.5, operation: "put", onTick: (...tick) => ticks.push(tick) });
   assert(ticks.length > 0);
-  assert(ticks.every(([answered, elapsedMs]) => answered >= 0 && elapsedMs > 0));
+  assert(ticks.every(([completed, elapsedMs]) => completed >= 0 && elapsedMs > 0));
 });
 
-netTest("LoadClients with one-shot requests connect for each of them", async () => {
+netTest("one-shot LoadClients open a connection per request", async () => {
   await using node = new FakeNode();
   using clients = new LoadClients(node.servers, 1, true);
-  const { latencies } = await answeredLoad(clients, { ...LOAD, inflight: 1, work: "get" });
+  const { latencies } = await runLoadUntilSampled(clients, { ...LOAD, inflight: 1, operation: "get" });
   assert(node.connections >= latencies.count && latencies.count > 0);
 });
 
@@ -194,14 +194,14 @@ netTest("preload() writes each key once", async () => {
 });
 
 netTest(
-  "measureLimits() finds that neither the disk nor the loopback is free, and leaves no file",
+  "measureLimits() measures nonzero fsync and round-trip times and removes its file",
   async () => {
     const folder = await Deno.makeTempDir({ prefix: "drafty-test-" });
     try {
       for (const valueBytes of [0, 256, 200_000]) {
         const limits = await measureLimits(folder, valueBytes);
-        assert(limits.syncMs > 0 && limits.exchangeMs > 0);
-        assertEquals(limitMsOf(limits), limits.syncMs + limits.exchangeMs);
+        assert(limits.fsyncMs > 0 && limits.roundTripMs > 0);
+        assertEquals(minWriteLatencyMs(limits), limits.fsyncMs + limits.roundTripMs);
       }
       assertEquals([...Deno.readDirSync(folder)], []);
     } finally {
@@ -210,7 +210,7 @@ netTest(
   },
 );
 
-Deno.test("benchKey() has the same length for every number", () => {
+Deno.test("benchKey() returns fixed-length keys", () => {
   assertEquals([0, 7, 12_345, 99_999_999].map((number) => new TextDecoder().decode(benchKey(number))), [
     "bench-00000000",
     "bench-00000007",
@@ -219,6 +219,6 @@ Deno.test("benchKey() has the same length for every number", () => {
   ]);
 });
 
-Deno.test("connectionsFor() is one for few in flight, and enough for many", () => {
-  assertEquals([1, 127, 128, 4_096, 4_097, 16_384].map(connectionsFor), [1, 1, 4, 4, 5, 16]);
+Deno.test("defaultConnections() scales with the number of in-flight requests", () => {
+  assertEquals([1, 127, 128, 4_096, 4_097, 16_384].map(defaultConnections), [1, 1, 4, 4, 5, 16]);
 });

@@ -1,0 +1,133 @@
+/**
+ * A KV Connect gateway on an in-process store, with helpers for sending requests.
+ *
+ * @module
+ */
+import { AccessPolicy, type Grant } from "../../src/auth/mod.ts";
+import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
+import { computeMemoryPools, type MemoryPools } from "../../src/node/mod.ts";
+import { HttpAuthenticator } from "../../src/http/authenticator.ts";
+import type { Exchange } from "../../src/http/mod.ts";
+import { type Clock, type ConnectStore, KvConnectGateway } from "../../src/http/kv_connect/mod.ts";
+import { MachineStore } from "./machine_store.ts";
+
+export const DATABASE_ID = "6d6f636b-0000-4000-8000-000000000001";
+/** Hex request bodies that set `["a"]` to "hello" and watch it. */
+export const SET_A = "1216 0a03026100 120d 0a09ff0f220568656c6c6f 1001 1801";
+export const WATCH_A = "0a05 0a03026100";
+const LOOPBACK = "127.0.0.1";
+
+export class ManualClock implements Clock {
+  #nowMs = Date.parse("2026-01-01T00:00:00Z");
+  #timers = new Map<object, { readonly atMs: number; readonly run: () => void }>();
+
+  wallMs(): number {
+    return this.#nowMs;
+  }
+
+  nowMs(): number {
+    return this.#nowMs;
+  }
+
+  after(delayMs: number, run: () => void): () => void {
+    const id = {};
+    this.#timers.set(id, { atMs: this.#nowMs + delayMs, run });
+    return () => void this.#timers.delete(id);
+  }
+
+  get timerCount(): number {
+    return this.#timers.size;
+  }
+
+  advance(ms: number): void {
+    this.#nowMs += ms;
+    for (const [id, { atMs, run }] of [...this.#timers]) {
+      if (atMs <= this.#nowMs && this.#timers.delete(id)) run();
+    }
+  }
+}
+
+interface SendOptions {
+  readonly method?: string;
+  readonly peerHost?: string;
+  /** Defaults to a new connection per request. */
+  readonly exchange?: Exchange;
+}
+
+export class TestGateway {
+  readonly store = new MachineStore();
+  readonly clock = new ManualClock();
+  readonly gateway: KvConnectGateway;
+  /** Resolve it to close the connections of all watches. */
+  readonly watchersGone = Promise.withResolvers<void>();
+
+  /** @param access defaults to no authentication */
+  constructor(
+    readonly access = new AccessPolicy(),
+    pools: Partial<MemoryPools> = {},
+    createStore?: () => ConnectStore,
+  ) {
+    this.gateway = new KvConnectGateway({
+      authenticator: new HttpAuthenticator(access),
+      createStore: createStore ?? (() => this.store),
+      databaseId: DATABASE_ID,
+      pools: { ...computeMemoryPools(undefined, 0), ...pools },
+      limits: DEFAULT_LIMITS,
+      clock: this.clock,
+    });
+  }
+
+  /** Sends a hex body with Deno's headers. `headers` overrides them, and null removes one. */
+  async send(
+    path: string,
+    bodyHex: string,
+    headers: Readonly<Record<string, string | null>> = {},
+    { method = "POST", peerHost = LOOPBACK } = {},
+  ): Promise<{ readonly status: number; readonly hex: string; readonly text: string }> {
+    const response = await this.respond(path, fromHex(bodyHex), headers, { method, peerHost });
+    const bytes = await response.bytes();
+    return { status: response.status, hex: bytes.toHex(), text: new TextDecoder().decode(bytes) };
+  }
+
+  respond(
+    path: string,
+    body: BodyInit | null,
+    headers: Readonly<Record<string, string | null>> = {},
+    { method = "POST", peerHost = LOOPBACK, exchange = createExchange(peerHost) }: SendOptions = {},
+  ): Promise<Response> {
+    const all = new Headers({
+      authorization: "Bearer x",
+      "x-denokv-version": "3",
+      "x-denokv-database-id": DATABASE_ID,
+    });
+    for (const [name, value] of Object.entries(headers)) {
+      if (value === null) all.delete(name);
+      else all.set(name, value);
+    }
+    const request = new Request(`http://localhost:9101${path}`, {
+      method,
+      headers: all,
+      ...(method === "POST" ? { body } : {}),
+    });
+    const streaming = path.endsWith("/watch") ? { whenSent: () => this.watchersGone.promise } : {};
+    return this.gateway.handle(request, { ...exchange, ...streaming });
+  }
+}
+
+/** Creates an exchange on a new connection whose client reads responses immediately. */
+export function createExchange(peerHost: string): Exchange {
+  return { peerHost, connection: { closeAsStalled() {} }, whenSent: () => Promise.resolve() };
+}
+
+/** Creates a policy from a token-to-role map, using the identity function as the hash. */
+export function createAccessPolicy(tokens: Readonly<Record<string, Grant["role"]>>): AccessPolicy {
+  const sha256 = (text: string) => new TextEncoder().encode(text);
+  const grants = Object.entries(tokens).map(([token, role]) => (
+    { name: `${role}-user`, role, scopes: "everywhere" as const, tokenHash: sha256(token) }
+  ));
+  return new AccessPolicy({ grants, sha256 });
+}
+
+export function fromHex(hex: string): Uint8Array<ArrayBuffer> {
+  return Uint8Array.fromHex(hex.replaceAll(" ", ""));
+}

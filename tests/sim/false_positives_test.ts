@@ -1,0 +1,151 @@
+/**
+ * Regression tests for the simulator's false positives (see `regression_seeds_test.ts`). It must require only what
+ * drafty guarantees, and its operator must follow the documented procedures.
+ *
+ * @module
+ */
+import { assert, assertEquals } from "@std/assert";
+import { Random } from "../../src/platform/virtual/random.ts";
+import { addressAt } from "../../src/sim/bootstrap.ts";
+import { livenessPhase } from "../../src/sim/run.ts";
+import { SETTINGS } from "../../src/sim/dsl/scenario.ts";
+import type { Settings } from "../../src/sim/settings.ts";
+import { ScenarioContext } from "../../src/sim/dsl/context.ts";
+import { World } from "../../src/sim/world.ts";
+
+/** Creates a world with fixed scenario settings, and its scenario context. */
+function createScenario(
+  settings: Partial<Settings> & Pick<Settings, "nodes">,
+): { world: World; c: ScenarioContext } {
+  const world = new World({ seed: 1, settings: { ...SETTINGS, ...settings } });
+  return { world, c: new ScenarioContext(world, 1, (detail) => assert(false, detail)) };
+}
+
+/** Creates a cluster in which node 1 leads and one write is fully replicated. */
+function settled(nodes: number, spares = 0): { world: World; c: ScenarioContext } {
+  const { world, c } = createScenario({ nodes, spares });
+  c.elect(1);
+  c.put("x", "0");
+  c.settle();
+  return { world, c };
+}
+
+/**
+ * Node 1 has removed itself and exited, node 2 does not know that the removal committed, and both were moved.
+ */
+function movedAfterRemoval(): { world: World; c: ScenarioContext } {
+  const { world, c } = settled(2);
+  const { lastLogIndex = 0 } = c.view(1) ?? {};
+  const dropRule = c.drop((message) =>
+    message.type === "TimeoutNowRequest" ||
+    (message.type === "AppendEntriesRequest" && message.leaderCommit > lastLogIndex)
+  );
+  c.members.remove(1);
+  c.crash(2);
+  c.until("node 1 has exited", () => c.members.isRemoved(1));
+  c.directories.moveAll({ isClean: true });
+  dropRule.stop();
+  return { world, c };
+}
+
+// ------------------------------------------------------------------------------------- the operator
+
+Deno.test("the operator starts a member that turns out to be registered already", () => {
+  const { world, c } = settled(3, 1);
+  c.members.startChange({ kind: "register", id: 4, address: addressAt(world.host(4).port) }, { at: 1 });
+  c.until("the leader has the entry", () => c.view(1)?.configuration.members.length === 4);
+  assert(world.membership.apply({ kind: "addMember", node: 4 }));
+  c.members.untilVoters(1, [1, 2, 3, 4]);
+});
+
+Deno.test("the operator starts a re-registered member once its old process has exited", () => {
+  const { c } = settled(3);
+  c.members.remove(3);
+  c.until("node 3 knows of its removal", () => c.view(3)?.committedConfiguration.members.length === 2);
+  c.isolate(3);
+  c.members.add(3);
+  c.until("the old process has exited", () => !c.isUp(3));
+  c.heal();
+  c.members.untilVoters(1, [1, 2, 3]);
+});
+
+Deno.test("the operator reverts a move if the other nodes lose their quorum", () => {
+  const { world, c } = settled(3);
+  assert(world.membership.apply({ kind: "moveMember", node: 3 }));
+  c.wipe(1);
+  livenessPhase(world, new Random(1, "liveness"));
+});
+
+Deno.test("the operator starts a removed node that a moved cluster waits for", () => {
+  livenessPhase(movedAfterRemoval().world, new Random(1, "liveness"));
+});
+
+// ------------------------------------------------------------------------------------ healed nodes
+
+Deno.test("a removed node is left running while a moved cluster may need its response", () => {
+  const { world, c } = movedAfterRemoval();
+  c.members.startRemoved(1);
+  let healed: readonly number[] = [];
+  const healCore = world.healCore.bind(world);
+  world.healCore = (core) => healCore(healed = core);
+  livenessPhase(world, new Random(1, "liveness"));
+  assertEquals(healed, [1, 2]);
+});
+
+Deno.test("a node that has not bootstrapped is not expected to vote, even before the first commit", () => {
+  // The healed nodes are random: some of these seeds would pick node 3 and only one other.
+  for (let seed = 1; seed <= 10; seed++) {
+    const { world, c } = createScenario({ nodes: 3, isBootstrapped: false });
+    const lost = c.drop(({ type }, _from, to) =>
+      type === "RejoinResponse" ? to === 3 : type !== "RejoinRequest"
+    );
+    c.advance(2_000);
+    assertEquals(c.nodes.map((node) => world.diskIntegrity.needsRejoin(node)), [false, false, true]);
+    lost.stop();
+    livenessPhase(world, new Random(seed, "liveness"));
+  }
+});
+
+// ------------------------------------------------------------------------------------- intact nodes
+
+Deno.test("a node with a later incarnation in the log is not intact, even without a disk fault", () => {
+  const { world, c } = settled(3);
+  c.crash(3);
+  c.advance(2_000);
+  c.directories.rejoinFromDuplicate(3, 1, 77);
+  c.advance(300); // the leader checks its quorum
+  c.directories.rejoinFromDuplicate(3, 1, 77);
+  world.diskIntegrity.markIntact(3); // the simulator is not notified of a node's own delayed rejoin request
+  c.until("node 1 has recorded a new incarnation", () => c.directories.incarnationOf(3, { at: 1 }) > 0);
+  assertEquals(world.diskIntegrity.intact, [1, 2]);
+});
+
+Deno.test("a node of a moved cluster is not intact until its rejoin is durable", () => {
+  const { world, c } = settled(3);
+  c.directories.moveAll({ isClean: true });
+  c.restart(1, 2, 3);
+  c.fill(3);
+  c.until("node 3 is a follower", () => c.role(3) === "follower");
+  assertEquals(world.diskIntegrity.intact.includes(3), false);
+  c.free(3);
+  c.until("node 3 is intact", () => world.diskIntegrity.intact.includes(3));
+});
+
+// ------------------------------------------------------------------------------- single-node cluster
+
+Deno.test("a single-node cluster gets no impostor or wrongDirectory faults", () => {
+  const { world } = settled(1);
+  assertEquals(world.directories.mayApply({ kind: "impostor", node: 1, isPresent: true }), false);
+  assertEquals(world.directories.mayApply({ kind: "wrongDirectory", node: 1, of: 1 }), false);
+});
+
+Deno.test("a node that bootstrapped alone never loses its disk, even after the cluster grows", () => {
+  const { world, c } = settled(1, 2);
+  c.members.add(2);
+  c.members.untilVoters(1, [1, 2]);
+  c.members.add(3);
+  c.members.untilVoters(1, [1, 2, 3]);
+  c.settle();
+  c.advance(1_000);
+  assertEquals(c.nodes.map((node) => world.mayLoseData(node)), [false, true, true]);
+});

@@ -1,0 +1,63 @@
+/**
+ * Captures the README's dashboard screenshot from a real three-node cluster under load.
+ *
+ *     deno run -A tools/screenshot.ts "$(command -v chromium)" [SECONDS]
+ *
+ * @module
+ */
+import { setTimeout as delay } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { chromium } from "playwright-core";
+import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
+import { type Client, connect } from "../src/client/public.ts";
+
+const PROGRAM = fileURLToPath(new URL("../drafty.ts", import.meta.url));
+const OUTPUT = fileURLToPath(new URL("../docs/images/dashboard.png", import.meta.url));
+const CONCURRENCY = 64;
+const KEY_COUNT = 10_000;
+const VALUE = new Uint8Array(256);
+/** Throttles the load, leaving CPU for the browser. */
+const PAUSE_MS = 100;
+
+async function generateLoad(client: Client, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    await Promise.all(Array.from({ length: CONCURRENCY }, async () => {
+      const key = `key-${Math.floor(Math.random() * KEY_COUNT)}`;
+      await client.put(key, VALUE);
+      await client.get(key);
+    }));
+    await delay(PAUSE_MS);
+  }
+}
+
+async function captureDashboard(executablePath: string, url: string, afterMs: number): Promise<void> {
+  await delay(afterMs);
+  await using browser = await chromium.launch({ executablePath, args: ["--disable-gpu"] });
+  const page = await browser.newPage({ viewport: { width: 1200, height: 700 } });
+  await page.goto(url);
+  await delay(8_000); // Let latency recover from the browser's startup.
+  await page.screenshot({ path: OUTPUT, fullPage: true });
+}
+
+const [executablePath, seconds = "600"] = Deno.args; // The charts cover ten minutes.
+if (executablePath === undefined) throw new Error("usage: screenshot.ts CHROMIUM_PATH [SECONDS]");
+
+const directory = await Deno.makeTempDir({ prefix: "drafty-screenshot-" });
+const cluster = new LocalCluster(directory, 3, (args) => ({
+  program: Deno.execPath(),
+  args: ["run", "-A", PROGRAM, ...args],
+}));
+try {
+  for (const { address } of cluster.nodes) cluster.start(address.id);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 60_000 });
+  const done = new AbortController();
+  const url = cluster.nodes[0]?.kvUrl ?? "";
+  await Promise.all([
+    generateLoad(client, done.signal),
+    captureDashboard(executablePath, url, Number(seconds) * 1_000).finally(() => done.abort()),
+  ]);
+  console.log(`wrote ${OUTPUT}`);
+} finally {
+  await cluster.killAll();
+  await Deno.remove(directory, { recursive: true });
+}
