@@ -161,7 +161,7 @@ func request(client *clientv3.Client, work, key, value string) error {
 	return err
 }
 
-// Limits the request rate, as src/cli/commands/bench/load/rate_limiter.ts does.
+// Limits the request rate, as src/cli/commands/bench/load/load.ts does.
 type rateLimiter struct {
 	perSecond float64
 	mutex     sync.Mutex
