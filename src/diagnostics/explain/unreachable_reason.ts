@@ -75,7 +75,7 @@ export async function diagnoseUnreachable(
   } catch (error) {
     if (/refused/i.test(String(error))) return "refused";
     if (/certificate|TLS/.test(String(error))) return "untrusted";
-    return /lookup|resolve/i.test(String(error)) ? "unresolvable" : "timeout";
+    return /lookup|resolve|host not found/i.test(String(error)) ? "unresolvable" : "timeout";
   } finally {
     cancelLimit();
   }

@@ -3,6 +3,7 @@ import type { Member } from "../../../../packraft/mod.ts";
 import { LocalCluster } from "../../../../src/cli/commands/demo/local_cluster.ts";
 import type { NodeReport } from "../../../../src/diagnostics/explain/cluster_reports.ts";
 import { denoPlatform, formatServerAddress, type ServerAddress } from "../../../../src/client/mod.ts";
+import { nodePlatform } from "../../../../src/client/transport/runtimes.ts";
 import { diagnoseUnreachable } from "../../../../src/diagnostics/explain/unreachable_reason.ts";
 import { programCommand } from "../../../chaos/program.ts";
 import { FakeServer, refusingAddress } from "../../../client/fake_server.ts";
@@ -229,6 +230,9 @@ netTest("diagnoseUnreachable() identifies the cause", async () => {
   assertEquals(await diagnoseUnreachable({ host: "127.0.0.1", port: unresponsive.addr.port }, time), "slow");
   assertEquals(await diagnoseUnreachable(refusingAddress(), time), "refused");
   assertEquals(await diagnoseUnreachable({ host: "nowhere.invalid", port: 1 }, time), "unresolvable");
+  // TLS connections use Node's sockets, whose errors differ.
+  const viaNode = { ...nodePlatform(), after: () => () => {} };
+  assertEquals(await diagnoseUnreachable({ host: "nowhere.invalid", port: 1 }, viaNode), "unresolvable");
   const lost = (_: ServerAddress, signal: AbortSignal) =>
     new Promise<never>((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
   assertEquals(await diagnoseUnreachable(refusingAddress(), { ...denoPlatform(), connect: lost }), "timeout");
