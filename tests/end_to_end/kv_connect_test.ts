@@ -6,6 +6,7 @@
  * @module
  */
 import { assertEquals, assertGreater } from "@std/assert";
+import GUIDE from "../../docs/guides/deno-kv.md" with { type: "text" };
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { countFromEnvironment, processProblem, testOnProcesses } from "../chaos/registration.ts";
 import { sleep, transferLeadership } from "../chaos/waiting.ts";
@@ -19,9 +20,9 @@ const PAUSE_MS = 1_000;
 
 let installed: Promise<string> | undefined;
 
-/** Installs the npm client and unstorage once, omitting the optional local database backend. */
+/** Installs the npm client, unstorage and Hono once, omitting the optional local database backend. */
 function npmFolder(): Promise<string> {
-  return installed ??= install("@deno/kv@0.14.0", "unstorage@1.17.6");
+  return installed ??= install("@deno/kv@0.14.0", "unstorage@1.17.6", "hono@5.0.6");
 }
 
 function temporaryFolder(): string {
@@ -82,6 +83,25 @@ testOnProcesses("unstorage's Deno KV drivers work on Node and Deno", async () =>
       '["Ada","Grace"],["users:2"],[]]\n';
     assertEquals(await run("node", [program, databaseUrl(cluster, 1)]), expected);
     assertEquals(await runInDeno(program, databaseUrl(cluster, 2)), expected);
+  });
+}, nodeProblem);
+
+testOnProcesses("the programs in docs/guides/deno-kv.md run against a node", async () => {
+  const folder = await npmFolder();
+  // Handles one request instead of listening forever on a fixed port.
+  const serveOnce = `async function serveOnce(handle) {
+    const response = await handle(new Request("http://localhost/visits/home", { method: "POST" }));
+    console.log((await response.json()).ok);
+  }`;
+  await withCluster({ nodeCount: 1, hasHttp: true }, async (cluster) => {
+    const outputs: string[] = [];
+    for (const [, language, code = ""] of GUIDE.matchAll(/^```(ts|js).*\n([^]*?)^```/gm)) {
+      const program = `${folder}/guide.m${language}`;
+      const source = code.replaceAll("http://127.0.0.1:9101", databaseUrl(cluster, 1));
+      await Deno.writeTextFile(program, source.replace("Deno.serve", "await serveOnce") + serveOnce);
+      outputs.push(language === "ts" ? await runInDeno(program) : await run("node", [program]));
+    }
+    assertEquals(outputs, ['{ name: "Ada" }\n[ "users", 1 ]\n', "{ name: 'Ada' }\n", "true\n", "hello\n"]);
   });
 }, nodeProblem);
 
