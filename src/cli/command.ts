@@ -94,12 +94,14 @@ export function nextWords(
 /** Equivalents of commands that users know from other systems. */
 const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
   ...["agent", "node", "run", "server", "start"].map((name) => [name, "drafty serve --node N"] as const),
+  ...["auth", "role", "user"].map((name) => [name, "drafty token"] as const),
   ["backup", "drafty export --everything FILE"],
   ["decr", 'drafty atomic with a line "sum K N"'],
   ["endpoint", "drafty status"],
   ["expire", "drafty put K V --ttl 10s"],
   ["incr", 'drafty atomic with a line "sum K N"'],
   ["keys", "drafty list --keys"],
+  ["lease", "drafty put K V --ttl 10s, or the client library's leases"],
   ["move-leader", "drafty leader transfer"],
   ["range", "drafty list --start K --end K"],
   ["scan", "drafty list PREFIX"],

@@ -113,6 +113,14 @@ function findAnywhere(commands: readonly CommandText[], words: readonly string[]
   return words.keys().map((i) => findCommand(commands, words.slice(i, i + 2))?.command).find(Boolean);
 }
 
+/** Equivalents of etcdctl's options. */
+const EQUIVALENT_OPTIONS: ReadonlyMap<string, string> = new Map([
+  ["endpoints", "use --server HOST:PORT"],
+  ["keys-only", "use drafty list --keys"],
+  ["rev", "only watch can start in the past: drafty watch --after VERSION"],
+  ["write-out", "use --json"],
+]);
+
 /** The option may belong to a wrapped program (`drafty lock NAME ls -l`) or to another command. */
 function unknownOptionHint(
   option: string,
@@ -125,7 +133,7 @@ function unknownOptionHint(
   }
   const owners = COMMANDS.filter(({ options }) => options.some(({ name }) => name === option));
   return owners.length === 0
-    ? undefined
+    ? EQUIVALENT_OPTIONS.get(option)
     : `it is an option of ${joinWithAnd(owners.map(({ name }) => name))}`;
 }
 

@@ -9,7 +9,7 @@
  */
 import type { Member } from "../types.ts";
 
-/** A single one could result from a previous process's delayed request. */
+/** A single foreign incarnation could result from a previous process's delayed request. */
 const MIN_FOREIGN_INCARNATIONS = 2;
 /** Election timeouts without a foreign incarnation before the other process is presumed gone. */
 const EXPIRY_TIMEOUTS = 500;

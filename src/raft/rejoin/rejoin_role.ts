@@ -48,7 +48,8 @@ export function votersToQuery(state: ServerState, role: Rejoining): NodeId[] {
 }
 
 /**
- * The learners that may have been promoted. An unadmitted one first needs an entry that the voters commit.
+ * The learners that may have become voters since the restored files were written. A learner that has not
+ * joined yet (`admission` is 0) is skipped: joining takes a committed entry, which the voters would report.
  */
 export function learnersToQuery(state: ServerState, role: Rejoining): NodeId[] {
   if (role.diskState !== "restored") return [];

@@ -26,6 +26,9 @@ export async function parseRequest(args: Arguments): Promise<Request> {
   if (isNodeId(positionals[0] ?? "")) nodes.push(Number(positionals.shift()));
   const { command, rest: words } = findCommand(CLIENT_COMMANDS, positionals) ??
     await rejectUnknownCommand(CLIENT_COMMANDS, positionals);
+  if (command.name === "get" && args.values.has("prefix")) {
+    throw new UsageError("get reads a single key; use drafty list PREFIX");
+  }
   checkArgumentCount(command, words);
   if (command.parameters[0] === "[N]" && words[0] !== undefined) nodes.push(parseNodeId("node", words[0]));
   if (nodes.length > 1) throw new UsageError(`node specified more than once (${nodes.join(", ")})`);
@@ -42,6 +45,9 @@ function checkArgumentCount(command: ClientCommand, words: readonly string[]): v
   const last = words.at(-1) ?? "";
   const hints = [
     ...(name === "put" && words.length > max ? ["quote a value with spaces, or use set"] : []),
+    ...(name === "snapshot" && words[0] === "save"
+      ? ["for a backup, use drafty export --everything FILE"]
+      : []),
     // "delete member 3" must not lead to a command that deletes the key "member".
     ...(!command.destructive && words.length === max + 1 && isNodeId(last)
       ? [`to select a node, use --node ${last}`]

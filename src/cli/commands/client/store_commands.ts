@@ -288,7 +288,7 @@ ${TUPLES}`,
     unavailableInRepl: "the program it runs needs the terminal",
     details: `${LOCKS}
 
-A paused program cannot notice that it has lost the lock. DRAFTY_LOCK_TOKEN therefore holds a fencing
+A paused program cannot notice that it has lost the lock. DRAFTY_FENCING_TOKEN therefore holds a fencing
 token, which increases with each holder. The protected resource should reject a token lower than one it
 has seen.`,
     examples: [

@@ -106,7 +106,7 @@ function start({ program, args }: CommandLine, token: string, guard: ProcessGuar
   try {
     return new Deno.Command(program, {
       args: [...args],
-      env: { [guard.marker]: "1", DRAFTY_LOCK_TOKEN: token },
+      env: { [guard.marker]: "1", DRAFTY_FENCING_TOKEN: token },
       stdin: "inherit",
       stdout: "inherit",
       stderr: "inherit",

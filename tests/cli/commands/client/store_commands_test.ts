@@ -259,7 +259,7 @@ processTest("watch prints each change once and in order across a leader crash", 
 processTest(
   "lock returns the program's exit code, and waits or times out under contention",
   async (fixture) => {
-    const first = await fixture.run("lock", "deploy", "--", "sh", "-c", "echo $DRAFTY_LOCK_TOKEN; exit 3");
+    const first = await fixture.run("lock", "deploy", "--", "sh", "-c", "echo $DRAFTY_FENCING_TOKEN; exit 3");
     assertMatch(first.out, /^[0-9a-f]{16}0000\n$/);
     assertEquals(first.code, 3, first.err);
 
@@ -283,7 +283,7 @@ processTest(
     );
 
     // The holder forwards SIGTERM and releases the lock after its program exits.
-    const next = fixture.run("elect", "deploy", "--", "sh", "-c", "echo $DRAFTY_LOCK_TOKEN");
+    const next = fixture.run("elect", "deploy", "--", "sh", "-c", "echo $DRAFTY_FENCING_TOKEN");
     holder.kill("SIGTERM");
     assertEquals((await holder.status).code, 143);
     const { code, out } = await next;

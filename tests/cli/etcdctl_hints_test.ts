@@ -1,0 +1,22 @@
+import { assertEquals } from "@std/assert";
+import { goldenFile } from "../../tools/golden.ts";
+import { run } from "./capture.ts";
+import expected from "./testdata/etcdctl_hints.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
+
+Deno.test("etcdctl commands and options are rejected with their drafty equivalents", async () => {
+  const lines = {
+    auth: "auth enable",
+    lease: "lease grant 10",
+    prefix: "get --prefix a",
+    endpoints: "get a --endpoints=127.0.0.1:9001",
+    revision: "watch a --rev 3",
+    backup: "snapshot save backup.db",
+  };
+  for (const [name, line] of Object.entries(lines)) {
+    const { exitCode, err } = await run(...line.split(" "));
+    assertEquals(exitCode, 2, line);
+    golden(name, err);
+  }
+});
