@@ -78,7 +78,7 @@ export const STALE_STATE_MUTANTS: readonly Mutant[] = [
     settings: { faults: { partition: 20, kill: 20, powerCut: 20 } },
   },
   {
-    name: "awaits-the-former-snapshot",
+    name: "stale-snapshot-transfer",
     summary: "a follower rejects snapshots older than one that a previous leader started sending",
     origin: "a check for delayed chunks that ignores their sender",
     hooks: () => {

@@ -23,7 +23,7 @@ export const KNOWN_BUG_SCENARIOS = [
     c.until("node 3 has caught up", () => c.hasCaughtUp(3), 5_000);
   }),
 
-  scenario("leader-counts-its-disk", {
+  scenario("leader-fsync-in-quorum", {
     nodes: 3,
     description: "a leader counts itself towards an entry's quorum only after persisting the entry",
     source: "thesis §10.2.1",
@@ -39,7 +39,7 @@ export const KNOWN_BUG_SCENARIOS = [
     c.until("the write succeeds", () => write.isDone);
   }),
 
-  scenario("sent-by-the-next-leader", {
+  scenario("reelected-leader-entries", {
     nodes: 5,
     description: "a re-elected leader sends its current entries, not those it once sent for the same indexes",
     source: "Raft §5.3",
@@ -79,7 +79,7 @@ export const KNOWN_BUG_SCENARIOS = [
     );
   }),
 
-  scenario("acknowledged-to-the-last-leader", {
+  scenario("ack-to-previous-leader", {
     nodes: 5,
     description:
       "an acknowledgement to one leader does not carry over to the next, which may replace those entries",
@@ -98,7 +98,7 @@ export const KNOWN_BUG_SCENARIOS = [
     c.expectEqual("x", c.get("x"), "1");
   }),
 
-  scenario("read-under-the-next-leader", {
+  scenario("read-after-leader-change", {
     nodes: 3,
     description: "a read index from one leader confirms no reads under the next",
     source: "thesis §6.4",
@@ -137,7 +137,7 @@ export const KNOWN_BUG_SCENARIOS = [
     c.expectEqual("x", c.get("x", { at: 3 }), "new");
   }),
 
-  scenario("age-by-a-slow-clock", {
+  scenario("slow-clock-staleness", {
     nodes: 3,
     description: "a node with a slow election clock does not understate its staleness",
     source: "drafty",
@@ -156,7 +156,7 @@ export const KNOWN_BUG_SCENARIOS = [
     fromLeader.stop();
   }),
 
-  scenario("restart-with-a-tail", {
+  scenario("restart-uncommitted-tail", {
     nodes: 5,
     description: "a restarted follower does not apply uncommitted entries",
     source: "Raft §5.3, Figure 2",

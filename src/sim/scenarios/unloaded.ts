@@ -49,7 +49,7 @@ export const UNLOADED_SCENARIOS = [
     c.expect("node 3 received a snapshot", c.snapshotIndex(3) > 0);
   }),
 
-  scenario("log-waits-for-a-transfer", {
+  scenario("transfer-delays-compaction", {
     nodes: 3,
     description: "entries following a snapshot in transit are retained, even after a newer snapshot",
     source: "Raft §7",
@@ -91,7 +91,7 @@ export const UNLOADED_SCENARIOS = [
     expectToCatchUp(c);
   }),
 
-  scenario("log-waits-for-a-little-lag", {
+  scenario("lag-delays-compaction", {
     nodes: 3,
     description:
       "a slightly lagging follower catches up from the log, even if a snapshot covers those entries",
