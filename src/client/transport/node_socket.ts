@@ -18,6 +18,7 @@ const INVALID_CERTIFICATE = "server certificate has expired or is not signed by 
 
 /** Follows Deno's wording, for consistent messages across runtimes. */
 const REASONS: Readonly<Record<string, string>> = {
+  EAI_AGAIN: "DNS lookup failed",
   ECONNREFUSED: "connection refused",
   ECONNRESET: "connection reset by peer",
   EHOSTUNREACH: "no route to host",
