@@ -34,8 +34,14 @@ export async function createHostInfoProvider(
   });
 }
 
-/** Total host memory, or 0 without --allow-sys=systemMemoryInfo. */
+/**
+ * The memory available to this process: its cgroup limit or the host's RAM, whichever is smaller. Returns 0
+ * without --allow-sys=systemMemoryInfo.
+ */
 export function getHostMemoryBytes(): number {
   const isAllowed = Deno.permissions.querySync({ name: "sys", kind: "systemMemoryInfo" }).state === "granted";
-  return isAllowed ? Deno.systemMemoryInfo().total : 0;
+  if (!isAllowed) return 0;
+  // Reading /sys/fs/cgroup directly would require --allow-all.
+  const process: { constrainedMemory?(): number } | undefined = Reflect.get(globalThis, "process");
+  return Math.min(Deno.systemMemoryInfo().total, process?.constrainedMemory?.() || Infinity);
 }
