@@ -8,13 +8,7 @@
 /** Every environment variable that the program reads or sets. */
 export const VARIABLES = [
   "DENO_KV_ACCESS_TOKEN",
-  "DRAFTY_HISTORY",
-  "DRAFTY_PORTS",
-  "DRAFTY_TLS_CA",
-  "DRAFTY_TLS_CERT",
-  "DRAFTY_TLS_KEY",
-  "DRAFTY_TOKEN",
-  "DRAFTY_TOKEN_FILE",
+  "DRAFTY_*",
   "HOME",
   "XDG_STATE_HOME",
 ];

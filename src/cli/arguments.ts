@@ -8,6 +8,7 @@
  * @module
  */
 import { parseArgs } from "@std/cli/parse-args";
+import { environmentVariable } from "./environment.ts";
 import { suggestion, UsageError } from "./errors.ts";
 
 export interface Option {
@@ -17,6 +18,10 @@ export interface Option {
   readonly value?: string;
   /** Overrides a safety check, so it is never suggested for a mistyped name. */
   readonly destructive?: boolean;
+  /** The environment variable that supplies the value if the option is absent. */
+  readonly variable?: string;
+  /** The values of a repeatable option are joined with newlines. */
+  readonly repeatable?: boolean;
   readonly summary: string;
 }
 
@@ -27,6 +32,24 @@ export interface Arguments {
   readonly positionals: readonly string[];
   readonly flags: ReadonlySet<string>;
   readonly values: ReadonlyMap<string, string>;
+  /** The variable's name, for each value that came from the environment. */
+  readonly variables?: ReadonlyMap<string, string>;
+}
+
+/** Fills in absent options from their environment variables. */
+export function applyVariables(args: Arguments, options: readonly Option[]): Arguments {
+  const [values, variables] = [new Map(args.values), new Map<string, string>()];
+  for (const { name, variable } of options) {
+    // --config selects a cluster, so a variable must not redirect the command to another one.
+    if (variable === undefined || values.has(name) || (name === "server" && args.values.has("config"))) {
+      continue;
+    }
+    const value = environmentVariable(variable);
+    if (value === undefined) continue;
+    values.set(name, value);
+    variables.set(name, variable);
+  }
+  return { ...args, values, variables };
 }
 
 /**
@@ -69,15 +92,15 @@ export async function parseArguments(
   }
 
   const values = new Map<string, string>();
-  for (const { name, value } of known) {
+  for (const { name, value, repeatable } of known) {
     const [first, duplicate] = parsed[name] as (string | boolean)[];
-    if (duplicate !== undefined) throw new UsageError(`--${name} is specified more than once`);
+    if (duplicate !== undefined && !repeatable) throw new UsageError(`--${name} is specified more than once`);
     if (first === true) flags.add(name);
     if (typeof first !== "string") continue;
     if (unescapeArgument(first) === "") {
       throw new UsageError(`--${name} requires a value: --${name} ${value}`);
     }
-    values.set(name, unescapeArgument(first));
+    values.set(name, (parsed[name] as string[]).map(unescapeArgument).join("\n"));
   }
   return { positionals: [...positionals, ...args.slice(end + 1)], flags, values };
 }

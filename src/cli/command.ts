@@ -52,6 +52,7 @@ export interface Command extends CommandText {
 
 export const CONFIG_OPTION: Option = {
   name: "config",
+  variable: "DRAFTY_CONFIG",
   value: "FILE",
   summary: "cluster configuration (default: ./cluster.toml, or three nodes on 127.0.0.1)",
 };

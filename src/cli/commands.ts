@@ -9,7 +9,7 @@ import { ACCESS_COMMANDS } from "./commands/security/access_commands.ts";
 import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "./commands/client/client_commands.ts";
 import type { ClientCommand } from "./commands/client/client_context.ts";
 import { type Command, CONFIG_OPTION } from "./command.ts";
-import { INSECURE_OPTION, TOKEN_FILE_OPTION } from "./commands/client/credentials.ts";
+import { CA_OPTION, INSECURE_OPTION, TOKEN_FILE_OPTION } from "./commands/client/credentials.ts";
 import { SIM_COMMAND } from "./commands/sim/sim_description.ts";
 import { StopSignals } from "./commands/serve/stop_signals.ts";
 
@@ -21,18 +21,31 @@ export const SERVE_COMMAND: Command = {
   group: "cluster",
   summary: "run a node",
   usage: [
-    "serve --node N [--config FILE] [--data DIR] [--join HOST:CLIENT] [--token-file FILE] [--listen HOST:PEER:CLIENT] [--new-cluster | --rejoin] [--insecure] [--log text|json] [--log-level LEVEL] [--server-msgs] [--client-msgs] [--polite] [--console]",
+    "serve --node N [--config FILE] [--nodes LIST] [--set KEY=VALUE] [--data DIR] [--join HOST:CLIENT] [--token-file FILE] [--listen HOST:PEER:CLIENT] [--new-cluster | --rejoin] [--insecure] [--log text|json] [--log-level LEVEL] [--server-msgs] [--client-msgs] [--polite] [--console]",
   ],
   options: [
-    { name: "node", value: "N", summary: "ID of the node to run" },
+    { name: "node", value: "N", variable: "DRAFTY_NODE", summary: "ID of the node to run" },
     CONFIG_OPTION,
     {
+      name: "nodes",
+      value: "LIST",
+      summary: "the cluster's nodes, separated by commas: [ID=]HOST[:PEER:CLIENT[:HTTP]]",
+    },
+    {
+      name: "set",
+      value: "KEY=VALUE",
+      repeatable: true,
+      summary: "override a setting, such as cluster.id=shop; repeatable",
+    },
+    {
       name: "data",
+      variable: "DRAFTY_DATA",
       value: "DIR",
       summary: "store data in DIR/N (default: storage.directory in the configuration)",
     },
     {
       name: "join",
+      variable: "DRAFTY_JOIN",
       value: "HOST:CLIENT",
       summary: "join a running cluster through this member's client address",
     },
@@ -43,6 +56,7 @@ export const SERVE_COMMAND: Command = {
     },
     {
       name: "listen",
+      variable: "DRAFTY_LISTEN",
       value: "HOST:PEER:CLIENT",
       summary: "override the listen address and ports; append :HTTP for the HTTP port",
     },
@@ -65,11 +79,13 @@ export const SERVE_COMMAND: Command = {
     },
     {
       name: "log",
+      variable: "DRAFTY_LOG",
       value: "FORMAT",
       summary: "log format: text or json (default: text on a terminal)",
     },
     {
       name: "log-level",
+      variable: "DRAFTY_LOG_LEVEL",
       value: "LEVEL",
       summary: "error, warn, info (default) or debug; SIGUSR2 toggles debug",
     },
@@ -81,6 +97,9 @@ export const SERVE_COMMAND: Command = {
   details:
     `drafty --node N is short for drafty serve --node N. The node logs to standard error. On SIGINT (Ctrl-C) or
 SIGTERM it transfers leadership if it is the leader, then exits with code 0.
+
+Flags override DRAFTY_* variables, which override the file; see drafty help config. DRAFTY_NODE can also
+be the name of a StatefulSet pod: drafty-0 is node 1.
 
 To add a member, run drafty member add and start the node with --join, in either order. It becomes a voter
 once it has caught up. A removed member exits with code 7. To change a node's address, start it with
@@ -144,6 +163,27 @@ configuration error, 6 I/O error or disk full, 7 token rejected or wrong cluster
 /** Every command. Help keeps this order within each group. */
 export const COMMANDS: readonly (Command | ClientCommand)[] = [
   SERVE_COMMAND,
+  {
+    name: "config",
+    group: "cluster",
+    summary: "show each setting's value and source",
+    usage: ["config [OPTIONS]"],
+    options: [
+      ...SERVE_COMMAND.options.filter(({ name, variable }) =>
+        variable !== undefined || ["nodes", "set", "insecure"].includes(name)
+      ),
+      ...REQUEST_OPTIONS.filter(({ name }) => ["server", "ca", "json"].includes(name)),
+    ],
+    details: `Validates and prints the settings that a command would use here. It does not contact any node.
+
+Flags override variables, which override the file. The variable for cluster.heartbeat_ms is
+DRAFTY_CLUSTER_HEARTBEAT_MS, and the one for --log-level is DRAFTY_LOG_LEVEL. A value of "-" is unset, or
+is derived when the node starts.
+
+Exit codes: 0 success, 2 usage error, 3 configuration error.`,
+    examples: ["drafty config", "drafty config --set cluster.heartbeat_ms=200 --json"],
+    load: async () => (await import("./commands/setup/config_command.ts")).runConfig,
+  },
   ...CLIENT_COMMANDS,
   CLIENT_COMMAND,
   {
@@ -176,6 +216,7 @@ leader or timeout.`,
         value: "HOST:PORT",
         summary: "connect to this client address instead of reading a configuration",
       },
+      CA_OPTION,
       TOKEN_FILE_OPTION,
       INSECURE_OPTION,
       { name: "server-msgs", summary: "start with peer message tracing on" },
@@ -308,6 +349,7 @@ Exit codes: 0 success, 1 the demo failed.`,
         value: "HOST:PORT[,...]",
         summary: "benchmark this cluster instead of a temporary one",
       },
+      CA_OPTION,
       TOKEN_FILE_OPTION,
       INSECURE_OPTION,
       { name: "json", summary: "print a JSON array with one object per workload" },

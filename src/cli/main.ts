@@ -6,7 +6,7 @@
 import { joinWithAnd } from "../diagnostics/explain/phrases.ts";
 import { requireDenoVersion } from "../platform/deno/deno_version.ts";
 import { VERSION } from "../version.ts";
-import { hasOption, parseArguments } from "./arguments.ts";
+import { applyVariables, hasOption, parseArguments } from "./arguments.ts";
 import { acceptedOptions, CLIENT_COMMANDS } from "./commands/client/client_commands.ts";
 import {
   collectOptions,
@@ -81,7 +81,7 @@ async function run(args: readonly string[], io: CliIo): Promise<number> {
     return EXIT_CODES.success;
   }
   if ((request ?? command).handlesSignals !== true) exitOnSignals();
-  return await (await command.load())(parsed, io);
+  return await (await command.load())(applyVariables(parsed, command.options), io);
 }
 
 /** Returns the command to load and its arguments. `drafty put K V` runs as `drafty client put K V`. */
@@ -115,6 +115,7 @@ function findAnywhere(commands: readonly CommandText[], words: readonly string[]
 
 /** Equivalents of etcdctl's options. */
 const EQUIVALENT_OPTIONS: ReadonlyMap<string, string> = new Map([
+  ["cacert", "use --ca FILE"],
   ["endpoints", "use --server HOST:PORT"],
   ["keys-only", "use drafty list --keys"],
   ["rev", "only watch can start in the past: drafty watch --after VERSION"],

@@ -5,6 +5,7 @@
  */
 import { MAX_NODE_ID } from "../../packraft/limits.ts";
 import type { MemberAddress, ServerAddress } from "../client/mod.ts";
+import type { Arguments } from "./arguments.ts";
 import { UsageError } from "./errors.ts";
 
 const UNITS_MS: Readonly<Record<string, number>> = {
@@ -108,6 +109,18 @@ export function parseNodeId(option: string, text: string): number {
     throw new UsageError(`invalid --${option} ${text}: expected a node ID from 1 to ${MAX_NODE_ID}`);
   }
   return number;
+}
+
+/** The ID of the node to run. A StatefulSet numbers its pods from 0, so the pod drafty-0 is node 1. */
+export function parseOwnNodeId({ values, variables }: Arguments): number | undefined {
+  const text = values.get("node");
+  if (text === undefined) return undefined;
+  if (!variables?.has("node")) return parseNodeId("node", text);
+  const id = isNodeId(text) ? Number(text) : Number(/^[a-z\d][a-z\d.-]*-(\d+)$/.exec(text)?.[1]) + 1;
+  if (id <= MAX_NODE_ID) return id;
+  throw new UsageError(
+    `invalid DRAFTY_NODE ${text}: expected a node ID from 1 to ${MAX_NODE_ID}, or a pod name such as drafty-0`,
+  );
 }
 
 /** Checks only the syntax, not the range. */

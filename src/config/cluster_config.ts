@@ -60,13 +60,13 @@ export interface ClusterConfig {
   readonly tls: TlsConfig | undefined;
   /** Whether nodes may listen on non-loopback addresses without TLS and tokens. */
   readonly insecure: boolean;
-  /** The token file's path, resolved against the working directory. If undefined, authentication is off. */
+  /** The token file's path. If undefined, authentication is off. */
   readonly tokensFile: string | undefined;
   /** Connection, memory and request limits. */
   readonly limits: Limits;
   /** The size of each node's in-memory watch history, from which interrupted watches resume. */
   readonly watchHistoryBytes: number;
-  /** Node N stores its data in `storageDirectory/N`, resolved against the working directory. */
+  /** Node N stores its data in `storageDirectory/N`. */
   readonly storageDirectory: string;
   /** The approximate size of a write-ahead log segment. */
   readonly segmentBytes: number;

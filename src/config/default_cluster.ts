@@ -55,7 +55,7 @@ preset = "production"
 # Connection, memory and request limits go in a [limits] table.
 
 [storage]
-# Node N stores its data in directory/N, relative to its working directory. --data overrides this.
+# Node N stores its data in directory/N, relative to this file. --data overrides this.
 directory = "data"
 
 # Approximate size of a write-ahead log segment. A segment is deleted once a snapshot covers it.

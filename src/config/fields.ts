@@ -140,6 +140,8 @@ export class Table {
   }
 
   #error(path: string, problem: string): ConfigError {
+    const override = this.#lines.overriddenBy?.(path);
+    if (override !== undefined) return new ConfigError(override, problem, { field: path });
     return new ConfigError(this.#source, problem, { line: this.#lines.lineOf(path), field: path });
   }
 }
@@ -151,7 +153,7 @@ function formatChoices(words: readonly string[]): string {
   return words.length < 2 ? words.join() : `${words.slice(0, -1).join(", ")} or ${words.at(-1)}`;
 }
 
-function isTable(value: unknown): value is Record<string, unknown> {
+export function isTable(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Date);
 }
 

@@ -6,7 +6,9 @@
 import type { ClusterConfig } from "./cluster_config.ts";
 import { ConfigError } from "./errors.ts";
 import { DEFAULT_CLUSTER_SOURCE, DEFAULT_CLUSTER_TOML } from "./default_cluster.ts";
-import { parseClusterConfig } from "./parse.ts";
+import { type Override, readSetting } from "./overrides.ts";
+import { parseClusterConfig, parseRoot } from "./parse.ts";
+import { tomlRoot } from "./toml_root.ts";
 
 /** The default configuration file, relative to the working directory. */
 export const DEFAULT_CONFIG_PATH = "cluster.toml";
@@ -14,7 +16,8 @@ export const DEFAULT_CONFIG_PATH = "cluster.toml";
 const MAX_CONFIG_BYTES = 256 * 1024;
 
 /**
- * Reads and validates a configuration file. Requires read permission.
+ * Reads and validates a configuration file, and resolves its relative paths against its directory. Requires
+ * read permission. Environment variables are not consulted.
  *
  * @example
  * ```ts
@@ -30,12 +33,70 @@ const MAX_CONFIG_BYTES = 256 * 1024;
  * file is unreadable, invalid or larger than 256 KiB
  */
 export function loadClusterConfig(path?: string): ClusterConfig {
+  return loadSettings(path, []).config;
+}
+
+/** A configuration that knows where its values came from. */
+export interface Settings {
+  readonly config: ClusterConfig;
+  /** The value is null if the setting is unset or chosen at startup. */
+  describe(name: string): { readonly value: unknown; readonly source: string };
+}
+
+/** Like {@linkcode loadClusterConfig}. The last override of a setting wins. */
+export function loadSettings(path: string | undefined, overrides: readonly Override[]): Settings {
+  const byName = new Map(overrides.map((override) => [override.name, override]));
+  const text = readConfigFile(path);
+  const isCustom = ["nodes", "cluster.id", "cluster.expected_uid"].some((name) => byName.has(name));
+  const label = isCustom ? "the configuration from variables and flags" : DEFAULT_CLUSTER_SOURCE;
+  const source = text === undefined ? label : path ?? DEFAULT_CONFIG_PATH;
+  // Only the node list: the built-in file spells out timings that must follow an overridden heartbeat or preset.
+  const defaults = DEFAULT_CLUSTER_TOML.slice(DEFAULT_CLUSTER_TOML.indexOf("\n[[nodes]]"));
+  const root = tomlRoot(text ?? defaults, source, [...byName.values()]);
+  const config = mapPaths(
+    parseRoot(root, source),
+    (name, value) => byName.has(name) || value.startsWith("/") ? value : configDirectory(path) + value,
+  );
+  return {
+    config,
+    describe(name) {
+      const [table = "", key] = name.split(".");
+      const raw = key === undefined ? root.raw(table) : root.table(table).raw(key);
+      return {
+        value: readSetting(config, name) ?? raw ?? (name === "cluster.preset" ? "production" : null),
+        source: byName.get(name)?.source ?? (text === undefined || raw === undefined ? "default" : source),
+      };
+    },
+  };
+}
+
+/** The prefix for a configuration's relative paths: its directory with a trailing slash, or "" for a pipe. */
+export function configDirectory(path = DEFAULT_CONFIG_PATH): string {
+  return /^\/(dev\/stdin$|(dev|proc\/self)\/fd\/)/.test(path) ? "" : path.slice(0, path.lastIndexOf("/") + 1);
+}
+
+function mapPaths(config: ClusterConfig, map: (name: string, path: string) => string): ClusterConfig {
+  const { storageDirectory, tokensFile, tls } = config;
+  return {
+    ...config,
+    storageDirectory: map("storage.directory", storageDirectory),
+    tokensFile: tokensFile && map("access.tokens", tokensFile),
+    tls: tls && {
+      ...tls,
+      ca: map("tls.ca", tls.ca),
+      ...(tls.cert && tls.key ? { cert: map("tls.cert", tls.cert), key: map("tls.key", tls.key) } : {}),
+    },
+  };
+}
+
+/** Returns undefined if no path is specified and the default file does not exist. */
+function readConfigFile(path: string | undefined): string | undefined {
   const name = path ?? DEFAULT_CONFIG_PATH;
   const bytes = readUpTo(name, MAX_CONFIG_BYTES);
-  if (bytes !== undefined) return parseClusterConfig(decodeText(bytes, name), name);
+  if (bytes !== undefined) return decodeText(bytes, name);
   // A dangling symlink suggests an unmounted volume, so don't fall back to the built-in configuration.
   if (isLink(name)) throw new ConfigError(name, "is a dangling symlink; check its target");
-  if (path === undefined) return defaultClusterConfig();
+  if (path === undefined) return undefined;
   throw new ConfigError(name, "no such file", { code: "noConfiguration" });
 }
 

@@ -66,7 +66,10 @@ const PORT = { min: 1, max: 65_535, typeName: "a port" };
  * @throws {ConfigError} for the first invalid setting, with its line number
  */
 export function parseClusterConfig(text: string, source: string): ClusterConfig {
-  const root = tomlRoot(text, source);
+  return parseRoot(tomlRoot(text, source), source);
+}
+
+export function parseRoot(root: Table, source: string): ClusterConfig {
   root.allowOnly(Object.keys(SETTINGS));
 
   const cluster = root.table("cluster");

@@ -10,6 +10,8 @@
 export interface TomlLines {
   /** The 1-based line of `path`, falling back to its nearest enclosing table and then to 1. */
   lineOf(path: string): number;
+  /** The variable or flag that set `path`, if it does not come from the file. */
+  overriddenBy?(path: string): string | undefined;
 }
 
 const HEADER = /^\s*(\[{1,2})\s*([^\[\]]+?)\s*\]{1,2}/;

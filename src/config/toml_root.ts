@@ -5,15 +5,26 @@
  */
 import { parse, TomlError } from "smol-toml";
 import { ConfigError } from "./errors.ts";
-import { Table } from "./fields.ts";
+import { isTable, Table } from "./fields.ts";
+import { type Override, parseOverride } from "./overrides.ts";
 import { tomlLines } from "./toml_lines.ts";
 
 /** The parser's messages can quote arbitrarily long input. */
 const MAX_PROBLEM_CHARACTERS = 200;
 
 /** @param source the file path to show in errors */
-export function tomlRoot(text: string, source: string): Table {
-  return new Table("", parseToml(text, source), source, tomlLines(text));
+export function tomlRoot(text: string, source: string, overrides: readonly Override[] = []): Table {
+  const values = parseToml(text, source);
+  const sources = new Map<string, string>();
+  for (const override of overrides) {
+    const [table = "", key] = override.name.split(".");
+    if (values[table] === undefined) sources.set(table, override.source);
+    sources.set(override.name, override.source);
+    const parent = key === undefined ? values : values[table] ??= {};
+    if (isTable(parent)) parent[key ?? table] = parseOverride(override);
+  }
+  const overriddenBy = (path: string) => sources.get(path.replace(/\[.*/, ""));
+  return new Table("", values, source, { ...tomlLines(text), overriddenBy });
 }
 
 function parseToml(text: string, source: string): Record<string, unknown> {

@@ -72,7 +72,6 @@ const USAGE_ERRORS = [
   "client 1 putrnd 2",
   "client --node 1 putrnd 2",
   "client --node 1 --server a:1 ping",
-  "client --config f --server a:1 ping",
   "client --server nowhere ping",
   "client --server a:70000 ping",
   "client --timeout 1O0ms ping",

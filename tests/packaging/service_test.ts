@@ -6,9 +6,9 @@ import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { RpcClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { build } from "../../tools/build.ts";
-import { PERMISSIONS, VARIABLES } from "../../tools/permissions.ts";
+import { PERMISSIONS } from "../../tools/permissions.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
-import { sourceFiles, tidyTest } from "../tidy/source_files.ts";
+import { tidyTest } from "../tidy/source_files.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const HOST = "127.0.0.1";
@@ -93,14 +93,10 @@ testOnProcesses("a node revokes the permissions it does not need", async () => {
   assertEquals(new TextDecoder().decode(stdout).trim(), "net,read,write");
 });
 
-tidyTest("the build allows every DRAFTY_ environment variable that the source uses", () => {
-  const named = sourceFiles(["src"]).flatMap(({ text }) => text.match(/(?<=")DRAFTY_[A-Z_]+(?=")/g) ?? []);
-  assertEquals(new Set(named), new Set(VARIABLES.filter((name) => name.startsWith("DRAFTY_"))));
-});
-
 tidyTest("the tasks run drafty with the same permissions as the build", () => {
   const { tasks } = JSON.parse(Deno.readTextFileSync(new URL("deno.json", ROOT)));
   for (const name of ["demo", "start", "mutants"]) {
-    assertMatch(tasks[name].command, new RegExp(`^deno run ${PERMISSIONS.join(" ")} drafty.ts`), name);
+    const [command] = tasks[name].command.replaceAll("'", "").split(" drafty.ts");
+    assertEquals(command, `deno run ${PERMISSIONS.join(" ")}`, name);
   }
 });

@@ -23,7 +23,7 @@ import { nodeList } from "../../diagnostics/explain/phrases.ts";
 /** Time for an interrupted request to report its outcome, which it normally does immediately. */
 const INTERRUPTION_MS = 100;
 /** A command with any of these options gets a dedicated client. */
-const CONNECTION_OPTIONS = ["config", "node", "server", "timeout", "guid"];
+const CONNECTION_OPTIONS = ["ca", "config", "node", "server", "timeout", "guid"];
 /** Options that select a cluster. */
 const CLUSTER_OPTIONS = ["config", "server"];
 

@@ -29,7 +29,15 @@ const MAX_CONNECTIONS = 1_024;
 const MIN_SECONDS = 0.1;
 const MAX_SECONDS = 86_400;
 /** Rejected with `--connect`: ignoring them would give misleading results. */
-const CONNECT_CONFLICTS = ["server", "token-file", "insecure", "one-shot", "connections", ...LOAD_OPERATIONS];
+const CONNECT_CONFLICTS = [
+  "server",
+  "ca",
+  "token-file",
+  "insecure",
+  "one-shot",
+  "connections",
+  ...LOAD_OPERATIONS,
+];
 
 export interface Workload {
   readonly operation: LoadOperation;

@@ -4,9 +4,10 @@
  * @module
  */
 import { formatServerAddress } from "../../../client/mod.ts";
-import { loadClusterConfig } from "../../../config/mod.ts";
 import { notTheLeader } from "../../../observability/log/courtesy.ts";
 import type { Arguments } from "../../arguments.ts";
+import { UsageError } from "../../errors.ts";
+import { loadConfig } from "../../settings.ts";
 import { type ClientSetup, MEMBERS_TIMEOUT_MS, setUpClient } from "./client_targets.ts";
 import { parseRequest } from "./client_request.ts";
 import type { CliIo } from "../../terminal/io.ts";
@@ -48,10 +49,16 @@ export async function runClient(args: Arguments, io: CliIo): Promise<number> {
   return await run({ ...setup, io: commandIo, isJson, args }, words);
 }
 
-/** Looks up a member that joined later and is missing from the configuration. */
+/** Looks up a member that the configuration does not list, or any member if DRAFTY_SERVER is set. */
 async function lookUpMemberAddress(args: Arguments, node: number): Promise<string | undefined> {
+  if (args.variables?.has("server")) {
+    using client = setUpClient(args, undefined, { oneShot: true }).client;
+    const member = (await client.status()).configuration.members.find(({ id }) => id === node);
+    if (member === undefined) throw new UsageError(`unknown node ${node}; see drafty member list`);
+    return formatServerAddress({ host: member.host, port: member.clientPort });
+  }
   if (args.values.has("server")) return undefined;
-  const { nodes } = loadClusterConfig(args.values.get("config"));
+  const { nodes } = loadConfig(args);
   if (nodes.some(({ id }) => id === node)) return undefined;
   const { client } = setUpClient(args, undefined, { oneShot: true });
   using _client = client;

@@ -6,7 +6,7 @@
 import type { Option } from "../../arguments.ts";
 import { type CommandText, CONFIG_OPTION } from "../../command.ts";
 import type { ClientCommand } from "./client_context.ts";
-import { INSECURE_OPTION, TOKEN_FILE_OPTION } from "./credentials.ts";
+import { CA_OPTION, INSECURE_OPTION, TOKEN_FILE_OPTION } from "./credentials.ts";
 import { GUID, LONG_TIMEOUT_MS, STALE, STORE_COMMANDS } from "./store_commands.ts";
 
 /** The options of every request. */
@@ -16,8 +16,11 @@ export const REQUEST_OPTIONS: readonly Option[] = [
   {
     name: "server",
     value: "HOST:PORT",
-    summary: "connect to this address instead of reading a configuration",
+    variable: "DRAFTY_SERVER",
+    summary:
+      "connect to these addresses, separated by commas (default: DRAFTY_SERVER, or the configured nodes)",
   },
+  CA_OPTION,
   TOKEN_FILE_OPTION,
   INSECURE_OPTION,
   { name: "timeout", value: "TIME", summary: "how long to keep retrying, such as 500ms or 1m (default: 5s)" },

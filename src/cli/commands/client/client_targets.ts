@@ -11,13 +11,9 @@ import {
   RpcClient,
   type ServerAddress,
 } from "../../../client/mod.ts";
-import {
-  type ClusterConfig,
-  DEFAULT_CLUSTER_SOURCE,
-  loadClusterConfig,
-  nodeAddress,
-} from "../../../config/mod.ts";
+import { type ClusterConfig, DEFAULT_CLUSTER_SOURCE, nodeAddress } from "../../../config/mod.ts";
 import type { Arguments } from "../../arguments.ts";
+import { loadConfig } from "../../settings.ts";
 import type { ActionContext } from "./client_context.ts";
 import { addressPlatform, clientPlatform } from "./client_tls.ts";
 import type { Target } from "../../../diagnostics/mod.ts";
@@ -89,7 +85,7 @@ export function setUpClient(
     credentials,
     targets,
     cluster,
-    isSingleNode: node !== undefined || args.values.has("server"),
+    isSingleNode: node !== undefined || (args.values.has("server") && targets.length === 1),
     isPolite: isPolite || args.flags.has("polite"),
     timeoutMs,
   };
@@ -107,12 +103,11 @@ interface Targets {
   readonly insecure: boolean;
 }
 
-/** No configuration file is required with `--server`. */
+/** No configuration file is required with `--server`. If one is named, it supplies all but the addresses. */
 export function resolveTargets(args: Arguments, node: number | undefined): Targets {
   const server = args.values.get("server");
-  const configPath = args.values.get("config");
   if (server === undefined) {
-    const config = loadClusterConfig(configPath);
+    const config = loadConfig(args);
     const nodes = node === undefined ? config.nodes : [nodeAddress(config, node)];
     const targets = nodes.map(({ id, host, clientPort }) => ({
       node: id,
@@ -123,21 +118,23 @@ export function resolveTargets(args: Arguments, node: number | undefined): Targe
       readFrom: config.readFrom,
       cluster: expectedCluster(config),
       isPolite: config.polite,
-      platform: clientPlatform(config.tls, config.clusterId),
-      insecure: config.insecure || args.flags.has("insecure"),
+      platform: clientPlatform(args, config.tls, config.clusterId),
+      insecure: config.insecure,
     };
   }
   if (node !== undefined) throw new UsageError("--server and a node ID are mutually exclusive");
-  if (configPath !== undefined) {
-    throw new UsageError("--server and --config are mutually exclusive");
-  }
-  const target = { node: undefined, address: parseServerAddress("server", server) };
+  const config = args.values.has("config") ? loadConfig(args) : undefined;
   return {
-    targets: [target],
-    readFrom: "leader",
-    cluster: {},
+    targets: server.split(",").map((text) => ({
+      node: undefined,
+      address: parseServerAddress("server", text.trim()),
+    })),
+    readFrom: config?.readFrom ?? "leader",
+    cluster: config === undefined ? {} : expectedCluster(config),
     isPolite: false,
-    platform: addressPlatform(args),
+    platform: config === undefined
+      ? addressPlatform(args)
+      : clientPlatform(args, config.tls, config.clusterId),
     insecure: args.flags.has("insecure"),
   };
 }

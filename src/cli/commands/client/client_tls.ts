@@ -4,8 +4,9 @@
  * @module
  */
 import { type ClientPlatform, runtimePlatform, tlsPlatform } from "../../../client/mod.ts";
-import { loadClusterConfig, type TlsConfig } from "../../../config/mod.ts";
+import { type TlsConfig } from "../../../config/mod.ts";
 import type { Arguments } from "../../arguments.ts";
+import { loadConfig } from "../../settings.ts";
 import { hasToken } from "./credentials.ts";
 import { environmentVariable } from "../../environment.ts";
 import { CommandError } from "../../errors.ts";
@@ -16,11 +17,12 @@ const VARIABLES = { ca: "DRAFTY_TLS_CA", cert: "DRAFTY_TLS_CERT", key: "DRAFTY_T
 type Paths = Partial<Pick<TlsConfig, "ca" | "cert" | "key">>;
 
 /** The client certificate comes only from the environment: those in the configuration belong to nodes. */
-export function clientPlatform(tls: TlsConfig | undefined, cluster = ""): ClientPlatform {
+export function clientPlatform(args: Arguments, tls: TlsConfig | undefined, cluster = ""): ClientPlatform {
   const configured = tls === undefined ? {} : { ca: tls.ca };
   const overrides = Object.entries(VARIABLES).flatMap(([name, variable]) => {
-    const path = environmentVariable(variable);
-    return path === undefined ? [] : [[name, path]];
+    const path = (name === "ca" ? args.values.get("ca") : undefined) ?? environmentVariable(variable);
+    // In a node's container, the variables may name the node's own certificate.
+    return path === undefined || (name !== "ca" && path.includes("{node}")) ? [] : [[name, path]];
   });
   const paths: Paths = { ...configured, ...Object.fromEntries(overrides) };
   // Never fall back to plaintext when the user has specified a certificate.
@@ -38,12 +40,11 @@ export function clientPlatform(tls: TlsConfig | undefined, cluster = ""): Client
  * For commands that need no configuration. The token is sent in the first message, before a node can demand
  * TLS, so with `--server` and a token, `[tls]` in `./cluster.toml` applies unless a TLS variable is set.
  */
-export function addressPlatform(args: Pick<Arguments, "values">): ClientPlatform {
-  const hasOverride = Object.values(VARIABLES).some((variable) =>
-    environmentVariable(variable) !== undefined
-  );
+export function addressPlatform(args: Arguments): ClientPlatform {
+  const hasOverride = args.values.has("ca") ||
+    Object.values(VARIABLES).some((variable) => environmentVariable(variable) !== undefined);
   const isExposed = args.values.has("server") && hasToken(args) && !hasOverride;
-  return clientPlatform(isExposed ? loadClusterConfig().tls : undefined);
+  return clientPlatform(args, isExposed ? loadConfig(args).tls : undefined);
 }
 
 /** Environment variables that make a child process trust this node's CA. */
@@ -71,7 +72,7 @@ function readPem(path: string): string {
     const reason = error instanceof Deno.errors.NotFound ? "no such file" : String(error);
     throw new CommandError(
       "badCertificate",
-      `cannot read ${path}: ${reason}; check [tls] in the configuration, and ` +
+      `cannot read ${path}: ${reason}; check --ca, [tls] in the configuration, and ` +
         `${Object.values(VARIABLES).join(", ")}`,
     );
   }

@@ -17,6 +17,12 @@ export const TOKEN_FILE_OPTION: Option = {
   summary: "read the access token from a file (default: DRAFTY_TOKEN or DRAFTY_TOKEN_FILE)",
 };
 
+export const CA_OPTION: Option = {
+  name: "ca",
+  value: "FILE",
+  summary: "use TLS and trust this CA (default: DRAFTY_TLS_CA, or tls.ca in the configuration)",
+};
+
 export const INSECURE_OPTION: Option = {
   name: "insecure",
   destructive: true,

@@ -4,7 +4,13 @@
  * @module
  */
 import type { ServerAddress } from "../../../client/mod.ts";
-import { type ClusterConfig, type NodeAddress, parseClusterConfig } from "../../../config/mod.ts";
+import {
+  type ClusterConfig,
+  type NodeAddress,
+  parseClusterConfig,
+  SETTING_NAMES,
+  variableName,
+} from "../../../config/mod.ts";
 import { formatLogRecord, freePorts, type LogRecord, parseLogLine } from "../../../platform/deno/mod.ts";
 import { readLines } from "../../terminal/lines.ts";
 import { type CommandLine, selfCommand } from "../../self.ts";
@@ -13,6 +19,10 @@ const HOST = "127.0.0.1";
 /** Log lines retained per node for failure reports. */
 const KEPT_LOG_LINES = 20;
 const EXIT_INTERRUPTED = 130;
+/** Keeps variables that are meant for another cluster away from these nodes. An empty variable counts as unset. */
+const CLEARED_VARIABLES = Object.fromEntries(
+  [...SETTING_NAMES, "join", "listen", "log_level", "token_file"].map((name) => [variableName(name), ""]),
+);
 
 export interface LocalNode {
   readonly address: NodeAddress;
@@ -142,6 +152,7 @@ class NodeProcess implements LocalNode {
     if (this.#child !== undefined) throw new RangeError(`node ${this.address.id} is already running`);
     const command = new Deno.Command(this.#command.program, {
       args: [...this.#command.args],
+      env: CLEARED_VARIABLES,
       stdin: "null",
       stdout: "null",
       stderr: "piped",

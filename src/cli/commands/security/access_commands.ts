@@ -66,7 +66,11 @@ Exit codes: 0 success, 1 name not found or already in use, 2 usage error, 3 conf
       "cert show [--dir DIR] [--json]",
     ],
     options: [
-      { name: "dir", value: "DIR", summary: "certificate directory (default: tls)" },
+      {
+        name: "dir",
+        value: "DIR",
+        summary: "certificate directory (default: tls, next to the configuration)",
+      },
       CONFIG_OPTION,
       {
         name: "host",
@@ -107,12 +111,14 @@ Exit codes: 0 success, 1 nothing to retire, 2 usage error, 3 CA missing or alrea
     options: [
       {
         name: "node",
+        variable: "DRAFTY_NODE",
         value: "N",
         summary: "print flags for this node (default: flags that suit every node)",
       },
       CONFIG_OPTION,
       {
         name: "data",
+        variable: "DRAFTY_DATA",
         value: "DIR",
         summary: "the node's --data option (default: storage.directory in the configuration)",
       },

@@ -4,10 +4,11 @@
  * @module
  */
 import { type CertificateIdentity, parseCertificateIdentity } from "../../../../packraft/mod.ts";
-import { type ClusterConfig, loadClusterConfig } from "../../../config/mod.ts";
+import { type ClusterConfig, configDirectory } from "../../../config/mod.ts";
 import { redactTokens } from "../../../config/secrets.ts";
 import { isIpAddress } from "../../../platform/deno/mod.ts";
 import type { Arguments } from "../../arguments.ts";
+import { loadConfig } from "../../settings.ts";
 import { createCa, issue, isUsableKey } from "./certificate_authority.ts";
 import { CertificateFiles } from "./certificate_files.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
@@ -15,6 +16,9 @@ import type { CliIo } from "../../terminal/io.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { table } from "../../terminal/table.ts";
 import { parseNodeId } from "../../values.ts";
+
+/** Imported dynamically to keep other commands' startup fast. */
+const { relative } = await import("node:path");
 
 const DEFAULT_DIRECTORY = "tls";
 const CA_DAYS = 3_650;
@@ -26,7 +30,9 @@ const HOST_NAME = /^(\*\.)?[A-Za-z0-9._-]{1,253}$/;
 
 export async function runCert(args: Arguments, io: CliIo): Promise<number> {
   const [action, subject, ...more] = args.positionals;
-  const files = new CertificateFiles(args.values.get("dir") ?? DEFAULT_DIRECTORY);
+  const files = new CertificateFiles(
+    args.values.get("dir") ?? configDirectory(args.values.get("config")) + DEFAULT_DIRECTORY,
+  );
   if (action === "init" && subject === undefined) return await init(files, args, io);
   if (action === "show" && subject === undefined) return show(files, args, io);
   if (action === "node" && subject !== undefined && more.length === 0) {
@@ -108,7 +114,7 @@ async function issueNodeCertificate(
   args: Arguments,
   io: CliIo,
 ): Promise<number> {
-  const config = loadClusterConfig(args.values.get("config"));
+  const config = loadConfig(args);
   const name = `node-${node}`;
   const hosts = resolveHosts(
     config,
@@ -120,7 +126,7 @@ async function issueNodeCertificate(
   const { cert, key } = files.paths(name);
   io.out(
     `\nCopy ${files.caPath}, ${cert} and ${key} to the same paths on node ${node}. Add ` +
-      `this to every node's configuration:\n\n${formatTlsConfig(files)}`,
+      `this to every node's configuration:\n\n${formatTlsConfig(files.directory, args)}`,
   );
   return EXIT_CODES.success;
 }
@@ -136,7 +142,7 @@ async function issueClientCertificate(
       `invalid client name ${JSON.stringify(client)}: use up to 64 letters, digits, ".", "_" and "-"`,
     );
   }
-  const { clusterId } = loadClusterConfig(args.values.get("config"));
+  const { clusterId } = loadConfig(args);
   const name = `client-${client}`;
   await issueCertificate(files, name, { cluster: clusterId, client }, [], args, io);
   if (args.flags.has("json")) return EXIT_CODES.success;
@@ -265,9 +271,12 @@ function readExistingHosts(files: CertificateFiles, name: string): string[] {
   return [...names.matchAll(/(?:^|, )(?:DNS|IP Address):([^,]+)/g)].map(([, host = ""]) => host);
 }
 
-function formatTlsConfig({ directory, caPath }: CertificateFiles): string {
+function formatTlsConfig(path: string, { values }: Arguments): string {
+  const directory = path.startsWith("/")
+    ? path
+    : relative(configDirectory(values.get("config")), path) || ".";
   const lines = {
-    ca: caPath,
+    ca: `${directory}/ca.pem`,
     cert: `${directory}/node-{node}.pem`,
     key: `${directory}/node-{node}.key`,
   };

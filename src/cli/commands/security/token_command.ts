@@ -12,16 +12,12 @@ import {
   ROLES,
   type ScopeConfig,
 } from "../../../auth/mod.ts";
-import {
-  type ClusterConfig,
-  DEFAULT_CLUSTER_TOML,
-  DEFAULT_CONFIG_PATH,
-  loadClusterConfig,
-} from "../../../config/mod.ts";
+import { type ClusterConfig, DEFAULT_CLUSTER_TOML, DEFAULT_CONFIG_PATH } from "../../../config/mod.ts";
 import { TOKEN_PREFIX } from "../../../config/secrets.ts";
 import { readPrivateText, replacePrivateText, resolveSymlinks } from "../../../platform/deno/mod.ts";
 import { DEFAULT_DATABASE } from "../../../../packraft/mod.ts";
 import type { Arguments } from "../../arguments.ts";
+import { loadConfig } from "../../settings.ts";
 import { requireNoToken } from "../client/credentials.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
@@ -47,7 +43,7 @@ export async function runToken(args: Arguments, io: CliIo): Promise<number> {
   ) {
     // The action reloads the configuration under the lock, since a concurrent command may have set
     // `access.tokens`.
-    using _lock = await lockDirectory(tokenFilePath(loadClusterConfig(args.values.get("config")), args), io);
+    using _lock = await lockDirectory(tokenFilePath(loadConfig(args), args), io);
     return await { add, rotate, remove }[action](name, args, io);
   }
   throw new UsageError(
@@ -81,7 +77,7 @@ async function add(name: string, args: Arguments, io: CliIo): Promise<number> {
   else io.out(`added ${name}, authenticated by client certificate\n`);
   const configuration = file.updateConfiguration();
   if (configuration !== undefined) {
-    io.err(`added [access] tokens = "${file.path}" to ${configuration}; restart the nodes to apply it\n`);
+    io.err(`added [access] tokens = "${DEFAULT_FILE}" to ${configuration}; restart the nodes to apply it\n`);
   }
   return EXIT_CODES.success;
 }
@@ -197,7 +193,7 @@ class TokenFile {
   readonly grants: readonly Grant[];
 
   constructor(args: Arguments) {
-    this.#config = loadClusterConfig(args.values.get("config"));
+    this.#config = loadConfig(args);
     this.path = tokenFilePath(this.#config, args);
     this.text = fileExists(this.path) ? readPrivateText(this.path) : "";
     this.grants = parseTokenFile(this.text, this.path);
@@ -219,7 +215,7 @@ class TokenFile {
     const [path, text] = fileExists(source)
       ? [source, Deno.readTextFileSync(source)]
       : [DEFAULT_CONFIG_PATH, DEFAULT_CLUSTER_TOML];
-    const line = `tokens = ${JSON.stringify(this.path)}\n`;
+    const line = `tokens = ${JSON.stringify(DEFAULT_FILE)}\n`;
     const header = /^\s*\[\s*["']?access["']?\s*\][^\n]*\n?/m;
     const changed = header.test(text)
       ? text.replace(header, (found) => (found.endsWith("\n") ? found : `${found}\n`) + line)

@@ -4,19 +4,19 @@
  * @module
  */
 import { ClientClosedError, RpcClient, type ServerAddress } from "../../../client/mod.ts";
-import { loadClusterConfig } from "../../../config/mod.ts";
 import { redactTokens } from "../../../config/secrets.ts";
 import { LOG_LEVELS, type LogLevel, type NodeExit, type RunningNode } from "../../../node/mod.ts";
 import { createLineLog, formatLogLine, type LineLog, type LogFormat } from "../../../platform/deno/mod.ts";
 import { type StartNodeOptions, startNodeWith } from "../../../server/mod.ts";
 import { VERSION } from "../../../version.ts";
 import type { Arguments } from "../../arguments.ts";
+import { loadConfig } from "../../settings.ts";
 import { CommandError, EXIT_CODES, toErrorReport, UsageError } from "../../errors.ts";
 import { clusterAdvice, nodeAdvice } from "../../hints.ts";
 import { processIo } from "../../terminal/io.ts";
 import { pauseSync } from "../../terminal/pause.ts";
 import { isInForeground } from "../../terminal/terminal.ts";
-import { parseMemberAddress, parseNodeId, parseServerAddress } from "../../values.ts";
+import { parseMemberAddress, parseOwnNodeId, parseServerAddress } from "../../values.ts";
 import { expectedCluster } from "../client/client_targets.ts";
 import { caEnvironment, nodePlatform } from "../client/client_tls.ts";
 import { type Credentials, loadCredentials } from "../client/credentials.ts";
@@ -66,7 +66,8 @@ export async function runNode(args: Arguments, signals: StopSignals): Promise<nu
     log(
       `node ${node} stopped: ${exit?.message ?? reason}`,
       {
-        level: exit ? "error" : "info",
+        // Removal is deliberate. Its exit code only keeps a supervisor from restarting the node.
+        level: exit === undefined || exit.code === "removed" ? "info" : "error",
         fields: { event: "stopped", code: exit?.code, exit_code: exit?.exitCode },
       },
     );
@@ -185,21 +186,19 @@ function parseServeOptions(args: Arguments): { options: StartNodeOptions; join: 
       `unexpected argument "${extra}"; usage: drafty serve --node N, or drafty COMMAND [OPTIONS]`,
     );
   }
-  const number = args.values.get("node");
-  if (number === undefined) {
-    throw new UsageError("--node is required: drafty serve --node 1");
+  const node = parseOwnNodeId(args);
+  if (node === undefined) {
+    throw new UsageError("--node or DRAFTY_NODE is required: drafty serve --node 1");
   }
-  const node = parseNodeId("node", number);
   if (args.flags.has("new-cluster") && args.flags.has("rejoin")) {
     throw new UsageError(
       "--new-cluster and --rejoin are mutually exclusive",
     );
   }
-  const configured = loadClusterConfig(args.values.get("config"));
-  const config = args.flags.has("insecure") ? { ...configured, insecure: true } : configured;
+  const config = loadConfig(args);
   const join = args.values.get("join");
   const listen = args.values.get("listen");
-  const parent = args.values.get("data") ?? config.storageDirectory;
+  const parent = config.storageDirectory;
   if (isNodeDirectory(parent)) {
     throw new CommandError(
       "badDirectory",

@@ -7,9 +7,6 @@ import { type ClusterConfig, type NodeAddress, nodeAddress } from "../../../conf
 import { RELAY_HOST } from "../../../server/mod.ts";
 import { isIpAddress } from "../../../platform/deno/mod.ts";
 
-/** The credentials for `--join`. */
-const VARIABLES = ["DRAFTY_TOKEN", "DRAFTY_TOKEN_FILE"];
-
 export interface PermissionsOptions {
   readonly config: ClusterConfig;
   readonly configPath: string;
@@ -38,7 +35,7 @@ export function permissionFlags(options: PermissionsOptions): string[] {
     `--allow-net${netAllowList(nodes, own)}`,
     `--allow-read=${[...readable].join(",")}`,
     `--allow-write=${directories.flatMap((path) => own.map(({ id }) => `${path}/${id}`)).join(",")}`,
-    `--allow-env=${VARIABLES.join(",")}`,
+    "--allow-env=DRAFTY_*",
     "--allow-sys=statfs,systemMemoryInfo",
   ];
 }

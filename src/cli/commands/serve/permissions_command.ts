@@ -3,13 +3,14 @@
  *
  * @module
  */
-import { DEFAULT_CONFIG_PATH, loadClusterConfig } from "../../../config/mod.ts";
+import { DEFAULT_CONFIG_PATH } from "../../../config/mod.ts";
 import type { Arguments } from "../../arguments.ts";
+import { loadConfig } from "../../settings.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { permissionFlags } from "./node_permissions.ts";
 import { programPaths } from "../../self.ts";
-import { parseNodeId } from "../../values.ts";
+import { parseOwnNodeId } from "../../values.ts";
 
 /** Imported dynamically to keep other commands' startup fast. */
 const { resolve } = await import("node:path");
@@ -19,9 +20,8 @@ export function runPermissions(args: Arguments, io: CliIo): number {
   if (extra !== undefined) {
     throw new UsageError(`unexpected argument "${extra}"; usage: drafty permissions --node N`);
   }
-  const config = loadClusterConfig(values.get("config"));
-  const node = values.get("node");
-  const storageDirectory = values.get("data") ?? config.storageDirectory;
+  const config = loadConfig(args);
+  const { storageDirectory } = config;
   const linkedDirectory = resolveSymlinks(storageDirectory);
   // Deno would split the path at the comma and grant access to both parts.
   const split = [storageDirectory, linkedDirectory].find((path) => path?.includes(","));
@@ -38,7 +38,7 @@ export function runPermissions(args: Arguments, io: CliIo): number {
     linkedDirectory,
     // Flags cannot express such paths. The node then runs without the HTTP worker and logs a warning.
     programPaths: programPaths().filter((path) => !/[\s,]/.test(path)),
-    node: node === undefined ? undefined : parseNodeId("node", node),
+    node: parseOwnNodeId(args),
   });
   // The shell would split the flag.
   const broken = flags.find((flag) => /\s/.test(flag));

@@ -1,0 +1,88 @@
+/**
+ * Settings from outside the configuration file, such as environment variables and flags.
+ *
+ * @module
+ */
+import type { ClusterConfig } from "./cluster_config.ts";
+import { ConfigError } from "./errors.ts";
+import { SETTINGS } from "./settings.ts";
+
+/** A value that takes precedence over the file. */
+export interface Override {
+  /** One of {@linkcode SETTING_NAMES}. */
+  readonly name: string;
+  readonly text: string;
+  /** The variable or flag, for messages. */
+  readonly source: string;
+}
+
+/** "table.key" for every setting. The node list is a single setting, "nodes". */
+export const SETTING_NAMES: readonly string[] = Object.entries(SETTINGS).flatMap(([table, keys]) =>
+  table === "nodes" ? [table] : Object.keys(keys).map((key) => `${table}.${key}`)
+);
+
+/** These are strings even if they look like numbers. */
+const TEXT_SETTINGS = /^(cluster\.(id|expected_uid)|access\.tokens|storage\.directory|tls\.(ca|cert|key))$/;
+
+/** The peer, client and HTTP ports of a node that is listed without any. */
+const DEFAULT_PORTS = ":8001:9001:9101";
+
+/** The properties that are not simply named after their key. */
+const PROPERTIES: Readonly<Record<string, keyof ClusterConfig>> = {
+  "cluster.id": "clusterId",
+  "cluster.console": "consoleEnabled",
+  "access.tokens": "tokensFile",
+  "storage.directory": "storageDirectory",
+};
+
+/** "cluster.heartbeat_ms" → DRAFTY_CLUSTER_HEARTBEAT_MS. */
+export function variableName(setting: string): string {
+  return `DRAFTY_${setting.replace(".", "_").toUpperCase()}`;
+}
+
+/** Converts the text to what the TOML parser would return, so that both are validated alike. */
+export function parseOverride({ name, text, source }: Override): unknown {
+  if (name === "nodes") {
+    return text.split(",").map((item, index) => parseNode(item.trim(), index + 1, source));
+  }
+  if (TEXT_SETTINGS.test(name)) return text;
+  try {
+    return JSON.parse(text);
+  } catch {
+    return text;
+  }
+}
+
+function parseNode(text: string, position: number, source: string): Record<string, unknown> {
+  const match = /^(?:(\d+)=)?(?:\[([^\]]+)\]|([^:=]+))((?::\d+){2,3})?$/.exec(text);
+  if (match === null) {
+    throw new ConfigError(
+      source,
+      `invalid node ${
+        JSON.stringify(text)
+      }; expected [ID=]HOST[:PEER:CLIENT[:HTTP]], with IPv6 addresses in brackets`,
+      { field: "nodes" },
+    );
+  }
+  const [, id = position, bracketed, plain, ports = DEFAULT_PORTS] = match;
+  const [peer, client, http] = ports.slice(1).split(":").map(Number);
+  return { id: Number(id), host: bracketed ?? plain, peer_port: peer, client_port: client, http_port: http };
+}
+
+/** A setting's value in the form that an override takes; undefined if it is unset or chosen at startup. */
+export function readSetting(config: ClusterConfig, name: string): unknown {
+  if (name === "cluster.election_timeout_ms") {
+    return [config.electionTimeoutMs.min, config.electionTimeoutMs.max];
+  }
+  if (name === "nodes") {
+    return config.nodes.map(({ id, host, peerPort, clientPort, httpPort }) =>
+      [`${id}=${host.includes(":") ? `[${host}]` : host}`, peerPort, clientPort, httpPort ?? []].flat().join(
+        ":",
+      )
+    ).join();
+  }
+  const [table, key = ""] = name.split(".");
+  const owner = table === "limits" || table === "tls" ? config[table] : config;
+  const property = PROPERTIES[name] ?? key.replaceAll(/_(.)/g, (_, letter) => letter.toUpperCase());
+  return Reflect.get(owner ?? {}, property);
+}
