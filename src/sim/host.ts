@@ -162,6 +162,8 @@ export class Host {
     });
     this.#process = process;
     this.#startCount++;
+    // Every second host is a Kubernetes pod, so that each run covers both ways of detecting a restore.
+    if (this.id % 2 === 0) this.disk.applyFsGroup(DATA_PATH);
     process.handle(() => {
       try {
         this.#boot(process);

@@ -177,6 +177,9 @@ function prepareDirectory(fileSystem: FileSystem, path: string): void {
 export function checkDirectoryMode(fileSystem: FileSystem, path: string): string | undefined {
   const mode = fileSystem.modeOf(path);
   if (mode === undefined || (mode & 0o077) === 0) return undefined;
+  // Kubernetes' `fsGroup` adds g+rwxs for the pod's own group. The root of a volume is also world-readable, which a
+  // pod cannot change and which reveals only file names.
+  if ((mode & 0o2072) === 0o2070) return undefined;
   return `data directory ${path} is accessible to other users (mode 0${
     mode.toString(8)
   }); run: chmod 700 ${path}`;

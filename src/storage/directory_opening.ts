@@ -226,6 +226,7 @@ function listClosedSegments(log: RecoveredLog) {
 /**
  * Restored files may have broader permissions, which would expose a copy made outside the private directory.
  * The node fixes them itself, because a manual chmod changes the ctime and looks like another restore.
+ * This also undoes `fsGroup`, so that `detectCopy` can rely on the ctime again.
  */
 function findExposedFiles(fileSystem: FileSystem, { segments, snapshots }: DirectoryScan): string[] {
   return [...segments, ...snapshots].map(({ path }) => path).filter((path) =>
@@ -269,7 +270,13 @@ export function detectCopy(
   // The lock record applies only to the log that it describes, not to an older one that replaced it.
   const isRecorded = [tails.synced, tails.written, tails.pending].includes(tail);
   const expectedMs = Math.max(mark.writtenMs, isRecorded ? recordedMs : 0);
-  const delayMs = (file: string) => (fileSystem.changedMsOf(file) ?? 0) - expectedMs;
+  // The node keeps its files private, so group access shows that a chmod, such as the kubelet's for `fsGroup`,
+  // overwrote the ctime. The mtime is weaker evidence, because tools can set it, so the log must also be no older than
+  // the lock record. It is newer if a power failure lost the record's last update.
+  const isChmodOnly = ((fileSystem.modeOf(path) ?? 0) & 0o067) === 0o060 &&
+    (isRecorded || mark.writtenMs >= recordedMs);
+  const delayMs = (file: string) =>
+    ((isChmodOnly ? fileSystem.modifiedMsOf(file) : fileSystem.changedMsOf(file)) ?? 0) - expectedMs;
   const laterMs = delayMs(path);
   if (laterMs <= CTIME_TOLERANCE_MS) return undefined;
   // The node announced this state and was killed; the change may have taken arbitrarily long. A backup can hold the

@@ -75,7 +75,7 @@ export function scanDirectory(fileSystem: FileSystem, path: string): DirectorySc
       const file = readHeader(fileSystem, `${path}/${name}`, decodeSnapshotHeader);
       snapshots.push({ index, ...withProblem(file, file.header && checkSnapshotName(file.header, index)) });
     } else if (TEMPORARY_NAME.test(name)) temporary.push(`${path}/${name}`);
-    else if (name !== LOCK_FILE_NAME) unknown.push(name);
+    else if (name !== LOCK_FILE_NAME && name !== "lost+found") unknown.push(name);
   }
   const owner = (segments.findLast(({ header }) => header !== undefined) ??
     snapshots.findLast(({ header }) => header !== undefined))?.header?.owner;

@@ -141,6 +141,8 @@ export interface FileSystem {
    * reveals when a file was copied or restored. Undefined if the platform has none.
    */
   changedMsOf(path: string): number | undefined;
+  /** The later of the file's mtime and birth time. Unlike the ctime, it is unaffected by chmod and chown. */
+  modifiedMsOf(path: string): number | undefined;
   /** The clock used for file timestamps. */
   nowMs(): number;
   /** With `create`, creates the file with mode 0600 and fails with `exists` if it already exists. */

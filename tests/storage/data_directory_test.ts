@@ -413,7 +413,7 @@ Deno.test("DataDirectory.open() rejects unknown files", () => {
 Deno.test("DataDirectory.open() rejects a directory accessible to other users", () => {
   const disk = createDisk();
   disk.makeDirectory("d");
-  for (const mode of [0o755, 0o770, 0o701]) {
+  for (const mode of [0o755, 0o770, 0o701, 0o2777]) {
     disk.setMode("d", mode);
     const error = openError(disk);
     assertEquals(error.code, "badDirectory");

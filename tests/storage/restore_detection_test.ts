@@ -65,6 +65,46 @@ function killDuringExercise(killAt: number, stallAt: number | "operations"): Sim
   return killed;
 }
 
+slowTest("fsGroup after kill -9 at any step does not look like a restore", () => {
+  for (let killAt = 0;; killAt++) {
+    const disk = killDuringExercise(killAt, "operations");
+    if (disk === undefined) return assert(killAt > 50);
+    for (const hasFsGroup of [true, true, false]) {
+      if (hasFsGroup) disk.applyFsGroup("d");
+      assertEquals(open(disk).storage.report.copied, undefined, `step ${killAt}`);
+      disk.killProcess();
+    }
+  }
+});
+
+for (
+  const [change, names, keepsMtime, diskState] of [
+    ["no change", [], true, "intact"],
+    ["a lost update of the lock file", ["lock"], true, "intact"],
+    ["cp of all files", ["lock", segmentName(1)], false, "restored"],
+    ["cp -a of the log", [segmentName(1)], true, "restored"],
+  ] as const
+) {
+  Deno.test(`after ${change} and fsGroup, the disk state is ${diskState}`, () => {
+    let nowMs = 1_000;
+    const disk = createDisk(0, {}, () => nowMs);
+    const { storage } = open(disk);
+    appendAndSync(storage, persist(VOTE, entry(1, 3, 10)));
+    const backup = names.map((name) => [`d/${name}`, disk.read(`d/${name}`)] as const);
+    nowMs = 5_000;
+    appendAndSync(storage, persist(undefined, entry(2, 3, 10)));
+    storage.close();
+    nowMs = keepsMtime ? 1_000 : 10_000;
+    for (const [path, bytes] of backup) disk.replaceFile(path, bytes);
+    disk.replaceFile("d/lost+found", new Uint8Array());
+    for (nowMs of [20_000, 30_000]) {
+      disk.applyFsGroup("d");
+      assertEquals(open(disk).storage.recovered.diskState, diskState);
+      disk.killProcess();
+    }
+  });
+}
+
 slowTest("kill -9 at any step, after a stall at any step, does not look like a restore", () => {
   for (let killAt = 0;; killAt++) {
     const recentSteps = Array.from({ length: 16 }, (_, back) => killAt - back);

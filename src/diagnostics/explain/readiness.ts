@@ -21,7 +21,7 @@ export function explainNotReady(report: NodeReport): string | undefined {
   if (writeBlock !== "none") return formatWriteBlock(node, writeBlock, "accepts no new entries");
   if (role === "leader") {
     return hasMajority(report)
-      ? explainCommitStall(report)
+      ? explainCommitStall(report) ?? explainCatchUp(report)
       : `node ${node} is the leader but has lost contact with a quorum`;
   }
   if (leader === 0) return `node ${node} has no leader: writes and linearizable reads are blocked`;
@@ -30,8 +30,16 @@ export function explainNotReady(report: NodeReport): string | undefined {
       formatDuration(sinceLeaderContactMs)
     }`;
   }
-  if (!report.isOutOfSync) return undefined;
+  if (!report.isOutOfSync) return explainCatchUp(report);
   return `node ${node} receives messages from its leader, node ${leader}, but is far behind or cannot reach it`;
+}
+
+/** The staleness bound is known once the node has applied every write that was acknowledged before it started. */
+function explainCatchUp(
+  { node, role, isAgeKnown, lastApplied, lastLogIndex }: NodeReport,
+): string | undefined {
+  if (isAgeKnown || (role === "leader" && lastApplied === lastLogIndex)) return undefined;
+  return `node ${node} has not caught up since it started`;
 }
 
 /** Followers with full disks still respond, so a leader can have a quorum and yet commit nothing. */

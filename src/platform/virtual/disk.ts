@@ -99,10 +99,12 @@ export class SimDisk implements FileSystem {
   }
 
   modeOf(path: string): number | undefined {
-    return this.#directories.get(path)?.mode ?? 0o600;
+    return this.#directories.get(path)?.mode ?? this.#find(path)?.mode ?? 0o600;
   }
 
-  makePrivate(): void {} // simulated files are always private
+  makePrivate(path: string): void {
+    this.#chmod(this.#file("chmod", path), 0o600);
+  }
 
   list(path: string): string[] {
     return [...this.#directory("list", path).names.keys()].sort();
@@ -135,6 +137,11 @@ export class SimDisk implements FileSystem {
   }
 
   changedMsOf(path: string): number {
+    const { changedMs, chmodMs } = this.#file("stat", path);
+    return Math.max(changedMs, chmodMs);
+  }
+
+  modifiedMsOf(path: string): number {
     return this.#file("stat", path).changedMs;
   }
 
@@ -287,6 +294,14 @@ export class SimDisk implements FileSystem {
     this.#directory("setMode", path).mode = mode;
   }
 
+  /** Grants the group access to a directory, if it exists, as the kubelet does for a pod with `fsGroup`. */
+  applyFsGroup(path: string): void {
+    const directory = this.#directories.get(path);
+    if (directory === undefined) return;
+    directory.mode |= 0o2770;
+    for (const file of directory.names.values()) this.#chmod(file, file.mode | 0o660);
+  }
+
   /** The bytes guaranteed to survive a crash, or undefined if the file's directory entry is not durable. */
   durableBytes(path: string): Uint8Array | undefined {
     const { directory, name } = splitPath(path);
@@ -301,6 +316,11 @@ export class SimDisk implements FileSystem {
   }
 
   // Internals
+
+  #chmod(file: SimFile, mode: number): void {
+    file.mode = mode;
+    file.chmodMs = this.nowMs();
+  }
 
   /** The path must not exist yet. */
   #create(path: string): SimFile {

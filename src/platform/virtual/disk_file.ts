@@ -15,7 +15,10 @@ export type FaultInjector = (
 export class SimFile {
   /** Unique per file, like an inode number. */
   readonly identity: number;
-  /** The file's ctime. */
+  mode = 0o600;
+  /** The time of the last chmod. The ctime is the later of this and `changedMs`. */
+  chmodMs = 0;
+  /** The time of the last write or rename. */
   changedMs = 0;
   #durableChangedMs = 0;
   #data = new Uint8Array(4096);
@@ -75,6 +78,8 @@ export class SimFile {
     const image = new SimFile(this.identity);
     image.append(this.bytes());
     image.changedMs = this.changedMs;
+    image.mode = this.mode;
+    image.chmodMs = this.chmodMs;
     image.sync();
     return image;
   }

@@ -12,7 +12,8 @@
  * Restoring a disk image within one incarnation leaves no local trace. The simulator does so only if there
  * are witnesses: a majority, excluding the node, holds every lost entry, and no vote is lost. The leader must
  * then detect the rollback or, if it was deposed, the rollback must be harmless. Without witnesses drafty
- * guarantees nothing.
+ * guarantees nothing. On a host with `fsGroup` (`host.ts`), an image also models `cp -a` over the existing files,
+ * because the chmod overwrites the ctime, which is the only difference.
  *
  * @module
  */

@@ -52,3 +52,8 @@ Deno.test("a leader is not ready if commits stall, even with all voters respondi
     undefined,
   );
 });
+
+Deno.test("a node is not ready until it has caught up", () => {
+  golden("follower-catching-up", String(explainNotReady(report(2, { isAgeKnown: false }))));
+  golden("leader-catching-up", String(explainNotReady(leader({ lastApplied: 1, isAgeKnown: false }))));
+});

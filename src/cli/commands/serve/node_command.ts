@@ -7,7 +7,7 @@ import { ClientClosedError, RpcClient, type ServerAddress } from "../../../clien
 import { redactTokens } from "../../../config/secrets.ts";
 import { LOG_LEVELS, type LogLevel, type NodeExit, type RunningNode } from "../../../node/mod.ts";
 import { createLineLog, formatLogLine, type LineLog, type LogFormat } from "../../../platform/deno/mod.ts";
-import { type StartNodeOptions, startNodeWith } from "../../../server/mod.ts";
+import type { StartNodeOptions } from "../../../server/mod.ts";
 import { VERSION } from "../../../version.ts";
 import type { Arguments } from "../../arguments.ts";
 import { loadConfig } from "../../settings.ts";
@@ -22,7 +22,7 @@ import { caEnvironment, nodePlatform } from "../client/client_tls.ts";
 import { type Credentials, loadCredentials } from "../client/credentials.ts";
 import { isNodeDirectory } from "../data_dir/data_directory_argument.ts";
 import { AttachedConsole, ConsoleAwareLog } from "./attached_console.ts";
-import { startHttpThread } from "./http_thread.ts";
+import { startWhenAddressExists } from "./late_address.ts";
 import { revokePermissions } from "./node_permissions.ts";
 import type { StopSignal, StopSignals } from "./stop_signals.ts";
 
@@ -129,7 +129,7 @@ async function startUnlessStopped(
   credentials: Credentials,
   signals: StopSignals,
 ): Promise<RunningNode | undefined> {
-  if (server === undefined) return await startNodeWith(startHttpThread, options);
+  if (server === undefined) return await startWhenAddressExists(options, signals);
   const { node, config } = options;
   const platform = nodePlatform(config.tls, config.clusterId, node);
   using join = new RpcClient({
@@ -141,7 +141,7 @@ async function startUnlessStopped(
   });
   void signals.received.then(() => join.close());
   try {
-    return await startNodeWith(startHttpThread, { ...options, join });
+    return await startWhenAddressExists({ ...options, join }, signals);
   } catch (error) {
     if (error instanceof ClientClosedError) return undefined;
     throw error;

@@ -107,6 +107,11 @@ export class DenoFileSystem implements FileSystem {
     return withFsErrors("stat", path, () => Deno.lstatSync(path).ctime?.getTime());
   }
 
+  modifiedMsOf(path: string): number | undefined {
+    const { mtime, birthtime } = withFsErrors("stat", path, () => Deno.lstatSync(path));
+    return mtime === null ? undefined : Math.max(mtime.getTime(), birthtime?.getTime() ?? 0);
+  }
+
   nowMs(): number {
     return Date.now();
   }

@@ -10,7 +10,8 @@ const POLL_INTERVAL_MS = 1_000;
 const MAX_BYTES = 1024 * 1024;
 
 /**
- * Reads a text file that must be accessible only to its owner.
+ * Reads a text file that must be accessible only to its owner. Its group may read it too if it is read-only or
+ * belongs to root, since that is how a non-root process gets access to a Kubernetes Secret.
  *
  * @param ifMissing advice for the error message if the file does not exist
  * @throws {ConfigError} if the file is unreadable or accessible to other users
@@ -18,10 +19,11 @@ const MAX_BYTES = 1024 * 1024;
 export function readPrivateText(path: string, ifMissing = "create it or copy it from another node"): string {
   let text: string;
   let mode: number | null;
+  let uid: number | null;
   try {
     using file = Deno.openSync(path);
     const info = file.statSync();
-    mode = info.mode;
+    ({ mode, uid } = info);
     if (info.size > MAX_BYTES) throw new Error(`file exceeds ${MAX_BYTES} B`);
     text = info.isFile ? Deno.readTextFileSync(path) : "";
     if (!info.isFile) throw new Error("not a regular file");
@@ -30,6 +32,7 @@ export function readPrivateText(path: string, ifMissing = "create it or copy it 
     throw new ConfigError(path, `cannot be read: ${reason}`, { code: "noSecretFile" });
   }
   if (mode === null || (mode & 0o077) === 0) return text;
+  if ((mode & 0o037) === 0 && (uid === 0 || (mode & 0o200) === 0)) return text;
   const octal = (mode & 0o7777).toString(8).padStart(4, "0");
   throw new ConfigError(path, `file is accessible to other users (mode ${octal}); run: chmod 600 ${path}`);
 }

@@ -21,10 +21,11 @@ export function isIpAddress(host: string): boolean {
   return host.includes(":") || /^[\d.]+$/.test(host);
 }
 
-/** An older entry is refreshed on its next use. */
-const STALE_MS = 30_000;
-/** Minimum interval between refreshes triggered by connection failures. */
-const MIN_REFRESH_INTERVAL_MS = 1_000;
+/**
+ * An older entry is refreshed on its next use, even if connecting succeeds: after pods swap addresses, the wrong node
+ * accepts the connection.
+ */
+const STALE_MS = 1_000;
 /** Bounds the cache, since senders can advertise any host name. */
 const MAX_NAMES = 32;
 /** Each lookup occupies a thread and cannot be cancelled, so bogus names could starve those of members. */
@@ -68,7 +69,7 @@ export class HostNames {
     const entry = this.#cache.get(host);
     if (entry === undefined) return;
     if (entry.addresses[0] === address) entry.addresses = [...entry.addresses.slice(1), address];
-    if (entry.lookup === undefined && this.#now() - entry.lastLookupMs > MIN_REFRESH_INTERVAL_MS) {
+    if (entry.lookup === undefined && this.#now() - entry.lastLookupMs > STALE_MS) {
       this.#refresh(host, entry);
     }
   }

@@ -174,7 +174,7 @@ certTest("a node rejects mismatched, expired, untrusted or group-readable creden
   const { key } = nodeFiles(dir);
   Deno.writeTextFileSync(key, Deno.readTextFileSync(key).replace(/^/gm, "  "));
   assertRejected(nodeFiles(dir), "unreadable-key");
-  Deno.chmodSync(`${dir}/node-1.key`, 0o640);
+  Deno.chmodSync(`${dir}/node-1.key`, 0o660);
   assertRejected(nodeFiles(dir), "key-mode");
 });
 

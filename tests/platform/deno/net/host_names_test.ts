@@ -115,3 +115,13 @@ testOnLoopback("connectTo() rejects a TCP self-connection", async () => {
   }
   assertEquals(/refused/.test(reason) || selfConnect.test(reason), true, reason);
 });
+
+Deno.test("HostNames notices swapped addresses without a failed connection", async () => {
+  const resolver = new Resolver();
+  for (const address of ["10.0.0.1", "10.0.0.2"]) {
+    void resolver.names.resolve("node1");
+    await resolver.respond(address);
+    assertEquals(await resolver.names.resolve("node1"), [address]);
+    resolver.nowMs += 1_001;
+  }
+});

@@ -1,0 +1,49 @@
+/**
+ * Waits for a node's own address. A DNS record or a network interface can appear after the process has started.
+ *
+ * @module
+ */
+import type { RunningNode } from "../../../node/mod.ts";
+import { ListenError } from "../../../platform/deno/mod.ts";
+import { type StartNodeOptions, startNodeWith } from "../../../server/mod.ts";
+import { toErrorReport } from "../../errors.ts";
+import { startHttpThread } from "./http_thread.ts";
+import type { StopSignals } from "./stop_signals.ts";
+
+const TIMEOUT_MS = 120_000;
+const RETRY_MS = 1_000;
+
+/** Resolves to undefined if a stop signal arrives while waiting. */
+export async function startWhenAddressExists(
+  options: StartNodeOptions,
+  signals: StopSignals,
+): Promise<RunningNode | undefined> {
+  // Attempts that fail before they use the HTTP worker leave it to the next one.
+  let unused: ReturnType<typeof startHttpThread> | undefined;
+  const prepare: typeof startHttpThread = async () => {
+    const start = await (unused ??= startHttpThread());
+    return (...args) => {
+      unused = undefined;
+      return start(...args);
+    };
+  };
+  const deadlineMs = performance.now() + TIMEOUT_MS;
+  for (let attempt = 0;; attempt++) {
+    try {
+      return await startNodeWith(prepare, options);
+    } catch (error) {
+      const isMissing = error instanceof ListenError && error.code === "foreignAddress";
+      if (!isMissing || performance.now() > deadlineMs) throw error;
+      if (attempt === 0) {
+        options.log?.(
+          `node ${options.node} is waiting up to ${TIMEOUT_MS / 1_000} s for its address: ${
+            toErrorReport(error).message
+          }`,
+          { level: "warn", fields: { event: "awaiting_address" } },
+        );
+      }
+    }
+    const delay = new Promise<undefined>((resolve) => setTimeout(() => resolve(undefined), RETRY_MS));
+    if (await Promise.race([signals.received, delay]) !== undefined) return undefined;
+  }
+}
