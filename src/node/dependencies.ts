@@ -30,6 +30,8 @@ export interface NodeDependencies {
   readonly onExit: (exit: NodeExit, error?: unknown) => void;
   /** Overrides the replicated state that would be created from the options. */
   readonly store?: ReplicatedState;
+  /** Overrides how much of the committed log recovery keeps in memory. */
+  readonly recoveredLogBytes?: number;
   /** Lets callers substitute an instrumented replica. */
   readonly createReplica?: ReplicaFactory;
   /** Envelope headers that the replica sets for the message being sent, such as trace context. */

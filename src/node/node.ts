@@ -205,7 +205,7 @@ export class Node {
       ? undefined
       : encodeMachineName(store.machineName);
     this.#ownHeaders = concatHeaders(machineHeader, this.#levelNames?.header);
-    const open = () => openDirectory(options, platform, store);
+    const open = () => openDirectory(options, platform, store, deps.recoveredLogBytes ?? LOG_CACHE_BYTES);
     this.#directory = stallDetector.measure(this.#loop.iteration, "recovery", open, SLOW_RECOVERY_MS);
     try {
       requireSameCluster(options, this.#directory.report.clusterUid);

@@ -47,3 +47,4 @@ export { preferKeptUp } from "./transfer.ts";
 export type { RaftView } from "./view.ts";
 export type { DiskState, Entry, Member, MemberAddress } from "./types.ts";
 export { formatRoleReason, parseRoleReason } from "./role_reasons.ts";
+export { RaftLog } from "./log/log.ts";

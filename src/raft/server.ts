@@ -80,6 +80,7 @@ import {
 import { becomeFollower } from "./transitions.ts";
 import type {
   Configuration,
+  Entry,
   Input,
   MemberAddress,
   NodeId,
@@ -183,8 +184,12 @@ export class RaftServer {
     this.#invariants.check(input.kind === "message" ? input.message.type : input.kind);
   }
 
-  /** Returns and clears the pending outputs. A batch is never split, so `maxCommitted` may be exceeded. */
-  ready(maxCommitted = MAX_COMMITTED): Ready {
+  /**
+   * Returns and clears the pending outputs. A batch is never split, so `maxCommitted` may be exceeded.
+   *
+   * @param replayed the entry at `replayIndex`, read from disk; while replaying, no other entry is applied
+   */
+  ready(maxCommitted = MAX_COMMITTED, replayed?: Entry): Ready {
     const state = this.#state;
     this.#view = undefined;
     flushReads(state);
@@ -194,7 +199,11 @@ export class RaftServer {
     // Committed entries are durable on a quorum, so don't wait for the local disk. A leader with a full disk
     // can then still serve reads.
     const upTo = Math.min(state.commitIndex, state.applyingIndex + (this.#mayApply ? maxCommitted : 0));
-    const committed = state.log.slice(state.applyingIndex, upTo);
+    const committed = !this.isReplaying
+      ? state.log.slice(state.applyingIndex, upTo)
+      : replayed === undefined
+      ? []
+      : [replayed];
     const last = committed.at(-1);
     if (last !== undefined) state.applyingIndex = lastIndexOf(last);
     this.#invariants.check("ready");
@@ -207,6 +216,16 @@ export class RaftServer {
     if (applyingIndex < commitIndex && this.#mayApply) return this.#clockMs;
     const applyMs = applyingIndex < commitIndex ? appliesFromMs : Infinity;
     return this.#clockMs + (Math.min(applyMs, nextDeadlineMs(role, electionDeadlineMs)) - nowMs);
+  }
+
+  /** Whether committed entries that recovery left on disk have yet to be applied. */
+  get isReplaying(): boolean {
+    return this.#state.applyingIndex < this.#state.log.loadedAfter;
+  }
+
+  /** The index of the next entry to apply, if it is due and must be read from disk. */
+  get replayIndex(): number | undefined {
+    return this.isReplaying && this.#mayApply ? this.#state.applyingIndex + 1 : undefined;
   }
 
   get #mayApply(): boolean {

@@ -70,7 +70,7 @@ export class ServerState {
   transferTokens: number[] = [];
   /** Whether this server yielded to the last competing pre-candidate. */
   hasYielded = false;
-  /** Applying is paused until this time while a snapshot is being received. */
+  /** Applying is paused until this time while a snapshot is being received or the log is unreadable. */
   appliesFromMs = -Infinity;
   /** The index that removed this node, and the state of the grace period (`maybeEmitRemoved`). */
   removal: { readonly index: number; sinceMs: number; waits: number; isEmitted: boolean } | undefined;
@@ -98,8 +98,13 @@ export class ServerState {
   constructor(options: RaftOptions, recovered: Recovered, nowMs: number) {
     this.options = options;
     this.rules = options.rules ?? RAFT_RULES;
-    this.log = new RaftLog(recovered.base, recovered.entries);
-    this.configurations = new Configurations(options.codec, options.configuration, recovered.entries);
+    const { partlyLoaded } = recovered;
+    this.log = partlyLoaded?.log ?? new RaftLog(recovered.base, recovered.entries);
+    this.configurations = new Configurations(
+      options.codec,
+      options.configuration,
+      partlyLoaded?.configurations ?? recovered.entries,
+    );
     this.currentTerm = recovered.hardState.currentTerm;
     this.votedFor = recovered.hardState.votedFor;
     this.incarnation = recovered.hardState.incarnation ?? 0;

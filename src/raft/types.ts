@@ -20,6 +20,7 @@ import type {
   Timestamp,
   VoteRejection,
 } from "../../packraft/mod.ts";
+import type { RaftLog } from "./log/log.ts";
 
 export type {
   Configuration,
@@ -97,10 +98,12 @@ export interface Recovered {
   readonly hardState: HardState;
   /** The snapshot that the state machine was restored from; index 0 if there is none. */
   readonly snapshot: LogPosition;
-  /** The position just before `entries`. Never after `snapshot`. */
+  /** The position just before the log's first entry. Never after `snapshot`. */
   readonly base: LogPosition;
-  /** The log after `base`, without gaps. */
+  /** The log after `base`, without gaps. With `partlyLoaded`, only its non-empty loaded suffix. */
   readonly entries: readonly Entry[];
+  /** Set if committed entries were left on disk: the log, which the server takes over, and its configuration entries. */
+  readonly partlyLoaded?: { readonly log: RaftLog; readonly configurations: readonly Entry[] };
   /** The persisted commit index. It may exceed the last recovered entry. */
   readonly commitIndex: number;
   readonly diskState: DiskState;
@@ -185,7 +188,7 @@ export type Input =
   | { readonly kind: "applied"; readonly upTo: number; readonly stateHashes?: readonly number[] }
   /** A snapshot at this applied index is durable, so the log can be compacted. */
   | { readonly kind: "snapshotTaken"; readonly index: number }
-  /** Unloaded entries up to this one could not be read from the disk. Their message was not sent. */
+  /** Unloaded entries up to this one could not be read from the disk. They were not sent or applied. */
   | { readonly kind: "entriesUnreadable"; readonly upTo: number }
   /** The snapshot chunk for `to` could not be read. */
   | { readonly kind: "chunkUnreadable"; readonly to: NodeId }

@@ -33,7 +33,7 @@ type SizedState = Pick<ReplicatedState, "approximateBytes">;
 /** Exists while flushes leave entries unapplied. All durations count only the time spent applying. */
 export class Backlog {
   readonly #state: SizedState;
-  /** Only growth counts: a long log recovered at startup is in memory anyway. */
+  /** Only growth counts: a long log recovered at startup stays on disk. */
   #grownBytes = 0;
   #unwrittenBytes = 0;
   /** Bytes to apply before the next disk write. */

@@ -46,6 +46,7 @@ import { ClockJumpDetector } from "./clock_jumps.ts";
 import { DurableBatches } from "./durable_batches.ts";
 import { DivergedError, MembersError } from "./errors.ts";
 import { ExpiryTicker } from "./expiry_ticker.ts";
+import { LogReplay } from "./log_replay.ts";
 import type { ReplicaOptions, ReplicaOutput } from "./options.ts";
 import type { PendingRequestInfo } from "./requests/pending_writes.ts";
 import { Requests } from "./requests/requests.ts";
@@ -66,6 +67,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   readonly #output: ReplicaOutput<Requester>;
   readonly #raft: RaftServer;
   readonly #store: State;
+  readonly #replay: LogReplay;
   readonly #batches: DurableBatches;
   readonly #snapshots: SnapshotScheduler<Requester>;
   readonly #sender: SnapshotSender;
@@ -103,6 +105,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#reportRestoredHash();
     this.#expiryTicker = new ExpiryTicker(this.#raft, store);
     this.#clockJumps = new ClockJumpDetector(store.time);
+    this.#replay = new LogReplay(this.#raft, storage);
     this.#batches = new DurableBatches(storage, output);
     this.#snapshots = new SnapshotScheduler({
       node: options.raft.id,
@@ -318,7 +321,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#backlog = isBehind ? this.#backlog ?? new Backlog(this.#store) : undefined;
     this.#installer.abortIfObsolete(this.#store.lastApplied);
     this.#requests.handOverWatchersIfIsolated();
-    if (!this.#isStopping) this.#snapshots.maybeStart(this.#nowMs);
+    // A snapshot taken during replay would retain every value that the rest of the log overwrites.
+    if (this.#raft.isReplaying) this.#snapshots.recordSize();
+    else if (!this.#isStopping) this.#snapshots.maybeStart(this.#nowMs);
     this.#dueMs = Math.max(this.nextWakeMs(), this.#busyUntilMs());
   }
 
@@ -397,7 +402,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   /** Takes the core's next output, sends its messages and queues its disk writes. */
   #takeReadyAndSend(mayApply = true): Ready {
     // One batch at a time: each may take milliseconds.
-    const ready = this.#raft.ready(mayApply && !this.isApplyPaused ? 1 : 0);
+    const ready = mayApply && !this.isApplyPaused
+      ? this.#raft.ready(1, this.#replay.next())
+      : this.#raft.ready(0);
     throwOnFatalEvent(ready.events, this.#options.raft.id, this.#store.programName);
     for (const outgoing of ready.messages) {
       const message = loadMessageEntries(outgoing, this.#raft, this.#options.storage, this.#onLogUnreadable);
@@ -560,7 +567,7 @@ function pickSuccessor(view: RaftView, attempt: number): NodeId | undefined {
  * Fills a message with the entries that were evicted from memory (`src/raft/log/entry_list.ts`).
  *
  * Returns undefined if they were compacted or are damaged on disk. Dropping the message is safe: evicted
- * entries are already applied, so the follower can get a snapshot instead.
+ * entries are committed, so the follower can get a snapshot instead.
  *
  * @param needsSnapshot called if no existing snapshot covers the unreadable entries
  */

@@ -31,7 +31,7 @@ import {
   type RequestedRole,
 } from "../raft/mod.ts";
 import { DivergedError, NO_HOST, type ReplicaEvent, type ReplicaOptions } from "../replica/mod.ts";
-import { DataDirectory, FileSystemError, StorageError } from "../storage/mod.ts";
+import { DataDirectory, type DurableStorage, FileSystemError, StorageError } from "../storage/mod.ts";
 import {
   addressAt,
   firstPort,
@@ -187,6 +187,7 @@ export class Host {
       addresses: { listenAddress },
       hostInfo: () => NO_HOST,
       store: this.levels === undefined ? store : Object.assign(store, { levels: this.levels }),
+      recoveredLogBytes: settings.loadedLogBytes,
       createReplica: (...parts) => this.#createReplica(process, ...parts),
       onExit: (end, error) => this.#onExit(error ?? end, "running"),
     });
@@ -204,7 +205,9 @@ export class Host {
     const { storage, store } = options as ReplicaOptions<Store>;
     const { checker, settings, mutant } = this.#world;
     const found = storage.takeRecovered();
-    const recovered = this.#hooks.recover?.(found) ?? found;
+    const loaded = loadAllEntries(found, storage);
+    const altered = this.#hooks.recover?.(loaded);
+    const recovered = altered ?? loaded;
     this.#exitReason = undefined;
     this.#isJoinDue = false;
     checker.onStart(this.id, recovered, store.digest);
@@ -213,7 +216,7 @@ export class Host {
     const replica = this.#replica = new InstrumentedReplica(
       {
         ...replicaOptions(options, settings, mutant, this.#startCount),
-        storage: new InstrumentedStorage(this.id, storage, recovered, checker, this.#hooks),
+        storage: new InstrumentedStorage(this.id, storage, altered ?? found, checker, this.#hooks),
         store,
       },
       output,
@@ -545,6 +548,14 @@ function replicaOptions(
     maxBatchCommands: settings.maxBatchCommands,
     snapshotChunkBytes: settings.snapshotChunkBytes,
   };
+}
+
+/** The checker and the mutants need the entries that recovery left on disk too. */
+function loadAllEntries({ partlyLoaded, ...recovered }: Recovered, storage: DurableStorage): Recovered {
+  if (partlyLoaded === undefined) return recovered;
+  const read = storage.readEntries(recovered.base.index, partlyLoaded.log.loadedAfter);
+  if ("problem" in read) throw new Error(`cannot read the recovered log: ${read.problem}`);
+  return { ...recovered, entries: [...read.entries, ...recovered.entries] };
 }
 
 /** Describes the recovered state, to follow "node N " in the trace. */

@@ -123,6 +123,10 @@ export class DataDirectory implements DurableStorage {
     return this.#log.readEntries(after, upTo);
   }
 
+  rotateLog(): number {
+    return this.#log.rotate();
+  }
+
   setClusterUid(clusterUid: string): void {
     this.#setClusterUid(clusterUid);
   }

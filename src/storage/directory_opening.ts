@@ -38,6 +38,8 @@ export interface OpenOptions {
   readonly generateId: () => Uint8Array;
   /** The size at which the log rotates to a new segment. */
   readonly segmentBytes?: number;
+  /** The memory budget for committed entries (`Recovered.partlyLoaded`). Unlimited by default. */
+  readonly loadedLogBytes?: number;
   /** Set when the operator knows that the directory has lost acknowledged state. */
   readonly isRejoining?: boolean;
 }
@@ -99,7 +101,14 @@ export function openDirectory(
   const newest = scan.snapshots.at(-1);
   const restored = restoreNewest(fileSystem, newest, state);
   const snapshot: LogPosition = restored.info ?? NO_POSITION;
-  const log = recoverLog(fileSystem, path, scan.segments, snapshot, newest !== undefined);
+  const log = recoverLog(
+    fileSystem,
+    path,
+    scan.segments,
+    snapshot,
+    newest !== undefined,
+    options.loadedLogBytes,
+  );
   const damage = restored.damage === undefined
     ? log.damage
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
@@ -155,13 +164,14 @@ export function openDirectory(
       snapshot: { index: snapshot.index, term: snapshot.term },
       base: { index: log.base.index, term: log.base.term },
       entries: log.entries,
+      ...(log.partlyLoaded && { partlyLoaded: log.partlyLoaded }),
       commitIndex,
       diskState,
     },
     report: {
       path,
       created,
-      clusterUid: findCommittedUid(scan, log.entries, commitIndex),
+      clusterUid: findCommittedUid(scan, log.partlyLoaded?.configurations ?? log.entries, commitIndex),
       segments: writeAheadLog.segmentCount,
       logBytes: writeAheadLog.sizeBytes,
       truncatedBytes: damage === undefined ? log.tornTail?.bytes ?? 0 : 0,

@@ -73,7 +73,10 @@ export interface SnapshotReceiver {
   abort(): void;
 }
 
-export type EntriesRead = { readonly entries: readonly Entry[] } | { readonly problem: string };
+export type EntriesRead = { readonly entries: readonly Entry[] } | {
+  readonly problem: string;
+  readonly retryable?: boolean;
+};
 
 export interface DurableStorage {
   /**
@@ -92,6 +95,8 @@ export interface DurableStorage {
   sync(): void;
   /** Reads the durable entries in (`after`, `upTo`]. */
   readEntries(after: number, upTo: number): EntriesRead;
+  /** Starts a new segment if possible. Returns the index that a snapshot must cover to replace all earlier segments. */
+  rotateLog(): number;
   /** Sets the committed cluster uid for the headers of files created from now on. */
   setClusterUid(clusterUid: string): void;
   /** The size of the log that a restart would replay. */

@@ -35,6 +35,10 @@ export class ForwardingStorage implements DurableStorage {
     return this.#storage.takeRecovered();
   }
 
+  rotateLog(): number {
+    return this.#storage.rotateLog();
+  }
+
   setClusterUid(clusterUid: string): void {
     this.#storage.setClusterUid(clusterUid);
   }

@@ -268,7 +268,15 @@ function* readRecords(
 ): Generator<InspectedRecord> {
   const file: SegmentFile | undefined = scan.segments.find(({ sequence }) => sequence === segment.sequence);
   if (file?.header === undefined) return;
-  const reader = new SegmentReader(fileSystem.read(file.path), file.header, segment.endBytes);
+  const source = fileSystem.openRead(file.path);
+  try {
+    yield* decodeRecords(new SegmentReader(source, file.header, segment.endBytes));
+  } finally {
+    source.close();
+  }
+}
+
+function* decodeRecords(reader: SegmentReader): Generator<InspectedRecord> {
   for (let record = reader.next(); record !== undefined; record = reader.next()) {
     const { offset } = record;
     if (record.kind === "fault") {

@@ -19,7 +19,7 @@ export {
   StorageBlockedError,
   StorageError,
   type StorageErrorCode,
-  type StorageIoError,
+  StorageIoError,
 } from "./errors.ts";
 export { inspectDirectory, type InspectedRecord, type InspectedSegment, type Inspection } from "./inspect.ts";
 export { checkLockFileType, DataDirectory, toDirectoryError } from "./data_directory.ts";

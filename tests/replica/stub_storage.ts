@@ -22,6 +22,7 @@ export function createStubStorage(hooks: StorageHooks = {}): DurableStorage {
     append: (persist) => hooks.append?.(persist),
     sync: () => hooks.sync?.(),
     readEntries: () => ({ problem: "stub storage has no entries" }),
+    rotateLog: () => 0,
     setClusterUid: () => {},
     logBytes: 0,
     snapshot: undefined,

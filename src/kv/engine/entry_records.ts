@@ -81,31 +81,11 @@ export class EntryRecords {
     return record;
   }
 
-  /** Adopts a snapshot page and allocates its records. Call `setLocation` for each of them. */
-  addPage(page: Uint8Array, count: number): { page: number; first: number } {
-    const first = this.#count;
-    const owners = new Uint32Array(count);
-    for (let i = 0; i < count; i++) owners[i] = this.#new();
-    return { page: this.#slab.adopt(page, owners), first };
-  }
-
-  /** Initializes a record from `addPage`, in epoch 0. */
-  setLocation(record: number, page: number, offset: number, sizeBytes: number): void {
-    const words = this.#chunkOf(record);
-    const at = wordOffset(record);
-    words[at + PAGE] = page;
-    words[at + OFFSET] = offset;
-    words[at + BYTES] = sizeBytes;
-    words[at + DIGEST] = 0;
-    words[at + EPOCH] = 0;
-  }
-
   /** Replaces a record's bytes and frees the old ones. The key must not change. */
   overwrite(record: number, entry: Uint8Array, digest: number, epoch: number): void {
     const words = this.#chunkOf(record);
     const at = wordOffset(record);
     const page = words[at + PAGE] ?? 0;
-    const sizeBytes = words[at + BYTES] ?? 0;
     if (this.#slab.fits(page, entry.length)) {
       this.#slab.bytesOf(page).set(entry, words[at + OFFSET]);
       words[at + BYTES] = entry.length;
@@ -115,7 +95,7 @@ export class EntryRecords {
     }
     const offset = words[at + OFFSET] ?? 0;
     this.#put(record, entry, digest, epoch);
-    this.#release(page, offset, sizeBytes);
+    this.#release(page, offset);
   }
 
   /** Like `overwrite`, but retains the old bytes until `release` is called. */
@@ -135,8 +115,8 @@ export class EntryRecords {
     return retained;
   }
 
-  release({ page, offset, sizeBytes }: RetainedEntry): void {
-    this.#release(page, offset, sizeBytes);
+  release({ page, offset }: RetainedEntry): void {
+    this.#release(page, offset);
   }
 
   remove(record: number): void {
@@ -146,7 +126,7 @@ export class EntryRecords {
     words[at + PAGE] = NO_PAGE;
     this.#setExpiry(record, undefined);
     this.#unused.push(record);
-    this.#release(page, words[at + OFFSET] ?? 0, words[at + BYTES] ?? 0);
+    this.#release(page, words[at + OFFSET] ?? 0);
   }
 
   epochOf(record: number): number {
@@ -285,8 +265,8 @@ export class EntryRecords {
     words[at + EPOCH] = epoch;
   }
 
-  #release(page: number, offset: number, sizeBytes: number): void {
-    this.#slab.release(page, offset, sizeBytes);
+  #release(page: number, offset: number): void {
+    this.#slab.release(page, offset);
     const sparse = this.#slab.sparsePage(page);
     if (sparse !== undefined) this.#evacuate(sparse);
   }
@@ -309,7 +289,7 @@ export class EntryRecords {
         words[at + DIGEST] ?? 0,
         words[at + EPOCH] ?? 0,
       );
-      this.#slab.release(page, offset, sizeBytes);
+      this.#slab.release(page, offset);
     }
   }
 

@@ -58,8 +58,8 @@ export class EntryStore {
   #size = 0;
   #digest = 0;
   #contentBytes = 0;
-  /** Snapshot loading state: the current page, the next record and the previous record. */
-  #loading = { page: 0, next: 0, last: -1 };
+  /** The record that was last loaded from a snapshot. */
+  #lastLoaded = -1;
 
   /**
    * @param hashSeed must be secret from clients
@@ -255,13 +255,10 @@ export class EntryStore {
     return !isExpired;
   }
 
-  /** Starts loading a snapshot page, taking ownership of its buffer. */
-  beginPage(bytes: Uint8Array, count: number): void {
-    const { page, first } = this.#records.addPage(bytes, count);
-    this.#loading = { page, next: first, last: this.#loading.last };
-  }
-
-  /** Loads the page's next entry. Returns false if its key is out of order. */
+  /**
+   * Loads a snapshot's next entry. Returns false if its key is out of order. The entry is copied: keeping the
+   * snapshot's buffers would hold both the old and the new values while the log is replayed.
+   */
   load(
     bytes: Uint8Array,
     offset: number,
@@ -270,19 +267,19 @@ export class EntryStore {
     encoding = 0,
     expiry?: ExpirySpec,
   ): boolean {
-    const loading = this.#loading;
     const keyLength = keyLengthAt(bytes, offset);
     const keyStart = offset + keyPrefixBytes(keyLength);
-    if (loading.last >= 0 && this.#records.compareKey(loading.last, bytes, keyStart, keyLength) >= 0) {
+    if (
+      this.#lastLoaded >= 0 && this.#records.compareKey(this.#lastLoaded, bytes, keyStart, keyLength) >= 0
+    ) {
       return false;
     }
-    const record = loading.next++;
-    this.#records.setLocation(record, loading.page, offset, sizeBytes);
+    const record = this.#records.add(bytes.subarray(offset, offset + sizeBytes), 0, 0);
     this.#index.add(this.#index.hashOf(bytes, keyStart, keyLength), record);
     this.#order.append(record);
     this.#setMetadata(record, version, encoding, expiry);
     if (sizeBytes > MAX_UNDIGESTED_BYTES) this.#records.digestOf(record);
-    loading.last = record;
+    this.#lastLoaded = record;
     this.#size++;
     this.#contentBytes += contentBytesOf(sizeBytes, keyLength);
     return true;

@@ -2,9 +2,8 @@
  * A slab allocator for small byte strings. A separate array for each would cost a microsecond and about 200
  * B, and a view would pin the whole buffer it arrived in.
  *
- * Sizes are rounded up to a size class, eight per power of two, and each page holds blocks of one class. The
- * slab can also adopt external pages, such as a snapshot's, whose contents are never overwritten. A page is
- * freed with its last block.
+ * Sizes are rounded up to a size class, eight per power of two, and each page holds blocks of one class.
+ * A page is freed with its last block.
  *
  * Each block has a numeric owner. To bound fragmentation, {@linkcode Slab.sparsePage} picks underused pages
  * for the owners to evacuate.
@@ -24,19 +23,14 @@ const FREE = 0x80000000;
 const NO_BLOCK = 0x7fffffff;
 /** A size class evacuates pages when more than this fraction of its blocks is free. */
 const MAX_FREE_RATIO = 1 / 8;
-/** An adopted page is evacuated when less than this fraction of it is in use. */
-const MIN_ADOPTED_USAGE = 3 / 4;
 
 interface Page {
   readonly bytes: Uint8Array;
-  /** Undefined for adopted and dedicated pages. */
+  /** Undefined for dedicated pages. */
   readonly sizeClass: SizeClass | undefined;
-  /** Each block's owner or free-list link. An adopted page keeps its original owners. */
+  /** Each block's owner or free-list link. */
   readonly owners: Uint32Array;
-  readonly isAdopted: boolean;
   usedCount: number;
-  /** Meaningful only for adopted pages. */
-  usedBytes: number;
   firstFree: number;
   /** The index in its class's `availablePages`; -1 if the page is full or retired. */
   listIndex: number;
@@ -78,7 +72,7 @@ export class Slab {
   allocate(sizeBytes: number, owner: number): number {
     if (sizeBytes > MAX_SHARED_BYTES) {
       this.#offset = 0;
-      return this.#add(new Uint8Array(sizeBytes), undefined, Uint32Array.of(owner), false, 1);
+      return this.#add(new Uint8Array(sizeBytes), undefined, Uint32Array.of(owner), 1);
     }
     const sizeClass = this.#classOf(sizeBytes);
     const number = sizeClass.availablePages.at(-1) ?? this.#addBlocks(sizeClass);
@@ -96,17 +90,15 @@ export class Slab {
 
   /** Whether data of this size can overwrite a block of this page in place. */
   fits(page: number, sizeBytes: number): boolean {
-    const { sizeClass, isAdopted, bytes } = this.#pageAt(page);
-    if (isAdopted) return false;
+    const { sizeClass, bytes } = this.#pageAt(page);
     if (sizeClass === undefined) return bytes.length === sizeBytes;
     return sizeBytes <= MAX_SHARED_BYTES && sizeClass.blockBytes === blockBytesOf(classNumberOf(sizeBytes));
   }
 
-  release(number: number, offset: number, sizeBytes: number): void {
+  release(number: number, offset: number): void {
     const page = this.#pageAt(number);
     const { sizeClass } = page;
     page.usedCount--;
-    page.usedBytes -= sizeBytes;
     if (sizeClass !== undefined && !page.isRetired) {
       const block = offset / sizeClass.blockBytes;
       page.owners[block] = FREE + page.firstFree;
@@ -118,25 +110,13 @@ export class Slab {
     if (page.usedCount === 0) this.#freePage(number, page);
   }
 
-  /** Takes ownership of a page that holds `owners.length` live blocks. */
-  adopt(bytes: Uint8Array, owners: Uint32Array): number {
-    return this.#add(bytes, undefined, owners, true, owners.length);
-  }
-
   /**
    * Call after releasing a block of page `number`. May return an underused page, which accepts no more
    * allocations and which its owners should evacuate.
    */
   sparsePage(number: number): number | undefined {
-    const page = this.#pages[number];
-    if (page === undefined) return undefined;
-    const { sizeClass } = page;
-    if (sizeClass === undefined) {
-      if (!page.isAdopted || page.usedBytes >= page.bytes.length * MIN_ADOPTED_USAGE) return undefined;
-      // Report the page only once: blocks that survive an evacuation cannot be moved.
-      page.usedBytes = Infinity;
-      return number;
-    }
+    const sizeClass = this.#pages[number]?.sizeClass;
+    if (sizeClass === undefined) return undefined;
     const slack = sizeClass.blockCount * MAX_FREE_RATIO + PAGE_BYTES / sizeClass.blockBytes;
     if (sizeClass.freeCount <= slack) return undefined;
     let emptiest: number | undefined;
@@ -191,7 +171,7 @@ export class Slab {
     const owners = new Uint32Array(count);
     for (let i = 0; i < count; i++) owners[i] = FREE + i + 1;
     owners[count - 1] = FREE + NO_BLOCK;
-    const number = this.#add(new Uint8Array(count * blockBytes), sizeClass, owners, false, 0);
+    const number = this.#add(new Uint8Array(count * blockBytes), sizeClass, owners, 0);
     sizeClass.blockCount += count;
     sizeClass.freeCount += count;
     list(this.#pageAt(number), number, sizeClass);
@@ -202,18 +182,14 @@ export class Slab {
     bytes: Uint8Array,
     sizeClass: SizeClass | undefined,
     owners: Uint32Array,
-    isAdopted: boolean,
     usedCount: number,
   ): number {
     const number = this.#unusedNumbers.pop() ?? this.#pages.length;
-    const usedBytes = isAdopted ? bytes.length : 0;
     this.#pages[number] = {
       bytes,
       sizeClass,
       owners,
-      isAdopted,
       usedCount,
-      usedBytes,
       firstFree: 0,
       listIndex: -1,
       isRetired: false,

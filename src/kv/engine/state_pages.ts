@@ -116,7 +116,7 @@ function writeEntry(writer: ByteWriter, { bytes, version, encoding, expiry }: En
 }
 
 /**
- * Loads a snapshot into an empty state, which takes ownership of the page buffers.
+ * Loads a snapshot into an empty state.
  *
  * @throws PackraftError if pages are malformed or missing
  */
@@ -161,9 +161,7 @@ function loadDatabase(next: () => Uint8Array, { databases, leases, now }: KeyVal
   }
   const { entries } = database;
   entries.expiries.cutoffs = now.cutoffs;
-  loadItems(size, next, (reader, page) => loadEntry(reader, page, entries, leases), (page, count) => {
-    entries.beginPage(page, count);
-  });
+  loadItems(size, next, (reader, page) => loadEntry(reader, page, entries, leases));
   entries.endLoading(digest);
   databases.updateTotals(database);
 }
@@ -194,7 +192,6 @@ function loadItems(
   total: number,
   next: () => Uint8Array,
   load: (reader: ByteReader, page: Uint8Array) => void,
-  begin?: (page: Uint8Array, count: number) => void,
 ): void {
   for (let left = total; left > 0;) {
     const page = next();
@@ -205,7 +202,6 @@ function loadItems(
     if (count * KEY_VALUE_PAIR.minBytes > reader.remaining) {
       throw malformed(`${count} items cannot fit in ${reader.remaining} B`);
     }
-    begin?.(page, count);
     for (let i = 0; i < count; i++) load(reader, page);
     requireEnd(reader);
     left -= count;

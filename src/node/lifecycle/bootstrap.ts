@@ -18,7 +18,8 @@ import {
   DataDirectoryError,
   type FileSystem,
   findCommittedUid,
-  inspectDirectory,
+  NO_POSITION,
+  recoverLog,
   scanDirectory,
 } from "../../storage/mod.ts";
 import { joinMismatchError } from "./fatal_errors.ts";
@@ -52,10 +53,16 @@ export function hasExistingData(files: FileSystem, dataDirectory: string): boole
   return segments.length + snapshots.length > 0;
 }
 
-/** Reads the cluster UID from a non-empty data directory that is not open. Scans all of its files. */
+/** Reads the cluster UID from a non-empty data directory that is not open. Scans the whole log. */
 export function readClusterUid(files: FileSystem, dataDirectory: string): string {
-  const { entries, commitIndex } = inspectDirectory(files, dataDirectory);
-  return findCommittedUid(scanDirectory(files, dataDirectory), entries, commitIndex);
+  const scan = scanDirectory(files, dataDirectory);
+  const snapshot = scan.snapshots.at(-1)?.header?.position ?? NO_POSITION;
+  const { partlyLoaded, entries, mark } = recoverLog(files, dataDirectory, scan.segments, snapshot, false, 0);
+  return findCommittedUid(
+    scan,
+    partlyLoaded?.configurations ?? entries,
+    Math.max(snapshot.index, mark.commitIndex),
+  );
 }
 
 /**
@@ -101,6 +108,7 @@ export function openDirectory(
   options: NodeOptions,
   platform: Pick<Platform, "files" | "randomBytes">,
   store: ReplicatedState,
+  loadedLogBytes = Infinity,
 ): DataDirectory {
   const { config: { clusterId, segmentBytes }, node, rejoin = false } = options;
   requireNoInterruptedRecovery(platform.files, options.dataDirectory);
@@ -109,7 +117,7 @@ export function openDirectory(
     platform.files,
     options.dataDirectory,
     { clusterId, node },
-    { generateId, segmentBytes, isRejoining: rejoin },
+    { generateId, segmentBytes, loadedLogBytes, isRejoining: rejoin },
     store,
   );
 }

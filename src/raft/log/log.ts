@@ -4,7 +4,7 @@
  *
  * The log tracks its durable index. Entries beyond it must not be acknowledged, because a power failure could
  * lose them. Old entries that are durable and applied are unloaded (`entry_list.ts`) and must be read from
- * disk.
+ * disk. After a restart, so are the committed entries that have yet to be replayed.
  *
  * @module
  */

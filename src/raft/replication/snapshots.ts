@@ -44,6 +44,7 @@ export function handleSnapshotTaken(state: ServerState, index: number): void {
 
 /** Compacts unreadable entries that the snapshot covers, so that followers get the snapshot instead. */
 export function handleEntriesUnreadable(state: ServerState, upTo: number): void {
+  if (upTo > state.applyingIndex) state.appliesFromMs = state.nowMs + state.options.heartbeatMs;
   state.log.compact(Math.min(upTo, state.snapshot.index));
   state.configurations.compact(state.log.base.index);
 }

@@ -6,9 +6,11 @@
  * snapshots never write more than the log does. Peak disk usage is twice the state, plus the log since the
  * last snapshot, plus the active segment.
  *
+ * A snapshot is also due when the state has shrunk by more than half, because deletes barely grow the log.
+ *
  * @module
  */
-import type { ReplicatedState } from "../../state_machine/mod.ts";
+import { readEstimate, type ReplicatedState } from "../../state_machine/mod.ts";
 import type { LogPosition } from "../../raft/mod.ts";
 import {
   type DurableStorage,
@@ -21,6 +23,10 @@ import {
 const SLICE_BYTES = 256 * 1024;
 /** The delay after an attempt that was blocked, for example by a full disk. */
 const RETRY_MS = 5_000;
+/** Freeing less than this is not worth a snapshot. */
+const MIN_SHRINK_BYTES = 4 * 1024 * 1024;
+/** Roughly what an item adds to the log besides its content, so that deleting many tiny keys counts too. */
+const ITEM_OVERHEAD_BYTES = 32;
 
 interface Job {
   readonly writer: SnapshotWriter;
@@ -39,6 +45,10 @@ export class SnapshotBuilder {
   #job: Job | undefined;
   /** The log's size right after the last snapshot. */
   #baselineLogBytes = 0;
+  /** The state's largest size since it last halved. */
+  #peakBytes = 0;
+  /** A snapshot that covers this index removes the deleted data from the disk. */
+  #reclaimIndex = 0;
   #notBeforeMs = -Infinity;
   /** Forces a snapshot that covers this index, regardless of the log's size. */
   requiredUpTo = 0;
@@ -50,6 +60,7 @@ export class SnapshotBuilder {
     this.#storage = storage;
     this.#store = store;
     this.#afterBytes = afterBytes;
+    this.recordSize();
   }
 
   get isInProgress(): boolean {
@@ -61,9 +72,22 @@ export class SnapshotBuilder {
     return this.damaged !== undefined && this.damaged === this.#storage.snapshot;
   }
 
+  /** Tracks the state's size, and schedules a snapshot once it has halved. */
+  recordSize(): void {
+    const { approximateBytes, machine, lastApplied } = this.#store;
+    const bytes = approximateBytes + ITEM_OVERHEAD_BYTES * readEstimate(machine, "itemCount");
+    this.#peakBytes = Math.max(this.#peakBytes, bytes);
+    if (this.isInProgress || this.#peakBytes - bytes <= Math.max(bytes, MIN_SHRINK_BYTES)) return;
+    this.#peakBytes = bytes;
+    // Only whole segments are removed, and the active one may hold most of the deleted data.
+    this.#reclaimIndex = Math.max(this.#storage.rotateLog(), lastApplied);
+  }
+
   isDue(nowMs: number): boolean {
     if (this.#job !== undefined || nowMs < this.#notBeforeMs) return false;
     if (this.isDamaged || this.requiredUpTo > (this.#storage.snapshot?.index ?? 0)) return true;
+    const isReclaimPending = this.#reclaimIndex > (this.#storage.snapshot?.index ?? 0);
+    if (isReclaimPending && this.#store.lastApplied >= this.#reclaimIndex) return true;
     const grownBytes = this.#storage.logBytes - this.#baselineLogBytes;
     return grownBytes >= this.#afterBytes && grownBytes >= this.#store.approximateBytes;
   }

@@ -85,7 +85,13 @@ export class SnapshotScheduler<Requester> {
     this.#builder.requiredUpTo = Math.max(this.#builder.requiredUpTo, index);
   }
 
+  /** Call instead of `maybeStart` while snapshots are postponed. */
+  recordSize(): void {
+    this.#builder.recordSize();
+  }
+
   maybeStart(nowMs: number): void {
+    this.recordSize();
     const { storage: { snapshot }, store: { lastApplied } } = this.#options;
     // Happens when a restore aborted the requested snapshot and then failed.
     const isRequested = this.#requesters.length > 0 && !this.#builder.isInProgress;

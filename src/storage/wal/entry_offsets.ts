@@ -1,5 +1,5 @@
 /**
- * A sparse index from log entries to file offsets, used to read evicted entries for lagging followers.
+ * A sparse index from log entries to file offsets, used to read evicted entries for replay and lagging followers.
  *
  * One offset per entry would use much of the memory that eviction saves, so the index tracks *extents*:
  * consecutive entries stored consecutively in one segment. A read scans from the start of an extent or from
@@ -14,7 +14,7 @@
 import { ByteReader, ENTRY, type Entry } from "../../../packraft/mod.ts";
 import { lastIndexOf } from "../../raft/mod.ts";
 import type { EntriesRead } from "../durable_storage.ts";
-import { type FileSystem, FileSystemError } from "../file_system.ts";
+import { type FileSystem, FileSystemError, isShortage } from "../file_system.ts";
 import { RECORD_TYPE, recordBytes, type RecordFormat } from "./log_format.ts";
 
 /** The size at which a new extent starts. */
@@ -79,8 +79,8 @@ export class EntryOffsets {
         }
       }
     } catch (error) {
-      if (error instanceof FileSystemError) return { problem: error.message };
-      throw error;
+      if (!(error instanceof FileSystemError)) throw error;
+      return { problem: error.message, ...(isShortage(error.code) && { retryable: true }) };
     }
     return next > upTo ? { entries } : { problem: `entry ${next} is no longer on disk` };
   }
@@ -114,7 +114,7 @@ function* readExtent(fileSystem: FileSystem, extent: Extent, from: number): Gene
       );
     }
     if (header.type === RECORD_TYPE.entry) {
-      const entry = ENTRY.read(new ByteReader(format.readBody(bytes, at, header, offset)));
+      const entry = ENTRY.read(new ByteReader(format.takeBody(bytes, at, header, offset)));
       extent.bookmark = { index: entry.index, offset: offset + at };
       yield entry;
     }

@@ -5,13 +5,7 @@
  * @module
  */
 import { ByteReader, ENTRY, type Entry, PackraftError } from "../../../packraft/mod.ts";
-import {
-  type HardState,
-  lastIndexAfter,
-  lastIndexOf,
-  type LogPosition,
-  type Suspicion,
-} from "../../raft/mod.ts";
+import { type HardState, lastIndexOf, type LogPosition, RaftLog, type Suspicion } from "../../raft/mod.ts";
 import { type Mark, RECORD_TYPE, SUSPICION_KIND } from "./log_format.ts";
 
 /** A decoded record. */
@@ -32,24 +26,24 @@ export class LogContent {
   tail: number | undefined;
   /** Whether the last record is a seal, which indicates a clean shutdown. */
   isSealed = false;
-  base: LogPosition;
-  entries: Entry[] = [];
+  readonly log: RaftLog;
+  /** The log's configuration entries, which stay in memory. */
+  readonly configurations: Entry[] = [];
+  readonly #loadedBytes: number;
 
-  constructor(base: LogPosition) {
-    this.base = base;
+  /** @param loadedBytes the memory budget for committed entries */
+  constructor(base: LogPosition, loadedBytes = Infinity) {
+    this.log = new RaftLog(base, []);
+    this.#loadedBytes = loadedBytes;
   }
 
   get lastIndex(): number {
-    return lastIndexAfter(this.base, this.entries);
+    return this.log.lastIndex;
   }
 
-  get lastTerm(): number {
-    return this.entries.at(-1)?.term ?? this.base.term;
-  }
-
-  termAt(index: number): number | undefined {
-    if (index === this.base.index) return this.base.term;
-    return index > this.lastIndex ? undefined : this.entries[this.#findPosition(index)]?.term;
+  /** The loaded entries, which always include the last one. */
+  get entries(): Entry[] {
+    return this.log.slice(0, this.lastIndex);
   }
 
   /** Replays a record. Returns the problem if it is invalid. */
@@ -79,6 +73,7 @@ export class LogContent {
       return `commit index ${mark.commitIndex} is beyond the last entry, ${this.lastIndex}`;
     }
     this.mark = { ...mark, commitIndex: Math.max(this.mark.commitIndex, mark.commitIndex) };
+    this.log.unload(this.#loadedBytes, Math.min(this.mark.commitIndex, this.lastIndex - 1));
   }
 
   #handleHardState(state: HardState): string | undefined {
@@ -90,40 +85,38 @@ export class LogContent {
   }
 
   #handleEntry(entry: Entry): string | undefined {
-    const { base, lastIndex } = this;
+    const { log, configurations, lastIndex } = this;
     if (entry.index < 1 || entry.index > lastIndex + 1) {
       return `gap in the log: expected entry ${lastIndex + 1}, got ${entry.index}`;
     }
-    if (entry.index <= base.index) {
+    if (entry.index <= log.base.index) {
       // This overwrites entries in a compacted segment. Its predecessor is unknown, so it becomes the new
       // base.
-      this.base = { index: lastIndexOf(entry), term: entry.term };
-      this.entries = [];
+      log.reset({ index: lastIndexOf(entry), term: entry.term });
+      configurations.length = 0;
       return;
     }
-    const previousTerm = this.termAt(entry.index - 1) ?? 0;
+    const previousTerm = log.termAt(entry.index - 1) ?? 0;
     if (entry.term < previousTerm) {
       return `term decreased from ${previousTerm} to ${entry.term} at entry ${entry.index}`;
     }
     if (entry.index <= lastIndex) {
-      const position = this.#findPosition(entry.index);
-      const replaced = this.entries[position];
-      if (replaced?.index !== entry.index) {
-        return `entry ${entry.index} splits the batch that starts at entry ${replaced?.index}`;
-      }
-      this.entries.length = position;
+      const start = log.batchStart(entry.index);
+      if (start !== entry.index) return `entry ${entry.index} splits the batch that starts at entry ${start}`;
+      log.truncateAfter(entry.index - 1);
+      while ((configurations.at(-1)?.index ?? 0) >= entry.index) configurations.pop();
     }
-    this.entries.push(entry);
-  }
-
-  /**
-   * The array position of the entry that contains `index`, or -1. Scans backward, as only recent entries are
-   * overwritten.
-   */
-  #findPosition(index: number): number {
-    let position = this.entries.length - 1;
-    while (position >= 0 && (this.entries[position]?.index ?? 0) > index) position--;
-    return position;
+    log.append(entry);
+    log.markDurable(log.lastIndex);
+    // A copy, because a view would pin the whole read buffer.
+    if (entry.kind === "configuration") {
+      configurations.push({
+        index: entry.index,
+        term: entry.term,
+        kind: entry.kind,
+        data: entry.data.slice(),
+      });
+    }
   }
 }
 

@@ -176,15 +176,12 @@ export class RecordFormat {
       crc32(bytes, header.crc, offset + RECORD_HEADER_BYTES, crcOffset);
   }
 
-  /** Returns an intact record's body with whitening removed. Shares memory with `bytes` where possible. */
-  readBody(bytes: Uint8Array, offset: number, header: RecordHeader, base = 0): Uint8Array {
+  /** Returns a view of an intact record's body. Removes the whitening in place, so a record can be taken only once. */
+  takeBody(bytes: Uint8Array, offset: number, header: RecordHeader, base = 0): Uint8Array {
     const start = offset + RECORD_HEADER_BYTES;
     const end = offset + recordBytes(header.bodyBytes);
-    const body = bytes.subarray(start, start + header.bodyBytes);
-    if (!hasWhitened(base + offset, base + end)) return body;
-    const copy = body.slice();
-    this.#whiten(copy, base + offset, base + end, base + start);
-    return copy;
+    this.#whiten(bytes, base + offset, base + end, base);
+    return bytes.subarray(start, start + header.bodyBytes);
   }
 
   /** Completes the record at `start` after its body has been written. Returns the body CRC. */

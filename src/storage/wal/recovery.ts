@@ -10,7 +10,7 @@
  *
  * @module
  */
-import type { Entry, HardState, LogPosition } from "../../raft/mod.ts";
+import type { Entry, HardState, LogPosition, Recovered } from "../../raft/mod.ts";
 import { type ChainedSegment, findChain } from "./segment_chain.ts";
 import type { SegmentFile } from "../directory_scan.ts";
 import { EntryOffsets } from "./entry_offsets.ts";
@@ -45,6 +45,7 @@ export interface RecoveredLog {
   readonly hasHardState: boolean;
   readonly base: LogPosition;
   readonly entries: readonly Entry[];
+  readonly partlyLoaded: Recovered["partlyLoaded"];
   readonly offsets: EntryOffsets;
   /** The last batch's mark. */
   readonly mark: Mark;
@@ -65,6 +66,7 @@ export interface RecoveredLog {
  * @param files all segments in the directory, sorted by sequence
  * @param snapshot the position of the restored snapshot, or `NO_POSITION`
  * @param expectsLog whether a snapshot file exists, which implies that a log must too
+ * @param loadedBytes the memory budget for committed entries; older ones are verified, but left on disk
  */
 export function recoverLog(
   fileSystem: FileSystem,
@@ -72,11 +74,13 @@ export function recoverLog(
   files: readonly SegmentFile[],
   snapshot: LogPosition,
   expectsLog: boolean,
+  loadedBytes = Infinity,
 ): RecoveredLog {
   const chain = findChain(directory, files, snapshot.index);
   const offsets = new EntryOffsets();
-  const replayed = replayChain(fileSystem, chain.segments, snapshot, offsets);
+  const replayed = replayChain(fileSystem, chain.segments, snapshot, offsets, loadedBytes);
   const { content } = replayed;
+  const { log, configurations } = content;
   let damage = replayed.damage ?? (chain.break && { ...chain.break, offset: 0 });
   if (files.length === 0 && expectsLog) {
     damage = {
@@ -86,19 +90,20 @@ export function recoverLog(
     };
   }
   const [first] = chain.segments;
-  if (first !== undefined && content.base.index > snapshot.index) {
+  if (first !== undefined && log.base.index > snapshot.index) {
     const problem = `the log starts at entry ${
-      content.base.index + 1
+      log.base.index + 1
     }, but no snapshot covers the earlier entries`;
     damage = { path: first.path, offset: 0, problem };
   }
-  const isUsable = content.base.index <= snapshot.index && content.termAt(snapshot.index) === snapshot.term;
+  const isUsable = log.base.index <= snapshot.index && log.termAt(snapshot.index) === snapshot.term;
   const lastIndex = isUsable ? content.lastIndex : snapshot.index;
   return {
     hardState: content.hardState,
     hasHardState: content.hasHardState,
-    base: isUsable ? content.base : snapshot,
+    base: isUsable ? log.base : snapshot,
     entries: isUsable ? content.entries : [],
+    partlyLoaded: isUsable && log.loadedAfter > log.base.index ? { log, configurations } : undefined,
     offsets: isUsable ? offsets : new EntryOffsets(),
     mark: content.mark,
     tail: content.tail,
@@ -124,9 +129,10 @@ function replayChain(
   chain: readonly ChainedSegment[],
   snapshot: LogPosition,
   offsets: EntryOffsets,
+  loadedBytes: number,
 ): Replayed {
   const base = chain[0] === undefined ? snapshot : baseOf(chain[0]);
-  const content = new LogContent(base);
+  const content = new LogContent(base, loadedBytes);
   const segments: ChainedSegment[] = [];
   let end: LogEnd | undefined;
   for (const [at, segment] of chain.entries()) {
@@ -140,19 +146,26 @@ function replayChain(
         damage: { path: segment.path, offset: 0, problem },
       };
     }
-    const bytes = fileSystem.read(segment.path);
     const next = chain[at + 1]?.header;
     const format = new RecordFormat(segment.header.owner.directoryId.slice(), segment.sequence);
-    const { endBytes, crc, fault } = replaySegment(
-      new SegmentReader(bytes, segment.header, next?.previousBytes),
-      content,
-      (entry, offset, end) => offsets.add(entry, segment.path, format, offset, end),
-    );
+    const file = fileSystem.openRead(segment.path);
+    const { sizeBytes } = file;
+    let replayed: ReturnType<typeof replaySegment>;
+    try {
+      replayed = replaySegment(
+        new SegmentReader(file, segment.header, next?.previousBytes),
+        content,
+        (entry, offset, end) => offsets.add(entry, segment.path, format, offset, end),
+      );
+    } finally {
+      file.close();
+    }
+    const { endBytes, crc, fault } = replayed;
     segments.push(segment);
-    end = { segment, endBytes, crc, position: { index: content.lastIndex, term: content.lastTerm } };
+    end = { segment, endBytes, crc, position: { index: content.lastIndex, term: content.log.lastTerm } };
     const { path } = segment;
     if (fault?.kind === "torn") {
-      const tornTail = { path, offset: endBytes, bytes: bytes.length - endBytes, problem: fault.problem };
+      const tornTail = { path, offset: endBytes, bytes: sizeBytes - endBytes, problem: fault.problem };
       return { content, segments, end, tornTail, damage: undefined };
     }
     if (fault !== undefined) {

@@ -40,6 +40,7 @@
  */
 import type { Entry } from "../../raft/mod.ts";
 import { FILE_HEADER_BYTES, SECTOR_BYTES } from "../file_header.ts";
+import type { ReadFile } from "../file_system.ts";
 import type { LogContent } from "./log_content.ts";
 import {
   MAX_BODY_BYTES,
@@ -51,6 +52,10 @@ import {
   type RecordHeader,
 } from "./log_format.ts";
 import { type SegmentHeader, startsWithHardState } from "./segment_format.ts";
+
+const WINDOW_BYTES = 256 * 1024;
+
+type SegmentSource = Pick<ReadFile, "sizeBytes" | "read">;
 
 /** Why a segment's valid records end early. */
 export interface Fault {
@@ -73,8 +78,12 @@ export type RawRecord =
 
 export class SegmentReader {
   readonly #format: RecordFormat;
-  readonly #bytes: Uint8Array;
-  readonly #view: DataView;
+  readonly #file: SegmentSource;
+  readonly #sizeBytes: number;
+  /** A window of the file that starts at offset `#base`. It is never reused, because record bodies point into it. */
+  #bytes = new Uint8Array();
+  #view = new DataView(this.#bytes.buffer);
+  #base = 0;
   readonly #header: SegmentHeader;
   /** The valid length according to the next segment's header; undefined for the last segment. */
   readonly #validBytes: number | undefined;
@@ -82,10 +91,10 @@ export class SegmentReader {
   #syncedBytes = FILE_HEADER_BYTES;
   #crc: number;
 
-  constructor(bytes: Uint8Array, header: SegmentHeader, validBytes?: number) {
+  constructor(file: SegmentSource, header: SegmentHeader, validBytes?: number) {
     this.#format = new RecordFormat(header.owner.directoryId, header.sequence);
-    this.#bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    this.#file = file;
+    this.#sizeBytes = file.sizeBytes;
     this.#header = header;
     this.#validBytes = validBytes;
     this.#crc = header.previousCrc;
@@ -105,7 +114,7 @@ export class SegmentReader {
     return this.#offset === this.#endBytes;
   }
 
-  /** Returns the next record, or undefined at the end. The body may share memory with the segment's bytes. */
+  /** Returns the next record, or undefined at the end. */
   next(): RawRecord | undefined {
     const offset = this.#offset;
     if (this.isAtEnd) {
@@ -113,12 +122,13 @@ export class SegmentReader {
       const isTruncated = this.#validBytes === undefined && this.#expectsHardState();
       return isTruncated ? this.#damaged("the segment's first record is missing") : undefined;
     }
-    const header = this.#format.readHeader(this.#bytes, this.#view, offset);
+    const header = this.#readHeader(offset);
     if (header === undefined) return { kind: "fault", offset, fault: this.#classifyFault(undefined) };
     const problem = this.#validateHeader(header);
     if (problem !== undefined) return this.#damaged(problem);
     const end = offset + recordBytes(header.bodyBytes);
-    if (end > this.#bytes.length || !this.#format.isBodyIntact(this.#bytes, this.#view, offset, header)) {
+    const at = this.#load(offset, end);
+    if (end > this.#sizeBytes || !this.#format.isBodyIntact(this.#bytes, this.#view, at, header)) {
       return { kind: "fault", offset, fault: this.#classifyFault(end) };
     }
     if (end > (this.#validBytes ?? end)) {
@@ -128,8 +138,8 @@ export class SegmentReader {
     }
     this.#offset = end;
     this.#syncedBytes = header.syncedBytes;
-    this.#crc = this.#format.readBodyCrc(this.#view, offset, header);
-    const body = this.#format.readBody(this.#bytes, offset, header);
+    this.#crc = this.#format.readBodyCrc(this.#view, at, header);
+    const body = this.#format.takeBody(this.#bytes, at, header, this.#base);
     return { kind: "valid", offset, end, type: header.type, body, bodyCrc: this.#crc };
   }
 
@@ -137,7 +147,7 @@ export class SegmentReader {
   skipFault(): void {
     const end = this.#endBytes;
     for (let at = this.#offset + RECORD_ALIGNMENT; at < end; at += RECORD_ALIGNMENT) {
-      const header = this.#format.readHeader(this.#bytes, this.#view, at);
+      const header = this.#readHeader(at);
       if (header === undefined || header.syncedBytes < this.#syncedBytes) continue;
       this.#offset = at;
       this.#crc = header.previousCrc;
@@ -146,8 +156,26 @@ export class SegmentReader {
     this.#offset = end;
   }
 
+  /** Moves the window over the file range [`from`, `to`), as far as it exists. Returns `from` relative to the window. */
+  #load(from: number, to: number): number {
+    if (from < this.#base || Math.min(to, this.#sizeBytes) > this.#base + this.#bytes.length) {
+      // Including the next header avoids reading the start of each large record twice.
+      const wantedBytes = Math.max(WINDOW_BYTES, to - from + RECORD_HEADER_BYTES);
+      this.#bytes = new Uint8Array(Math.max(0, Math.min(wantedBytes, this.#sizeBytes - from)));
+      this.#view = new DataView(this.#bytes.buffer);
+      this.#base = from;
+      this.#file.read(from, this.#bytes);
+    }
+    return from - this.#base;
+  }
+
+  #readHeader(offset: number): RecordHeader | undefined {
+    const at = this.#load(offset, offset + RECORD_HEADER_BYTES);
+    return this.#format.readHeader(this.#bytes, this.#view, at, this.#base);
+  }
+
   get #endBytes(): number {
-    return this.#validBytes ?? this.#bytes.length;
+    return this.#validBytes ?? this.#sizeBytes;
   }
 
   /** A segment is published only after its initial hard state is durable, so that record cannot be torn. */
@@ -184,7 +212,7 @@ export class SegmentReader {
     const offset = this.#offset;
     const what = end === undefined ? "record header" : "record";
     if (this.#validBytes !== undefined || this.#expectsHardState()) {
-      const problem = (end ?? offset + RECORD_HEADER_BYTES) > this.#bytes.length
+      const problem = (end ?? offset + RECORD_HEADER_BYTES) > this.#sizeBytes
         ? `unexpected end of file in the ${what}`
         : `${what} checksum mismatch`;
       return { kind: "damaged", problem };
@@ -195,10 +223,10 @@ export class SegmentReader {
       return { kind: "damaged", problem };
     }
     const partEnd = end ?? offset + RECORD_HEADER_BYTES;
-    if (partEnd > this.#bytes.length) {
+    if (partEnd > this.#sizeBytes) {
       return { kind: "torn", problem: `unexpected end of file in the ${what} at byte ${offset}` };
     }
-    const missing = findMissingSector(this.#bytes, offset, partEnd);
+    const missing = this.#findMissingSector(offset, partEnd);
     if (missing !== undefined) {
       return {
         kind: "torn",
@@ -209,11 +237,22 @@ export class SegmentReader {
     return { kind: "damaged", problem };
   }
 
+  /** Finds the first all-zero sector that overlaps [`from`, `to`), ignoring any bytes before `from`. */
+  #findMissingSector(from: number, to: number): number | undefined {
+    let start = from;
+    while (start < to) {
+      const sectorEnd = Math.floor(start / SECTOR_BYTES + 1) * SECTOR_BYTES;
+      const at = this.#load(start, sectorEnd);
+      if (this.#bytes.subarray(at, at + sectorEnd - start).every((byte) => byte === 0)) return start;
+      start = sectorEnd;
+    }
+    return undefined;
+  }
+
   /** The offset of the first later header whose `syncedBytes` exceeds the current offset. */
   #findWitness(): number | undefined {
-    const bytes = this.#bytes;
-    for (let at = this.#offset + RECORD_ALIGNMENT; at < bytes.length; at += RECORD_ALIGNMENT) {
-      const header = this.#format.readHeader(bytes, this.#view, at);
+    for (let at = this.#offset + RECORD_ALIGNMENT; at < this.#sizeBytes; at += RECORD_ALIGNMENT) {
+      const header = this.#readHeader(at);
       if (header !== undefined && header.syncedBytes > this.#offset) return at;
     }
     return undefined;
@@ -234,18 +273,7 @@ export function replaySegment(
     const problem = content.add(record.type, record.body);
     if (problem !== undefined) return { endBytes, crc, fault: { kind: "damaged", problem } };
     if (record.type === RECORD_TYPE.mark || record.type === RECORD_TYPE.sealed) content.tail = crc;
-    const entry = record.type === RECORD_TYPE.entry ? content.entries.at(-1) : undefined;
+    const entry = record.type === RECORD_TYPE.entry ? content.log.entryAt(content.lastIndex) : undefined;
     if (entry !== undefined) onEntry?.(entry, record.offset, record.end);
   }
-}
-
-/** Finds the first all-zero sector that overlaps [`from`, `to`), ignoring any bytes before `from`. */
-function findMissingSector(bytes: Uint8Array, from: number, to: number): number | undefined {
-  let start = from;
-  while (start < to) {
-    const sectorEnd = Math.floor(start / SECTOR_BYTES + 1) * SECTOR_BYTES;
-    if (bytes.subarray(start, Math.min(sectorEnd, bytes.length)).every((byte) => byte === 0)) return start;
-    start = sectorEnd;
-  }
-  return undefined;
 }

@@ -225,6 +225,13 @@ export class WriteAheadLog {
     if (!this.#mustRejoin) this.#tryStartSegment();
   }
 
+  /** Starts a new segment, unless the active one has no entries or writes are blocked. Returns the last index. */
+  rotate(): number {
+    const hasEntries = (this.#current?.firstIndex ?? Infinity) <= this.#last.index;
+    if (hasEntries && !this.#mustRotate) this.#tryStartSegment();
+    return this.#last.index;
+  }
+
   /**
    * Removes the segments covered by a durable snapshot at `index`. If it covers the whole log, rotates first,
    * so that an idle node can reclaim the active segment too.
@@ -232,9 +239,7 @@ export class WriteAheadLog {
   dropUpTo(index: number): void {
     this.#requireUsable();
     const { fileSystem, guard } = this.#settings;
-    const isCovered = this.#last.index <= index &&
-      (this.#current?.firstIndex ?? Infinity) <= this.#last.index;
-    if (isCovered && !this.#mustRotate) this.#tryStartSegment();
+    if (this.#last.index <= index) this.rotate();
     const successors = [...this.#closed.slice(1), this.#current];
     const kept = successors.findIndex((next) => next === undefined || next.firstIndex > index + 1);
     const dropped = this.#closed.splice(0, kept < 0 ? this.#closed.length : kept);

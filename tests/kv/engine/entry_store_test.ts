@@ -105,7 +105,6 @@ function reloaded(store: EntryStore): EntryStore {
   const entries = Array.from(store.scan(), ({ bytes }) => bytes.slice());
   const copy = new EntryStore();
   const page = new Uint8Array(entries.reduce((sum, entry) => sum + entry.length, 0));
-  copy.beginPage(page, entries.length);
   let offset = 0;
   for (const entry of entries) {
     page.set(entry, offset);

@@ -15,6 +15,7 @@ Deno.test("a long iteration ends a snapshot slice after one page, and no page is
     finish: () => ({ ...position, totalBytes: 3, checksum: 1 }),
   });
   const store = {
+    approximateBytes: 3,
     *snapshotPages() {
       for (const byte of [1, 2, 3]) yield Uint8Array.of(byte);
     },

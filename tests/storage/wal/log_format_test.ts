@@ -117,7 +117,7 @@ Deno.test("every written sector has at least two non-zero bytes", () => {
   }
 });
 
-Deno.test("readBody() returns large bodies intact at every alignment", () => {
+Deno.test("takeBody() returns large bodies intact at every alignment", () => {
   const format = new RecordFormat(DIRECTORY_ID, 1);
   for (let shift = 0; shift < 512; shift += 8) {
     const data = Uint8Array.from({ length: 3000 }, (_, i) => i % 251);
@@ -131,7 +131,7 @@ Deno.test("readBody() returns large bodies intact at every alignment", () => {
     const header = format.readHeader(bytes, view, FILE_HEADER_BYTES + shift);
     assert(header !== undefined && format.isBodyIntact(bytes, view, FILE_HEADER_BYTES + shift, header));
     assertEquals(format.readBodyCrc(view, FILE_HEADER_BYTES + shift, header), crc);
-    const body = format.readBody(bytes, FILE_HEADER_BYTES + shift, header);
+    const body = format.takeBody(bytes, FILE_HEADER_BYTES + shift, header);
     assertEquals(body.slice(body.length - data.length), data);
     assertEquals(bytes, before, "the input is not modified");
   }

@@ -38,7 +38,14 @@ const BATCHES: readonly Persist[] = [
 
 function recover(bytes: Uint8Array, expectedBytes?: number): Recovered {
   const content = new LogContent({ index: 0, term: 0 });
-  const { endBytes, fault } = replaySegment(new SegmentReader(bytes, FIRST_HEADER, expectedBytes), content);
+  const file = {
+    sizeBytes: bytes.length,
+    read(offset: number, into: Uint8Array) {
+      into.set(bytes.subarray(offset, offset + into.length));
+      return into.length;
+    },
+  };
+  const { endBytes, fault } = replaySegment(new SegmentReader(file, FIRST_HEADER, expectedBytes), content);
   return {
     hardState: content.hardState,
     log: content.entries,
