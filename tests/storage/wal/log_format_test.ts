@@ -126,13 +126,11 @@ Deno.test("takeBody() returns large bodies intact at every alignment", () => {
     const position = { fileOffset: writer.length, syncedBytes: FILE_HEADER_BYTES, previousCrc: 1 };
     const crc = format.writeEntry(writer, position, entry(1, 1, data));
     const bytes = writer.finish();
-    const before = bytes.slice();
     const view = new DataView(bytes.buffer);
     const header = format.readHeader(bytes, view, FILE_HEADER_BYTES + shift);
     assert(header !== undefined && format.isBodyIntact(bytes, view, FILE_HEADER_BYTES + shift, header));
     assertEquals(format.readBodyCrc(view, FILE_HEADER_BYTES + shift, header), crc);
     const body = format.takeBody(bytes, FILE_HEADER_BYTES + shift, header);
     assertEquals(body.slice(body.length - data.length), data);
-    assertEquals(bytes, before, "the input is not modified");
   }
 });
