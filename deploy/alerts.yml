@@ -59,6 +59,14 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space, which may not fit a snapshot."
           action: "Free disk space before writes are rejected."
 
+      - alert: DraftyQuotaNearlyFull
+        expr: drafty_quota_bytes > 0 and drafty_quota_used_bytes > 0.8 * drafty_quota_bytes
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} uses more than 80% of the storage quota."
+          action: "Delete unneeded keys, or raise storage.quota_bytes on every voter, before writes are rejected."
+
       - alert: DraftySlowDisk
         expr: histogram_quantile(0.9, rate(drafty_wal_fsync_duration_seconds_bucket[5m])) > 0.1
         for: 1m

@@ -13,7 +13,7 @@ import { ByteReader } from "./bytes/byte_reader.ts";
 import { ByteWriter } from "./bytes/byte_writer.ts";
 import { PackraftError } from "./errors.ts";
 import { MAX_HEADERS_BYTES, MAX_MACHINE_NAME_BYTES } from "./limits.ts";
-import { bytes, record } from "./schema.ts";
+import { bytes, list, record, varint } from "./schema.ts";
 
 export const HEADERS = bytes({ max: MAX_HEADERS_BYTES });
 /**
@@ -26,6 +26,8 @@ const TIME = 1;
 const TRACE = 2;
 const MACHINE = 3;
 const LEVEL_CHECKSUMS = 4;
+const QUOTA = 5;
+const MEMBER_QUOTAS = 6;
 
 /** The time that a leader records in the headers of the first of the entries it appends together. */
 export interface Timestamp {
@@ -111,6 +113,42 @@ export function encodeLevelChecksums(checksums: readonly number[]): Uint8Array {
 /** Returns `count` feature level checksums from envelope headers, if present. */
 export function decodeLevelChecksums(headers: Uint8Array, count: number): number[] | undefined {
   return readField(headers, LEVEL_CHECKSUMS, (reader) => Array.from({ length: count }, () => reader.u32()));
+}
+
+/** Encodes the sender's storage quota as envelope headers. */
+export function encodeQuota(quotaBytes: number): Uint8Array {
+  const value = new ByteWriter(8);
+  value.varint(quotaBytes);
+  return Uint8Array.of(QUOTA, value.length, ...value.view());
+}
+
+/** The sender's storage quota in the headers of an envelope, if there is one. */
+export function decodeQuota(headers: Uint8Array): number | undefined {
+  return readField(headers, QUOTA, (reader) => reader.varint());
+}
+
+/** The storage quota that a member has advertised. */
+export type MemberQuota = {
+  /** The member's id. */
+  readonly node: number;
+  /** Its `storage.quota_bytes`. */
+  readonly quotaBytes: number;
+};
+
+/** This many always fit in an entry's headers, next to a timestamp. */
+const MAX_MEMBER_QUOTAS = 6;
+const MEMBER_QUOTA_LIST = list(record({ node: varint, quotaBytes: varint }), { max: MAX_MEMBER_QUOTAS });
+
+/** Encodes the first six quotas as entry headers. The rest need another entry. */
+export function encodeMemberQuotas(quotas: readonly MemberQuota[]): Uint8Array {
+  const value = new ByteWriter();
+  MEMBER_QUOTA_LIST.write(value, quotas.slice(0, MAX_MEMBER_QUOTAS));
+  return Uint8Array.of(MEMBER_QUOTAS, value.length, ...value.view());
+}
+
+/** The storage quotas in the headers of an entry, if there are any. */
+export function decodeMemberQuotas(headers: Uint8Array): readonly MemberQuota[] | undefined {
+  return readField(headers, MEMBER_QUOTAS, (reader) => MEMBER_QUOTA_LIST.read(reader));
 }
 
 /** Concatenates encoded headers. Does not copy if only one argument is defined. */

@@ -134,6 +134,8 @@ class Client:
                     break
                 fields.update(self.next_write())  # not applied, so it is safe to retry in the new session
                 continue
+            if code == "quotaExceeded":  # the recorded result, so no earlier attempt took effect
+                raise NotDone(reason)
             if is_write and response["outcome"] == "unknown":
                 failure = Unknown
             if code in ("badRequest", "failedPrecondition", "unauthenticated", "forbidden"):
@@ -213,7 +215,8 @@ NODE = {"node": INTEGER, "role": ("follower", "preCandidate", "candidate", "lead
 LOG = {"term": INTEGER, "lastLogIndex": INTEGER, "commitIndex": INTEGER, "lastApplied": INTEGER}
 HOST = {
     "version": Bytes(range(65), is_text=True), "uptimeMs": INTEGER,
-    "keyCount": INTEGER, "dataBytes": INTEGER, "freeBytes": INTEGER,
+    "keyCount": INTEGER, "dataBytes": INTEGER, "usedBytes": INTEGER, "quotaBytes": INTEGER,
+    "freeBytes": INTEGER,
 }
 SESSION = {"clientId": 16, "sequence": INTEGER, "acknowledgedUpTo": INTEGER}
 AGE = {"appliedIndex": INTEGER, "isAgeKnown": BOOL, "ageMs": INTEGER}
@@ -221,7 +224,7 @@ CLUSTER = {"clusterId": Bytes(range(65), is_text=True), "clusterUid": Bytes(rang
 MACHINE = {"machine": Bytes(range(65), is_text=True), "machineVersion": Bytes(range(65), is_text=True)}
 CODE = (
     "noLeader", "leadershipLost", "busy", "badRequest", "staleSequence", "shuttingDown", "noSpace", "failedPrecondition",
-    "clusterMismatch", "unauthenticated", "forbidden",
+    "clusterMismatch", "unauthenticated", "forbidden", "quotaExceeded",
 )
 ERROR = {"code": CODE, "outcome": ("notDone", "unknown"), "retryAfterMs": INTEGER}
 

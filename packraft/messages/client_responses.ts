@@ -79,6 +79,10 @@ export type StatusResponse = {
   readonly keyCount: number;
   /** Total size of all keys and values. */
   readonly dataBytes: number;
+  /** The bytes that count towards the storage quota. Absent if 0. */
+  readonly usedBytes?: number;
+  /** The effective storage quota. Absent if there is none. */
+  readonly quotaBytes?: number;
   /** Free space on the data disk; 0 if full or unknown. */
   readonly freeBytes: number;
   /** The state machine's name. Absent for the key-value store. */
@@ -300,6 +304,8 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
         uptimeMs: varint,
         keyCount: varint,
         dataBytes: varint,
+        usedBytes: varint,
+        quotaBytes: varint,
         freeBytes: varint,
         ...CLUSTER_FIELDS,
         machine: text({ max: MAX_MACHINE_NAME_BYTES }),
@@ -332,6 +338,8 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
       }),
       "machine",
       "machineVersion",
+      "usedBytes",
+      "quotaBytes",
       "warnings",
     ),
   },

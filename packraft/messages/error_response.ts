@@ -31,7 +31,9 @@ export type ErrorResponse = {
     /** Authentication is required, and the token is missing or invalid. */
     | "unauthenticated"
     /** The client lacks permission for this operation or these keys. */
-    | "forbidden";
+    | "forbidden"
+    /** The write would grow the store beyond its storage quota. */
+    | "quotaExceeded";
   /**
    * `notDone`: the request had no effect and never will. `unknown`: it may have taken effect, or still may.
    */
@@ -56,6 +58,7 @@ export const ERROR_RESPONSE: Schema<Omit<ErrorResponse, "type">> = record({
     "clusterMismatch",
     "unauthenticated",
     "forbidden",
+    "quotaExceeded",
   ),
   outcome: oneOf("notDone", "unknown"),
   retryAfterMs: varint,

@@ -133,6 +133,7 @@ export const EXIT_CODE_BY_ERROR: Readonly<Record<ErrorCode, keyof typeof EXIT_CO
   unfinishedRecovery: "dataDirectory",
   diskFailed: "io",
   noSpace: "io",
+  quotaExceeded: "io",
   badSnapshot: "corruption",
   contradicted: "corruption",
   corruptLog: "corruption",

@@ -14,6 +14,7 @@ export type ClientErrorCode =
   | "sessionLost"
   | "clientClosed"
   | "noSpace"
+  | "quotaExceeded"
   | "failedPrecondition"
   | "clusterMismatch"
   | "unauthenticated"
@@ -144,6 +145,16 @@ export class NoSpaceError extends ClientError {
   override readonly code = "noSpace";
   /** Who is responsible for the error. */
   override readonly fault = "machine";
+}
+
+/** The write would exceed the storage quota and had no effect. Reads and deletes still work. */
+export class QuotaExceededError extends ClientError {
+  /** The class name. */
+  override readonly name = "QuotaExceededError";
+  /** A stable, machine-readable code. */
+  override readonly code = "quotaExceeded";
+  /** Who is responsible for the error. */
+  override readonly fault = "operator";
 }
 
 /**

@@ -42,6 +42,7 @@ export {
   OutcomeUnknownError,
   PermissionError,
   ProtocolError,
+  QuotaExceededError,
   RejectedError,
   RequestError,
   SessionLostError,

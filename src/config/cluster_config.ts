@@ -72,6 +72,8 @@ export interface ClusterConfig {
   readonly segmentBytes: number;
   /** The log growth that triggers a snapshot. The size of the stored data applies if it is larger. */
   readonly snapshotAfterBytes: number;
+  /** This node's storage quota. If absent, it is derived from the available memory. */
+  readonly quotaBytes?: number | undefined;
   /** At least one node, in file order. */
   readonly nodes: readonly NodeAddress[];
 }

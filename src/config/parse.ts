@@ -44,6 +44,7 @@ const MAX_PATH_BYTES = 4_096;
 const MIB = 1024 * 1024;
 const DEFAULT_SEGMENT_BYTES = 64 * MIB;
 const DEFAULT_SNAPSHOT_AFTER_BYTES = 64 * MIB;
+const QUOTA_BYTES = { min: 1_024, max: 2 ** 40, typeName: "an integer number of bytes" };
 /** Smaller segments mean too many files; larger ones delay reclaiming disk space. */
 const SEGMENT_BYTES = { min: 4_096, max: 1024 * MIB, typeName: "an integer number of bytes" };
 const SNAPSHOT_AFTER_BYTES = { min: 4_096, max: 1024 * 1024 * MIB, typeName: "an integer number of bytes" };
@@ -118,6 +119,7 @@ export function parseRoot(root: Table, source: string): ClusterConfig {
     snapshotAfterBytes: storage.has("snapshot_after_bytes")
       ? storage.integer("snapshot_after_bytes", SNAPSHOT_AFTER_BYTES)
       : DEFAULT_SNAPSHOT_AFTER_BYTES,
+    ...(storage.has("quota_bytes") && { quotaBytes: storage.integer("quota_bytes", QUOTA_BYTES) }),
     nodes: parseNodes(root, source),
   };
 }

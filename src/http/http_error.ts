@@ -16,6 +16,8 @@ const ERROR_CODES = {
   outcomeUnknown: { status: 409, fault: "cluster" },
   internal: { status: 409, fault: "program" },
   tooLong: { status: 413, fault: "sender" },
+  // Not 507: Deno KV clients retry every 5xx response indefinitely.
+  quotaExceeded: { status: 413, fault: "operator" },
   notDone: { status: 503, fault: "cluster" },
   overloaded: { status: 503, fault: "machine" },
 } as const satisfies Record<string, { status: number; fault: Fault }>;

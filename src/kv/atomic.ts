@@ -27,6 +27,7 @@ import { keyHash } from "./engine/key_index.ts";
 import { ELAPSED, type ExpirySpec, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { expiryAfter, type Leases, type StoreTime } from "./expiry/leases.ts";
 import { calculate, type EncodedValue, type MutationRejection } from "./numbers.ts";
+import { computeEntryBytes } from "./quota.ts";
 import type { KeyValueState } from "./state.ts";
 
 type Encoding = Mutation["encoding"];
@@ -103,6 +104,28 @@ export class AtomicPlan {
     let count = 0;
     for (const step of this.#steps) if (step.kind === "put" && step.expiry?.kind === kind) count++;
     return count;
+  }
+
+  /** The quota usage of the entries that the plan writes. */
+  measureAddedBytes(): number {
+    let bytes = 0;
+    for (const [at, step] of this.#steps.entries()) {
+      if (step.kind !== "put" || this.#isSuperseded(step.key, at)) continue;
+      bytes += computeEntryBytes(step.key.length + step.value.value.length, step.expiry !== undefined);
+    }
+    return bytes;
+  }
+
+  /** The quota usage of the entries that it overwrites or deletes. Each counts once, at the last step that affects it. */
+  measureFreedBytes(): number {
+    if (this.#entries === undefined) return 0;
+    let bytes = 0;
+    for (const [at, step] of this.#steps.entries()) {
+      if (step.kind === "deleteRange") {
+        bytes += this.#entries.measureRange(step.range, (key) => this.#isSuperseded(key, at));
+      } else if (!this.#isSuperseded(step.key, at)) bytes += this.#entries.measureKey(step.key);
+    }
+    return bytes;
   }
 
   /** Plans the next mutation, or returns the reason for rejecting it. */

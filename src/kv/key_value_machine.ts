@@ -52,6 +52,12 @@ import { encodeSnapshot, loadPages } from "./engine/state_pages.ts";
 import { ELAPSED, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { expiryAfter, Lease, type StoreTime } from "./expiry/leases.ts";
 import type { MutationRejection } from "./numbers.ts";
+import {
+  computeEntryBytes,
+  DATABASE_OVERHEAD_BYTES,
+  encodeQuotaResult,
+  LEASE_OVERHEAD_BYTES,
+} from "./quota.ts";
 import { listDatabases, queryRanges } from "./reads.ts";
 import { KeyValueState } from "./state.ts";
 import { CHANGE_LOG_BYTES } from "./watch/change_log.ts";
@@ -93,6 +99,8 @@ export const DELETED = Uint8Array.of(1);
 
 export class KeyValueMachine implements StateMachine {
   readonly name = KEY_VALUE_NAME;
+  /** Must be the same on every node at each log index. */
+  quota: { readonly effectiveBytes: number } = { effectiveBytes: Infinity };
   readonly #watches: Watches;
   readonly #retainedData = new RetainedData<EntryStore>();
   #state: KeyValueState;
@@ -111,6 +119,11 @@ export class KeyValueMachine implements StateMachine {
   /** The size of all keys and values in bytes. */
   get sizeBytes(): number {
     return this.#state.databases.contentBytes;
+  }
+
+  /** The bytes that count towards the storage quota. */
+  get usedBytes(): number {
+    return this.#state.databases.usedBytes + this.#state.leases.count * LEASE_OVERHEAD_BYTES;
   }
 
   get retainedBytes(): number {
@@ -154,6 +167,8 @@ export class KeyValueMachine implements StateMachine {
     const { native } = this.#state.databases;
     if (command[0] !== OPCODE_MARKER) {
       if (!isValidPut(command)) return INVALID_COMMAND;
+      const overQuota = this.#checkPutQuota(command);
+      if (overQuota !== undefined) return overQuota;
       native.entries.put(command, context.digest, this.versionAt(context.index));
       return NO_RESULT;
     }
@@ -197,6 +212,31 @@ export class KeyValueMachine implements StateMachine {
     return INVALID_COMMAND;
   }
 
+  /** A write that does not grow the store always fits, even if the quota was lowered below the usage. */
+  #fits(growthBytes: number): boolean {
+    return growthBytes <= 0 || this.usedBytes + growthBytes <= this.quota.effectiveBytes;
+  }
+
+  /** Returns the command's result if it does not fit. */
+  #checkQuota(growthBytes: number): Uint8Array | undefined {
+    if (this.#fits(growthBytes)) return undefined;
+    return encodeQuotaResult(this.usedBytes, growthBytes, this.quota.effectiveBytes);
+  }
+
+  /** Looks up the old value only when the store is nearly full. */
+  #checkPutQuota(command: Uint8Array): Uint8Array | undefined {
+    if (this.#fits(computeEntryBytes(command.length, false))) return undefined;
+    const { key, value } = splitEntry(command);
+    const freedBytes = this.#state.databases.native.entries.measureKey(key);
+    return this.#checkQuota(computeEntryBytes(key.length + value.length, false) - freedBytes);
+  }
+
+  #checkPlanQuota(plan: AtomicPlan, isNewDatabase: boolean): Uint8Array | undefined {
+    const entryBytes = plan.measureAddedBytes();
+    const addedBytes = entryBytes + (isNewDatabase && entryBytes > 0 ? DATABASE_OVERHEAD_BYTES : 0);
+    return this.#fits(addedBytes) ? undefined : this.#checkQuota(addedBytes - plan.measureFreedBytes());
+  }
+
   /** The target is absolute, so repeating an import does not use up more versions. */
   #advanceVersion(target: number, current: number): Uint8Array {
     if (target > MAX_ADVANCED_VERSION) return INVALID_COMMAND;
@@ -216,6 +256,9 @@ export class KeyValueMachine implements StateMachine {
       const rejection = plan.add(mutation);
       if (rejection !== undefined) return encodeRejection(rejection, number);
     }
+    const isNewDatabase = atomic.database !== "" && (known?.entries.size ?? 0) === 0;
+    const overQuota = this.#checkPlanQuota(plan, isNewDatabase);
+    if (overQuota !== undefined) return overQuota;
     const database = plan.hasPuts ? databases.open(atomic.database) : known;
     if (database === undefined) return plan.hasPuts ? encodeRejection("tooManyDatabases") : DONE;
     const deletedCount = plan.execute(database.entries);
@@ -247,6 +290,8 @@ export class KeyValueMachine implements StateMachine {
     const { leases } = this.#state;
     if (ttlMs === 0) return INVALID_COMMAND;
     if (leases.count >= MAX_LEASES) return encodeRejection("tooManyLeases");
+    const overQuota = this.#checkQuota(LEASE_OVERHEAD_BYTES);
+    if (overQuota !== undefined) return overQuota;
     leases.add(new Lease(index, owner, ttlMs, expiryAfter(elapsedMs, ttlMs)));
     return DONE;
   }

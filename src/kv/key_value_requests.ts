@@ -24,6 +24,7 @@ import {
 import { OPCODE_MARKER, writeDelete, writePut } from "./command.ts";
 import { splitEntry } from "./engine/entry_store.ts";
 import { DELETED, type KeyValueMachine } from "./key_value_machine.ts";
+import { checkQuotaResult } from "./quota.ts";
 import { EXPIRY_BATCH_SIZE } from "./state.ts";
 
 /** Decoding a larger transaction to weigh it may cost more than giving it its own batch. */
@@ -33,6 +34,7 @@ const NO_VALUE = new Uint8Array();
 
 export class KeyValueRequests implements NativeRequests {
   readonly weightOf = weighCommand;
+  readonly checkQuotaResult = checkQuotaResult;
   readonly #machine: KeyValueMachine;
 
   constructor(machine: KeyValueMachine) {

@@ -13,3 +13,9 @@ export {
 export { formatStoreCommand } from "./command_text.ts";
 export { KeyValueMachine } from "./key_value_machine.ts";
 export { Store } from "./store.ts";
+export {
+  checkQuotaResult,
+  computeEntryBytes,
+  DATABASE_OVERHEAD_BYTES,
+  LEASE_OVERHEAD_BYTES,
+} from "./quota.ts";

@@ -16,6 +16,11 @@ export class Store extends ReplicatedState<KeyValueMachine> {
   constructor(sessions: Sessions = new Sessions(), hashSeed = 0, changeLogBytes?: number) {
     const machine = new KeyValueMachine(hashSeed, changeLogBytes);
     super(machine, sessions, new KeyValueRequests(machine));
+    machine.quota = this.quotas;
+  }
+
+  override get usedBytes(): number {
+    return this.machine.usedBytes;
   }
 
   override get programName(): string {

@@ -17,6 +17,7 @@ import {
   encodeLevelChecksums,
   encodeMachineName,
   encodeMembership,
+  encodeQuota,
   KEY_VALUE_NAME,
   MAX_LEVEL_CHECKSUMS,
   type PeerEnvelope,
@@ -74,6 +75,7 @@ import {
   throwUnknownNode,
 } from "./lifecycle/node_addresses.ts";
 import { Shutdown } from "./lifecycle/shutdown.ts";
+import { resolveQuota } from "./lifecycle/storage_quota.ts";
 import { EventLoop } from "./loop/event_loop.ts";
 import { LoopClock } from "./loop/loop_clock.ts";
 import { StallDetector } from "./loop/stall_detector.ts";
@@ -152,6 +154,10 @@ export class Node {
   readonly #levelNames: LevelNames | undefined;
   /** Headers for every envelope: the feature level checksums and the name of a custom state machine. */
   readonly #ownHeaders: Uint8Array | undefined;
+  /** Adds the storage quota, which only the leader needs. */
+  readonly #appendResponseHeaders: Uint8Array | undefined;
+  /** Undefined for a custom state machine. */
+  readonly #quota: ReturnType<typeof resolveQuota>;
   #isUidChecked = false;
   #isStarted = false;
 
@@ -205,6 +211,11 @@ export class Node {
       ? undefined
       : encodeMachineName(store.machineName);
     this.#ownHeaders = concatHeaders(machineHeader, this.#levelNames?.header);
+    this.#quota = store.nativeRequests && resolveQuota(config.quotaBytes, deps.hostMemoryBytes);
+    this.#appendResponseHeaders = concatHeaders(
+      this.#ownHeaders,
+      this.#quota && encodeQuota(this.#quota.bytes),
+    );
     const open = () => openDirectory(options, platform, store, deps.recoveredLogBytes ?? LOG_CACHE_BYTES);
     this.#directory = stallDetector.measure(this.#loop.iteration, "recovery", open, SLOW_RECOVERY_MS);
     try {
@@ -244,6 +255,10 @@ export class Node {
 
   #logConfigurationNotices(options: BareNodeOptions): void {
     const { config } = options;
+    if (this.#quota !== undefined) {
+      const fields = { event: "storage_quota", quota_bytes: this.#quota.bytes };
+      this.#log(`${this.#loop.iteration} ${this.#quota.message}`, { level: "info", fields });
+    }
     // A UID mismatch is detected only on commit, which the last node left of a new cluster never sees.
     if (config.expectedUid !== undefined && !this.#isUidChecked) {
       this.#log(`${this.#loop.iteration} ${formatExpectedUidNotice(config)}`, namedEvent("cluster_pinned"));
@@ -367,6 +382,7 @@ export class Node {
 
   #encodeFrame(to: number, message: PeerMessage, luid: string): Uint8Array {
     const { host, peerPort, addressIndex } = this.#advertiser.current;
+    const headers = message.type === "AppendEntriesResponse" ? this.#appendResponseHeaders : this.#ownHeaders;
     // Avoid object spread here: it took a third of a follower's CPU time per heartbeat.
     const envelope = {
       clusterId: this.#options.config.clusterId,
@@ -380,7 +396,7 @@ export class Node {
       host,
       peerPort,
       addressIndex,
-      headers: concatHeaders(this.#ownHeaders, this.#deps.outgoing?.headers),
+      headers: concatHeaders(headers, this.#deps.outgoing?.headers),
     };
     this.#frame.reset();
     appendPacket(this.#frame, { family: "peer", envelope, message });
@@ -433,7 +449,10 @@ export class Node {
   #createReplica(store: ReplicatedState): Replica<ClientRequester> {
     const { platform, hostInfo, createReplica = newReplica } = this.#deps;
     return createReplica(
-      replicaOptions(this.#options, this.#directory, store, platform, hostInfo),
+      {
+        ...replicaOptions(this.#options, this.#directory, store, platform, hostInfo),
+        quotaBytes: this.#quota?.bytes,
+      },
       {
         send: (to, message) => this.#send(to, message),
         respond: (requester, responses) => {

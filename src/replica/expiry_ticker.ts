@@ -36,10 +36,12 @@ export class ExpiryTicker {
     this.#store = store;
   }
 
-  /** Appends a time entry if one is due. */
-  maybeLog(nowMs: number): void {
+  /** Appends a time entry if one is due, or to carry a new storage quota. */
+  maybeLog(nowMs: number, quotas?: { readonly isEntryDue: boolean }): void {
     this.#leaderSinceMs = this.#raft.isLeader ? Math.min(this.#leaderSinceMs, nowMs) : Infinity;
-    if (this.dueMs(nowMs) > nowMs && !this.#checkForClockJump(nowMs)) return;
+    const isQuotaDue = this.#raft.isLeader && this.#store.lastApplied === this.#raft.lastLogIndex &&
+      nowMs >= this.#loggedMs + MIN_INTERVAL_MS && quotas?.isEntryDue;
+    if (!isQuotaDue && this.dueMs(nowMs) > nowMs && !this.#checkForClockJump(nowMs)) return;
     this.#loggedMs = nowMs;
     this.#raft.step({ kind: "logTime" });
   }

@@ -27,6 +27,8 @@ export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState>
   readonly maxBatchCommands?: number;
   /** The minimum log growth that triggers a snapshot. */
   readonly snapshotAfterBytes: number;
+  /** This node's storage quota, if it has one. */
+  readonly quotaBytes?: number | undefined;
   /** The payload size of one InstallSnapshot message. */
   readonly snapshotChunkBytes: number;
   /** For status reports. Absent in the simulator. */

@@ -17,9 +17,11 @@
 import {
   type ClientRequest,
   type ClientResponseOf,
+  concatHeaders,
   encodeTimestamp,
   type Entry,
   type PeerMessage,
+  type Timestamp,
 } from "../../packraft/mod.ts";
 import {
   type ChunkToStore,
@@ -48,6 +50,7 @@ import { DivergedError, MembersError } from "./errors.ts";
 import { ExpiryTicker } from "./expiry_ticker.ts";
 import { LogReplay } from "./log_replay.ts";
 import type { ReplicaOptions, ReplicaOutput } from "./options.ts";
+import { QuotaRecorder } from "./quota_recorder.ts";
 import type { PendingRequestInfo } from "./requests/pending_writes.ts";
 import { Requests } from "./requests/requests.ts";
 import { NO_HOST, shuttingDown } from "./requests/responses.ts";
@@ -76,6 +79,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   readonly #throttle: ApplyThrottle;
   readonly #stepDown = new StepDownPolicy();
   readonly #expiryTicker: ExpiryTicker;
+  readonly #quotas: QuotaRecorder;
   readonly #clockJumps: ClockJumpDetector;
   #backlog: Backlog | undefined;
   #isStopping = false;
@@ -98,7 +102,17 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#nowMs = nowMs;
     this.#clockMs = nowMs;
     const configuration = startupConfiguration(options.raft.configuration, store);
-    const raftOptions = { ...options.raft, configuration, encodeTimestamp, levels: store.levels };
+    this.#quotas = new QuotaRecorder(store, options.raft.id, options.quotaBytes);
+    const encodeHeaders = (stamp: Timestamp) => {
+      const time = encodeTimestamp(stamp);
+      return concatHeaders(time, this.#quotas.encodeChanges()) ?? time;
+    };
+    const raftOptions = {
+      ...options.raft,
+      configuration,
+      encodeTimestamp: encodeHeaders,
+      levels: store.levels,
+    };
     this.#raft = new RaftServer(raftOptions, storage.takeRecovered(), nowMs, monotonicMs);
     this.#store = store;
     this.#throttle = new ApplyThrottle(options.maxBatchCommands);
@@ -245,9 +259,12 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   receive(
     from: NodeId,
     message: PeerMessage,
-    { incarnation, wallMs, level, clusterUid }: SenderInfo = {},
+    { incarnation, wallMs, level, clusterUid, headers }: SenderInfo & {
+      readonly headers?: Uint8Array | undefined;
+    } = {},
   ): void {
     this.#raft.step({ kind: "message", from, incarnation, wallMs, level, clusterUid, message });
+    if (this.#raft.isLeader) this.#quotas.observe(from, headers);
     this.#backlog?.onMessage(from, message, this.#raft.view());
   }
 
@@ -313,7 +330,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#stepDownIfDiskFull();
     this.#requests.writes.propose();
     this.#requests.reads.beginFlush();
-    this.#expiryTicker.maybeLog(this.#nowMs);
+    this.#expiryTicker.maybeLog(this.#nowMs, this.#quotas);
     this.#throttle.beginFlush(this.#store.lastApplied, this.#raft.commitIndex);
     while (this.#processReady() && this.#mayContinue());
     if (!this.isApplyPaused) this.#throttle.endFlush(this.#raft.commitIndex);
@@ -424,6 +441,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#sender.send(ready.chunksToSend, this.#raft, this.#output);
     for (const event of ready.events) {
       this.#output.emit(event);
+      if (event.kind === "role") this.#quotas.reset();
       if (event.kind === "role") this.#requests.onRoleChange(event);
     }
   }

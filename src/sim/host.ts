@@ -83,6 +83,8 @@ export class Host {
   readonly flags = { rejoin: false, newCluster: false };
   /** Supported feature levels, if a scenario has upgraded the node. */
   levels: readonly string[] | undefined;
+  /** `storage.quota_bytes` at the next start. */
+  quotaBytes: number | undefined;
   /** How long it takes to apply a command. */
   msPerCommand = 0;
   /** Whether the disk was ever written. */
@@ -103,6 +105,7 @@ export class Host {
   constructor(id: NodeId, world: HostWorld, random: Random, diskRandom: Random, clock: LocalClock) {
     this.id = id;
     this.#port = firstPort(id);
+    this.quotaBytes = world.settings.quotaBytes?.[id - 1];
     if (id > world.settings.nodes) this.#status = "nonMember";
     this.#world = world;
     this.#random = random;
@@ -181,7 +184,7 @@ export class Host {
     const listenAddress = addressAt(this.#port);
     const members = this.#joined ?? initialConfiguration(settings.nodes);
     const store = this.#hooks.createStore?.() ?? new Store();
-    const node = this.#node = new Node(nodeOptions(this.id, settings, members, this.flags), {
+    const node = this.#node = new Node(nodeOptions(this.id, settings, members, this), {
       platform: this.#hooks.platform?.(process) ?? process,
       log: undefined,
       addresses: { listenAddress },
@@ -502,7 +505,7 @@ function nodeOptions(
   node: NodeId,
   { heartbeatMs, electionTimeoutMs, lingerMs, segmentBytes, snapshotAfterBytes, hasTls }: Settings,
   members: Configuration,
-  flags: Host["flags"],
+  { flags, quotaBytes }: Host,
 ): NodeOptions {
   return {
     config: {
@@ -516,6 +519,7 @@ function nodeOptions(
       consoleEnabled: true,
       segmentBytes,
       snapshotAfterBytes,
+      quotaBytes,
     },
     node,
     dataDirectory: "/data",

@@ -132,8 +132,10 @@ export function livenessPhase(world: World, random: Random): void {
   world.healCore(core);
   const probe = world.addClient();
   let isServed = false;
+  // A full store rejects puts, but must still commit deletes.
+  const operation = world.settings.quotaBytes === undefined ? "put" : "delete";
   const write = () =>
-    probe.put("probe", (outcome) => {
+    probe[operation]("probe", (outcome) => {
       if (outcome === "unknown") write();
       else isServed = true;
     });

@@ -47,3 +47,4 @@ export {
   type StateMachine,
   type Subscription,
 } from "./state_machine.ts";
+export { findSmallestQuota } from "./member_quotas.ts";

@@ -28,6 +28,8 @@ export interface NativeRequests {
     index: number,
     result: Uint8Array,
   ): ClientResponse;
+  /** The error response for a command whose result reports that it exceeded the storage quota. */
+  checkQuotaResult(result: Uint8Array): ClientResponse | undefined;
   /** Announces the next reads, so that their data can be loaded into the CPU cache together. */
   prefetch?(reads: readonly Read[]): void;
   /**

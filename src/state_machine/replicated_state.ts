@@ -10,6 +10,7 @@
 import {
   BatchCursor,
   type Configuration,
+  decodeMemberQuotas,
   decodeMembership,
   decodeTimestamp,
   type Entry,
@@ -30,6 +31,7 @@ import {
 } from "./errors.ts";
 import { readEstimate } from "./estimates.ts";
 import { LoggedCommand } from "./logged_command.ts";
+import { MemberQuotas } from "./member_quotas.ts";
 import type { NativeRequests } from "./native_requests.ts";
 import { checksumPages, PageSource } from "./page_source.ts";
 import { type AppliedWrite, mixResult, Sessions, type WriteResult } from "./sessions.ts";
@@ -54,6 +56,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   readonly nativeRequests: NativeRequests | undefined;
   /** The feature levels that this build supports. The node stops if the log requires a higher one. */
   levels: readonly string[] = [];
+  readonly quotas = new MemberQuotas();
   protected readonly sessions: Sessions;
   /** Avoids allocating a closure per write. */
   readonly #execute = (write: LoggedCommand) => this.execute(write);
@@ -122,6 +125,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   continueAfter(configuration: Configuration): void {
     this.#configuration = configuration;
     this.#lastApplied = configuration.index;
+    this.quotas.update(configuration.members);
   }
 
   /** The number of writes deduplicated since the process started. */
@@ -132,6 +136,11 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   /** Approximate snapshot size, excluding sessions. */
   get approximateBytes(): number {
     return readEstimate(this.machine, "sizeBytes");
+  }
+
+  /** The bytes that count towards the storage quota. Only the key-value store has one. */
+  get usedBytes(): number {
+    return 0;
   }
 
   /** @throws StateMachineError if the state machine's deadline is invalid */
@@ -167,8 +176,11 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     }
     this.#lastApplied = entry.index;
     if (entry.headers !== undefined) this.#readHeaders(entry.index, entry.headers);
-    if (entry.kind === "command") return this.#applyCommands(entry, onApplied);
     if (entry.kind === "configuration") this.#applyConfiguration(entry);
+    // After the configuration: before the first one, a node that joined later has different members.
+    const quotas = entry.headers && decodeMemberQuotas(entry.headers);
+    if (quotas !== undefined) this.quotas.update(this.#configuration?.members ?? [], quotas);
+    if (entry.kind === "command") return this.#applyCommands(entry, onApplied);
     onApplied?.(entry.index, undefined);
   }
 
@@ -254,6 +266,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     const configuration = { index, term, ...decodeMembership(data) };
     this.requireLevels(configuration);
     this.#configuration = configuration;
+    this.quotas.update(configuration.members);
     this.#historyDigest = mixEntryData(this.#historyDigest, index, data);
   }
 
@@ -333,6 +346,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
       time: this.#time,
       machineName: this.machine.name,
       configuration: this.#configuration ?? NO_CONFIGURATION,
+      quotas: this.quotas.list(),
     });
     const pages = this.#primedPages(header, sessionPages(this.sessions.snapshot()));
     pages.next(); // pulls the state machine's first page, which fixes the point in time
@@ -414,7 +428,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
 
   /** Restores the header and sessions. Returns the recorded digest. */
   #restoreHeader(page: Uint8Array, source: PageSource): number {
-    const { lastApplied, historyDigest, digest, sessionCount, time, machineName, configuration } =
+    const { lastApplied, historyDigest, digest, sessionCount, time, machineName, configuration, quotas } =
       decodeHeaderPage(
         page,
       );
@@ -434,6 +448,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     this.#historyDigest = historyDigest;
     this.#time = time;
     this.#configuration = configuration;
+    this.quotas.update(configuration.members, quotas);
     return digest;
   }
 
@@ -448,6 +463,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
 
   #clear(): void {
     this.sessions.clear();
+    this.quotas.update([]);
     this.#lastApplied = 0;
     this.#historyDigest = 0;
     this.#time = NO_TIME;

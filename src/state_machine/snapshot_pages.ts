@@ -6,7 +6,8 @@
  * ```
  * header page
  *   0      varint content version (7), lastApplied, history digest, state digest, session count,
- *          wall-clock time, elapsed time; text state machine name; packraft CONFIGURATION as of lastApplied
+ *          wall-clock time, elapsed time; text state machine name; packraft CONFIGURATION as of lastApplied;
+ *          to the end of the page, for each member with a storage quota: varint id, varint quota
  *
  * session pages: grouped by owner, each group least recently used first
  *   0   4  number of sessions in this page, at least 1
@@ -29,6 +30,7 @@ import {
   MAX_IDENTITY_NAME_BYTES,
   MAX_MACHINE_NAME_BYTES,
   MAX_RESULT_BYTES,
+  type MemberQuota,
   PackraftError,
 } from "../../packraft/mod.ts";
 import { toByteString, writeByteString } from "./byte_strings.ts";
@@ -61,6 +63,7 @@ export interface StateHeader {
   readonly machineName: string;
   /** The members as of lastApplied. */
   readonly configuration: Configuration;
+  readonly quotas?: readonly MemberQuota[];
 }
 
 export function encodeHeaderPage(header: StateHeader): Uint8Array {
@@ -73,6 +76,10 @@ export function encodeHeaderPage(header: StateHeader): Uint8Array {
   writer.varint(time.elapsedMs);
   writer.text(machineName, MAX_MACHINE_NAME_BYTES);
   CONFIGURATION.write(writer, configuration);
+  for (const { node, quotaBytes } of header.quotas ?? []) {
+    writer.varint(node);
+    writer.varint(quotaBytes);
+  }
   return writer.finish();
 }
 
@@ -88,8 +95,9 @@ export function decodeHeaderPage(page: Uint8Array): StateHeader {
     machineName: reader.text(MAX_MACHINE_NAME_BYTES),
     configuration: CONFIGURATION.read(reader),
   };
-  requireEnd(reader);
-  return header;
+  const quotas: MemberQuota[] = [];
+  while (reader.remaining > 0) quotas.push({ node: reader.varint(), quotaBytes: reader.varint() });
+  return { ...header, quotas };
 }
 
 /** Reads a snapshot's last included index from the start of its first page. @throws PackraftError */

@@ -206,6 +206,13 @@ testOnProcesses("alerts on a certificate that expires in ten days", async () => 
   await assertAlerts(editScrape(cluster.scrapes[0], addExpiry), "DraftyCertificateExpiring"); // promtool's clock starts at 0
 }, problem);
 
+testOnProcesses("alerts when the storage quota is nearly used up", async () => {
+  await using cluster = await ScrapedCluster.create(1);
+  const fill = (text: string) =>
+    text.replace(/^(drafty_quota_bytes) .*/m, "$1 100").replace(/^(drafty_quota_used_bytes) .*/m, "$1 81");
+  await assertAlerts(editScrape(cluster.scrapes[0], fill), "DraftyQuotaNearlyFull");
+}, problem);
+
 testOnProcesses("the tests above cover every alert", async () => {
   const alerts = (await Deno.readTextFile(RULES)).match(/(?<=alert: )\w+/g) ?? [];
   assertEquals(alerts.filter((alert) => !firedAlerts.has(alert)), []);

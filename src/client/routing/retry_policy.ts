@@ -17,6 +17,7 @@ import {
   ForbiddenError,
   NoSpaceError,
   OutcomeUnknownError,
+  QuotaExceededError,
   RequestError,
   SessionLostError,
   UnauthenticatedError,
@@ -169,6 +170,9 @@ export class RetryPolicy {
           return { kind: "fail", error: new NoSpaceError(response.message, response.reason) };
         }
         return { ...this.#pause(server), pauseMs: response.retryAfterMs };
+      case "quotaExceeded":
+        // This is the write's recorded result, so no earlier attempt can have taken effect.
+        return { kind: "fail", error: new QuotaExceededError(response.message) };
       case "busy": {
         const stays = this.#isForLeader || ++this.#busyCount % MAX_BUSY_RESPONSES > 0;
         const next = stays ? server : this.#listedAfter(server);

@@ -214,6 +214,7 @@ export class Client implements AsyncDisposable {
    * @throws {RequestError} if the key is empty, or the key or value is too large
    * @throws {RejectedError} if `lease` has expired or was revoked
    * @throws {NoSpaceError} if the leader's disk is full
+   * @throws {QuotaExceededError} if the store is full
    *
    * @example
    * ```ts ignore

@@ -23,6 +23,9 @@ import {
 import { adviseUnreachable, isRejection } from "./unreachable_reason.ts";
 import { formatWriteBlock } from "./write_blocks.ts";
 
+/** Matches the alert in `deploy/alerts.yml`. */
+const QUOTA_WARNING_PERCENT = 80;
+
 /** Explains the leadership or its absence, pending requests and replication lag. */
 export function explainCluster(cluster: ClusterReports, advise?: ClusterAdviser): string[] {
   const view = new ClusterView(cluster, advise);
@@ -82,6 +85,7 @@ function explainLeader(view: ClusterView, leader: NodeReport): string[] {
   return [
     describeLeadership(leader),
     ...explainTransfer(leader),
+    ...explainQuota(leader),
     ...explainDisks(view.reports),
     ...explainPending(view, leader),
     ...explainFollowers(view, leader),
@@ -109,6 +113,15 @@ function explainTransfer({ node, transferTo }: NodeReport): string[] {
   if (transferTo === 0) return [];
   return [
     `node ${node} is transferring leadership to node ${transferTo} and accepts no writes until that completes`,
+  ];
+}
+
+function explainQuota({ usedBytes = 0, quotaBytes = Infinity }: NodeReport): string[] {
+  const percent = Math.floor(100 * usedBytes / quotaBytes);
+  if (percent < QUOTA_WARNING_PERCENT) return [];
+  return [
+    `the store uses ${percent}% of its storage quota (${usedBytes} of ${quotaBytes} B), and writes that exceed it are ` +
+    "rejected: delete keys that you no longer need, or raise storage.quota_bytes on every voter",
   ];
 }
 

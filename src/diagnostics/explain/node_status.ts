@@ -47,6 +47,9 @@ export interface NodeStatus {
   /** The number of keys, and the size of all keys and values in bytes. */
   readonly keys: number | null;
   readonly bytes: number | null;
+  /** The storage quota and its usage. Absent if the node reports none. */
+  readonly quotaBytes?: number;
+  readonly usedBytes?: number;
   /** The free space on the disk of the data directory, in bytes. */
   readonly freeBytes: number | null;
   /** Why writes are blocked, or "none". A quota can cause "noSpace" on a disk with free space. */
@@ -128,6 +131,8 @@ function toNodeStatus(
     uptimeMs: report.uptimeMs,
     keys: knownKeyCount(report),
     bytes: report.dataBytes,
+    ...(report.quotaBytes !== undefined &&
+      { quotaBytes: report.quotaBytes, usedBytes: report.usedBytes ?? 0 }),
     freeBytes: knownFreeBytes(report, writeBlock),
     writeBlock,
   };

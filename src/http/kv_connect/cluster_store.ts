@@ -201,6 +201,7 @@ function toGatewayError(error: unknown): unknown {
   if (!(error instanceof ClientError)) return error;
   if (error instanceof UnauthenticatedError) return new HttpError("unauthenticated", error.message);
   if (error instanceof ForbiddenError) return new HttpError("forbidden", error.message);
+  if (error.code === "quotaExceeded") return new HttpError("quotaExceeded", error.message);
   if (error.mayHaveTakenEffect) return new UnknownOutcomeError(error.message);
   return error instanceof RequestError ? badRequest(error.message) : new NotDoneError(error.message);
 }

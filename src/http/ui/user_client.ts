@@ -89,6 +89,7 @@ function needsPreflight({ headers }: Request): boolean {
 }
 
 const STATUSES: Readonly<Record<string, number>> = {
+  quotaExceeded: 413,
   unauthenticated: 401,
   forbidden: 403,
   badRequest: 400,

@@ -10,6 +10,7 @@ import { estimateCopyBytes } from "./read_views.ts";
 import type { ExpiryCutoff, Lease } from "../expiry/leases.ts";
 import type { RetainedData } from "./retained_data.ts";
 import { EntryStore } from "./entry_store.ts";
+import { DATABASE_OVERHEAD_BYTES } from "../quota.ts";
 import type { Watches } from "../watch/watches.ts";
 
 /**
@@ -37,6 +38,7 @@ interface NamedDatabase extends Database, Deadlines {
   readonly factor: number;
   digest: number;
   contentBytes: number;
+  usedBytes: number;
   size: number;
 }
 
@@ -50,6 +52,7 @@ export class Databases {
   readonly #retainedData: RetainedData<EntryStore>;
   #digest = 0;
   #contentBytes = 0;
+  #usedBytes = 0;
   #size = 0;
   /** Cache of the earliest expiries in the named databases; undefined if invalidated. */
   #deadlines: Deadlines | undefined = NEVER;
@@ -67,6 +70,11 @@ export class Databases {
 
   get contentBytes(): number {
     return this.native.entries.contentBytes + this.#contentBytes;
+  }
+
+  /** The bytes that count towards the storage quota. */
+  get usedBytes(): number {
+    return this.native.entries.usedBytes + this.#usedBytes;
   }
 
   get retainedBytes(): number {
@@ -115,6 +123,7 @@ export class Databases {
       factor: hashBytes(encoder.encode(name)) | 1,
       digest: 0,
       contentBytes: 0,
+      usedBytes: 0,
       size: 0,
       ...NEVER,
     };
@@ -132,6 +141,7 @@ export class Databases {
     this.#discard(database);
     this.#digest = (this.#digest - database.digest) | 0;
     this.#contentBytes -= database.contentBytes;
+    this.#usedBytes -= database.usedBytes;
     this.#size -= database.size;
     this.#deadlines = undefined;
     return database.entries.size;
@@ -165,7 +175,10 @@ export class Databases {
     this.#digest = (this.#digest + digest - database.digest) | 0;
     this.#contentBytes += contentBytes - database.contentBytes;
     this.#size += size - database.size;
-    Object.assign(database, { digest, contentBytes, size });
+    // Whether an empty database is still allocated differs between nodes.
+    const usedBytes = size === 0 ? 0 : database.entries.usedBytes + DATABASE_OVERHEAD_BYTES;
+    this.#usedBytes += usedBytes - database.usedBytes;
+    Object.assign(database, { digest, contentBytes, usedBytes, size });
     if (size === 0 && database.entries.heldBytes > MAX_EMPTY_BYTES) this.#discard(database);
     const { dueTimeMs, dueElapsedMs } = database.entries.expiries;
     if (dueTimeMs === database.dueTimeMs && dueElapsedMs === database.dueElapsedMs) return;

@@ -21,6 +21,7 @@ import {
   keyLengthAt,
   keyPrefixBytes,
 } from "./entry_records.ts";
+import { computeEntryBytes } from "../quota.ts";
 import type { DatabaseChanges } from "../watch/watches.ts";
 
 /** The number of retained entries that a write reclaims per step after a read view closes. */
@@ -58,6 +59,7 @@ export class EntryStore {
   #size = 0;
   #digest = 0;
   #contentBytes = 0;
+  #overheadBytes = 0;
   /** The record that was last loaded from a snapshot. */
   #lastLoaded = -1;
 
@@ -89,6 +91,32 @@ export class EntryStore {
   /** The size of all keys and values in bytes. */
   get contentBytes(): number {
     return this.#contentBytes;
+  }
+
+  /** The bytes that count towards the storage quota. */
+  get usedBytes(): number {
+    return this.#contentBytes + this.#overheadBytes;
+  }
+
+  /** One key's part of `usedBytes`. An expired key counts until it is removed. */
+  measureKey(key: Uint8Array): number {
+    const record = this.#index.find(this.#index.hashOf(key, 0, key.length), key, 0, key.length);
+    return record < 0 ? 0 : this.#measureRecord(record, key.length);
+  }
+
+  /** A range's part of `usedBytes`. */
+  measureRange({ from, before }: ScanRange, shouldSkip: (key: Uint8Array) => boolean): number {
+    let bytes = 0;
+    for (const record of this.#order.firstIn(this.#order.spanOf(from, before), Infinity)) {
+      const key = this.#records.keyOf(record);
+      if (!shouldSkip(key)) bytes += this.#measureRecord(record, key.length);
+    }
+    return bytes;
+  }
+
+  #measureRecord(record: number, keyLength: number): number {
+    const contentBytes = contentBytesOf(this.#records.sizeBytesOf(record), keyLength);
+    return computeEntryBytes(contentBytes, this.#records.expiryOf(record) !== undefined);
   }
 
   /** Allocated memory, excluding read view bookkeeping. */
@@ -198,6 +226,7 @@ export class EntryStore {
     const expiry = spec === undefined ? undefined : new KeyExpiry(record, version, spec);
     this.#records.setMetadata(record, version, encoding, expiry);
     if (expiry !== undefined) this.#expiries.add(expiry);
+    this.#overheadBytes += computeEntryBytes(0, expiry !== undefined);
   }
 
   /** Returns whether the key existed and had not expired. */
@@ -361,6 +390,7 @@ export class EntryStore {
   #untrack(record: number, keyLength: number): void {
     const expiry = this.#records.expiryOf(record);
     if (expiry !== undefined) this.#expiries.remove(expiry);
+    this.#overheadBytes -= computeEntryBytes(0, expiry !== undefined);
     this.#digest = (this.#digest - this.#records.digestOf(record)) | 0;
     this.#contentBytes -= contentBytesOf(this.#records.sizeBytesOf(record), keyLength);
   }

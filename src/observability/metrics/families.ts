@@ -116,6 +116,12 @@ function nodeFamilies({ replica }: NodeInternals, report: Report): Family[] {
     ),
     ...(itemCount === undefined ? [] : [gauge("drafty_keys", "Number of keys in the store.", itemCount)]),
     gauge("drafty_data_bytes", "Approximate size of all keys and values.", replica.store.approximateBytes),
+    gauge(
+      "drafty_quota_used_bytes",
+      "Size of the store in memory, as counted towards the quota.",
+      replica.store.usedBytes,
+    ),
+    gauge("drafty_quota_bytes", "Effective storage quota, or 0 if there is none.", report.quotaBytes ?? 0),
     gauge("drafty_disk_free_bytes", "Free space on the data directory's file system.", freeBytes),
     gauge(
       "drafty_disk_full",

@@ -84,6 +84,8 @@ export function buildStatus(
     freeBytes: host.freeBytes,
     keyCount: readEstimate(store.machine, "itemCount"),
     dataBytes: store.approximateBytes,
+    ...(store.quotas.effectiveBytes < Infinity &&
+      { usedBytes: store.usedBytes, quotaBytes: store.quotas.effectiveBytes }),
     ...(store.machineName === KEY_VALUE_NAME
       ? {}
       : { machine: store.machineName, machineVersion: store.levels.at(-1) ?? "" }),

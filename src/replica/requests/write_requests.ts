@@ -79,10 +79,15 @@ export class WriteRequests<Requester> {
   }
 
   applied(entry: Entry, index: number, result: WriteResult | undefined): void {
-    const write = this.#logged.take(index, result?.kind === "done" ? result.index : 0);
+    const tookEffect = result?.kind === "done" && this.#checkQuotaResult(result.result) === undefined;
+    const write = this.#logged.take(index, tookEffect ? result.index : 0);
     if (write !== undefined) {
       this.#context.respond(write.requester, [this.#buildResponse(entry, write, result)]);
     }
+  }
+
+  #checkQuotaResult(result: Uint8Array): ClientResponse | undefined {
+    return this.#context.store.nativeRequests?.checkQuotaResult(result);
   }
 
   /** Fails the pending writes up to `index` with an unknown outcome. */
@@ -142,6 +147,8 @@ export class WriteRequests<Requester> {
       return { type: "PutManyResponse", indexes: resultIndexes };
     }
     if (result.kind !== "done") return rejectedWrite(result);
+    const overQuota = this.#checkQuotaResult(result.result);
+    if (overQuota !== undefined) return overQuota;
     return type === "PutRequest" || type === "DeleteRequest"
       ? requireRequestHandler(store).createWriteResponse(type, result.index, result.result)
       : submitResponse(result.index, result.result);

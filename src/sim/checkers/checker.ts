@@ -8,7 +8,7 @@
  * @module
  */
 import { type Entry, type PeerMessage, splitBatches } from "../../../packraft/mod.ts";
-import { decodeCommand, isSingleWrite } from "../../kv/mod.ts";
+import { checkQuotaResult, decodeCommand, isSingleWrite } from "../../kv/mod.ts";
 import type {
   Configuration,
   HardState,
@@ -270,6 +270,7 @@ export class Checker {
       );
     }
     this.#executedAt.set(write, entry.index);
+    if (result.kind === "done" && checkQuotaResult(result.result) !== undefined) return;
     // Other commands never touch the keys used by stale reads.
     if (isSingleWrite(command.command)) this.reads.recordWrite(entry.index, decodeCommand(entry.data));
   }

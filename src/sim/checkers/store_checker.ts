@@ -10,16 +10,20 @@
 import {
   ATOMIC_RESULT,
   ByteReader,
+  decodeMemberQuotas,
+  decodeMembership,
   decodeTimestamp,
   type Entry,
   KEY,
   KEY_VALUE_PAIR,
+  type Member,
   type Range,
   type ReadResult,
   type Schema,
   STORE_COMMANDS,
   type WatchEvents,
 } from "../../../packraft/mod.ts";
+import { checkQuotaResult } from "../../kv/mod.ts";
 import { CLOCK_JITTER_MS, LoggedCommand, type WriteResult } from "../../state_machine/mod.ts";
 import {
   type ModelChange,
@@ -48,6 +52,7 @@ export class StoreChecker {
   readonly #states: ModelState[] = [INITIAL_STATE];
   #time = { timeMs: 0, elapsedMs: 0 };
   #acknowledgedUpTo = 0;
+  #members: readonly (Member & { readonly quotaBytes: number })[] = [];
 
   /** A request that starts now must observe all entries up to this index. */
   get acknowledgedUpTo(): number {
@@ -66,6 +71,7 @@ export class StoreChecker {
       };
     }
     this.#model.advanceTime({ index: entry.index, ...this.#time });
+    this.#trackQuotas(entry);
     const done = result?.kind === "done" && result.index === entry.index ? result.result : undefined;
     if (done !== undefined) this.#checkResult(entry, done);
     this.#states[entry.index] = {
@@ -75,10 +81,31 @@ export class StoreChecker {
     };
   }
 
+  #trackQuotas({ kind, data, headers }: Entry): void {
+    const logged = headers && decodeMemberQuotas(headers);
+    if (logged === undefined && kind !== "configuration") return;
+    const members = kind === "configuration" ? decodeMembership(data).members : this.#members;
+    this.#members = members.map((member) => {
+      const latest = logged?.find(({ node }) => node === member.id) ??
+        this.#members.find(({ id }) => id === member.id);
+      return { ...member, quotaBytes: latest?.quotaBytes ?? Infinity };
+    });
+  }
+
   #checkResult(entry: Entry, result: Uint8Array): void {
     const { command } = new LoggedCommand(entry);
-    const expected = applyToModel(this.#model, command);
-    if (expected === undefined) return;
+    const voters = this.#members.filter(({ role }) => role === "voter");
+    const quotaBytes = Math.min(...voters.map((voter) => voter.quotaBytes));
+    const expected = this.#model.withinQuota(quotaBytes, () => applyToModel(this.#model, command));
+    const isRejected = checkQuotaResult(result) !== undefined;
+    if (isRejected !== (expected === "quotaExceeded")) {
+      const problem = isRejected ? "was rejected, but fits in" : "was accepted, but exceeds";
+      throw new Violation(
+        "strict-serializability",
+        `entry ${entry.index} ${problem} the logged storage quota of ${quotaBytes} B`,
+      );
+    }
+    if (expected === undefined || expected === "quotaExceeded") return;
     const actual = decodeOutcome(result);
     if (JSON.stringify(actual) === JSON.stringify(expected)) return;
     throw new Violation(

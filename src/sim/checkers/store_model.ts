@@ -11,6 +11,7 @@ import {
   type Range,
   type StoredEntry,
 } from "../../../packraft/mod.ts";
+import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, LEASE_OVERHEAD_BYTES } from "../../kv/mod.ts";
 import type { EntryContext } from "../../state_machine/mod.ts";
 
 export interface ModelEntry {
@@ -41,6 +42,27 @@ export class StoreModel {
   readonly leases = new Map<number, { ttlMs: number; deadlineMs: number }>();
   #changes: ModelChange[] = [];
   #now: EntryContext = { index: 0, timeMs: 0, elapsedMs: 0 };
+
+  /** Runs a command, and undoes it if it grew the store beyond the quota. */
+  withinQuota<Result>(quotaBytes: number, run: () => Result): Result | "quotaExceeded" {
+    if (quotaBytes === Infinity) return run();
+    const [entries, changes, oldBytes] = [this.entries, [...this.#changes], this.#measure()];
+    const result = run();
+    if (this.#measure() <= Math.max(quotaBytes, oldBytes)) return result;
+    this.entries = entries;
+    this.#changes = changes;
+    this.leases.delete(this.#now.index);
+    return "quotaExceeded";
+  }
+
+  #measure(): number {
+    const named = new Set(this.entries.map(({ database }) => database).filter((name) => name !== ""));
+    return this.entries.reduce(
+      (bytes, { key, value, expiresAtMs, deadlineMs, lease }) =>
+        bytes + computeEntryBytes((key.length + value.length) / 2, expiresAtMs + deadlineMs + lease > 0),
+      named.size * DATABASE_OVERHEAD_BYTES + this.leases.size * LEASE_OVERHEAD_BYTES,
+    );
+  }
 
   /** Returns the changes since the last call. */
   takeChanges(): readonly ModelChange[] {

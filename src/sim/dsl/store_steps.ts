@@ -156,6 +156,20 @@ export class StoreSteps {
     host.start();
   }
 
+  /** Restarts a node with another `storage.quota_bytes`. */
+  setQuota(node: NodeId, quotaBytes: number): void {
+    const host = this.#world.host(node);
+    host.kill();
+    host.quotaBytes = quotaBytes;
+    this.#steps.log(`node ${node} restarts with a storage quota of ${quotaBytes} B`);
+    host.start();
+  }
+
+  /** The effective storage quota in a node's store. */
+  quotaBytes(node: NodeId): number | undefined {
+    return this.#world.host(node).replica?.store.quotas.effectiveBytes;
+  }
+
   /** Counts a node's keys with a full, paginated scan. */
   countKeys({ at }: { readonly at: NodeId }): number {
     let [count, isComplete] = [0, false];

@@ -1,5 +1,5 @@
 /**
- * Bugs in the key-value store. They affect all nodes equally, so only a comparison with the model detects
+ * Bugs in the key-value store. Most affect all nodes equally, so only a comparison with the model detects
  * them.
  *
  * @module
@@ -65,6 +65,17 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     origin: "a lost update",
     hooks: () => ({ createStore: rewriteAtomics((atomic) => ({ ...atomic, checks: [] })) }),
     settings: STORE_CLIENTS,
+  },
+  {
+    name: "quota-from-local-setting",
+    summary: "each node enforces its own storage quota instead of the logged one",
+    origin: "configuration that leaks into a replicated state machine",
+    hooks: (node) => ({
+      createStore: storeWith((machine) =>
+        machine.quota = { effectiveBytes: [3_000, 2_000][node - 1] ?? 200 }
+      ),
+    }),
+    scenario: "storage-quota",
   },
   {
     name: "atomic-partly-applied",

@@ -37,6 +37,42 @@ export const STORE_SCENARIOS = [
     c.store.read();
   }),
 
+  scenario("storage-quota", {
+    nodes: 3,
+    description: "all nodes enforce the smallest quota among the voters, even while that voter is down",
+    source: "etcd's quota-backend-bytes",
+    settings: { quotaBytes: [3_000, 2_000, 200] },
+  }, (c) => {
+    const waitForQuota = (node: number, bytes: number) =>
+      c.until(`node ${node} applies a quota of ${bytes} B`, () => c.store.quotaBytes(node) === bytes);
+    const expectFull = (at: number) => {
+      const put = c.startPut("z", "1", { at });
+      c.until("the put gets a response", () => put.response !== undefined);
+      const { response } = put;
+      const code = typeof response === "object" && response.type === "ErrorResponse" && response.code;
+      c.expectEqual("the error of a third key", code, "quotaExceeded");
+    };
+    c.elect(1);
+    waitForQuota(1, 200);
+    c.put("x", "1");
+    c.put("y", "1");
+    expectFull(1);
+    c.put("x", "2");
+    c.settle();
+    c.snapshot(2);
+    c.crash(1, 2, 3);
+    c.restart(1, 2);
+    c.elect(2);
+    expectFull(2);
+    c.delete("x");
+    c.put("w", "1");
+    // Node 3 replays the rejected puts with a setting that would allow them.
+    c.store.setQuota(3, 4_000);
+    waitForQuota(3, 2_000);
+    c.put("v", "1");
+    c.store.read();
+  }),
+
   scenario("time-to-live", {
     nodes: 3,
     description: "a key does not expire before its TTL has elapsed",

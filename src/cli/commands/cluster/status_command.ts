@@ -63,7 +63,7 @@ export async function status(context: ActionContext): Promise<number> {
   io.out(
     isJson
       ? jsonLine(toJsonValue(statuses))
-      : statusTable(statuses, io) + clusterLines(statuses, io) + levelLine(statuses),
+      : statusTable(statuses, io) + clusterLines(statuses, io) + quotaLine(statuses) + levelLine(statuses),
   );
   if (statuses.every(({ role }) => role === null)) {
     const addresses = context.targets.map(({ address }) => formatServerAddress(address)).join(", ");
@@ -220,6 +220,14 @@ function levelLine(statuses: readonly NodeStatus[]): string {
   const newest = raised.find(({ role }) => role === "leader") ?? raised[0];
   if (newest === undefined) return "";
   return `the log requires ${newest.machine ?? "drafty"} ${newest.needsVersion} or later\n`;
+}
+
+function quotaLine(statuses: readonly NodeStatus[]): string {
+  const [newest] = statuses.toSorted((a, b) => (b.lastApplied ?? 0) - (a.lastApplied ?? 0));
+  if (newest?.quotaBytes === undefined) return "";
+  const { usedBytes = 0, quotaBytes } = newest;
+  const percent = Math.floor(100 * usedBytes / quotaBytes);
+  return `storage quota: ${formatSize(usedBytes)} of ${formatSize(quotaBytes)} used (${percent}%)\n`;
 }
 
 function machineCell({ machine, machineVersion }: NodeStatus): Cell {

@@ -1,0 +1,125 @@
+/**
+ * Checks the memory formula and the default storage quota on three node processes (Linux only).
+ *
+ * The nodes get the default quota for a memory limit. For large values, and then for tiny keys with TTLs, it fills the
+ * store through the client and HTTP ports, kills all nodes, restarts them, reads every acknowledged key, deletes
+ * everything and writes again. The limit is emulated: the run fails if a node's peak RSS exceeds it or the formula.
+ *
+ * ```sh
+ * deno task bench:memory [--limit-mb 400]
+ * ```
+ *
+ * @module
+ */
+import { assert, assertEquals } from "@std/assert";
+import { parseArgs } from "@std/cli/parse-args";
+import { type Client, connect } from "../src/client/mod.ts";
+import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "../src/node/lifecycle/storage_quota.ts";
+import { TestCluster } from "../tests/chaos/cluster.ts";
+import { setStorage, TIMEOUT_MS } from "./recovery_cluster.ts";
+
+interface Workload {
+  readonly name: string;
+  readonly value: Uint8Array;
+  readonly keysPerWrite: number;
+  readonly ttlMs?: number;
+}
+
+const WORKLOADS: readonly Workload[] = [
+  { name: "60 kB values", value: new Uint8Array(60_000).fill(1), keysPerWrite: 2 },
+  { name: "tiny keys with TTLs", value: Uint8Array.of(1), keysPerWrite: 200, ttlMs: 3_600_000 },
+];
+const NATIVE_WRITERS = 4;
+
+/** Writes until every writer is rejected. Returns the acknowledged keys. */
+async function fill(
+  client: Client,
+  kvs: readonly Deno.Kv[],
+  { value, keysPerWrite, ttlMs }: Workload,
+): Promise<Set<string>> {
+  const acknowledged = new Set<string>();
+  let next = 0;
+  const repeat = async (write: (keys: string[]) => Promise<unknown>) => {
+    for (;;) {
+      const keys = Array.from({ length: keysPerWrite }, () => `k${next++}`);
+      try {
+        await write(keys);
+      } catch (error) {
+        // Deno KV exposes only the message.
+        if (String(error).includes("storage quota exceeded")) return;
+        throw error;
+      }
+      for (const key of keys) acknowledged.add(key);
+    }
+  };
+  await Promise.all([
+    ...kvs.map((kv) =>
+      repeat((keys) =>
+        keys.reduce((op, key) => op.set(["k", key], value, { expireIn: ttlMs }), kv.atomic()).commit()
+      )
+    ),
+    ...Array.from(
+      { length: NATIVE_WRITERS },
+      () =>
+        repeat((keys) =>
+          keys.reduce((op, key) => op.set(["k", key], value, { ttlMs }), client.atomic()).commit()
+        ),
+    ),
+  ]);
+  return acknowledged;
+}
+
+function readPeakBytes(pid: number | undefined): number {
+  return Number(/^VmHWM:\s+(\d+) kB$/m.exec(Deno.readTextFileSync(`/proc/${pid}/status`))?.[1]) * 1024;
+}
+
+function formatMb(bytes: number): string {
+  return `${Math.round(bytes / 1e6)} MB`;
+}
+
+async function run(limitBytes: number): Promise<void> {
+  const quotaBytes = computeDefaultQuotaBytes(limitBytes);
+  const formulaBytes = estimateNodeMemoryBytes(quotaBytes, true);
+  console.log(
+    `limit ${formatMb(limitBytes)}, quota ${formatMb(quotaBytes)}, formula ${formatMb(formulaBytes)}`,
+  );
+  await using cluster = new TestCluster({ hasHttp: true });
+  setStorage(cluster, { quota_bytes: quotaBytes });
+  await cluster.startAll();
+  await cluster.waitForLeader();
+  let peakBytes = 0;
+  const report = async (step: string) => {
+    await cluster.waitForEqualApplied(TIMEOUT_MS);
+    const peaks = cluster.nodes.map(({ pid }) => readPeakBytes(pid));
+    peakBytes = Math.max(peakBytes, ...peaks);
+    console.log(`${step}: peak RSS ${peaks.map(formatMb).join(", ")}`);
+  };
+  await report("idle");
+  await using connection = await connect({ servers: cluster.servers, timeoutMs: TIMEOUT_MS });
+  const client = connection.database();
+  Deno.env.set("DENO_KV_ACCESS_TOKEN", "unused");
+  for (const workload of WORKLOADS) {
+    const kvs = await Promise.all(
+      cluster.config.nodes.map(({ host, httpPort }) => Deno.openKv(`http://${host}:${httpPort}`)),
+    );
+    const keys = await fill(client, kvs, workload);
+    for (const kv of kvs) kv.close();
+    await report(`filled with ${keys.size} ${workload.name}`);
+    await cluster.killAll();
+    await cluster.startAll();
+    await report("killed and restarted");
+    for await (const { keyTuple: key, value } of client.list({ prefix: ["k"] })) {
+      assert(keys.delete(String(key[1])), `the rejected write of ${key} took effect`);
+      assertEquals(value.toHex(), workload.value.toHex());
+    }
+    assertEquals(keys.size, 0, "acknowledged keys were lost");
+    await client.deleteRange({ prefix: ["k"] });
+    await client.put(["after"], workload.value);
+    await report("verified, deleted and written again");
+  }
+  assertEquals(cluster.unexpectedExits, []);
+  assert(peakBytes <= Math.min(limitBytes, formulaBytes), `peak RSS of ${formatMb(peakBytes)} is too high`);
+  console.log("passed");
+}
+
+if (import.meta.main) await run(Number(parseArgs(Deno.args)["limit-mb"] ?? 400) * 1e6);

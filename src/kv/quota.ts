@@ -1,0 +1,54 @@
+/**
+ * Storage quota accounting. Usage is computed from the replicated state, because the memory that is actually
+ * allocated differs between nodes. The overheads below decide which writes succeed, so changing one requires a
+ * feature level.
+ *
+ * The result of a command that exceeds the quota is cached for retries, but is never sent as is:
+ *
+ * ```
+ * 0xff, varint used bytes, varint additional bytes, varint quota
+ * ```
+ *
+ * @module
+ */
+import { ByteReader, ByteWriter, type ClientResponse } from "../../packraft/mod.ts";
+
+/** A key's record, its slots in the hash index and the key order, and its length prefixes. */
+export const KEY_OVERHEAD_BYTES = 80;
+/** The object and heap slot of a key with a TTL, a deadline or a lease. */
+export const EXPIRY_OVERHEAD_BYTES = 176;
+export const LEASE_OVERHEAD_BYTES = 512;
+/** The initial tables of a named database. */
+export const DATABASE_OVERHEAD_BYTES = 48 * 1024;
+
+/** No other result starts with this byte. */
+const QUOTA_MARKER = 0xff;
+
+/** @param contentBytes the combined length of the key and the value */
+export function computeEntryBytes(contentBytes: number, hasExpiry: boolean): number {
+  return contentBytes + KEY_OVERHEAD_BYTES + (hasExpiry ? EXPIRY_OVERHEAD_BYTES : 0);
+}
+
+export function encodeQuotaResult(usedBytes: number, growthBytes: number, quotaBytes: number): Uint8Array {
+  const writer = new ByteWriter(32);
+  writer.u8(QUOTA_MARKER);
+  for (const bytes of [usedBytes, growthBytes, quotaBytes]) writer.varint(bytes);
+  return writer.finish();
+}
+
+/** Returns an error response if the result is from {@linkcode encodeQuotaResult}. */
+export function checkQuotaResult(result: Uint8Array): ClientResponse | undefined {
+  if (result.length === 0 || result[0] !== QUOTA_MARKER) return undefined;
+  const reader = new ByteReader(result, 1);
+  const [usedBytes, growthBytes, quotaBytes] = [reader.varint(), reader.varint(), reader.varint()];
+  const message = `storage quota exceeded: ${usedBytes} B of ${quotaBytes} B are used and the write needs ` +
+    `${growthBytes} B more; delete keys that you no longer need, or raise storage.quota_bytes on every voter`;
+  return {
+    type: "ErrorResponse",
+    code: "quotaExceeded",
+    outcome: "notDone",
+    retryAfterMs: 0,
+    message,
+    reason: "",
+  };
+}

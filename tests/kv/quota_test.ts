@@ -1,0 +1,64 @@
+import { assert, assertEquals } from "@std/assert";
+import { KeyValueMachine } from "../../src/kv/key_value_machine.ts";
+import { checkQuotaResult } from "../../src/kv/mod.ts";
+import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "../../src/node/lifecycle/storage_quota.ts";
+import { MemberQuotas } from "../../src/state_machine/member_quotas.ts";
+import { atomic, encodeStoreCommand, mutation } from "./store_commands.ts";
+
+Deno.test("a store above its quota rejects growth, and accepts everything else", () => {
+  const machine = new KeyValueMachine();
+  let index = 0;
+  const fits = (command: Uint8Array) =>
+    checkQuotaResult(machine.apply(command, { index: ++index, timeMs: 0, elapsedMs: 0, digest: 0 })) ===
+      undefined;
+  const grant = encodeStoreCommand("grantLease", { ttlMs: 1_000 });
+  assert(fits(grant));
+  assert(fits(atomic([mutation("set", "a", "1", { ttlMs: 10 })], { database: "db" })));
+  assert(fits(atomic([mutation("set", "b", "1")])));
+  machine.quota = { effectiveBytes: 100 };
+
+  const { digest, usedBytes } = machine;
+  const deleteTwice = [mutation("delete", "b"), mutation("deleteRange", "a")];
+  assert(!fits(grant));
+  assert(!fits(atomic([mutation("set", "b", "12")])));
+  assert(!fits(atomic([mutation("set", "b", "1", { ttlMs: 10 })])));
+  assert(!fits(atomic([...deleteTwice, mutation("set", "c", "12")])));
+  assertEquals([machine.digest, machine.usedBytes], [digest, usedBytes]);
+
+  const copy = new KeyValueMachine();
+  copy.restore(machine.snapshot(), index);
+  assertEquals(copy.usedBytes, usedBytes);
+
+  assert(fits(atomic([...deleteTwice, mutation("set", "c", "1")])));
+  assert(fits(encodeStoreCommand("renewLease", { lease: 1 })));
+  assert(fits(encodeStoreCommand("revokeLease", { lease: 1 })));
+  assert(fits(atomic([mutation("delete", "c")])));
+  machine.advanceTime({ index: ++index, timeMs: 0, elapsedMs: 10 });
+  assertEquals(machine.usedBytes, 0);
+});
+
+Deno.test("a member's quota applies only while it is a voter", () => {
+  const members = (...roles: ("voter" | "learner")[]) =>
+    roles.map((role, at) => ({
+      id: at + 1,
+      role,
+      host: "",
+      peerPort: 0,
+      clientPort: 0,
+      incarnation: 0,
+      admission: 0,
+    }));
+  const quotas = new MemberQuotas();
+  quotas.update(members("voter", "learner"), [{ node: 1, quotaBytes: 9 }, { node: 2, quotaBytes: 5 }]);
+  assertEquals(quotas.effectiveBytes, 9);
+  quotas.update(members("voter", "voter"));
+  assertEquals(quotas.effectiveBytes, 5);
+  quotas.update(members("voter"));
+  assertEquals([quotas.effectiveBytes, quotas.get(2)], [9, undefined]);
+});
+
+Deno.test("a node that is filled to the default quota fits in its memory", () => {
+  for (const memoryBytes of [400e6, 1e9, 8e9, 1e12]) {
+    assert(estimateNodeMemoryBytes(computeDefaultQuotaBytes(memoryBytes), true) <= memoryBytes);
+  }
+});
