@@ -71,6 +71,7 @@ const SLOW_INTEGRATION_TESTS = [
 const NOT_ONE_SHOT = [
   "alerts_test.ts",
   "ancestors_test.ts",
+  "backup_test.ts",
   "classroom_demo_test.ts",
   "classroom_test.ts",
   "counter_test.ts",

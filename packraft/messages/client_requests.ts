@@ -113,6 +113,12 @@ export type DeleteRequest = {
 /** Makes the receiving node take a snapshot and compact its log. */
 export type SnapshotRequest = { readonly type: "SnapshotRequest" };
 
+/** Streams a backup of the key-value store. The results of its QueryResponses, concatenated, form the file. */
+export type BackupRequest = {
+  readonly type: "BackupRequest";
+  readonly mode: ReadMode;
+};
+
 /** Lists the cluster's members. Linearizable. */
 export type MembersRequest = { readonly type: "MembersRequest" };
 
@@ -212,6 +218,7 @@ export type ClientRequest =
   | PutManyRequest
   | DeleteRequest
   | SnapshotRequest
+  | BackupRequest
   | MembersRequest
   | ChangeMembersRequest
   | TransferRequest
@@ -273,6 +280,7 @@ export const CLIENT_REQUESTS: MessageTable<ClientRequest> = {
     number: 0x52,
     schema: record({ ...SESSION_FIELDS, entries: list(KEY_VALUE_PAIR, { max: MAX_PUTS_PER_MESSAGE }) }),
   },
+  BackupRequest: { number: 0x58, schema: record({ mode: READ_MODE }) },
 };
 
 /** Returns the number of logical requests in a message. */

@@ -37,6 +37,7 @@ const REQUIRED_ROLES: Readonly<Record<ClientRequest["type"], Role>> = {
   DeleteRequest: "write",
   SubmitRequest: "write",
   SnapshotRequest: "admin",
+  BackupRequest: "admin",
   ChangeMembersRequest: "admin",
   TransferRequest: "admin",
   ConsoleRequest: "admin",
@@ -69,6 +70,8 @@ function coversRequest(identity: Identity, request: ClientRequest, isKeyValueSto
       return request.entries.every(({ key }) => coversKey(identity, "", key));
     case "DataRequest":
       return coversRange(identity, "", ALL_KEYS);
+    case "BackupRequest":
+      return false;
     case "SubmitRequest":
       return isKeyValueStore && coversCommand(identity, request.command);
     case "QueryRequest":

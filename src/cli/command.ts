@@ -96,7 +96,6 @@ export function nextWords(
 const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
   ...["agent", "node", "run", "server", "start"].map((name) => [name, "drafty serve --node N"] as const),
   ...["auth", "role", "user"].map((name) => [name, "drafty token"] as const),
-  ["backup", "drafty export --everything FILE"],
   ["decr", 'drafty atomic with a line "sum K N"'],
   ["endpoint", "drafty status"],
   ["expire", "drafty put K V --ttl 10s"],

@@ -241,6 +241,23 @@ Exit codes: 0 success, 1 console disabled, 2 usage error, 3 configuration error,
     load: async () => (await import("./repl/console_command.ts")).runConsole,
   },
   {
+    name: "restore",
+    group: "backup",
+    destructive: true,
+    summary: "create the first node of a new cluster from a backup",
+    parameters: ["FILE", "DIR"],
+    options: [],
+    details:
+      `Verifies FILE before writing anything. DIR is the node's own data directory, and must be empty or missing.
+Its name is the node's ID, as in data/1; any other name means node 1. Keys keep their versions and expiry
+times. Other nodes then join with empty directories.
+
+Exit codes: 0 restored, 2 usage error, 4 DIR is not empty, 5 FILE is truncated or damaged, 6 I/O error, 10
+requires a newer drafty.`,
+    examples: ["drafty restore shop.backup data/1"],
+    load: async () => (await import("./commands/data_dir/restore_command.ts")).runRestore,
+  },
+  {
     name: "log",
     group: "backup",
     summary: "print the Raft log in a data directory",
@@ -262,14 +279,16 @@ printed).`,
   {
     name: "check",
     group: "backup",
-    summary: "verify the integrity of a data directory",
+    summary: "verify the integrity of a data directory or a backup",
     parameters: ["DIR"],
+    usage: ["check DIR [--json]", "check FILE [--json]"],
     options: [{ name: "json", summary: "print one JSON object" }],
     details: `DIR is the data directory of a stopped node, such as data/1. It is neither modified nor locked.
+FILE is the output of drafty backup.
 
 Exit codes: 0 intact, 2 usage error, 4 not a data directory, or wrong permissions or ownership, 5
 corruption or a missing segment.`,
-    examples: ["drafty check data/1", "drafty check data/1 --json"],
+    examples: ["drafty check data/1", "drafty check data/1 --json", "drafty check shop.backup"],
     load: async () => (await import("./commands/data_dir/check_command.ts")).runCheck,
   },
   {

@@ -39,6 +39,7 @@ export const EXIT_CODES = {
 /** The fault category of each error that the CLI raises. Lower layers use some of the same codes. */
 const COMMAND_FAULTS = {
   caExists: "operator",
+  badBackup: "operator",
   badCertificate: "operator",
   badConfiguration: "operator",
   badDirectory: "operator",
@@ -81,6 +82,7 @@ type ErrorCode =
 export const EXIT_CODE_BY_ERROR: Readonly<Record<ErrorCode, keyof typeof EXIT_CODES>> = {
   // Commands
   caExists: "configuration",
+  badBackup: "corruption",
   badUsage: "usage",
   declined: "failure",
   demoFailed: "failure",

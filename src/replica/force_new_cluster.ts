@@ -65,6 +65,13 @@ export function requireEntries({ inspection: { path, lastIndex, damage: [damage]
   );
 }
 
+/** What a new cluster starts from: a survivor or a backup. */
+export interface ClusterSource extends Omit<Survivor, "inspection"> {
+  readonly inspection: { readonly lastIndex: number; readonly hardState: { readonly currentTerm: number } };
+  /** Whether to take the node's address from its configuration file even if the log records one. */
+  readonly isRelocated?: boolean;
+}
+
 export interface NewClusterOptions {
   /** 32 hex digits, unique to the new cluster. */
   readonly clusterUid: string;
@@ -82,7 +89,7 @@ export interface NewClusterOptions {
 export function writeNewCluster(
   fileSystem: FileSystem,
   path: string,
-  { inspection, clusterId, node, store }: Survivor,
+  { inspection, clusterId, node, store, isRelocated }: ClusterSource,
   { clusterUid, generateId, onPage }: NewClusterOptions,
 ): number {
   const configuration = singleNodeConfiguration(store.configuration, node, {
@@ -91,7 +98,7 @@ export function writeNewCluster(
     clusterUid,
   });
   const { index, term } = configuration;
-  store.continueAfter(configuration);
+  store.continueAfter(isRelocated ? { ...configuration, hasAddresses: false } : configuration);
   const emptyState = { machineName: store.machineName, restore: () => {} };
   const directory = DataDirectory.open(fileSystem, path, { clusterId, node }, { generateId }, emptyState);
   try {
@@ -139,6 +146,21 @@ export function replaceDirectory(fileSystem: FileSystem, path: string, backupPat
     );
   }
   fileSystem.rename(completedPath(path), path);
+  fileSystem.syncDirectory(parentOf(path));
+}
+
+/** Atomically moves the new data directory to `path`, which must be missing or empty. */
+export function installDirectory(fileSystem: FileSystem, path: string): void {
+  try {
+    fileSystem.rename(stagingPath(path), path);
+  } catch (error) {
+    if (!(error instanceof FileSystemError)) throw error;
+    prepareStagingPath(fileSystem, path);
+    throw new DataDirectoryError(
+      path,
+      `cannot replace ${path} (${error.detail}); nothing was changed. If it is a mount point, use a subdirectory`,
+    );
+  }
   fileSystem.syncDirectory(parentOf(path));
 }
 

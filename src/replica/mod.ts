@@ -20,7 +20,9 @@ export type { WatchStream } from "./requests/watch_stream.ts";
 export type { PendingRequestInfo } from "./requests/pending_writes.ts";
 export { type HostInfo, invalidCommand, NO_HOST, nodeList, notLocal } from "./requests/responses.ts";
 export {
+  type ClusterSource,
   finishReplacing,
+  installDirectory,
   isReplacing,
   prepareStagingPath,
   readSurvivor,

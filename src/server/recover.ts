@@ -11,12 +11,12 @@ import {
   validateNodeOptions,
 } from "../node/mod.ts";
 import {
+  type ClusterSource,
   finishReplacing,
   prepareStagingPath,
   readSurvivor,
   replaceDirectory,
   requireEntries,
-  type Survivor,
   writeNewCluster,
 } from "../replica/mod.ts";
 import {
@@ -166,13 +166,13 @@ export function findBackupPath(files: FileSystem, path: string): string {
 export function writeRecoveredDirectory(
   files: FileSystem,
   path: string,
-  survivor: Survivor,
+  source: ClusterSource,
   onPage: (writtenBytes: number) => void = () => {},
 ): Omit<Recovery, "backupPath"> {
   const generateId = () => crypto.getRandomValues(new Uint8Array(16));
   const clusterUid = generateId().toHex();
   try {
-    const index = writeNewCluster(files, prepareStagingPath(files, path), survivor, {
+    const index = writeNewCluster(files, prepareStagingPath(files, path), source, {
       clusterUid,
       generateId,
       onPage,

@@ -35,7 +35,7 @@ export {
   type SessionWrite,
   type WriteResult,
 } from "./sessions.ts";
-export { decodeLastApplied } from "./snapshot_pages.ts";
+export { decodeHeaderPage, decodeLastApplied } from "./snapshot_pages.ts";
 export {
   CLOCK_JITTER_MS,
   type CommandContext,

@@ -8,7 +8,7 @@
 import type { ByteWriter, ClientRequestOf, ClientResponse, ClientResponseOf } from "../../packraft/mod.ts";
 
 export type NativeWrite = ClientRequestOf<"PutRequest" | "PutManyRequest" | "DeleteRequest">;
-export type Read = NativeRead | ClientRequestOf<"QueryRequest">;
+export type Read = NativeRead | ClientRequestOf<"QueryRequest" | "BackupRequest">;
 export type NativeRead = ClientRequestOf<"GetRequest" | "DataRequest">;
 
 /** The applied index at which a read was served, and its staleness bound. */

@@ -128,6 +128,12 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     this.quotas.update(configuration.members);
   }
 
+  /** Counts the time since the last entry as elapsed, so that restoring a backup does not extend TTLs. */
+  skipTimeTo(timeMs: number): void {
+    const passedMs = timeMs - this.#time.timeMs;
+    if (this.#time.timeMs > 0 && passedMs > 0) this.#time = this.timeAfter({ timeMs, passedMs });
+  }
+
   /** The number of writes deduplicated since the process started. */
   get deduplicatedWriteCount(): number {
     return this.sessions.deduplicatedCount;

@@ -46,5 +46,6 @@ export { ForwardingStorage } from "./forwarding_storage.ts";
 export { decodeLockText, LOCK_FILE_NAME, LockFileWriter } from "./lock_file.ts";
 export { SECTOR_BYTES } from "./file_header.ts";
 export { NO_POSITION, recoverLog } from "./wal/recovery.ts";
-export { SnapshotDamage } from "./snapshot/snapshot_reader.ts";
+export { encodeBackup, readBackupHeader } from "./snapshot/backup_file.ts";
+export { readPages, SnapshotDamage } from "./snapshot/snapshot_reader.ts";
 export { PAGE_HEADER_BYTES } from "./snapshot/snapshot_format.ts";

@@ -72,6 +72,7 @@ Deno.test("each role includes the permissions of the lower roles", () => {
   assertEquals(allowed({ type: "PutRequest", ...SESSION, key, value: key }), ["writer", "admin"]);
   assertEquals(allowed({ type: "SubmitRequest", ...SESSION, command: bytes("?") }), ["writer", "admin"]);
   assertEquals(allowed({ type: "SnapshotRequest" }), ["admin"]);
+  assertEquals(allowed({ type: "BackupRequest", mode: "any" }), ["admin"]);
   assertEquals(allowed({ type: "TransferRequest", to: 0 }), ["admin"]);
   assertEquals(allowed({ type: "ConsoleRequest", line: "" }), ["admin"]);
   assertEquals(

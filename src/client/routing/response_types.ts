@@ -21,6 +21,7 @@ const RESPONSE_TYPES: Readonly<Record<ClientRequest["type"], ClientResponse["typ
   QueryRequest: "QueryResponse",
   SubscribeRequest: "SubscribeResponse",
   UnsubscribeRequest: "UnsubscribeResponse",
+  BackupRequest: "QueryResponse",
   SnapshotRequest: "SnapshotResponse",
   MembersRequest: "MembersResponse",
   ChangeMembersRequest: "MembersResponse",
@@ -49,6 +50,7 @@ export function getReadMode(request: ClientRequest): ReadMode | undefined {
   switch (request.type) {
     case "GetRequest":
     case "DataRequest":
+    case "BackupRequest":
     case "QueryRequest":
       return request.mode;
     default:

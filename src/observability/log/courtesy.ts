@@ -92,6 +92,8 @@ export function politeRequest(request: ClientRequest): string {
       return "Hello, are you there?";
     case "GetRequest":
       return `What is ${previewBytes(request.key)}, please?`;
+    case "BackupRequest":
+      return "May I have a backup, please?";
     case "DataRequest":
       return "Would you show me everything, please?";
     case "PutRequest":

@@ -125,6 +125,8 @@ export function formatClientRequest(request: ClientRequest): string {
       return "status";
     case "GetRequest":
       return `get ${previewBytes(request.key)}${READ_MODE_SUFFIXES[request.mode]}`;
+    case "BackupRequest":
+      return `backup${READ_MODE_SUFFIXES[request.mode]}`;
     case "DataRequest":
       return `get all keys${READ_MODE_SUFFIXES[request.mode]}`;
     case "PutRequest":

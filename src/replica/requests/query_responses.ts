@@ -13,6 +13,8 @@ import {
   type ReadFreshness,
   type StateMachine,
 } from "../../state_machine/mod.ts";
+import { encodeBackup } from "../../storage/mod.ts";
+import type { RequestContext } from "./request_context.ts";
 import { stateMachineError } from "./responses.ts";
 
 /** Returns an array if the state machine returned a small array, otherwise a lazy iterable. */
@@ -31,6 +33,27 @@ export function respondToQuery(
   } catch (error) {
     return [stateMachineError(error)];
   }
+}
+
+/**
+ * Streams a snapshot from memory. Only for the key-value store: other state machines need not support concurrent
+ * snapshots, or a restore during one.
+ */
+export function respondToBackup(
+  { raft, store, clusterId }: Pick<RequestContext<never>, "raft" | "store" | "clusterId">,
+  readMetadata: () => ReadFreshness,
+): Iterable<ClientResponse> {
+  return resultPages(function* () {
+    const { id: node, log } = raft.view();
+    const { lastApplied: index, machineName } = store;
+    const source = { clusterId, clusterUid: raft.committedConfiguration.clusterUid, machineName, node };
+    const pages = store.snapshotPages();
+    try {
+      yield* encodeBackup(source, { index, term: log.termAt(index) ?? 0 }, pages);
+    } finally {
+      pages.return(undefined);
+    }
+  }, readMetadata);
 }
 
 /** Not a closure in `respondToQuery`, where it would share a scope that retains the discarded results. */

@@ -7,7 +7,7 @@
 import { ByteArena } from "../../../packraft/mod.ts";
 import type { Read } from "../../state_machine/mod.ts";
 import { type RequestContext, requireRequestHandler, WAIT_DESCRIPTIONS } from "./request_context.ts";
-import { respondToQuery } from "./query_responses.ts";
+import { respondToBackup, respondToQuery } from "./query_responses.ts";
 import { ReadQueue } from "./read_queue.ts";
 import {
   type Age,
@@ -105,6 +105,7 @@ export class ReadRequests<Requester> {
   }
 
   #copy(read: Read): Read {
+    if (read.type === "BackupRequest") return read;
     // Stale gets never wait. Copying their keys would spread pending keys over many arena chunks and pin them
     // all.
     if (read.type === "DataRequest" || (read.type === "GetRequest" && read.mode === "stale")) return read;
@@ -138,6 +139,9 @@ export class ReadRequests<Requester> {
   #serve(requester: Requester, read: Read, ageNow: () => Age): void {
     const { store, respond } = this.#context;
     const readMetadata = () => createReadMetadata(store.versionAt(store.lastApplied), ageNow());
+    if (read.type === "BackupRequest") {
+      return respond(requester, respondToBackup(this.#context, readMetadata));
+    }
     respond(
       requester,
       read.type === "QueryRequest"

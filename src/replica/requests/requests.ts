@@ -113,6 +113,7 @@ export class Requests<Requester> {
         return this.reads.handle(requester, request);
       case "GetRequest":
       case "DataRequest":
+      case "BackupRequest":
         return this.reads.handle(requester, request);
       case "MembersRequest":
       case "ChangeMembersRequest":

@@ -1,9 +1,9 @@
 /**
- * Streaming I/O for text files that may not fit in memory. "-" means standard input or output.
+ * Streaming I/O for files that may not fit in memory. "-" means standard input or output.
  *
  * @module
  */
-import { type CliIo, IoError } from "../../terminal/io.ts";
+import { type CliIo, IoError, writeAllSync } from "../../terminal/io.ts";
 import { onExitSignal } from "../serve/stop_signals.ts";
 
 export function readChunks(path: string, io: CliIo): AsyncIterable<Uint8Array> {
@@ -21,6 +21,7 @@ async function* fileChunks(path: string): AsyncGenerator<Uint8Array, void> {
 
 export interface TextOutput extends AsyncDisposable {
   write(text: string): Promise<void>;
+  writeSync(bytes: Uint8Array): void;
   /** Fsyncs the file and renames it into place, so that a partial file never replaces an existing one. */
   finish(): Promise<void>;
 }
@@ -38,6 +39,10 @@ class StandardOutput implements TextOutput {
 
   write(text: string): Promise<void> {
     return this.#io.print(text);
+  }
+
+  writeSync(bytes: Uint8Array): void {
+    this.#io.out(bytes);
   }
 
   finish(): Promise<void> {
@@ -84,6 +89,14 @@ class FileOutput implements TextOutput {
     });
   }
 
+  writeSync(bytes: Uint8Array): void {
+    try {
+      writeAllSync(this.#file, bytes);
+    } catch (error) {
+      throw toWriteError(this.#path, error);
+    }
+  }
+
   async finish(): Promise<void> {
     const tempPath = this.#tempPath;
     if (tempPath === undefined) return;
@@ -92,6 +105,12 @@ class FileOutput implements TextOutput {
       await Deno.rename(tempPath, this.#path);
     });
     this.#tempPath = undefined;
+    try {
+      using directory = await Deno.open(this.#path.replace(/[^/]*$/, "."));
+      await directory.sync();
+    } catch {
+      // Write-only directories and some network file systems cannot be fsynced.
+    }
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -114,10 +133,12 @@ async function wrapIoErrors<Result>(path: string, run: () => Promise<Result>): P
   try {
     return await run();
   } catch (error) {
-    const isFull = ["ENOSPC", "EDQUOT"].includes(Object(error).code);
-    const hint = isFull
-      ? "use a disk with more free space"
-      : "check that the directory exists and is writable";
-    throw new IoError(`cannot write ${path}`, error, hint);
+    throw toWriteError(path, error);
   }
+}
+
+function toWriteError(path: string, error: unknown): IoError {
+  const isFull = ["ENOSPC", "EDQUOT"].includes(Object(error).code);
+  const hint = isFull ? "use a disk with more free space" : "check that the directory exists and is writable";
+  return new IoError(`cannot write ${path}`, error, hint);
 }

@@ -45,9 +45,7 @@ function checkArgumentCount(command: ClientCommand, words: readonly string[]): v
   const last = words.at(-1) ?? "";
   const hints = [
     ...(name === "put" && words.length > max ? ["quote a value with spaces, or use set"] : []),
-    ...(name === "snapshot" && words[0] === "save"
-      ? ["for a backup, use drafty export --everything FILE"]
-      : []),
+    ...(name === "snapshot" && words[0] === "save" ? ["for a backup, use drafty backup FILE"] : []),
     // "delete member 3" must not lead to a command that deletes the key "member".
     ...(!command.destructive && words.length === max + 1 && isNodeId(last)
       ? [`to select a node, use --node ${last}`]

@@ -316,14 +316,30 @@ ${LOCKS}`,
     loadAction: async () => (await import("../lock/lock_action.ts")).lock,
   },
   {
+    name: "backup",
+    group: "backup",
+    summary: "save a consistent backup of every database",
+    parameters: ["FILE"],
+    longRunning: true,
+    unavailableInRepl: "it would block the prompt while writing",
+    options: [],
+    details:
+      `Streams a checksummed snapshot from any node while the cluster keeps serving. Requires the admin role. FILE
+appears only once the backup is complete; - writes to standard output. Verify it with drafty check, and
+restore it with drafty restore.`,
+    examples: ["drafty backup shop.backup", "drafty backup - | gzip > shop.backup.gz"],
+    timeoutMs: LONG_TIMEOUT_MS,
+    loadAction: async () => (await import("../backup/backup_action.ts")).backUp,
+  },
+  {
     name: "export",
     group: "backup",
-    summary: "back up keys to a JSON Lines file",
+    summary: "write keys to a JSON Lines file",
     parameters: ["[FILE]"],
     longRunning: true,
     options: [{ name: "db", value: "NAME", summary: "export this database instead of the plain keys" }, {
       name: "everything",
-      summary: "full backup: export the plain keys and all databases",
+      summary: "export the plain keys and all databases",
     }],
     timeoutMs: LONG_TIMEOUT_MS,
     details: `Writes one JSON object per key, including its expiry time. The plain keys and each database are
@@ -335,7 +351,7 @@ individually consistent, but are read at different times. FILE appears only once
     name: "import",
     group: "backup",
     destructive: true,
-    summary: "restore keys from an export or a Deno KV file",
+    summary: "load keys from an export or a Deno KV file",
     parameters: ["[FILE]"],
     longRunning: true,
     options: [{

@@ -1,11 +1,12 @@
 /**
  * `drafty check DIR` verifies a data directory's integrity and reports what startup would do with it. It is
- * read-only and takes no lock.
+ * read-only and takes no lock. `drafty check FILE` verifies a backup.
  *
  * @module
  */
 import { formatCount } from "../../../diagnostics/explain/phrases.ts";
 import { describeDamage, inspectDirectory, type Inspection } from "../../../storage/mod.ts";
+import { formatBackup, readBackup } from "./backup_reader.ts";
 import { directoryCommand } from "./data_directory_argument.ts";
 import { formatLogExtent } from "./directory_summary.ts";
 import { EXIT_CODES } from "../../errors.ts";
@@ -18,13 +19,18 @@ interface Problem {
   readonly exitCode: number;
 }
 
-export const runCheck = directoryCommand("check", (path, args, io) => {
+export const runCheck = directoryCommand("check", async (path, args, io) => {
+  if (await Deno.stat(path).then(({ isFile }) => isFile, () => false)) {
+    const backup = readBackup(path, io);
+    io.out(args.flags.has("json") ? jsonLine(toJsonValue({ ok: true, ...backup })) : formatBackup(backup));
+    return EXIT_CODES.success;
+  }
   const inspection = withReadProgress(io, (files) => inspectDirectory(files, path));
   const problems = findProblems(inspection);
   const exitCode = problems[0]?.exitCode ?? 0;
   if (args.flags.has("json")) io.out(jsonLine(toJsonValue(inspectionToJson(inspection, problems))));
   else io.out(formatReport(inspection, problems).map((line) => line + "\n").join(""));
-  return Promise.resolve(exitCode);
+  return exitCode;
 });
 
 /** Corruption comes first, because the first problem determines the exit code. */

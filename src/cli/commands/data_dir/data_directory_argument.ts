@@ -21,13 +21,20 @@ export function directoryCommand(
 ): Run {
   return async (args, io) => {
     const path = parseDirectory(name, args);
-    try {
-      rejectParentDirectory(name, path);
-      return await run(path, args, io);
-    } catch (error) {
-      throw error instanceof FileSystemError ? toCommandError(error, path) : error;
-    }
+    rejectParentDirectory(name, path);
+    return await translateDirectoryErrors(path, () => run(path, args, io));
   };
+}
+
+export async function translateDirectoryErrors(
+  path: string,
+  run: () => number | Promise<number>,
+): Promise<number> {
+  try {
+    return await run();
+  } catch (error) {
+    throw error instanceof FileSystemError ? toCommandError(error, path) : error;
+  }
 }
 
 /** True for a directory such as `data/1`, false for its parent. */

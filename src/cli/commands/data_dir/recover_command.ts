@@ -12,6 +12,7 @@ import {
   writeRecoveredDirectory,
 } from "../../../server/recover.ts";
 import {
+  type ClusterSource,
   finishReplacing,
   readSurvivor,
   replaceDirectory,
@@ -53,7 +54,7 @@ export const runRecover = directoryCommand("recover", (path, args, io) => {
       throw new CommandError("declined", `cancelled; ${path} was not changed`);
     }
   }
-  const recovered = write(fileSystem, path, survivor, io);
+  const recovered = writeWithProgress(fileSystem, path, survivor, io);
   replaceDirectory(fileSystem, path, backupPath);
   io.out(formatNextSteps(survivor, { ...recovered, backupPath }));
   return EXIT_CODES.success;
@@ -72,18 +73,18 @@ function acquireLock(fileSystem: DenoFileSystem, path: string): Disposable | und
   }
 }
 
-function write(
+export function writeWithProgress(
   fileSystem: DenoFileSystem,
   path: string,
-  survivor: Survivor,
+  source: ClusterSource,
   io: CliIo,
 ): Omit<Recovery, "backupPath"> {
-  const totalBytes = survivor.store.approximateBytes;
+  const totalBytes = source.store.approximateBytes;
   using progress = new Progress(io, { total: totalBytes });
   const show = (writtenBytes: number) =>
     progress.update(Math.min(writtenBytes, totalBytes), `${formatSize(writtenBytes)} written`);
   try {
-    return writeRecoveredDirectory(fileSystem, path, survivor, show);
+    return writeRecoveredDirectory(fileSystem, path, source, show);
   } catch (error) {
     const cause = error instanceof Error ? error.cause ?? error : error;
     if (!(cause instanceof FileSystemError)) throw error;

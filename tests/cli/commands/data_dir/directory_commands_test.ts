@@ -105,7 +105,7 @@ directoryTest(
       assertEquals(absent.exitCode, 4);
       golden(`${command}-missing`, normalize(absent.err, path));
       const file = await run(command, `${path}/lock`);
-      assertEquals(file.exitCode, 4);
+      assertEquals(file.exitCode, command === "check" ? 5 : 4);
     }
   },
 );

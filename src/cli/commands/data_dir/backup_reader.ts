@@ -1,0 +1,82 @@
+/**
+ * Reads and verifies a backup file for `drafty check` and `drafty restore`.
+ *
+ * @module
+ */
+import { PackraftError } from "../../../../packraft/mod.ts";
+import { decodeHeaderPage } from "../../../state_machine/mod.ts";
+import { readBackupHeader, readPages, type RestorableState, SnapshotDamage } from "../../../storage/mod.ts";
+import { CommandError } from "../../errors.ts";
+import { formatSize } from "../../formats/render.ts";
+import { type CliIo, IoError } from "../../terminal/io.ts";
+import { withReadProgress } from "./read_progress.ts";
+
+export interface BackupSummary {
+  readonly path: string;
+  readonly bytes: number;
+  readonly cluster: string;
+  readonly clusterUid: string;
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+  /** The Unix time of the last log entry. */
+  readonly writtenMs: number;
+}
+
+/** Verifies every checksum and loads the backup into `state`. Without `state`, it needs constant memory. */
+export function readBackup(path: string, io: CliIo, state?: RestorableState): BackupSummary {
+  requireFile(path);
+  return withReadProgress(io, (files) => {
+    const file = files.openRead(path);
+    try {
+      const { owner: { clusterId: cluster, clusterUid }, position } = readBackupHeader(file);
+      const [firstPage = new Uint8Array()] = readPages(file);
+      const { lastApplied: lastIndex, time: { timeMs: writtenMs } } = decodeHeaderPage(firstPage);
+      if (state === undefined) readPages(file).forEach(() => {});
+      else state.restore(readPages(file));
+      return {
+        path,
+        bytes: file.sizeBytes,
+        cluster,
+        clusterUid,
+        lastIndex,
+        lastTerm: position.term,
+        writtenMs,
+      };
+    } catch (error) {
+      if (error instanceof PackraftError) {
+        throw new CommandError(
+          "badBackup",
+          `cannot decode ${path} (${error.message}); use the build that wrote it`,
+        );
+      }
+      if (!(error instanceof SnapshotDamage)) throw error;
+      const fix = error.offset === 0
+        ? "specify an uncompressed file from drafty backup, or use drafty import for an export"
+        : "use another copy or an earlier backup";
+      throw new CommandError(
+        "badBackup",
+        `invalid backup ${path} at offset ${error.offset}: ${error.message}; ${fix}`,
+      );
+    } finally {
+      file.close();
+    }
+  });
+}
+
+function requireFile(path: string): void {
+  try {
+    if (!Deno.statSync(path).isFile) throw new Error("not a regular file");
+    Deno.openSync(path).close();
+  } catch (error) {
+    throw new IoError(`cannot read ${path}`, error, "check the path and its permissions");
+  }
+}
+
+export function formatBackup(
+  { path, bytes, cluster, clusterUid, lastIndex, writtenMs }: BackupSummary,
+): string {
+  return `${path}: backup of cluster "${cluster}" (uid ${clusterUid}), ${formatSize(bytes)}
+last index ${lastIndex}, written at ${new Date(writtenMs).toISOString()}
+no corruption found
+`;
+}

@@ -1,0 +1,70 @@
+/**
+ * `drafty restore FILE DIR` creates the first node of a new cluster from a backup, as `drafty recover` does from a
+ * data directory.
+ *
+ * @module
+ */
+import { formatCount } from "../../../diagnostics/explain/phrases.ts";
+import { Store } from "../../../kv/mod.ts";
+import { DenoFileSystem } from "../../../platform/deno/mod.ts";
+import { installDirectory } from "../../../replica/mod.ts";
+import type { Run } from "../../command.ts";
+import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
+import type { CliIo } from "../../terminal/io.ts";
+import { isNodeId, parseNodeId } from "../../values.ts";
+import { formatBackup, readBackup } from "./backup_reader.ts";
+import { translateDirectoryErrors } from "./data_directory_argument.ts";
+import { normalizeDirectoryPath } from "../../../server/recover.ts";
+import { writeWithProgress } from "./recover_command.ts";
+
+export const runRestore: Run = ({ positionals: [file, directory, extra] }, io) => {
+  if (!file || !directory || extra !== undefined) {
+    throw new UsageError(
+      "restore takes a backup file and a node's data directory: drafty restore shop.backup data/1",
+    );
+  }
+  const path = normalizeDirectoryPath(directory);
+  return translateDirectoryErrors(path, () => restore(file, path, io));
+};
+
+function restore(file: string, path: string, io: CliIo): number {
+  const fileSystem = new DenoFileSystem();
+  const kind = fileSystem.kindOf(path);
+  if (kind !== "nothing" && (kind !== "directory" || fileSystem.list(path).length > 0)) {
+    throw new CommandError(
+      "badDirectory",
+      `${path} is not ${
+        kind === "directory" ? "empty" : "a directory"
+      }; restore into a new or empty directory`,
+    );
+  }
+  const name = path.slice(path.lastIndexOf("/") + 1);
+  const node = isNodeId(name) ? parseNodeId("node", name) : 1;
+  const store = new Store();
+  const backup = readBackup(file, io, store);
+  io.out(formatBackup(backup));
+  store.skipTimeTo(Date.now());
+  const { clusterUid, index } = writeWithProgress(fileSystem, path, {
+    inspection: { lastIndex: backup.lastIndex, hardState: { currentTerm: backup.lastTerm } },
+    clusterId: backup.cluster,
+    node,
+    store,
+    isRelocated: true,
+  }, io);
+  installDirectory(fileSystem, path);
+  const renameHint = name === `${node}`
+    ? ""
+    : `drafty serve --data DIR reads DIR/${node}, so move ${path} there first.\n`;
+  io.out(
+    `restored ${
+      formatCount(store.keyCount, "key")
+    } into ${path} as node ${node} of a new cluster (uid ${clusterUid})
+resuming after index ${index}, so that versions and fencing tokens are not reused
+
+${renameHint}Start node ${node} with cluster.id = "${backup.cluster}". For each other node, use an empty directory and run:
+  drafty member add N HOST:PEER:CLIENT
+  drafty serve --node N --join HOST:CLIENT      # the client address of node ${node}
+`,
+  );
+  return EXIT_CODES.success;
+}
