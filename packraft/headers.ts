@@ -28,6 +28,7 @@ const MACHINE = 3;
 const LEVEL_CHECKSUMS = 4;
 const QUOTA = 5;
 const MEMBER_QUOTAS = 6;
+const TOKEN_CHECKSUM = 7;
 
 /** The time that a leader records in the headers of the first of the entries it appends together. */
 export interface Timestamp {
@@ -149,6 +150,18 @@ export function encodeMemberQuotas(quotas: readonly MemberQuota[]): Uint8Array {
 /** The storage quotas in the headers of an entry, if there are any. */
 export function decodeMemberQuotas(headers: Uint8Array): readonly MemberQuota[] | undefined {
   return readField(headers, MEMBER_QUOTAS, (reader) => MEMBER_QUOTA_LIST.read(reader));
+}
+
+/** Encodes the checksum of the sender's token file as envelope headers. */
+export function encodeTokenChecksum(checksum: number): Uint8Array {
+  const value = new ByteWriter();
+  value.u32(checksum);
+  return Uint8Array.of(TOKEN_CHECKSUM, value.length, ...value.view());
+}
+
+/** Returns the token file checksum from envelope headers, if present. */
+export function decodeTokenChecksum(headers: Uint8Array): number | undefined {
+  return readField(headers, TOKEN_CHECKSUM, (reader) => reader.u32());
 }
 
 /** Concatenates encoded headers. Does not copy if only one argument is defined. */

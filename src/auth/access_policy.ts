@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { type ClientRequest, MAX_TOKEN_BYTES } from "../../packraft/mod.ts";
+import { type ClientRequest, crc32, MAX_TOKEN_BYTES } from "../../packraft/mod.ts";
 import { tryDecodeTupleKey } from "../encodings/mod.ts";
-import { haveSamePermissions, type Identity, type Scope } from "./identity.ts";
+import { haveSamePermissions, type Identity, type Scope, serializeScopes } from "./identity.ts";
 import { findMissingPermission, type MissingPermission } from "./authorization.ts";
 
 export interface Credentials {
@@ -19,6 +19,10 @@ export interface Credentials {
 export interface Grant extends Identity {
   /** The token's SHA-256; undefined for a certificate-only identity. */
   readonly tokenHash: Uint8Array | undefined;
+  /** In Unix milliseconds. */
+  readonly expiresAtMs?: number | undefined;
+  /** Set by the loader of the token file, so that requests need not read the clock. */
+  readonly isExpired?: boolean;
 }
 
 /** An authentication or authorization failure, with its packraft error code. */
@@ -39,11 +43,20 @@ export class AccessPolicy {
   readonly #sha256: Sha256 | undefined;
   readonly #listeners = new Set<() => void>();
   #grants: readonly Grant[] | undefined;
+  #checksum: number | undefined;
+  /** Whether the token file has changed but could not be loaded. */
+  hasReloadFailed = false;
 
   /** @param access the grants and the token hash function; omit it to turn authentication off */
   constructor(access?: { readonly grants: readonly Grant[]; readonly sha256: Sha256 }) {
     this.#sha256 = access?.sha256;
     this.#grants = access?.grants;
+    this.#checksum = access && computeChecksum(access.grants);
+  }
+
+  /** Equal on nodes that have the same grants, in any order. Undefined if authentication is off. */
+  get checksum(): number | undefined {
+    return this.#checksum;
   }
 
   /** Whether authentication is off. */
@@ -56,11 +69,23 @@ export class AccessPolicy {
     return this.#grants;
   }
 
-  /** Returns undefined for unknown credentials. A token takes precedence over a certificate. */
-  identify({ token, certificateName }: Credentials): Identity | undefined {
+  /** Returns undefined for unknown or expired credentials. A token takes precedence over a certificate. */
+  identify(credentials: Credentials): Identity | undefined {
     if (this.#grants === undefined) return ANONYMOUS;
-    if (token !== undefined && token !== "") return this.#identifyToken(token, this.#grants);
-    return this.#grants.find(({ name }) => name === certificateName);
+    return this.#findGrant(credentials, this.#grants.filter(({ isExpired }) => !isExpired));
+  }
+
+  /** Why {@linkcode identify} failed. For the audit log only: the client must not learn it. */
+  explainFailure(credentials: Credentials): { readonly reason: string; readonly identity?: string } {
+    const expired = this.#grants?.filter(({ isExpired }) => isExpired) ?? [];
+    const grant = expired.length === 0 ? undefined : this.#findGrant(credentials, expired);
+    if (grant !== undefined) return { reason: "expired token", identity: grant.name };
+    return { reason: credentials.token ? "unknown token" : "no token" };
+  }
+
+  #findGrant({ token, certificateName }: Credentials, grants: readonly Grant[]): Identity | undefined {
+    if (token !== undefined && token !== "") return this.#identifyToken(token, grants);
+    return grants.find(({ name }) => name === certificateName);
   }
 
   /** False once the identity's grant has been changed or revoked. Its connections must then be closed. */
@@ -90,6 +115,7 @@ export class AccessPolicy {
   replace(grants: readonly Grant[]): void {
     const before = this.#grants ?? [];
     this.#grants = grants.map((grant) => before.find((known) => areEqual(known, grant)) ?? grant);
+    this.#checksum = computeChecksum(grants);
     for (const changed of this.#listeners) changed();
   }
 
@@ -163,6 +189,23 @@ function formatScope({ database, prefix }: Scope): string {
   return `${where} with prefix ${start}`;
 }
 
+/** A canonical form of everything that the token file specifies about a grant. */
+export function serializeGrant(grant: Grant): string {
+  return JSON.stringify([
+    grant.name,
+    grant.role,
+    serializeScopes(grant),
+    grant.tokenHash?.toHex(),
+    grant.expiresAtMs,
+  ]);
+}
+
+function computeChecksum(grants: readonly Grant[]): number {
+  return crc32(new TextEncoder().encode(grants.map(serializeGrant).sort().join()));
+}
+
+/** Ignores the expiry time, since changing it is no reason to close connections. */
 function areEqual(a: Grant, b: Grant): boolean {
+  if (a.isExpired !== b.isExpired) return false;
   return a.name === b.name && a.tokenHash?.toHex() === b.tokenHash?.toHex() && haveSamePermissions(a, b);
 }

@@ -48,13 +48,18 @@ export type MissingPermission =
   | { readonly kind: "role"; readonly needed: Role }
   | { readonly kind: "scope" };
 
+/** Every request that requires `admin` is recorded in the audit log. */
+export function getRequiredRole(request: ClientRequest, isKeyValueStore: boolean): Role {
+  return isKeyValueStore && advancesVersion(request) ? "admin" : REQUIRED_ROLES[request.type];
+}
+
 /** Returns undefined if the request is allowed. */
 export function findMissingPermission(
   identity: Identity,
   request: ClientRequest,
   isKeyValueStore: boolean,
 ): MissingPermission | undefined {
-  const needed = isKeyValueStore && advancesVersion(request) ? "admin" : REQUIRED_ROLES[request.type];
+  const needed = getRequiredRole(request, isKeyValueStore);
   if (!hasRole(identity, needed)) return { kind: "role", needed };
   if (identity.scopes === "everywhere") return undefined;
   return coversRequest(identity, request, isKeyValueStore) ? undefined : { kind: "scope" };

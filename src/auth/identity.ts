@@ -47,7 +47,7 @@ export function haveSamePermissions(a: Identity, b: Identity): boolean {
   return a.role === b.role && serializeScopes(a) === serializeScopes(b);
 }
 
-function serializeScopes({ scopes }: Identity): string {
+export function serializeScopes({ scopes }: Identity): string {
   if (scopes === "everywhere") return scopes;
   return JSON.stringify(scopes.map(({ database, prefix }) => [database, prefix.toHex()]));
 }

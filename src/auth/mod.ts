@@ -12,7 +12,9 @@ export {
   type Grant,
   IN_PROCESS,
   parseBearerToken,
+  serializeGrant,
   type Sha256,
 } from "./access_policy.ts";
+export { getRequiredRole } from "./authorization.ts";
 export { findScopeEnd, hasRole, type Identity, type Role, ROLES, type Scope } from "./identity.ts";
-export { formatTokenTable, parseTokenFile, type ScopeConfig } from "./token_file.ts";
+export { formatExpiry, formatTokenTable, parseTokenFile, type ScopeConfig } from "./token_file.ts";

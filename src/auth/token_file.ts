@@ -5,6 +5,7 @@
  * [[tokens]]
  * name = "shop"
  * scopes = [{ prefix = "shop/" }, { database = "default", prefix = ["orders"] }]
+ * expires = "2030-01-31T12:00:00Z"
  * role = "write"
  * sha256 = "64 hex digits"
  * ```
@@ -63,12 +64,15 @@ export function parseTokenFile(text: string, source: string): Grant[] {
 
 /** Formats one `[[tokens]]` table for appending to the file. */
 export function formatTokenTable(
-  { name, role, tokenHash, scope }: Pick<Grant, "name" | "role" | "tokenHash"> & {
-    readonly scope: ScopeConfig | undefined;
-  },
+  { name, role, tokenHash, scope, expiresAtMs }:
+    & Pick<Grant, "expiresAtMs" | "name" | "role" | "tokenHash">
+    & {
+      readonly scope: ScopeConfig | undefined;
+    },
 ): string {
   const lines = [`name = ${JSON.stringify(name)}`];
-  // Scopes precede the mandatory role, so that a truncated file cannot yield an unscoped token.
+  // Restrictions precede the mandatory role, so that a truncated file cannot yield an unrestricted token.
+  if (expiresAtMs !== undefined) lines.push(`expires = "${formatExpiry(expiresAtMs)}"`);
   if (scope !== undefined) {
     const fields = Object.entries(scope).map(([key, value]) => `${key} = ${JSON.stringify(value)}`);
     lines.push(`scopes = [{ ${fields.join(", ")} }]`);
@@ -79,7 +83,7 @@ export function formatTokenTable(
 }
 
 function parseGrant(table: Table): Grant {
-  table.allowOnly(["name", "role", "sha256", "scopes", "places"]);
+  table.allowOnly(["name", "role", "sha256", "expires", "scopes", "places"]);
   if (table.has("scopes") && table.has("places")) {
     throw table.invalid("places", "is the former name of scopes; specify only one of them");
   }
@@ -93,7 +97,21 @@ function parseGrant(table: Table): Grant {
     role,
     scopes: table.has(field) ? table.tables(field).map(parseScope) : "everywhere",
     tokenHash: table.has("sha256") ? parseHash(table) : undefined,
+    ...table.has("expires") && { expiresAtMs: parseExpiry(table) },
   };
+}
+
+/** RFC 3339 in UTC, rounded up to whole seconds. */
+export function formatExpiry(expiresAtMs: number): string {
+  return new Date(Math.ceil(expiresAtMs / 1_000) * 1_000).toISOString().replace(".000", "");
+}
+
+function parseExpiry(table: Table): number {
+  const text = table.raw("expires");
+  const expiresAtMs = typeof text === "string" ? Date.parse(text) : NaN;
+  // Date.parse alone would also accept local times, which differ between hosts.
+  if (!Number.isNaN(expiresAtMs) && formatExpiry(expiresAtMs) === text) return expiresAtMs;
+  throw table.invalid("expires", 'must be a quoted UTC time, such as "2030-01-31T12:00:00Z"');
 }
 
 function parseHash(table: Table): Uint8Array {

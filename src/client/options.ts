@@ -18,6 +18,8 @@ import {
   type TlsOptions,
   withConnect,
 } from "./transport/platform.ts";
+import { type CredentialProvider, keepLastValid } from "./transport/credential_provider.ts";
+import type { TokenSource } from "./transport/handshake.ts";
 import { runtimePlatform } from "./transport/runtimes.ts";
 import { checkedTls, tlsPlatform } from "./transport/tls.ts";
 import { type OptionSchema, validateOptions } from "./validation.ts";
@@ -40,7 +42,7 @@ export interface ClientOptions {
    */
   readonly cluster?: { readonly id?: string; readonly uid?: string } | undefined;
   /** The access token. It is sent only to `servers` and to the members that they report. */
-  readonly token?: string | undefined;
+  readonly token?: string | CredentialProvider<string> | undefined;
   /** The timeout per request, including retries. Default: 5,000. */
   readonly timeoutMs?: number | undefined;
   /**
@@ -56,7 +58,7 @@ export interface ClientOptions {
   /** Opens a new connection for every request. */
   readonly oneShot?: boolean | undefined;
   /** Encrypts connections and verifies that each server is a node of the cluster. */
-  readonly tls?: TlsOptions | undefined;
+  readonly tls?: TlsOptions | CredentialProvider<Omit<TlsOptions, "optional">> | undefined;
   /** Allows sending `token` to non-loopback hosts without TLS, or with optional TLS. Use it only on a trusted network. */
   readonly insecure?: boolean | undefined;
   /**
@@ -149,11 +151,10 @@ export function checkedOptions(options: ClientOptions) {
     throw new RequestError(`readFrom must be "leader" or "any", got ${readFrom}`);
   }
   const cluster = checkedCluster(options.cluster ?? {});
-  const tls = checkedTls(options.tls);
-  const token = checkedToken(options.token);
+  const tls = typeof options.tls === "function" ? options.tls : checkedTls(options.tls);
   let platform = options.platform ?? runtimePlatform();
   if (tls !== undefined) platform = tlsPlatform(tls, cluster.id, platform);
-  if (token !== undefined && platform.encrypted !== true && options.insecure !== true) {
+  if (options.token !== undefined && platform.encrypted !== true && options.insecure !== true) {
     platform = restrictToLoopback(platform, servers);
   }
   return {
@@ -165,10 +166,26 @@ export function checkedOptions(options: ClientOptions) {
     ),
     oneShot: options.oneShot ?? false,
     cluster,
-    token,
     readFrom,
     onRedirect: options.onRedirect,
-    platform,
+    ...withToken(platform, options.token),
+  };
+}
+
+/** The client core never awaits, so a token provider is called as part of connecting. */
+function withToken(
+  platform: ClientPlatform,
+  token: ClientOptions["token"],
+): { platform: ClientPlatform; token: TokenSource } {
+  if (typeof token !== "function") return { platform, token: checkedToken(token) };
+  const load = keepLastValid(async () => checkedToken(await token() ?? ""));
+  let current: string | undefined;
+  return {
+    token: () => current,
+    platform: withConnect(platform, async (address, signal) => {
+      current = await load();
+      return await platform.connect(address, signal);
+    }),
   };
 }
 

@@ -70,3 +70,4 @@ export type {
   ServerCheck,
   TlsOptions,
 } from "./transport/platform.ts";
+export type { CredentialProvider } from "./transport/credential_provider.ts";

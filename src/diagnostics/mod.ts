@@ -17,7 +17,7 @@ export {
   type NodeStatus,
   toNodeStatuses,
 } from "./explain/node_status.ts";
-export { explainCluster, explainNode } from "./explain/explanation.ts";
+export { explainCluster, explainNode, explainWarnings } from "./explain/explanation.ts";
 export {
   adviseUnreachable,
   diagnoseUnreachable,

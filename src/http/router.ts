@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { HttpAudit } from "./audit.ts";
 import type { Exchange } from "./exchange.ts";
 import type { Guard } from "./guard.ts";
 import type { HttpService } from "./listener.ts";
@@ -18,17 +19,20 @@ export interface HttpRouterOptions {
   readonly databases: Databases | undefined;
   readonly routes: readonly Route[];
   readonly guard: Guard;
+  readonly audit?: HttpAudit;
 }
 
 export class HttpRouter implements HttpService {
   readonly #databases: Databases | undefined;
   readonly #routes: readonly Route[];
   readonly #guard: Guard;
+  readonly #audit: HttpAudit | undefined;
 
-  constructor({ databases, routes, guard }: HttpRouterOptions) {
+  constructor({ databases, routes, guard, audit }: HttpRouterOptions) {
     this.#databases = databases;
     this.#routes = routes;
     this.#guard = guard;
+    this.#audit = audit;
   }
 
   handle(request: Request, exchange: Exchange): Response | Promise<Response> {
@@ -53,9 +57,7 @@ export class HttpRouter implements HttpService {
     const route = candidates.find((route) => {
       return route.method === method && (route.accepts === undefined || accepted.includes(route.accepts));
     });
-    if (route !== undefined) {
-      return this.#guard.check(context, route.role) ?? route.handle(context, exchange);
-    }
+    if (route !== undefined) return this.#handleRoute(route, context, exchange);
     if (this.#databases?.hasPath(path)) return this.#databases.handle(request, exchange);
     if (this.#databases === undefined && (path === "/" || path.startsWith("/db/"))) {
       return textResponse(
@@ -68,6 +70,18 @@ export class HttpRouter implements HttpService {
     }
     const allow = [...new Set(candidates.map((route) => route.method))].join(", ");
     return textResponse(405, `method not allowed; ${path} accepts ${allow}`, { allow });
+  }
+
+  async #handleRoute(route: Route, context: RequestContext, exchange: Exchange): Promise<Response> {
+    const { request: { headers, url }, peerHost } = context;
+    const action = `${route.method} ${route.path}`;
+    const rejection = this.#guard.check(context, route.role);
+    if (rejection === undefined && route.role === "admin" && route.method !== "GET") {
+      this.#audit?.onAdminAction({ headers, url }, peerHost, action);
+    }
+    const response = rejection ?? await route.handle(context, exchange);
+    this.#audit?.onResponse({ headers, url }, peerHost, action, response.status);
+    return response;
   }
 
   #paths(): string[] {

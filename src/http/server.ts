@@ -9,6 +9,7 @@ import { type ClientPlatform, runtimePlatform, tlsPlatform } from "../client/mod
 import type { ClusterConfig } from "../config/mod.ts";
 import { type ClusterAdviser, fetchClusterStatuses, fetchReport, MAX_WAIT_MS } from "../diagnostics/mod.ts";
 import {
+  AuditLog,
   computeMemoryPools,
   type LocalConnection,
   type Log,
@@ -16,6 +17,7 @@ import {
   ThrottledLog,
 } from "../node/mod.ts";
 import { getHostMemoryBytes, toListenError } from "../platform/deno/mod.ts";
+import { HttpAudit } from "./audit.ts";
 import { HttpAuthenticator } from "./authenticator.ts";
 import { AccessGuard } from "./guard.ts";
 import { DatabaseMetrics, metricsRoutes, type MetricsSource } from "./admin/metrics.ts";
@@ -73,6 +75,8 @@ export async function startHttpServer(
   const own = { node: options.node, address: { host, port: options.clientPort } };
   const platform = createLocalPlatform(node, options);
   const authenticator = new HttpAuthenticator(node.access, insecure);
+  const auditLog = new AuditLog(node.log, platform);
+  const audit = new HttpAudit(auditLog, authenticator);
   const metrics = new DatabaseMetrics();
   const warnings = new ThrottledLog(node.log, () => performance.now());
   const extraConnections = { count: 0 };
@@ -80,6 +84,7 @@ export async function startHttpServer(
   const databases = options.hasDatabases
     ? new KvConnectGateway({
       authenticator,
+      audit,
       createStore: (token) => new ClusterStore(own.address, platform, token, limits, extraConnections),
       databaseId: await deriveDatabaseId(clusterId),
       pools,
@@ -119,6 +124,7 @@ export async function startHttpServer(
       ...dashboard.routes,
     ],
     guard: new AccessGuard(authenticator),
+    audit,
   });
   try {
     const server = listener = new HttpListener(router, {
@@ -138,7 +144,7 @@ export async function startHttpServer(
     return {
       close() {
         unsubscribe?.();
-        return server.close(abort);
+        return server.close(abort).finally(() => auditLog.flush());
       },
     };
   } catch (error) {

@@ -64,3 +64,4 @@ export type { ReplicaFactory } from "./dependencies.ts";
 export { ResponseBuffers } from "./clients/response_buffers.ts";
 export { ClientConnection } from "./clients/client_connection.ts";
 export { LoopBudget } from "./loop/loop_budget.ts";
+export { AuditLog } from "./audit_log.ts";

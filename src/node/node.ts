@@ -52,6 +52,8 @@ import {
 } from "../replica/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
 import { type DataDirectory, describeDamage, type DurableStorage } from "../storage/mod.ts";
+import { AuditLog } from "./audit_log.ts";
+import { ClientAudit } from "./clients/client_audit.ts";
 import { ClientListener, type ClientRequester } from "./clients/client_listener.ts";
 import type { NodeDependencies, ReplicaFactory } from "./dependencies.ts";
 import {
@@ -86,6 +88,7 @@ import { computeMemoryPools } from "./net/memory_pools.ts";
 import type { BareNodeOptions, NodeOptions } from "./node_options.ts";
 import { formatMessageLoss, PeerLinks } from "./peers/peer_links.ts";
 import { PeerListener } from "./peers/peer_listener.ts";
+import { TokenComparison } from "./peers/token_comparison.ts";
 import type { Platform, Ports, Timers } from "./platform.ts";
 import { ThrottledLog } from "./throttled_log.ts";
 
@@ -132,6 +135,8 @@ export class Node {
   readonly #platform: Platform;
   readonly #log: Log;
   readonly #warnings: ThrottledLog;
+  readonly #audit: AuditLog;
+  readonly #tokens: TokenComparison;
   readonly #stallDetector: StallDetector;
   readonly #luids = new LuidSource();
   /** Scratch buffer for outgoing frames. The peer link copies from it. */
@@ -173,6 +178,8 @@ export class Node {
     this.#platform = platform;
     const { config, serverMsgs = config.logMessages, clientMsgs = config.logMessages } = options;
     this.#foreignNodes = new ForeignNodes(foreignNodeRetentionMs(config.electionTimeoutMs));
+    this.#tokens = new TokenComparison(options.access, foreignNodeRetentionMs(config.electionTimeoutMs));
+    this.#audit = new AuditLog((line, details) => log?.(`node ${options.node} ${line}`, details), platform);
     this.#messageLogger = new MessageLogger({
       log: (line, details) => log?.(`node ${options.node} ${line}`, details),
       iteration: () => this.#loop.iteration,
@@ -289,6 +296,11 @@ export class Node {
     return this.#addresses.listenAddress;
   }
 
+  /** The peers in recent contact whose token files differ from this node's. */
+  get peersWithOtherTokens(): readonly number[] {
+    return this.#tokens.findMismatchedPeers(this.#platform.now());
+  }
+
   /** Whether a console is attached. */
   get isConsoleAttached(): boolean {
     return this.#messageLogger.listeners.size > 0;
@@ -305,7 +317,9 @@ export class Node {
     this.#links.close();
     let remaining = 2;
     const onClosed = () => {
-      if (--remaining === 0) disconnected();
+      if (--remaining > 0) return;
+      this.#audit.flush();
+      disconnected();
     };
     this.#peerListener.close(onClosed);
     this.#clientListener.close(graceMs, onClosed);
@@ -318,6 +332,7 @@ export class Node {
     this.#messageLogger.received(from, message, luid);
     this.#activity.received(from, message);
     this.#foreignNodes.recordMember(from);
+    this.#tokens.record(envelope, this.#clock.now());
     this.#links.recordContact(from, envelope);
     const checkedEnvelope = this.#levelNames?.clampLevel(
       envelope,
@@ -396,7 +411,7 @@ export class Node {
       host,
       peerPort,
       addressIndex,
-      headers: concatHeaders(headers, this.#deps.outgoing?.headers),
+      headers: concatHeaders(concatHeaders(headers, this.#tokens.header), this.#deps.outgoing?.headers),
     };
     this.#frame.reset();
     appendPacket(this.#frame, { family: "peer", envelope, message });
@@ -489,7 +504,7 @@ export class Node {
   }
 
   #createListeners(store: ReplicatedState): [PeerListener, ClientListener] {
-    const { config, node, access } = this.#options;
+    const { config, node, access = new AccessPolicy() } = this.#options;
     const shared = {
       luids: this.#luids,
       warnings: this.#warnings,
@@ -506,6 +521,7 @@ export class Node {
       cluster: () => this.#expectedCluster,
       node,
       machine: store.machineName,
+      audit: this.#audit,
       receive: (envelope, message) => this.#loop.handle(message.type, this.#receive, envelope, message),
       receiveForeign: (envelope, message) => this.#receiveForeign(envelope, message),
     });
@@ -514,7 +530,8 @@ export class Node {
       ...shared,
       stallDetector: this.#stallDetector,
       machine,
-      access: access ?? new AccessPolicy(),
+      access,
+      ...this.#deps.log && { audit: new ClientAudit(this.#audit, access, nativeRequests !== undefined) },
       isKeyValueStore: nativeRequests !== undefined,
       request: (requester, request) => this.#loop.handle(request.type, this.#request, requester, request),
     });

@@ -44,6 +44,7 @@ import {
   systemLookup,
 } from "../platform/deno/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
+import { collectTokenMetrics, formatTokenWarnings } from "./token_health.ts";
 
 /**
  * Recovers the data directory, then serves the peer and client ports.
@@ -70,9 +71,16 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
     // Bind ports before opening files, so that starting a node twice fails without touching its data.
     const known = resolveNodeAddresses(options, platform.files);
     ports = known && await openKnownPorts(options, known, open);
+    const tokenHealth = () => ({
+      mismatchedPeers: node?.peersWithOtherTokens ?? [],
+      hasReloadFailed: options.access?.hasReloadFailed ?? false,
+    });
     const hostInfo = await createHostInfoProvider(
       options.dataDirectory,
-      () => [insecureWarning, tls?.warning].filter((warning) => warning !== undefined),
+      () =>
+        [insecureWarning, tls?.warning, ...formatTokenWarnings(tokenHealth())].filter((warning) =>
+          warning !== undefined
+        ),
     );
     const now = () => platform.now();
     const tracer = createDenoTracer();
@@ -112,6 +120,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
       families: () => [
         ...collectMetrics(internals, metrics),
         ...trafficFamilies(traffic),
+        ...collectTokenMetrics(tokenHealth()),
         ...(tls === undefined ? [] : [certificateExpiryGauge(tls.expiresAtMs)]),
       ],
     };

@@ -6,7 +6,7 @@
 import type { ClientRequest } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import { Connection, type Outcome } from "../transport/connection.ts";
-import type { ExpectedCluster } from "../transport/handshake.ts";
+import type { ExpectedCluster, TokenSource } from "../transport/handshake.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
 import type { Page, PageQueue } from "../transport/page_queue.ts";
 import { formatServerAddress, type ServerAddress } from "../transport/platform.ts";
@@ -19,7 +19,7 @@ export interface ServersOptions {
   readonly attemptTimeoutMs: number;
   readonly oneShot: boolean;
   readonly cluster: ExpectedCluster;
-  readonly token?: string | undefined;
+  readonly token?: TokenSource;
   readonly platform: EventPlatform;
 }
 

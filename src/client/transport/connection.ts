@@ -20,7 +20,7 @@ import {
 import { ClientError, formatCause } from "../errors.ts";
 import type { Attempt } from "../routing/retry_policy.ts";
 import type { EventPlatform, EventStream, StreamEvents } from "./event_platform.ts";
-import { type ExpectedCluster, Handshake, HELLO_ID } from "./handshake.ts";
+import { type ExpectedCluster, Handshake, HELLO_ID, type TokenSource } from "./handshake.ts";
 import { hasMore, isPage, type Page } from "./page_queue.ts";
 import type { ServerAddress } from "./platform.ts";
 
@@ -129,7 +129,7 @@ export class Connection implements StreamEvents {
     platform: EventPlatform,
     stallMs: number,
     cluster: ExpectedCluster,
-    token?: string,
+    token?: TokenSource,
   ) {
     this.#platform = platform;
     this.#stallMs = stallMs;
@@ -209,6 +209,7 @@ export class Connection implements StreamEvents {
   #onConnect(stream: EventStream): void {
     this.#stream = stream;
     this.#lastContactMs = this.#platform.now();
+    this.#handshake.onConnect(this.#unsent);
     stream.start(this);
     if (this.#lastNumber > 0) this.#scheduleWrite();
     stream.read(this.#buffer = new Uint8Array(INITIAL_READ_BYTES));
@@ -281,7 +282,10 @@ export class Connection implements StreamEvents {
         response.reason === "tooManyConnections" ? response.reason : undefined,
       );
     }
-    if (transactionId === HELLO_ID) return this.#handshake.handleResponse(response);
+    if (transactionId === HELLO_ID) {
+      if (!this.#handshake.needsNewToken(response)) return this.#handshake.handleResponse(response);
+      return this.#closeWith(() => ({ kind: "responded", responses: [message as ClientResponse] }));
+    }
     const number = parseTransactionId(transactionId);
     if (response.type !== "SubscribeResponse") {
       this.#lastResponseMs = this.#lastContactMs;
@@ -422,6 +426,10 @@ export class Connection implements StreamEvents {
   }
 
   #fail(reason: string, cause?: Cause): void {
+    this.#closeWith((pending) => this.#failureOutcome(pending, reason, cause));
+  }
+
+  #closeWith(toOutcome: (pending: PendingRequest) => Outcome): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     if (this.#stream === undefined) this.#cancelConnecting();
@@ -431,7 +439,7 @@ export class Connection implements StreamEvents {
     this.#reader.close();
     const pending = this.#pending.all();
     this.#pending.clear();
-    for (const one of pending) one.settle(this.#failureOutcome(one, reason, cause));
+    for (const one of pending) one.settle(toOutcome(one));
   }
 
   #failureOutcome(pending: PendingRequest, reason: string, cause?: Cause): Outcome {

@@ -18,17 +18,38 @@ export interface ExpectedCluster {
   uid: string;
 }
 
+/** A function returns the current token once the connection is open. */
+export type TokenSource = string | (() => string | undefined) | undefined;
+
 export class Handshake {
   readonly #cluster: ExpectedCluster;
-  readonly #token: string | undefined;
+  readonly #source: TokenSource;
+  #token: string | undefined;
+  #hasResponse = false;
   /** The uid last sent to or received from this node. */
   #sharedUid = "";
   /** Whether the node did not know the uid of its cluster yet. */
   #isUidDue = false;
 
-  constructor(cluster: ExpectedCluster, token: string | undefined) {
+  constructor(cluster: ExpectedCluster, token: TokenSource) {
     this.#cluster = cluster;
-    this.#token = token;
+    this.#source = token;
+    if (typeof token === "string") this.#token = token;
+  }
+
+  /** Inserts a provider's token ahead of the requests that were queued while connecting. */
+  onConnect(unsent: ByteWriter): void {
+    if (typeof this.#source !== "function") return;
+    this.#token = this.#source();
+    const queued = unsent.take();
+    this.appendTo(unsent);
+    unsent.raw(queued);
+  }
+
+  /** Whether the node rejected a provider's token, and so every request. A new connection may have a valid one. */
+  needsNewToken(response: ClientResponse): boolean {
+    return typeof this.#source === "function" && !this.#hasResponse && response.type === "ErrorResponse" &&
+      response.code === "unauthenticated";
   }
 
   /** Whether a uid learned on another connection must be sent before the next request. */
@@ -60,6 +81,7 @@ export class Handshake {
 
   /** Rejections are ignored here, because the node repeats them for every request. */
   handleResponse(response: ClientResponse): void {
+    this.#hasResponse = true;
     if (response.type !== "HelloResponse" || this.#cluster.uid !== "") return;
     this.#sharedUid = this.#cluster.uid = response.clusterUid;
     this.#isUidDue = response.clusterUid === "";

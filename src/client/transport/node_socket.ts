@@ -165,12 +165,20 @@ function errorCode(error: unknown): string {
  * `checkServerIdentity`, which would leak the token to any holder of a certificate from the same CA.
  */
 async function requireClusterNode(socket: TLSSocket, check: ServerCheck): Promise<void> {
-  const { raw, subjectaltname, valid_from, valid_to } = socket.getPeerCertificate() ?? {};
+  const { raw, subjectaltname, valid_from, valid_to, issuer } = socket.getPeerCertificate() ?? {};
   const { X509Certificate } = await import("node:crypto");
   // Verify the signature again, because Deno accepts forged certificates.
   const verified = verifyCertificate((from) => new X509Certificate(from), raw, check.options.ca);
   if (verified?.issuers.every(({ validTo }) => Date.parse(validTo) < Date.now())) {
     throw new Error("the CA certificate has expired; install a new one in tls.ca and on the nodes");
+  }
+  if (verified === undefined && issuer?.CN !== undefined) {
+    throw new Error(
+      `server certificate is not signed by a CA in tls.ca: it names the issuer ${
+        JSON.stringify(issuer.CN)
+      }; ` +
+        "if that is your intermediate CA, add it to tls.ca",
+    );
   }
   const isCurrent = Date.parse(valid_from) <= Date.now() && Date.now() <= Date.parse(valid_to);
   const problem = verified !== undefined && isCurrent
@@ -193,7 +201,7 @@ async function requireCertificateChecks(ca: string): Promise<void> {
 }
 
 /** A mismatch would otherwise fail every handshake with an error that blames the nodes. */
-async function requireMatchingKey(cert: string, key: string): Promise<void> {
+export async function requireMatchingKey(cert: string, key: string): Promise<void> {
   const { createPrivateKey, X509Certificate } = await import("node:crypto");
   try {
     if (new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) return;

@@ -5,25 +5,26 @@
  */
 import { formatCertificateIdentity, parseCertificateIdentity } from "../../../packraft/mod.ts";
 import { RequestError } from "../errors.ts";
-import { type ClientPlatform, type ServerCheck, type TlsOptions, withConnect } from "./platform.ts";
-import { HandshakeError } from "./node_socket.ts";
+import { type ClientPlatform, type TlsOptions, withConnect } from "./platform.ts";
+import { type CredentialProvider, keepLastValid } from "./credential_provider.ts";
+import { HandshakeError, requireMatchingKey } from "./node_socket.ts";
 import { runtimePlatform } from "./runtimes.ts";
 import { validateOptions } from "../validation.ts";
 
 /** Requires all servers to be nodes of one cluster, so that a redirect cannot leak the token to another. */
-class ClusterCheck implements ServerCheck {
-  readonly options: TlsOptions;
+class ClusterCheck {
   /** If empty, the first server's cluster name is pinned. */
   #cluster: string;
 
-  constructor(options: TlsOptions, cluster: string) {
-    this.options = options;
+  constructor(cluster: string) {
     this.#cluster = cluster;
   }
 
   checkIdentity(alternativeNames: string | undefined): string | undefined {
     const name = parseCertificateIdentity(alternativeNames);
-    if (name?.node === undefined) return "the server's certificate is not a node certificate";
+    if (name?.node === undefined) {
+      return "the server's certificate is not a node certificate: it lacks the URI SAN drafty://CLUSTER/node/ID";
+    }
     if (this.#cluster === "") this.#cluster = name.cluster;
     if (name.cluster === this.#cluster) return undefined;
     return `server certificate belongs to ${formatCertificateIdentity(name)}, expected cluster ${
@@ -38,21 +39,34 @@ class ClusterCheck implements ServerCheck {
  * @param cluster the cluster name; defaults to the first node's
  */
 export function tlsPlatform(
-  tls: TlsOptions,
+  tls: TlsOptions | CredentialProvider<TlsOptions>,
   cluster = "",
   platform: ClientPlatform = runtimePlatform(),
+  optional: boolean = typeof tls !== "function" && tls.optional === true,
 ): ClientPlatform {
-  const check = new ClusterCheck(tls, cluster);
+  const check = new ClusterCheck(cluster);
+  const checkIdentity = (names: string | undefined) => check.checkIdentity(names);
+  const source = typeof tls === "function" ? keepLastValid(() => loadTls(tls)) : tls;
   const secured = withConnect(platform, async (address, signal) => {
+    const options = typeof source === "function" ? await source() : source;
     try {
-      return await platform.connect(address, signal, check);
+      return await platform.connect(address, signal, { options, checkIdentity });
     } catch (error) {
-      if (tls.optional !== true || !(error instanceof HandshakeError)) throw error;
+      if (!optional || !(error instanceof HandshakeError)) throw error;
       return await platform.connect(address, signal);
     }
   });
   // An attacker can force optional TLS back to cleartext.
-  return { ...secured, encrypted: tls.optional !== true };
+  return { ...secured, encrypted: !optional };
+}
+
+async function loadTls(provider: CredentialProvider<TlsOptions>): Promise<TlsOptions> {
+  const tls = checkedTls(await provider());
+  if (tls === undefined || tls.optional === true) {
+    throw new RequestError('a tls function must return { ca } or { ca, cert, key }, without "optional"');
+  }
+  if (tls.cert !== undefined && tls.key !== undefined) await requireMatchingKey(tls.cert, tls.key);
+  return tls;
 }
 
 export function checkedTls(tls: TlsOptions | undefined): TlsOptions | undefined {

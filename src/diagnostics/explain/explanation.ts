@@ -135,7 +135,7 @@ function explainDisks(reports: readonly NodeReport[]): string[] {
 }
 
 /** Lists each warning once, with the affected nodes. */
-function explainWarnings(reports: readonly NodeReport[]): string[] {
+export function explainWarnings(reports: readonly Pick<NodeReport, "node" | "warnings">[]): string[] {
   const texts = new Set(reports.flatMap(({ warnings = [] }) => warnings));
   return [...texts].map((text) => {
     const nodes = reports.filter(({ warnings = [] }) => warnings.includes(text)).map(({ node }) => node);

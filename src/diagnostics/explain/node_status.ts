@@ -54,6 +54,8 @@ export interface NodeStatus {
   readonly freeBytes: number | null;
   /** Why writes are blocked, or "none". A quota can cause "noSpace" on a disk with free space. */
   readonly writeBlock: WriteBlock | null;
+  /** Problems that need an operator's attention. The wording is not stable. */
+  readonly warnings?: readonly string[];
 }
 
 /** Fetches one node's status. The default timeout is one second. */
@@ -135,6 +137,7 @@ function toNodeStatus(
       { quotaBytes: report.quotaBytes, usedBytes: report.usedBytes ?? 0 }),
     freeBytes: knownFreeBytes(report, writeBlock),
     writeBlock,
+    ...report.warnings && { warnings: report.warnings },
   };
 }
 

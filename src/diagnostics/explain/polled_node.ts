@@ -6,6 +6,7 @@
 import type { StatusResponse } from "../../../packraft/mod.ts";
 import {
   ClientError,
+  type ClientOptions,
   type ClientPlatform,
   RpcClient,
   runtimePlatform,
@@ -20,7 +21,7 @@ export interface StatusOptions {
   /** Defaults to the runtime's platform. */
   readonly platform?: ClientPlatform;
   /** The access token, if authentication is enabled. */
-  readonly token?: string | undefined;
+  readonly token?: ClientOptions["token"];
   /** Allows sending the token without TLS. */
   readonly insecure?: boolean | undefined;
 }

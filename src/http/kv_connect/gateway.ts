@@ -11,6 +11,7 @@ import { parseBearerToken } from "../../auth/mod.ts";
 import type { Limits } from "../../config/mod.ts";
 import { type MemoryPools, Semaphore } from "../../node/mod.ts";
 import type { PoolReport } from "../../observability/metrics/mod.ts";
+import type { HttpAudit } from "../audit.ts";
 import { isFromProxy } from "../authenticator.ts";
 import { BodyReader, type ChargeBytes, REQUEST_BYTES } from "../limits/bodies.ts";
 import { FrameBudget } from "../limits/frame_budget.ts";
@@ -56,6 +57,7 @@ export interface KvConnectOptions extends PrincipalsOptions {
   readonly pools: Pick<MemoryPools, "httpRequestBytes" | "httpResponseBytes">;
   readonly limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">;
   readonly metrics?: DatabaseMetrics;
+  readonly audit?: HttpAudit;
   /**
    * Called for each request rejected as overloaded. Deno's client retries silently, so users see no error.
    */
@@ -128,6 +130,7 @@ export class KvConnectGateway implements Databases, ResponseLimiter {
     } catch (error) {
       const { code, status, message, headers } = toHttpError(error);
       if (code === "overloaded") this.#options.onOverload?.(message);
+      this.#options.audit?.onResponse(request, exchange.peerHost, "KV Connect", status);
       response = new Response(message, { status, headers });
     }
     this.#options.metrics?.record(performance.now() - startMs, response.status);

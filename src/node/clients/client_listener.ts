@@ -17,6 +17,7 @@ import { LabeledCounter, type PoolReport, type RequestTiming } from "../../obser
 import type { Cluster, WatchStream } from "../../replica/mod.ts";
 import { ResponseBuffers } from "./response_buffers.ts";
 import { Semaphore } from "../net/semaphore.ts";
+import type { AuditResponse, ClientAudit } from "./client_audit.ts";
 import { ClientConnection, MEMORY_PER_BYTE, type WriteResources } from "./client_connection.ts";
 import {
   accessDenied,
@@ -95,6 +96,7 @@ export interface ClientListenerOptions {
   /** This node's cluster. The UID is empty until known. */
   readonly cluster: () => Cluster;
   readonly access: AccessPolicy;
+  readonly audit?: ClientAudit;
   /** Scopes apply only to the key-value store, not to custom state machines. */
   readonly isKeyValueStore?: boolean;
   readonly trust: TrustConfig;
@@ -113,6 +115,7 @@ export class ClientRequester {
   isCompleted = false;
   /** Latency sample. Set for one request per event loop iteration. */
   timed: RequestTiming | undefined;
+  auditResponse: AuditResponse | undefined;
   readonly #number: number;
 
   constructor(client: ClientConnection, transactionId: string, bytes: number, number: number) {
@@ -231,6 +234,7 @@ export class ClientListener {
     const { client, transactionId, bytes, isCompleted } = requester;
     if (isCompleted) return;
     requester.isCompleted = true;
+    if (Array.isArray(responses)) requester.auditResponse?.(responses[0]);
     const responseBytes = Array.isArray(responses)
       ? this.#send(client, transactionId, responses)
       : this.#sendPages(requester, responses);
@@ -377,12 +381,16 @@ export class ClientListener {
       access.authorize(client.identity, message, isKeyValueStore) ?? this.#checkOverdraft(bytes);
     if (rejection !== undefined) {
       const response = "type" in rejection ? rejection : accessDenied(rejection, client.stream);
-      if (response.type === "ErrorResponse") this.rejections.add(response.code);
+      if (response.type === "ErrorResponse") {
+        this.rejections.add(response.code);
+        this.#options.audit?.onRejected(client, message, response);
+      }
       this.#send(client, transactionId, [response]);
       return client.canRead;
     }
     if (message.type === "UnsubscribeRequest") client.unsubscribe(message.subscription);
     const requester = new ClientRequester(client, transactionId, bytes, number);
+    requester.auditResponse = this.#options.audit?.onAccepted(client, message);
     if (message.type === "GetRequest" || message.type === "QueryRequest") this.#reserveForRead(requester);
     this.#requestMemory.adjust(bytes);
     this.#writeResources.unsent.adjust(requester.reservedBytes);

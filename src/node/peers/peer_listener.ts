@@ -22,6 +22,7 @@ import {
 import type { Limits } from "../../config/mod.ts";
 import type { PoolReport } from "../../observability/metrics/mod.ts";
 import { type Cluster, formatClusterName, isSameCluster, senderMachineName } from "../../replica/mod.ts";
+import type { AuditLog } from "../audit_log.ts";
 import { isLoopback, isSameHost } from "../net/addresses.ts";
 import { type ConnectionCounts, ConnectionTable, getConnectionLimits } from "../net/connection_table.ts";
 import type { ThrottledLog } from "../throttled_log.ts";
@@ -56,6 +57,7 @@ export interface PeerListenerOptions {
   readonly trust: TrustConfig;
   readonly luids: LuidSource;
   readonly warnings: ThrottledLog;
+  readonly audit?: AuditLog;
   /** Called when accept fails for lack of file descriptors or memory. */
   readonly onShortage: () => void;
   readonly timers: Timers;
@@ -204,6 +206,13 @@ class PeerConnection extends TrackedConnection<ByteStream> implements StreamHand
    * connection, and the rejection could be lost.
    */
   #reject(problem: string): void {
+    const address = this.stream.remoteHost;
+    this.#options.audit?.writeThrottled({
+      event: "authentication_failed",
+      port: "peer",
+      address,
+      reason: problem,
+    });
     this.#options.warnings.warn(
       // Keep names, numbers and dates out of the throttling key, since the sender controls them.
       `peer certificate: ${problem.split(/["\d]/)[0]}`,

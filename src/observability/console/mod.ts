@@ -4,7 +4,7 @@
  * @module
  */
 export { CONSOLE_COMMANDS, type ConsoleNode, type LinkReport } from "./commands.ts";
-export { Consoles } from "./consoles.ts";
+export { Consoles, findConsoleCommand } from "./consoles.ts";
 export { formatMembership } from "./entries.ts";
 export {
   eventLogDetails,

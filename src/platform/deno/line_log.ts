@@ -71,7 +71,8 @@ export function createLineLog(writer: LogWriter = Deno.stderr, format: LogFormat
   }
 
   const write: Log = (line, details = DEFAULT_DETAILS) => {
-    if (LOG_LEVELS.indexOf(details.level) > LOG_LEVELS.indexOf(log.level)) return;
+    const isBelowLevel = LOG_LEVELS.indexOf(details.level) > LOG_LEVELS.indexOf(log.level);
+    if (isBelowLevel && details.fields?.audit !== true) return;
     if (queue.length >= MAX_QUEUED_LINES) {
       dropped++;
       return;

@@ -3,10 +3,12 @@
  *
  * @module
  */
-import { AccessPolicy, parseTokenFile } from "../../auth/mod.ts";
+import { AccessPolicy, type Grant, parseTokenFile, serializeGrant } from "../../auth/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import type { Log } from "../../node/mod.ts";
 import { readPrivateText, watchFiles } from "./fs/private_files.ts";
+
+const EXPIRY_CHECK_MS = 1_000;
 
 export interface WatchedAccessPolicy {
   readonly access: AccessPolicy;
@@ -26,25 +28,64 @@ export async function watchAccessPolicy(
   if (path === undefined) return { access: new AccessPolicy(), stop: () => {} };
   const sha256 = await loadSha256();
   const read = () => parseTokenFile(readPrivateText(path), path);
-  const access = new AccessPolicy({ grants: read(), sha256 });
-  const stop = watchFiles(
+  let grants = markExpired(read());
+  const access = new AccessPolicy({ grants, sha256 });
+  // Polled, because a timer for the expiry time would not follow adjustments of the wall clock.
+  const timer = setInterval(() => {
+    const before = grants;
+    grants = markExpired(before);
+    const changed = grants.filter(({ isExpired }, index) => isExpired !== before[index]?.isExpired);
+    if (changed.length > 0) access.replace(grants);
+    for (const { name } of changed.filter(({ isExpired }) => isExpired)) {
+      log(`audit: a token of ${name} expired`, {
+        level: "info",
+        fields: { audit: true, event: "token_expired", identity: name },
+      });
+    }
+  }, EXPIRY_CHECK_MS);
+  Deno.unrefTimer(timer);
+  const stopWatching = watchFiles(
     [path],
     () => {
-      const grants = read();
+      const before = grants;
+      grants = markExpired(read());
+      access.hasReloadFailed = false;
       access.replace(grants);
       log(`reloaded ${path}: ${grants.length} ${grants.length === 1 ? "token" : "tokens"}`, {
         level: "info",
-        fields: { event: "tokens_reloaded", count: grants.length },
+        fields: {
+          audit: true,
+          event: "tokens_reloaded",
+          count: grants.length,
+          added: findAddedNames(before, grants),
+          removed: findAddedNames(grants, before),
+        },
       });
     },
     // Dropping all tokens because of a typo would lock out every client.
-    (reason) =>
+    (reason) => {
+      access.hasReloadFailed = true;
       log(`failed to reload tokens, keeping the previous ones: ${reason}`, {
         level: "warn",
         fields: { event: "tokens_reload_failed" },
-      }),
+      });
+    },
   );
+  const stop = () => {
+    clearInterval(timer);
+    stopWatching();
+  };
   return { access, stop };
+}
+
+function markExpired(grants: readonly Grant[]): Grant[] {
+  const nowMs = Date.now();
+  return grants.map((grant) => ({ ...grant, isExpired: (grant.expiresAtMs ?? Infinity) <= nowMs }));
+}
+
+function findAddedNames(before: readonly Grant[], after: readonly Grant[]): string[] {
+  const known = new Set(before.map(serializeGrant));
+  return after.filter((grant) => !known.has(serializeGrant(grant))).map(({ name }) => name);
 }
 
 /** Imports `node:crypto` lazily to keep CLI startup fast. */

@@ -7,7 +7,7 @@ import { type ClientPlatform, runtimePlatform, tlsPlatform } from "../../../clie
 import { type TlsConfig } from "../../../config/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { loadConfig } from "../../settings.ts";
-import { hasToken } from "./credentials.ts";
+import { createFileProvider, hasToken } from "./credentials.ts";
 import { environmentVariable } from "../../environment.ts";
 import { CommandError } from "../../errors.ts";
 
@@ -61,8 +61,11 @@ export function nodePlatform(tls: TlsConfig | undefined, cluster: string, node: 
 
 function createPlatform({ ca, cert, key }: Paths, cluster: string, optional = false): ClientPlatform {
   if (ca === undefined) return runtimePlatform();
-  const keyPair = cert === undefined || key === undefined ? {} : { cert: readPem(cert), key: readPem(key) };
-  return tlsPlatform({ ca: readPem(ca), ...keyPair, optional }, cluster);
+  const keyPair = cert === undefined || key === undefined ? [] : [cert, key];
+  const [readCert, readKey] = keyPair.map((path) => createFileProvider(path, readPem));
+  const readCa = createFileProvider(ca, readPem);
+  const load = () => ({ ca: readCa(), cert: readCert?.(), key: readKey?.() });
+  return tlsPlatform(load, cluster, runtimePlatform(), optional);
 }
 
 function readPem(path: string): string {

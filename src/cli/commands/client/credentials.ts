@@ -38,7 +38,23 @@ export function loadCredentials({ values }: Pick<Arguments, "values">): Credenti
   const token = tokenFile === undefined ? environmentVariable("DRAFTY_TOKEN") : undefined;
   if (token !== undefined) return { token };
   const path = tokenFile ?? environmentVariable("DRAFTY_TOKEN_FILE");
-  return path === undefined ? {} : { token: readTokenFile(path) };
+  return path === undefined ? {} : { token: createFileProvider(path, readTokenFile) };
+}
+
+/**
+ * Reads a file now, so that errors are reported early, and again on each call, so that a long-running command
+ * survives a rotation. A pipe can be read only once.
+ */
+export function createFileProvider(path: string, read: (path: string) => string): () => string {
+  let text = read(path);
+  return () => {
+    try {
+      if (Deno.statSync(path).isFile) text = read(path);
+    } catch {
+      // The file is being replaced.
+    }
+    return text;
+  };
 }
 
 /** Does not read the token file, which may be a pipe that can be read only once. */

@@ -7,6 +7,7 @@ import { formatServerAddress } from "../../../client/mod.ts";
 import {
   adviseUnreachable,
   diagnoseUnreachable,
+  explainWarnings,
   fetchClusterStatuses,
   fetchNodeStatus,
   MAX_WAIT_MS,
@@ -63,7 +64,7 @@ export async function status(context: ActionContext): Promise<number> {
   io.out(
     isJson
       ? jsonLine(toJsonValue(statuses))
-      : statusTable(statuses, io) + clusterLines(statuses, io) + quotaLine(statuses) + levelLine(statuses),
+      : statusTable(statuses, io) + clusterLines(statuses, io) + quotaLine(statuses) + levelLine(statuses) + warningLines(statuses),
   );
   if (statuses.every(({ role }) => role === null)) {
     const addresses = context.targets.map(({ address }) => formatServerAddress(address)).join(", ");
@@ -228,6 +229,11 @@ function quotaLine(statuses: readonly NodeStatus[]): string {
   const { usedBytes = 0, quotaBytes } = newest;
   const percent = Math.floor(100 * usedBytes / quotaBytes);
   return `storage quota: ${formatSize(usedBytes)} of ${formatSize(quotaBytes)} used (${percent}%)\n`;
+}
+
+function warningLines(statuses: readonly NodeStatus[]): string {
+  const reports = statuses.map(({ node, warnings = [] }) => ({ node: node ?? 0, warnings }));
+  return explainWarnings(reports).map((warning) => `warning: ${warning}\n`).join("");
 }
 
 function machineCell({ machine, machineVersion }: NodeStatus): Cell {

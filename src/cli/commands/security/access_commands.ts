@@ -12,9 +12,10 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     summary: "add, list, rotate or remove access tokens",
     parameters: ["add|list|rotate|remove", "[NAME]"],
     usage: [
-      "token add NAME --role read|write|admin [--db NAME | --native] [--prefix P]",
+      "token add NAME --role read|write|admin [--db NAME | --native] [--prefix P] [--expires TTL]",
       "token list",
-      "token rotate NAME [--retire]",
+      "token rotate NAME [--expires TTL] [--overlap TTL]",
+      "token rotate NAME --retire",
       "token remove NAME",
     ],
     options: [
@@ -31,6 +32,8 @@ export const ACCESS_COMMANDS: readonly Command[] = [
         name: "certificate",
         summary: "authenticate by a client certificate with this name instead of a token",
       },
+      { name: "expires", value: "TTL", summary: "lifetime of the new token, such as 90d, or never" },
+      { name: "overlap", value: "TTL", summary: "for rotate: the previous tokens expire after this time" },
       { name: "retire", summary: "finish a rotation: keep only the newest token with this name" },
       { name: "json", summary: "print one JSON value" },
     ],
@@ -40,14 +43,14 @@ setting if needed, and prints the token once, to standard output. Copy the file 
 reload it when it changes and cancel operations that use a removed token.
 
 Leases and sessions belong to the token's name. rotate prints a new token with the same name and
-permissions; the previous one stays valid until rotate --retire.
+permissions; the previous one stays valid until rotate --retire, or for --overlap.
 
 Clients read their token from DRAFTY_TOKEN, or from the file named by DRAFTY_TOKEN_FILE or --token-file.
 
 Exit codes: 0 success, 1 name not found or already in use, 2 usage error, 3 configuration error.`,
     examples: [
       "drafty token add operator --role admin > operator.token && chmod 600 operator.token",
-      "drafty token add shop --role write --prefix shop/",
+      "drafty token add shop --role write --prefix shop/ --expires 90d",
       `drafty token add report --role read --db default --prefix '["orders"]'`,
       "drafty token list",
       "drafty token remove shop",

@@ -5,6 +5,7 @@
  * @module
  */
 import {
+  formatExpiry,
   formatTokenTable,
   type Grant,
   parseTokenFile,
@@ -20,6 +21,7 @@ import type { Arguments } from "../../arguments.ts";
 import { loadConfig } from "../../settings.ts";
 import { requireNoToken } from "../client/credentials.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
+import { parseTtlMs } from "../../values.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { table } from "../../terminal/table.ts";
@@ -35,6 +37,13 @@ export async function runToken(args: Arguments, io: CliIo): Promise<number> {
   const [action, name, ...more] = args.positionals;
   if (args.flags.has("retire") && action !== "rotate") {
     throw new UsageError("--retire applies only to drafty token rotate NAME");
+  }
+  const isRotation = action === "rotate" && !args.flags.has("retire");
+  if (args.values.has("overlap") && !isRotation) {
+    throw new UsageError("--overlap applies only to drafty token rotate NAME, without --retire");
+  }
+  if (args.values.has("expires") && !isRotation && action !== "add") {
+    throw new UsageError("--expires applies only to a new token; use it with drafty token add or rotate");
   }
   if (action === "list" && name === undefined) return list(args, io);
   if (
@@ -70,7 +79,9 @@ async function add(name: string, args: Arguments, io: CliIo): Promise<number> {
   const token = args.flags.has("certificate") ? undefined : newToken();
   const tokenHash = token === undefined ? undefined : await sha256(token);
   const before = file.text === "" || file.text.endsWith("\n\n") ? file.text : `${file.text.trimEnd()}\n\n`;
-  file.write(before + formatTokenTable({ name, role, tokenHash, scope }));
+  file.write(
+    before + formatTokenTable({ name, role, tokenHash, scope, expiresAtMs: parseDeadline("expires", args) }),
+  );
   if (args.flags.has("json")) {
     io.out(jsonLine({ name, role, ...scope, token: token ?? null, file: file.path }));
   } else if (token !== undefined) io.out(`${token}\n`);
@@ -87,7 +98,7 @@ function list(args: Arguments, io: CliIo): number {
   const isPrevious = (name: string, index: number) =>
     index < grants.findLastIndex((grant) => grant.name === name);
   if (args.flags.has("json")) {
-    io.out(jsonLine(grants.map(({ name, role, scopes, tokenHash }, index) => ({
+    io.out(jsonLine(grants.map(({ name, role, scopes, tokenHash, expiresAtMs }, index) => ({
       name,
       role,
       scopes: scopes === "everywhere" ? null : scopes.map(({ database, prefix }) => ({
@@ -95,6 +106,7 @@ function list(args: Arguments, io: CliIo): number {
         prefix: prefix.length === 0 ? null : keyToJson(database, prefix),
       })),
       has_token: tokenHash !== undefined,
+      ...expiresAtMs !== undefined && { expires: formatExpiry(expiresAtMs) },
       ...(isPrevious(name, index) ? { previous: true } : {}),
     }))));
   } else {
@@ -107,8 +119,11 @@ function list(args: Arguments, io: CliIo): number {
         : isPrevious(grant.name, index)
         ? "previous token (not retired)"
         : "token",
+      describeExpiry(grant),
     ]);
-    io.out(rows.length === 0 ? "no tokens\n" : table(["name", "role", "scope", "credential"], rows, io));
+    io.out(
+      rows.length === 0 ? "no tokens\n" : table(["name", "role", "scope", "credential", "expires"], rows, io),
+    );
   }
   return EXIT_CODES.success;
 }
@@ -127,16 +142,52 @@ async function rotate(name: string, args: Arguments, io: CliIo): Promise<number>
   const file = new TokenFile(args);
   const { blocks, indexes } = findBlocks(file, name);
   const newest = blocks[indexes.at(-1) ?? 0] ?? "";
-  const oldHash = parseTokenFile(newest, file.path)[0]?.tokenHash;
+  const { tokenHash: oldHash, expiresAtMs } = parseTokenFile(newest, file.path)[0] ?? {};
   if (oldHash === undefined) {
     throw new CommandError("noSuchName", `${name} has only a certificate; renew it with drafty cert client`);
   }
+  if (expiresAtMs !== undefined && !args.values.has("expires")) {
+    throw new UsageError(
+      `token ${name} has an expiry time; specify the new token's, such as --expires 90d or --expires never`,
+    );
+  }
+  const overlapEndMs = parseDeadline("overlap", args);
+  const previous = blocks.map((block, index) => {
+    if (overlapEndMs === undefined || !indexes.includes(index)) return block;
+    return withExpiry(
+      block,
+      Math.min(overlapEndMs, parseTokenFile(block, file.path)[0]?.expiresAtMs ?? Infinity),
+    );
+  });
   const token = newToken();
   const copy = newest.replace(/^\s*#.*\n?/gm, "").replaceAll(oldHash.toHex(), (await sha256(token)).toHex());
-  file.write(`${file.text.trimEnd()}\n\n${copy.trim()}\n`);
+  file.write(
+    `${previous.join("").trimEnd()}\n\n${withExpiry(copy, parseDeadline("expires", args)).trim()}\n`,
+  );
   io.out(args.flags.has("json") ? jsonLine({ name, token, file: file.path }) : `${token}\n`);
-  io.err(`the previous token stays valid; once no client uses it, repeat this command with --retire\n`);
+  io.err(
+    overlapEndMs !== undefined
+      ? `the previous token expires by ${formatExpiry(overlapEndMs)}\n`
+      : `the previous token stays valid; once no client uses it, repeat this command with --retire\n`,
+  );
   return EXIT_CODES.success;
+}
+
+/** Converts a duration option to a Unix time in milliseconds. */
+function parseDeadline(option: string, { values }: Arguments): number | undefined {
+  const text = values.get(option) ?? "never";
+  return text === "never" ? undefined : Date.now() + parseTtlMs(option, text);
+}
+
+/** Replaces the expiry time in a `[[tokens]]` block. It goes first, so that truncation cannot remove it. */
+function withExpiry(block: string, expiresAtMs: number | undefined): string {
+  const line = expiresAtMs === undefined ? "" : `expires = "${formatExpiry(expiresAtMs)}"\n`;
+  return block.replace(/^[ \t]*["']?expires["']?\s*=[^\n]*\n?/m, "").replace(/\]\][^\n]*\n/, `$&${line}`);
+}
+
+function describeExpiry({ expiresAtMs }: Grant): string {
+  if (expiresAtMs === undefined) return "never";
+  return `${formatExpiry(expiresAtMs)}${expiresAtMs <= Date.now() ? " (expired)" : ""}`;
 }
 
 /** Removes every token with this name or, for `rotate --retire`, all but the newest. */

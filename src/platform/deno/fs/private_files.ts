@@ -102,7 +102,9 @@ export function watchFiles(
     try {
       reload();
       loaded = now;
+      reported = undefined;
     } catch (error) {
+      loaded = ""; // reload even if a symlink is switched back to the previous file
       if (reported !== now) onError(errorMessage(error));
       reported = now;
     }

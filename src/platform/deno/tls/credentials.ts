@@ -9,6 +9,7 @@ import {
   DraftyError,
   findIssuers,
   formatCertificateIdentity,
+  formatIdentityUri,
   parseCertificateIdentity,
   splitPemCertificates,
 } from "../../../../packraft/mod.ts";
@@ -70,7 +71,10 @@ export function readCredentials(
   );
   const [ca, cert] = [readCertificates(paths.ca), readCertificates(paths.cert)];
   const caCertificates = parseCertificates(ca, paths.ca);
-  const [certificate] = parseCertificates(cert, paths.cert) as [X509Certificate];
+  const [certificate, ...chain] = parseCertificates(cert, paths.cert) as [
+    X509Certificate,
+    ...X509Certificate[],
+  ];
   const problem = validateCertificate(certificate, owner, nowMs);
   if (problem !== undefined) throw new CredentialsError(`tls.cert ${paths.cert}: ${problem}`);
   if (!certificate.checkPrivateKey(parsePrivateKey(key, paths.key))) {
@@ -80,6 +84,12 @@ export function readCredentials(
   }
   const issuers = findIssuers(certificate, caCertificates);
   if (issuers.length === 0) {
+    if (findIssuers(certificate, chain).length > 0) {
+      throw new CredentialsError(
+        `tls.ca ${paths.ca} lacks the issuing CA ${formatIssuer(certificate)}; ` +
+          `append that certificate from the chain in ${paths.cert} to the CA file of every node and client`,
+      );
+    }
     throw new CredentialsError(
       `tls.cert ${paths.cert} was not issued by a CA in ${paths.ca}; use a certificate that was, or add ` +
         "its issuing CA, even if intermediate (it must sign with P-256, P-384, Ed25519, or RSA without PSS)",
@@ -96,6 +106,10 @@ export function readCredentials(
   return { ca, cert, key, expiresAtMs, expiresWithCa: expiresAtMs === caExpiresAtMs };
 }
 
+function formatIssuer({ issuer }: X509Certificate): string {
+  return JSON.stringify(issuer?.replaceAll("\n", ", ") ?? "");
+}
+
 export function latestExpiryMs(certificates: readonly X509Certificate[]): number {
   return Math.max(...certificates.map(({ validTo }) => Date.parse(validTo)));
 }
@@ -106,10 +120,12 @@ function validateCertificate(
   nowMs: number,
 ): string | undefined {
   const name = parseCertificateIdentity(certificate.subjectAltName);
-  if (name?.cluster !== owner.cluster || name.node !== owner.node) {
-    const subject = name === undefined
-      ? "has no node identity"
-      : `was issued to ${formatCertificateIdentity(name)}`;
+  if (name === undefined) {
+    return `certificate has no node identity; reissue it with the URI subject alternative name ` +
+      `${formatIdentityUri(owner)} and no other drafty: URI`;
+  }
+  if (name.cluster !== owner.cluster || name.node !== owner.node) {
+    const subject = `was issued to ${formatCertificateIdentity(name)}`;
     return `certificate ${subject}, but this is ${formatCertificateIdentity(owner)}; each node needs its own`;
   }
   if (Date.parse(certificate.validTo) < nowMs) {

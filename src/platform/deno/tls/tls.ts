@@ -97,14 +97,22 @@ export class TlsIdentity {
     }
     const verified = verifyCertificate((bytes) => new Certificate(bytes), raw, this.#credentials.ca);
     if (verified === undefined) {
-      return invalid("certificate was not issued by a trusted CA");
+      return invalid(
+        socket.authorized
+          ? "certificate was not issued by a trusted CA directly; tls.ca must include any intermediate CA"
+          : "certificate was not issued by a trusted CA",
+      );
     }
     const caExpiresAtMs = latestExpiryMs(verified.issuers);
     if (caExpiresAtMs < Date.now()) {
       return invalid(`certificate's CA expired on ${new Date(caExpiresAtMs).toISOString()}`);
     }
     if (!socket.authorized) return invalid(explainUnauthorized(name));
-    if (name === undefined) return invalid("certificate has no node or client identity");
+    if (name === undefined) {
+      return invalid(
+        "certificate has no node or client identity: it needs one URI SAN, drafty://CLUSTER/node/ID or drafty://CLUSTER/client/NAME",
+      );
+    }
     this.connections.add(socket, verified.certificate, caExpiresAtMs);
     return { name, problem: "" };
   }
@@ -145,7 +153,7 @@ function createContext({ ca, cert, key }: Credentials): SecureContext {
 /** Explains why Deno rejected a certificate from a trusted CA. Deno's own reason is inaccurate. */
 function explainUnauthorized(name: CertificateIdentity | undefined): string {
   if (name?.client !== undefined) {
-    return "certificate was issued to a client and is not valid for this purpose";
+    return "certificate was issued to a client and is not valid for this purpose: it needs clientAuth, and works only on the client port";
   }
   return "certificate is from a trusted CA but not valid for a node: it must allow serverAuth and clientAuth, " +
     "not be a CA, and not be signed with SHA-1";

@@ -227,3 +227,19 @@ tokenTest(
     assertEquals(grants(), [backup]);
   },
 );
+
+tokenTest("--expires applies to the new token and --overlap to the previous ones", async (_, config) => {
+  const token = (...words: string[]) => run("token", ...words, "--config", config);
+  const daysLeft = async () =>
+    JSON.parse((await token("list", "--json")).out).map(({ expires }: { expires?: string }) =>
+      expires && Math.round((Date.parse(expires) - Date.now()) / 86_400_000)
+    );
+  await token("add", "shop", "--role", "write", "--expires", "90d");
+  await token("add", "other", "--role", "read");
+  assertEquals(await daysLeft(), [90, undefined]);
+  assertEquals((await token("rotate", "shop")).exitCode, 2);
+  await token("rotate", "shop", "--expires", "30d", "--overlap", "2d");
+  assertEquals(await daysLeft(), [2, undefined, 30]);
+  await token("rotate", "shop", "--expires", "never", "--overlap", "5d");
+  assertEquals(await daysLeft(), [2, undefined, 5, undefined]);
+});

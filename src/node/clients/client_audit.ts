@@ -1,0 +1,141 @@
+/**
+ * Selects and describes the client port's requests for the audit log.
+ *
+ * @module
+ */
+import {
+  ATOMIC_RESULT,
+  ByteReader,
+  type ClientRequest,
+  type ClientResponse,
+  type Codec,
+  type ErrorResponse,
+  PackraftError,
+  STORE_COMMANDS,
+  STORE_QUERIES,
+} from "../../../packraft/mod.ts";
+import { type AccessPolicy, getRequiredRole } from "../../auth/mod.ts";
+import { findConsoleCommand } from "../../observability/console/mod.ts";
+import type { AuditLog, AuditRecord } from "../audit_log.ts";
+import { describePeerCertificate } from "../net/certificate_policy.ts";
+import type { ClientConnection } from "./client_connection.ts";
+
+/** Receives the response to an audited request. */
+export type AuditResponse = (response: ClientResponse | undefined) => void;
+
+export class ClientAudit {
+  readonly #log: AuditLog;
+  readonly #access: AccessPolicy;
+  readonly #isKeyValueStore: boolean;
+
+  constructor(log: AuditLog, access: AccessPolicy, isKeyValueStore: boolean) {
+    this.#log = log;
+    this.#access = access;
+    this.#isKeyValueStore = isKeyValueStore;
+  }
+
+  onRejected(client: ClientConnection, request: ClientRequest, { code, reason }: ErrorResponse): void {
+    if (code === "forbidden") {
+      const action = this.#findOperation(request)?.name ?? request.type;
+      this.#log.writeThrottled({ event: "authorization_failed", ...describeClient(client), action });
+    } else if (reason === "noTls") {
+      this.#log.writeThrottled({
+        event: "authentication_failed",
+        ...describeClient(client),
+        reason: "TLS required",
+      });
+    } else if (code === "unauthenticated") {
+      const certificate = client.credentials.token ? undefined : describePeerCertificate(client.stream);
+      this.#log.writeThrottled({
+        event: "authentication_failed",
+        ...describeClient(client),
+        ...this.#access.explainFailure(client.credentials),
+        ...certificate !== undefined && { reason: certificate },
+      });
+    }
+  }
+
+  /** Logs before the request runs, because the node may stop before it responds. */
+  onAccepted(client: ClientConnection, request: ClientRequest): AuditResponse | undefined {
+    if (getRequiredRole(request, this.#isKeyValueStore) === "admin") {
+      const isPoll = request.type === "ConsoleRequest" && request.line.trim() === "";
+      return isPoll ? undefined : this.#logAction(client, request, "write");
+    }
+    if (request.type !== "SubmitRequest" || !this.#isKeyValueStore || request.command[0] !== 0) {
+      return undefined;
+    }
+    // These two need only the write role, so an application may send them at any rate.
+    const opcode = request.command[1];
+    const { principal } = client;
+    if (
+      opcode === STORE_COMMANDS.dropDatabase.number ||
+      (opcode === STORE_COMMANDS.revokeLease.number && principal?.isAdmin === true)
+    ) return this.#logAction(client, request, "writeThrottled");
+    if (opcode === STORE_COMMANDS.delete.number) return undefined; // has another result type
+    // Lease ownership is checked when the command is applied.
+    return principal && ((response) => {
+      if (response?.type !== "SubmitResponse") return;
+      const reason = tryDecode(ATOMIC_RESULT, response.result, 0)?.rejection;
+      if (reason !== "notLeaseOwner") return;
+      this.#log.writeThrottled({
+        event: "authorization_failed",
+        ...describeClient(client),
+        identity: principal.name,
+        reason,
+      });
+    });
+  }
+
+  #logAction(
+    client: ClientConnection,
+    request: ClientRequest,
+    method: "write" | "writeThrottled",
+  ): AuditResponse {
+    const record = { ...describeClient(client), action: this.#formatAction(request) };
+    this.#log[method]({ event: "admin_action", ...record });
+    return (response) => {
+      if (response?.type !== "ErrorResponse" && response?.type !== "RedirectResponse") return;
+      const reason = response.type === "ErrorResponse" ? response.code : "redirected";
+      this.#log[method]({ event: "admin_action_failed", ...record, reason });
+    };
+  }
+
+  #formatAction(request: ClientRequest): string {
+    if (request.type === "ConsoleRequest") {
+      // The line is free text and could contain a pasted secret.
+      const [word = ""] = request.line.trim().split(/\s+/);
+      return `${request.type} ${findConsoleCommand(word)?.name ?? "unknown"}`;
+    }
+    const operation = this.#findOperation(request);
+    const fields = operation === undefined ? request : tryDecode(operation.schema, operation.bytes, 2);
+    // Keys and values are always bytes, so printing only scalars omits them.
+    const parameters = Object.entries(fields ?? {})
+      .filter(([name, value]) => name !== "type" && typeof value !== "object" && value)
+      .map(([name, value]) => `${name}=${JSON.stringify(value)}`);
+    return [operation?.name ?? request.type, ...parameters].join(" ");
+  }
+
+  /** The store command or query in a request, if any. */
+  #findOperation(request: ClientRequest) {
+    const bytes = "command" in request ? request.command : "query" in request ? request.query : undefined;
+    if (!this.#isKeyValueStore || bytes?.[0] !== 0) return undefined;
+    const found = Object.entries<{ number: number; schema: Pick<Codec<object>, "read"> }>(
+      "command" in request ? STORE_COMMANDS : STORE_QUERIES,
+    ).find(([, { number }]) => number === bytes[1]);
+    return found && { name: found[0], schema: found[1].schema, bytes };
+  }
+}
+
+function describeClient({ stream, identity }: ClientConnection): Omit<AuditRecord, "event"> {
+  const address = stream.isInProcess === true ? "in-process" : stream.remoteHost;
+  return { port: "client", address, identity: identity?.name };
+}
+
+function tryDecode<T>(codec: Pick<Codec<T>, "read">, bytes: Uint8Array, offset: number): T | undefined {
+  try {
+    return codec.read(new ByteReader(bytes, offset));
+  } catch (error) {
+    if (error instanceof PackraftError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,163 @@
+/** The audit log, token expiry and rotation, and token file warnings on in-process nodes. */
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { ByteWriter, STORE_COMMANDS } from "../../packraft/mod.ts";
+import { loadCredentials } from "../../src/cli/commands/client/credentials.ts";
+import { connect, ForbiddenError, RpcClient, UnauthenticatedError } from "../../src/client/mod.ts";
+import { deriveDatabaseId } from "../../src/http/kv_connect/mod.ts";
+import { AuditLog } from "../../src/node/mod.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { run } from "../cli/capture.ts";
+import { HttpCluster } from "../http/http_node.ts";
+import { fromHex, SET_A } from "../http/test_gateway.ts";
+import { type Token, writeTokens } from "../http/token_files.ts";
+import { testOnLoopback } from "../node/loopback.ts";
+import { RecordedLog } from "../node/recorded_log.ts";
+import expected from "./testdata/audit.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
+
+const ADMIN: Token = { name: "operator", role: "admin", token: "drafty_secret-1" };
+const SHOP: Token = { name: "shop", role: "write", token: "drafty_secret-2", prefix: "shop/" };
+
+/** Each node has its own token file. */
+class Cluster extends HttpCluster {
+  readonly folder = Deno.makeTempDirSync({ prefix: "drafty-audit-" });
+
+  async startWith(node: number, ...tokens: Token[]): Promise<string> {
+    const tokensFile = `${this.folder}/${node}.toml`;
+    await writeTokens(tokensFile, tokens);
+    await this.start(node, { config: { ...this.config, tokensFile } });
+    return tokensFile;
+  }
+
+  options(token?: string) {
+    return { servers: this.servers, timeoutMs: WAIT_TIMEOUT_MS, token };
+  }
+
+  async request(node: number, path: string, token: string, body?: BodyInit): Promise<string> {
+    const headers = {
+      authorization: `Bearer ${token}`,
+      "x-denokv-version": "3",
+      "x-denokv-database-id": await deriveDatabaseId("local"),
+    };
+    return await (await this.fetch(node, path, { headers, ...body && { method: "POST", body } })).text();
+  }
+
+  override async [Symbol.asyncDispose](): Promise<void> {
+    await super[Symbol.asyncDispose]();
+    await Deno.remove(this.folder, { recursive: true });
+  }
+}
+
+Deno.test("a flood of failures is counted exactly in a bounded number of records", () => {
+  const counts: number[] = [];
+  const timers: (() => void)[] = [];
+  const log = new RecordedLog();
+  const audit = new AuditLog((line, details) => {
+    counts.push(Number(details?.fields?.count));
+    log.write(line, details);
+  }, { after: (_, run) => (timers.push(run), () => {}) });
+  for (let i = 0; i < 5_000; i++) {
+    audit.writeThrottled({ event: "authentication_failed", port: "client", address: `10.0.0.${i % 250}` });
+  }
+  audit.writeThrottled({ event: "authorization_failed", port: "client", address: "::1", identity: "shop" });
+  for (const run of timers) run();
+  assertEquals([counts.length, counts.reduce((a, b) => a + b), log.count({ identity: "shop" })], [
+    131,
+    5_001,
+    1,
+  ]);
+});
+
+testOnLoopback("failures and administrative actions are audited without secrets", async () => {
+  await using cluster = new Cluster(1);
+  await cluster.startWith(1, ADMIN, SHOP);
+  await using store = await connect(cluster.options(ADMIN.token));
+  using admin = new RpcClient(cluster.options(ADMIN.token));
+  using shop = new RpcClient(cluster.options(SHOP.token));
+  using unknown = new RpcClient(cluster.options("drafty_secret-3"));
+  await store.database("orders").put(["secret"], "secret");
+  await assertRejects(() => unknown.ping(), UnauthenticatedError);
+  await assertRejects(() => shop.get("secret"), ForbiddenError);
+  await store.dropDatabase("orders");
+  await assertRejects(() => admin.transfer(7));
+  const lease = await store.lease({ ttlMs: 600_000 });
+  const revoke = new ByteWriter();
+  revoke.raw(Uint8Array.of(0, STORE_COMMANDS.revokeLease.number));
+  revoke.varint(lease.id);
+  await shop.submit(revoke.view());
+  await lease.revoke();
+  await cluster.request(1, "/metrics?secret", "drafty_secret-3");
+  await cluster.request(1, "/kv/atomic_write", "drafty_secret-3", fromHex(SET_A));
+  await cluster.request(1, "/kv/atomic_write", SHOP.token, fromHex(SET_A));
+  for (const { token } of [SHOP, ADMIN]) await cluster.request(1, "/dashboard/snapshot", token, '{"node":1}');
+  await cluster.stop(1);
+  const lines = [...new Set(cluster.log.lines({ audit: true, count: 1 }))].join("\n");
+  golden("records", lines.replace(/lease=\d+/, "lease=ID"));
+  assertEquals(cluster.log.count({ text: /secret/ }), 0);
+});
+
+testOnLoopback(
+  "a client that re-reads its token file keeps its lease when the old token expires",
+  async () => {
+    await using cluster = new Cluster(1);
+    const next = { ...SHOP, token: "drafty_next" };
+    const file = await cluster.startWith(1, SHOP, next);
+    const path = `${cluster.folder}/token`;
+    Deno.writeTextFileSync(path, "drafty_wrong");
+    const options = { ...cluster.options(), ...loadCredentials({ values: new Map([["token-file", path]]) }) };
+    using early = new RpcClient(options);
+    await assertRejects(() => early.put("shop/a", "1"), UnauthenticatedError);
+    Deno.writeTextFileSync(path, SHOP.token);
+    await early.put("shop/a", "1");
+
+    await using client = await connect(options);
+    await using lease = await client.lease({ ttlMs: 600_000 });
+    using fixed = new RpcClient(cluster.options(SHOP.token));
+    await fixed.ping();
+    Deno.writeTextFileSync(path, next.token);
+    const expires = new Date(Date.now() + 3_500).toISOString().replace(/\.\d+/, "");
+    Deno.writeTextFileSync(file, Deno.readTextFileSync(file).replace("role", `expires = "${expires}"\nrole`));
+    await eventually(
+      "the expiry",
+      WAIT_TIMEOUT_MS,
+      () => fixed.ping().then(() => false, (error) => error instanceof UnauthenticatedError),
+    );
+    await client.put("shop/b", "2", { lease });
+    await cluster.request(1, "/metrics", SHOP.token);
+    for (const port of ["client", "http"]) {
+      assert(cluster.log.count({ port, identity: "shop", reason: "expired token" }) > 0);
+    }
+  },
+);
+
+testOnLoopback("status, explain and metrics report token files that differ or do not load", async () => {
+  await using cluster = new Cluster(2);
+  const file = await cluster.startWith(1, ADMIN);
+  await cluster.startWith(2, ADMIN, SHOP);
+  const waitForMetrics = (value: number) =>
+    eventually(`both metrics to be ${value}`, WAIT_TIMEOUT_MS, async () => {
+      const text = await cluster.request(1, "/metrics", ADMIN.token);
+      return text.match(new RegExp(`^drafty_token_file_\\w+ ${value}$`, "gm"))?.length === 2;
+    });
+  Deno.writeTextFileSync(file, "[[tok");
+  await waitForMetrics(1);
+  Deno.writeTextFileSync(`${cluster.folder}/token`, ADMIN.token);
+  const flags = [
+    "--server",
+    `127.0.0.1:${cluster.servers[0]?.port}`,
+    "--token-file",
+    `${cluster.folder}/token`,
+  ];
+  for (const command of ["status", "explain"]) {
+    const warnings = await eventually("both warnings", WAIT_TIMEOUT_MS, async () => {
+      const lines = (await run(command, ...flags)).out.match(/^.*node 1: .*token.*$/gim);
+      return lines?.length === 2 && lines;
+    });
+    golden(command, warnings.join("\n"));
+  }
+  await writeTokens(file, [SHOP, ADMIN]);
+  await waitForMetrics(0);
+  assertEquals(cluster.log.count({ event: "tokens_reloaded", added: "shop", removed: "" }), 1);
+});
