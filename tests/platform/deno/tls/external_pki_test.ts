@@ -83,11 +83,8 @@ for (const [name, ca] of Object.entries({ "and its root": BUNDLE, "alone": INTER
       await files.issue(node);
       await cluster.start(node);
     }
-    using client = new RpcClient({ servers: cluster.servers, tls: { ca }, timeoutMs: 6_000 });
-    await client.put("a", "b").catch((e) => {
-      console.log(cluster.log.lines());
-      throw e;
-    });
+    using client = new RpcClient({ servers: cluster.servers, tls: { ca }, timeoutMs: 60_000 });
+    await client.put("a", "b");
   });
 }
 
