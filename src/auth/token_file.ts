@@ -103,15 +103,15 @@ function parseGrant(table: Table): Grant {
 
 /** RFC 3339 in UTC, rounded up to whole seconds. */
 export function formatExpiry(expiresAtMs: number): string {
-  return new Date(Math.ceil(expiresAtMs / 1_000) * 1_000).toISOString().replace(".000", "");
+  return Temporal.Instant.fromEpochMilliseconds(Math.ceil(expiresAtMs / 1_000) * 1_000).toString();
 }
 
 function parseExpiry(table: Table): number {
-  const text = table.raw("expires");
-  const expiresAtMs = typeof text === "string" ? Date.parse(text) : NaN;
-  // Date.parse alone would also accept local times, which differ between hosts.
-  if (!Number.isNaN(expiresAtMs) && formatExpiry(expiresAtMs) === text) return expiresAtMs;
-  throw table.invalid("expires", 'must be a quoted UTC time, such as "2030-01-31T12:00:00Z"');
+  try {
+    return Temporal.Instant.from(String(table.raw("expires"))).epochMilliseconds;
+  } catch {
+    throw table.invalid("expires", 'must be a quoted UTC time, such as "2030-01-31T12:00:00Z"');
+  }
 }
 
 function parseHash(table: Table): Uint8Array {

@@ -152,9 +152,10 @@ export function checkedOptions(options: ClientOptions) {
   }
   const cluster = checkedCluster(options.cluster ?? {});
   const tls = typeof options.tls === "function" ? options.tls : checkedTls(options.tls);
+  const token = typeof options.token === "function" ? options.token : checkedToken(options.token);
   let platform = options.platform ?? runtimePlatform();
   if (tls !== undefined) platform = tlsPlatform(tls, cluster.id, platform);
-  if (options.token !== undefined && platform.encrypted !== true && options.insecure !== true) {
+  if (token !== undefined && platform.encrypted !== true && options.insecure !== true) {
     platform = restrictToLoopback(platform, servers);
   }
   return {
@@ -168,7 +169,7 @@ export function checkedOptions(options: ClientOptions) {
     cluster,
     readFrom,
     onRedirect: options.onRedirect,
-    ...withToken(platform, options.token),
+    ...withToken(platform, token),
   };
 }
 
@@ -177,7 +178,7 @@ function withToken(
   platform: ClientPlatform,
   token: ClientOptions["token"],
 ): { platform: ClientPlatform; token: TokenSource } {
-  if (typeof token !== "function") return { platform, token: checkedToken(token) };
+  if (typeof token !== "function") return { platform, token };
   const load = keepLastValid(async () => checkedToken(await token() ?? ""));
   let current: string | undefined;
   return {
