@@ -64,7 +64,8 @@ export async function status(context: ActionContext): Promise<number> {
   io.out(
     isJson
       ? jsonLine(toJsonValue(statuses))
-      : statusTable(statuses, io) + clusterLines(statuses, io) + quotaLine(statuses) + levelLine(statuses) + warningLines(statuses),
+      : statusTable(statuses, io) + clusterLines(statuses, io) + quotaLine(statuses) + levelLine(statuses) +
+        warningLines(statuses),
   );
   if (statuses.every(({ role }) => role === null)) {
     const addresses = context.targets.map(({ address }) => formatServerAddress(address)).join(", ");
