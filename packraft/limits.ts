@@ -118,6 +118,10 @@ export const MAX_DELETED_KEYS = 2_000;
 export const MAX_WATCHED = 100;
 /** Maximum number of active leases. */
 export const MAX_LEASES = 65_536;
+/** Maximum number of leases of one non-admin identity: three quarters of the total. */
+export const MAX_LEASES_PER_OWNER = 49_152;
+/** Once the cluster has this many leases, only admins can create more. */
+export const MAX_NON_ADMIN_LEASES = 61_440;
 /** How far a restore advances versions: more than the original cluster can have written since the backup. */
 export const RESTORE_VERSION_MARGIN = 4_294_967_296;
 /** The highest target of `advanceVersion`, 2^48. It allows 65,535 successive restores and cannot exhaust versions. */

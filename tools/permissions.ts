@@ -19,5 +19,5 @@ export const PERMISSIONS = [
   "--allow-write",
   "--allow-run",
   `--allow-env=${VARIABLES.join(",")}`,
-  "--allow-sys=statfs,systemMemoryInfo",
+  "--allow-sys=hostname,statfs,systemMemoryInfo",
 ] as const;

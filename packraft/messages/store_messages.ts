@@ -13,6 +13,7 @@ import {
   MAX_CHECKS,
   MAX_DATABASE_NAME_BYTES,
   MAX_FAILED_CHECKS,
+  MAX_IDENTITY_NAME_BYTES,
   MAX_KEY_BYTES,
   MAX_MUTATIONS,
   MAX_RANGES,
@@ -354,6 +355,25 @@ export const DATABASE_REPORT: Schema<DatabaseReport> = record({
   sizeBytes: varint,
 });
 
+/** An active lease. */
+export type LeaseReport = {
+  readonly id: number;
+  /** The identity that created it; "" if it needed no credentials. */
+  readonly owner: string;
+  readonly ttlMs: number;
+  /** The remaining TTL as of the cluster's most recent write. */
+  readonly remainingMs: number;
+  readonly keyCount: number;
+};
+/** Schema for {@linkcode LeaseReport}. */
+export const LEASE_REPORT: Schema<LeaseReport> = record({
+  id: varint,
+  owner: text({ max: MAX_IDENTITY_NAME_BYTES }),
+  ttlMs: varint,
+  remainingMs: varint,
+  keyCount: varint,
+});
+
 // -------------------------------------------------------------------------------------------- watches
 
 /** The keys and ranges to watch. If both lists are empty, the whole database is watched. */
@@ -423,6 +443,8 @@ export type StoreQueries = {
   readonly databases: Record<never, never>;
   /** For a SubscribeRequest. Streams {@linkcode WatchEvents}. */
   readonly watch: Watch;
+  /** Returns a {@linkcode LeaseReport} for each lease, oldest first. Needs the admin role. */
+  readonly leases: Record<never, never>;
 };
 
 /** Query tags and schemas. `number` is the second byte; the first is 0. */
@@ -431,4 +453,5 @@ export const STORE_QUERIES: Numbered<StoreQueries> = {
   read: { number: 2, schema: READ },
   databases: { number: 3, schema: record({}) },
   watch: { number: 4, schema: WATCH },
+  leases: { number: 5, schema: record({}) },
 };

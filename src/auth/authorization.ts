@@ -50,7 +50,9 @@ export type MissingPermission =
 
 /** Every request that requires `admin` is recorded in the audit log. */
 export function getRequiredRole(request: ClientRequest, isKeyValueStore: boolean): Role {
-  return isKeyValueStore && advancesVersion(request) ? "admin" : REQUIRED_ROLES[request.type];
+  return isKeyValueStore && (advancesVersion(request) || listsLeases(request))
+    ? "admin"
+    : REQUIRED_ROLES[request.type];
 }
 
 /** Returns undefined if the request is allowed. */
@@ -121,6 +123,11 @@ function coversCommand(identity: Identity, command: Uint8Array): boolean {
 function advancesVersion(request: ClientRequest): boolean {
   return request.type === "SubmitRequest" && request.command[0] === 0 &&
     request.command[1] === STORE_COMMANDS.advanceVersion.number;
+}
+
+function listsLeases(request: ClientRequest): boolean {
+  return request.type === "QueryRequest" && request.query[0] === 0 &&
+    request.query[1] === STORE_QUERIES.leases.number;
 }
 
 function coversQuery(identity: Identity, query: Uint8Array): boolean {

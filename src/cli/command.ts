@@ -101,7 +101,7 @@ const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
   ["expire", "drafty put K V --ttl 10s"],
   ["incr", 'drafty atomic with a line "sum K N"'],
   ["keys", "drafty list --keys"],
-  ["lease", "drafty put K V --ttl 10s, or the client library's leases"],
+  ["lease grant", "drafty put K V --ttl 10s, or the client library's leases"],
   ["move-leader", "drafty leader transfer"],
   ["range", "drafty list --start K --end K"],
   ["scan", "drafty list PREFIX"],
@@ -120,6 +120,8 @@ export async function rejectUnknownCommand(
   const subcommands = nextWords(commands, lower).map(({ name }) => name);
   if (subcommands.length > 0) {
     const problem = next === undefined ? "missing subcommand" : `unknown subcommand ${next}`;
+    const equivalent = EQUIVALENTS.get(`${lower} ${next}`);
+    if (equivalent !== undefined) throw new UsageError(`${problem}; use ${equivalent}`);
     throw new UsageError(`${problem}; usage: drafty ${lower} ${subcommands.join("|")}`);
   }
   if (lower === "remove" || lower === "rm") {

@@ -31,6 +31,7 @@ export type {
   ExpiryFields,
   FollowerReport,
   KeyValue,
+  LeaseReport,
   Member,
   MemberAddress,
   Membership,
@@ -56,6 +57,7 @@ export { MAX_DATE_MS } from "./store/entry.ts";
 export { checkedDatabase, encodedValue, keyBytes } from "./store/keys.ts";
 export { toRejectedError } from "./store/rejections.ts";
 export { MAX_VALUE_BYTES } from "./deno_kv/limits.ts";
+export { decodeContender } from "./store/lock.ts";
 export { pause } from "./store/pause.ts";
 export { versionToCheck } from "./store/atomic_operation.ts";
 export { RetryPolicy } from "./routing/retry_policy.ts";

@@ -33,6 +33,8 @@ export interface Limits {
   readonly largeResponses: number;
   /** Maximum subscriptions per connection. */
   readonly subscriptions: number;
+  /** Percentage of a node's connections and watches that one non-admin token may use. */
+  readonly tokenPercent: number;
 }
 
 interface Setting {
@@ -80,6 +82,7 @@ export const LIMIT_SETTINGS: Readonly<Record<string, Setting>> = {
   requests_in_flight: { name: "requestsInFlight", defaultValue: 4_096, min: 1, max: 65_536 },
   large_responses: { name: "largeResponses", defaultValue: 64, min: 1, max: 4_096 },
   subscriptions: { name: "subscriptions", defaultValue: MAX_SUBSCRIPTIONS, min: 1, max: MAX_SUBSCRIPTIONS },
+  token_percent: { name: "tokenPercent", defaultValue: 75, min: 1, max: 100 },
 };
 
 /** The limits that apply without a `[limits]` table. */

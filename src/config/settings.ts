@@ -51,6 +51,7 @@ export const SETTINGS = {
     large_responses:
       "Maximum pending requests per connection that have large responses, such as range reads.",
     subscriptions: "Maximum subscriptions (watches) per connection.",
+    token_percent: "Percentage of a node's connections and watches that one non-admin token may use.",
   },
   storage: {
     directory: "Node N stores its data in `directory/N`.",

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { ANONYMOUS } from "../auth/mod.ts";
 import { DEFAULT_LIMITS } from "../config/mod.ts";
 import type { PoolReport } from "../observability/metrics/mod.ts";
 import { computeMemoryPools, type ConnectionCounts } from "../node/mod.ts";
@@ -29,7 +30,7 @@ export interface HttpService {
 export type HttpListenerOptions =
   & Pick<HttpConnectionsOptions, "hostname" | "port">
   & Partial<
-    Pick<HttpConnectionsOptions, "limits" | "onWarning" | "certificate" | "isAuthenticated" | "backlogBytes">
+    Pick<HttpConnectionsOptions, "limits" | "onWarning" | "certificate" | "identify" | "backlogBytes">
   >;
 
 export class HttpListener {
@@ -46,7 +47,7 @@ export class HttpListener {
       limits: DEFAULT_LIMITS,
       backlogBytes: computeMemoryPools(undefined, 0).httpRequestBytes,
       onWarning: () => {},
-      isAuthenticated: () => true,
+      identify: () => ANONYMOUS,
       ...options,
       handler: (request, exchange) => service.handle(request, exchange),
     });

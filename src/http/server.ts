@@ -134,7 +134,7 @@ export async function startHttpServer(
       backlogBytes: pools.httpRequestBytes,
       onWarning: (kind, message) => warnings.warn(kind, message),
       certificate,
-      isAuthenticated: (request, peerHost) => authenticator.authenticate(request, peerHost) !== undefined,
+      identify: (request, peerHost) => authenticator.authenticate(request, peerHost),
     });
     const unsubscribe = certificate?.onChange(() => server.reloadCertificate());
     const abort = () => {

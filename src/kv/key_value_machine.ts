@@ -20,9 +20,12 @@ import {
   KEY,
   KEY_VALUE_NAME,
   type KeyValue,
+  LOCK_DATABASE,
   MAX_ADVANCED_VERSION,
   MAX_DELETED_KEYS,
   MAX_LEASES,
+  MAX_LEASES_PER_OWNER,
+  MAX_NON_ADMIN_LEASES,
   type Numbered,
   PackraftError,
   READ,
@@ -58,7 +61,7 @@ import {
   encodeQuotaResult,
   LEASE_OVERHEAD_BYTES,
 } from "./quota.ts";
-import { listDatabases, queryRanges } from "./reads.ts";
+import { listDatabases, listLeases, queryRanges } from "./reads.ts";
 import { KeyValueState } from "./state.ts";
 import { CHANGE_LOG_BYTES } from "./watch/change_log.ts";
 import { Watches } from "./watch/watches.ts";
@@ -134,6 +137,13 @@ export class KeyValueMachine implements StateMachine {
     return this.#state.databases.size;
   }
 
+  /** For metrics. Includes expired leases and locks that await removal. */
+  get leaseCounts(): { readonly leases: number; readonly locks: number; readonly lockWaiters: number } {
+    const queues = this.#state.databases.get(LOCK_DATABASE)?.entries;
+    const locks = queues?.expiries.lockCount ?? 0;
+    return { leases: this.#state.leases.count, locks, lockWaiters: (queues?.size ?? 0) - locks };
+  }
+
   get digest(): number {
     return this.#state.digest;
   }
@@ -192,7 +202,7 @@ export class KeyValueMachine implements StateMachine {
       case atomic.number:
         return this.#atomic(read(ATOMIC, command), now, ownerName(principal));
       case grantLease.number:
-        return this.#grantLease(read(grantLease.schema, command).ttlMs, now, ownerName(principal));
+        return this.#grantLease(read(grantLease.schema, command).ttlMs, now, principal);
       case renewLease.number:
         return this.#changeLease(read(renewLease.schema, command).lease, now, principal, (lease) => {
           this.#state.leases.renew(lease, now.elapsedMs);
@@ -286,10 +296,14 @@ export class KeyValueMachine implements StateMachine {
       : encodeResult({ deletedCount: this.#state.databases.drop(name, index) });
   }
 
-  #grantLease(ttlMs: number, { elapsedMs, index }: StoreTime, owner: string): Uint8Array {
+  #grantLease(ttlMs: number, { elapsedMs, index }: StoreTime, principal: Principal | undefined): Uint8Array {
     const { leases } = this.#state;
     if (ttlMs === 0) return INVALID_COMMAND;
-    if (leases.count >= MAX_LEASES) return encodeRejection("tooManyLeases");
+    const owner = ownerName(principal);
+    const isAtLimit = principal === undefined || principal.isAdmin
+      ? leases.count >= MAX_LEASES
+      : leases.count >= MAX_NON_ADMIN_LEASES || leases.countOwnedBy(owner) >= MAX_LEASES_PER_OWNER;
+    if (isAtLimit) return encodeRejection("tooManyLeases");
     const overQuota = this.#checkQuota(LEASE_OVERHEAD_BYTES);
     if (overQuota !== undefined) return overQuota;
     leases.add(new Lease(index, owner, ttlMs, expiryAfter(elapsedMs, ttlMs)));
@@ -315,13 +329,14 @@ export class KeyValueMachine implements StateMachine {
       const value = this.get(KEY.read(new ByteReader(query)));
       return value === undefined ? [] : [value];
     }
-    const { data, read: readRanges, databases } = STORE_QUERIES;
+    const { data, read: readRanges, databases, leases } = STORE_QUERIES;
     if (query[0] === OPCODE_MARKER) {
       if (query[1] === data.number && query.length === 2) return this.encodedEntries();
       if (query[1] === readRanges.number) {
         return queryRanges(read(READ, query), () => this.#state);
       }
       if (query[1] === databases.number && query.length === 2) return listDatabases(() => this.#state);
+      if (query[1] === leases.number && query.length === 2) return listLeases(() => this.#state);
     }
     throw new RangeError(
       "invalid query: expected a length-prefixed key or a known query type",

@@ -9,6 +9,8 @@ import {
   ByteWriter,
   DATABASE_REPORT,
   KEY_VALUE_PAIR,
+  LEASE_REPORT,
+  type LeaseReport,
   MAX_VALUE_BYTES,
   type Range,
   type Read,
@@ -292,4 +294,25 @@ export function* listDatabases(getState: () => KeyValueState): Generator<Uint8Ar
     });
     return writer.finish();
   });
+}
+
+/** Lists the active leases as of the time the first is pulled. */
+export function* listLeases(getState: () => KeyValueState): Generator<Uint8Array> {
+  for (const report of createLeaseReports(getState())) {
+    shared.reset();
+    LEASE_REPORT.write(shared, report);
+    yield arena.copy(shared.view());
+  }
+}
+
+function createLeaseReports({ leases, now }: KeyValueState): LeaseReport[] {
+  return leases.all().filter((lease) => !lease.isExpired(now)).map(
+    ({ id, owner, ttlMs, expiresAtMs, keyCount }) => ({
+      id,
+      owner,
+      ttlMs,
+      remainingMs: expiresAtMs - now.elapsedMs,
+      keyCount,
+    }),
+  );
 }

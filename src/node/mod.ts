@@ -44,6 +44,7 @@ export {
   ConnectionTable,
   getConnectionLimits,
 } from "./net/connection_table.ts";
+export { TokenLimit } from "./net/token_limit.ts";
 export { TrackedConnection } from "./net/tracked_connection.ts";
 export type {
   AcceptFailure,

@@ -604,7 +604,7 @@ interface NodeComponents {
   readonly links: Pick<PeerLinks, "reports" | "lostMessageCount">;
   readonly stallDetector: Pick<StallDetector, "stallCount">;
   readonly peerListener: Pick<PeerListener, "counts" | "memory">;
-  readonly clientListener: Pick<ClientListener, "counts" | "memory" | "rejections">;
+  readonly clientListener: Pick<ClientListener, "counts" | "memory" | "rejections" | "subscriptionCount">;
 }
 
 function createInternals(
@@ -627,6 +627,7 @@ function createInternals(
     listeners: () => ({ client: clientListener.counts, peer: peerListener.counts }),
     logBytes: () => directory.logBytes,
     stallCount: () => stallDetector.stallCount,
+    watchCount: () => clientListener.subscriptionCount,
     memory: () => [...clientListener.memory, ...peerListener.memory],
   };
 }

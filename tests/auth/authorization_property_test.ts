@@ -171,6 +171,7 @@ const READS: Builders<keyof StoreQueries | "GetRequest" | "DataRequest"> = {
     fields.wholeDatabase();
     return query(encodeStoreQuery("data", {}));
   },
+  leases: () => query(encodeStoreQuery("leases", {})),
   databases(fields) {
     fields.isInScope = false;
     return query(encodeStoreQuery("databases", {}));
@@ -207,7 +208,7 @@ for (const [name, build] of Object.entries({ ...WRITES, ...READS })) {
       for (const role of ["read", "write"] as const) {
         const isAllowed = (scopes: Identity["scopes"]) =>
           new AccessPolicy().authorize({ name: "app", role, scopes }, request, true) === undefined;
-        const hasRole = name in READS || (role === "write" && name !== "advanceVersion");
+        const hasRole = (name in READS || role === "write") && !["advanceVersion", "leases"].includes(name);
         assertEquals(isAllowed("everywhere"), hasRole);
         assertEquals(
           isAllowed(scopes.map(({ database, prefix }) => ({ database, prefix: hex(prefix) }))),

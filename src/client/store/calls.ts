@@ -14,6 +14,8 @@ import {
   DATABASE_REPORT,
   type DatabaseReport,
   KEY_VALUE_NAME,
+  LEASE_REPORT,
+  type LeaseReport,
   PackraftError,
   type Read,
   READ_RESULT,
@@ -198,6 +200,12 @@ export class StoreCalls {
   async databases(options?: CallOptions): Promise<DatabaseReport[]> {
     const { results } = await this.client.query(encodeQuery("databases", {}), forStore(options));
     return results.map((result) => decodeResult(DATABASE_REPORT, result));
+  }
+
+  /** Lists all leases, oldest first. Needs the admin role. */
+  async leases(options?: CallOptions): Promise<LeaseReport[]> {
+    const { results } = await this.client.query(encodeQuery("leases", {}), forStore(options));
+    return results.map((result) => decodeResult(LEASE_REPORT, result));
   }
 
   /** Returns the current store version. Every later write has a greater one. */

@@ -155,7 +155,7 @@ export class Locks {
   async holder(name: string, options?: CallOptions): Promise<LockHolder | undefined> {
     const { entries: [first] } = await this.#readQueue(queuePrefix(name), {}, options);
     if (first === undefined) return undefined;
-    return { fencingToken: formatVersionstamp(first.version), value: new TextDecoder().decode(first.value) };
+    return { fencingToken: formatVersionstamp(first.version), value: decodeContender(first.value).value };
   }
 
   async #acquire(name: string, { timeoutMs, signal, ttlMs, value = "" }: LockOptions): Promise<LockGrant> {
@@ -188,7 +188,8 @@ export class Locks {
     request: LockRequest,
     options: LeaseOptions & { readonly signal: AbortSignal },
   ): Promise<LockGrant | undefined> {
-    const { prefix, value } = request;
+    const { prefix } = request;
+    const value = JSON.stringify({ value: request.value, ...this.#calls.platform.describeProcess?.() });
     // While waiting, only the cluster decides on expiry, so that a Raft election does not cost a queue
     // position.
     const lease = await Lease.grant(this.#calls, options, false);
@@ -283,6 +284,23 @@ export class Locks {
       options,
     );
     return { version, entries: queue?.entries ?? [] };
+  }
+}
+
+/** Decodes the JSON value of a queue entry. Any writer can store other bytes there, which are returned as text. */
+export function decodeContender(
+  bytes: Uint8Array,
+): { value: string; host: string | null; pid: number | null } {
+  const text = new TextDecoder().decode(bytes);
+  try {
+    const { value, host, pid } = JSON.parse(text);
+    return {
+      value: typeof value === "string" ? value : text,
+      host: typeof host === "string" ? host : null,
+      pid: Number.isSafeInteger(pid) ? pid : null,
+    };
+  } catch {
+    return { value: text, host: null, pid: null };
   }
 }
 

@@ -3,7 +3,12 @@
  *
  * @module
  */
-import type { AtomicResult } from "../../../packraft/mod.ts";
+import {
+  type AtomicResult,
+  MAX_LEASES,
+  MAX_LEASES_PER_OWNER,
+  MAX_NON_ADMIN_LEASES,
+} from "../../../packraft/mod.ts";
 import { RejectedError } from "../errors.ts";
 
 const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], string>> = {
@@ -19,7 +24,9 @@ const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], string>> = 
   tooManyKeys: "too many keys to delete in one transaction; client.deleteRange() deletes in batches",
   tooManyRanges: "a transaction can delete at most 10 ranges",
   tooManyDatabases: "too many databases",
-  tooManyLeases: "too many leases",
+  tooManyLeases:
+    `too many leases: the limit is ${MAX_LEASES_PER_OWNER} per token and ${MAX_NON_ADMIN_LEASES} in total ` +
+    `(${MAX_LEASES} for admins); reuse leases, or find their owners with drafty lease list`,
   notLeaseOwner: "the lease belongs to another identity; use a lease created under the same token name",
 };
 

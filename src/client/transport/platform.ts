@@ -61,6 +61,8 @@ export interface ClientPlatform {
   connect(address: ServerAddress, signal: AbortSignal, tls?: ServerCheck): Promise<ByteStream>;
   /** A hint that the client is busy, so that optimizations with a high startup cost are worth loading. */
   expectMany?(): void;
+  /** Identifies this process in `drafty locks`. */
+  describeProcess?(): { readonly host: string | undefined; readonly pid: number } | undefined;
   /** True if every connection is encrypted, so that a token may be sent to any host. `tlsPlatform()` sets it. */
   readonly encrypted?: boolean;
 }
@@ -72,6 +74,7 @@ export function withConnect(platform: ClientPlatform, connect: ClientPlatform["c
     random: () => platform.random(),
     after: (delayMs, run) => platform.after(delayMs, run),
     expectMany: () => platform.expectMany?.(),
+    describeProcess: () => platform.describeProcess?.(),
     connect,
   };
 }

@@ -32,6 +32,11 @@ export function runtimePlatform(): ClientPlatform {
 export function denoPlatform(): ClientPlatform {
   return {
     ...COMMON,
+    describeProcess() {
+      // The host name is only informational, so never prompt for it.
+      const isAllowed = Deno.permissions.querySync({ name: "sys", kind: "hostname" }).state === "granted";
+      return { host: isAllowed ? Deno.hostname() : undefined, pid: Deno.pid };
+    },
     async connect(address, signal, tls) {
       if (tls !== undefined) return await connectWithNode(address, signal, tls);
       try {
@@ -50,6 +55,11 @@ export function denoPlatform(): ClientPlatform {
 export function nodePlatform(): ClientPlatform {
   return {
     ...COMMON,
+    describeProcess() {
+      const { process } = globalThis;
+      // `getBuiltinModule` was added in Node 20.16.
+      return { host: process.getBuiltinModule?.("node:os").hostname(), pid: process.pid };
+    },
     connect: connectWithNode,
   };
 }

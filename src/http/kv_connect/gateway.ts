@@ -9,7 +9,7 @@
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
 import { parseBearerToken } from "../../auth/mod.ts";
 import type { Limits } from "../../config/mod.ts";
-import { type MemoryPools, Semaphore } from "../../node/mod.ts";
+import { type MemoryPools, Semaphore, TokenLimit } from "../../node/mod.ts";
 import type { PoolReport } from "../../observability/metrics/mod.ts";
 import type { HttpAudit } from "../audit.ts";
 import { isFromProxy } from "../authenticator.ts";
@@ -43,6 +43,8 @@ const WATCH_BYTES = 64 * 1024;
 const WATCH_POOL_FACTOR = 8;
 /** Watches that each token may open even when the pool is full. */
 const RESERVED_WATCHES_PER_TOKEN = 64;
+/** The per-token limit assumes at least this pool size, so that its default allows 2,000 watches on a small host. */
+const MIN_WATCHES_FOR_TOKEN_LIMIT = 2_667;
 /**
  * Fraction of the request pool available to reads, plus one read per connection. Reads with large responses
  * can wait for seconds, so clients that never read could otherwise starve writes.
@@ -55,7 +57,7 @@ export interface KvConnectOptions extends PrincipalsOptions {
   /** A UUID that is the same on every node and never changes. */
   readonly databaseId: string;
   readonly pools: Pick<MemoryPools, "httpRequestBytes" | "httpResponseBytes">;
-  readonly limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">;
+  readonly limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs" | "tokenPercent">;
   readonly metrics?: DatabaseMetrics;
   readonly audit?: HttpAudit;
   /**
@@ -99,6 +101,10 @@ export class KvConnectGateway implements Databases, ResponseLimiter {
       responses: this.#responses,
       frames: this.#frames,
       permits: this.#watches,
+      permitsPerToken: new TokenLimit(
+        Math.max(this.#watches.capacity, MIN_WATCHES_FOR_TOKEN_LIMIT),
+        limits.tokenPercent,
+      ),
       writers: this.#writers,
     });
   }

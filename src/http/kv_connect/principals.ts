@@ -74,7 +74,7 @@ export class Principals {
   #register(identity: Identity, token: string): Principal {
     const { authenticator, clock, createStore } = this.#options;
     const store = createStore(authenticator.access.isOpen ? undefined : token);
-    const principal = { identity, store, watches: new Watches(store, this.#watchLimits, clock) };
+    const principal = { identity, store, watches: new Watches(identity, store, this.#watchLimits, clock) };
     this.#byIdentity.set(identity, principal);
     return principal;
   }

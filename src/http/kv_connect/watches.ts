@@ -7,7 +7,8 @@
  * @module
  */
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
-import type { Semaphore } from "../../node/mod.ts";
+import type { Identity } from "../../auth/mod.ts";
+import type { Semaphore, TokenLimit } from "../../node/mod.ts";
 import { type FrameBudget, SMALL_FRAME_BYTES, type WatchBudget } from "../limits/frame_budget.ts";
 import { PendingResponse, type PendingResponses } from "../limits/pending_responses.ts";
 import type { Writers } from "../limits/writers.ts";
@@ -42,6 +43,7 @@ export interface WatchLimits {
   readonly frames: FrameBudget;
   /** One permit per watch. */
   readonly permits: Semaphore;
+  readonly permitsPerToken: TokenLimit;
   readonly writers: Writers;
 }
 
@@ -53,6 +55,7 @@ interface UnsentWatch {
 
 /** All watches of one token on this node. */
 export class Watches {
+  readonly #identity: Identity;
   readonly #store: ConnectStore;
   readonly #limits: WatchLimits;
   readonly #clock: Clock;
@@ -64,7 +67,8 @@ export class Watches {
   #cancelCheck: (() => void) | undefined;
   #isClosed = false;
 
-  constructor(store: ConnectStore, limits: WatchLimits, clock: Clock) {
+  constructor(identity: Identity, store: ConnectStore, limits: WatchLimits, clock: Clock) {
+    this.#identity = identity;
     this.#store = store;
     this.#limits = limits;
     this.#clock = clock;
@@ -89,14 +93,7 @@ export class Watches {
       );
     }
     if (this.#isClosed) throw new HttpError("overloaded", "this node is not accepting new watches");
-    const { permits } = this.#limits;
-    const releasePermit = permits.tryAcquire(1, this);
-    if (releasePermit === undefined) {
-      throw new HttpError(
-        "overloaded",
-        `too many watches on this node (max ${permits.capacity}); use another node, or raise limits.memory_bytes`,
-      );
-    }
+    const releasePermit = this.#acquirePermit();
     this.#count(connection, 1);
     const shared = this.#getSharedWatch(database, keys);
     const body = new WatchBody(shared, {
@@ -133,6 +130,31 @@ export class Watches {
       release();
     });
     return body.stream;
+  }
+
+  #acquirePermit(): () => void {
+    const { permits, permitsPerToken } = this.#limits;
+    const { name, role } = this.#identity;
+    const releaseForToken = permitsPerToken.tryAcquire(1, { name, isAdmin: role === "admin" });
+    if (releaseForToken === undefined) {
+      throw new HttpError(
+        "overloaded",
+        `too many watches for token ${name} on this node (max ${permitsPerToken.limit}); ` +
+          "use another node, or raise limits.token_percent or limits.memory_bytes",
+      );
+    }
+    const releasePermit = permits.tryAcquire(1, this);
+    if (releasePermit === undefined) {
+      releaseForToken();
+      throw new HttpError(
+        "overloaded",
+        `too many watches on this node (max ${permits.capacity}); use another node, or raise limits.memory_bytes`,
+      );
+    }
+    return () => {
+      releasePermit();
+      releaseForToken();
+    };
   }
 
   /** Closes all watches and rejects new ones. */

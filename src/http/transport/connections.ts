@@ -7,6 +7,7 @@
  *
  * @module
  */
+import type { Identity } from "../../auth/mod.ts";
 import type { Limits } from "../../config/mod.ts";
 import {
   type AcceptFailure,
@@ -63,7 +64,8 @@ export interface HttpConnectionsOptions {
   /** Memory budget for all HTTP/2 streams in Deno's server. */
   readonly backlogBytes: number;
   readonly handler: (request: Request, exchange: Exchange) => Response | Promise<Response>;
-  readonly isAuthenticated: (request: Request, peerHost: string) => boolean;
+  /** Returns undefined if the request is unauthenticated. */
+  readonly identify: (request: Request, peerHost: string) => Identity | undefined;
   /** Called when a connection is evicted or cannot be accepted. `kind` groups warnings by cause. */
   readonly onWarning: (kind: string, message: string) => void;
 }
@@ -208,7 +210,7 @@ export class HttpConnections {
   }
 
   #serveOn(connection: HttpConnection, far: Deno.Conn): void {
-    const { isAuthenticated, handler } = this.#options;
+    const { identify, handler } = this.#options;
     const { backlog } = connection;
     // Deno's server sees only the relay's loopback address.
     const peerHost = connection.stream.remoteHost;
@@ -228,10 +230,13 @@ export class HttpConnections {
       if (connection.isClosed) return new Response(null, { status: 503 });
       connection.onRequest();
       if (!connection.isAuthenticated) {
-        if (isAuthenticated(request, peerHost)) this.#onAuthenticated(connection);
+        const identity = identify(request, peerHost);
+        const exceededLimit = identity && this.#table.admit(connection, identity);
+        if (identity !== undefined && exceededLimit === undefined) this.#onAuthenticated(connection);
         else if (!this.#unauthenticated.admit(connection, request)) {
           return new Response(null, { status: 429 });
         }
+        if (exceededLimit !== undefined) return this.#rejectConnection(connection, exceededLimit);
       }
       if (!this.#backlogs.admits(connection)) return connection.trackResponse(this.#rejectForBacklog());
       const whenSent = () => backlog.trackStream(info.completed);
@@ -246,6 +251,13 @@ export class HttpConnections {
     const { code, status, message, headers } = BACKLOG_ERROR;
     this.#options.onWarning(code, `http port: responding with ${status}: ${message}`);
     return new Response(null, { status, headers });
+  }
+
+  /** The connection stays unauthenticated, so it is evicted first if the client keeps it open. */
+  #rejectConnection(connection: HttpConnection, detail: string): Response {
+    this.#options.onWarning("capacity", `${connection.luid}: responding with 503: ${detail}`);
+    void connection.shutdown();
+    return connection.trackResponse(this.#errorResponse(new HttpError("overloaded", detail)));
   }
 
   #onAuthenticated(connection: HttpConnection): void {

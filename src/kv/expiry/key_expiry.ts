@@ -6,11 +6,16 @@
  *
  * @module
  */
+import { LOCK_DATABASE, MAX_KEY_BYTES, MAX_USER_KEY_BYTES } from "../../../packraft/mod.ts";
+import { hashBytes } from "../../state_machine/mod.ts";
 import { Heap, type HeapItem } from "./heap.ts";
 import type { ExpiryCutoff, Lease, StoreTime } from "./leases.ts";
 
 /** Expiry kinds: at a wall-clock time, at an elapsed time, or with a lease. */
 export const WALL_CLOCK = 1, ELAPSED = 2, LEASE = 3;
+
+/** A key in a lock's queue is the lock's name followed by a versionstamp of this size. */
+const VERSIONSTAMP_BYTES = MAX_KEY_BYTES - MAX_USER_KEY_BYTES;
 
 export interface ExpirySpec {
   readonly kind: number;
@@ -77,6 +82,8 @@ export class ExpiryIndex {
   readonly #byWallClock: Heap<KeyExpiry>;
   readonly #byElapsed: Heap<KeyExpiry>;
   readonly #byLease = new Map<Lease, Heap<KeyExpiry>>();
+  /** Queue lengths by hash of the lock name, so that a metrics scrape need not scan the locks. */
+  readonly #lockQueues = new Map<number, number>();
 
   readonly #records: Records;
   readonly #databaseName: string;
@@ -102,11 +109,18 @@ export class ExpiryIndex {
     return this.#byElapsed.first?.atMs ?? Infinity;
   }
 
+  /** The number of held locks, if this is the lock database. */
+  get lockCount(): number {
+    return this.#lockQueues.size;
+  }
+
   add(expiry: KeyExpiry): void {
+    this.#countLeasedKey(expiry, 1);
     this.#heapOf(expiry).add(expiry);
   }
 
   remove(expiry: KeyExpiry): void {
+    this.#countLeasedKey(expiry, -1);
     const heap = this.#heapOf(expiry);
     heap.remove(expiry);
     if (expiry.lease === undefined || heap.size > 0) return;
@@ -114,9 +128,22 @@ export class ExpiryIndex {
     expiry.lease.detach(this.#databaseName);
   }
 
+  #countLeasedKey({ lease, record }: KeyExpiry, delta: number): void {
+    if (lease === undefined) return;
+    lease.keyCount += delta;
+    if (this.#databaseName !== LOCK_DATABASE) return;
+    const hash = hashBytes(this.#records.keyOf(record).subarray(0, -VERSIONSTAMP_BYTES));
+    const length = (this.#lockQueues.get(hash) ?? 0) + delta;
+    if (length > 0) this.#lockQueues.set(hash, length);
+    else this.#lockQueues.delete(hash);
+  }
+
   /** Called when the database is dropped. */
   detachLeases(): void {
-    for (const lease of this.#byLease.keys()) lease.detach(this.#databaseName);
+    for (const [lease, keys] of this.#byLease) {
+      lease.keyCount -= keys.size;
+      lease.detach(this.#databaseName);
+    }
   }
 
   /** The next expired key, ignoring leases. */

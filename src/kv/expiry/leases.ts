@@ -42,6 +42,7 @@ export class Lease implements HeapItem {
   revokedVersion = Infinity;
   /** The databases with attached keys, sorted. Avoids scanning up to a thousand databases on expiry. */
   databaseNames: readonly string[] = [];
+  keyCount = 0;
 
   constructor(id: number, owner: string, ttlMs: number, expiresAtMs: number) {
     this.id = id;
@@ -72,6 +73,7 @@ export class Lease implements HeapItem {
 export class Leases {
   readonly #byId = new Map<number, Lease>();
   readonly #byDeadline = new Heap<Lease>((a, b) => a.dueMs - b.dueMs || a.id - b.id);
+  readonly #countsByOwner = new Map<string, number>();
   #digest = 0;
 
   get count(): number {
@@ -97,7 +99,12 @@ export class Leases {
     return this.#byId.get(id);
   }
 
+  countOwnedBy(owner: string): number {
+    return this.#countsByOwner.get(owner) ?? 0;
+  }
+
   add(lease: Lease): void {
+    this.#countsByOwner.set(lease.owner, this.countOwnedBy(lease.owner) + 1);
     this.#byId.set(lease.id, lease);
     this.#byDeadline.add(lease);
     this.#digest = (this.#digest + hashLease(lease)) | 0;
@@ -112,6 +119,7 @@ export class Leases {
   }
 
   remove(lease: Lease): void {
+    this.#countsByOwner.set(lease.owner, this.countOwnedBy(lease.owner) - 1);
     this.#byId.delete(lease.id);
     this.#byDeadline.remove(lease);
     this.#digest = (this.#digest - hashLease(lease)) | 0;

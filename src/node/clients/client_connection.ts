@@ -72,6 +72,8 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   #principal: Principal | undefined;
   /** Every identity used on this connection. Requests started under an earlier one may still be active. */
   readonly identities = new Set<Identity>();
+  /** The identity whose connection limits this connection counts against. */
+  admittedAs: Identity | undefined;
   #inFlight = 0;
   /** Number of responses whose last packet is in `#nextWrite`. */
   #bufferedResponses = 0;

@@ -16,6 +16,7 @@ import { MAX_SMALL_RESPONSE_BYTES, type Principal, readEstimate } from "../../st
 import { LabeledCounter, type PoolReport, type RequestTiming } from "../../observability/metrics/mod.ts";
 import type { Cluster, WatchStream } from "../../replica/mod.ts";
 import { ResponseBuffers } from "./response_buffers.ts";
+import { TokenLimit } from "../net/token_limit.ts";
 import { Semaphore } from "../net/semaphore.ts";
 import type { AuditResponse, ClientAudit } from "./client_audit.ts";
 import { ClientConnection, MEMORY_PER_BYTE, type WriteResources } from "./client_connection.ts";
@@ -25,6 +26,7 @@ import {
   memoryLimitReached,
   rejectIfPlaintext,
   rejectUntilUidKnown,
+  tokenWatchLimitReached,
   tooManyConnections,
   tooManySubscriptions,
 } from "./client_rejections.ts";
@@ -34,7 +36,11 @@ import type { ThrottledLog } from "../throttled_log.ts";
 import { SlowReaders, type SlowReadersOptions } from "./slow_readers.ts";
 import { formatLuid, type LuidSource } from "../luids.ts";
 import type { MemoryPools } from "../net/memory_pools.ts";
-import { READ_BYTES_PER_ITERATION, ReadResources } from "../net/packet_receiver.ts";
+import {
+  EXEMPT_BYTES_PER_ITERATION,
+  READ_BYTES_PER_ITERATION,
+  ReadResources,
+} from "../net/packet_receiver.ts";
 import type { ByteStream, Port, Timers } from "../platform.ts";
 import { getClientCertificateName, type TrustConfig } from "../net/certificate_policy.ts";
 import { LoopBudget } from "../loop/loop_budget.ts";
@@ -144,6 +150,7 @@ export class ClientListener {
   /** Sub-pools for requests whose lifetime the client controls. */
   readonly #subscriptionMemory: Semaphore;
   readonly #streamingMemory: Semaphore;
+  readonly #subscriptionMemoryPerToken: TokenLimit;
   readonly #writeResources: WriteResources;
   readonly #readResources: ReadResources;
   readonly #responseBudget: LoopBudget;
@@ -163,6 +170,7 @@ export class ClientListener {
       parent: this.#requestMemory,
       reservePerHolder: SUBSCRIPTION_RESERVE_BYTES,
     });
+    this.#subscriptionMemoryPerToken = new TokenLimit(this.#subscriptionMemory.capacity, limits.tokenPercent);
     this.#streamingMemory = new Semaphore(pools.requestBytes * STREAMING_FRACTION, {
       parent: this.#requestMemory,
       reservePerHolder: STREAMING_RESERVE_BYTES,
@@ -180,6 +188,7 @@ export class ClientListener {
     });
     this.#writeResources = { budget, unsent, buffers: new ResponseBuffers(), limits, stallDetector, readers };
     this.#readResources = new ReadResources(new LoopBudget(READ_BYTES_PER_ITERATION, budgetTimers));
+    this.#readResources.exemptBudget = new LoopBudget(EXEMPT_BYTES_PER_ITERATION, budgetTimers);
     this.#responseBudget = new LoopBudget(RESPONSE_BYTES_PER_ITERATION, budgetTimers);
     this.#table = new ConnectionTable({
       ...getConnectionLimits(limits, "client_connections"),
@@ -205,6 +214,10 @@ export class ClientListener {
 
   get counts(): ConnectionCounts {
     return this.#table.counts;
+  }
+
+  get subscriptionCount(): number {
+    return [...this.#table].reduce((sum, client) => sum + client.subscriptionCount, 0);
   }
 
   /** Usage of the client memory pools. */
@@ -253,19 +266,29 @@ export class ClientListener {
 
   /** Turns a request into a subscription, or rejects it if a subscription limit is reached. */
   subscribe(requester: ClientRequester, events: WatchStream): void {
-    const { client, transactionId, bytes } = requester;
+    const { client, transactionId, bytes, principal } = requester;
+    const weight = bytes + SUBSCRIPTION_OVERHEAD_BYTES + events.sizeBytes;
+    const releaseForToken = this.#subscriptionMemoryPerToken.tryAcquire(weight, principal);
+    if (releaseForToken === undefined) {
+      const rejection = tokenWatchLimitReached(principal?.name ?? "", this.#subscriptionMemoryPerToken.limit);
+      this.#options.warnings.warn("client watches", `${client.luid}: ${rejection.message}`);
+      events.close();
+      return this.completeRequest(requester, [rejection]);
+    }
     const isAtLimit = client.subscriptionCount >= this.#options.limits.subscriptions;
-    const release = isAtLimit
-      ? undefined
-      : this.#subscriptionMemory.tryAcquire(bytes + SUBSCRIPTION_OVERHEAD_BYTES + events.sizeBytes, client);
+    const release = isAtLimit ? undefined : this.#subscriptionMemory.tryAcquire(weight, client);
     if (release === undefined) {
+      releaseForToken();
       events.close();
       return this.completeRequest(requester, [
         tooManySubscriptions(isAtLimit ? client.subscriptionCount : undefined),
       ]);
     }
     requester.isCompleted = true;
-    client.subscribe(transactionId, events, () => this.#writeSoon(client), release);
+    client.subscribe(transactionId, events, () => this.#writeSoon(client), () => {
+      release();
+      releaseForToken();
+    });
     this.#requestMemory.adjust(-bytes);
   }
 
@@ -374,9 +397,10 @@ export class ClientListener {
     if (this.#rejected.has(client)) return true;
     const bytes = estimateRequestBytes(message);
     const number = this.#options.luids.nextNumber("client-request");
-    client.startRequest();
     const { access, isKeyValueStore } = this.#options;
     if (message.type === "HelloRequest") this.#handleHello(client, message);
+    if (!this.#admit(client)) return true;
+    client.startRequest();
     const rejection = client.rejection ?? this.#verifyCluster(client, message) ??
       access.authorize(client.identity, message, isKeyValueStore) ?? this.#checkOverdraft(bytes);
     if (rejection !== undefined) {
@@ -396,6 +420,16 @@ export class ClientListener {
     this.#writeResources.unsent.adjust(requester.reservedBytes);
     this.#options.request(requester, message);
     return this.#requestMemory.hasCapacity && client.canRead;
+  }
+
+  /** Applies the token's connection limits. Returns false if the connection was rejected. */
+  #admit(client: ClientConnection): boolean {
+    const { identity } = client;
+    if (identity === undefined || identity === client.admittedAs) return true;
+    client.admittedAs = identity;
+    const detail = this.#table.admit(client, identity);
+    if (detail !== undefined) this.#table.evict(client, detail);
+    return detail === undefined;
   }
 
   #checkOverdraft(bytes: number): ClientResponse | undefined {

@@ -69,6 +69,12 @@ export function tooManySubscriptions(count: number | undefined): ClientResponse 
   );
 }
 
+export function tokenWatchLimitReached(name: string, limitBytes: number): ErrorResponse {
+  const message = `token ${name} has reached its limit of ${limitBytes} B for watches on this node; ` +
+    "cancel some, or raise limits.token_percent or limits.memory_bytes";
+  return createRejection("failedPrecondition", message);
+}
+
 const BUSY_RETRY_MS = 100;
 
 export function memoryLimitReached(what: string): ClientResponse {

@@ -6,8 +6,11 @@
  * client sends a frame right away, so a flood of silent connections only evicts its own. At the total limit,
  * a connection from the address with the most connections is evicted.
  *
+ * Authenticated connections also count against their token's limits (`admit`).
+ *
  * @module
  */
+import type { Identity } from "../../auth/mod.ts";
 import type { Limits } from "../../config/mod.ts";
 import { toRateLimitKey } from "./addresses.ts";
 import type { Timers } from "../platform.ts";
@@ -19,6 +22,8 @@ export interface ConnectionTableOptions<Connection = TrackedConnection> {
   readonly maxConnections: number;
   readonly maxPerAddress: number;
   readonly maxNew: number;
+  /** Percentage of `maxConnections` that one token may hold. Default: 100. */
+  readonly tokenPercent?: number;
   /** Limit on buffered incomplete frames, across all connections. */
   readonly maxIncompleteBytes: number;
   /** Timeout for the first frame to start, and for any frame to complete. */
@@ -62,20 +67,27 @@ export interface ConnectionCounts {
 export function getConnectionLimits(
   limits: Limits,
   setting: ConnectionTableOptions["setting"],
-): Pick<ConnectionTableOptions, "setting" | "maxConnections" | "maxPerAddress" | "maxNew"> {
+): Pick<ConnectionTableOptions, "setting" | "maxConnections" | "maxPerAddress" | "maxNew" | "tokenPercent"> {
   const {
     clientConnections,
     peerConnections,
     httpConnections,
     connectionsPerAddress,
     pendingConnections,
+    tokenPercent,
   } = limits;
   const maxConnections = {
     client_connections: clientConnections,
     peer_connections: peerConnections,
     http_connections: httpConnections,
   }[setting];
-  return { setting, maxConnections, maxPerAddress: connectionsPerAddress, maxNew: pendingConnections };
+  return {
+    setting,
+    maxConnections,
+    maxPerAddress: connectionsPerAddress,
+    maxNew: pendingConnections,
+    tokenPercent,
+  };
 }
 
 /** File descriptors to leave free for files, peer links and the runtime. */
@@ -85,6 +97,10 @@ const SHORTAGE_MS = 60_000;
 const SHED_COOLDOWN_MS = 40;
 /** A sweep that is later than this indicates that the process stalled. */
 const STALL_THRESHOLD_MS = 100;
+/** What all non-admin tokens together may hold. The rest is reserved for admins and health checks. */
+const NON_ADMIN_FRACTION = 15 / 16;
+/** What one token may hold of the per-address limit. Behind a proxy, all tokens have the same address. */
+const TOKEN_ADDRESS_FRACTION = 7 / 8;
 
 export class ConnectionTable<Connection extends TrackedConnection> {
   readonly #options: ConnectionTableOptions<Connection>;
@@ -92,6 +108,9 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   /** Connections that are not yet established, oldest first. */
   readonly #new = new Set<Connection>();
   readonly #perAddress = new Map<string, number>();
+  /** The connections that count against each token limit, keyed by the limit's description. */
+  readonly #groups = new Map<string, Set<Connection>>();
+  readonly #groupNames = new Map<Connection, readonly string[]>();
   #acceptedCount = 0;
   readonly #closedCounts: Record<CloseKind, number> = { capacity: 0, idle: 0, incomplete: 0, stalled: 0 };
   #cancelSweep: (() => void) | undefined;
@@ -157,10 +176,56 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     this.#close(candidate, "capacity", detail, reject);
   }
 
+  /**
+   * Charges a connection to the identity that it authenticated as. At a limit, evicts the idlest connection that counts
+   * against that limit. If all are busy, returns the reason with which the caller must reject this one.
+   */
+  admit(connection: Connection, { name, role }: Pick<Identity, "name" | "role">): string | undefined {
+    this.#leaveGroups(connection);
+    if (role === "admin" || !this.#connections.has(connection)) return undefined;
+    const { setting, maxPerAddress, tokenPercent = 100 } = this.#options;
+    const from = `from ${toRateLimitKey(connection.stream.remoteHost)} (limits.connections_per_address)`;
+    const limits = new Map([
+      [
+        `token ${name} (limits.token_percent of limits.${setting})`,
+        this.#maxConnections * tokenPercent / 100,
+      ],
+      [`token ${name} ${from}`, maxPerAddress * TOKEN_ADDRESS_FRACTION],
+      [`non-admin tokens ${from}`, maxPerAddress * NON_ADMIN_FRACTION],
+      [`non-admin tokens (limits.${setting})`, this.#maxConnections * NON_ADMIN_FRACTION],
+    ]);
+    for (const [groupName, limit] of limits) {
+      const group = this.#groups.get(groupName);
+      if (group === undefined || group.size + 1 <= limit) continue;
+      const detail = `more than ${group.size} connections for ${groupName}`;
+      const idlest = this.#findEvictionCandidate(undefined, group);
+      if (idlest === undefined) return detail;
+      this.evict(idlest, detail);
+    }
+    this.#groupNames.set(connection, [...limits.keys()]);
+    for (const groupName of limits.keys()) {
+      this.#groups.set(groupName, (this.#groups.get(groupName) ?? new Set<Connection>()).add(connection));
+    }
+  }
+
+  /** Closes a connection that exceeds a connection limit. */
+  evict(connection: Connection, detail: string): void {
+    this.#close(connection, "capacity", detail, this.#options.reject);
+  }
+
+  #leaveGroups(connection: Connection): void {
+    for (const groupName of this.#groupNames.get(connection) ?? []) {
+      const group = this.#groups.get(groupName);
+      group?.delete(connection);
+      if (group?.size === 0) this.#groups.delete(groupName);
+    }
+    this.#groupNames.delete(connection);
+  }
+
   /** Finds the lowest-priority connection without pending responses, optionally restricted to one address. */
-  #findEvictionCandidate(address: string | undefined): Connection | undefined {
+  #findEvictionCandidate(address: string | undefined, among = this.#connections): Connection | undefined {
     let candidate: Connection | undefined;
-    for (const connection of this.#connections) {
+    for (const connection of among) {
       if (candidate !== undefined && !hasLowerPriority(connection, candidate)) continue;
       if (address !== undefined && toRateLimitKey(connection.stream.remoteHost) !== address) continue;
       if (!connection.hasPendingResponses()) candidate = connection;
@@ -220,6 +285,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
 
   delete(connection: Connection): void {
     if (!this.#connections.delete(connection)) return;
+    this.#leaveGroups(connection);
     this.#new.delete(connection);
     const address = toRateLimitKey(connection.stream.remoteHost);
     const remaining = (this.#perAddress.get(address) ?? 0) - 1;

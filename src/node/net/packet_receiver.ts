@@ -31,18 +31,24 @@ const PUT_COST_BYTES = 128;
 
 /**
  * Light clients bypass an exhausted budget, so that a single request does not queue behind thousands. This
- * many packets are always handled from a read that drained its socket, and the next read starts immediately
+ * many packets are handled from a read that drained its socket, and the next read starts immediately
  * if the last was at most `EXEMPT_READ_BYTES`.
  */
 const EXEMPT_PACKETS = 2;
 const EXEMPT_READ_BYTES = 4 * 1024;
+export const EXEMPT_BYTES_PER_ITERATION = 256 * PACKET_COST_BYTES;
 
-/** Smaller reads hold too few packets to be worth timing, and are charged by size only. */
+/** Smaller reads from peers hold too few packets to be worth timing, and are charged by size only. */
 const TIMED_READ_BYTES = 512;
 
 /** Read resources shared by all connections of a listener. */
 export class ReadResources {
   readonly budget: LoopBudget;
+  /**
+   * Limits the packets that bypass `budget`, because hundreds of light clients add up to a heavy one. Unset for peers,
+   * whose heartbeats must never wait.
+   */
+  exemptBudget: LoopBudget | undefined;
   readonly buffers: LargeBuffers;
   readonly batchBuffers: LargeBuffers;
 
@@ -129,8 +135,9 @@ export class PacketReceiver {
 
   readonly resume = (): void => {
     if (this.#isClosed) return;
-    if (this.#lastReadBytes < TIMED_READ_BYTES) this.#handleRead();
-    else this.#shared.budget.measure(this.#handleRead);
+    const { budget, exemptBudget } = this.#shared;
+    if (exemptBudget === undefined && this.#lastReadBytes < TIMED_READ_BYTES) this.#handleRead();
+    else (budget.hasCapacity ? budget : exemptBudget ?? budget).measure(this.#handleRead);
   };
 
   readonly #handleRead = (): void => {
@@ -156,12 +163,16 @@ export class PacketReceiver {
 
   /** Dispatches the packets from the last read. Returns false if paused or closed. */
   #handlePackets(): boolean {
-    const { budget } = this.#shared;
+    const { budget, exemptBudget } = this.#shared;
     while (this.#reader.hasUnread) {
       // Check per packet: hundreds of connections can resume in the same iteration.
-      if (!budget.hasCapacity && this.#exemptPacketsLeft <= 0) {
-        budget.whenAvailable(this.resume, this.#isDrained);
-        return false;
+      if (!budget.hasCapacity) {
+        const fallback = this.#exemptPacketsLeft > 0 ? exemptBudget : budget;
+        if (fallback?.hasCapacity === false) {
+          fallback.whenAvailable(this.resume, this.#isDrained);
+          return false;
+        }
+        fallback?.spend(PACKET_COST_BYTES);
       }
       const packet = this.#reader.next();
       if (packet === undefined) break;

@@ -4,6 +4,7 @@
  * @module
  */
 import type { ClientResponseOf, RoleName } from "../../../packraft/mod.ts";
+import { KeyValueMachine } from "../../kv/mod.ts";
 import { type ConsoleNode, type MessageCounts, snakeCase } from "../console/mod.ts";
 import type { Histogram } from "./histogram.ts";
 import type { RecentMetrics } from "./recent.ts";
@@ -68,6 +69,7 @@ export interface NodeInternals extends ConsoleNode {
   readonly clusterId: string;
   readonly logBytes: () => number;
   readonly stallCount: () => number;
+  readonly watchCount: () => number;
   readonly lostMessageCount: () => number;
   /** Requests rejected before they reached the replica, by error code. */
   readonly listenerRejections: Iterable<[code: string, count: number]>;
@@ -83,6 +85,7 @@ export function collectMetrics(internals: NodeInternals, metrics: NodeMetrics): 
   const report = internals.replica.status();
   return [
     ...nodeFamilies(internals, report),
+    ...usageFamilies(internals),
     ...logFamilies(internals, report),
     ...requestFamilies(internals, report, metrics),
     ...eventFamilies(internals, metrics),
@@ -128,6 +131,28 @@ function nodeFamilies({ replica }: NodeInternals, report: Report): Family[] {
       "1 if writes are blocked by a full disk or a resource limit, otherwise 0.",
       report.writeBlock === "none" ? 0 : 1,
     ),
+  ];
+}
+
+function usageFamilies({ replica, watchCount }: NodeInternals): Family[] {
+  const { members } = replica.view().committedConfiguration;
+  const voters = members.filter(({ role }) => role === "voter").length;
+  const { machine } = replica.store;
+  const counts = machine instanceof KeyValueMachine ? machine.leaseCounts : undefined;
+  return [
+    {
+      ...gauge("drafty_members", "Number of members in the committed configuration.", 0),
+      samples: [
+        { labels: { role: "voter" }, value: voters },
+        { labels: { role: "learner" }, value: members.length - voters },
+      ],
+    },
+    gauge("drafty_watches", "Number of watches served by this node.", watchCount()),
+    ...(counts === undefined ? [] : [
+      gauge("drafty_leases", "Number of leases in the store.", counts.leases),
+      gauge("drafty_locks", "Number of locks that are held.", counts.locks),
+      gauge("drafty_lock_waiters", "Number of clients waiting for a lock.", counts.lockWaiters),
+    ]),
   ];
 }
 

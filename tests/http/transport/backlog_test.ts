@@ -1,5 +1,6 @@
 /** Limits on the memory that authenticated clients can pin in Deno's HTTP server. */
 import { assert, assertEquals, assertLess } from "@std/assert";
+import { ANONYMOUS } from "../../../src/auth/mod.ts";
 import { concat } from "@std/bytes";
 import { Http2Streams } from "../../../src/http/transport/http2_streams.ts";
 import { type Exchange, HttpListener } from "../../../src/http/mod.ts";
@@ -31,7 +32,7 @@ function startListener(handle: (request: Request, exchange: Exchange) => Respons
     hostname: HOST,
     port: 0,
     backlogBytes: MIB,
-    isAuthenticated: (request) => request.headers.has("authorization"),
+    identify: (request) => request.headers.has("authorization") ? ANONYMOUS : undefined,
     onWarning: (_kind, message) => warnings.push(message),
   });
   const connect = () => Deno.connect({ hostname: HOST, port: listener.port });

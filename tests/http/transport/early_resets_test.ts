@@ -1,5 +1,6 @@
 /** Rapid HTTP/2 stream resets must not lose other responses on the connection. */
 import { assertEquals } from "@std/assert";
+import { ANONYMOUS } from "../../../src/auth/mod.ts";
 import { concat } from "@std/bytes";
 import { PollBarrier } from "../../../src/http/transport/connections.ts";
 import { HttpListener } from "../../../src/http/mod.ts";
@@ -33,7 +34,7 @@ for (const isNew of [false, true]) {
       const listener = new HttpListener({ handle, close() {} }, {
         hostname: HOST,
         port: 0,
-        isAuthenticated: () => true,
+        identify: () => ANONYMOUS,
       });
       await using stack = new AsyncDisposableStack();
       stack.defer(() => listener.close(() => {}));

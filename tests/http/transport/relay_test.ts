@@ -1,5 +1,6 @@
 /** The relay shields Deno's HTTP server from floods and is transparent to normal clients. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { ANONYMOUS } from "../../../src/auth/mod.ts";
 import { concat } from "@std/bytes";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { type Exchange, HttpListener } from "../../../src/http/mod.ts";
@@ -33,7 +34,7 @@ async function startListener(
     port: 0,
     limits: { ...DEFAULT_LIMITS, frameTimeoutMs, httpConnections },
     certificate: hasTls ? await issueCertificate({ cluster: CLUSTER, node: 1 }) : undefined,
-    isAuthenticated: (request) => request.headers.has("authorization"),
+    identify: (request) => request.headers.has("authorization") ? ANONYMOUS : undefined,
     onWarning: (_kind, message) => warnings.push(message),
   });
   const url = hasTls ? `https://localhost:${listener.port}/` : `http://${HOST}:${listener.port}/`;

@@ -1,5 +1,6 @@
 /** Denial-of-service limits for unauthenticated connections on the HTTP port. */
 import { assertEquals, assertMatch } from "@std/assert";
+import { ANONYMOUS } from "../../../src/auth/mod.ts";
 import { concat } from "@std/bytes";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { healthRoutes } from "../../../src/http/admin/health.ts";
@@ -10,7 +11,7 @@ import { HOST, pause, testOnLoopback, until } from "../../node/loopback.ts";
 import { CLUSTER, issueCertificate, TRUSTED_CA } from "../../platform/deno/certificates.ts";
 
 const HELLO = { handle: () => new Response("hello"), close: () => {} };
-const isAuthenticated = (request: Request) => request.headers.has("authorization");
+const identify = (request: Request) => request.headers.has("authorization") ? ANONYMOUS : undefined;
 
 async function sendRequest(port: number, path: string, headers = ""): Promise<Deno.Conn> {
   const connection = await Deno.connect({ hostname: HOST, port });
@@ -40,7 +41,7 @@ testOnLoopback(
       },
     };
     const limits = { ...DEFAULT_LIMITS, connectionsPerAddress: 3 };
-    const listener = new HttpListener(service, { hostname: HOST, port: 0, limits, isAuthenticated });
+    const listener = new HttpListener(service, { hostname: HOST, port: 0, limits, identify });
     await using stack = new AsyncDisposableStack();
     stack.defer(() => listener.close(() => slow.resolve(new Response())));
     const served = async (headers?: string) => {

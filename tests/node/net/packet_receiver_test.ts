@@ -390,3 +390,35 @@ Deno.test("deferred packets do not count as an incomplete frame, so they cannot 
   receiver.readNext();
   assertEquals(reads, [[false, 1], [true, 0]]);
 });
+
+Deno.test("single slow requests from many clients are spread over iterations", () => {
+  const refills: (() => void)[] = [];
+  let handled = 0;
+  // Each request takes 1 ms.
+  const timers = {
+    now: () => handled,
+    after: (_ms: number, run: () => void) => (refills.push(run), () => {}),
+  };
+  const shared = new ReadResources(new LoopBudget(Infinity, timers));
+  shared.exemptBudget = new LoopBudget(Infinity, timers);
+  const ping = encodePacket({
+    family: "request",
+    envelope: { transactionId: "p" },
+    message: { type: "PingRequest" },
+  });
+  const read = (buffer: Uint8Array) => buffer.set(ping);
+  const stream = { remoteHost: "", localHost: "", read, start() {}, write() {}, close() {} };
+  const handler = { handle: () => ++handled > 0, recordRead() {}, onEnd() {} };
+  for (let i = 0; i < 400; i++) {
+    const receiver = new PacketReceiver(stream, new PacketReader(), handler, shared);
+    receiver.readNext();
+    receiver.onRead(ping.length);
+  }
+  assertEquals(handled, 4);
+  while (refills.length > 0) {
+    const before: number = handled;
+    for (const refill of refills.splice(0)) refill();
+    assertEquals(handled - before <= 4, true);
+  }
+  assertEquals(handled, 400);
+});

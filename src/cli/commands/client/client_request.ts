@@ -46,6 +46,7 @@ function checkArgumentCount(command: ClientCommand, words: readonly string[]): v
   const hints = [
     ...(name === "put" && words.length > max ? ["quote a value with spaces, or use set"] : []),
     ...(name === "snapshot" && words[0] === "save" ? ["for a backup, use drafty backup FILE"] : []),
+    ...(name === "lock" && words[0] === "list" ? ["to list locks, use drafty locks"] : []),
     // "delete member 3" must not lead to a command that deletes the key "member".
     ...(!command.destructive && words.length === max + 1 && isNodeId(last)
       ? [`to select a node, use --node ${last}`]

@@ -1,0 +1,111 @@
+/**
+ * `drafty locks`, `drafty lease list` and `drafty lease revoke`.
+ *
+ * @module
+ */
+import { formatVersionstamp, type LeaseReport, LOCK_DATABASE } from "../../../../packraft/mod.ts";
+import { decodeContender, type StoreCalls, toRejectedError } from "../../../client/mod.ts";
+import { formatCount, formatDuration } from "../../../diagnostics/explain/phrases.ts";
+import { tryDecodeTupleKey } from "../../../encodings/mod.ts";
+import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
+import { jsonLine } from "../../formats/json.ts";
+import { printable } from "../../formats/render.ts";
+import { type Cell, table } from "../../terminal/table.ts";
+import type { ActionContext } from "../client/client_context.ts";
+import { createStoreCalls } from "../client/store_access.ts";
+
+const CONCURRENT_REVOCATIONS = 512;
+const UNBOUNDED = new Uint8Array();
+
+export async function listLeases(context: ActionContext): Promise<number> {
+  const { io, isJson, args } = context;
+  const leases = await findLeases(createStoreCalls(context), args.values.get("owner"));
+  if (isJson) {
+    io.out(jsonLine(leases.map(({ id, owner, ttlMs, remainingMs, keyCount }) => ({
+      id,
+      owner,
+      ttl_ms: ttlMs,
+      remaining_ms: remainingMs,
+      keys: keyCount,
+    }))));
+  } else {
+    const rows = leases.map(({ id, owner, ttlMs, remainingMs, keyCount }) => {
+      return [id, toCell(owner), formatDuration(ttlMs), formatDuration(remainingMs), keyCount];
+    });
+    io.out(rows.length === 0 ? "no leases\n" : table(["id", "owner", "ttl", "remaining", "keys"], rows, io));
+  }
+  return EXIT_CODES.success;
+}
+
+export async function revokeLeases(context: ActionContext, [id]: readonly string[]): Promise<number> {
+  const { io, isJson, args } = context;
+  const owner = args.values.get("owner");
+  // An empty owner is probably an unset shell variable, and would match every lease created without a token.
+  if ((id === undefined) === (owner === undefined) || owner === "") {
+    throw new UsageError("specify either a lease ID or --owner NAME; drafty lease list shows both");
+  }
+  if (id !== undefined && !(/^\d+$/.test(id) && Number.isSafeInteger(Number(id)))) {
+    throw new UsageError(`lease ID must be an integer, got "${id}"; see drafty lease list or drafty locks`);
+  }
+  const calls = createStoreCalls(context);
+  const ids = id === undefined ? (await findLeases(calls, owner)).map(({ id }) => id) : [Number(id)];
+  let revoked = 0;
+  while (ids.length > 0) {
+    await Promise.all(
+      ids.splice(0, CONCURRENT_REVOCATIONS).map(async (lease) => {
+        const { result } = await calls.command("revokeLease", { lease });
+        if (result.status === "done") revoked++;
+        else if (result.rejection !== "noSuchLease") throw toRejectedError(result);
+      }),
+    );
+  }
+  if (id !== undefined && revoked === 0) {
+    throw new CommandError(
+      "noSuchName",
+      `lease ${id} not found; it may have expired (see drafty lease list)`,
+    );
+  }
+  io.out(isJson ? jsonLine({ ok: true, revoked }) : `revoked ${formatCount(revoked, "lease")}\n`);
+  return EXIT_CODES.success;
+}
+
+export async function listLocks(context: ActionContext): Promise<number> {
+  const { io, isJson } = context;
+  const calls = createStoreCalls(context);
+  const { ranges: [all] } = await calls.read({
+    database: LOCK_DATABASE,
+    ranges: [{ from: UNBOUNDED, before: UNBOUNDED, limit: 0, reverse: false, select: "entries" }],
+  });
+  const owners = new Map((await calls.leases()).map(({ id, owner }) => [id, owner]));
+  const entriesByName = Map.groupBy(all?.entries ?? [], ({ key }) => String(tryDecodeTupleKey(key)?.[0]));
+  const locks = [...entriesByName].map(([name, entries]) => ({
+    name,
+    queue: entries.map(({ lease, version, value }) => ({
+      lease,
+      owner: owners.get(lease) ?? null,
+      ...decodeContender(value),
+      fencing_token: formatVersionstamp(version),
+    })),
+  }));
+  if (isJson) {
+    io.out(jsonLine(locks.map(({ name, queue: [holder, ...waiters] }) => ({ name, holder, waiters }))));
+  } else {
+    const rows = locks.flatMap(({ name, queue }) =>
+      queue.map(({ lease, owner, host, pid, fencing_token }, position) => {
+        const state = position === 0 ? "held" : "waiting";
+        return [toCell(name), state, lease, toCell(owner), toCell(host), pid, fencing_token];
+      })
+    );
+    const head = ["lock", "state", "lease", "owner", "host", "pid", "fencing token"];
+    io.out(rows.length === 0 ? "no locks\n" : table(head, rows, io));
+  }
+  return EXIT_CODES.success;
+}
+
+async function findLeases(calls: StoreCalls, owner: string | undefined): Promise<LeaseReport[]> {
+  return (await calls.leases()).filter((lease) => owner === undefined || lease.owner === owner);
+}
+
+function toCell(text: string | null): Cell {
+  return text ? printable(text) : null;
+}
