@@ -130,6 +130,7 @@ export const EXIT_CODE_BY_ERROR: Readonly<Record<ErrorCode, keyof typeof EXIT_CO
   // Data directory, disk and node identity
   badDirectory: "dataDirectory",
   directoryInUse: "dataDirectory",
+  insufficientMemory: "dataDirectory",
   lostDurableState: "dataDirectory",
   missingSegment: "dataDirectory",
   unfinishedRecovery: "dataDirectory",

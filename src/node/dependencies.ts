@@ -23,6 +23,8 @@ export interface NodeDependencies {
   /** Throughput and latency over the last ten minutes, if metrics are collected. */
   readonly rates?: () => readonly RateReport[];
   readonly hostMemoryBytes?: number;
+  /** Measures the process's resident memory. */
+  readonly residentBytes?: () => number;
   /**
    * Called once, after the node has stopped and released its resources. `error` is the original cause of a
    * failure.

@@ -78,6 +78,7 @@ import {
 } from "./lifecycle/node_addresses.ts";
 import { Shutdown } from "./lifecycle/shutdown.ts";
 import { resolveQuota } from "./lifecycle/storage_quota.ts";
+import { StartupMemory } from "./lifecycle/startup_memory.ts";
 import { EventLoop } from "./loop/event_loop.ts";
 import { LoopClock } from "./loop/loop_clock.ts";
 import { StallDetector } from "./loop/stall_detector.ts";
@@ -144,6 +145,7 @@ export class Node {
   readonly #clock: LoopClock;
   readonly #loop: EventLoop;
   readonly #shutdown: Shutdown;
+  readonly #startupMemory: StartupMemory;
   readonly #directory: DataDirectory;
   readonly #replica: Replica<ClientRequester>;
   readonly #peerListener: PeerListener;
@@ -223,8 +225,8 @@ export class Node {
       this.#ownHeaders,
       this.#quota && encodeQuota(this.#quota.bytes),
     );
-    const open = () => openDirectory(options, platform, store, deps.recoveredLogBytes ?? LOG_CACHE_BYTES);
-    this.#directory = stallDetector.measure(this.#loop.iteration, "recovery", open, SLOW_RECOVERY_MS);
+    this.#startupMemory = new StartupMemory(options.dataDirectory, deps);
+    this.#directory = this.#openDirectory(store);
     try {
       requireSameCluster(options, this.#directory.report.clusterUid);
       this.#logRecovery(store);
@@ -248,7 +250,22 @@ export class Node {
     }
   }
 
+  #openDirectory(store: ReplicatedState): DataDirectory {
+    const { platform, recoveredLogBytes = LOG_CACHE_BYTES } = this.#deps;
+    const open = () =>
+      openDirectory(this.#options, platform, this.#startupMemory.guard(store), recoveredLogBytes);
+    return this.#stallDetector.measure(this.#loop.iteration, "recovery", open, SLOW_RECOVERY_MS);
+  }
+
+  #warnIfMemoryLow(): void {
+    const warning = this.#startupMemory.takeWarning();
+    if (warning !== undefined) {
+      this.#log(`${this.#loop.iteration} ${warning}`, namedEvent("memory_low", "warn"));
+    }
+  }
+
   #logRecovery(store: ReplicatedState): void {
+    this.#warnIfMemoryLow();
     for (const [event, text] of Object.entries(formatRecoveryMessages(this.#directory))) {
       this.#log(`${this.#loop.iteration} ${text}`, namedEvent(event));
     }
@@ -470,6 +487,7 @@ export class Node {
       },
       {
         send: (to, message) => this.#send(to, message),
+        replaying: () => this.#warnIfMemoryLow(),
         respond: (requester, responses) => {
           this.#clientListener.completeRequest(
             requester,

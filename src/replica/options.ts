@@ -68,6 +68,8 @@ export interface ReplicaOutput<Requester> {
   hasResponseBudget?(): boolean;
   /** Called for each applied index of `entry`. Only commands have a result. */
   applied?(entry: Entry, index: number, result: WriteResult | undefined): void;
+  /** Called before each flush while the log is replayed from disk after a restart. */
+  replaying?(): void;
   /** Called after the store is restored from a peer's snapshot. */
   installed?(position: LogPosition): void;
 }

@@ -327,6 +327,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    * Storage errors propagate and are fatal. Nothing has been acknowledged that is not durable.
    */
   flush(): void {
+    if (this.#raft.isReplaying) this.#output.replaying?.();
     this.#stepDownIfDiskFull();
     this.#requests.writes.propose();
     this.#requests.reads.beginFlush();

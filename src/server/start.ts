@@ -103,6 +103,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
       hostInfo,
       rates: () => toRateReports(metrics.recent),
       hostMemoryBytes: getHostMemoryBytes(),
+      residentBytes: () => Deno.memoryUsage().rss,
       onExit: (exited) => {
         tls?.close();
         void platform.files.whenRemoved().then(() => exit.resolve(exited));

@@ -101,23 +101,14 @@ export function openDirectory(
   const newest = scan.snapshots.at(-1);
   const restored = restoreNewest(fileSystem, newest, state);
   const snapshot: LogPosition = restored.info ?? NO_POSITION;
-  const log = recoverLog(
-    fileSystem,
-    path,
-    scan.segments,
-    snapshot,
-    newest !== undefined,
-    options.loadedLogBytes,
-  );
+  const hasSnapshot = newest !== undefined;
+  const log = recoverLog(fileSystem, path, scan.segments, snapshot, hasSnapshot, options.loadedLogBytes);
   const damage = restored.damage === undefined
     ? log.damage
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
   const copied = detectCopy(fileSystem, path, scan, owner.lockIdentity, log, lock);
   const missingSegment = findMissingSegment(scan.segments, lock.lastSegment);
-  const diskState = classifyDiskState(
-    { log, damage, missingSegment, copied, hasSnapshot: newest !== undefined },
-    options,
-  );
+  const diskState = classifyDiskState({ log, damage, missingSegment, copied, hasSnapshot }, options);
   // Includes a copy of an empty directory, whose only segment would otherwise mark it as a copy forever.
   const mustRotate = diskState === "damaged" || diskState === "restored" || copied !== undefined ||
     log.end === undefined;

@@ -32,6 +32,8 @@ export type DirectoryErrorCode =
   | "directoryInUse"
   /** `drafty recover` was interrupted before its last step. */
   | "unfinishedRecovery"
+  /** The snapshot does not fit in the memory available to the process. */
+  | "insufficientMemory"
   /** The last segment is missing, and there is no other voter. */
   | "missingSegment"
   /** Acknowledged state was lost, and no peer can restore it. */

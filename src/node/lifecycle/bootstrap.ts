@@ -20,6 +20,7 @@ import {
   findCommittedUid,
   NO_POSITION,
   recoverLog,
+  type RestorableState,
   scanDirectory,
 } from "../../storage/mod.ts";
 import { joinMismatchError } from "./fatal_errors.ts";
@@ -107,7 +108,7 @@ function requireName(field: string, name: string, maxBytes: number): void {
 export function openDirectory(
   options: NodeOptions,
   platform: Pick<Platform, "files" | "randomBytes">,
-  store: ReplicatedState,
+  store: RestorableState,
   loadedLogBytes = Infinity,
 ): DataDirectory {
   const { config: { clusterId, segmentBytes }, node, rejoin = false } = options;

@@ -1,0 +1,57 @@
+/**
+ * Reports data that does not fit in memory at startup. Otherwise the OOM killer would stop the node at every start
+ * without an explanation. Memory is measured, because file sizes say little: tiny keys take ten times their size.
+ *
+ * @module
+ */
+import { DataDirectoryError, type RestorableState } from "../../storage/mod.ts";
+import type { NodeDependencies } from "../dependencies.ts";
+
+/** Serving needs more than the remainder, so a node that exceeds this before it listens cannot run. */
+const FATAL_FRACTION = 0.95;
+const WARNING_FRACTION = 0.85;
+
+type MemorySource = Pick<NodeDependencies, "hostMemoryBytes" | "residentBytes">;
+
+export class StartupMemory {
+  readonly #directory: string;
+  readonly #source: MemorySource;
+  #hasWarned = false;
+
+  constructor(directory: string, source: MemorySource) {
+    this.#directory = directory;
+    this.#source = source;
+  }
+
+  /** Makes `restore` throw near the limit. A warning could be lost, because loading blocks the log's output. */
+  guard(state: Required<RestorableState>): RestorableState {
+    return { machineName: state.machineName, restore: (pages) => state.restore(this.#checkPages(pages)) };
+  }
+
+  /** Returns a warning at most once. Replay continues, because the rest of the log may delete data. */
+  takeWarning(): string | undefined {
+    const usage = this.#hasWarned ? undefined : this.#describeUsageAbove(WARNING_FRACTION);
+    if (usage === undefined) return undefined;
+    this.#hasWarned = true;
+    return `data in ${this.#directory} may not fit in memory: ${usage}`;
+  }
+
+  *#checkPages(pages: Iterable<Uint8Array>): Generator<Uint8Array> {
+    for (const page of pages) {
+      const usage = this.#describeUsageAbove(FATAL_FRACTION);
+      if (usage !== undefined) {
+        const message = `data in ${this.#directory} does not fit in memory: ${usage}`;
+        throw new DataDirectoryError(this.#directory, message, "insufficientMemory");
+      }
+      yield page;
+    }
+  }
+
+  #describeUsageAbove(fraction: number): string | undefined {
+    const limitBytes = this.#source.hostMemoryBytes || Infinity;
+    const usedBytes = this.#source.residentBytes?.() ?? 0;
+    if (usedBytes <= fraction * limitBytes) return undefined;
+    return `loading it has used ${usedBytes} B so far, limit is ${limitBytes} B; ` +
+      "raise the memory limit or use a larger host (docs/operating/running.md#memory)";
+  }
+}

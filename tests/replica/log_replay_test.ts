@@ -1,0 +1,101 @@
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { Store } from "../../src/kv/mod.ts";
+import { SimDisk } from "../../src/platform/virtual/mod.ts";
+import { Replica } from "../../src/replica/mod.ts";
+import { initializeDirectory } from "../../src/sim/bootstrap.ts";
+import { DataDirectory, FileSystemError, StorageIoError } from "../../src/storage/mod.ts";
+import { advanceTime, createRaftOptions } from "./options.ts";
+
+function open(disk: SimDisk, store: Store): DataDirectory {
+  const options = { generateId: () => new Uint8Array(16).fill(7), loadedLogBytes: 0 };
+  return DataDirectory.open(disk, "/data", { clusterId: "drafty", node: 1 }, options, store);
+}
+
+/** Starts a single voter. */
+function start(disk: SimDisk, snapshotAfterBytes = Infinity) {
+  const store = new Store();
+  const storage = open(disk, store);
+  const limits = { maxPendingRequests: 10, maxUncommittedBatches: 2, snapshotChunkBytes: 1_000 };
+  const replica = new Replica(
+    {
+      raft: createRaftOptions([1]),
+      storage,
+      store,
+      clusterId: "drafty",
+      snapshotAfterBytes,
+      ...limits,
+      maxBatchCommands: 1,
+    },
+    { send() {}, respond() {}, emit() {}, isIterationLong: () => true },
+    0,
+  );
+  let [nowMs, sequence] = [0, 0];
+  const wait = (ms: number) => advanceTime(replica, nowMs, nowMs += ms);
+  const keyed = (key: number) => ({
+    clientId: new Uint8Array(16),
+    sequence: ++sequence,
+    acknowledgedUpTo: 0,
+    key: Uint8Array.of(key),
+  });
+  return { disk, store, storage, replica, wait, keyed };
+}
+
+function startFilled(keyCount: number, valueBytes: number) {
+  const disk = new SimDisk({ random: () => 0.5 });
+  initializeDirectory(open(disk, new Store()));
+  const node = start(disk);
+  node.wait(200);
+  for (let key = 0; key < keyCount; key++) {
+    node.replica.request("put", {
+      type: "PutRequest",
+      ...node.keyed(key),
+      value: new Uint8Array(valueBytes).fill(key),
+    });
+    node.wait(1);
+  }
+  assertEquals(node.store.keyCount, keyCount);
+  return node;
+}
+
+Deno.test("a restart replays the log from disk, and postpones snapshots until it is done", () => {
+  const before = startFilled(20, 50_000);
+  before.storage.close();
+  const { replica, store, wait } = start(before.disk, 1);
+  assert(replica.view().log.slice(0, Infinity).length <= 2);
+  wait(3);
+  assert(store.keyCount > 0 && store.keyCount < 18 && !replica.hasWork);
+  wait(200);
+  assertEquals([store.keyCount, replica.hasWork], [20, true]);
+  for (const { key, value } of store.entries()) assert(value.every((byte) => byte === key[0]));
+});
+
+Deno.test("replay waits out a resource shortage, but stops the node on an I/O error", () => {
+  const { disk, storage } = startFilled(20, 50_000);
+  storage.close();
+  const { store, wait } = start(disk);
+  const { openRead } = disk;
+  const failWith = (code: FileSystemError["code"]) => (path: string) => {
+    throw new FileSystemError(code, "open", path, "injected");
+  };
+  disk.openRead = failWith("noSpace");
+  wait(50);
+  assertEquals(store.lastApplied, 0);
+  disk.openRead = openRead;
+  for (let ms = 0; ms < 50 && store.lastApplied === 0; ms++) wait(1);
+  assert(store.lastApplied > 0);
+  disk.openRead = failWith("io");
+  assertThrows(() => wait(200), StorageIoError);
+});
+
+Deno.test("deleting most of the data shrinks the disk, even if writes continue during the snapshot", () => {
+  const { replica, storage, wait, keyed } = startFilled(6, 1_000_000);
+  for (let key = 0; key < 6; key++) {
+    assertEquals(replica.hasWork, key === 5);
+    replica.request("delete", { type: "DeleteRequest", ...keyed(key) });
+    wait(1);
+  }
+  while (replica.hasWork) replica.work();
+  wait(10);
+  assert(storage.logBytes + (storage.snapshot?.totalBytes ?? Infinity) < 1_100_000);
+  assert(!replica.hasWork);
+});
