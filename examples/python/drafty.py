@@ -64,6 +64,7 @@ class Client:
                               "on a trusted network, pass insecure=True or --insecure")
         self.timeout, self.attempt_timeout, self.cluster, self.token = timeout, attempt_timeout, cluster, token
         self.server, self.connection, self.stream = self.servers[0], None, None
+        self.forward_to = 0  # the node to which the server forwards the connection, if any
         self.start_session()
 
     def put(self, key, value):
@@ -115,6 +116,7 @@ class Client:
         is_write = "sequence" in fields
         deadline = time.monotonic() + self.timeout
         tried = set()  # since the last backoff
+        followed = set()  # redirect targets
         failure, reason = NotDone, "timed out before the first attempt"
         while deadline - time.monotonic() > 0.05:
             tried.add(self.server)
@@ -122,6 +124,11 @@ class Client:
             if name == "RedirectResponse":
                 leader = (response["host"], response["clientPort"])
                 is_trusted = not self.token or leader in self.servers  # send the token only to configured servers
+                if leader in followed and not self.forward_to:  # unreachable from here, as behind a tunnel
+                    followed.remove(leader)
+                    self.switch_to(self.server, forward_to=response["leader"])
+                    continue
+                followed.add(leader)
                 self.switch_to(leader if is_trusted and leader not in tried else self.next_server(tried))
                 continue
             if name != "ErrorResponse":
@@ -156,9 +163,9 @@ class Client:
         tried.clear()
         return random.choice(self.servers)
 
-    def switch_to(self, server):
+    def switch_to(self, server, forward_to=0):
         self.close()
-        self.server = server
+        self.server, self.forward_to = server, forward_to
 
     def attempt(self, request, fields, deadline):
         """Sends the request to one node. Connection failures are returned as an ErrorResponse."""
@@ -168,6 +175,11 @@ class Client:
             if self.connection is None:
                 self.connection = socket.create_connection(self.server, limit)
                 self.stream = self.connection.makefile("rb")
+                if self.forward_to:
+                    forward = {"node": self.forward_to, "token": self.token, "clientHost": "", "certificateName": ""}
+                    name, response = self.exchange("ForwardRequest", forward)
+                    if name != "PingResponse":
+                        raise ConnectionError(response.get("message", name))
                 cluster = {"clusterId": "", "clusterUid": self.cluster}
                 name, response = self.exchange("HelloRequest", {**cluster, "levels": [], "token": self.token})
                 if name == "ErrorResponse":
@@ -266,6 +278,10 @@ MESSAGES = {
     "PutRequest": (0x44, {**SESSION, "key": KEY, "value": VALUE}),
     "DeleteRequest": (0x45, {**SESSION, "key": KEY}),
     "HelloRequest": (0x4b, {**CLUSTER, **LEVELS, "token": Bytes(range(513), is_text=True)}),
+    "ForwardRequest": (0x51, {
+        "node": INTEGER, "token": Bytes(range(513), True),
+        "clientHost": Bytes(range(256), True), "certificateName": Bytes(range(65), True),
+    }),
     "PingResponse": (0x80, {**NODE, "leader": INTEGER}),
     "StatusResponse": (0x81, STATUS),
     "GetResponse": (0x82, {"found": BOOL, "value": VALUE, **AGE}),

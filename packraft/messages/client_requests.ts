@@ -8,6 +8,7 @@ import {
   MAX_COMMAND_BYTES,
   MAX_CONSOLE_LINE_BYTES,
   MAX_HOST_BYTES,
+  MAX_IDENTITY_NAME_BYTES,
   MAX_LUID_BYTES,
   MAX_MACHINE_NAME_BYTES,
   MAX_PUTS_PER_MESSAGE,
@@ -154,6 +155,21 @@ export type HelloRequest = {
   readonly token?: string;
 } & ClusterFields;
 
+/**
+ * Forwards the rest of the connection to member `node`, which sends a PingResponse. It must be the first request, and
+ * the client must wait for the response.
+ */
+export type ForwardRequest = {
+  readonly type: "ForwardRequest";
+  readonly node: number;
+  /** As in {@linkcode HelloRequest}. */
+  readonly token?: string;
+  /** The client's address. Set only by the forwarding node. */
+  readonly clientHost?: string;
+  /** The name in the client's certificate. Trusted only if the sender has a node certificate. */
+  readonly certificateName?: string;
+};
+
 /** Runs a console command. An empty line polls for events. Console settings are per connection. */
 export type ConsoleRequest = {
   readonly type: "ConsoleRequest";
@@ -223,6 +239,7 @@ export type ClientRequest =
   | ChangeMembersRequest
   | TransferRequest
   | HelloRequest
+  | ForwardRequest
   | ConsoleRequest
   | SubmitRequest
   | QueryRequest
@@ -276,6 +293,20 @@ export const CLIENT_REQUESTS: MessageTable<ClientRequest> = {
     schema: withOptional(record({ query: QUERY, machine: MACHINE }), "machine"),
   },
   UnsubscribeRequest: { number: 0x50, schema: record({ subscription: text({ max: MAX_LUID_BYTES }) }) },
+  ForwardRequest: {
+    number: 0x51,
+    schema: withOptional(
+      record({
+        node: varint,
+        token: text({ max: MAX_TOKEN_BYTES }),
+        clientHost: text({ max: MAX_HOST_BYTES }),
+        certificateName: text({ max: MAX_IDENTITY_NAME_BYTES }),
+      }),
+      "token",
+      "clientHost",
+      "certificateName",
+    ),
+  },
   PutManyRequest: {
     number: 0x52,
     schema: record({ ...SESSION_FIELDS, entries: list(KEY_VALUE_PAIR, { max: MAX_PUTS_PER_MESSAGE }) }),

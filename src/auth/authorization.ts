@@ -24,6 +24,7 @@ import { ALL_KEYS, coversKey, coversRange, hasRole, type Identity, type Role } f
 /** The minimum role per request. Any authenticated identity may read status and membership. */
 const REQUIRED_ROLES: Readonly<Record<ClientRequest["type"], Role>> = {
   HelloRequest: "read",
+  ForwardRequest: "read",
   PingRequest: "read",
   StatusRequest: "read",
   MembersRequest: "read",

@@ -551,6 +551,7 @@ export class Node {
       access,
       ...this.#deps.log && { audit: new ClientAudit(this.#audit, access, nativeRequests !== undefined) },
       isKeyValueStore: nativeRequests !== undefined,
+      forwarding: { node, platform: this.#platform, addressOf: (id) => this.#replica.addressOf(id) },
       request: (requester, request) => this.#loop.handle(request.type, this.#request, requester, request),
     });
     return [peerListener, clientListener];
@@ -611,7 +612,8 @@ class ConsoleHandler {
    * Executes a console command. Call the returned function after the iteration's flush to get the response.
    */
   handle({ client }: ClientRequester, { line }: ClientRequestOf<"ConsoleRequest">): () => ClientResponse {
-    return isSameHost(client.stream) ? this.#consoles.run(client, line) : notLocal;
+    const isLocal = isSameHost(client.stream) && client.forwardedFor === undefined;
+    return isLocal ? this.#consoles.run(client, line) : notLocal;
   }
 }
 

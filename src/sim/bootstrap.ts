@@ -13,7 +13,13 @@ export const MEMBERSHIP_CODEC: MembershipCodec = { encode: encodeMembership, dec
 
 /** Hosts are addressed by port; moving a host changes its port. */
 export function addressAt(port: number): MemberAddress {
-  return { host: "sim", peerPort: port, clientPort: port + 30_000 };
+  return { host: "sim", peerPort: port, clientPort: port + CLIENT_PORT_OFFSET };
+}
+
+const CLIENT_PORT_OFFSET = 30_000;
+
+export function isClientPort(port: number): boolean {
+  return port >= CLIENT_PORT_OFFSET;
 }
 
 export function firstPort(node: NodeId): number {

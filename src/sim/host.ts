@@ -37,6 +37,7 @@ import {
   firstPort,
   initialConfiguration,
   initializeDirectory,
+  isClientPort,
   openDirectory,
 } from "./bootstrap.ts";
 import { InstrumentedReplica } from "./checkers/instrumented_replica.ts";
@@ -160,7 +161,9 @@ export class Host {
       queue,
       clock: this.#clock,
       random: this.#random,
-      connect: streams.connectUnreliable,
+      // A forwarded client connection is a byte stream, unlike a peer link's independent messages.
+      connect: (from, port, callbacks) =>
+        (isClientPort(port) ? streams.connect : streams.connectUnreliable)(from, port, callbacks),
       verification: certificateIdentity(this.id, this.#world),
     });
     this.#process = process;

@@ -58,6 +58,8 @@ export interface WorldOptions {
 /** Far above the event rate of the busiest generated settings. */
 const MAX_EVENTS_PER_SECOND = 200_000;
 
+const BALANCER = { host: "balancer", port: 1 };
+
 const STATUS_REQUESTS = [{ type: "StatusRequest", includeActivity: false }, { type: "MembersRequest" }, {
   type: "StatusRequest",
   includeActivity: true,
@@ -136,16 +138,34 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
     return host;
   }
 
-  /** Adds a client. Without `hasTcp`, its connections can lose, duplicate and reorder messages. */
-  addClient({ hasTcp = false } = {}): SimClient {
+  /**
+   * Adds a client. Without `hasTcp`, its connections can lose, duplicate and reorder messages.
+   * With `balancer`, it can reach only one address, which hands each connection to the next of those nodes.
+   */
+  addClient(
+    { hasTcp = false, balancer }: { hasTcp?: boolean; balancer?: readonly NodeId[] } = {},
+  ): SimClient {
     const id = this.clients.length + 1;
     const random = new Random(this.#seed, `client ${id}`);
     const { connect, connectClientUnreliable } = this.streams;
+    let connectionCount = 0;
+    const route = (port: number) => {
+      if (balancer === undefined) return port;
+      if (port !== BALANCER.port) return 0; // refused
+      return addressAt(this.host(balancer[connectionCount++ % balancer.length] as NodeId).port).clientPort;
+    };
     const process = this.process(`client ${id}`, {
-      connect: hasTcp ? connect : connectClientUnreliable,
+      connect: (from, port, callbacks) =>
+        (hasTcp ? connect : connectClientUnreliable)(from, route(port), callbacks),
       random,
     });
-    const client = new SimClient(id, this, { ...this.settings, hasTcp }, random, process);
+    const client = new SimClient(
+      id,
+      this,
+      { ...this.settings, hasTcp, servers: balancer && [BALANCER] },
+      random,
+      process,
+    );
     this.clients.push(client);
     return client;
   }

@@ -8,6 +8,8 @@ import {
   type ServerAddress,
   tlsPlatform,
 } from "../../src/client/mod.ts";
+import { withConnect } from "../../src/client/transport/platform.ts";
+import { runtimePlatform } from "../../src/client/transport/runtimes.ts";
 import { member, report, voters } from "../diagnostics/explain/node_reports.ts";
 import { errorResponse, FakeServer, type Handler, type Reply } from "./fake_server.ts";
 import { goldenFile } from "../../tools/golden.ts";
@@ -145,12 +147,22 @@ Deno.test({
   async fn() {
     await using all = new Servers();
     const host = "192.0.2.1";
-    const follower = all.serve(({ type }) =>
-      type === "StatusRequest"
-        ? statusWithMembers({ host, port: 1 })
-        : { type: "RedirectResponse", leader: 1, host, clientPort: 1 }
-    );
-    using client = createClient("secret", follower);
-    assertEquals((await assertRejects(() => client.get("a"), RequestError)).reason, "cleartextToken");
+    let isForwarded = false;
+    const follower = all.serve(({ type }) => {
+      if (type === "StatusRequest") return statusWithMembers({ host, port: 1 });
+      if (isForwarded) return NOT_FOUND;
+      isForwarded = type === "ForwardRequest";
+      return isForwarded
+        ? { type: "PingResponse", node: 1, role: "leader", leader: 1 }
+        : { type: "RedirectResponse", leader: 1, host, clientPort: 1 };
+    });
+    const [runtime, hosts] = [runtimePlatform(), new Set<string>()];
+    const platform = withConnect(runtime, (address, signal) => {
+      hosts.add(address.host);
+      return runtime.connect(address, signal);
+    });
+    using client = new RpcClient({ servers: [follower.address], token: "secret", platform });
+    await client.get("a", { timeoutMs: 60_000 });
+    assertEquals([...hosts], [follower.address.host]);
   },
 });

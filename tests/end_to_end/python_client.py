@@ -30,6 +30,8 @@ def vectors(path):
             fields.setdefault("levels", [])
         if name == "HelloRequest":
             fields.setdefault("token", "")
+        if name == "ForwardRequest":
+            fields = {"token": "", "clientHost": "", "certificateName": "", **fields}
         if name == "StatusResponse":
             fields = {"machine": "", "machineVersion": "", "warnings": [], **fields}
             fields["configuration"].setdefault("levels", [])

@@ -10,6 +10,7 @@ import { type CallLimits, callStartMs, createCallLimits } from "./call_limits.ts
 import type { Outcome } from "../transport/connection.ts";
 import { RetryPolicy } from "./retry_policy.ts";
 import { clientClosed, type ClientError, RequestError } from "../errors.ts";
+import { Forwarding } from "./forwarding.ts";
 import { LeaderSearch } from "./leader_search.ts";
 import type { CallOptions } from "../options.ts";
 import { isPage, type PageQueue } from "../transport/page_queue.ts";
@@ -44,10 +45,12 @@ export class Caller {
     if (options.servers.length === 0) throw new RequestError("servers is empty; give at least one address");
     this.#options = options;
     const servers = new Servers(options);
+    const search = new LeaderSearch<Call>(platform);
     this.#shared = {
       platform,
       servers,
-      search: new LeaderSearch(platform),
+      search,
+      forwarding: new Forwarding(options.servers, servers, search),
       order: new ServerOrder(options.servers, servers, platform),
       pendingReads: new PendingReads(platform),
       attemptErrors: new AttemptErrors(),
@@ -152,7 +155,8 @@ export class Caller {
     limits: CallLimits,
     onDone: (leader: ServerAddress, outcome: Outcome) => void,
   ): boolean {
-    const { servers, search: { leader } } = this.#shared;
+    const { servers, forwarding, search: { leader } } = this.#shared;
+    forwarding.probe(leader);
     if (leader === undefined || !needsLeader(request) || this.#options.oneShot) return false;
     const remainingMs = limits.deadlineMs - servers.cachedNowMs;
     if (remainingMs <= 0 || servers.isClosed || limits.signal?.aborted === true) return false;

@@ -10,6 +10,7 @@ import { ProtocolError } from "../errors.ts";
 
 const RESPONSE_TYPES: Readonly<Record<ClientRequest["type"], ClientResponse["type"]>> = {
   HelloRequest: "HelloResponse",
+  ForwardRequest: "PingResponse",
   PingRequest: "PingResponse",
   StatusRequest: "StatusResponse",
   GetRequest: "GetResponse",
@@ -32,6 +33,7 @@ const RESPONSE_TYPES: Readonly<Record<ClientRequest["type"], ClientResponse["typ
 /** Requests that any node serves locally. */
 const ANY_NODE: ReadonlySet<ClientRequest["type"]> = new Set([
   "HelloRequest",
+  "ForwardRequest",
   "PingRequest",
   "StatusRequest",
   "SnapshotRequest",

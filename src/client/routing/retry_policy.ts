@@ -26,8 +26,8 @@ import { isSameServer, type ServerAddress } from "../transport/platform.ts";
 
 /** The result of one attempt. */
 export type Attempt =
-  /** For a paged response, `response` is the last page. */
-  | { readonly kind: "responded"; readonly response: ClientResponse }
+  /** For a paged response, `response` is the last page. `route` overrides the address in a redirect. */
+  | { readonly kind: "responded"; readonly response: ClientResponse; readonly route?: ServerAddress }
   /** The connection failed or the node rejected it, so the request was not executed. */
   | {
     readonly kind: "unreachable";
@@ -129,14 +129,18 @@ export class RetryPolicy {
         this.#mayHaveTakenEffect ||= this.#isWrite;
         return this.#next(server);
       case "responded":
-        return this.#afterResponse(server, attempt.response);
+        return this.#afterResponse(server, attempt.response, attempt.route);
     }
   }
 
-  #afterResponse(server: ServerAddress, response: ClientResponse): Decision {
+  #afterResponse(server: ServerAddress, response: ClientResponse, route?: ServerAddress): Decision {
     switch (response.type) {
       case "RedirectResponse":
-        return this.#redirect(server, response);
+        return this.#redirect(
+          server,
+          response.leader,
+          route ?? { host: response.host, port: response.clientPort },
+        );
       case "ErrorResponse":
         return this.#afterError(server, response);
       default:
@@ -144,11 +148,10 @@ export class RetryPolicy {
     }
   }
 
-  #redirect(server: ServerAddress, response: ClientResponseOf<"RedirectResponse">): Decision {
-    const to = { host: response.host, port: response.clientPort };
+  #redirect(server: ServerAddress, leader: number, to: ServerAddress): Decision {
     this.#redirectsInARow++;
     const isLoop = isAmong(to, this.#triedSincePause) || this.#redirectsInARow > MAX_REDIRECTS_IN_A_ROW;
-    return isLoop ? this.#next(server) : { kind: "try", server: to, leader: response.leader };
+    return isLoop ? this.#next(server) : { kind: "try", server: to, leader };
   }
 
   #afterError(server: ServerAddress, response: ClientResponseOf<"ErrorResponse">): Decision {

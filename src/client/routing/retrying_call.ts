@@ -11,6 +11,7 @@ import type { Outcome } from "../transport/connection.ts";
 import { type Attempt, isNotLeader, isUnresponsive, type RetryPolicy } from "./retry_policy.ts";
 import { clientClosed, OutcomeUnknownError, RequestError, TimeoutError } from "../errors.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
+import type { Forwarding } from "./forwarding.ts";
 import type { LeaderSearch } from "./leader_search.ts";
 import type { PageQueue } from "../transport/page_queue.ts";
 import { formatServerAddress, type ServerAddress } from "../transport/platform.ts";
@@ -38,6 +39,7 @@ export interface RoutingState {
   readonly servers: Servers;
   readonly search: LeaderSearch<Call>;
   readonly order: ServerOrder;
+  readonly forwarding: Forwarding;
   readonly pendingReads: PendingReads;
   readonly attemptErrors: AttemptErrors;
   readonly onRedirect: ((leader: number, address: ServerAddress) => void) | undefined;
@@ -130,7 +132,7 @@ export class RetryingCall {
 
   #decide(server: ServerAddress, outcome: Outcome): void {
     const { request, pages, handler } = this.#call;
-    const attempt = toAttempt(request, outcome);
+    const attempt = this.#shared.forwarding.review(server, toAttempt(request, outcome));
     if (pages?.hasStarted === true && !isFinal(request, outcome)) {
       if (isUnresponsive(attempt)) this.#updateRouting(server, attempt, false); // so that a watch resumes elsewhere
       throw this.#shared.servers.isClosed ? clientClosed() : interruptedError(server, request, outcome);
@@ -155,7 +157,8 @@ export class RetryingCall {
     }
   }
 
-  #redirect(source: ServerAddress, leader: number, address: ServerAddress): void {
+  #redirect(source: ServerAddress, leader: number, route: ServerAddress): void {
+    const address = route.forward?.address ?? route;
     const { platform, servers, onRedirect } = this.#shared;
     const follow = () => {
       if (!servers.isTrusted(address)) {
@@ -163,10 +166,10 @@ export class RetryingCall {
         const reason = `not contacted because ${
           formatServerAddress(source)
         } did not confirm that it is a member`;
-        return this.#decide(address, { kind: "unreachable", reason });
+        return this.#decide(route, { kind: "unreachable", reason });
       }
       onRedirect?.(leader, address);
-      this.#attempt(address);
+      this.#attempt(route);
     };
     if (servers.isTrusted(address)) follow();
     else servers.learnMembers(source, this.#remainingMs(), () => platform.soon(() => this.#step(follow)));

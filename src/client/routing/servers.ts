@@ -149,6 +149,14 @@ export class Servers {
     });
   }
 
+  /** Closes the pooled connection unless it has pending requests. Returns whether it did. */
+  closeIfIdle(server: ServerAddress): boolean {
+    const connection = this.#connections.get(formatServerAddress(server));
+    if (connection?.isIdle !== true) return false;
+    connection.close();
+    return true;
+  }
+
   /** Closes all connections and fails their pending requests. */
   close(): void {
     this.#isClosed = true;

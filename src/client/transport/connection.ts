@@ -106,6 +106,8 @@ export class Connection implements StreamEvents {
   #lastNumber = 0;
   #sentUpTo = 0;
   #isWriting = false;
+  /** The target node, until forwarding is confirmed. Requests wait, so that a failure leaves no outcome unknown. */
+  #pendingForward: number | undefined;
   #isProbing = false;
   #isClosed = false;
   #lastContactMs: number;
@@ -136,6 +138,7 @@ export class Connection implements StreamEvents {
     this.#startMs = platform.now();
     this.#lastContactMs = this.#startMs;
     this.#handshake = new Handshake(cluster, token);
+    this.#pendingForward = address.forward?.node;
     // Requests are pipelined behind the handshake. That is safe, because a node of another cluster rejects
     // both.
     this.#handshake.appendTo(this.#unsent);
@@ -143,6 +146,10 @@ export class Connection implements StreamEvents {
       onConnect: (stream) => this.#onConnect(stream),
       onError: (error) => this.#fail(formatCause(error), error instanceof ClientError ? error : undefined),
     });
+  }
+
+  get isIdle(): boolean {
+    return this.#pending.size === 0;
   }
 
   get isClosed(): boolean {
@@ -211,7 +218,10 @@ export class Connection implements StreamEvents {
     this.#lastContactMs = this.#platform.now();
     this.#handshake.onConnect(this.#unsent);
     stream.start(this);
-    if (this.#lastNumber > 0) this.#scheduleWrite();
+    if (this.#pendingForward !== undefined) {
+      this.#isWriting = true;
+      stream.write(this.#handshake.encodeForward(this.#pendingForward));
+    } else if (this.#lastNumber > 0) this.#scheduleWrite();
     stream.read(this.#buffer = new Uint8Array(INITIAL_READ_BYTES));
   }
 
@@ -223,7 +233,7 @@ export class Connection implements StreamEvents {
   }
 
   readonly #write = (): void => {
-    this.#isWriting = this.#unsent.length > 0 && !this.#isClosed;
+    this.#isWriting = this.#unsent.length > 0 && !this.#isClosed && this.#pendingForward === undefined;
     if (!this.#isWriting) return;
     this.#sentUpTo = this.#lastNumber;
     this.#stream?.write(this.#writing = this.#unsent.take());
@@ -282,6 +292,7 @@ export class Connection implements StreamEvents {
         response.reason === "tooManyConnections" ? response.reason : undefined,
       );
     }
+    if (this.#pendingForward !== undefined) return this.#handleForwardResponse(response);
     if (transactionId === HELLO_ID) {
       if (!this.#handshake.needsNewToken(response)) return this.#handshake.handleResponse(response);
       return this.#closeWith(() => ({ kind: "responded", responses: [message as ClientResponse] }));
@@ -320,6 +331,17 @@ export class Connection implements StreamEvents {
       ? [...pending.pages, response]
       : [response];
     pending.settle({ kind: "responded", responses });
+  }
+
+  #handleForwardResponse(response: ClientResponse): void {
+    const error = response.type === "ErrorResponse" ? response : undefined;
+    // An authentication error is repeated for every request, which then fails with the right code.
+    if (response.type !== "PingResponse" && error?.code !== "unauthenticated") {
+      const cause = error?.reason === "tooManyConnections" ? error.reason : undefined;
+      return this.#fail(error?.message ?? `unexpected ${response.type}`, cause);
+    }
+    this.#pendingForward = undefined;
+    this.#scheduleWrite();
   }
 
   get #connectedByMs(): number {

@@ -7,7 +7,13 @@
  *
  * @module
  */
-import { appendPacket, type ByteWriter, type ClientResponse, FEATURE_LEVELS } from "../../../packraft/mod.ts";
+import {
+  appendPacket,
+  type ByteWriter,
+  type ClientResponse,
+  encodePacket,
+  FEATURE_LEVELS,
+} from "../../../packraft/mod.ts";
 
 /** The handshake's transaction id. Requests start at 1. */
 export const HELLO_ID = "0";
@@ -76,6 +82,15 @@ export class Handshake {
         levels: FEATURE_LEVELS,
         ...(this.#token === undefined ? {} : { token: this.#token }),
       },
+    });
+  }
+
+  /** Encodes the request that precedes the handshake on a forwarded connection. */
+  encodeForward(node: number): Uint8Array {
+    return encodePacket({
+      family: "request",
+      envelope: { transactionId: HELLO_ID },
+      message: { type: "ForwardRequest", node, ...(this.#token === undefined ? {} : { token: this.#token }) },
     });
   }
 

@@ -11,6 +11,12 @@ export interface ServerAddress {
   readonly host: string;
   /** The client port. */
   readonly port: number;
+  /**
+   * The member to which this server forwards the connection, and that member's own address.
+   *
+   * @internal
+   */
+  readonly forward?: { readonly node: number; readonly address: ServerAddress };
 }
 
 /** A bidirectional byte stream, such as a `Deno.Conn`. */
@@ -80,11 +86,12 @@ export function withConnect(platform: ClientPlatform, connect: ClientPlatform["c
 }
 
 /** Returns `host:port`, with IPv6 addresses in brackets. */
-export function formatServerAddress({ host, port }: ServerAddress): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+export function formatServerAddress({ host, port, forward }: ServerAddress): string {
+  const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+  return forward === undefined ? address : `node ${forward.node} via ${address}`;
 }
 
 /** Avoids building strings, because each attempt compares a dozen addresses. */
 export function isSameServer(one: ServerAddress, other: ServerAddress | undefined): boolean {
-  return one.port === other?.port && one.host === other.host;
+  return one.port === other?.port && one.host === other.host && one.forward?.node === other.forward?.node;
 }

@@ -11,7 +11,7 @@ import {
   UnauthenticatedError,
 } from "../../client/mod.ts";
 import { type NodeResult, PolledNode, type PollOptions, type StatusOptions } from "./polled_node.ts";
-import type { UnreachableReason } from "./unreachable_reason.ts";
+import { isRejection, type UnreachableReason } from "./unreachable_reason.ts";
 
 /** A node to poll. `node` is undefined if only an address was specified. */
 export interface Target {
@@ -77,7 +77,12 @@ export class ClusterPoller implements Disposable {
   async refresh(): Promise<ClusterReports> {
     return this.#record(
       await Promise.all(
-        this.#previous.map((result) => result.report === undefined ? result : this.#pollOne(result.target)),
+        this.#previous.map(async (result) => {
+          if (result.report === undefined) return result;
+          const latest = await this.#pollOne(result.target);
+          // A load balancer can pick another node each time.
+          return latest.report === undefined || latest.report.node === result.report.node ? latest : result;
+        }),
       ),
     );
   }
@@ -96,16 +101,40 @@ export class ClusterPoller implements Disposable {
   }
 
   async #pollOne(target: Target): Promise<PollResult> {
-    const name = formatServerAddress(target.address);
-    const node = this.#nodes.get(name) ?? new PolledNode(target.address, this.#options);
+    const route = this.#findForwardedRoute(target);
+    if (route === undefined) return { target, ...await this.#pollAt(target.address) };
+    if (this.#previous.some((result) => result.isForwarded && result.target.node === target.node)) {
+      const result = await this.#pollAt(route);
+      if (result.report !== undefined) return { target, ...result, isForwarded: true };
+    }
+    const direct = await this.#pollAt(target.address);
+    if (direct.report !== undefined || isRejection(direct.cause)) return { target, ...direct };
+    const { report } = await this.#pollAt(route);
+    return report === undefined ? { target, ...direct } : { target, report, isForwarded: true };
+  }
+
+  /** A target given only by address may be a tunnel, and the only way to reach the members that it reports. */
+  #findForwardedRoute({ node, address }: Target): ServerAddress | undefined {
+    const entry = this.#targets.find((target) => target.node === undefined);
+    return entry === undefined || node === undefined
+      ? undefined
+      : { ...entry.address, forward: { node, address } };
+  }
+
+  #pollAt(address: ServerAddress): Promise<NodeResult> {
+    const name = formatServerAddress(address);
+    const node = this.#nodes.get(name) ?? new PolledNode(address, this.#options);
     this.#nodes.set(name, node);
-    return { target, ...await node.poll() };
+    return node.poll();
   }
 
   #record(results: readonly PollResult[]): ClusterReports {
     const earlier = uniqueReports(this.#previous);
     this.#previous = results;
-    this.#closeExcept(results.map(({ target }) => formatServerAddress(target.address)));
+    const addresses = results.flatMap((
+      { target },
+    ) => [target.address, this.#findForwardedRoute(target) ?? target.address]);
+    this.#closeExcept(addresses.map(formatServerAddress));
     return { ...summarize(results), earlier, configured: this.#targets.flatMap(({ node }) => node ?? []) };
   }
 
@@ -167,6 +196,7 @@ export function newestConfiguration(reports: readonly NodeReport[]): Configurati
 
 interface PollResult extends NodeResult {
   readonly target: Target;
+  readonly isForwarded?: boolean;
 }
 
 /** The members named in `results` that `polled` covers neither by a report nor by address. */

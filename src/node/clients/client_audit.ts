@@ -45,7 +45,9 @@ export class ClientAudit {
         reason: "TLS required",
       });
     } else if (code === "unauthenticated") {
-      const certificate = client.credentials.token ? undefined : describePeerCertificate(client.stream);
+      const certificate = client.credentials.token || client.forwardedFor
+        ? undefined
+        : describePeerCertificate(client.stream);
       this.#log.writeThrottled({
         event: "authentication_failed",
         ...describeClient(client),
@@ -126,8 +128,8 @@ export class ClientAudit {
   }
 }
 
-function describeClient({ stream, identity }: ClientConnection): Omit<AuditRecord, "event"> {
-  const address = stream.isInProcess === true ? "in-process" : stream.remoteHost;
+function describeClient({ stream, identity, forwardedFor }: ClientConnection): Omit<AuditRecord, "event"> {
+  const address = stream.isInProcess === true ? "in-process" : forwardedFor ?? stream.remoteHost;
   return { port: "client", address, identity: identity?.name };
 }
 

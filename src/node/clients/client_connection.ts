@@ -14,6 +14,7 @@ import type { Semaphore } from "../net/semaphore.ts";
 import type { Limits } from "../../config/mod.ts";
 import type { Principal } from "../../state_machine/mod.ts";
 import type { Cluster, WatchStream } from "../../replica/mod.ts";
+import type { Relay } from "./relay.ts";
 import type { SlowReaders } from "./slow_readers.ts";
 import type { ByteStream, Timers } from "../platform.ts";
 import { Subscriptions } from "./subscriptions.ts";
@@ -67,6 +68,12 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   unverifiedCluster: Cluster | undefined;
   /** The latest credentials presented. Invalid ones may become valid after a token reload. */
   credentials: Credentials = {};
+  /** Set if this node forwards the connection. The relay then does all reading and writing. */
+  relay: Relay | undefined;
+  /** Set if another node forwarded the connection here: the client's address, as far as it can be trusted. */
+  forwardedFor: string | undefined;
+  /** The requests read so far, including the current one and any that were too long. */
+  requestCount = 0;
   /** Undefined while unauthenticated. */
   #identity: Identity | undefined;
   #principal: Principal | undefined;
@@ -115,10 +122,10 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
 
   /**
    * Rejections don't count as pending responses; otherwise unauthenticated clients could hold every
-   * connection slot by never reading.
+   * connection slot by never reading. A relay cannot see requests, so the idle timeout always applies to it.
    */
   override hasPendingResponses(): boolean {
-    return this.#inFlight > 0 && this.isAccepted();
+    return this.#inFlight > 0 && this.isAccepted() && this.relay === undefined;
   }
 
   get hasRequestsInFlight(): boolean {
@@ -232,6 +239,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     super.close();
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.relay?.close();
     this.#updateUnsentBytes();
     for (const { responses, onDone } of this.#streamingResponses.splice(0)) {
       responses.return?.();

@@ -22,6 +22,7 @@ import type { AuditResponse, ClientAudit } from "./client_audit.ts";
 import { ClientConnection, MEMORY_PER_BYTE, type WriteResources } from "./client_connection.ts";
 import {
   accessDenied,
+  cannotForward,
   checkExpectedCluster,
   memoryLimitReached,
   rejectIfPlaintext,
@@ -31,6 +32,7 @@ import {
   tooManySubscriptions,
 } from "./client_rejections.ts";
 import { type ConnectionCounts, ConnectionTable, getConnectionLimits } from "../net/connection_table.ts";
+import { Relay, type RelayOptions } from "./relay.ts";
 import { RequestReader } from "./request_reader.ts";
 import type { ThrottledLog } from "../throttled_log.ts";
 import { SlowReaders, type SlowReadersOptions } from "./slow_readers.ts";
@@ -42,7 +44,11 @@ import {
   ReadResources,
 } from "../net/packet_receiver.ts";
 import type { ByteStream, Port, Timers } from "../platform.ts";
-import { getClientCertificateName, type TrustConfig } from "../net/certificate_policy.ts";
+import {
+  getClientCertificateName,
+  isAuthenticatedPeer,
+  type TrustConfig,
+} from "../net/certificate_policy.ts";
 import { LoopBudget } from "../loop/loop_budget.ts";
 
 /**
@@ -106,6 +112,12 @@ export interface ClientListenerOptions {
   /** Scopes apply only to the key-value store, not to custom state machines. */
   readonly isKeyValueStore?: boolean;
   readonly trust: TrustConfig;
+  /** This node's id, and how to reach the other members. */
+  readonly forwarding: {
+    readonly node: number;
+    readonly platform: RelayOptions["platform"];
+    readonly addressOf: (node: number) => RelayOptions["address"] | undefined;
+  };
   readonly request: (requester: ClientRequester, request: ClientRequest) => void;
 }
 
@@ -399,6 +411,7 @@ export class ClientListener {
     const number = this.#options.luids.nextNumber("client-request");
     const { access, isKeyValueStore } = this.#options;
     if (message.type === "HelloRequest") this.#handleHello(client, message);
+    if (message.type === "ForwardRequest") this.#identifyForwarded(client, message);
     if (!this.#admit(client)) return true;
     client.startRequest();
     const rejection = client.rejection ?? this.#verifyCluster(client, message) ??
@@ -411,6 +424,9 @@ export class ClientListener {
       }
       this.#send(client, transactionId, [response]);
       return client.canRead;
+    }
+    if (message.type === "ForwardRequest" && message.node !== this.#options.forwarding.node) {
+      return this.#forward(client, message.node, transactionId);
     }
     if (message.type === "UnsubscribeRequest") client.unsubscribe(message.subscription);
     const requester = new ClientRequester(client, transactionId, bytes, number);
@@ -430,6 +446,45 @@ export class ClientListener {
     const detail = this.#table.admit(client, identity);
     if (detail !== undefined) this.#table.evict(client, detail);
     return detail === undefined;
+  }
+
+  /**
+   * Only the first frame can assert an identity. On a forwarded connection the later ones come from the client,
+   * although they arrive under the forwarding node's certificate.
+   */
+  #identifyForwarded(client: ClientConnection, request: ClientRequestOf<"ForwardRequest">): void {
+    if (client.requestCount > 1 || client.stream.isInProcess === true) return;
+    const { token, clientHost, certificateName } = request;
+    if (clientHost !== undefined) {
+      const isPeer = isAuthenticatedPeer(client.stream, this.#options.trust);
+      client.forwardedFor = isPeer ? clientHost : client.stream.remoteHost;
+      if (isPeer) client.credentials = { certificateName };
+    }
+    if (token !== undefined) client.credentials = { token };
+    client.identity = this.#options.access.identify(client.credentials);
+  }
+
+  /** Hands the connection to a relay. Returns false if reading must pause. */
+  #forward(client: ClientConnection, node: number, transactionId: string): boolean {
+    const { trust, access, forwarding: { platform, addressOf } } = this.#options;
+    const reject = (problem: string) => {
+      this.#send(client, transactionId, [cannotForward(node, problem)]);
+      return client.canRead;
+    };
+    if (client.forwardedFor !== undefined) {
+      return reject("the connection was already forwarded to another node; check for swapped addresses");
+    }
+    if (client.requestCount > 1) return reject("ForwardRequest must be the first request on a connection");
+    if (client.stream.isInProcess === true) return reject("an in-process client must connect directly");
+    const address = addressOf(node);
+    if (address === undefined) return reject("it is not a member");
+    // Without authentication, a certificate's name is unchecked and may exceed the field's limit.
+    const credentials = access.isOpen ? {} : client.credentials;
+    const clientHost = client.stream.remoteHost || "unknown";
+    const request = { type: "ForwardRequest", node, clientHost, ...credentials } as const;
+    const { budget } = this.#readResources;
+    client.relay = new Relay(client, { platform, trust, budget, address, request, transactionId });
+    return false;
   }
 
   #checkOverdraft(bytes: number): ClientResponse | undefined {

@@ -75,6 +75,14 @@ export function tokenWatchLimitReached(name: string, limitBytes: number): ErrorR
   return createRejection("failedPrecondition", message);
 }
 
+/** Keeps a system error or a certificate's name within the size limit of an error message. */
+const MAX_PROBLEM_LENGTH = 250;
+
+export function cannotForward(node: number, problem: string): ClientResponse {
+  const message = `cannot forward to node ${node}: ${problem.slice(0, MAX_PROBLEM_LENGTH).toWellFormed()}`;
+  return createRejection("failedPrecondition", message, "cannotForward");
+}
+
 const BUSY_RETRY_MS = 100;
 
 export function memoryLimitReached(what: string): ClientResponse {

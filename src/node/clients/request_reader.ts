@@ -28,6 +28,7 @@ interface RequestReaderHandler {
 /** Reads one client's requests, with backpressure. After EOF, closes once all responses have been sent. */
 export class RequestReader implements StreamHandler, PacketHandler {
   readonly #client: ClientConnection;
+  readonly #reader: PacketReader;
   readonly #receiver: PacketReceiver;
   readonly #handler: RequestReaderHandler;
 
@@ -40,12 +41,13 @@ export class RequestReader implements StreamHandler, PacketHandler {
     this.#client = client;
     this.#handler = handler;
     const onTooLong = (transactionId: string, frameBytes: number) => {
+      client.requestCount++;
       handler.reject(transactionId, frameTooLong(frameBytes, maxFrameBytes));
       this.#receiver.recordSkippedFrame();
     };
     // Zero-copy: the replica copies whatever it retains, so the next read may overwrite the request.
-    const reader = new PacketReader({ families: ["request"], maxFrameBytes, onTooLong });
-    this.#receiver = new PacketReceiver(client.stream, reader, this, resources);
+    this.#reader = new PacketReader({ families: ["request"], maxFrameBytes, onTooLong });
+    this.#receiver = new PacketReceiver(client.stream, this.#reader, this, resources);
   }
 
   start(): void {
@@ -58,11 +60,11 @@ export class RequestReader implements StreamHandler, PacketHandler {
   }
 
   onRead(byteCount: number | null): void {
-    this.#receiver.onRead(byteCount);
+    (this.#client.relay ?? this.#receiver).onRead(byteCount);
   }
 
   onWritten(bytesLeft: number): void {
-    this.#client.onWritten(bytesLeft);
+    (this.#client.relay ?? this.#client).onWritten(bytesLeft);
   }
 
   onError(): void {
@@ -71,9 +73,18 @@ export class RequestReader implements StreamHandler, PacketHandler {
 
   handle({ family, envelope, message }: Packet): boolean {
     if (family !== "request") return true; // unreachable: the reader filters by family
+    this.#client.requestCount++;
     if (this.#handler.handle(message, envelope.transactionId)) return true;
-    this.#handler.whenCanRead(this.#receiver.resume);
+    if (this.#client.relay === undefined) this.#handler.whenCanRead(this.#receiver.resume);
+    else this.#yieldToRelay();
     return false;
+  }
+
+  #yieldToRelay(): void {
+    // The client did not wait for the response, and the relay would miss the bytes already read.
+    if (this.#reader.hasUnread) return this.#client.close();
+    this.#client.recordRead(true, 0);
+    this.#receiver.close();
   }
 
   /** Skipped frames need backpressure too, or unread rejections would pile up. */

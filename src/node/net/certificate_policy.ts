@@ -38,6 +38,11 @@ export function checkPeerIdentity(
     "check for swapped certificates or addresses";
 }
 
+/** Whether the remote side proved with a certificate that it is a node of this cluster. */
+export function isAuthenticatedPeer(stream: Pick<ByteStream, "verification">, trust: TrustConfig): boolean {
+  return stream.verification !== undefined && checkPeerIdentity(stream, trust) === undefined;
+}
+
 /** Returns an error message if the connection is plaintext and TLS is required. */
 export function checkEncryption(
   { verification, isInProcess = false }: Pick<ByteStream, "verification" | "isInProcess">,

@@ -112,6 +112,7 @@ export function politeRequest(request: ClientRequest): string {
     case "StatusRequest":
     case "SubscribeRequest":
     case "UnsubscribeRequest":
+    case "ForwardRequest":
     case "SnapshotRequest":
     case "MembersRequest":
     case "ChangeMembersRequest":

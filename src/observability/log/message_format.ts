@@ -102,6 +102,8 @@ export function formatClientRequest(request: ClientRequest): string {
     }
     case "TransferRequest":
       return request.to === 0 ? "transfer leadership" : `transfer leadership to node ${request.to}`;
+    case "ForwardRequest":
+      return `forward the connection to node ${request.node}`;
     case "HelloRequest": {
       const name = request.clusterId === "" ? [] : [`"${request.clusterId}"`];
       const identity = request.clusterUid === "" ? name : [...name, `with uid ${request.clusterUid}`];

@@ -20,6 +20,7 @@ export type ClusterRequest = Exclude<
   Read | Write | {
     readonly type:
       | "HelloRequest"
+      | "ForwardRequest"
       | "PingRequest"
       | "StatusRequest"
       | "SnapshotRequest"

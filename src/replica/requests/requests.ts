@@ -81,6 +81,7 @@ export class Requests<Requester> {
   /** The caller may reuse the request's buffers after this returns. */
   handle(requester: Requester, request: ClientRequest): void {
     switch (request.type) {
+      case "ForwardRequest": // the connection ends at this node
       case "PingRequest": {
         const { id, role, leader } = this.#raft.view();
         return this.#options.respond(requester, [{ type: "PingResponse", node: id, role, leader }]);

@@ -477,8 +477,8 @@ class ClientSteps {
   }
 
   /** Adds a client whose connections have TCP semantics. Its calls do not advance time. */
-  add(): SimClient {
-    return this.#world.addClient({ hasTcp: true });
+  add(options: { readonly balancer?: readonly NodeId[] } = {}): SimClient {
+    return this.#world.addClient({ hasTcp: true, ...options });
   }
 
   /** Pipelines `count` gets without reading any response, then closes the connection after `forMs`. */

@@ -53,7 +53,7 @@ export const CLIENT_CONNECTION_SCENARIOS = [
       (kind === "client" && request === undefined),
   }, (c) => {
     const client = connectedClient(c);
-    c.cut(1, 0);
+    for (const node of c.nodes) c.cut(node, 0); // or a follower would forward the response
     c.expectEqual("the outcome", runCall(c, (onDone) => client.put("x", onDone, "2")), "unknown");
     c.heal();
     c.expectEqual("x", c.get("x"), "2");
@@ -104,6 +104,90 @@ export const CLIENT_CONNECTION_SCENARIOS = [
       retries < elapsedMs / 2,
       `${retries} times in ${elapsedMs} ms`,
     );
+  }),
+
+  scenario("forwarded-write-failover", {
+    nodes: 3,
+    description: "a forwarded write is applied once, although the leader crashes before its response arrives",
+    source: "thesis §6.2, §6.3",
+    highlights: ({ request }) => request?.type === "DeleteRequest",
+  }, (c) => {
+    c.elect(1);
+    const client = c.clients.add({ balancer: [3] });
+    c.put("x", "1", { at: 1 });
+    client.prefer(1); // makes the read need the leader
+    c.expectEqual("the response", runCall(c, (onDone) => client.get("x", onDone)), "GetResponse");
+    c.settle();
+    c.cut(1, 3); // node 2 completes the quorum, but the response cannot reach the forwarding node
+    const outcome = runCall(c, (onDone) => client.delete("x", onDone), () => {
+      c.advance(50);
+      c.expectEqual("x after the delete", c.get("x", { at: 1 }), undefined);
+      c.put("x", "2", { at: 1 });
+      c.crash(1);
+    });
+    c.expectEqual("the response", outcome, "DeleteResponse");
+    c.expect("the retry was forwarded to the new leader", client.isForwarded);
+    c.expectEqual("x after the retry", c.get("x"), "2");
+  }),
+
+  scenario("forwarding-under-faults", {
+    nodes: 3,
+    description: "clients behind tunnels and load balancers stay linearizable through crashes and partitions",
+    source: "thesis §6.2, §6.3",
+    settings: { keys: 2, thinkMs: 40, inFlight: 2 },
+  }, (c) => {
+    c.elect(1);
+    const clients = [[2], [3], [2, 3, 1]].map((balancer) => c.clients.add({ balancer }));
+    for (const client of clients) client.start();
+    c.until("all clients are forwarded", () => clients.every(({ isForwarded }) => isForwarded));
+    for (let round = 0; round < 6; round++) {
+      const node = round % 2 === 0 ? c.elect() : c.random.pick(c.nodes);
+      if (c.random.chance(0.5)) c.crash(node);
+      else c.isolate(node);
+      c.advance(c.random.between(100, 1_200));
+      c.heal();
+      if (!c.isUp(node)) c.restart(node);
+      const before = clients.map(({ counts }) => counts.ok);
+      c.until(
+        "all clients make progress",
+        () => clients.every(({ counts }, at) => counts.ok > (before[at] ?? 0) + 3),
+      );
+    }
+    for (const client of clients) client.stop();
+    c.until("all calls complete", () => clients.every(({ isIdle }) => isIdle));
+  }),
+
+  scenario("forwarding-is-temporary", {
+    nodes: 3,
+    description: "a client is forwarded only for as long as it cannot reach the leader",
+    source: "drafty",
+  }, (c) => {
+    const client = connectedClient(c);
+    const put = () =>
+      c.expectEqual("the response", runCall(c, (onDone) => client.put("x", onDone)), "PutResponse");
+    c.expect("the client starts with a direct connection", !client.isForwarded);
+    c.cutBoth(0, 1);
+    put();
+    c.expect("the client is forwarded", client.isForwarded);
+    c.heal();
+    c.advance(2_000);
+    put();
+    c.advance(100);
+    put();
+    c.expect("the client connects directly again", !client.isForwarded);
+  }),
+
+  scenario("balancer-picks-partitioned-node", {
+    nodes: 3,
+    description: "a client reconnects if its load balancer picked a node that has no leader",
+    source: "drafty",
+  }, (c) => {
+    c.elect(1);
+    c.settle();
+    c.isolate(3);
+    c.advance(1_000);
+    const client = c.clients.add({ balancer: [3, 2] });
+    c.expectEqual("the response", runCall(c, (onDone) => client.put("x", onDone)), "PutResponse");
   }),
 
   scenario("batched-puts", {

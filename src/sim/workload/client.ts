@@ -61,6 +61,8 @@ export interface ClientSettings {
    * take effect.
    */
   readonly hasTcp: boolean;
+  /** Replaces the nodes' own addresses. */
+  readonly servers?: readonly ServerAddress[] | undefined;
 }
 
 /** Receives the response, or "unknown" if the call failed. */
@@ -106,6 +108,11 @@ export class SimClient {
   /** Stops issuing operations. Those in flight continue. */
   stop(): void {
     this.#isStopped = true;
+  }
+
+  /** Whether the client currently reaches the leader through another node. */
+  get isForwarded(): boolean {
+    return this.#instance.caller.leader?.forward !== undefined;
   }
 
   get isIdle(): boolean {
@@ -265,7 +272,7 @@ export class SimClient {
     const platform = this.#platform;
     const { Policy = RetryPolicy } = this.#world.mutant?.client ?? {};
     const caller = new Caller({
-      servers: this.#random.shuffled(configuration.servers),
+      servers: this.#settings.servers ?? this.#random.shuffled(configuration.servers),
       cluster: { id: "", uid: configuration.clusterUid },
       timeoutMs: DEADLINE_MS,
       attemptTimeoutMs: ATTEMPT_TIMEOUT_MS,

@@ -1,9 +1,19 @@
 /** Tests TLS and mutual TLS against real nodes. */
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
+import {
+  type ClientRequest,
+  type ClientResponse,
+  encodePacket,
+  PacketReader,
+} from "../../../packraft/mod.ts";
+import { withConnect } from "../../../src/client/transport/platform.ts";
+import { fetchClusterReports } from "../../../src/diagnostics/explain/cluster_reports.ts";
 import { formatTokenTable } from "../../../src/auth/mod.ts";
 import {
+  ClientError,
   type ClientOptions,
   connect,
+  ForbiddenError,
   RequestError,
   RpcClient,
   type TlsOptions,
@@ -223,3 +233,96 @@ testOnProcesses(
     assertEquals(new TextDecoder().decode(stdout), "unreachable\n");
   },
 );
+
+testOnLoopback("a follower forwards connections to the leader under the caller's identity", async () => {
+  await using cluster = new TlsCluster();
+  const token = "drafty_token-of-the-shop";
+  const tokenHash = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(token)));
+  const grants = [
+    { name: "web", role: "write", tokenHash: undefined, scope: undefined },
+    { name: "shop", role: "write", tokenHash, scope: undefined },
+    { name: "operator", role: "admin", tokenHash: undefined, scope: undefined },
+  ] as const;
+  await cluster.start("", {}, grants.map((grant) => formatTokenTable(grant)).join("\n"));
+  const certify = async (client: string) => ({
+    ca: TRUSTED_CA.cert,
+    ...await issueCertificate({ cluster: CLUSTER, client }),
+  });
+  const [webTls, operatorTls, noCertificate] = [await certify("web"), await certify("operator"), {
+    ca: TRUSTED_CA.cert,
+  }];
+  await using direct = await connect(cluster.options(webTls));
+  const { leader } = await direct.cluster.members();
+  const follower = leader % 3 + 1;
+  const other = follower % 3 + 1;
+  const address = { host: HOST, port: cluster.port(follower, 1) };
+  const tunnel = (tls: TlsOptions) => {
+    const secured = tlsPlatform(tls);
+    const platform = withConnect(
+      secured,
+      (to, signal) =>
+        to.port === address.port ? secured.connect(to, signal) : Promise.reject(new Error("refused")),
+    );
+    return { servers: [address], timeoutMs: 20_000, platform };
+  };
+  await using web = await connect(tunnel(webTls));
+  await using shop = await connect({ ...tunnel(noCertificate), token: () => token });
+  await using operator = await connect(tunnel(operatorTls));
+
+  // Larger than the relay's buffers.
+  const value = "x".repeat(60_000);
+  await web.put("large", value);
+  assertEquals((await shop.get("large"))?.text, value);
+  await assertRejects(() => web.cluster.transferLeadership(other), ForbiddenError);
+
+  await using lease = await direct.lease({ ttlMs: 60_000 });
+  await web.put("leased", "mine", { lease });
+  await assertRejects(() => shop.put("leased", "stolen", { lease }), ClientError);
+
+  // The second holder waits on a watch, across a change of leader.
+  const lock = await web.lock("job");
+  const waiting = shop.lock("job");
+  assertEquals(await operator.cluster.transferLeadership(other), { leader: other });
+  await lock[Symbol.asyncDispose]();
+  await (await waiting)[Symbol.asyncDispose]();
+
+  const { reports } = await fetchClusterReports([{ node: undefined, address }], {
+    platform: tunnel(webTls).platform,
+    timeoutMs: 2_000,
+  });
+  assertEquals(reports.map(({ node }) => node), [1, 2, 3]);
+
+  /** Sends the requests one by one on a new connection, and returns the error codes or response types. */
+  const exchange = async (tls: TlsOptions, ...requests: ClientRequest[]) => {
+    const stream = await tlsPlatform(tls).connect(address, new AbortController().signal);
+    const [reader, results] = [new PacketReader(), [] as string[]];
+    for (const message of requests) {
+      await stream.write(encodePacket({ family: "request", envelope: { transactionId: "1" }, message }));
+      const buffer = new Uint8Array(4_096);
+      reader.push(buffer.subarray(0, await stream.read(buffer) ?? 0));
+      const response = reader.next()?.message as ClientResponse;
+      results.push(response.type === "ErrorResponse" ? response.code : response.type);
+    }
+    stream.close();
+    return results;
+  };
+  const forward = { type: "ForwardRequest", node: other } as const;
+  const forged = { ...forward, clientHost: HOST, certificateName: "operator" };
+  const adminOnly = { type: "SnapshotRequest" } as const;
+  assertEquals(await exchange(noCertificate, forward), ["unauthenticated"]);
+  assertEquals(await exchange(noCertificate, { ...forged, node: follower }), ["unauthenticated"]);
+  assertEquals(await exchange(webTls, { ...forged, node: follower }, adminOnly), [
+    "PingResponse",
+    "forbidden",
+  ]);
+  assertEquals(await exchange(webTls, { ...forward, certificateName: "operator" }, forged, adminOnly), [
+    "PingResponse",
+    "PingResponse",
+    "forbidden",
+  ]);
+  assertEquals(await exchange(webTls, forward, { ...forward, node: leader }), [
+    "PingResponse",
+    "failedPrecondition",
+  ]);
+  assertEquals(await exchange(webTls, { ...forward, node: 9 }), ["failedPrecondition"]);
+});

@@ -52,6 +52,11 @@ class Fixture implements AsyncDisposable {
     this.#port = listener.addr.port;
     const now = () => this.nowMs;
     this.listener = new ClientListener({
+      forwarding: {
+        node: 1,
+        platform: { connect: () => () => {}, after: () => () => {} },
+        addressOf: () => undefined,
+      },
       onShortage: () => {},
       stallDetector: { measure: (_luid, _operation, step) => step() },
       luids: new LuidSource(),

@@ -1,0 +1,105 @@
+/**
+ * Decides whether to follow a redirect directly or to have the redirecting node forward the connection. Behind a
+ * tunnel or load balancer, the leader's advertised address is unreachable or belongs to something else.
+ *
+ * @module
+ */
+import type { ClientResponseOf } from "../../../packraft/mod.ts";
+import { formatServerAddress, isSameServer, type ServerAddress } from "../transport/platform.ts";
+import type { LeaderSearch } from "./leader_search.ts";
+import type { Attempt } from "./retry_policy.ts";
+import type { Servers } from "./servers.ts";
+
+/**
+ * A known address that fails has usually crashed, and forwarding to it would only add load during the election.
+ * It must keep failing for this long.
+ */
+const FAILOVER_GRACE_MS = 1_000;
+/** The minimum interval between attempts to find a better route. */
+const PROBE_INTERVAL_MS = 1_000;
+
+export class Forwarding {
+  readonly #servers: Servers;
+  readonly #search: Pick<LeaderSearch, "lost">;
+  readonly #hasOneAddress: boolean;
+  /** The addresses that are configured or have responded. */
+  readonly #known: Set<string>;
+  readonly #failingSinceMs = new Map<string, number>();
+  /** Once forwarding was necessary, the next leader's address is not worth a connect timeout. */
+  #isPreferred = false;
+  #probeAtMs = -Infinity;
+  #reconnectAtMs: number | undefined;
+
+  constructor(configured: readonly ServerAddress[], servers: Servers, search: Pick<LeaderSearch, "lost">) {
+    this.#known = new Set(configured.map(formatServerAddress));
+    this.#hasOneAddress = configured.length === 1;
+    this.#servers = servers;
+    this.#search = search;
+  }
+
+  /** Records an attempt, and returns it as the retry policy should see it. */
+  review(server: ServerAddress, attempt: Attempt): Attempt {
+    const name = formatServerAddress(server);
+    const response = attempt.kind === "responded" ? attempt.response : undefined;
+    const code = response?.type === "ErrorResponse" ? response.code : undefined;
+    const hasResponded = response !== undefined && code !== "clusterMismatch";
+    if (server.forward !== undefined) {
+      if (hasResponded) this.#isPreferred = true;
+      else this.#failingSinceMs.delete(formatServerAddress(server.forward.address)); // try it directly again
+    } else if (hasResponded || (attempt.kind === "unreachable" && attempt.atConnectionLimit === true)) {
+      this.#markReachable(name);
+    } else if (!this.#failingSinceMs.has(name) && !(attempt.kind === "noResponse" && this.#known.has(name))) {
+      this.#failingSinceMs.set(name, this.#servers.cachedNowMs);
+    }
+    if (code === "noLeader" && this.#hasOneAddress) this.#maybeReconnect(server);
+    if (response?.type === "RedirectResponse") {
+      return { kind: "responded", response, route: this.#chooseRoute(server, response) };
+    }
+    // The client may be permitted to connect, or to send its token, only to the tunnel's address.
+    const canForward = attempt.kind === "fatal" && server.forward === undefined && !this.#known.has(name);
+    return canForward ? { kind: "unreachable", reason: attempt.reason } : attempt;
+  }
+
+  /** If `route` is forwarded, pings its target directly, and abandons the route if that works. */
+  probe(route: ServerAddress | undefined): void {
+    if (route?.forward === undefined) return;
+    const { node, address } = route.forward;
+    const servers = this.#servers;
+    if (servers.cachedNowMs < this.#probeAtMs || servers.isClosed || !servers.isTrusted(address)) return;
+    this.#probeAtMs = Infinity;
+    servers.attempt(address, { type: "PingRequest" }, Infinity, (outcome) => {
+      this.#probeAtMs = servers.cachedNowMs + PROBE_INTERVAL_MS;
+      const response = outcome.kind === "responded" ? outcome.responses[0] : undefined;
+      if (response?.type !== "PingResponse" || response.node !== node) return;
+      this.#markReachable(formatServerAddress(address));
+      this.#isPreferred = false;
+      this.#search.lost(route);
+    });
+  }
+
+  #markReachable(name: string): void {
+    this.#known.add(name);
+    this.#failingSinceMs.delete(name);
+  }
+
+  #chooseRoute(source: ServerAddress, redirect: ClientResponseOf<"RedirectResponse">): ServerAddress {
+    const address = { host: redirect.host, port: redirect.clientPort };
+    const name = formatServerAddress(address);
+    const failingMs = this.#servers.cachedNowMs - (this.#failingSinceMs.get(name) ?? Infinity);
+    const isUnreachable = this.#known.has(name)
+      ? failingMs >= FAILOVER_GRACE_MS
+      : failingMs >= 0 || this.#isPreferred;
+    // A tunnel to a follower can have the same local address that the leader advertises.
+    if (!isUnreachable && !isSameServer(address, source)) return address;
+    const route = { host: source.host, port: source.port, forward: { node: redirect.leader, address } };
+    if (this.#isPreferred) this.probe(route);
+    return route;
+  }
+
+  /** A load balancer may have picked a partitioned node, and picks again only for a new connection. */
+  #maybeReconnect(server: ServerAddress): void {
+    const nowMs = this.#servers.cachedNowMs;
+    this.#reconnectAtMs ??= nowMs + PROBE_INTERVAL_MS;
+    if (nowMs >= this.#reconnectAtMs && this.#servers.closeIfIdle(server)) this.#reconnectAtMs = undefined;
+  }
+}
