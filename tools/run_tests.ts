@@ -83,6 +83,7 @@ const NOT_ONE_SHOT = [
   "open_kv_test.ts",
   "quickstart_test.ts",
   "readme_test.ts",
+  "setup_test.ts",
   "tls_rolling_test.ts",
   "tour_test.ts",
   "cli_tls_test.ts",

@@ -162,6 +162,55 @@ configuration error, 6 I/O error or disk full, 7 token rejected or wrong cluster
 
 /** Every command. Help keeps this order within each group. */
 export const COMMANDS: readonly (Command | ClientCommand)[] = [
+  {
+    name: "dev",
+    group: "cluster",
+    summary: "run a local node or cluster without configuration",
+    options: [
+      { name: "nodes", value: "N", summary: "number of nodes (default: 1, or as many as --data holds)" },
+      { name: "port", value: "PORT", summary: "first client port, or 0 to pick free ports (default: 9001)" },
+      {
+        name: "data",
+        value: "DIR",
+        summary: "keep data in DIR (default: a temporary directory, deleted on exit)",
+      },
+      { name: "log-level", value: "LEVEL", summary: "error, warn (default), info or debug" },
+      { name: "json", summary: "print the addresses as one line of JSON" },
+    ],
+    details:
+      `Prints the addresses once a leader is elected, and runs until SIGINT (Ctrl-C) or SIGTERM. The nodes share
+one process and listen on 127.0.0.1, without TLS or tokens. Each HTTP port is the client port plus 100, and
+each peer port is the client port minus 1000. Settings in cluster.toml and in variables are ignored.
+
+The JSON fields are servers, kv_url, dashboard_url, data, pid and nodes.`,
+    examples: ["drafty dev", "drafty dev --nodes 3 --data dev-data", "drafty dev --port 0 --json"],
+    handlesSignals: true,
+    load: async () => (await import("./commands/setup/dev_command.ts")).runDev,
+  },
+  {
+    name: "init",
+    group: "cluster",
+    summary: "generate a cluster's configuration and credentials",
+    usage: ["init --hosts LIST [--name NAME] [--dir DIR] [--json]"],
+    options: [
+      {
+        name: "hosts",
+        value: "LIST",
+        summary: "HOST[:PEER:CLIENT[:HTTP]], separated by commas (default ports: 8001, 9001, 9101)",
+      },
+      { name: "name", value: "NAME", summary: "cluster name (default: drafty)" },
+      { name: "dir", value: "DIR", summary: "new or empty output directory (default: drafty-cluster)" },
+      { name: "json", summary: "print the paths as one JSON object" },
+    ],
+    details:
+      `Writes DIR/node-N for each host, with its configuration, certificate and token hashes, and prints the
+remaining steps. DIR/admin holds the admin token and the CA's private key; run drafty cert and drafty token
+there. No host is contacted.
+
+Exit codes: 0 success, 2 usage error, 3 invalid host or name, 4 directory not empty, 6 I/O error.`,
+    examples: ["drafty init --hosts 10.0.0.1,10.0.0.2,10.0.0.3", "drafty init --hosts a,b,c --name shop"],
+    load: async () => (await import("./commands/setup/init_command.ts")).runInit,
+  },
   SERVE_COMMAND,
   {
     name: "config",

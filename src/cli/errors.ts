@@ -60,6 +60,7 @@ const COMMAND_FAULTS = {
   noSuchName: "caller",
   nothingToDo: "caller",
   notReady: "cluster",
+  portInUse: "operator",
   unreachable: "cluster",
 } as const satisfies Record<string, Fault>;
 

@@ -70,6 +70,11 @@ export function loadSettings(path: string | undefined, overrides: readonly Overr
   };
 }
 
+/** A configuration that consists only of `overrides` and defaults. */
+export function parseOverrides(overrides: readonly Override[], source: string): ClusterConfig {
+  return parseRoot(tomlRoot("", source, overrides), source);
+}
+
 /** The prefix for a configuration's relative paths: its directory with a trailing slash, or "" for a pipe. */
 export function configDirectory(path = DEFAULT_CONFIG_PATH): string {
   return /^\/(dev\/stdin$|(dev|proc\/self)\/fd\/)/.test(path) ? "" : path.slice(0, path.lastIndexOf("/") + 1);

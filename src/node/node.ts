@@ -36,7 +36,7 @@ import {
 } from "../observability/console/mod.ts";
 import { formatReplicaEvent, namedEvent } from "../observability/mod.ts";
 import type { NodeInternals } from "../observability/metrics/mod.ts";
-import { lastIndexAfter, type MemberAddress } from "../raft/mod.ts";
+import { lastIndexAfter, type MemberAddress, parseRoleReason } from "../raft/mod.ts";
 import {
   type Cluster,
   FOREIGN_NODE_NOTICE,
@@ -461,6 +461,7 @@ export class Node {
   #onEvent(event: ReplicaEvent): void {
     // Commits are too frequent to log. They are visible in the message log.
     if (event.kind === "committed") return this.#checkExpectedUid();
+    if (isFirstStartNoise(event, () => this.#replica.view().log.lastIndex)) return;
     this.#activity.recordEvent(event);
     if (this.#deps.log !== undefined || this.isConsoleAttached) this.#logEvent(event);
     this.#shutdown.onMembershipEvent(event);
@@ -572,11 +573,17 @@ export class Node {
       verifyPeer: (stream, node) => checkPeerIdentity(stream, config, node),
       committed: () => this.#replica.committedConfiguration,
       view: () => this.#replica.view(),
-      onLoss: (node, ...loss) =>
-        warnings.warn(`link ${node}`, formatMessageLoss(node, ...loss), {
-          level: "warn",
-          fields: { warning: "link", peer: node },
-        }),
+      onLoss: (node, address, reason, messageCount) => {
+        // The nodes of a new cluster start one after another.
+        const isExpected = this.#replica.view().currentTerm === 0 && /refused/i.test(reason);
+        warnings.warn(
+          `${isExpected ? "awaiting" : "link"} ${node}`,
+          formatMessageLoss(node, address, reason, messageCount),
+          isExpected
+            ? { level: "info", fields: { event: "peer_not_started", peer: node } }
+            : { level: "warn", fields: { warning: "link", peer: node } },
+        );
+      },
     });
   }
 
@@ -825,4 +832,12 @@ export function getThrottleKey(event: ReplicaEvent): string | undefined {
     default:
       return undefined;
   }
+}
+
+/** A new node is "rejoining" while it checks that its peers are new too. Other events describe that better. */
+function isFirstStartNoise(event: ReplicaEvent, lastLogIndex: () => number): boolean {
+  // A peer that finishes the check sooner may already have started an election.
+  if (event.kind === "ignored") return event.reason === "this node is rejoining" && lastLogIndex() === 0;
+  return event.kind === "role" && event.term === 0 &&
+    (event.from === "rejoining" || parseRoleReason(event.reason) === "diskEmpty");
 }

@@ -8,6 +8,14 @@ import { DraftyFolder } from "./drafty_folder.ts";
 
 const PORT_PREFIXES = ["800", "900", "910"];
 
+/** `drafty dev` ignores cluster.toml, so it picks its own ports and its clients are pointed at them. */
+function useFreeDevPorts(command: string): string {
+  if (command.includes("kill $dev")) return `unset DRAFTY_SERVER; ${command}`;
+  if (!command.startsWith("drafty dev")) return command;
+  return `mkfifo ready; ${command.replace("dev", "dev --port 0 --json > ready")}
+    export DRAFTY_SERVER="$(head -n 1 ready | cut -d '"' -f 4)"`;
+}
+
 testOnProcesses("every command in docs/quickstart.md succeeds", async () => {
   await using folder = new DraftyFolder();
   const ports = freePorts("127.0.0.1", 12);
@@ -25,12 +33,12 @@ testOnProcesses("every command in docs/quickstart.md succeeds", async () => {
   try {
     for (const line of lines) {
       const [command = "", expected = ""] = line.split(/\s+# /);
-      const output = await shell.type(`${command}\necho "status=$?"`);
+      const output = await shell.type(`${useFreeDevPorts(command)}\necho "status=$?"`);
       assertStringIncludes(output, "status=0\n", command);
       assertStringIncludes(output, expected, command);
     }
   } finally {
-    await shell.type("kill -9 $node1 $node2 $node3 $node4; wait");
+    await shell.type("kill -9 $dev $node1 $node2 $node3 $node4; wait");
     await shell.end();
   }
 });

@@ -1,8 +1,8 @@
-/** Builds the executable and runs the README's commands verbatim. */
+/** Builds the executable and runs the README's commands on free ports. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { VERSION } from "../../src/version.ts";
 import { build } from "../../tools/build.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
+import { readLines } from "../../src/cli/terminal/lines.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -16,17 +16,11 @@ function readCommands(heading: string): string[] {
   return block.split("\n").map((line) => line.replace(/#.*$/, "").trim()).filter((line) => line !== "");
 }
 
-/** Runs `body` in a temporary directory with a fresh build and a configuration on free ports. */
+/** Runs `body` in a temporary directory with a fresh build. */
 async function withBuild(body: (folder: string) => Promise<void>): Promise<void> {
   const folder = await Deno.makeTempDir({ prefix: "drafty-readme-" });
   try {
     await build(`${folder}/drafty`);
-    const ports = freePorts("127.0.0.1", 9);
-    const nodes = [1, 2, 3].map((id) =>
-      `[[nodes]]\nid = ${id}\nhost = "127.0.0.1"\npeer_port = ${ports[id - 1]}\n` +
-      `client_port = ${ports[id + 2]}\nhttp_port = ${ports[id + 5]}\n`
-    );
-    await Deno.writeTextFile(`${folder}/cluster.toml`, nodes.join("\n"));
     await body(folder);
   } finally {
     await Deno.remove(folder, { recursive: true });
@@ -39,12 +33,16 @@ async function run(line: string, folder: string): Promise<{ code: number; out: s
   return { code, out: new TextDecoder().decode(stdout) };
 }
 
+async function readFirstLine(stream: ReadableStream<Uint8Array>): Promise<string> {
+  for await (const line of readLines(stream)) return line;
+  throw new Error("the process exited without output");
+}
+
 /** Runs the README's Deno KV example against node 1 and returns its output. */
-async function runOpenKvExample(folder: string): Promise<string> {
+async function runOpenKvExample(folder: string, url: string): Promise<string> {
   const text = Deno.readTextFileSync(new URL("README.md", ROOT));
   const line = text.split("```").find((part) => part.includes("Deno.openKv("))?.replace(/^sh/, "") ?? "";
-  const [, port = ""] = /http_port = (\d+)/.exec(Deno.readTextFileSync(`${folder}/cluster.toml`)) ?? [];
-  const script = line.replace("npx --yes deno@2.9.6", Deno.execPath()).replace("9101", port);
+  const script = line.replace("npx --yes deno@2.9.6", Deno.execPath()).replace("http://127.0.0.1:9101", url);
   const { stdout, stderr } = await new Deno.Command("sh", {
     args: ["-c", script],
     cwd: folder,
@@ -77,12 +75,8 @@ testOnProcesses(
       const program = await Deno.readTextFile(`${folder}/drafty`);
       assertEquals(program.match(/^import .*"node:.*$/gm), null);
 
-      const lines = readCommands("Quick start");
-      const [buildLine, ...rest] = lines;
-      assertEquals(buildLine, "npx --yes deno@2.9.6 task build");
-      const nodeLines = rest.filter((line) => line.includes("--node"));
-      const clientLines = rest.filter((line) => !line.includes("--node"));
-      assertEquals([nodeLines.length, clientLines.length], [3, 2]);
+      const [buildLine, devLine = "", putLine, statusLine, ...rest] = readCommands("Quick start");
+      assertEquals([buildLine, rest], ["npx --yes deno@2.9.6 task build", []]);
 
       const demo = await run("./drafty demo", folder);
       assertEquals(demo.code, 0, demo.out);
@@ -90,33 +84,28 @@ testOnProcesses(
         line.startsWith("./")
       );
       assertEquals(suggested, [
-        ...nodeLines.map((line) => line.replace("--node", "serve --node")),
+        ...[1, 2, 3].map((node) => `./drafty serve --node ${node}`),
         "./drafty status",
         "./drafty help",
       ]);
       assertEquals((await run("./drafty help", folder)).code, 0);
 
-      const nodes = nodeLines.map((line) => {
-        const [program = "", ...args] = line.split(/\s+/);
-        return new Deno.Command(program, { args, cwd: folder, stdout: "null", stderr: "null" }).spawn();
-      });
+      const [command = "", ...args] = `${devLine} --port 0 --json`.split(" ");
+      const dev = new Deno.Command(command, { args, cwd: folder, stdout: "piped" }).spawn();
       try {
-        await run("./drafty client status --wait healthy --timeout 1m", folder);
-        const first = await run(clientLines[0] ?? "", folder);
-        assertEquals(first.code, 0);
-        assertMatch(first.out, /^put [a-z]{3}=\d{1,3}\n$/);
-        const [, key = "", value = ""] = /^put (\w+)=(\d+)/.exec(first.out) ?? [];
-        assertEquals(await run(`./drafty client get ${key}`, folder), { code: 0, out: `${value}\n` });
-        const status = await run(clientLines[1] ?? "", folder);
+        const ready = await readFirstLine(dev.stdout);
+        const { servers, kv_url: url } = JSON.parse(ready);
+        assertEquals(await run(`${putLine} --server ${servers}`, folder), { code: 0, out: "OK\n" });
+        const status = await run(`${statusLine} --server ${servers}`, folder);
         assertEquals(status.code, 0);
         assertMatch(status.out, /leader/);
-        assertEquals(await runOpenKvExample(folder), '{ name: "green" }\n');
+        assertEquals(await runOpenKvExample(folder, url), '{ name: "green" }\n');
       } finally {
-        for (const node of nodes) node.kill("SIGTERM");
-        const timer = setTimeout(() => nodes.forEach((node) => node.kill("SIGKILL")), SHUTDOWN_TIMEOUT_MS);
-        const codes = await Promise.all(nodes.map(async (node) => (await node.status).code));
+        dev.kill("SIGTERM");
+        const timer = setTimeout(() => dev.kill("SIGKILL"), SHUTDOWN_TIMEOUT_MS);
+        const { code } = await dev.status;
         clearTimeout(timer);
-        assertEquals(codes, [0, 0, 0]);
+        assertEquals(code, 0);
       }
     });
   },

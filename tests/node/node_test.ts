@@ -189,8 +189,8 @@ testOnLoopback("a node without a quorum responds with noLeader and stops promptl
   const responses = await fixture.send(put(1, "a"), GET);
   const codes = responses.map((response) => response.type === "ErrorResponse" && response.code);
   assertEquals(codes, ["noLeader", "noLeader"]);
-  // Every election attempt fails to reach the peers, but the warning is throttled.
-  const losses = () => fixture.log.count({ warning: "link", peer: 2 });
+  // Every election attempt fails to reach the peers, but the log line is throttled.
+  const losses = () => fixture.log.count({ event: "peer_not_started", peer: 2 });
   await until(() => losses() > 0, "the loss is logged");
   await pause(400);
   assertEquals(losses(), 1);

@@ -33,6 +33,11 @@ export function namedEvent(event: string, level: LogLevel = "info"): LogDetails 
 }
 
 export function eventLogDetails(event: ReplicaEvent): LogDetails {
+  // Every first start passes through the rejoin protocol, which is no cause for alarm.
+  if (event.kind === "rejoined" && event.term === 0) return namedEvent("bootstrapping");
+  if (event.kind === "rejoinWaiting" && event.diskState === "empty") {
+    return { level: "info", fields: { event: "awaiting_peers", ...eventFields(event) } };
+  }
   return {
     level: LEVELS[event.kind] ?? "info",
     fields: { event: snakeCase(event.kind), ...eventFields(event) },

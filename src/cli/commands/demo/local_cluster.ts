@@ -213,7 +213,7 @@ export async function withLocalCluster(
  * Nodes ignore SIGHUP, so this process must kill them on a hangup. Without a terminal, SIGHUP is left alone,
  * because a listener would defeat `nohup`.
  */
-function interrupts(): Deno.Signal[] {
+export function interrupts(): Deno.Signal[] {
   const hasTerminal = [Deno.stdin, Deno.stdout, Deno.stderr].some((stream) => stream.isTerminal());
   return hasTerminal ? ["SIGINT", "SIGTERM", "SIGHUP"] : ["SIGINT", "SIGTERM"];
 }

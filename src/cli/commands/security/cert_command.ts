@@ -21,8 +21,8 @@ import { parseNodeId } from "../../values.ts";
 const { relative } = await import("node:path");
 
 const DEFAULT_DIRECTORY = "tls";
-const CA_DAYS = 3_650;
-const CERTIFICATE_DAYS = 365;
+export const CA_DAYS = 3_650;
+export const CERTIFICATE_DAYS = 365;
 const MAX_DAYS = 36_500;
 /** Restricted because the name becomes part of a file name. */
 const CLIENT_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
