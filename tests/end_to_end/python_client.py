@@ -33,7 +33,7 @@ def vectors(path):
         if name == "ForwardRequest":
             fields = {"token": "", "clientHost": "", "certificateName": "", **fields}
         if name == "StatusResponse":
-            fields = {"machine": "", "machineVersion": "", "warnings": [], **fields}
+            fields = {"machine": "", "machineVersion": "", "usedBytes": 0, "quotaBytes": 0, "warnings": [], **fields}
             fields["configuration"].setdefault("levels", [])
             for member in fields["configuration"]["members"]:
                 member.setdefault("endpoints", [])
