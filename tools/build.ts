@@ -1,9 +1,10 @@
 /**
  * `deno task build`: builds the single-file executable `./drafty`.
  *
- * `deno compile` has to download its runtime unless that is cached or set by DENORT_BIN. If compiling fails,
- * the output is a shell script containing the bundle, run by the Deno that built it or else the one on the
- * PATH. Builds for an explicit target have no such fallback; see `docs/internals/releasing.md`.
+ * `deno compile` has to download its runtime unless that is cached or set by DENORT_BIN. If compiling or the
+ * result's smoke test fails, the output is a shell script containing the same bundle, run by the Deno that built it
+ * or else the one on the PATH. Builds for an explicit target have neither a smoke test nor a fallback; see
+ * `docs/internals/releasing.md`.
  *
  * @module
  */
@@ -14,6 +15,7 @@ import { VERSION } from "../src/version.ts";
 import { PERMISSIONS } from "./permissions.ts";
 
 const PROGRAM = fileURLToPath(new URL("../drafty.ts", import.meta.url));
+const SMOKE_TEST = fileURLToPath(new URL("smoke.ts", import.meta.url));
 const COMPILE_TIMEOUT_MS = 120_000;
 const EXIT_INTERNAL = 70;
 
@@ -32,47 +34,82 @@ if (import.meta.main) {
 export async function build(output: string): Promise<void> {
   // Replace the file by renaming, because a running node may be using it.
   const tempPath = `${output}.unfinished`;
+  const bundle = await createBundle();
   if (output.endsWith(".js")) {
-    await Deno.writeTextFile(tempPath, await createBundle());
+    await Deno.writeTextFile(tempPath, bundle);
     await Deno.rename(tempPath, output);
     return console.log(`${output}: JavaScript bundle for deno run`);
   }
-  const compiled = await run(["compile", ...compileArguments(tempPath)]);
-  if (compiled.ok) {
-    console.log(`${output}: compiled, standalone executable`);
-  } else {
-    console.log(`deno compile failed: ${extractReason(compiled.stderr)}`);
-    await writeScript(tempPath);
-    console.log(`${output}: single-file script, run by ${Deno.execPath()}`);
+  let kind = "compiled, standalone executable";
+  const problem = await compile(bundle, tempPath) ?? await smokeTest(tempPath);
+  if (problem !== undefined) {
+    console.log(`deno compile failed: ${problem}`);
+    kind = `single-file script, run by ${Deno.execPath()}`;
+    await writeScript(tempPath, bundle, shellQuoted(Deno.execPath()));
+    const scriptProblem = await smokeTest(tempPath);
+    if (scriptProblem !== undefined) {
+      await Deno.remove(tempPath);
+      throw new Error(scriptProblem);
+    }
   }
-  await Deno.chmod(tempPath, 0o755);
   await Deno.rename(tempPath, output);
+  console.log(`${output}: ${kind}; smoke test passed`);
 }
 
 /** For example, `deno task build drafty-arm aarch64-unknown-linux-gnu`. */
 async function compileFor(target: string, output: string): Promise<void> {
-  const { ok, stderr } = await run(["compile", "--target", target, ...compileArguments(output)]);
-  if (!ok) throw new Error(`deno compile failed for ${target}: ${extractReason(stderr)}`);
-  console.log(`${output}: compiled for ${target}`);
+  const problem = await compile(await createBundle(), output, "--target", target);
+  if (problem !== undefined) throw new Error(`deno compile failed for ${target}: ${problem}`);
+  console.log(`${output}: compiled for ${target}; test it on that platform with deno task smoke ${output}`);
 }
 
-/** Arguments for `deno compile`. Excludes the npm packages that only tests use. */
-export function compileArguments(output: string): string[] {
-  const flags = ["--quiet", "--no-check", "--no-prompt", "--unstable-kv", "--exclude-unused-npm"];
-  return [...flags, ...PERMISSIONS, "--deny-import", "--output", output, PROGRAM];
+/** Returns the reason on failure. */
+async function compile(bundle: string, output: string, ...extraFlags: string[]): Promise<string | undefined> {
+  const folder = await Deno.makeTempDir({ prefix: "drafty-build-" });
+  try {
+    await Deno.writeTextFile(`${folder}/drafty.js`, bundle);
+    const { ok, stderr } = await run([
+      "compile",
+      ...[
+        "--quiet",
+        "--no-check",
+        "--no-config",
+        "--no-lock",
+        "--no-prompt",
+        "--unstable-kv",
+        "--deny-import",
+      ],
+      // The cache is in the shared temporary directory, where another user could plant bytecode.
+      "--no-code-cache",
+      // The node reads this variable to warn that it has no effect.
+      ...PERMISSIONS.map((flag) => flag.startsWith("--allow-env=") ? `${flag},DENO_V8_FLAGS` : flag),
+      ...extraFlags,
+      `--output=${output}`,
+      `${folder}/drafty.js`,
+    ]);
+    return ok ? undefined : extractReason(stderr);
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
 }
 
-async function createBundle(): Promise<string> {
+/** Returns the reason on failure. */
+async function smokeTest(program: string): Promise<string | undefined> {
+  const { ok, stderr } = await run(["run", "--quiet", "--allow-all", "--unstable-kv", SMOKE_TEST, program]);
+  return ok ? undefined : extractReason(stderr);
+}
+
+export async function createBundle(entry = PROGRAM, ...flags: string[]): Promise<string> {
   const bundle = await Deno.makeTempFile({ suffix: ".js" });
   try {
     const { ok, stderr } = await run([
       "bundle",
       "--quiet",
-      "--platform",
-      "deno",
+      "--platform=deno",
+      ...flags,
       "--output",
       bundle,
-      PROGRAM,
+      entry,
     ]);
     if (!ok) throw new Error(`deno bundle failed: ${stderr}`);
     return withLazyRequire(await Deno.readTextFile(bundle));
@@ -81,9 +118,12 @@ async function createBundle(): Promise<string> {
   }
 }
 
-/** Writes a shell/JavaScript polyglot: Deno sees the first two lines as comments. */
-async function writeScript(path: string): Promise<void> {
-  const deno = shellQuoted(Deno.execPath());
+/**
+ * Writes a shell/JavaScript polyglot: Deno sees the first two lines as comments.
+ *
+ * @param deno a shell word that expands to the path of Deno
+ */
+export async function writeScript(path: string, bundle: string, deno: string): Promise<void> {
   const flags = [
     "run",
     "--quiet",
@@ -94,7 +134,8 @@ async function writeScript(path: string): Promise<void> {
     ...PERMISSIONS,
     "--ext=js",
   ];
-  await Deno.writeTextFile(path, `#!/bin/sh\n//bin/true; ${launcher(deno, flags)}\n${await createBundle()}`);
+  await Deno.writeTextFile(path, `#!/bin/sh\n//bin/true; ${launcher(deno, flags)}\n${bundle}`);
+  await Deno.chmod(path, 0o755);
 }
 
 /**

@@ -1,12 +1,13 @@
 /**
- * `deno task npm`: builds the client library as an npm package in `build/npm`. Publish it with `npm publish
- * ./build/npm`; without the `./`, npm reads the path as a GitHub repository.
+ * `deno task npm`: builds the client and server packages in `build/npm` and `build/npm-server`, and packs them into
+ * `build/*.tgz`. With a folder as its argument, it builds only the unpacked client there.
  *
  * Deno emits the JavaScript and declarations, so the output depends only on the pinned Deno version.
  *
  * @module
  */
 import { VERSION } from "../src/version.ts";
+import { createBundle, writeScript } from "./build.ts";
 
 const ROOT = new URL("../", import.meta.url);
 /** The client and its dependencies. */
@@ -17,30 +18,87 @@ const ENTRIES = {
   "./client": "src/client/public",
   "./packraft": "packraft/mod",
 } as const;
+/** The runtime that the server package depends on. */
+const DENO_VERSION = "2.9.6";
+/**
+ * A shell word for that package's executable. Its own bin may be a Node wrapper that does not forward signals.
+ * `runInstall` also works if install scripts were disabled.
+ */
+const FIND_DENO = `"$(node -p 'require("module").createRequire(fs.realpathSync(process.argv[1]))` +
+  `("deno/install_api.cjs").runInstall()' "$0")"`;
+const COMMON_MANIFEST = {
+  version: VERSION,
+  license: "MIT",
+  type: "module",
+  engines: { node: ">=20.3" },
+  publishConfig: { access: "public" },
+};
 
 if (import.meta.main) {
-  const output = Deno.args[0] ?? "build/npm";
-  await buildNpmPackage(output);
-  console.log(`${output}: @drafty/drafty ${VERSION}; inspect it with "npm pack --dry-run ./${output}"`);
+  const [output] = Deno.args;
+  if (output !== undefined) await buildNpmPackage(output);
+  else console.log((await buildTarballs("build")).join("\n"));
 }
 
-/** Builds the package, replacing `output`. */
-export async function buildNpmPackage(output: string): Promise<void> {
+/** Builds and packs both packages in `folder`. Returns the paths of the tarballs. */
+export async function buildTarballs(folder: string): Promise<string[]> {
+  await buildNpmPackage(`${folder}/npm`);
+  await buildServerPackage(`${folder}/npm-server`);
+  const args = ["pack", "--loglevel=error", "./npm", "./npm-server"];
+  const { success, stdout, stderr } = await new Deno.Command("npm", { args, cwd: folder }).output();
+  if (!success) throw new Error(`npm pack failed: ${new TextDecoder().decode(stderr)}`);
+  return new TextDecoder().decode(stdout).trim().split("\n").map((name) => `${folder}/${name}`);
+}
+
+/** Replaces `output` with a package that has only a manifest and a license. Returns its absolute path. */
+async function createPackage(output: string, manifest: object): Promise<string> {
   await Deno.remove(output, { recursive: true }).catch((error) => {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
   });
-  await Deno.mkdir(output, { recursive: true });
-  const folder = await Deno.realPath(output);
+  await writeFile(
+    `${output}/package.json`,
+    JSON.stringify({ ...manifest, ...COMMON_MANIFEST }, null, 2) + "\n",
+  );
+  await Deno.copyFile(new URL("LICENSE", ROOT), `${output}/LICENSE`);
+  return await Deno.realPath(output);
+}
+
+async function writeFile(path: string, text: string): Promise<void> {
+  await Deno.mkdir(path.slice(0, path.lastIndexOf("/")), { recursive: true });
+  await Deno.writeTextFile(path, text);
+}
+
+async function buildServerPackage(output: string): Promise<void> {
+  const description = "Server and CLI of drafty, a replicated key-value store built on Raft";
+  const folder = await createPackage(output, {
+    name: "@drafty/server",
+    description,
+    bin: { drafty: "drafty" },
+    os: ["linux", "darwin"],
+    dependencies: { deno: DENO_VERSION },
+  });
+  await writeScript(`${folder}/drafty`, await createBundle(), FIND_DENO);
+  await writeFile(
+    `${folder}/README.md`,
+    `# @drafty/server\n\n${description}. Start with \`npx @drafty/server help\`. The client library is \`@drafty/drafty\`.\n`,
+  );
+}
+
+/** Builds the client package, replacing `output`. */
+export async function buildNpmPackage(output: string): Promise<void> {
+  const folder = await createPackage(output, manifest());
   const sources = [...FOLDERS.flatMap(findSources), WORKAROUNDS];
   await transpile(sources, folder);
   for (const source of sources) {
     for (const extension of [".js", ".d.ts"]) {
       const path = source.replace(/\.ts$/, extension);
-      const text = await Deno.readTextFile(`${folder}/${path}`);
-      await Deno.writeTextFile(`${folder}/${path}`, rewriteForNpm(path, text));
+      const text = rewriteForNpm(path, await Deno.readTextFile(`${folder}/${path}`));
+      await Deno.writeTextFile(`${folder}/${path}`, text);
+      // TypeScript takes a declaration file's module format from the nearest package.json.
+      if (extension === ".d.ts") await writeFile(`${folder}/cjs/${path}`, text);
     }
   }
-  await Deno.writeTextFile(`${folder}/package.json`, JSON.stringify(manifest(), null, 2) + "\n");
+  await writeCommonJs(`${folder}/cjs`);
   // The other documents are not in the package, so links to them would lead nowhere.
   const readme = (await Deno.readTextFile(new URL("docs/guides/client.md", ROOT)))
     .replaceAll(/\[([^\]]+)\]\((?!https:|#)([^)]+)\)/g, (_, label, target) => {
@@ -48,7 +106,31 @@ export async function buildNpmPackage(output: string): Promise<void> {
       return `${label} (\`${path}\` in the drafty repository)`;
     });
   await Deno.writeTextFile(`${folder}/README.md`, readme);
-  await Deno.copyFile(new URL("LICENSE", ROOT), `${folder}/LICENSE`);
+}
+
+/** The entry points share one bundle, so that `instanceof` works across them. */
+async function writeCommonJs(folder: string): Promise<void> {
+  const paths = [...new Set(Object.values(ENTRIES))];
+  const temporary = await Deno.makeTempDir();
+  const entry = `${temporary}/entries.mjs`;
+  try {
+    await Deno.writeTextFile(
+      entry,
+      paths.map((path, i) => `export * as entry${i} from "${ROOT}${path}.ts";\n`).join(""),
+    );
+    const bundle = (await createBundle(entry, "--format=cjs", "--keep-names"))
+      .replaceAll(/^\/\/ .*\.mjs\n/gm, "") // the temporary file's name would make the build irreproducible
+      // Jest rejects dynamic imports by default.
+      .replaceAll(/await import\(("node:\w+")\)/g, "require($1)");
+    await writeFile(`${folder}/bundle.js`, `"use strict";\n${bundle}`);
+  } finally {
+    await Deno.remove(temporary, { recursive: true });
+  }
+  await writeFile(`${folder}/package.json`, '{ "type": "commonjs" }\n');
+  for (const [i, path] of paths.entries()) {
+    const toRoot = "../".repeat(path.split("/").length - 1);
+    await writeFile(`${folder}/${path}.js`, `module.exports = require("${toRoot}bundle.js").entry${i};\n`);
+  }
 }
 
 function findSources(folder: string): string[] {
@@ -84,19 +166,23 @@ function manifest() {
   const exports = Object.fromEntries(
     Object.entries(ENTRIES).map(([name, path]) => [
       name,
-      { types: `./${path}.d.ts`, default: `./${path}.js` },
+      {
+        require: { types: `./cjs/${path}.d.ts`, default: `./cjs/${path}.js` },
+        default: { types: `./${path}.d.ts`, default: `./${path}.js` },
+      },
     ]),
   );
   return {
     name: "@drafty/drafty",
-    version: VERSION,
     description: "Client for drafty, a replicated key-value store built on Raft",
     keywords: ["raft", "key-value", "consensus", "client"],
-    license: "MIT",
-    type: "module",
     sideEffects: false,
     exports,
-    engines: { node: ">=20.3" },
-    publishConfig: { access: "public" },
+    // For resolvers that ignore `exports`.
+    main: `./cjs/${ENTRIES["."]}.js`,
+    types: `./cjs/${ENTRIES["."]}.d.ts`,
+    typesVersions: {
+      "*": { client: [`cjs/${ENTRIES["./client"]}.d.ts`], packraft: [`cjs/${ENTRIES["./packraft"]}.d.ts`] },
+    },
   };
 }

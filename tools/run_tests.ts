@@ -62,6 +62,7 @@ const SLOW_INTEGRATION_TESTS = [
   "explain_test.ts",
   "listen_test.ts",
   "generation_test.ts",
+  "npm_test.ts",
   "offline_test.ts",
   "peer_link_test.ts",
   "service_test.ts",

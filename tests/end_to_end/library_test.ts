@@ -97,7 +97,8 @@ function firstAddress(cluster: TestCluster): string {
 }
 
 testOnProcesses("the npm package contains only modules, declarations and metadata", async () => {
-  const { folder, files } = await exampleProject();
+  const { folder, files: allFiles } = await exampleProject();
+  const files = allFiles.filter((path) => !path.startsWith("cjs/")); // see tests/packaging/npm_test.ts
   const modules = files.filter((path) => path.endsWith(".js"));
   const declarations = modules.map((path) => path.replace(/\.js$/, ".d.ts"));
   const others = ["LICENSE", "README.md", "package.json"];

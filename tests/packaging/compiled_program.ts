@@ -17,6 +17,7 @@ const MAGIC = "d3n0l4ndd3n0l4nd";
 
 export interface Metadata {
   readonly permissions: Readonly<Record<string, unknown>>;
+  readonly code_cache_key: number | null;
   readonly entrypoint_key: string;
 }
 
@@ -36,7 +37,7 @@ export function readCompiledProgram(bytes: Uint8Array): CompiledProgram {
   const text = new TextDecoder("latin1").decode(bytes);
   const metadataAt = text.indexOf(MAGIC) + MAGIC.length;
   const metadata = readSection(bytes, metadataAt);
-  const treeAt = text.indexOf('[{"Dir"', metadataAt + metadata.length) - 8;
+  const treeAt = text.indexOf('[{"File"', metadataAt + metadata.length) - 8;
   return {
     metadata: JSON.parse(metadata),
     files: listFiles(JSON.parse(readSection(bytes, treeAt)), ""),

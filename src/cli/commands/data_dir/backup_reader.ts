@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { PackraftError } from "../../../../packraft/mod.ts";
+import { PackraftError, registerNativeCrc32 } from "../../../../packraft/mod.ts";
 import { decodeHeaderPage } from "../../../state_machine/mod.ts";
 import { readBackupHeader, readPages, type RestorableState, SnapshotDamage } from "../../../storage/mod.ts";
 import { CommandError } from "../../errors.ts";
@@ -25,6 +25,7 @@ export interface BackupSummary {
 /** Verifies every checksum and loads the backup into `state`. Without `state`, it needs constant memory. */
 export function readBackup(path: string, io: CliIo, state?: RestorableState): BackupSummary {
   requireFile(path);
+  registerNativeCrc32(process.getBuiltinModule("node:zlib").crc32);
   return withReadProgress(io, (files) => {
     const file = files.openRead(path);
     try {

@@ -23,6 +23,7 @@ import { type Credentials, loadCredentials } from "../client/credentials.ts";
 import { isNodeDirectory } from "../data_dir/data_directory_argument.ts";
 import { AttachedConsole, ConsoleAwareLog } from "./attached_console.ts";
 import { startWhenAddressExists } from "./late_address.ts";
+import { findCompiledWarnings } from "./compiled_warnings.ts";
 import { revokePermissions } from "./node_permissions.ts";
 import type { StopSignal, StopSignals } from "./stop_signals.ts";
 
@@ -51,6 +52,9 @@ export async function runNode(args: Arguments, signals: StopSignals): Promise<nu
       `(${config.source}), data ${dataDirectory}`,
     { level: "info", fields: { event: "starting" } },
   );
+  for (const warning of Deno.build.standalone ? findCompiledWarnings(config.limits) : []) {
+    log(`node ${node}: ${warning}`, { level: "warn", fields: { event: "runtime_limit" } });
+  }
   signals.onDebuggerClosed = () =>
     log(`node ${node} closed the debugger that Deno opens on SIGUSR1; send SIGUSR2 for debug logging`);
   try {
