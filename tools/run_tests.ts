@@ -58,6 +58,7 @@ const SLOW_UNIT_TESTS = [
 /** Integration tests that only `test:all` runs: they start many nodes or wait for many timeouts. */
 const SLOW_INTEGRATION_TESTS = [
   "bench_command_test.ts",
+  "deployment_test.ts",
   "end_to_end_test.ts",
   "explain_test.ts",
   "listen_test.ts",

@@ -19,7 +19,6 @@ export {
 } from "./route.ts";
 export { statusRoute } from "./admin/status.ts";
 export { type HttpBackend, type HttpServer, type StartHttpServer, startHttpServer } from "./server.ts";
-export { RELAY_HOST } from "./transport/socket_pairs.ts";
 export type { Channel } from "./worker/rpc.ts";
 export { runHttpWorker } from "./worker/http_side.ts";
 export { startHttpServerInWorker } from "./worker/node_side.ts";

@@ -7,7 +7,6 @@ export type { JoinOptions } from "./join.ts";
 export { startNode, type StartNodeOptions, startNodeWith } from "./serve.ts";
 export {
   type Channel,
-  RELAY_HOST,
   runHttpWorker,
   type StartHttpServer,
   startHttpServer,

@@ -127,9 +127,8 @@ Exit codes: 0 success, 1 nothing to retire, 2 usage error, 3 CA missing or alrea
       },
     ],
     details:
-      `Pass the flags to deno run. They restrict the node to the configured addresses, so add a new member to the
-configuration before running drafty member add. If nodes are configured by host name, outgoing connections
-are unrestricted, because DNS records can change.
+      `Pass the flags to deno run. They restrict the node to its own files. Network access is unrestricted, because
+members can be added at any address.
 
 Run this command from the same program file as the node, since the flags grant read access to it. The
 parent of the data directories must exist. See deploy/ for a systemd unit that uses it.`,

@@ -3,9 +3,7 @@
  *
  * @module
  */
-import { type ClusterConfig, type NodeAddress, nodeAddress } from "../../../config/mod.ts";
-import { RELAY_HOST } from "../../../server/mod.ts";
-import { isIpAddress } from "../../../platform/deno/mod.ts";
+import type { ClusterConfig } from "../../../config/mod.ts";
 
 export interface PermissionsOptions {
   readonly config: ClusterConfig;
@@ -16,6 +14,8 @@ export interface PermissionsOptions {
   readonly linkedDirectory?: string | undefined;
   /** The program files that the HTTP worker loads. */
   readonly programPaths?: readonly string[];
+  /** The file with the token for `--join`. */
+  readonly joinTokenFile?: string | undefined;
   /** Undefined for flags that work for every node of the configuration. */
   readonly node: number | undefined;
 }
@@ -25,41 +25,22 @@ export function permissionFlags(options: PermissionsOptions): string[] {
   const { config, configPath, storageDirectory, linkedDirectory, programPaths = [], node } = options;
   const directories = [storageDirectory, linkedDirectory].filter((path) => path !== undefined);
   const { tokensFile, tls, nodes } = config;
-  const own = node === undefined ? nodes : [nodeAddress(config, node)];
-  const secrets = [tokensFile, tls?.ca, tls?.cert, tls?.key].filter((path) => path !== undefined);
+  // A joining node need not be in the configuration.
+  const own = node === undefined ? nodes : [{ id: node }];
+  const secrets = [tokensFile, options.joinTokenFile, tls?.ca, tls?.cert, tls?.key].filter((path) =>
+    path !== undefined
+  );
   const secretPaths = own.flatMap(({ id }) => secrets.map((path) => path.replaceAll("{node}", `${id}`)));
-  const program = own.some(({ httpPort }) => httpPort !== undefined) ? programPaths : [];
   // The parent directory is opened to fsync the creation of a data directory.
-  const readable = new Set([configPath, ...directories, ...secretPaths, ...program]);
+  const readable = new Set([configPath, ...directories, ...secretPaths, ...programPaths]);
   return [
-    `--allow-net${netAllowList(nodes, own)}`,
+    // Permissions are fixed at startup, and a member can be added at any address later.
+    "--allow-net",
     `--allow-read=${[...readable].join(",")}`,
     `--allow-write=${directories.flatMap((path) => own.map(({ id }) => `${path}/${id}`)).join(",")}`,
     "--allow-env=DRAFTY_*",
     "--allow-sys=statfs,systemMemoryInfo",
   ];
-}
-
-/** All advertised addresses, plus the listen addresses of the `own` nodes. */
-function netAllowList(nodes: readonly NodeAddress[], own: readonly NodeAddress[]): string {
-  // Deno checks resolved addresses, and DNS records can change, so host names need unrestricted access.
-  if (!nodes.every(({ host, listen = host }) => isIpAddress(host) && isIpAddress(listen))) return "";
-  const addresses = [
-    ...nodes.flatMap((
-      { host, peerPort, clientPort },
-    ) => [formatHostPort(host, peerPort), formatHostPort(host, clientPort)]),
-    ...own.flatMap(({ host, listen = host, peerPort, clientPort, httpPort }) =>
-      [peerPort, clientPort, httpPort].filter((port) => port !== undefined).map((port) =>
-        formatHostPort(listen, port)
-      )
-    ),
-    ...own.some(({ httpPort }) => httpPort !== undefined) ? [RELAY_HOST] : [],
-  ];
-  return `=${[...new Set(addresses)].join(",")}`;
-}
-
-function formatHostPort(host: string, port: number): string {
-  return `${host.includes(":") ? `[${host}]` : host}:${port}`;
 }
 
 /** Limits the damage that a compromised node can do. `run` is needed only to spawn an attached console. */

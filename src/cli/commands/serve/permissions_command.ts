@@ -5,6 +5,7 @@
  */
 import { DEFAULT_CONFIG_PATH } from "../../../config/mod.ts";
 import type { Arguments } from "../../arguments.ts";
+import { environmentVariable } from "../../environment.ts";
 import { loadConfig } from "../../settings.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
@@ -38,6 +39,7 @@ export function runPermissions(args: Arguments, io: CliIo): number {
     linkedDirectory,
     // Flags cannot express such paths. The node then runs without the HTTP worker and logs a warning.
     programPaths: programPaths().filter((path) => !/[\s,]/.test(path)),
+    joinTokenFile: environmentVariable("DRAFTY_TOKEN_FILE"),
     node: parseOwnNodeId(args),
   });
   // The shell would split the flag.

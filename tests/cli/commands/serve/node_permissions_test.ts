@@ -1,5 +1,5 @@
-import { assertEquals, assertThrows } from "@std/assert";
-import { ConfigError, parseClusterConfig } from "../../../../src/config/mod.ts";
+import { assertEquals } from "@std/assert";
+import { parseClusterConfig } from "../../../../src/config/mod.ts";
 import { permissionFlags } from "../../../../src/cli/commands/serve/node_permissions.ts";
 import { run } from "../../capture.ts";
 import { directoryTest } from "../../node_directory.ts";
@@ -27,22 +27,18 @@ function flagsFor(toml: string, node: number | undefined): string[] {
   return permissionFlags({ config, configPath: "cluster.toml", storageDirectory: "/data", node });
 }
 
-Deno.test("a node is granted only the cluster's addresses and its own files", () => {
+Deno.test("a node is granted the network and only its own files", () => {
   const secrets =
     `[access]\ntokens = "tokens.toml"\n[tls]\nca = "ca.pem"\ncert = "{node}.pem"\nkey = "{node}.key"\n`;
   const [net, read, write] = flagsFor(secrets + NODES, 1);
-  const others = "10.0.0.1:8001,10.0.0.1:9001,[fd00::2]:8002,[fd00::2]:9002";
-  assertEquals(net, `--allow-net=${others},0.0.0.0:8001,0.0.0.0:9001,0.0.0.0:9101,127.0.0.1`);
-  // Only the relay of an HTTP port needs the whole loopback address.
-  assertEquals(flagsFor(NODES, 2)[0], `--allow-net=${others}`);
+  assertEquals(net, "--allow-net");
   assertEquals(read, "--allow-read=cluster.toml,/data,tokens.toml,ca.pem,1.pem,1.key");
   assertEquals(write, "--allow-write=/data/1");
 });
 
-Deno.test("host names require unrestricted network access, and an unknown node is an error", () => {
-  assertEquals(flagsFor(NODES.replace("fd00::2", "node2.example"), 2)[0], "--allow-net");
+Deno.test("the flags can cover every node, or a joining node that is not configured", () => {
   assertEquals(flagsFor(NODES, undefined)[2], "--allow-write=/data/1,/data/2");
-  assertEquals(assertThrows(() => flagsFor(NODES, 3), ConfigError).code, "unknownNode");
+  assertEquals(flagsFor(NODES, 3)[2], "--allow-write=/data/3");
 });
 
 directoryTest(

@@ -1,0 +1,22 @@
+# From the repository root: docker build -f deploy/Dockerfile -t drafty:0.1.0 .
+# Not distroless: the launcher, `drafty lock` and `drafty elect` need /bin/sh.
+FROM denoland/deno:debian-2.9.6 AS base
+
+FROM base AS build
+WORKDIR /src
+COPY . .
+# Without a runtime to embed, the build writes its single-file script, which runs on the image's Deno.
+RUN DENORT_BIN=/nonexistent deno task build /usr/local/bin/drafty
+
+FROM base
+COPY --from=build /usr/local/bin/drafty /usr/local/bin/drafty
+RUN install -d -o 65532 -g 65532 -m 700 /data
+# The node writes only to /data, so the root file system can be read-only.
+ENV DRAFTY_DATA=/data
+ENV DENO_NO_UPDATE_CHECK=1
+# Numeric, so that Kubernetes can verify runAsNonRoot.
+USER 65532:65532
+VOLUME /data
+EXPOSE 8001 9001 9101
+ENTRYPOINT ["drafty"]
+CMD ["serve"]

@@ -1,0 +1,49 @@
+# Three nodes with TLS and tokens. Create ./secrets first: see docs/operating/deployment.md.
+name: drafty
+
+x-node: &node
+  image: drafty:0.1.0
+  pull_policy: never
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  restart: unless-stopped
+  # Allows time to transfer leadership and finish pending requests.
+  stop_grace_period: 15s
+
+x-environment: &environment
+  DRAFTY_CLUSTER_ID: drafty
+  DRAFTY_NODES: node1,node2,node3
+  DRAFTY_LISTEN: 0.0.0.0:8001:9001:9101
+  DRAFTY_ACCESS_TOKENS: /etc/drafty/tokens.toml
+  DRAFTY_TLS_CA: /etc/drafty/ca.pem
+  DRAFTY_TLS_CERT: /etc/drafty/node-{node}.pem
+  DRAFTY_TLS_KEY: /etc/drafty/node-{node}.key
+
+services:
+  node1:
+    <<: *node
+    environment:
+      <<: *environment
+      DRAFTY_NODE: "1"
+    ports: ["127.0.0.1:9001:9001", "127.0.0.1:9101:9101"]
+    volumes: ["data1:/data", "./secrets:/etc/drafty:ro"]
+  node2:
+    <<: *node
+    environment:
+      <<: *environment
+      DRAFTY_NODE: "2"
+    ports: ["127.0.0.1:9002:9001", "127.0.0.1:9102:9101"]
+    volumes: ["data2:/data", "./secrets:/etc/drafty:ro"]
+  node3:
+    <<: *node
+    environment:
+      <<: *environment
+      DRAFTY_NODE: "3"
+    ports: ["127.0.0.1:9003:9001", "127.0.0.1:9103:9101"]
+    volumes: ["data3:/data", "./secrets:/etc/drafty:ro"]
+
+volumes:
+  data1:
+  data2:
+  data3:
