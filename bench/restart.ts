@@ -1,6 +1,6 @@
 /**
  * Measures peak memory while running, restarting and installing a snapshot, and the effect of deleting most keys.
- * Uses three local nodes and 10 kB values. Linux only.
+ * Also times a backup. Uses three local nodes and 10 kB values. Linux only.
  *
  *     deno run -A bench/restart.ts [MEGABYTES]
  *
@@ -8,7 +8,9 @@
  */
 import { connect } from "../src/client/mod.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
+import { programCommand } from "../tests/chaos/program.ts";
 import { eventually } from "../tests/chaos/waiting.ts";
+import { readCpuTimeNs } from "./cpu_time.ts";
 import { diskBytes, findFollower, takeSnapshot, TIMEOUT_MS } from "./recovery_cluster.ts";
 
 const VALUE = new Uint8Array(10_000).fill(1);
@@ -44,12 +46,28 @@ async function report(phase: string): Promise<void> {
   );
 }
 
+function readClusterCpuMs(): number {
+  return Math.round(cluster.nodes.reduce((sum, { pid }) => sum + readCpuTimeNs(pid), 0) / 1e6);
+}
+
+async function backUp(): Promise<void> {
+  const { program, args } = programCommand(["backup", `${cluster.directory}/backup`, "--server", servers]);
+  const startMs = performance.now();
+  const { success, stderr } = await new Deno.Command(program, { args: [...args] }).output();
+  if (!success) throw new Error(new TextDecoder().decode(stderr));
+  await report(`backup in ${Math.round(performance.now() - startMs)} ms`);
+}
+
 async function restart(): Promise<void> {
   await cluster.killAll();
   const startMs = performance.now();
   await cluster.startAll();
   await write(1);
-  await report(`restart, first write after ${Math.round(performance.now() - startMs)} ms`);
+  await report(
+    `restart, first write after ${
+      Math.round(performance.now() - startMs)
+    } ms (total CPU ${readClusterCpuMs()} ms)`,
+  );
 }
 
 await write(keyCount);
@@ -58,6 +76,7 @@ await Promise.all(ids.map((id) => takeSnapshot(cluster, id)));
 await write(0.8 * keyCount); // a long log that does not trigger the next snapshot
 await report("running");
 await restart();
+await backUp();
 
 const follower = cluster.node(await findFollower(cluster));
 await follower.kill();
