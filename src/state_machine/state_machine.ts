@@ -95,7 +95,10 @@ export interface StateMachine {
    */
   readonly name: string;
 
-  /** Approximate snapshot size in bytes. The log may grow by this much before it is compacted. */
+  /**
+   * Approximate snapshot size in bytes. The log is compacted when it has grown by this much, or when this has
+   * halved. It is read in every event loop iteration, as is `itemCount`, so maintain both incrementally.
+   */
   readonly sizeBytes: number;
 
   /**
