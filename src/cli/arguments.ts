@@ -20,7 +20,7 @@ export interface Option {
   readonly destructive?: boolean;
   /** The environment variable that supplies the value if the option is absent. */
   readonly variable?: string;
-  /** The values of a repeatable option are joined with newlines. */
+  /** The values of a repeatable option are joined with NUL, which no argument can contain. */
   readonly repeatable?: boolean;
   readonly summary: string;
 }
@@ -100,7 +100,7 @@ export async function parseArguments(
     if (unescapeArgument(first) === "") {
       throw new UsageError(`--${name} requires a value: --${name} ${value}`);
     }
-    values.set(name, (parsed[name] as string[]).map(unescapeArgument).join("\n"));
+    values.set(name, (parsed[name] as string[]).map(unescapeArgument).join("\0"));
   }
   return { positionals: [...positionals, ...args.slice(end + 1)], flags, values };
 }

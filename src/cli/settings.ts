@@ -28,7 +28,7 @@ export function resolveSettings({ values, flags, variables }: Arguments): Settin
     const text = environmentVariable(source);
     return text === undefined ? [] : [{ name, text, source }];
   });
-  const fromFlags = values.get("set")?.split("\n").map(parseAssignment) ?? [];
+  const fromFlags = values.get("set")?.split("\0").map(parseAssignment) ?? [];
   for (const [option, name] of Object.entries(SHORTHANDS)) {
     const [text, variable] = [values.get(option), variables?.get(option)];
     if (text === undefined) continue;

@@ -7,7 +7,7 @@ import type { Log } from "../observability/console/mod.ts";
 import type { Timers } from "./platform.ts";
 
 const INTERVAL_MS = 10_000;
-/** Distinct records per interval. Clients choose their addresses and actions, so both must be bounded. */
+/** Distinct records per event and interval. Clients choose their addresses and actions, so both must be bounded. */
 const MAX_RECORDS = 64;
 
 const EVENTS = {
@@ -33,6 +33,8 @@ export class AuditLog {
   readonly #timers: Pick<Timers, "after">;
   /** The records of this interval, each with the number of occurrences not yet logged. */
   readonly #repeats = new Map<string, { readonly record: AuditRecord; count: number }>();
+  /** Per event, so that a flood of access failures cannot hide the details of an administrative action. */
+  readonly #recordCounts = new Map<AuditRecord["event"], number>();
   #cancelFlush: (() => void) | undefined;
 
   constructor(log: Log, timers: Pick<Timers, "after">) {
@@ -54,7 +56,8 @@ export class AuditLog {
   /** Logs the first occurrence immediately, and the number of repeats at the end of the interval. */
   writeThrottled(record: AuditRecord): void {
     let key = JSON.stringify(record);
-    if (this.#repeats.size >= MAX_RECORDS && !this.#repeats.has(key)) {
+    const recordCount = this.#recordCounts.get(record.event) ?? 0;
+    if (recordCount >= MAX_RECORDS && !this.#repeats.has(key)) {
       // The token file bounds the number of identities.
       record = { event: record.event, port: record.port, identity: record.identity, address: "various" };
       key = JSON.stringify(record);
@@ -62,6 +65,7 @@ export class AuditLog {
     const repeat = this.#repeats.get(key);
     if (repeat !== undefined) return void repeat.count++;
     this.#repeats.set(key, { record, count: 0 });
+    this.#recordCounts.set(record.event, recordCount + 1);
     this.#cancelFlush ??= this.#timers.after(INTERVAL_MS, () => this.flush());
     this.write(record);
   }
@@ -72,5 +76,6 @@ export class AuditLog {
     this.#cancelFlush = undefined;
     for (const { record, count } of this.#repeats.values()) if (count > 0) this.write(record, count);
     this.#repeats.clear();
+    this.#recordCounts.clear();
   }
 }

@@ -70,6 +70,17 @@ Deno.test("a flood of failures is counted exactly in a bounded number of records
   ]);
 });
 
+Deno.test("a flood of failures does not hide who dropped which database", () => {
+  const log = new RecordedLog();
+  const audit = new AuditLog((line, details) => log.write(line, details), { after: () => () => {} });
+  for (let i = 0; i < 250; i++) {
+    audit.writeThrottled({ event: "authentication_failed", port: "client", address: `10.0.0.${i}` });
+  }
+  const drop = { event: "admin_action", port: "client", address: "::1", action: "dropDatabase" } as const;
+  audit.writeThrottled(drop);
+  assertEquals(log.count(drop), 1);
+});
+
 testOnLoopback("failures and administrative actions are audited without secrets", async () => {
   await using cluster = new Cluster(1);
   await cluster.startWith(1, ADMIN, SHOP);

@@ -86,3 +86,8 @@ configTest("an error names the variable or flag at fault", { DRAFTY_CLUSTER_LING
   golden("bad-node-list", failureText(await run(...valid, "--nodes", "a:1"), 3));
   golden("duplicate-node", failureText(await run(...valid, "--nodes", "a,a"), 3));
 });
+
+configTest("a private key in place of its path is not printed", {}, async () => {
+  const pem = "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2Vw\n-----END PRIVATE KEY-----";
+  golden("pasted-key", failureText(await run("config", "--set", `tls.key=${pem}`), 3));
+});
