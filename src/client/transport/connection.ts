@@ -55,6 +55,8 @@ const CLIENT_PAUSE_MS = 50;
 const SUBSCRIPTION_PROBE_MS = 2_000;
 /** Nodes send a progress notification every five seconds on an idle subscription. */
 const SUBSCRIPTION_TIMEOUT_MS = 12_000;
+/** A backup cannot fail over once it has started, so giving up early on a slow link gains nothing. */
+const BACKUP_PAGE_TIMEOUT_MS = 60_000;
 /** This is how the peer port behaves, and the two ports are easily confused. */
 const CLOSED_WITHOUT_RESPONSE = "connection closed without a response; is this the client port?";
 
@@ -71,6 +73,7 @@ interface PendingRequest {
   readonly number: number;
   /** `number` in base 36. */
   readonly transactionId: string;
+  readonly type: ClientRequest["type"];
   readonly sinceMs: number;
   expiresMs: number;
   /** The upper bound for extensions of `expiresMs`. */
@@ -182,6 +185,7 @@ export class Connection implements StreamEvents {
     this.#pending.add({
       number,
       transactionId,
+      type: request.type,
       sinceMs: nowMs,
       expiresMs: nowMs + limitMs,
       deadlineMs: nowMs + remainingMs,
@@ -320,6 +324,7 @@ export class Connection implements StreamEvents {
     } else if (!WITHOUT_BYTES.has(response.type)) this.#isBufferShared = true;
     if (isPage(response) && hasMore(response)) {
       if (response.type === "SubscribeResponse") pending.limitMs = SUBSCRIPTION_TIMEOUT_MS;
+      if (pending.type === "BackupRequest") pending.limitMs = BACKUP_PAGE_TIMEOUT_MS;
       if (pending.onPage === undefined) (pending.pages ??= []).push(response);
       else pending.onPage(response);
       pending.expiresMs = this.#lastContactMs + pending.limitMs;

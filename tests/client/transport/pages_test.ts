@@ -3,6 +3,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { type ClientResponse, encodePacket } from "../../../packraft/mod.ts";
 import { readAge, RpcClient, TimeoutError } from "../../../src/client/mod.ts";
 import { FakeServer, type Handler } from "../fake_server.ts";
+import { SocketTime } from "../fake_time.ts";
 import { streamAll } from "../raw_reads.ts";
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
@@ -83,4 +84,21 @@ pagesTest("stream() rejects when its signal is aborted", FIRST_PAGE, async (clie
   const next = pages.next();
   controller.abort(new Error("enough"));
   await assertRejects(() => next, Error, "enough");
+});
+
+pagesTest("a backup survives a long pause between pages", () => "silence", async (_, server) => {
+  const resumed = Promise.withResolvers<void>();
+  const empty = { type: "QueryResponse", appliedIndex: 7, isAgeKnown: true, ageMs: 0, results: [] } as const;
+  server.handler = async function* () {
+    yield { ...empty, more: true };
+    await resumed.promise;
+    yield { ...empty, more: false };
+  };
+  const platform = new SocketTime();
+  using client = new RpcClient({ servers: [server.address], platform });
+  const pages = client.stream({ type: "BackupRequest", mode: "any" }, "QueryResponse");
+  await pages.next();
+  for (let second = 0; second < 30; second++) await platform.pass(1_000);
+  resumed.resolve();
+  assertEquals((await Array.fromAsync(pages)).map(({ more }) => more), [false]);
 });
