@@ -65,6 +65,7 @@ const SLOW_INTEGRATION_TESTS = [
   "generation_test.ts",
   "npm_test.ts",
   "offline_test.ts",
+  "operations_test.ts",
   "peer_link_test.ts",
   "service_test.ts",
   "store_commands_test.ts",

@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertNotMatch } from "@std/assert";
 import { shellLine } from "../chaos/program.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
-import { CHECKOUT, type Container, Sandbox, sandboxProblem } from "./sandbox.ts";
+import { CHECKOUT, type Container, readShellBlocks, Sandbox, sandboxProblem } from "./sandbox.ts";
 
 /** The values of the lines that start with `prefix`. */
 function readDirectives(file: string, prefix: string): string[] {
@@ -14,13 +14,7 @@ function parseVariables(assignments: string[]): Record<string, string> {
   return Object.fromEntries(assignments.map((assignment) => assignment.split("=")));
 }
 
-/** The shell blocks in a section of the guide. */
-function readGuide(heading: string): string[] {
-  const sections = Deno.readTextFileSync(`${CHECKOUT}docs/operating/deployment.md`).split(/^#+ /m);
-  const section = sections.find((text) => text.startsWith(`${heading}\n`));
-  assert(section !== undefined, heading);
-  return [...section.matchAll(/```sh\n(.*?)```/gs)].map(([, script = ""]) => script);
-}
+const readGuide = (heading: string) => readShellBlocks("deployment", heading);
 
 /** Runs the Dockerfile's build command, and returns the image's settings. */
 async function buildImage(sandbox: Sandbox) {

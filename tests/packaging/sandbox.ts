@@ -11,6 +11,15 @@ import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 
 export const CHECKOUT = fileURLToPath(new URL("../../", import.meta.url));
 
+/** The shell blocks in a section of an operating guide. */
+export function readShellBlocks(guide: string, heading: string): string[] {
+  const sections = Deno.readTextFileSync(`${CHECKOUT}docs/operating/${guide}.md`).split(/^#+ /m);
+  const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? "";
+  const blocks = [...section.matchAll(/```sh\n(.*?)```/gs)].map(([, script = ""]) => script);
+  assert(blocks.length > 0, `${guide}.md has no commands under "${heading}"`);
+  return blocks;
+}
+
 /** Why a test that needs a sandbox and these programs must be skipped. */
 export function sandboxProblem(...programs: string[]): string | undefined {
   if (processProblem !== undefined) return processProblem;

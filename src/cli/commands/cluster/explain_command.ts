@@ -46,7 +46,8 @@ export async function runExplain(args: Arguments, io: CliIo, credentials?: Crede
   if (node !== undefined) requireKnown(cluster, node);
 
   const explanation = node === undefined
-    ? explainCluster(cluster, clusterAdvice)
+    // Without a configuration, the targets are only default addresses: `drafty dev` may run fewer nodes.
+    ? explainCluster(expected.id === undefined ? { ...cluster, configured: [] } : cluster, clusterAdvice)
     : explainNode(cluster, node, clusterAdvice);
   const hasReport = cluster.reports.length > 0;
   if (args.flags.has("json")) io.out(jsonLine({ explanation, nodes: nodesJson(cluster) }));

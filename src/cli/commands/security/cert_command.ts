@@ -124,10 +124,10 @@ async function issueNodeCertificate(
   await issueCertificate(files, name, { cluster: config.clusterId, node }, hosts, args, io);
   if (args.flags.has("json")) return EXIT_CODES.success;
   const { cert, key } = files.paths(name);
-  io.out(
-    `\nCopy ${files.caPath}, ${cert} and ${key} to the same paths on node ${node}. Add ` +
-      `this to every node's configuration:\n\n${formatTlsConfig(files.directory, args)}`,
-  );
+  const settings = config.tls === undefined
+    ? ` Add this to every node's configuration:\n\n${formatTlsConfig(files.directory, args)}`
+    : "\n";
+  io.out(`\nCopy ${files.caPath}, ${cert} and ${key} to the same paths on node ${node}.${settings}`);
   return EXIT_CODES.success;
 }
 
