@@ -20,6 +20,7 @@ import type {
   Timestamp,
   VoteRejection,
 } from "../../packraft/mod.ts";
+import type { LogPosition } from "./log/entry_span.ts";
 import type { RaftLog } from "./log/log.ts";
 
 export type {
@@ -27,6 +28,7 @@ export type {
   DiskState,
   Entry,
   InstallSnapshotRequest,
+  LogPosition,
   Member,
   MemberAddress,
   Membership,
@@ -65,12 +67,6 @@ export type Suspicion =
    * empty. `firstVoteTerm` is 0 until it votes.
    */
   | { readonly kind: "forcedBootstrap"; readonly firstVoteTerm: number };
-
-/** An entry's index and term. Both are 0 for the position before the first entry. */
-export interface LogPosition {
-  readonly index: number;
-  readonly term: number;
-}
 
 /** The codec for configuration entries (packraft's `encodeMembership` and `decodeMembership`). */
 export interface MembershipCodec {

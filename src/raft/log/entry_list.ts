@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { Entry } from "../types.ts";
+import type { Entry } from "../../../packraft/mod.ts";
 
 const CHUNK_BITS = 12;
 const CHUNK_MASK = (1 << CHUNK_BITS) - 1;

@@ -6,7 +6,13 @@
  *
  * @module
  */
-import type { Entry, LogPosition } from "../types.ts";
+import type { Entry } from "../../../packraft/mod.ts";
+
+/** An entry's index and term. Both are 0 for the position before the first entry. */
+export interface LogPosition {
+  readonly index: number;
+  readonly term: number;
+}
 
 /** The index of the entry, or of the last command of a batch. */
 export function lastIndexOf({ index, count }: Pick<Entry, "index" | "count">): number {

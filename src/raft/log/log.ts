@@ -9,8 +9,8 @@
  * @module
  */
 import { ENTRY_OVERHEAD_BYTES, EntryList } from "./entry_list.ts";
-import { lastIndexAfter, lastIndexOf } from "./entry_span.ts";
-import type { Entry, LogPosition } from "../types.ts";
+import { lastIndexAfter, lastIndexOf, type LogPosition } from "./entry_span.ts";
+import type { Entry } from "../../../packraft/mod.ts";
 
 export class RaftLog {
   #entries: EntryList;

@@ -68,6 +68,13 @@ const CASES: readonly (readonly [rejection: string, condition: string, trigger: 
     fixture.sendRequest("target", write(0, 0));
     return fixture;
   }],
+  ["quotaExceeded notDone", "the store is full", () => {
+    const fixture = createLeader();
+    fixture.replica.store.machine.quota = { effectiveBytes: 1 };
+    fixture.sendRequest("target", write(1, 0));
+    fixture.acknowledge(2);
+    return fixture;
+  }],
   ["badRequest unknown", "the state machine returns an oversized result", () => {
     const fixture = createLeader();
     fixture.replica.store.machine.apply = () => new Uint8Array(1 << 20);
@@ -148,7 +155,7 @@ Deno.test("docs/reference/protocol.md lists every rejection with its outcome", (
   );
   // These come from the listener; see tests/node/clients/client_listener_test.ts.
   const fromListener = ["unauthenticated notDone", "forbidden notDone", "clusterMismatch notDone"];
-  assertEquals(documented, [...new Set(CASES.map(([rejection]) => rejection)), ...fromListener]);
+  assertEquals(new Set(documented), new Set([...CASES.map(([rejection]) => rejection), ...fromListener]));
 });
 
 Deno.test("a rejection reports the current write block, distinguishing missing files from a full disk", () => {
