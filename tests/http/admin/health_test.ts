@@ -15,7 +15,7 @@ testOnLoopback("a leader is ready, and /status uses the CLI's field names", asyn
   await client.put("colour", "green");
   assertEquals(await node.get("/healthz"), { status: 200, text: "ok\n" });
   assertEquals(await node.get("/readyz"), { status: 200, text: "ok\n" });
-  const [{ uptime_ms, free_bytes, version, cluster_uid, ...status }] = JSON.parse(
+  const [{ uptime_ms, free_bytes, version, cluster_uid, quota_bytes, ...status }] = JSON.parse(
     (await node.get("/status")).text,
   );
   assertEquals([typeof uptime_ms, typeof free_bytes, typeof version, typeof cluster_uid], [
@@ -24,6 +24,7 @@ testOnLoopback("a leader is ready, and /status uses the CLI's field names", asyn
     "string",
     "string",
   ]);
+  assertEquals(typeof quota_bytes, "number"); // depends on the host's memory
   const { term, commit_index: commitIndex } = status;
   assertEquals(status, {
     node: 1,
@@ -38,6 +39,7 @@ testOnLoopback("a leader is ready, and /status uses the CLI's field names", asyn
     last_applied: commitIndex,
     leader: 1,
     unresponsive_followers: [],
+    used_bytes: 91,
     machine: null,
     machine_version: null,
     needs_version: null,
