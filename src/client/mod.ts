@@ -56,6 +56,7 @@ export type {
 export { MAX_DATE_MS } from "./store/entry.ts";
 export { checkedDatabase, encodedValue, keyBytes } from "./store/keys.ts";
 export { toRejectedError } from "./store/rejections.ts";
+export { encodeValue as encodeKvValue } from "./deno_kv/entries.ts";
 export { MAX_VALUE_BYTES } from "./deno_kv/limits.ts";
 export { decodeContender } from "./store/lock.ts";
 export { pause } from "./store/pause.ts";

@@ -41,6 +41,9 @@ const UNCLONABLE = new Set([
   "WeakSet",
 ]);
 
+/** Marks the objects for which Deno has an encoding of its own. */
+const DENO_HOST_OBJECT = Symbol.for("Deno.core.hostObject");
+
 /** Classes with a dedicated encoding, even if a subclass overrides `Symbol.toStringTag`. */
 const BUILT_IN = [Map, Set, Date, RegExp, Error, ArrayBuffer];
 /** Ensures that stored values can be decoded: the reader uses more stack than the writer. */
@@ -96,6 +99,7 @@ class V8Writer {
     if (ArrayBuffer.isView(object)) return this.#view(object);
     // `instanceof` alone would miss objects from other realms.
     const kind = getTypeTag(object);
+    if (DENO_HOST_OBJECT in object) throw new TypeError(`#<${kind}> could not be cloned.`);
     if (kind === "Object") return this.#plain(object);
     if (!UNCLONABLE.has(kind) && !kind.startsWith("Temporal.") && !(object instanceof Blob)) {
       const name = BUILT_IN.find((Class) => object instanceof Class)?.name ?? kind;

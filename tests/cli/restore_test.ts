@@ -8,7 +8,7 @@ import {
   RESTORE_VERSION_MARGIN,
 } from "../../packraft/mod.ts";
 import { createStore, createStoreCalls } from "../../src/cli/commands/client/store_access.ts";
-import { encodeTupleKey, encodeV8, RpcClient } from "../../src/client/mod.ts";
+import { encodeTupleKey, encodeV8, openKv, RpcClient } from "../../src/client/mod.ts";
 import { HttpCluster } from "../http/http_node.ts";
 import { mutation, range } from "../kv/store_commands.ts";
 import { testOnLoopback } from "../node/loopback.ts";
@@ -40,6 +40,7 @@ async function startCluster() {
     folder,
     cluster,
     cli,
+    openKv: () => openKv(server, { token, timeoutMs: 60_000 }),
     calls: createStoreCalls({ client }),
     store: createStore({ client }),
   });
@@ -113,6 +114,48 @@ testOnLoopback("versions continue above a Deno KV file's, including those of del
   assertEquals((await node.cli(["import", path])).exitCode, 0);
   assertGreater(await node.calls.version(), parseVersionstamp(last.versionstamp) + RESTORE_VERSION_MARGIN);
 });
+
+testOnLoopback(
+  "import reads a @deno/kv-utils dump, and stops at a value that it cannot convert",
+  async () => {
+    await using node = await startCluster();
+    const tag = (type: string, value?: unknown) => ({ type, value });
+    const one = tag("number", 1);
+    const cases: [json: unknown, value: unknown][] = [
+      [tag("KvU64", "7"), new Deno.KvU64(7n)],
+      [tag("Uint8Array", "-_8"), Uint8Array.of(251, 255)],
+      [tag("Int16Array", "__8"), Int16Array.of(-1)],
+      [tag("Array", [tag("null", null), tag("undefined"), tag("boolean", false)]), [null, undefined, false]],
+      [tag("object", { type: tag("string", ""), n: tag("number", "-Infinity") }), { type: "", n: -Infinity }],
+      [tag("Map", [[one, tag("Set", [tag("bigint", "-2")])]]), new Map([[1, new Set([-2n])]])],
+      [tag("Date", "1970-01-01T00:00:00.005Z"), new Date(5)],
+      [tag("RegExp", "/[/]a/gi"), /[/]a/gi],
+      [
+        tag("RangeError", { message: "m", cause: one, stack: "s" }),
+        Object.assign(new RangeError("m", { cause: 1 }), { stack: "s" }),
+      ],
+    ];
+    const formatLine = (value: unknown, i: number) =>
+      JSON.stringify({ key: [tag("bigint", `${i}`)], value, versionstamp: formatVersionstamp(9_000 - i) });
+    const { out } = await node.cli(
+      ["import", "--json"],
+      cases.map(([json], i) => formatLine(json, i)).join("\n"),
+    );
+    assertEquals(JSON.parse(out), { ok: true, keys: cases.length, skipped: 0 });
+    for (
+      const json of [tag("Unknown", "a"), tag("number", "a"), tag("object", { a: 1 }), tag("KvU64", "-1")]
+    ) {
+      assertEquals((await node.cli(["import"], formatLine(json, 0))).exitCode, 2);
+    }
+    using kv = await node.openKv();
+    const entries = await Array.fromAsync(kv.list({ prefix: [] }));
+    assertEquals(
+      entries.map(({ key, value }) => [key, value]),
+      cases.map(([, value], i) => [[BigInt(i)], value]),
+    );
+    assertGreater(parseVersionstamp(entries[0]?.versionstamp ?? ""), 9_000 + RESTORE_VERSION_MARGIN);
+  },
+);
 
 testOnLoopback("export and import preserve any key and value byte for byte", async () => {
   await using node = await startCluster();

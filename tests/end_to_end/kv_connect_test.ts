@@ -74,6 +74,16 @@ testOnProcesses("the npm client on Node gets the same results and reads values w
   });
 }, nodeProblem);
 
+testOnProcesses("DENO_KV_DEFAULT_PATH moves a program to the cluster without a code change", async () => {
+  await withCluster({ nodeCount: 1, hasHttp: true }, async (cluster) => {
+    const url = databaseUrl(cluster, 1);
+    const program = `await (await Deno.openKv()).set(["moved"], "yes");
+      console.log((await (await Deno.openKv("${url}")).get(["moved"])).value);`;
+    const env = { DENO_KV_DEFAULT_PATH: url, DENO_KV_ACCESS_TOKEN: "any" };
+    assertEquals(await run(Deno.execPath(), ["eval", "--unstable-kv", program], env), "yes\n");
+  });
+});
+
 testOnProcesses("unstorage's Deno KV drivers work on Node and Deno", async () => {
   const folder = await npmFolder();
   const program = `${folder}/storage.mjs`;

@@ -4,18 +4,31 @@
  * @module
  */
 import { type Encoding, formatVersionstamp, type Range, type StoredEntry } from "../../../packraft/mod.ts";
-import {
-  decodeTupleKey,
-  decodeU64,
-  decodeV8,
-  encodeTupleKey,
-  encodeU64,
-  encodeV8,
-  type TupleKey,
-} from "../../encodings/mod.ts";
+import { decodeTupleKey, decodeU64, encodeTupleKey, encodeU64, type TupleKey } from "../../encodings/mod.ts";
 import { nextKey } from "../store/keys.ts";
+import { deserialize, serialize } from "./runtime.ts";
 import type { KvEntry, KvEntryMaybe, KvKey } from "./types.ts";
 import { createU64, isU64 } from "./u64.ts";
+
+/**
+ * A stored value is malformed or needs a class that this runtime lacks, such as Deno's `CryptoKey` in Node. `kv.get()`
+ * throws this error. `kv.list()` yields it as the entry's value and continues.
+ *
+ * @example
+ * ```ts ignore
+ * import { UnreadableValueError } from "@drafty/drafty/client";
+ *
+ * await kv.set(["users", 1], "Ada");
+ * for await (const { value } of kv.list({ prefix: ["users"] })) {
+ *   if (value instanceof UnreadableValueError) continue;
+ *   console.log(value); // Ada
+ * }
+ * ```
+ */
+export class UnreadableValueError extends TypeError {
+  /** The class name. */
+  override readonly name = "UnreadableValueError";
+}
 
 export function encodeKey(key: KvKey): Uint8Array {
   if (!Array.isArray(key)) throw new TypeError(`key must be an array: received ${typeof key}`);
@@ -29,12 +42,14 @@ export function singleKeyRange(key: KvKey): Range {
 }
 
 export function encodeValue(value: unknown): { readonly value: Uint8Array; readonly encoding: Encoding } {
+  // A loop that copies listed entries must not store the placeholder as if it were the data.
+  if (value instanceof UnreadableValueError) throw value;
   if (isU64(value)) return { value: encodeU64(value.value), encoding: "u64" };
   const isBytes = ArrayBuffer.isView(value) &&
     Object.prototype.toString.call(value) === "[object Uint8Array]";
   return isBytes
     ? { value: value as Uint8Array, encoding: "bytes" }
-    : { value: encodeV8(value), encoding: "v8" };
+    : { value: serialize(value), encoding: "v8" };
 }
 
 export function toKvEntry<T>({ key, value, encoding, version }: StoredEntry): KvEntry<T> {
@@ -43,6 +58,20 @@ export function toKvEntry<T>({ key, value, encoding, version }: StoredEntry): Kv
     value: decodeValue(value, encoding) as T,
     versionstamp: formatVersionstamp(version),
   };
+}
+
+/** Like `toKvEntry`, but an unreadable value is replaced by its error. */
+export function toListedEntry<T>(entry: StoredEntry): KvEntry<T> {
+  try {
+    return toKvEntry(entry);
+  } catch (error) {
+    if (!(error instanceof UnreadableValueError)) throw error;
+    return {
+      key: decodeTupleKey(entry.key),
+      value: error as T,
+      versionstamp: formatVersionstamp(entry.version),
+    };
+  }
 }
 
 export function toKvEntryMaybe<T>(key: KvKey, entry: StoredEntry | undefined): KvEntryMaybe<T> {
@@ -54,7 +83,13 @@ function decodeValue(value: Uint8Array, encoding: Encoding): unknown {
     case "bytes":
       return value.slice(); // callers may access the underlying buffer
     case "v8":
-      return decodeV8(value);
+      try {
+        return deserialize(value);
+      } catch (cause) {
+        throw new UnreadableValueError(`cannot deserialize the value: ${(cause as Error).message}`, {
+          cause,
+        });
+      }
     case "u64":
       return createU64(decodeU64(value) ?? 0n);
   }

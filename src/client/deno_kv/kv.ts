@@ -10,6 +10,7 @@ import { encodeKey, singleKeyRange, toKvEntryMaybe } from "./entries.ts";
 import { checkRanges, checkReadKey, checkWatchedKeys } from "./limits.ts";
 import { KvListIterator } from "./list_iterator.ts";
 import { validateKvOptions } from "./options.ts";
+import { createBadResourceError } from "./runtime.ts";
 import type {
   KvCommitResult,
   KvConsistencyLevel,
@@ -160,7 +161,7 @@ export class Kv implements Disposable {
    */
   watch<T extends readonly unknown[]>(
     keys: readonly [...{ [K in keyof T]: KvKey }],
-    options?: { raw?: boolean; onStatus?: (status: WatchStatus) => void },
+    options: { raw?: boolean; onStatus?: (status: WatchStatus) => void } = {},
   ): ReadableStream<{ [K in keyof T]: KvEntryMaybe<T[K]> }> {
     validateKvOptions("watch()", options, ["raw"]);
     this.#checkOpen();
@@ -170,8 +171,8 @@ export class Kv implements Disposable {
     return watchEntries(this.#calls, {
       database: this.#database,
       keys: keys.map((key) => [...key]),
-      isRaw: options?.raw ?? false,
-      onStatus: options?.onStatus,
+      isRaw: options.raw ?? false,
+      onStatus: options.onStatus,
     }) as ReadableStream<{ [K in keyof T]: KvEntryMaybe<T[K]> }>;
   }
 
@@ -203,8 +204,9 @@ export class Kv implements Disposable {
     return result;
   }
 
-  async #read(ranges: readonly Range[], consistency: KvConsistencyLevel = "strong"): Promise<ReadResult> {
+  async #read(ranges: readonly Range[], consistency?: KvConsistencyLevel): Promise<ReadResult> {
     this.#checkOpen();
+    consistency ??= "strong";
     if (consistency !== "strong" && consistency !== "eventual") {
       throw new TypeError(`unknown variant \`${consistency}\`, expected \`strong\` or \`eventual\``);
     }
@@ -220,6 +222,6 @@ export class Kv implements Disposable {
 
   #checkOpen(): void {
     if (!this.#calls.closed.aborted) return;
-    throw Object.assign(new Error("Bad resource ID: the database is closed"), { name: "BadResource" });
+    throw createBadResourceError();
   }
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import type { StoredEntry } from "../../../packraft/mod.ts";
-import { toKvEntry } from "./entries.ts";
+import { toListedEntry } from "./entries.ts";
 import { checkedSelector, type KeyRange, Selection } from "./selector.ts";
 import type { KvEntry, KvListOptions, KvListSelector } from "./types.ts";
 
@@ -44,14 +44,14 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
 
   /** Use `kv.list()`. */
   constructor(readBatch: ReadBatch, selector: KvListSelector, options: KvListOptions) {
-    const { limit, cursor, reverse = false } = options;
+    const { limit, cursor, reverse } = options;
     checkPositive("Limit", limit);
-    checkPositive("batchSize", options.batchSize);
+    checkPositive("batchSize", options.batchSize ?? undefined);
     this.#readBatch = readBatch;
     this.#parts = checkedSelector(selector);
     this.#limit = limit ?? Infinity;
     this.#batchSize = options.batchSize ?? Math.min(limit ?? DEFAULT_BATCH, MAX_DEFAULT_BATCH);
-    this.#isReverse = reverse;
+    this.#isReverse = reverse === true;
     this.#cursor = cursor || undefined;
   }
 
@@ -82,7 +82,7 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
     }
     this.#cursor = this.#selection.cursorAt(entry.key);
     this.#count++;
-    return { done: false, value: toKvEntry(entry) };
+    return { done: false, value: toListedEntry(entry) };
   }
 
   /** Returns this iterator itself. */

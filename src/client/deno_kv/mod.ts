@@ -4,6 +4,7 @@
  * @module
  */
 export { AtomicOperation as KvAtomicOperation } from "./atomic_operation.ts";
+export { UnreadableValueError } from "./entries.ts";
 export { Kv } from "./kv.ts";
 export { KvListIterator } from "./list_iterator.ts";
 export { openKv } from "./open_kv.ts";

@@ -7,7 +7,10 @@ import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
 import { CLIENT_OPTIONS, type ClientOptions } from "../options.ts";
 import { connectStore, mergeOptions } from "../store/connect.ts";
 import { checkedDatabase } from "../store/keys.ts";
+import { AtomicOperation } from "./atomic_operation.ts";
 import { Kv } from "./kv.ts";
+import { KvListIterator } from "./list_iterator.ts";
+import { inheritFromDeno } from "./runtime.ts";
 
 /**
  * Opens a database with the `Deno.Kv` API and automatic failover. Accepts the same addresses and options as
@@ -29,5 +32,8 @@ export async function openKv(
   const schema = { ...CLIENT_OPTIONS, database: "string" } as const;
   const { database = DEFAULT_DATABASE, ...options } = mergeOptions("openKv()", to, more, schema);
   const name = checkedDatabase(database);
+  inheritFromDeno("Kv", Kv);
+  inheritFromDeno("AtomicOperation", AtomicOperation);
+  inheritFromDeno("KvListIterator", KvListIterator);
   return new Kv(await connectStore(options), name);
 }

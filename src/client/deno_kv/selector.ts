@@ -33,9 +33,9 @@ export function checkedSelector(selector: KvListSelector): SelectorParts {
     throw new TypeError("Selector must specify either 'prefix' or both 'start' and 'end' key");
   }
   return {
-    ...(prefix && { prefix: [...prefix] }),
-    ...(start && { start: [...start] }),
-    ...(end && { end: [...end] }),
+    ...(prefix !== undefined && { prefix: [...prefix] }),
+    ...(start !== undefined && { start: [...start] }),
+    ...(end !== undefined && { end: [...end] }),
   };
 }
 

@@ -45,7 +45,7 @@ export async function readDenoKvVersion(path: string): Promise<number | undefine
 }
 
 /**
- * Yields all unexpired entries. Reads the table directly, because the Deno KV API does not expose expiry
+ * Yields all entries. Reads the table directly, because the Deno KV API does not expose expiry
  * times, and not all decoded keys and values can be re-encoded to the same bytes.
  */
 export async function* readDenoKvEntries(path: string): AsyncGenerator<ImportedEntry, void> {
@@ -56,7 +56,6 @@ export async function* readDenoKvEntries(path: string): AsyncGenerator<ImportedE
     rows.setReadBigInts(true);
     for (const row of rows.iterate()) {
       const expiresAtMs = Number(row.expiration_ms); // negative if there is no expiry
-      if (expiresAtMs >= 0 && expiresAtMs <= Date.now()) continue;
       if (!(row.k instanceof Uint8Array && row.v instanceof Uint8Array) || Number.isNaN(expiresAtMs)) {
         throw new TypeError(
           "table kv has a malformed row: k and v must be blobs, and expiration_ms a number",

@@ -1,5 +1,6 @@
 /**
- * `drafty import` writes the entries of a JSON Lines export or a Deno KV file. Other keys are left unchanged.
+ * `drafty import` writes the entries of a JSON Lines export, a `@deno/kv-utils` dump or a Deno KV file.
+ * Other keys are left unchanged.
  *
  * @module
  */
@@ -40,6 +41,7 @@ import { Progress } from "../../terminal/progress.ts";
 import { jsonExcerpt } from "../../formats/render.ts";
 import { onExitSignal } from "../serve/stop_signals.ts";
 import { createStoreCalls, ignoreForbidden, requireCluster } from "../client/store_access.ts";
+import { isKvUtilsEntry, parseKvUtilsEntry } from "./kv_utils_dump.ts";
 import { readChunks } from "./text_files.ts";
 import { formatKey } from "../../formats/key_syntax.ts";
 
@@ -83,6 +85,11 @@ export async function importEntries(
   } finally {
     // Also after a failure: the keys that were imported stay.
     if (!isJson && batch.warning !== undefined) io.err(`warning: ${batch.warning}\n`);
+    if (!isJson && batch.hasDumpEntries) {
+      io.err(
+        "note: a @deno/kv-utils dump has no expiry times or queued messages; import the SQLite file to keep them\n",
+      );
+    }
   }
 }
 
@@ -215,6 +222,9 @@ class Batch {
   /** Shrinks when a node rejects a write as too large, since nodes do not advertise `limits.frame_bytes`. */
   #maxBytes = BATCH_BYTES;
   #hasVersion = false;
+  /** A `@deno/kv-utils` dump has no header, so versions advance batch by batch. */
+  #highestLineVersion = 0;
+  #advancedLineVersion = 0;
   #versionProblem: string | undefined;
   /** Entries written so far. */
   count = 0;
@@ -224,6 +234,10 @@ class Batch {
   constructor(context: ActionContext, progress: Progress) {
     this.#context = context;
     this.#progress = progress;
+  }
+
+  get hasDumpEntries(): boolean {
+    return this.#highestLineVersion > 0;
   }
 
   /** Set if versions may not be above the file's. */
@@ -260,7 +274,11 @@ class Batch {
 
   async addJson(entry: JsonObject, destination: string, location: string): Promise<void> {
     if (entry.leased === true) return this.#skip("attached to a lease");
-    const { database, bytes: key } = keyFromJson(entry.key, destination, location);
+    const dumped = isKvUtilsEntry(entry) ? parseKvUtilsEntry(entry, location) : undefined;
+    this.#highestLineVersion = Math.max(this.#highestLineVersion, dumped?.version ?? 0);
+    const { database, bytes: key } = dumped
+      ? { database: destination, bytes: dumped.key }
+      : keyFromJson(entry.key, destination, location);
     // Otherwise a line meant for a database would overwrite a plain key.
     if (
       database === "" &&
@@ -276,7 +294,11 @@ class Batch {
     if (expiry.expiresAt !== undefined && expiry.ttlMs !== undefined) {
       throw new UsageError(`${location}: expires_at and ttl_ms are mutually exclusive`);
     }
-    await this.add(database, { key, value: valueFromJson(entry, location), expiry }, location);
+    await this.add(
+      database,
+      { key, value: dumped?.value ?? valueFromJson(entry, location), expiry },
+      location,
+    );
   }
 
   async add(database: string, { key, value, expiry }: ImportedEntry, location: string): Promise<void> {
@@ -305,6 +327,10 @@ class Batch {
     const [first] = entries;
     if (first === undefined) return;
     [this.#pending, this.#bytes] = [[], 0];
+    if (this.#highestLineVersion > this.#advancedLineVersion && this.#versionProblem === undefined) {
+      this.#advancedLineVersion = this.#highestLineVersion;
+      await this.advanceVersion(this.#highestLineVersion);
+    }
     try {
       const atomic = { database: this.#database, checks: [], mutations: entries.map(toMutation) };
       const { result } = await this.#reportIfSlow(createStoreCalls(this.#context).write(atomic));

@@ -362,8 +362,8 @@ individually consistent, but are read at different times. FILE appears only once
     timeoutMs: LONG_TIMEOUT_MS,
     details:
       `Writes keys in batches, overwriting existing values and leaving other keys unchanged. New versions
-continue above those in the file, which requires the admin role. FILE may also be the SQLite file of
-Deno.openKv or denokv; stop the program that writes to it first.
+continue above those in the file, which requires the admin role. FILE may also be an NDJSON dump of
+@deno/kv-utils, or the SQLite file of Deno.openKv or denokv; stop its writers first.
 
 A malformed or truncated file exits with code 2. Keys imported before the error are kept.`,
     examples: [
