@@ -126,3 +126,9 @@ export const MAX_NON_ADMIN_LEASES = 61_440;
 export const RESTORE_VERSION_MARGIN = 4_294_967_296;
 /** The highest target of `advanceVersion`, 2^48. It allows 65,535 successive restores and cannot exhaust versions. */
 export const MAX_ADVANCED_VERSION = 281_474_976_710_656;
+/** Maximum size of the key that names a queue. */
+export const MAX_QUEUE_KEY_BYTES = 256;
+/** Maximum number of messages that one `consume` command claims, and the length of each of its lists. */
+export const MAX_CLAIMS = 100;
+/** Size of a claim's receipt, which is the last three parts of its key. */
+export const RECEIPT_BYTES = 27;

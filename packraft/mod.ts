@@ -73,3 +73,4 @@ export * from "./packet_reader.ts";
 export * from "./schema.ts";
 export * from "./messages/store_messages.ts";
 export * from "./messages/versionstamps.ts";
+export * from "./messages/queue_messages.ts";

@@ -11,16 +11,31 @@
  */
 import {
   MAX_CHECKS,
+  MAX_CLAIMS,
   MAX_DATABASE_NAME_BYTES,
   MAX_FAILED_CHECKS,
   MAX_IDENTITY_NAME_BYTES,
   MAX_KEY_BYTES,
   MAX_MUTATIONS,
+  MAX_QUEUE_KEY_BYTES,
   MAX_RANGES,
   MAX_WATCHED,
+  RECEIPT_BYTES,
 } from "../limits.ts";
 import { KEY, VALUE } from "./records.ts";
-import { bool, bytes, list, oneOf, record, type Schema, text, varint, withFastRead } from "../schema.ts";
+import {
+  bool,
+  bytes,
+  fixedBytes,
+  list,
+  oneOf,
+  record,
+  type Schema,
+  text,
+  varint,
+  varintUpTo,
+  withFastRead,
+} from "../schema.ts";
 
 /** Schema for a database name. "" holds plain byte keys; named databases hold tuple keys. */
 export const DATABASE_NAME: Schema<string> = text({ max: MAX_DATABASE_NAME_BYTES });
@@ -120,7 +135,9 @@ export type Mutation = {
     | "min"
     | "max"
     /** Sets `key` with this write's versionstamp appended as a tuple part (02, 20 digits, 00). */
-    | "setVersionstamped";
+    | "setVersionstamped"
+    /** Adds the `QueueMessage` in `value` to the queue named by `key`. It is due after `ttlMs` or at `expiresAtMs`. */
+    | "enqueue";
   readonly key: Uint8Array;
   readonly before: Uint8Array;
   readonly value: Uint8Array;
@@ -145,7 +162,16 @@ export const MUTATION_DEFAULTS: Omit<Mutation, "kind"> = {
   sumMax: NO_BYTES,
   sumClamp: false,
 };
-const MUTATION_KIND = oneOf("set", "delete", "deleteRange", "sum", "min", "max", "setVersionstamped");
+const MUTATION_KIND = oneOf(
+  "set",
+  "delete",
+  "deleteRange",
+  "sum",
+  "min",
+  "max",
+  "setVersionstamped",
+  "enqueue",
+);
 /** Schema for {@linkcode Mutation}. */
 export const MUTATION: Schema<Mutation> = withFastRead(
   record({
@@ -223,9 +249,9 @@ export type AtomicResult = {
     | "notLeaseOwner";
   /** The 0-based position of the rejected mutation. */
   readonly mutation: number;
-  /** The number of keys deleted. */
+  /** The number of keys deleted. For `consume`, the number of messages claimed. */
   readonly deletedCount: number;
-  /** For `deleteSome`, whether keys remain in the range. */
+  /** For `deleteSome`, whether keys remain in the range. For `consume`, whether ready messages remain. */
   readonly hasMore: boolean;
 };
 /** A check that failed. */
@@ -258,6 +284,29 @@ export const ATOMIC_RESULT: Schema<AtomicResult> = record({
   hasMore: bool,
 });
 
+/** Settles and renews a consumer's claims, given by their receipts, and then claims up to `limit` ready messages. */
+export type Consume = {
+  readonly database: string;
+  readonly queue: Uint8Array;
+  readonly acknowledged: readonly Uint8Array[];
+  readonly failed: readonly Uint8Array[];
+  readonly renewed: readonly Uint8Array[];
+  readonly limit: number;
+  /** The lifetime of new and renewed claims. */
+  readonly ttlMs: number;
+};
+const RECEIPTS = list(fixedBytes(RECEIPT_BYTES), { max: MAX_CLAIMS });
+/** Schema for {@linkcode Consume}. */
+export const CONSUME: Schema<Consume> = record({
+  database: DATABASE_NAME,
+  queue: bytes({ min: 1, max: MAX_QUEUE_KEY_BYTES }),
+  acknowledged: RECEIPTS,
+  failed: RECEIPTS,
+  renewed: RECEIPTS,
+  limit: varintUpTo(MAX_CLAIMS),
+  ttlMs: varint,
+});
+
 /** The store's commands and their arguments. `delete` has the same result as a DeleteRequest. */
 export type StoreCommands = {
   readonly delete: { readonly key: Uint8Array };
@@ -274,6 +323,7 @@ export type StoreCommands = {
   readonly deleteSome: { readonly database: string; readonly from: Uint8Array; readonly before: Uint8Array };
   /** Gives all later writes a version above this one, which is at most `MAX_ADVANCED_VERSION`. Needs the admin role. */
   readonly advanceVersion: { readonly version: number };
+  readonly consume: Consume;
 };
 
 /** Command tags and schemas. `number` is the second byte; the first is 0, which never starts a `put`. */
@@ -286,6 +336,7 @@ export const STORE_COMMANDS: Numbered<StoreCommands> = {
   dropDatabase: { number: 6, schema: record({ database: DATABASE_NAME }) },
   deleteSome: { number: 7, schema: record({ database: DATABASE_NAME, from: BOUND, before: BOUND }) },
   advanceVersion: { number: 8, schema: record({ version: varint }) },
+  consume: { number: 9, schema: CONSUME },
 };
 
 // ------------------------------------------------------------------------------------------- queries

@@ -12,7 +12,9 @@ import {
   ByteReader,
   type ClientRequest,
   type Codec,
+  decodeQueueMessage,
   KEY,
+  type Mutation,
   PackraftError,
   type Read,
   STORE_COMMANDS,
@@ -111,6 +113,10 @@ function coversCommand(identity: Identity, command: Uint8Array): boolean {
       const { schema } = STORE_COMMANDS.dropDatabase;
       return decodeAndCheck(reader, schema, ({ database }) => coversRange(identity, database, ALL_KEYS));
     }
+    case STORE_COMMANDS.consume.number: {
+      const { schema } = STORE_COMMANDS.consume;
+      return decodeAndCheck(reader, schema, ({ database, queue }) => coversKey(identity, database, queue));
+    }
     // The store checks lease ownership when it applies the command. Here its state may lag behind the log.
     case STORE_COMMANDS.grantLease.number:
     case STORE_COMMANDS.renewLease.number:
@@ -156,7 +162,12 @@ function coversAtomic(
       kind === "deleteRange"
         ? coversRange(identity, database, { from: key, before })
         : coversKey(identity, database, key)
-    );
+    ) && mutations.flatMap(findDeadLetterKeys).every((key) => coversKey(identity, database, key));
+}
+
+/** These are written with the producer's permissions. The store rejects a malformed message. */
+function findDeadLetterKeys({ kind, value }: Mutation): readonly Uint8Array[] {
+  return kind === "enqueue" ? decodeQueueMessage(value)?.keysIfUndelivered ?? [] : [];
 }
 
 function coversRead(identity: Identity, { database, ranges }: Pick<Read, "database"> & Ranges): boolean {

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { compareBytes, LOCK_DATABASE, prefixEnd } from "../../packraft/mod.ts";
-import { tuplePrefixRange } from "../encodings/mod.ts";
+import { compareBytes, LOCK_DATABASE, prefixEnd, QUEUE_DATABASE } from "../../packraft/mod.ts";
+import { queueKeyPrefix, tuplePrefixRange } from "../encodings/mod.ts";
 
 /** Each role includes the permissions of those before it. */
 export const ROLES = ["read", "write", "admin"] as const;
@@ -98,6 +98,8 @@ export const ALL_KEYS: KeyRange = { from: new Uint8Array(), before: new Uint8Arr
 /** The prefix that a scope grants in a database; undefined if it grants nothing there. */
 function grantedPrefix({ database, prefix }: Scope, wanted: string): Uint8Array | undefined {
   if (database === wanted) return prefix;
+  // Access to a key includes the queue of the same name.
+  if (wanted === QUEUE_DATABASE) return queueKeyPrefix(database, prefix);
   // Access to a plain key includes the lock of the same name.
   if (database !== "" || wanted !== LOCK_DATABASE) return undefined;
   if (!lockPrefixes.has(prefix)) lockPrefixes.set(prefix, encodeStringPrefix(prefix));

@@ -25,6 +25,7 @@ export type {
   ClusterFields,
   Configuration,
   ConsoleResponse,
+  Consume,
   DatabaseReport,
   Endpoint,
   EventReport,
@@ -59,6 +60,7 @@ export { toRejectedError } from "./store/rejections.ts";
 export { encodeValue as encodeKvValue } from "./deno_kv/entries.ts";
 export { MAX_VALUE_BYTES } from "./deno_kv/limits.ts";
 export { decodeContender } from "./store/lock.ts";
+export { createEnqueue, readQueueStats } from "./store/queue.ts";
 export { pause } from "./store/pause.ts";
 export { versionToCheck } from "./store/atomic_operation.ts";
 export { RetryPolicy } from "./routing/retry_policy.ts";

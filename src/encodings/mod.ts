@@ -18,3 +18,4 @@ export { formatV8AsJson, previewV8 } from "./v8_preview.ts";
 export { decodeV8 } from "./v8_reader.ts";
 export { encodeV8 } from "./v8_writer.ts";
 export { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "./v8_tags.ts";
+export { encodeQueueName, QUEUE_STATES, queueKeyPrefix, QueueKeys, type QueueState } from "./queue_keys.ts";

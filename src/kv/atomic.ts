@@ -10,28 +10,27 @@ import {
   ByteWriter,
   type Check,
   compareBytes,
+  decodeQueueMessage,
   formatVersionstamp,
   isBetween,
   KEY,
   MAX_DELETED_KEYS,
   MAX_FAILED_CHECKS,
   MAX_KEY_BYTES,
+  MAX_QUEUE_KEY_BYTES,
   MAX_RANGES,
   MAX_VALUE_BYTES,
   type Mutation,
   VALUE,
 } from "../../packraft/mod.ts";
 import { hashBytes } from "../state_machine/mod.ts";
-import { type EntryStore, type ScanRange, splitEntry } from "./engine/entry_store.ts";
+import { ENCODINGS, type EntryStore, type ScanRange, splitEntry } from "./engine/entry_store.ts";
 import { keyHash } from "./engine/key_index.ts";
 import { ELAPSED, type ExpirySpec, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { expiryAfter, type Leases, type StoreTime } from "./expiry/leases.ts";
 import { calculate, type EncodedValue, type MutationRejection } from "./numbers.ts";
 import { computeEntryBytes } from "./quota.ts";
 import type { KeyValueState } from "./state.ts";
-
-type Encoding = Mutation["encoding"];
-const ENCODINGS: readonly Encoding[] = ["bytes", "v8", "u64"];
 
 /** The effect of a mutation. */
 type Step =
@@ -61,8 +60,13 @@ export function failedChecks(
 /** A mutation needs a key unless it deletes a range, and a write may specify at most one kind of expiry. */
 export function isValidMutation(mutation: Mutation): boolean {
   const { kind, key } = mutation;
+  if (kind === "enqueue" && !isValidEnqueue(mutation)) return false;
   return kind === "deleteRange" ||
     (key.length > 0 && (kind === "delete" || !hasConflictingExpiries(mutation)));
+}
+
+function isValidEnqueue({ key, value, lease }: Mutation): boolean {
+  return key.length <= MAX_QUEUE_KEY_BYTES && lease === 0 && decodeQueueMessage(value) !== undefined;
 }
 
 function hasConflictingExpiries({ expiresAtMs, ttlMs, lease }: Mutation): boolean {
@@ -70,6 +74,8 @@ function hasConflictingExpiries({ expiresAtMs, ttlMs, lease }: Mutation): boolea
 }
 
 export class AtomicPlan {
+  /** These write to the queue database, so the caller executes them. */
+  readonly enqueues: Mutation[] = [];
   readonly #entries: EntryStore | undefined;
   readonly #leases: Leases;
   readonly #now: StoreTime;
@@ -130,6 +136,10 @@ export class AtomicPlan {
 
   /** Plans the next mutation, or returns the reason for rejecting it. */
   add(mutation: Mutation): MutationRejection | undefined {
+    if (mutation.kind === "enqueue" && isValidMutation(mutation)) {
+      this.enqueues.push(mutation);
+      return;
+    }
     const wanted = this.#planStep(mutation);
     if (typeof wanted === "string") return wanted;
     const step: Step = this.#isExpired(wanted) ? { kind: "delete", key: wanted.key } : wanted;

@@ -41,6 +41,11 @@ function formatByOpcode(command: Uint8Array, format: FormatBytes): string | unde
       return `drop database ${JSON.stringify(decode(dropDatabase.schema).database)}`;
     case STORE_COMMANDS.advanceVersion.number:
       return `advance version to ${decode(STORE_COMMANDS.advanceVersion.schema).version}`;
+    case STORE_COMMANDS.consume.number: {
+      const { database, queue, acknowledged, failed, renewed, limit } = decode(STORE_COMMANDS.consume.schema);
+      return `${formatDatabase(database)}queue ${format(queue)}: acknowledge ${acknowledged.length}, ` +
+        `fail ${failed.length}, renew ${renewed.length}, claim up to ${limit}`;
+    }
     case deleteSome.number: {
       const { database, from, before } = decode(deleteSome.schema);
       return `${formatDatabase(database)}delete a batch of ${formatRange(from, before, format)}`;

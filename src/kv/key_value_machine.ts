@@ -17,6 +17,7 @@ import {
   ByteArena,
   ByteReader,
   ByteWriter,
+  CONSUME,
   KEY,
   KEY_VALUE_NAME,
   type KeyValue,
@@ -28,6 +29,7 @@ import {
   MAX_NON_ADMIN_LEASES,
   type Numbered,
   PackraftError,
+  QUEUE_DATABASE,
   READ,
   type Schema,
   STORE_COMMANDS,
@@ -65,6 +67,7 @@ import { listDatabases, listLeases, queryRanges } from "./reads.ts";
 import { KeyValueState } from "./state.ts";
 import { CHANGE_LOG_BYTES } from "./watch/change_log.ts";
 import { Watches } from "./watch/watches.ts";
+import { consume, enqueue, measureEnqueues, type QueueReport, reportQueues } from "./queues.ts";
 
 const DEFAULT_RESULT: AtomicResult = {
   status: "done",
@@ -90,6 +93,7 @@ const LEVELS: { readonly [Name in keyof StoreCommands]: (fields: StoreCommands[N
   revokeLease: () => FIRST_VERSION,
   dropDatabase: ({ database }) => database !== "" ? FIRST_VERSION : UNKNOWN,
   deleteSome: () => FIRST_VERSION,
+  consume: () => FIRST_VERSION,
   advanceVersion: ({ version }) => version <= MAX_ADVANCED_VERSION ? FIRST_VERSION : UNKNOWN,
 };
 const NAMES = new Map(
@@ -142,6 +146,11 @@ export class KeyValueMachine implements StateMachine {
     const queues = this.#state.databases.get(LOCK_DATABASE)?.entries;
     const locks = queues?.expiries.lockCount ?? 0;
     return { leases: this.#state.leases.count, locks, lockWaiters: (queues?.size ?? 0) - locks };
+  }
+
+  /** For metrics. */
+  reportQueues(): QueueReport[] {
+    return reportQueues(this.#state);
   }
 
   get digest(): number {
@@ -216,6 +225,14 @@ export class KeyValueMachine implements StateMachine {
         return this.#dropDatabase(read(dropDatabase.schema, command).database, now);
       case deleteSome.number:
         return this.#deleteSome(read(deleteSome.schema, command), now);
+      case STORE_COMMANDS.consume.number: {
+        const { claimedCount, hasMore } = consume(
+          this.#state,
+          read(CONSUME, command),
+          (bytes) => this.#fits(bytes),
+        );
+        return encodeResult({ deletedCount: claimedCount, hasMore });
+      }
       case STORE_COMMANDS.advanceVersion.number:
         return this.#advanceVersion(read(STORE_COMMANDS.advanceVersion.schema, command).version, now.index);
     }
@@ -241,9 +258,10 @@ export class KeyValueMachine implements StateMachine {
     return this.#checkQuota(computeEntryBytes(key.length + value.length, false) - freedBytes);
   }
 
-  #checkPlanQuota(plan: AtomicPlan, isNewDatabase: boolean): Uint8Array | undefined {
+  #checkPlanQuota(plan: AtomicPlan, isNewDatabase: boolean, queueBytes: number): Uint8Array | undefined {
     const entryBytes = plan.measureAddedBytes();
-    const addedBytes = entryBytes + (isNewDatabase && entryBytes > 0 ? DATABASE_OVERHEAD_BYTES : 0);
+    const addedBytes = queueBytes + entryBytes +
+      (isNewDatabase && entryBytes > 0 ? DATABASE_OVERHEAD_BYTES : 0);
     return this.#fits(addedBytes) ? undefined : this.#checkQuota(addedBytes - plan.measureFreedBytes());
   }
 
@@ -258,6 +276,8 @@ export class KeyValueMachine implements StateMachine {
 
   #atomic(atomic: Atomic, now: StoreTime, owner: string): Uint8Array {
     const { databases } = this.#state;
+    // The queue code relies on the format of these keys and values.
+    if (atomic.database === QUEUE_DATABASE) return INVALID_COMMAND;
     const known = databases.get(atomic.database);
     const failed = failedChecks(atomic.checks, known?.entries, now);
     if (failed.length > 0) return encodeResult({ status: "checkFailed", failed });
@@ -267,10 +287,13 @@ export class KeyValueMachine implements StateMachine {
       if (rejection !== undefined) return encodeRejection(rejection, number);
     }
     const isNewDatabase = atomic.database !== "" && (known?.entries.size ?? 0) === 0;
-    const overQuota = this.#checkPlanQuota(plan, isNewDatabase);
+    const queueBytes = measureEnqueues(this.#state, atomic.database, plan.enqueues);
+    const overQuota = this.#checkPlanQuota(plan, isNewDatabase, queueBytes);
     if (overQuota !== undefined) return overQuota;
     const database = plan.hasPuts ? databases.open(atomic.database) : known;
-    if (database === undefined) return plan.hasPuts ? encodeRejection("tooManyDatabases") : DONE;
+    if (database === undefined && plan.hasPuts) return encodeRejection("tooManyDatabases");
+    enqueue(this.#state, atomic.database, plan.enqueues);
+    if (database === undefined) return DONE;
     const deletedCount = plan.execute(database.entries);
     databases.updateTotals(database);
     // Remove one expired key per expiring key written, so that fast writers cannot outpace cleanup.

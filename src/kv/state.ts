@@ -10,6 +10,8 @@ import type { ExpiryIndex, KeyExpiry } from "./expiry/key_expiry.ts";
 import type { EntryStore } from "./engine/entry_store.ts";
 import { type Database, Databases } from "./engine/databases.ts";
 import type { Watches } from "./watch/watches.ts";
+import { QUEUE_DATABASE } from "../../packraft/mod.ts";
+import { requeueExpired } from "./queues.ts";
 
 /** The number of expired keys or leases removed per step, which takes a few milliseconds. */
 export const EXPIRY_BATCH_SIZE = 500;
@@ -139,7 +141,8 @@ export class KeyValueState {
         expiry !== undefined && left > 0;
         expiry = next(entries.expiries)
       ) {
-        entries.deleteExpired(expiry, this.now);
+        if (database.name === QUEUE_DATABASE) requeueExpired(entries, expiry, this.now);
+        else entries.deleteExpired(expiry, this.now);
         left--;
       }
       if (left < leftBefore) this.databases.updateTotals(database);

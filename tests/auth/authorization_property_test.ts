@@ -10,7 +10,14 @@ import {
 import { AccessPolicy, type Identity } from "../../src/auth/mod.ts";
 import fc from "../../tools/fast_check.ts";
 import { MUTATION_KINDS } from "../kv/sample_commands.ts";
-import { atomic, encodeStoreCommand, encodeStoreQuery, range } from "../kv/store_commands.ts";
+import {
+  atomic,
+  consumeFields,
+  encodeStoreCommand,
+  encodeStoreQuery,
+  queueMessage,
+  range,
+} from "../kv/store_commands.ts";
 
 // Keys are hex strings, which sort like their bytes. 61 is "a", and 026100 is the tuple ["a"].
 const hex = (digits: string) => Uint8Array.fromHex(digits);
@@ -139,6 +146,10 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
     const checks = fields.list(() => ({ key: fields.key(), version: fields.pick([0, 1]) }));
     const mutations = fields.list(() => {
       const kind = fields.pick(MUTATION_KINDS);
+      if (kind === "enqueue") {
+        const value = queueMessage({ keysIfUndelivered: fields.list(() => fields.key()) });
+        return { ...MUTATION_DEFAULTS, kind, key: fields.key(), value };
+      }
       if (kind !== "deleteRange") {
         return { ...MUTATION_DEFAULTS, kind, key: fields.key(), lease: fields.pick([0, 1]) };
       }
@@ -154,6 +165,10 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
     fields.wholeDatabase();
     return submit(encodeStoreCommand("dropDatabase", { database }));
   },
+  consume: (fields) =>
+    submit(
+      encodeStoreCommand("consume", consumeFields({ database: fields.database(), queue: fields.key() })),
+    ),
   advanceVersion: () => submit(encodeStoreCommand("advanceVersion", { version: 1 })),
   // ownership_test.ts covers the lease fields.
   grantLease: () => submit(encodeStoreCommand("grantLease", { ttlMs: 1 })),

@@ -52,12 +52,14 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     count: [{}],
     getRanges: [[]],
     watch: [{}],
+    queue: ["q"],
     lease: [],
     lock: ["l"],
     elect: ["l", () => {}],
     lockHolder: ["l"],
     close: null,
   }],
+  [store.queue("q"), { enqueue: [1], listen: [() => {}], stats: [] }],
   [store.cluster, {
     status: [],
     members: [],
@@ -70,6 +72,7 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
   [store.atomic(), {
     check: null,
     set: ["k", "v"],
+    enqueue: ["q", 1],
     setVersionstamped: ["k", "v"],
     delete: ["k"],
     deleteRange: [{}],

@@ -5,7 +5,7 @@
  */
 import { MUTATION, type Mutation, type StoreCommands } from "../../packraft/mod.ts";
 import { bytes } from "./commands.ts";
-import { atomic, encodeStoreCommand, mutation } from "./store_commands.ts";
+import { atomic, consumeFields, encodeStoreCommand, mutation, queueMessage } from "./store_commands.ts";
 
 /** The type forces a sample for every new command. */
 const FIELDS: StoreCommands = {
@@ -17,6 +17,7 @@ const FIELDS: StoreCommands = {
   dropDatabase: { database: "db" },
   deleteSome: { database: "", from: bytes("k1"), before: bytes("k2") },
   advanceVersion: { version: 1_000 },
+  consume: consumeFields(),
 };
 
 const KINDS = MUTATION.shape.kind === "record" ? MUTATION.shape.fields.kind : undefined;
@@ -30,6 +31,9 @@ export const SAMPLE_COMMANDS: ReadonlyMap<string, Uint8Array> = new Map([
   ),
   ...MUTATION_KINDS.map((kind) => {
     const range = kind === "deleteRange" ? { before: bytes("k2") } : {};
-    return [`atomic ${kind}`, atomic([mutation(kind, "k1", "", range)])] as const;
+    return [
+      `atomic ${kind}`,
+      atomic([mutation(kind, "k1", kind === "enqueue" ? queueMessage() : "", range)]),
+    ] as const;
   }),
 ]);

@@ -9,8 +9,11 @@ import {
   type AtomicResult,
   ByteReader,
   ByteWriter,
+  type Consume,
+  encodeQueueMessage,
   type Mutation,
   MUTATION_DEFAULTS,
+  type QueueMessage,
   type Range,
   READ_RESULT,
   type ReadResult,
@@ -61,6 +64,30 @@ export function mutation(
 
 export function atomic(mutations: Mutation[], rest: Partial<Atomic> = {}): Uint8Array {
   return encodeStoreCommand("atomic", { database: "", checks: [], mutations, ...rest });
+}
+
+export function queueMessage(rest: Partial<QueueMessage> = {}): Uint8Array {
+  return encodeQueueMessage({
+    value: bytes("job"),
+    encoding: "bytes",
+    failureCount: 0,
+    backoffScheduleMs: [],
+    keysIfUndelivered: [],
+    ...rest,
+  });
+}
+
+export function consumeFields(rest: Partial<Consume> = {}): Consume {
+  return {
+    database: "",
+    queue: bytes("k"),
+    acknowledged: [],
+    failed: [],
+    renewed: [],
+    limit: 1,
+    ttlMs: 1_000,
+    ...rest,
+  };
 }
 
 export function decodeResult(result: Uint8Array): AtomicResult {

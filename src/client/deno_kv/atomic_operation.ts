@@ -25,12 +25,10 @@ import type {
   KvMutation,
 } from "./types.ts";
 import { KvU64 } from "./u64.ts";
+import { prepareEnqueue } from "./enqueue.ts";
 
 /** As the last key part, a placeholder for the commit's versionstamp. */
 export const COMMIT_VERSIONSTAMP = Symbol("KvCommitVersionstamp");
-
-export const NO_QUEUES =
-  "Enqueue operations are not supported: drafty has no queues; set a key that ends with commitVersionstamp(), and watch";
 
 const EMPTY = new Uint8Array();
 
@@ -44,7 +42,7 @@ interface PendingMutation {
 export type Write = (atomic: Omit<Atomic, "database">) => Promise<WriteResult>;
 
 /**
- * A transaction builder, equivalent to `Deno.AtomicOperation` without queues.
+ * A transaction builder, equivalent to `Deno.AtomicOperation`.
  *
  * @example Create a key only if it does not exist
  * ```ts ignore
@@ -57,6 +55,7 @@ export class AtomicOperation {
   readonly #write: Write;
   readonly #checks: AtomicCheck[] = [];
   readonly #mutations: PendingMutation[] = [];
+  readonly #enqueues: (() => Mutation)[] = [];
 
   /** Use `kv.atomic()`. */
   constructor(write: Write) {
@@ -133,9 +132,10 @@ export class AtomicOperation {
     return this;
   }
 
-  /** Throws a `TypeError`: queues are not supported. */
-  enqueue(_value: unknown, _options?: KvEnqueueOptions): this {
-    throw new TypeError(NO_QUEUES);
+  /** Adds a message to the queue, only if the transaction commits. See `Kv.enqueue`. */
+  enqueue(value: unknown, options?: KvEnqueueOptions): this {
+    this.#enqueues.push(prepareEnqueue(value, options));
+    return this;
   }
 
   /**
@@ -145,10 +145,11 @@ export class AtomicOperation {
    * 800 KiB)
    */
   async commit(): Promise<KvCommitResult | KvCommitError> {
-    checkCounts(this.#checks.length, this.#mutations.length);
+    checkCounts(this.#checks.length, this.#mutations.length + this.#enqueues.length);
     const checks = this.#checks.map(encodeCheck);
     const nowMs = Date.now();
     const mutations = this.#mutations.map((pending) => encodeMutation(pending, nowMs));
+    mutations.push(...this.#enqueues.map((create) => create()));
     checkWrite(checks, mutations);
     const { version, result } = await this.#write({ checks, mutations });
     if (result.status === "rejected") throw new TypeError(formatRejection(result, mutations));

@@ -78,7 +78,7 @@ export function toKvEntryMaybe<T>(key: KvKey, entry: StoredEntry | undefined): K
   return entry === undefined ? { key, value: null, versionstamp: null } : toKvEntry<T>(entry);
 }
 
-function decodeValue(value: Uint8Array, encoding: Encoding): unknown {
+export function decodeValue(value: Uint8Array, encoding: Encoding): unknown {
   switch (encoding) {
     case "bytes":
       return value.slice(); // callers may access the underlying buffer

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { Range } from "../../../packraft/mod.ts";
+import { DEFAULT_QUEUE, type Range } from "../../../packraft/mod.ts";
 import type { ReadResult, StoreCalls } from "../store/calls.ts";
-import { AtomicOperation, COMMIT_VERSIONSTAMP, NO_QUEUES } from "./atomic_operation.ts";
-import { encodeKey, singleKeyRange, toKvEntryMaybe } from "./entries.ts";
+import { AtomicOperation, COMMIT_VERSIONSTAMP } from "./atomic_operation.ts";
+import { decodeValue, encodeKey, singleKeyRange, toKvEntryMaybe } from "./entries.ts";
 import { checkRanges, checkReadKey, checkWatchedKeys } from "./limits.ts";
 import { KvListIterator } from "./list_iterator.ts";
 import { validateKvOptions } from "./options.ts";
@@ -22,10 +22,11 @@ import type {
 } from "./types.ts";
 import type { WatchStatus } from "../store/watch.ts";
 import { watchEntries } from "./watch_stream.ts";
+import { encodeQueueName, QueueKeys } from "../../encodings/mod.ts";
+import { QueueConsumer } from "../store/queue_consumer.ts";
 
 /**
- * A database handle returned by {@linkcode openKv}. It is assignable to `Deno.Kv`, but does not support
- * queues.
+ * A database handle returned by {@linkcode openKv}. It is assignable to `Deno.Kv`.
  *
  * Invalid arguments throw a `TypeError`, as in Deno. Cluster failures reject with a {@linkcode ClientError}.
  *
@@ -176,15 +177,35 @@ export class Kv implements Disposable {
     }) as ReadableStream<{ [K in keyof T]: KvEntryMaybe<T[K]> }>;
   }
 
-  /** Rejects with a `TypeError`: queues are not supported. */
-  enqueue(_value: unknown, _options?: KvEnqueueOptions): Promise<KvCommitResult> {
-    return Promise.reject(new TypeError(NO_QUEUES));
+  /**
+   * Adds a message to the database's queue, for at-least-once delivery to a `listenQueue` handler in any process.
+   *
+   * @example
+   * ```ts ignore
+   * await kv.enqueue({ remind: 7 }, { delay: 3_600_000, keysIfUndelivered: [["failed", 7]] });
+   * ```
+   */
+  async enqueue(value: unknown, options?: KvEnqueueOptions): Promise<KvCommitResult> {
+    return await this.#commit(this.atomic().enqueue(value, options));
   }
 
-  /** Rejects with a `TypeError`: queues are not supported. */
+  /**
+   * Handles up to 100 messages concurrently, until the database is closed. A message is retried if its handler throws.
+   *
+   * @example
+   * ```ts ignore
+   * await kv.enqueue("hello");
+   * console.log(await new Promise((resolve) => kv.listenQueue(resolve))); // hello
+   * ```
+   */
   // deno-lint-ignore no-explicit-any
-  listenQueue(_handler: (value: any) => Promise<void> | void): Promise<void> {
-    return Promise.reject(new TypeError(NO_QUEUES));
+  async listenQueue(handler: (value: any) => Promise<void> | void): Promise<void> {
+    if (this.#calls.closed.aborted) throw new Error("Queue already closed");
+    // Otherwise every delivery would fail, and the messages would be discarded.
+    if (typeof handler !== "function") throw new TypeError("listenQueue(): handler must be a function");
+    const keys = new QueueKeys(this.#database, encodeQueueName(this.#database, DEFAULT_QUEUE));
+    await new QueueConsumer(this.#calls, keys, ({ value, encoding }) => handler(decodeValue(value, encoding)))
+      .run();
   }
 
   /** Closes all connections. Throws if already closed, as Deno does. */

@@ -45,7 +45,7 @@ export function checkWrite(checks: readonly Check[], mutations: readonly Mutatio
   }
   for (const { kind, key, value } of mutations) {
     if (kind === "delete") continue;
-    checkLimit(value.length, MAX_VALUE_BYTES, "Value too large", " bytes");
+    if (kind !== "enqueue") checkLimit(value.length, MAX_VALUE_BYTES, "Value too large", " bytes");
     // Deno counts the bytes of these keys twice.
     totalBytes += key.length + value.length;
     totalKeyBytes += key.length;

@@ -66,7 +66,7 @@ export type KvMutation =
     | { type: "min"; value: { readonly value: bigint } }
   );
 
-/** For type compatibility only: queues are not supported. */
+/** Options for `enqueue()`. Times are in milliseconds. */
 export type KvEnqueueOptions = {
   delay?: number;
   keysIfUndelivered?: KvKey[];

@@ -20,6 +20,7 @@ import type { StoreCalls } from "./calls.ts";
 import { boundsToDelete, encodedValue, type Key, keyBytes, type Selector, type Value } from "./keys.ts";
 import { Lease } from "./lease.ts";
 import { toRejectedError } from "./rejections.ts";
+import { createEnqueue, encodePayload, ENQUEUE_OPTIONS, type EnqueueOptions } from "./queue.ts";
 
 /** When a key expires. Specify at most one option; by default it never expires. */
 export interface ExpiryOptions {
@@ -89,6 +90,12 @@ export class AtomicOperation {
   /** Sets `key` with the commit's version appended, so that such keys sort in commit order. */
   setVersionstamped(key: Key, value: Value, expiry: ExpiryOptions = {}): this {
     return this.#set("setVersionstamped", key, value, expiry);
+  }
+
+  /** Adds a message to a queue of this database, only if the transaction commits. See `Queue.enqueue`. */
+  enqueue(queue: string, message: unknown, options?: EnqueueOptions): this {
+    validateOptions("enqueue()", options, ENQUEUE_OPTIONS);
+    return this.#add(createEnqueue(this.#database, queue, encodePayload(message), options));
   }
 
   /** Removes a key if it exists. */

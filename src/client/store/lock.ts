@@ -16,14 +16,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { encodeTupleKey, tuplePrefixRange } from "../../encodings/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
-import {
-  ClientError,
-  CompactedError,
-  LockBusyError,
-  RejectedError,
-  RequestError,
-  SessionLostError,
-} from "../errors.ts";
+import { CompactedError, LockBusyError, RejectedError, RequestError } from "../errors.ts";
 import { type CallOptions, checkedTimeout, describeKind } from "../options.ts";
 import { AtomicOperation } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
@@ -31,6 +24,7 @@ import { nextKey } from "./keys.ts";
 import { Lease, type LeaseOptions } from "./lease.ts";
 import { pause } from "./pause.ts";
 import { ResumableWatch } from "./watch.ts";
+import { isTransient } from "./rejections.ts";
 
 const MAX_NAME_BYTES = 1_024;
 const RETRY_PAUSE_MS = 100;
@@ -322,11 +316,6 @@ function combineSignals(
 /** Node's APIs wrap the abort reason in an `AbortError`. */
 function isAbortReason({ aborted, reason }: AbortSignal, error: unknown): boolean {
   return aborted && (error === reason || (error instanceof Error && error.cause === reason));
-}
-
-function isTransient(error: unknown): boolean {
-  if (error instanceof SessionLostError) return error.isRetry; // otherwise the client id is fixed
-  return error instanceof ClientError && (error.fault === "cluster" || error.fault === "machine");
 }
 
 function isLeaseMissing(error: unknown): boolean {

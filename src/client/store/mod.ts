@@ -10,5 +10,7 @@ export type { EncodedValue, Key, Selector, Value } from "./keys.ts";
 export { Lease, type LeaseOptions } from "./lease.ts";
 export { EntryList, type ListOptions } from "./list.ts";
 export { Lock, type LockHolder, type LockOptions } from "./lock.ts";
+export { type EnqueueOptions, Queue, type QueueStats } from "./queue.ts";
+export type { ListenOptions } from "./queue_consumer.ts";
 export { Client, type DatabaseInfo, type RangesResult, type WatchSelector } from "./store.ts";
 export { Watcher, type WatchEvent, type WatchOptions, type WatchStatus } from "./watch.ts";

@@ -9,7 +9,7 @@ import {
   MAX_LEASES_PER_OWNER,
   MAX_NON_ADMIN_LEASES,
 } from "../../../packraft/mod.ts";
-import { RejectedError } from "../errors.ts";
+import { ClientError, RejectedError, SessionLostError } from "../errors.ts";
 
 const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], string>> = {
   none: "the store rejected the write",
@@ -35,4 +35,10 @@ export function toRejectedError({ rejection, mutation }: AtomicResult): Rejected
     `${REJECTION_MESSAGES[rejection]} (mutation ${mutation + 1}); nothing was written`,
     rejection,
   );
+}
+
+/** Whether repeating a failed call can succeed. */
+export function isTransient(error: unknown): boolean {
+  if (error instanceof SessionLostError) return error.isRetry; // otherwise the client id is fixed
+  return error instanceof ClientError && (error.fault === "cluster" || error.fault === "machine");
 }

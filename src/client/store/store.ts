@@ -3,7 +3,14 @@
  *
  * @module
  */
-import { DEFAULT_DATABASE, formatVersionstamp, LOCK_DATABASE } from "../../../packraft/mod.ts";
+import {
+  DEFAULT_DATABASE,
+  DEFAULT_QUEUE,
+  formatVersionstamp,
+  LOCK_DATABASE,
+  QUEUE_DATABASE,
+  type StoreCommands,
+} from "../../../packraft/mod.ts";
 import { Cluster } from "../cluster.ts";
 import type { StateMachineClient } from "../state_machine.ts";
 import { ClientError, OutcomeUnknownError, ProtocolError, RequestError } from "../errors.ts";
@@ -35,6 +42,8 @@ import { EntryList, type ListOptions } from "./list.ts";
 import { type Lock, type LockHolder, type LockOptions, Locks } from "./lock.ts";
 import { toRejectedError } from "./rejections.ts";
 import { parseAfterVersion, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
+import { queueKeyPrefix, tuplePrefixRange } from "../../encodings/mod.ts";
+import { Queue } from "./queue.ts";
 
 const GET_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", ...CALL_OPTIONS };
 const PUT_OPTIONS: OptionSchema<ExpiryOptions & CallOptions> = { ...EXPIRY_OPTIONS, ...CALL_OPTIONS };
@@ -150,12 +159,12 @@ export class Client implements AsyncDisposable {
   async databases(options?: CallOptions): Promise<DatabaseInfo[]> {
     validateOptions("databases()", options, CALL_OPTIONS);
     const databases = await this.#calls.databases(options);
-    return databases.filter(({ database }) => database !== "" && database !== LOCK_DATABASE)
+    return databases.filter(({ database }) => !["", LOCK_DATABASE, QUEUE_DATABASE].includes(database))
       .map(({ database, keyCount, sizeBytes }) => ({ name: database, keyCount, sizeBytes }));
   }
 
   /**
-   * Deletes a database and all its keys.
+   * Deletes a database and all its keys, and then its queued messages in batches.
    *
    * @throws {RequestError} for the internal lock database
    *
@@ -181,6 +190,10 @@ export class Client implements AsyncDisposable {
       options,
     );
     if (result.status !== "done") throw toRejectedError(result);
+    await this.#deleteInBatches(
+      { database: QUEUE_DATABASE, ...tuplePrefixRange(queueKeyPrefix(name)) },
+      options,
+    );
   }
 
   /**
@@ -275,6 +288,10 @@ export class Client implements AsyncDisposable {
   async deleteRange(selector: Selector, options?: CallOptions): Promise<number> {
     validateOptions("deleteRange()", options, CALL_OPTIONS);
     const range = { database: this.databaseName, ...boundsToDelete(this.databaseName, selector) };
+    return await this.#deleteInBatches(range, options);
+  }
+
+  async #deleteInBatches(range: StoreCommands["deleteSome"], options?: CallOptions): Promise<number> {
     let count = 0;
     try {
       for (;;) {
@@ -413,6 +430,19 @@ export class Client implements AsyncDisposable {
       afterVersion: parseAfterVersion(after),
     };
     return new Watcher(new ResumableWatch(this.#calls, watch, signal, onStatus));
+  }
+
+  /**
+   * Returns a handle to a work queue of this database. Deno KV's `enqueue` and `listenQueue` use the one named "default".
+   *
+   * @example
+   * ```ts ignore
+   * await client.queue<{ image: string }>("thumbnails").enqueue({ image: "cat.png" });
+   * ```
+   */
+  queue<T = unknown>(name: string = DEFAULT_QUEUE, options?: never): Queue<T> {
+    validateOptions("queue()", options, {});
+    return new Queue(this.#calls, this.databaseName, name);
   }
 
   /**

@@ -6,7 +6,7 @@
  */
 import { MAX_CHECKS, MAX_MUTATIONS, MAX_RANGES, MAX_USER_KEY_BYTES } from "../../../packraft/mod.ts";
 import { MutationType } from "./datapath_pb.ts";
-import type { Check, Mutation, ReadRange, WatchKey } from "./datapath_pb.ts";
+import type { Check, Enqueue, Mutation, ReadRange, WatchKey } from "./datapath_pb.ts";
 import { badRequest } from "./rejections.ts";
 
 export interface ReadMessage {
@@ -16,7 +16,7 @@ export interface ReadMessage {
 export interface WriteMessage {
   readonly checks: readonly Check[];
   readonly mutations: readonly Mutation[];
-  readonly enqueues: readonly unknown[];
+  readonly enqueues: readonly Enqueue[];
 }
 
 export interface WatchMessage {
@@ -55,13 +55,10 @@ export function checkWatch(watch: WatchMessage): WatchMessage {
 
 export function checkWrite(write: WriteMessage): WriteMessage {
   const { checks, mutations, enqueues } = write;
-  if (enqueues.length > 0) {
-    throw badRequest(
-      "Enqueue operations are not supported in KV Connect; the atomic operation was not applied",
-    );
-  }
   if (checks.length > MAX_CHECKS) throw badRequest(`Too many checks (max ${MAX_CHECKS})`);
-  if (mutations.length > MAX_MUTATIONS) throw badRequest(`Too many mutations (max ${MAX_MUTATIONS})`);
+  if (mutations.length + enqueues.length > MAX_MUTATIONS) {
+    throw badRequest(`Too many mutations (max ${MAX_MUTATIONS})`);
+  }
   for (const { key } of checks) checkKey(key);
   let keyBytes = 0;
   let valueBytes = 0;
@@ -72,6 +69,10 @@ export function checkWrite(write: WriteMessage): WriteMessage {
     if (length > MAX_VALUE_BYTES) throw badRequest(`Value too large (max ${MAX_VALUE_BYTES} bytes)`);
     keyBytes += key.length;
     valueBytes += length;
+  }
+  for (const { payload, keysIfUndelivered } of enqueues) {
+    keysIfUndelivered.forEach(checkKey);
+    valueBytes += payload.length;
   }
   if (keyBytes + valueBytes > MAX_MUTATION_BYTES) {
     throw badRequest(`Total mutation size too large (max ${MAX_MUTATION_BYTES} bytes)`);

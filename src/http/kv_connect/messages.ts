@@ -18,15 +18,19 @@ import {
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import {
   formatVersionstamp,
+  MAX_BACKOFF_INTERVALS,
   MAX_CHECKS,
   MAX_MUTATIONS,
   MAX_RANGES,
+  MAX_UNDELIVERED_KEYS,
   type StoredEntry,
 } from "../../../packraft/mod.ts";
 import {
   AtomicWriteOutputSchema,
   AtomicWriteStatus,
   CheckSchema,
+  type Enqueue,
+  EnqueueSchema,
   MutationSchema,
   ReadRangeSchema,
   SnapshotReadOutputSchema,
@@ -53,14 +57,35 @@ export function decodeRead(body: Uint8Array): ReadMessage {
 
 export function decodeWrite(body: Uint8Array): WriteMessage {
   return decodeOrReject("AtomicWrite", () => {
-    const [checks, mutations, enqueues = []] = splitRepeatedFields(body, [MAX_CHECKS, MAX_MUTATIONS, 0]);
-    // Enqueues stay undecoded: they will be rejected, and they contain unbounded lists of their own.
+    const [checks, mutations, enqueues = []] = splitRepeatedFields(body, [
+      MAX_CHECKS,
+      MAX_MUTATIONS,
+      MAX_MUTATIONS,
+    ]);
     return {
       checks: decodeList(CheckSchema, checks),
       mutations: decodeList(MutationSchema, mutations),
-      enqueues,
+      enqueues: enqueues.map(decodeEnqueue),
     };
   });
+}
+
+/** An enqueue has lists of its own, whose size must be bounded before they are decoded. */
+function decodeEnqueue(bytes: Uint8Array): Enqueue {
+  const { keysIfUndelivered, backoffSchedule } = EnqueueSchema.field;
+  let [keyCount, scheduleBytes] = [0, 0];
+  for (const reader = new BinaryReader(bytes); reader.pos < reader.len;) {
+    const [field, wireType] = reader.tag();
+    const { length } = reader.skip(wireType, field);
+    if (field === keysIfUndelivered.number && ++keyCount > MAX_UNDELIVERED_KEYS) {
+      throw new Error(`too many keys_if_undelivered (max ${MAX_UNDELIVERED_KEYS})`);
+    }
+    // A valid interval takes at most five bytes, including a length prefix.
+    if (field === backoffSchedule.number && (scheduleBytes += length) > 5 * MAX_BACKOFF_INTERVALS) {
+      throw new Error(`backoff_schedule is too long (max ${MAX_BACKOFF_INTERVALS} intervals)`);
+    }
+  }
+  return fromBinary(EnqueueSchema, bytes, READ_OPTIONS);
 }
 
 export function decodeWatch(body: Uint8Array): WatchMessage {

@@ -3,11 +3,16 @@
  *
  * @module
  */
-import type { Atomic, AtomicResult, Mutation as StoreMutation } from "../../../packraft/mod.ts";
-import { versionToCheck } from "../../client/mod.ts";
+import {
+  type Atomic,
+  type AtomicResult,
+  DEFAULT_QUEUE,
+  type Mutation as StoreMutation,
+} from "../../../packraft/mod.ts";
+import { createEnqueue, RequestError, versionToCheck } from "../../client/mod.ts";
 import type { ChargeBytes } from "../limits/bodies.ts";
 import type { HttpError } from "../http_error.ts";
-import { type Check, type Mutation, MutationType } from "./datapath_pb.ts";
+import { type Check, type Enqueue, type Mutation, MutationType, ValueEncoding } from "./datapath_pb.ts";
 import { checkWrite, type WriteMessage } from "./limits.ts";
 import { decodeWrite, encodeCheckFailure, encodeWriteSuccess } from "./messages.ts";
 import { badRequest } from "./rejections.ts";
@@ -48,8 +53,37 @@ export async function handleWrite(
     : encodeCheckFailure(result.failed.map(({ check }) => check));
 }
 
-function toAtomic(database: string, { checks, mutations }: WriteMessage): Atomic {
-  return { database, checks: checks.map(toStoreCheck), mutations: mutations.map(toStoreMutation) };
+function toAtomic(database: string, { checks, mutations, enqueues }: WriteMessage): Atomic {
+  return {
+    database,
+    checks: checks.map(toStoreCheck),
+    mutations: [
+      ...mutations.map(toStoreMutation),
+      ...enqueues.map((enqueue) => toStoreEnqueue(database, enqueue)),
+    ],
+  };
+}
+
+function toStoreEnqueue(database: string, enqueue: Enqueue): StoreMutation {
+  const { payload, deadlineMs, keysIfUndelivered, backoffSchedule } = enqueue;
+  // Protobuf cannot distinguish an empty schedule from an absent one.
+  const options = {
+    keysIfUndelivered,
+    backoffScheduleMs: backoffSchedule.length > 0 ? backoffSchedule : undefined,
+  };
+  try {
+    return {
+      ...createEnqueue(
+        database,
+        DEFAULT_QUEUE,
+        toStoredValue({ data: payload, encoding: ValueEncoding.VE_V8 }),
+        options,
+      ),
+      expiresAtMs: Math.min(Math.max(0, Number(deadlineMs)), Number.MAX_SAFE_INTEGER),
+    };
+  } catch (error) {
+    throw error instanceof RequestError ? badRequest(`invalid enqueue: ${error.message}`) : error;
+  }
 }
 
 function toStoreCheck({ key, versionstamp }: Check): Atomic["checks"][number] {

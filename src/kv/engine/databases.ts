@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { MAX_DATABASES } from "../../../packraft/mod.ts";
+import { MAX_DATABASES, QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import { hashBytes } from "../../state_machine/mod.ts";
 import { estimateCopyBytes } from "./read_views.ts";
 import type { ExpiryCutoff, Lease } from "../expiry/leases.ts";
@@ -113,9 +113,9 @@ export class Databases {
   open(name: string): Database | undefined {
     const known = this.get(name);
     if (known !== undefined) return known;
-    if (this.#named.size >= MAX_DATABASES) {
+    if (name !== QUEUE_DATABASE && this.#isFull) {
       for (const database of this.#named.values()) if (database.entries.size === 0) this.#discard(database);
-      if (this.#named.size >= MAX_DATABASES) return undefined;
+      if (this.#isFull) return undefined;
     }
     const database = {
       name,
@@ -130,6 +130,11 @@ export class Databases {
     this.#named.set(name, database);
     this.#sorted = undefined;
     return database;
+  }
+
+  /** The queue database does not count, so that opening it cannot fail halfway through a transaction. */
+  get #isFull(): boolean {
+    return this.#named.size - Number(this.#named.has(QUEUE_DATABASE)) >= MAX_DATABASES;
   }
 
   /** Drops a named database at version `index` and returns its key count. */

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import type { Encoding } from "../../../packraft/mod.ts";
 import { type ReadView, type ReadViewMemory, ReadViews } from "./read_views.ts";
 import { DELETED, EXPIRED, SET } from "../watch/change_log.ts";
 import { KeyIndex } from "./key_index.ts";
@@ -31,6 +32,9 @@ const RECLAIM_BATCH_SIZE = 16;
  * gigabytes.
  */
 const MAX_UNDIGESTED_BYTES = 8 * 1024;
+
+/** An entry stores its encoding as an index into this list. */
+export const ENCODINGS: readonly Encoding[] = ["bytes", "v8", "u64"];
 
 export interface EntryView extends EntryMetadata {
   /** The encoded key and value. Valid until the scan advances or the next write. */
@@ -253,6 +257,11 @@ export class EntryStore {
       if (shouldKeep?.(this.#records.keyOf(record)) !== true && this.#remove(record, now)) count++;
     }
     return count;
+  }
+
+  /** The encoded key and value, which reads no longer return. */
+  copyExpired({ record }: KeyExpiry): Uint8Array {
+    return this.#records.bytesOf(record).slice();
   }
 
   deleteExpired({ record }: KeyExpiry, now: StoreTime): void {

@@ -44,13 +44,11 @@ denoKvTest("invalid calls fail with the same errors as in Deno KV", async (openT
 }, problem);
 
 Deno.test({
-  name: "queue operations and calls on a closed database are rejected",
+  name: "calls on a closed database are rejected",
   ignore: !isAllowed,
   async fn() {
     await using cluster = new StoreCluster();
     const kv: Deno.Kv = await openKv(cluster.addresses);
-    golden("enqueue", (await assertRejects(() => kv.enqueue("x"), TypeError)).message);
-    golden("listen-queue", (await assertRejects(() => kv.listenQueue(() => {}), TypeError)).message);
     const reader = kv.watch([["a"]]).getReader();
     assertEquals((await reader.read()).done, false);
     const next = reader.read();

@@ -84,7 +84,7 @@ Deno.test("decoding a huge list stops one element past its limit", () => {
   assertEquals(decodeRead(repeat("0a00")).ranges.length, MAX_RANGES + 1);
   assertEquals(decodeWrite(repeat("0a00")).checks.length, MAX_CHECKS + 1);
   assertEquals(decodeWrite(repeat("1200")).mutations.length, MAX_MUTATIONS + 1);
-  assertEquals(decodeWrite(repeat("1a00")).enqueues.length, 1);
+  assertEquals(decodeWrite(repeat("1a00")).enqueues.length, MAX_MUTATIONS + 1);
 });
 
 Deno.test("deeply nested groups and lengths beyond the body are rejected", () => {

@@ -109,14 +109,21 @@ Deno.test("a write returns 5xx only if it was definitely not applied", async () 
   assertMatch(await failWith(new Error("a bug")), /^409 .*a bug$/);
 });
 
-Deno.test("an atomic write with an enqueue is rejected entirely", async () => {
+Deno.test("an enqueue that exceeds a limit is rejected", async () => {
   const server = new TestGateway();
-  const enqueue = "1a23 0a07ff0f22036d7367 10e807 1a060264656164 00 2064 20c801 209003 20a006";
-  const { status } = await server.send("/kv/atomic_write", enqueue);
-  assertEquals(status, 400);
-  const { status: minimalStatus, text } = await server.send("/kv/atomic_write", "1a02 0a00");
-  assertEquals(minimalStatus, 400);
-  golden("enqueue", text);
+  const manyKeys = `1a21 ${"1a0127".repeat(11)}`;
+  for (
+    const hex of [
+      manyKeys,
+      `1a16 ${"2001".repeat(11)}`,
+      `1a66 2264 ${"01".repeat(100)}`,
+      "1a05 20ffffff7f",
+      "1a02 1a00",
+    ]
+  ) {
+    assertEquals((await server.send("/kv/atomic_write", hex)).status, 400, hex);
+  }
+  golden("enqueue", (await server.send("/kv/atomic_write", manyKeys)).text);
   assertEquals(server.store.written, []);
 });
 
@@ -181,7 +188,7 @@ Deno.test("decoding stops early in an oversized list", async () => {
   for (const head of ["", unknownFields]) {
     assertEquals(await errorText("atomic_write", head, "1200"), "Too many mutations (max 1000)");
     assertEquals(await errorText("atomic_write", head, "0a00"), "Too many checks (max 100)");
-    assertMatch(await errorText("atomic_write", head, "1a01ff"), /^Enqueue operations are not supported/);
+    assertEquals(await errorText("atomic_write", head, "1a00"), "Too many mutations (max 1000)");
     assertEquals(await errorText("snapshot_read", head, "0a00"), "Too many ranges (max 10)");
     assertEquals(await errorText("watch", head, "0a00"), "Too many keys (max 10)");
   }

@@ -1,0 +1,56 @@
+/**
+ * Validates `enqueue` as Deno does.
+ *
+ * @module
+ */
+import {
+  DEFAULT_DATABASE,
+  DEFAULT_QUEUE,
+  MAX_BACKOFF_INTERVAL_MS,
+  MAX_QUEUE_DELAY_MS,
+  MAX_QUEUE_PAYLOAD_BYTES,
+  type Mutation,
+} from "../../../packraft/mod.ts";
+import { RequestError } from "../errors.ts";
+import { createEnqueue } from "../store/queue.ts";
+import { encodeKey, encodeValue } from "./entries.ts";
+import { validateKvOptions } from "./options.ts";
+import type { KvEnqueueOptions } from "./types.ts";
+
+const MAX_INTERVALS = 5;
+
+/** Returns a function that builds the mutation, because Deno reports invalid keys and sizes only on commit. */
+export function prepareEnqueue(message: unknown, options?: KvEnqueueOptions): () => Mutation {
+  validateKvOptions("enqueue()", options, ["delay", "keysIfUndelivered", "backoffSchedule"]);
+  const { delay = 0, backoffSchedule, keysIfUndelivered } = options ?? {};
+  if (delay < 0) throw new TypeError(`Delay must be >= 0: received ${delay}`);
+  if (delay > MAX_QUEUE_DELAY_MS) {
+    throw new TypeError(`Delay cannot be greater than 30 days: received ${delay}`);
+  }
+  if (Number.isNaN(delay)) throw new TypeError("Delay cannot be NaN");
+  if (backoffSchedule !== undefined && backoffSchedule.length > MAX_INTERVALS) {
+    throw new TypeError(`Invalid backoffSchedule, max ${MAX_INTERVALS} intervals allowed`);
+  }
+  const backoffScheduleMs = backoffSchedule?.map((ms, index) => {
+    if (ms >= 0 && ms <= MAX_BACKOFF_INTERVAL_MS) return Math.trunc(ms);
+    throw new TypeError(`Invalid backoffSchedule, interval at index ${index} is invalid`);
+  });
+  const { value, encoding } = encodeValue(message);
+  // The caller may reuse its buffer before the commit.
+  const payload = { value: encoding === "bytes" ? new Uint8Array(value) : value, encoding };
+  return () => {
+    if (value.length > MAX_QUEUE_PAYLOAD_BYTES) {
+      throw new TypeError(`enqueue payload too large (max ${MAX_QUEUE_PAYLOAD_BYTES} bytes)`);
+    }
+    try {
+      // The mutation is the same in every named database.
+      return createEnqueue(DEFAULT_DATABASE, DEFAULT_QUEUE, payload, {
+        delayMs: Math.trunc(delay),
+        backoffScheduleMs,
+        keysIfUndelivered: keysIfUndelivered?.map((key) => encodeKey(key)),
+      });
+    } catch (error) {
+      throw error instanceof RequestError ? new TypeError(error.message) : error;
+    }
+  };
+}
