@@ -11,7 +11,7 @@
  *
  * @module
  */
-import type { RunningNode, StartNodeOptions } from "./node.ts";
+import type { EmbeddedNode, EmbeddedNodeOptions } from "./node.ts";
 
 export * from "./src/client/public.ts";
 export * from "./src/config/public.ts";
@@ -24,26 +24,23 @@ export type * from "./node.ts";
  *
  * @example Run a single-node cluster
  * ```ts
- * import { connect, parseClusterConfig, startNode } from "@drafty/drafty";
+ * import { startNode } from "@drafty/drafty";
  *
- * const toml = `
- *   cluster.id = "example"
- *   nodes = [{ id = 1, host = "127.0.0.1", peer_port = 8101, client_port = 9101 }]`;
- * const config = parseClusterConfig(toml, "example.toml");
- * const node = await startNode({ config, node: 1, dataDirectory: await Deno.makeTempDir() });
- * try {
- *   await using client = await connect("127.0.0.1:9101");
- *   await client.put("colour", "green");
- * } finally {
- *   await node.stop();
- * }
+ * await using node = await startNode({
+ *   config: { nodes: [{ id: 1, host: "127.0.0.1", peerPort: 8101, clientPort: 9101 }] },
+ *   node: 1,
+ *   dataDirectory: await Deno.makeTempDir(),
+ * });
+ * node.onLeadershipChange(({ isLeader }) => console.log(isLeader ? "leading" : "not leading"));
+ * const client = await node.client();
+ * await client.put("colour", "green");
  * ```
  *
  * @throws {DraftyError} if the options are invalid, the data directory is unusable or belongs to another
  * node, a port is in use, Deno is too old, or the cluster rejects the `join` request. `code` identifies the
  * cause.
  */
-export async function startNode(options: StartNodeOptions): Promise<RunningNode> {
+export async function startNode(options: EmbeddedNodeOptions): Promise<EmbeddedNode> {
   const { startNode } = await import("./node.ts");
   return await startNode(options);
 }

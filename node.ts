@@ -12,11 +12,18 @@
  * @module
  */
 export { DraftyError, type Endpoint, type Fault } from "./packraft/mod.ts";
-export type { ServerAddress, TlsOptions } from "./src/client/public.ts";
+export type * from "./src/client/public.ts";
 export * from "./src/config/public.ts";
 export type { LogDetails, LogFields, LogLevel } from "./src/observability/console/mod.ts";
 export type { ClusterAdviser, ClusterNotice } from "./src/diagnostics/explain/advice.ts";
-export { type JoinOptions, startNode, type StartNodeOptions } from "./src/server/mod.ts";
+export {
+  type EmbeddedNode,
+  type EmbeddedNodeOptions,
+  type JoinOptions,
+  type Leadership,
+  startNode,
+  type StartNodeOptions,
+} from "./src/server/mod.ts";
 export type {
   CommandContext,
   EntryContext,

@@ -10,13 +10,14 @@ import { VERSION } from "../src/version.ts";
 import { createBundle, writeScript } from "./build.ts";
 
 const ROOT = new URL("../", import.meta.url);
-/** The client and its dependencies. */
-const FOLDERS = ["src/client", "src/encodings", "packraft"] as const;
+/** The client, its dependencies and test clusters. */
+const FOLDERS = ["src/client", "src/encodings", "src/testing", "packraft"] as const;
 const WORKAROUNDS = "src/platform/deno/workarounds/node_sockets.ts";
 const ENTRIES = {
   ".": "src/client/public",
   "./client": "src/client/public",
   "./packraft": "packraft/mod",
+  "./testing": "src/testing/mod",
 } as const;
 /** The runtime that the server package depends on. */
 const DENO_VERSION = "2.9.6";
@@ -78,6 +79,7 @@ async function buildServerPackage(output: string): Promise<void> {
     dependencies: { deno: DENO_VERSION },
   });
   await writeScript(`${folder}/drafty`, await createBundle(), FIND_DENO);
+  await writeFile(`${folder}/test_node.js`, await createBundle(`${ROOT}src/server/test_node.ts`));
   await writeFile(
     `${folder}/README.md`,
     `# @drafty/server\n\n${description}. Start with \`npx @drafty/server help\`. The client library is \`@drafty/drafty\`.\n`,
@@ -121,7 +123,7 @@ async function writeCommonJs(folder: string): Promise<void> {
     const bundle = (await createBundle(entry, "--format=cjs", "--keep-names"))
       .replaceAll(/^\/\/ .*\.mjs\n/gm, "") // the temporary file's name would make the build irreproducible
       // Jest rejects dynamic imports by default.
-      .replaceAll(/await import\(("node:\w+")\)/g, "require($1)");
+      .replaceAll(/await import\(("node:[\w/]+")\)/g, "require($1)");
     await writeFile(`${folder}/bundle.js`, `"use strict";\n${bundle}`);
   } finally {
     await Deno.remove(temporary, { recursive: true });
@@ -182,7 +184,11 @@ function manifest() {
     main: `./cjs/${ENTRIES["."]}.js`,
     types: `./cjs/${ENTRIES["."]}.d.ts`,
     typesVersions: {
-      "*": { client: [`cjs/${ENTRIES["./client"]}.d.ts`], packraft: [`cjs/${ENTRIES["./packraft"]}.d.ts`] },
+      "*": Object.fromEntries(
+        Object.entries(ENTRIES).filter(([name]) => name !== ".").map((
+          [name, path],
+        ) => [name.slice(2), [`cjs/${path}.d.ts`]]),
+      ),
     },
   };
 }

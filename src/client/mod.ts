@@ -6,6 +6,8 @@
 export * from "./public.ts";
 export { RpcClient } from "./client.ts";
 export { checkedKey } from "./inputs.ts";
+export { checkInteger, CLIENT_OPTIONS } from "./options.ts";
+export { validateOptions } from "./validation.ts";
 export { readAge } from "./read_results.ts";
 export {
   type RangePage,

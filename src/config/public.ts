@@ -4,6 +4,7 @@
  * @module
  */
 export { type ClusterConfig, type NodeAddress, nodeAddress, type TlsConfig } from "./cluster_config.ts";
+export { type ClusterSettings, createClusterConfig } from "./cluster_settings.ts";
 export { ConfigError, type ConfigErrorCode, type ConfigErrorDetails } from "./errors.ts";
 export { DEFAULT_CLUSTER_SOURCE, DEFAULT_CLUSTER_TOML } from "./default_cluster.ts";
 export { DEFAULT_LIMITS, type Limits } from "./limits.ts";

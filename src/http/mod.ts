@@ -18,7 +18,13 @@ export {
   textResponse,
 } from "./route.ts";
 export { statusRoute } from "./admin/status.ts";
-export { type HttpBackend, type HttpServer, type StartHttpServer, startHttpServer } from "./server.ts";
+export {
+  createLocalPlatform,
+  type HttpBackend,
+  type HttpServer,
+  type StartHttpServer,
+  startHttpServer,
+} from "./server.ts";
 export type { Channel } from "./worker/rpc.ts";
 export { runHttpWorker } from "./worker/http_side.ts";
 export { startHttpServerInWorker } from "./worker/node_side.ts";

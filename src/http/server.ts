@@ -153,7 +153,10 @@ export async function startHttpServer(
 }
 
 /** A client platform that connects to the local node in-process and to other nodes over the network. */
-function createLocalPlatform(node: HttpBackend, options: HttpServerOptions): ClientPlatform {
+export function createLocalPlatform(
+  node: Pick<HttpBackend, "certificate" | "connect">,
+  options: Pick<HttpServerOptions, "config" | "host" | "clientPort">,
+): ClientPlatform {
   const platform = createNetworkPlatform(node, options);
   return {
     ...platform,
@@ -169,8 +172,8 @@ function createLocalPlatform(node: HttpBackend, options: HttpServerOptions): Cli
 }
 
 function createNetworkPlatform(
-  { certificate }: HttpBackend,
-  { config: { tls, clusterId } }: HttpServerOptions,
+  { certificate }: Pick<HttpBackend, "certificate">,
+  { config: { tls, clusterId } }: Pick<HttpServerOptions, "config">,
 ): ClientPlatform {
   if (tls === undefined || certificate === undefined) return runtimePlatform();
   const { optional } = tls;

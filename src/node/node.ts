@@ -346,6 +346,7 @@ export class Node {
 
   readonly #receive = (envelope: PeerEnvelope, message: PeerMessage): void => {
     const { from, luid } = envelope;
+    if (this.#options.isPeerBlocked?.(from)) return;
     this.#messageLogger.received(from, message, luid);
     this.#activity.received(from, message);
     this.#foreignNodes.recordMember(from);
@@ -464,6 +465,10 @@ export class Node {
     if (isFirstStartNoise(event, () => this.#replica.view().log.lastIndex)) return;
     this.#activity.recordEvent(event);
     if (this.#deps.log !== undefined || this.isConsoleAttached) this.#logEvent(event);
+    if (event.kind === "role" || event.kind === "leader") {
+      const { leader, currentTerm } = this.#replica.view();
+      this.#options.onLeader?.(leader || undefined, currentTerm);
+    }
     this.#shutdown.onMembershipEvent(event);
     if (event.kind === "duplicateNodeId") this.#shutdown.failSoon(duplicateNodeIdError(this.#options));
     if (event.kind === "rejoinImpossible") {

@@ -64,6 +64,10 @@ export interface NodeOptions {
 export interface BareNodeOptions extends NodeOptions {
   /** Defaults to no authentication. */
   readonly access?: AccessPolicy;
+  /** Called synchronously whenever the known leader may have changed. */
+  readonly onLeader?: (leader: number | undefined, term: number) => void;
+  /** Test clusters simulate a partition by dropping the messages from these peers. */
+  readonly isPeerBlocked?: (peer: number) => boolean;
 }
 
 /** Why a node stopped. */
@@ -116,7 +120,7 @@ export interface NodeCertificate {
   onChange(listener: () => void): () => void;
 }
 
-/** A handle to a running node, returned by `startNode()`. */
+/** A handle to a running node. */
 export interface RunningNode {
   /** The listen address. */
   readonly address: MemberAddress;

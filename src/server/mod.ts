@@ -4,7 +4,8 @@
  * @module
  */
 export type { JoinOptions } from "./join.ts";
-export { startNode, type StartNodeOptions, startNodeWith } from "./serve.ts";
+export type { EmbeddedNode, Leadership } from "./embedded_node.ts";
+export { type EmbeddedNodeOptions, startNode, type StartNodeOptions, startNodeWith } from "./serve.ts";
 export {
   type Channel,
   runHttpWorker,

@@ -6,14 +6,14 @@
  */
 import type { AccessPolicy } from "../auth/mod.ts";
 import { formatServerAddress } from "../client/mod.ts";
-import { type ClusterConfig, ConfigError } from "../config/mod.ts";
+import { type ClusterConfig, type ClusterSettings, ConfigError, createClusterConfig } from "../config/mod.ts";
 import type { ClusterAdviser } from "../diagnostics/mod.ts";
-import { type HttpBackend, type HttpServer, type StartHttpServer, startHttpServer } from "../http/mod.ts";
+import { type HttpBackend, type StartHttpServer, startHttpServer } from "../http/mod.ts";
 import {
   type BareNode,
+  type BareNodeOptions,
   createSafeLog,
   type Log,
-  type NodeExit,
   type NodeOptions,
   type RunningNode,
   toDirectoryError,
@@ -26,6 +26,7 @@ import {
   untestedDenoWarning,
   watchAccessPolicy,
 } from "../platform/deno/mod.ts";
+import { createEmbeddedNode, type EmbeddedNode, LeadershipTracker } from "./embedded_node.ts";
 import { joinCluster, type JoiningClient, type JoinOptions } from "./join.ts";
 import { startNode as startBareNode } from "./start.ts";
 
@@ -38,6 +39,12 @@ type MemberAddress = RunningNode["address"];
 type PrepareHttpServer = () => Promise<StartHttpServer>;
 
 /** Options for {@linkcode startNode}. */
+export interface EmbeddedNodeOptions extends Omit<StartNodeOptions, "config"> {
+  /** A settings object, or the result of `loadClusterConfig()` or `parseClusterConfig()`. */
+  readonly config: ClusterSettings | ClusterConfig;
+}
+
+/** The options for starting a node whose configuration has been validated. */
 export interface StartNodeOptions extends NodeOptions {
   /** Returns application-specific advice for a notice on the dashboard, such as a command to run. */
   readonly adviseOnCluster?: ClusterAdviser;
@@ -54,27 +61,33 @@ export interface StartNodeOptions extends NodeOptions {
  *
  * @example Start and stop a single-node cluster
  * ```ts
- * import { parseClusterConfig, startNode } from "@drafty/drafty/node";
+ * import { startNode } from "@drafty/drafty/node";
  *
- * const toml = `
- *   cluster.id = "example"
- *   nodes = [{ id = 1, host = "127.0.0.1", peer_port = 8102, client_port = 9102 }]`;
- * const config = parseClusterConfig(toml, "example.toml");
- * const node = await startNode({ config, node: 1, dataDirectory: await Deno.makeTempDir() });
- * await node.stop();
- * console.log((await node.exited).reason); // "stopped"
+ * await using node = await startNode({
+ *   config: { nodes: [{ id: 1, host: "127.0.0.1", peerPort: 8102, clientPort: 9102 }] },
+ *   node: 1,
+ *   dataDirectory: await Deno.makeTempDir(),
+ * });
+ * node.onLeadershipChange(({ isLeader }) => console.log(isLeader ? "leading" : "not leading"));
+ * const client = await node.client();
+ * await client.put("colour", "green");
  * ```
  *
  * @throws {DraftyError} if the options are invalid, the data directory is unusable or belongs to another
  * node, a port is in use, Deno is too old, or the cluster rejects the `join` request. `code` identifies the
  * cause.
  */
-export function startNode(options: StartNodeOptions): Promise<RunningNode> {
-  return startNodeWith(() => Promise.resolve(startHttpServer), {
+export async function startNode(options: EmbeddedNodeOptions): Promise<EmbeddedNode> {
+  const config = options?.config;
+  return await startNodeWith(() => Promise.resolve(startHttpServer), {
     ...options,
-    config: withAbsolutePaths(options?.config),
+    config: withAbsolutePaths(isSettings(config) ? createClusterConfig(config) : config),
     dataDirectory: toAbsolutePath(options?.dataDirectory),
   });
+}
+
+function isSettings(config: ClusterSettings | ClusterConfig): config is ClusterSettings {
+  return Array.isArray(config?.nodes) && !("source" in config);
 }
 
 /** These files are reloaded on change. With relative paths, a later `chdir` would break token revocation. */
@@ -107,8 +120,8 @@ function toAbsolutePath(path: string): string {
 /** Like {@linkcode startNode}, with a custom way to start the HTTP gateway. */
 export async function startNodeWith(
   prepare: PrepareHttpServer,
-  options: StartNodeOptions,
-): Promise<RunningNode> {
+  options: StartNodeOptions & Pick<BareNodeOptions, "isPeerBlocked">,
+): Promise<EmbeddedNode> {
   requireDenoVersion();
   validateNodeOptions("startNode", options);
   try {
@@ -125,7 +138,7 @@ async function startWithAccess(
   prepare: PrepareHttpServer,
   options: StartNodeOptions,
   log: Log,
-): Promise<RunningNode> {
+): Promise<EmbeddedNode> {
   const nodeLog: Log = (message, details) => log(`node ${options.node} ${message}`, details);
   const members = options.join && await joinCluster(options.join, options, nodeLog);
   const { access, stop } = await watchAccessPolicy(options.config, nodeLog);
@@ -149,12 +162,13 @@ async function startWithHttp(
   prepare: PrepareHttpServer,
   options: OptionsWithAccess,
   nodeLog: Log,
-): Promise<RunningNode> {
+): Promise<EmbeddedNode> {
   // Prepare first: once the node responds, clients assume that its HTTP port is open too.
   const prepared = resolveHttpPort(options) === undefined ? undefined : await prepare();
-  const node = await startBareNode(options);
+  const tracker = new LeadershipTracker(options.node, nodeLog);
+  const node = await startBareNode({ ...options, onLeader: tracker.update });
   const httpPort = resolveHttpPort(options, node.address);
-  if (httpPort === undefined) return node;
+  if (httpPort === undefined) return createEmbeddedNode(node, options, tracker);
   try {
     const { host, clientPort } = node.address;
     const hasDatabases = options.machine === undefined;
@@ -178,7 +192,7 @@ async function startWithHttp(
     nodeLog(
       `is serving ${hasDatabases ? `Deno.openKv("${url}")` : url} (${accessNote})`,
     );
-    return new NodeWithHttp(node, httpServer);
+    return createEmbeddedNode(node, options, tracker, httpServer);
   } catch (error) {
     await node.stop();
     throw error;
@@ -209,52 +223,14 @@ function createHttpBackend(node: BareNode, { access }: OptionsWithAccess, nodeLo
   };
 }
 
-class NodeWithHttp implements RunningNode {
-  readonly #node: BareNode;
-  readonly #httpServer: HttpServer;
-  readonly exited: Promise<NodeExit>;
-
-  constructor(node: BareNode, httpServer: HttpServer) {
-    this.#node = node;
-    this.#httpServer = httpServer;
-    this.exited = node.exited.then(async (exit) => {
-      await httpServer.close();
-      return exit;
-    });
-  }
-
-  get address() {
-    return this.#node.address;
-  }
-
-  logMessages(enabled: boolean) {
-    this.#node.logMessages(enabled);
-  }
-
-  get isConsoleAttached() {
-    return this.#node.isConsoleAttached;
-  }
-
-  connect() {
-    return this.#node.connect();
-  }
-
-  /** Closes the gateway first, because its in-flight requests need the node. */
-  async stop(): Promise<void> {
-    await this.#httpServer.close();
-    await this.#node.stop();
-    await this.exited;
-  }
-}
-
 /**
  * Starts a node with exclusive use of its state machine instance. Two nodes sharing one would apply every
  * command twice, and might never detect a divergence because their states are identical.
  */
 async function withExclusiveMachine(
   { machine, node }: NodeOptions,
-  start: () => Promise<RunningNode>,
-): Promise<RunningNode> {
+  start: () => Promise<EmbeddedNode>,
+): Promise<EmbeddedNode> {
   if (machine === undefined) return await start();
   const owner = machineOwners.get(machine);
   if (owner !== undefined) {

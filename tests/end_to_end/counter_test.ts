@@ -42,7 +42,7 @@ class Example {
     Deno.writeTextFileSync(`${this.folder}/cluster.toml`, toml.join("\n"));
     const imports = {
       "@drafty/drafty": new URL("mod.ts", ROOT).href,
-      "@drafty/drafty/testing": new URL("src/state_machine/conformance/mod.ts", ROOT).href,
+      "@drafty/drafty/testing": new URL("testing.ts", ROOT).href,
     };
     Deno.writeTextFileSync(`${this.folder}/deno.json`, JSON.stringify({ imports }));
     for (const file of ["counter.ts", "counter_test.ts", "node.ts", "count.ts"]) {

@@ -6,11 +6,12 @@ import { buildTarballs } from "../../tools/npm_package.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
-const TOOLS = ["jest@30.5.2", "typescript@5.9.3"] as const;
+const TOOLS = ["jest@30.5.2", "typescript@5.9.3", "vitest@3.2.4"] as const;
 
 const TYPED = `import { connect } from "@drafty/drafty";
 import type { Client } from "@drafty/drafty/client";
 import { MAX_KEY_BYTES } from "@drafty/drafty/packraft";
+export { startTestCluster } from "@drafty/drafty/testing";
 export const client: Promise<Client> = connect("127.0.0.1:9001");
 // @ts-expect-error: the types must not degrade to any
 export const wrong: string = MAX_KEY_BYTES;`;
@@ -29,13 +30,38 @@ test("reads and writes", async () => {
   kv.close();
 }, 120000);`;
 
+const FAILOVER = `const client = await cluster.connect({ timeoutMs: 60000 });
+  await client.put("color", "green");
+  const first = await cluster.leader();
+  await cluster.kill(first);
+  await cluster.restart(first);
+  const second = await cluster.leader();
+  await cluster.partition([second]);
+  assert.notEqual(await cluster.leader(), second);
+  await cluster.heal();
+  assert.equal((await client.get("color")).text, "green");`;
+
+const NODE_TEST = `const assert = require("node:assert");
+require("node:test")("fails over", async (t) => {
+  const cluster = await require("@drafty/drafty/testing").startTestCluster({ nodes: 3 });
+  t.after(() => cluster.close());
+  ${FAILOVER}
+});`;
+
+const VITEST = `import { assert, test } from "vitest";
+import { startTestCluster } from "@drafty/drafty/testing";
+test("fails over", async () => {
+  await using cluster = await startTestCluster({ nodes: 3 });
+  ${FAILOVER}
+}, 120000);`;
+
 async function run(cwd: string, program: string, ...args: string[]): Promise<void> {
   const { success, stdout, stderr } = await new Deno.Command(program, { args, cwd }).output();
   assert(success, `${program} ${args.join(" ")}: ${await new Blob([stdout, stderr]).text()}`);
 }
 
 testOnProcesses(
-  "the tarballs work with npx, Jest and every TypeScript module resolution",
+  "the tarballs work with npx, Jest, node:test, Vitest and every TypeScript module resolution",
   async () => {
     await using cleanup = new AsyncDisposableStack();
     const folder = await Deno.makeTempDir({ prefix: "drafty-npm-" });
@@ -75,6 +101,11 @@ testOnProcesses(
     ) {
       await run(project, `${bin}/tsc`, "--module", module, "--moduleResolution", resolution);
     }
+
+    write("failover.cjs", NODE_TEST);
+    await run(project, "node", "--test", "failover.cjs");
+    write("failover.test.ts", VITEST);
+    await run(project, `${bin}/vitest`, "run", "failover.test.ts");
   },
   processProblem ?? await run(ROOT, "npm", "view", "--fetch-retries=0", TOOLS[0], "version")
     .then(() => undefined, () => "needs npm and its registry"),

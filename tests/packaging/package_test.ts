@@ -23,6 +23,7 @@ testOnProcesses("the package can be published and excludes tests and tools", asy
     "node.ts",
     "packraft/",
     "src/",
+    "testing.ts",
     "types/",
   ]);
 });

@@ -51,6 +51,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/version.ts",
   ],
   "src/client": ["packraft", "src/encodings", "src/platform/deno/workarounds/node_sockets.ts"],
+  "src/testing": ["packraft", "src/client"],
   "src/diagnostics": ["packraft", "src/client", "src/raft/role_reasons.ts"],
   "src/http": [
     "packraft",
@@ -316,8 +317,8 @@ const COMMANDS =
   /\bdrafty (client|console|log|check|recover|adopt|explain|db|help|-)|\bclient (move|register|data|get)\b/;
 const OPTIONS = /--(?!allow-)[a-z]{3}/;
 const CLI_LAYERS = ["src/cli", "src/sim"];
-/** The default configuration file is written for CLI users. */
-const CLI_FACING_FILES = ["src/config/default_cluster.ts"];
+/** The default configuration file is written for CLI users, and test clusters pass options to Deno. */
+const CLI_FACING_FILES = ["src/config/default_cluster.ts", "src/testing/node_process.ts"];
 
 tidyTest("layers below the CLI do not mention its commands or options", () => {
   const below = Object.keys(ALLOWED_IMPORTS).filter((layer) => !CLI_LAYERS.includes(layer));
@@ -396,7 +397,7 @@ tidyTest(
         visit(next);
       }
     };
-    for (const path of ["drafty.ts", "mod.ts", "src/state_machine/conformance/mod.ts"]) {
+    for (const path of ["drafty.ts", "mod.ts", "testing.ts"]) {
       visit({ path, text: Deno.readTextFileSync(new URL(path, ROOT)) });
     }
     const entryPoints = [
@@ -404,7 +405,7 @@ tidyTest(
       "src/encodings/mod.ts",
       "src/state_machine/mod.ts",
       "src/kv/mod.ts",
-      "src/state_machine/conformance/mod.ts",
+      "src/server/test_node.ts",
       "src/replica/mod.ts",
     ];
     assertEquals([...files.keys()].filter((path) => !reached.has(path) && !entryPoints.includes(path)), []);

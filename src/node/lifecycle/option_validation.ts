@@ -21,7 +21,7 @@ const OPTIONAL_FUNCTION = {
 const OPTIONS = {
   config: {
     isValid: (config) => Array.isArray(Object(config).nodes),
-    expected: "a ClusterConfig from parseClusterConfig()",
+    expected: "an object with a nodes array",
   },
   node: { isValid: (id) => typeof id === "number", expected: "a number" },
   dataDirectory: {
