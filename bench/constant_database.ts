@@ -32,6 +32,7 @@ const DONE = {
   rejection: "none",
   mutation: 0,
   deletedCount: 0,
+  sums: [],
   hasMore: false,
 } as const;
 

@@ -112,6 +112,8 @@ export const MAX_MUTATIONS = 1_000;
 export const MAX_FAILED_CHECKS = 32;
 /** Maximum number of ranges per read, and of range deletes per transaction. */
 export const MAX_RANGES = 10;
+/** The most increments whose results a transaction returns. They must fit in `MAX_RESULT_BYTES`. */
+export const MAX_SUMS = 64;
 /** Maximum number of keys that one command deletes. More would stall other requests. */
 export const MAX_DELETED_KEYS = 2_000;
 /** Maximum number of keys, and separately of ranges, in a watch. */

@@ -19,6 +19,7 @@ import {
   MAX_MUTATIONS,
   MAX_QUEUE_KEY_BYTES,
   MAX_RANGES,
+  MAX_SUMS,
   MAX_WATCHED,
   RECEIPT_BYTES,
 } from "../limits.ts";
@@ -137,7 +138,9 @@ export type Mutation = {
     /** Sets `key` with this write's versionstamp appended as a tuple part (02, 20 digits, 00). */
     | "setVersionstamped"
     /** Adds the `QueueMessage` in `value` to the queue named by `key`. It is due after `ttlMs` or at `expiresAtMs`. */
-    | "enqueue";
+    | "enqueue"
+    /** Signed addition that rejects overflow and returns its result. An existing expiry takes precedence. */
+    | "increment";
   readonly key: Uint8Array;
   readonly before: Uint8Array;
   readonly value: Uint8Array;
@@ -171,6 +174,7 @@ const MUTATION_KIND = oneOf(
   "max",
   "setVersionstamped",
   "enqueue",
+  "increment",
 );
 /** Schema for {@linkcode Mutation}. */
 export const MUTATION: Schema<Mutation> = withFastRead(
@@ -253,6 +257,8 @@ export type AtomicResult = {
   readonly deletedCount: number;
   /** For `deleteSome`, whether keys remain in the range. For `consume`, whether ready messages remain. */
   readonly hasMore: boolean;
+  /** The results of the first `MAX_SUMS` increments, as V8 bigints. */
+  readonly sums: readonly Uint8Array[];
 };
 /** A check that failed. */
 export const FAILED_CHECK: Schema<AtomicResult["failed"][number]> = record({
@@ -282,6 +288,7 @@ export const ATOMIC_RESULT: Schema<AtomicResult> = record({
   mutation: varint,
   deletedCount: varint,
   hasMore: bool,
+  sums: list(bytes({ max: 12 }), { max: MAX_SUMS }),
 });
 
 /** Settles and renews a consumer's claims, given by their receipts, and then claims up to `limit` ready messages. */

@@ -26,11 +26,11 @@ export function parseInteger(option: string, text: string, min: number, max: num
 }
 
 /** Parses a duration such as `500ms`, `1.5s` or `2m`. */
-export function parseDurationMs(option: string, text: string): number {
+export function parseDurationMs(option: string, text: string, minMs = 1): number {
   const ms = toMs(text);
-  if (ms >= 1 && ms <= MAX_DURATION_MS) return ms;
+  if (ms >= minMs && ms <= MAX_DURATION_MS) return ms;
   throw new UsageError(
-    `invalid --${option} ${text}: expected a duration from 1ms to 60m, such as 500ms or 5s`,
+    `invalid --${option} ${text}: expected a duration from ${minMs}ms to 60m, such as 500ms or 5s`,
   );
 }
 

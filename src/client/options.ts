@@ -116,6 +116,10 @@ export function pickCallOptions({ timeoutMs, signal }: CallOptions = {}): CallOp
   return { timeoutMs, signal };
 }
 
+export function pickReadOptions({ timeoutMs, signal, stale }: ReadOptions): ReadOptions {
+  return { timeoutMs, signal, stale };
+}
+
 /** Validated options with defaults applied. */
 export type CheckedOptions = ReturnType<typeof checkedOptions>;
 

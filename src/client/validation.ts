@@ -1,6 +1,6 @@
 /**
  * Runtime validation of option objects. Without it, a JavaScript caller's `{ ttl: 10 }` would create a permanent key,
- * and `{ ifVersion }` would delete unconditionally.
+ * and `{ version }` would delete unconditionally.
  *
  * @module
  */
@@ -19,7 +19,8 @@ const SYNONYMS: readonly (readonly [pattern: RegExp, options: readonly string[]]
   [/^(ttl|expir|[ep]x$|maxage|lease)/, ["ttlMs", "expireIn"]],
   [/^(start|from|gte)/, ["start", "after"]],
   [/^(before|to|lt)$/, ["end"]],
-  [/^(since|version|revision)/, ["after"]],
+  [/^(since|version|revision)/, ["after", "ifVersion"]],
+  [/^(nx|ifnotexists)$/, ["ifAbsent"]],
   [/^(deadline|wait)/, ["timeoutMs"]],
   [/^(ssl|secure|ca)$/, ["tls"]],
 ];

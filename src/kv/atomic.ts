@@ -19,16 +19,18 @@ import {
   MAX_KEY_BYTES,
   MAX_QUEUE_KEY_BYTES,
   MAX_RANGES,
+  MAX_SUMS,
   MAX_VALUE_BYTES,
   type Mutation,
   VALUE,
 } from "../../packraft/mod.ts";
+import { encodeV8Number } from "../encodings/mod.ts";
 import { hashBytes } from "../state_machine/mod.ts";
 import { ENCODINGS, type EntryStore, type ScanRange, splitEntry } from "./engine/entry_store.ts";
 import { keyHash } from "./engine/key_index.ts";
 import { ELAPSED, type ExpirySpec, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { expiryAfter, type Leases, type StoreTime } from "./expiry/leases.ts";
-import { calculate, type EncodedValue, type MutationRejection } from "./numbers.ts";
+import { calculate, type EncodedValue, increment, type MutationRejection } from "./numbers.ts";
 import { computeEntryBytes } from "./quota.ts";
 import type { KeyValueState } from "./state.ts";
 
@@ -76,6 +78,8 @@ function hasConflictingExpiries({ expiresAtMs, ttlMs, lease }: Mutation): boolea
 export class AtomicPlan {
   /** These write to the queue database, so the caller executes them. */
   readonly enqueues: Mutation[] = [];
+  /** The encoded results of the increments so far. */
+  readonly sums: Uint8Array[] = [];
   readonly #entries: EntryStore | undefined;
   readonly #leases: Leases;
   readonly #now: StoreTime;
@@ -201,6 +205,7 @@ export class AtomicPlan {
     if (kind === "delete") return { kind, key };
     const expiry = this.#resolveExpiry(mutation);
     if (typeof expiry === "string") return expiry;
+    if (kind === "increment") return this.#increment(mutation, expiry);
     if (isCalculation(mutation)) return this.#calculate(mutation, expiry);
     if (mutation.encoding === "u64" && mutation.value.length !== 8) return "operandNotU64";
     if (kind === "set") return { kind: "put", key, value: mutation, expiry };
@@ -224,6 +229,15 @@ export class AtomicPlan {
     if (typeof value === "string") return value;
     if (value.value.length > MAX_VALUE_BYTES) return "outOfRange";
     return { kind: "put", key, value, expiry: expiry ?? stored?.expiry };
+  }
+
+  #increment(mutation: Mutation, expiry: ExpirySpec | undefined): Step | MutationRejection {
+    const stored = this.#currentValue(mutation.key);
+    const result = increment(mutation, stored);
+    if (typeof result === "string") return result;
+    if (this.sums.length < MAX_SUMS) this.sums.push(encodeV8Number(result.sum));
+    // If each increment restarted the TTL, a busy rate limiter's window would never close.
+    return { kind: "put", key: mutation.key, value: result, expiry: stored?.expiry ?? expiry };
   }
 
   /** The value of a key after the steps so far. */

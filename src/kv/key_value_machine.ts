@@ -76,6 +76,7 @@ const DEFAULT_RESULT: AtomicResult = {
   mutation: 0,
   deletedCount: 0,
   hasMore: false,
+  sums: [],
 };
 /** Encoded once, because it is the most common result. */
 const DONE = encodeResult({});
@@ -300,7 +301,8 @@ export class KeyValueMachine implements StateMachine {
     const timedCount = plan.countExpiring(WALL_CLOCK) + plan.countExpiring(ELAPSED);
     if (timedCount > 0) this.#state.removeExpired([database], timedCount);
     this.#state.removeExpiredLeases(plan.countExpiring(LEASE));
-    return deletedCount === 0 ? DONE : encodeResult({ deletedCount });
+    const { sums } = plan;
+    return deletedCount === 0 && sums.length === 0 ? DONE : encodeResult({ deletedCount, sums });
   }
 
   #deleteSome({ database: name, from, before }: DeleteSome, now: StoreTime): Uint8Array {

@@ -1,5 +1,5 @@
 /**
- * The sum, min and max mutations, with Deno KV's semantics.
+ * The sum, min and max mutations, with Deno KV's semantics, and the signed increment.
  *
  * @module
  */
@@ -8,6 +8,7 @@ import { decodeU64, decodeV8Number, encodeU64, encodeV8Number, MAX_U64 } from ".
 
 /** Bounds CPU time: bigints can be arbitrarily long, and one transaction can add a thousand of them. */
 const MAX_NUMBER_BYTES = 64;
+const encoder = new TextEncoder();
 
 export type MutationRejection = Exclude<AtomicResult["rejection"], "none">;
 
@@ -32,6 +33,38 @@ export function calculate(
   const keepsStored = mutation.kind === "min" ? number < operand : number > operand;
   const result = mutation.kind === "sum" ? number + operand : keepsStored ? number : operand;
   return { value: encodeU64(result), encoding: "u64" };
+}
+
+/** Adds two integers. The result has the stored value's representation, or the operand's for a new key. */
+export function increment(
+  mutation: Mutation,
+  stored: EncodedValue | undefined,
+): (EncodedValue & { readonly sum: bigint }) | MutationRejection {
+  const operand = decodeInteger(mutation);
+  const current = stored === undefined ? 0 : decodeInteger(stored);
+  if (operand === undefined || current === undefined) return "unsupportedValue";
+  const bounded = applyBounds(BigInt(current) + BigInt(operand), mutation);
+  if (typeof bounded === "string") return bounded;
+  const sum = BigInt(bounded);
+  const { encoding } = stored ?? mutation;
+  if (encoding === "u64" && sum >= 0n && sum <= MAX_U64) return { sum, encoding, value: encodeU64(sum) };
+  if (sum !== BigInt.asIntN(64, sum)) return "outOfRange";
+  if (encoding === "bytes") return { sum, encoding, value: encoder.encode(String(sum)) };
+  const isNumber = typeof (stored === undefined ? operand : current) === "number";
+  if (isNumber && !Number.isSafeInteger(Number(sum))) return "outOfRange";
+  // A u64 that drops below zero becomes a bigint.
+  return { sum, encoding: "v8", value: encodeV8Number(isNumber ? Number(sum) : sum) };
+}
+
+function decodeInteger({ value, encoding }: EncodedValue): number | bigint | undefined {
+  if (value.length > MAX_NUMBER_BYTES) return undefined;
+  if (encoding === "u64") return decodeU64(value);
+  if (encoding === "bytes") {
+    const text = String.fromCharCode(...value);
+    return /^-?\d+$/.test(text) ? BigInt(text) : undefined;
+  }
+  const number = decodeV8Number(value);
+  return typeof number === "bigint" || Number.isInteger(number) ? number : undefined;
 }
 
 function sumV8(mutation: Mutation, stored: EncodedValue | undefined): EncodedValue | MutationRejection {

@@ -57,6 +57,11 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     lock: ["l"],
     elect: ["l", () => {}],
     lockHolder: ["l"],
+    tryLock: ["l"],
+    observe: ["l"],
+    getMany: [[]],
+    update: ["k", () => 1],
+    increment: ["k", 1],
     close: null,
   }],
   [store.queue("q"), { enqueue: [1], listen: [() => {}], stats: [] }],
@@ -99,7 +104,7 @@ Deno.test("every method rejects unknown options and options that are not an obje
         const result = method.call(target, ...args, options);
         return result.next?.() ?? result;
       };
-      for (const options of [{ ifVersion: undefined }, { toString: 1 }]) {
+      for (const options of [{ ifMatch: undefined }, { toString: 1 }]) {
         await assertInvalid(callWith(options), "unknownOption", name);
       }
       for (const options of [5, "v", null, [], new Date(), Promise.resolve(), new AbortController().signal]) {

@@ -35,7 +35,7 @@ import {
   valueFromJson,
 } from "./entry_json.ts";
 import { type ParsedKey, parseKey } from "./key_syntax.ts";
-import { parseValue, u64Bytes } from "./value_syntax.ts";
+import { parseAmount, parseValue, u64Bytes } from "./value_syntax.ts";
 import { parseTtlMs, validateVersion } from "../values.ts";
 import { splitWords } from "../repl/tokenizer.ts";
 
@@ -98,7 +98,9 @@ async function parseLineStep(line: readonly string[], args: OptionArgs): Promise
       return { kind, key, value: parseValue({ values }, key.database, operand), expiry };
     }
     const number = NUMBER_STEPS.find((item) => item === kind);
-    if (number !== undefined && count === 3) return { kind: number, key, number: parseU64(operand) };
+    if (number !== undefined && count === 3) {
+      return { kind: number, key, number: parseOperand(number, operand) };
+    }
   }
   throw new UsageError(`invalid operation "${line.join(" ")}"; expected ${FORMS}`);
 }
@@ -151,7 +153,7 @@ function parseJsonStep(step: unknown, args: OptionArgs, location: string): Step 
   }
   if (kind === "delete") return { kind, key };
   if (kind === "delete_prefix") return { kind: "deletePrefix", key };
-  return { kind, key, number: parseU64(u64TextFromJson(write.u64, location)) };
+  return { kind, key, number: parseOperand(kind, u64TextFromJson(write.u64, location)) };
 }
 
 /** Rejects `db`, which exported lines contain: ignoring it would write to the wrong database. */
@@ -173,6 +175,7 @@ function parseStepKey({ values }: OptionArgs, key: unknown, location: string): P
   );
 }
 
-function parseU64(text: string): bigint {
+function parseOperand(kind: Step["kind"], text: string): bigint {
+  if (kind === "sum") return parseAmount(text);
   return new DataView(u64Bytes(text).buffer).getBigUint64(0, true);
 }

@@ -104,7 +104,7 @@ export function valueFromJson(entry: JsonObject, location: string): EncodedValue
 
 /** Rejects large JSON numbers, which have already lost precision during parsing. */
 export function u64TextFromJson(u64: unknown, location: string): string {
-  if (typeof u64 !== "number" || u64 <= Number.MAX_SAFE_INTEGER) return stringify(u64);
+  if (typeof u64 !== "number" || Math.abs(u64) <= Number.MAX_SAFE_INTEGER) return stringify(u64);
   throw new UsageError(
     `${location}: u64 may have been rounded to ${u64}; quote numbers above ${Number.MAX_SAFE_INTEGER}`,
   );

@@ -45,12 +45,18 @@ export function parseValue(
   }
 }
 
-function parseJson(text: string): unknown {
+export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
     throw new UsageError(`the value is not valid JSON: ${error instanceof Error ? error.message : error}`);
   }
+}
+
+/** Parses a signed integer. The client checks its range. */
+export function parseAmount(text: string): bigint {
+  if (/^-?\d{1,20}$/.test(text)) return BigInt(text);
+  throw new UsageError(`invalid amount ${text}: expected a 64-bit integer, such as 5 or -1`);
 }
 
 /** 8 bytes, little-endian. */

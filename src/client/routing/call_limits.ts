@@ -14,12 +14,36 @@ export interface CallLimits {
   readonly signal: AbortSignal | undefined;
 }
 
+/**
+ * The time shared by the calls of one synchronous run, which advances until the run ends. No response can arrive while
+ * a loop is issuing 100,000 writes, so the timeouts of all of them start with the last one.
+ */
+export interface BurstTime {
+  nowMs: number;
+}
+
+export class BurstLimits implements CallLimits {
+  readonly start: BurstTime;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+
+  constructor(start: BurstTime, timeoutMs: number, signal?: AbortSignal) {
+    this.start = start;
+    this.timeoutMs = timeoutMs;
+    this.signal = signal;
+  }
+
+  get deadlineMs(): number {
+    return this.start.nowMs + this.timeoutMs;
+  }
+}
+
 /** Throws the signal's reason if it is already aborted. */
-export function createCallLimits(nowMs: number, timeoutMs: number, options: CallOptions): CallLimits {
+export function createCallLimits(start: BurstTime, timeoutMs: number, options: CallOptions): CallLimits {
   const { signal } = options;
   signal?.throwIfAborted();
   const ms = options.timeoutMs === undefined ? timeoutMs : checkedTimeout("timeoutMs", options.timeoutMs);
-  return { deadlineMs: nowMs + ms, timeoutMs: ms, signal };
+  return new BurstLimits(start, ms, signal);
 }
 
 export function callStartMs({ deadlineMs, timeoutMs }: CallLimits): number {

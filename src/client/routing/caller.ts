@@ -6,7 +6,7 @@
  */
 import type { ClientRequest } from "../../../packraft/mod.ts";
 import { isFinal, isWrite, needsLeader } from "./response_types.ts";
-import { type CallLimits, callStartMs, createCallLimits } from "./call_limits.ts";
+import { BurstLimits, type CallLimits, callStartMs, createCallLimits } from "./call_limits.ts";
 import type { Outcome } from "../transport/connection.ts";
 import { RetryPolicy } from "./retry_policy.ts";
 import { clientClosed, type ClientError, RequestError } from "../errors.ts";
@@ -36,7 +36,7 @@ export class Caller {
   readonly #shared: RoutingState;
   readonly #probe: ServerProbe;
   /** Shared by the calls without options that start in the same event loop iteration, often hundreds. */
-  #limits: CallLimits = { deadlineMs: 0, timeoutMs: 0, signal: undefined };
+  #limits: BurstLimits | undefined;
   /** The unsent puts of the current iteration. */
   #batch: PutBatch<CallHandler> | undefined;
 
@@ -63,11 +63,15 @@ export class Caller {
   /** Returns the limits for a call that starts now. */
   limits(options?: CallOptions): CallLimits {
     const { timeoutMs } = this.#options;
-    const nowMs = this.#shared.servers.newCallMs();
-    if (options) return createCallLimits(nowMs, timeoutMs, options);
-    const deadlineMs = nowMs + timeoutMs;
-    if (this.#limits.deadlineMs !== deadlineMs) this.#limits = { deadlineMs, timeoutMs, signal: undefined };
+    const start = this.#shared.servers.newCallTime();
+    if (options) return createCallLimits(start, timeoutMs, options);
+    if (this.#limits?.start !== start) this.#limits = new BurstLimits(start, timeoutMs);
     return this.#limits;
+  }
+
+  /** The time of the current event loop iteration. */
+  get nowMs(): number {
+    return this.#shared.servers.cachedNowMs;
   }
 
   /** Sends a request, retrying as needed, and reports the result to `handler`. */

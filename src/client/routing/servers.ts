@@ -5,6 +5,7 @@
  */
 import type { ClientRequest } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
+import type { BurstTime } from "./call_limits.ts";
 import { Connection, type Outcome } from "../transport/connection.ts";
 import type { ExpectedCluster, TokenSource } from "../transport/handshake.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
@@ -32,7 +33,7 @@ export class Servers {
   #last: { readonly server: ServerAddress; readonly connection: Connection } | undefined;
   /** The addresses to which the token may be sent. */
   readonly #trusted: Set<string>;
-  #cachedNowMs: number | undefined;
+  #cachedTime: BurstTime | undefined;
   #isClosed = false;
 
   constructor(options: ServersOptions) {
@@ -46,25 +47,23 @@ export class Servers {
 
   /** Cached per event loop iteration, because one socket read can trigger hundreds of requests. */
   get cachedNowMs(): number {
-    if (this.#cachedNowMs === undefined) {
-      this.#cachedNowMs = this.#options.platform.now();
-      this.#options.platform.soon(this.#clearCachedTime);
-    }
-    return this.#cachedNowMs;
+    return (this.#cachedTime ?? this.newCallTime()).nowMs;
   }
 
   /**
    * The start time for a new call. The application may have blocked for seconds since the time was cached.
    */
-  newCallMs(): number {
-    if (this.#cachedNowMs === undefined) return this.cachedNowMs;
+  newCallTime(): BurstTime {
     const nowMs = this.#options.platform.now();
-    if (nowMs - this.#cachedNowMs > MAX_CACHED_TIME_AGE_MS) this.#cachedNowMs = nowMs;
-    return this.#cachedNowMs;
+    if (this.#cachedTime === undefined) {
+      this.#cachedTime = { nowMs };
+      this.#options.platform.soon(this.#clearCachedTime);
+    } else if (nowMs - this.#cachedTime.nowMs > MAX_CACHED_TIME_AGE_MS) this.#cachedTime.nowMs = nowMs;
+    return this.#cachedTime;
   }
 
   readonly #clearCachedTime = (): void => {
-    this.#cachedNowMs = undefined;
+    this.#cachedTime = undefined;
   };
 
   /**

@@ -91,6 +91,9 @@ export class Writer {
   readonly hasFixedId: boolean;
   readonly barriers = new WriteBarriers();
   window: WriteWindow;
+  /** When a write was last acknowledged. The timeouts of queued writes run from then. */
+  progressMs = -Infinity;
+  #extendedLimits: CallLimits | undefined;
   readonly #platform: WriterPlatform;
 
   constructor(caller: Caller, clientId: Uint8Array | undefined, platform: WriterPlatform) {
@@ -114,6 +117,18 @@ export class Writer {
       if (!this.hasFixedId) cancelSend();
       write.expire();
     });
+  }
+
+  /** The limits of a write that leaves the queue. Equal limits share an object, which lets puts be batched. */
+  extendLimits(limits: CallLimits): CallLimits {
+    const { timeoutMs, signal } = limits;
+    const deadlineMs = this.progressMs + timeoutMs;
+    if (deadlineMs <= limits.deadlineMs) return limits;
+    const last = this.#extendedLimits;
+    if (last?.deadlineMs === deadlineMs && last.timeoutMs === timeoutMs && last.signal === signal) {
+      return last;
+    }
+    return this.#extendedLimits = { deadlineMs, timeoutMs, signal };
   }
 
   /** Later writes get a new client id. */
@@ -153,7 +168,7 @@ export class Write<Result> implements SessionWrite, CallHandler {
   }
 
   get deadlineMs(): number {
-    return this.#limits.deadlineMs;
+    return Math.max(this.#limits.deadlineMs, this.#writer.progressMs + this.#limits.timeoutMs);
   }
 
   get urgent(): boolean {
@@ -180,7 +195,7 @@ export class Write<Result> implements SessionWrite, CallHandler {
     this.#sequence = session.sequence;
     this.#writer.caller.call(
       this.#kind.createRequest(session, this.#subject, this.#value),
-      this.#limits,
+      this.#writer.extendLimits(this.#limits),
       this,
     );
   }
@@ -192,6 +207,8 @@ export class Write<Result> implements SessionWrite, CallHandler {
   }
 
   onResponse(responses: readonly ClientResponse[]): void {
+    // Urgent writes skip the queue, so they do not show that it is moving.
+    if (!this.urgent) this.#writer.progressMs = this.#writer.caller.nowMs;
     this.#window.finish(this.#sequence, true, this.sizeBytes);
     this.#resolve(this.#kind.parseResponse(responses[0]));
   }

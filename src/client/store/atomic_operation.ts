@@ -5,6 +5,7 @@
  */
 import {
   type Check,
+  type ExpiryFields,
   formatVersionstamp,
   MAX_KEY_BYTES,
   MAX_USER_KEY_BYTES,
@@ -12,9 +13,9 @@ import {
   MUTATION_DEFAULTS,
   parseVersionstamp,
 } from "../../../packraft/mod.ts";
-import { encodeU64 } from "../../encodings/mod.ts";
-import { RequestError } from "../errors.ts";
-import { CALL_OPTIONS, type CallOptions } from "../options.ts";
+import { decodeV8Number, encodeU64, encodeV8Number } from "../../encodings/mod.ts";
+import { ProtocolError, RequestError } from "../errors.ts";
+import { CALL_OPTIONS, type CallOptions, pickCallOptions } from "../options.ts";
 import { describeType, type OptionSchema, validateOptions } from "../validation.ts";
 import type { StoreCalls } from "./calls.ts";
 import { boundsToDelete, encodedValue, type Key, keyBytes, type Selector, type Value } from "./keys.ts";
@@ -37,7 +38,13 @@ const EXPIRY_NAMES = Object.keys(EXPIRY_OPTIONS) as (keyof ExpiryOptions)[];
 
 /** The result of an atomic operation. */
 export type CommitResult =
-  | { readonly ok: true; /** The version of everything that was written. */ readonly version: string }
+  | {
+    readonly ok: true;
+    /** The version of everything that was written. */
+    readonly version: string;
+    /** The new value after each of the first 64 `sum` mutations, in order. */
+    readonly sums: readonly bigint[];
+  }
   /** Nothing was written. `failed` lists each failed check's key and current version (null if absent). */
   | {
     readonly ok: false;
@@ -111,9 +118,24 @@ export class AtomicOperation {
     return this.#add({ kind: "deleteRange", key: from, before });
   }
 
-  /** Adds `amount` to an unsigned 64-bit integer. A missing key counts as 0. */
+  /**
+   * Adds `amount`, which may be negative, to an integer. A missing key counts as 0, and overflow rejects the
+   * transaction. The commit returns the new value in `sums`.
+   */
   sum(key: Key, amount: bigint, options?: never): this {
-    return this.#addNumeric("sum", key, amount, options);
+    validateOptions("sum()", options, {});
+    if (typeof amount !== "bigint" || amount < -(2n ** 63n) || amount >= 2n ** 64n) {
+      throw new RequestError(
+        `sum(): amount must be a bigint from -(2n ** 63n) to 2n ** 64n - 1n, got ${typeof amount} ${
+          String(amount)
+        }`,
+      );
+    }
+    // A new key is a u64 if possible, so that min, max and Deno KV's sum work on it.
+    const operand = amount < 0n
+      ? { value: encodeV8Number(amount), encoding: "v8" } as const
+      : { value: encodeU64(amount), encoding: "u64" } as const;
+    return this.#add({ kind: "increment", key: keyBytes(this.#database, key), ...operand });
   }
 
   /** Sets an unsigned 64-bit integer to the minimum of its current value and `operand`. */
@@ -146,7 +168,9 @@ export class AtomicOperation {
       options,
     );
     if (result.status === "rejected") throw toRejectedError(result);
-    if (result.status === "done") return { ok: true, version: formatVersionstamp(version) };
+    if (result.status === "done") {
+      return { ok: true, version: formatVersionstamp(version), sums: result.sums.map(decodeSum) };
+    }
     const failed = result.failed.map(({ check, version }) => ({
       key: this.#checkedKeys[check] ?? new Uint8Array(),
       version: version === 0 ? null : formatVersionstamp(version),
@@ -156,34 +180,15 @@ export class AtomicOperation {
 
   #set(kind: "set" | "setVersionstamped", key: Key, value: Value, expiry: ExpiryOptions): this {
     validateOptions(`${kind}()`, expiry, EXPIRY_OPTIONS);
-    const { ttlMs = 0, expiresAt, lease } = expiry;
-    if (lease !== undefined && !(lease instanceof Lease)) {
-      throw new RequestError(
-        `option "lease" must be a Lease, got ${describeType(lease)}; pass the result of await client.lease()`,
-        "invalidOption",
-      );
-    }
-    if (!Number.isSafeInteger(ttlMs) || ttlMs < 0 || (expiry.ttlMs !== undefined && ttlMs === 0)) {
-      throw new RequestError(`ttlMs must be a positive integer, got ${ttlMs}`);
-    }
-    const specified = EXPIRY_NAMES.filter((name) => expiry[name] !== undefined);
-    if (specified.length > 1) throw new RequestError(`${specified.join(" and ")} are mutually exclusive`);
-    const expiresAtMs = expiresAt === undefined ? 0 : expiresAt instanceof Date ? expiresAt.getTime() : NaN;
-    if (!Number.isSafeInteger(expiresAtMs) || expiresAtMs < 0) {
-      throw new RequestError(`expiresAt must be a Date in 1970 or later, got ${expiresAt}`);
-    }
     return this.#add({
       kind,
       key: keyBytes(this.#database, key, kind === "set" ? MAX_KEY_BYTES : MAX_USER_KEY_BYTES),
       ...encodedValue(this.#database, value),
-      ttlMs,
-      // 0 means no expiry, so round the epoch itself up.
-      expiresAtMs: expiresAt === undefined ? 0 : Math.max(1, expiresAtMs),
-      lease: lease?.id ?? 0,
+      ...encodeExpiry(expiry),
     });
   }
 
-  #addNumeric(kind: "sum" | "min" | "max", key: Key, operand: bigint, options?: never): this {
+  #addNumeric(kind: "min" | "max", key: Key, operand: bigint, options?: never): this {
     validateOptions(`${kind}()`, options, {});
     if (typeof operand !== "bigint" || operand < 0n || operand >= 2n ** 64n) {
       throw new RequestError(
@@ -211,4 +216,73 @@ export class AtomicOperation {
  */
 export function versionToCheck(versionstamp: string | null): number {
   return versionstamp === null ? 0 : parseVersionstamp(versionstamp) || Number.MAX_SAFE_INTEGER;
+}
+
+function encodeExpiry(expiry: ExpiryOptions): ExpiryFields {
+  const { ttlMs = 0, expiresAt, lease } = expiry;
+  if (lease !== undefined && !(lease instanceof Lease)) {
+    throw new RequestError(
+      `option "lease" must be a Lease, got ${describeType(lease)}; pass the result of await client.lease()`,
+      "invalidOption",
+    );
+  }
+  if (!Number.isSafeInteger(ttlMs) || ttlMs < 0 || (expiry.ttlMs !== undefined && ttlMs === 0)) {
+    throw new RequestError(`ttlMs must be a positive integer, got ${ttlMs}`);
+  }
+  const specified = EXPIRY_NAMES.filter((name) => expiry[name] !== undefined);
+  if (specified.length > 1) throw new RequestError(`${specified.join(" and ")} are mutually exclusive`);
+  const expiresAtMs = expiresAt === undefined ? 0 : expiresAt instanceof Date ? expiresAt.getTime() : NaN;
+  if (!Number.isSafeInteger(expiresAtMs) || expiresAtMs < 0) {
+    throw new RequestError(`expiresAt must be a Date in 1970 or later, got ${expiresAt}`);
+  }
+  return {
+    ttlMs,
+    // 0 means no expiry, so round the epoch itself up.
+    expiresAtMs: expiresAt === undefined ? 0 : Math.max(1, expiresAtMs),
+    lease: lease?.id ?? 0,
+  };
+}
+
+function decodeSum(bytes: Uint8Array | undefined): bigint {
+  const sum = bytes && decodeV8Number(bytes);
+  if (typeof sum !== "bigint") throw new ProtocolError("the node returned an invalid result for a sum");
+  return sum;
+}
+
+/** The store enforces these, because a result that a number cannot represent must fail before it is written. */
+const SAFE_INTEGER_BOUNDS = {
+  sumMin: encodeV8Number(BigInt(Number.MIN_SAFE_INTEGER)),
+  sumMax: encodeV8Number(BigInt(Number.MAX_SAFE_INTEGER)),
+};
+
+/** See `Client.increment`. */
+export async function commitIncrement(
+  calls: StoreCalls,
+  database: string,
+  key: Key,
+  by: number | bigint,
+  options: ExpiryOptions & CallOptions,
+): Promise<number | bigint> {
+  const isBigint = typeof by === "bigint";
+  if (isBigint ? by !== BigInt.asIntN(64, by) : !Number.isSafeInteger(by)) {
+    const given = isBigint || typeof by === "number" ? by : describeType(by);
+    throw new RequestError(
+      `increment(): amount must be a safe integer or a signed 64-bit bigint, got ${given}`,
+    );
+  }
+  const mutation: Mutation = {
+    ...MUTATION_DEFAULTS,
+    kind: "increment",
+    key: keyBytes(database, key),
+    ...(database === "" ? encodedValue("", String(by)) : { value: encodeV8Number(by), encoding: "v8" }),
+    ...encodeExpiry(options),
+    ...(!isBigint && SAFE_INTEGER_BOUNDS),
+  };
+  const { result } = await calls.write(
+    { database, checks: [], mutations: [mutation] },
+    pickCallOptions(options),
+  );
+  if (result.status !== "done") throw toRejectedError(result);
+  const sum = decodeSum(result.sums[0]);
+  return isBigint ? sum : Number(sum);
 }

@@ -16,7 +16,9 @@ import {
   KEY_VALUE_NAME,
   LEASE_REPORT,
   type LeaseReport,
+  MAX_RANGES,
   PackraftError,
+  type Range,
   type Read,
   READ_RESULT,
   STORE_COMMANDS,
@@ -30,7 +32,7 @@ import {
 } from "../../../packraft/mod.ts";
 import type { RpcClient } from "../client.ts";
 import { clientClosed, ProtocolError, RequestError } from "../errors.ts";
-import type { CallOptions, StateMachineCallOptions } from "../options.ts";
+import type { CallOptions, ReadOptions, StateMachineCallOptions } from "../options.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
 
 /** One page of a read. */
@@ -66,6 +68,8 @@ export interface WatchResponse {
 
 /** The first byte of everything but a plain put, which starts with its nonzero key length. */
 const COMMAND_MARKER = 0;
+
+const MAX_CONCURRENT_READS = 100;
 
 /** Short, because the lease expires anyway, but long enough to try another node if the leader does not respond. */
 const REVOKE_TIMEOUT_MS = 3_000;
@@ -162,6 +166,27 @@ export class StoreCalls {
       read.hasMore = hasMore;
     }
     return { version: appliedIndex, ranges };
+  }
+
+  /** Reads any number of whole ranges, `MAX_RANGES` per request. `version` is that of the oldest response. */
+  async readMany(
+    database: string,
+    bounds: readonly Pick<Range, "from" | "before">[],
+    options?: ReadOptions,
+  ): Promise<ReadResult> {
+    const unread = bounds.map((range): Range => ({ ...range, limit: 0, reverse: false, select: "entries" }));
+    const results: ReadResult[] = [];
+    for (let at = 0; at < unread.length;) {
+      const reads: Promise<ReadResult>[] = [];
+      for (; at < unread.length && reads.length < MAX_CONCURRENT_READS; at += MAX_RANGES) {
+        reads.push(this.read({ database, ranges: unread.slice(at, at + MAX_RANGES) }, options));
+      }
+      results.push(...await Promise.all(reads));
+    }
+    return {
+      version: results.reduce((oldest, { version }) => Math.min(oldest, version), Infinity),
+      ranges: results.flatMap(({ ranges }) => ranges),
+    };
   }
 
   /** Like `read()`, but yields pages as they arrive. Throws if the node fails before the last one. */

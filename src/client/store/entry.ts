@@ -4,14 +4,23 @@
  * @module
  */
 import { type Encoding, formatVersionstamp, type StoredEntry } from "../../../packraft/mod.ts";
-import { decodeTupleKey, decodeU64, decodeV8, type KeyPart } from "../../encodings/mod.ts";
+import {
+  decodeTupleKey,
+  decodeU64,
+  decodeV8,
+  type KeyPart,
+  previewV8,
+  tryDecodeTupleKey,
+} from "../../encodings/mod.ts";
+import { RequestError } from "../errors.ts";
 
+const PREVIEW_LENGTH = 1_000;
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 /** The maximum `Date`. The store accepts later expiry times, and an invalid `Date` would break exports. */
 export const MAX_DATE_MS = 8_640_000_000_000_000;
 
 /**
- * A key with its value, version and expiry.
+ * A key with its value, version and expiry. `T` is the type that `json()` returns.
  *
  * @example
  * ```ts ignore
@@ -20,7 +29,7 @@ export const MAX_DATE_MS = 8_640_000_000_000_000;
  * console.log(entry?.keyText, entry?.text, entry?.version === version); // color green true
  * ```
  */
-export class Entry {
+export class Entry<T = unknown> {
   /** The bytes of the key. */
   readonly key: Uint8Array;
   /** The bytes of the value. */
@@ -65,4 +74,56 @@ export class Entry {
     if (this.encoding === "bytes") return this.value;
     return this.encoding === "u64" ? decodeU64(this.value) : decodeV8(this.value);
   }
+
+  /**
+   * Parses the value as JSON, or deserializes it if it is a Deno KV value. The type is not checked at runtime.
+   *
+   * @throws {RequestError} with reason "notJson" if the value is not JSON
+   *
+   * @example
+   * ```ts ignore
+   * await client.put("users/1", { name: "Ada" });
+   * console.log((await client.get<{ name: string }>("users/1"))?.json().name); // Ada
+   * ```
+   */
+  json<Parsed = T>(): Parsed {
+    if (this.encoding !== "bytes") return this.data as Parsed;
+    try {
+      return JSON.parse(this.text);
+    } catch {
+      // The parser's message quotes the value, which may be a secret.
+      throw new RequestError(
+        `the value of ${
+          JSON.stringify(this.keyText)
+        } (${this.value.length} bytes) is not JSON; read it with .text or .value`,
+        "notJson",
+      );
+    }
+  }
+
+  static {
+    // Deno, Node and Bun all use this symbol in console.log().
+    Object.defineProperty(this.prototype, Symbol.for("nodejs.util.inspect.custom"), {
+      value(this: Entry) {
+        const key = toPrintable(this.key) ?? tryDecodeTupleKey(this.key) ?? this.key;
+        const fields = Object.entries({ ...this, key, value: inspectValue(this), encoding: undefined });
+        return Object.fromEntries(fields.filter(([, field]) => field !== undefined));
+      },
+    });
+  }
+}
+
+function inspectValue(entry: Entry): unknown {
+  if (entry.encoding === "bytes") return toPrintable(entry.value) ?? entry.value;
+  try {
+    return entry.data;
+  } catch {
+    return previewV8(entry.value, PREVIEW_LENGTH);
+  }
+}
+
+/** Returns undefined for binary data. */
+function toPrintable(bytes: Uint8Array): string | undefined {
+  const text = decoder.decode(bytes);
+  return /[^\P{Cc}\t\n\r]|\ufffd/u.test(text) ? undefined : text;
 }

@@ -21,10 +21,10 @@ import {
   type TupleKey,
   tuplePrefixRange,
 } from "../../encodings/mod.ts";
-import { RequestError } from "../errors.ts";
+import { formatCause, RequestError } from "../errors.ts";
 import { checkedBytes } from "../inputs.ts";
 import { describeKind } from "../options.ts";
-import { type OptionSchema, validateOptions } from "../validation.ts";
+import { describeType, type OptionSchema, validateOptions } from "../validation.ts";
 import { Entry } from "./entry.ts";
 
 /** A string or bytes. In a database: a tuple, or its encoded bytes. */
@@ -38,8 +38,11 @@ export interface EncodedValue {
   readonly encoding: Encoding;
 }
 
-/** Strings are stored as UTF-8, or in a database as V8-serialized strings. */
-export type Value = string | Uint8Array | EncodedValue;
+/**
+ * Strings are stored as UTF-8, bytes unchanged, and anything else as JSON. In a database, everything but bytes is
+ * V8-serialized, as in Deno KV.
+ */
+export type Value = string | Uint8Array | EncodedValue | number | boolean | null | object;
 
 /** A key range. An empty object selects all keys. */
 export interface Selector {
@@ -87,7 +90,7 @@ function boundBytes(database: string, key: Key): Uint8Array {
 
 export function encodedValue(database: string, value: Value): EncodedValue {
   if (typeof value === "string" && database !== "") return { value: encodeV8(value), encoding: "v8" };
-  if (typeof value === "object" && value !== null && "encoding" in value) {
+  if (isEncodedValue(value)) {
     // An entry that was read can be written back as a value. In any other object, an extra field is a mistake.
     const extra = Object.keys(value).find((name) => name !== "value" && name !== "encoding");
     if (extra !== undefined && !(value instanceof Entry)) {
@@ -100,7 +103,46 @@ export function encodedValue(database: string, value: Value): EncodedValue {
     }
     return { value: checkedBytes("value", value.value, MAX_VALUE_BYTES), encoding: value.encoding };
   }
-  return { value: checkedBytes("value", value, MAX_VALUE_BYTES), encoding: "bytes" };
+  if (typeof value !== "string" && !ArrayBuffer.isView(value)) return encodeJson(database, value);
+  return { value: checkedBytes("value", value as string | Uint8Array, MAX_VALUE_BYTES), encoding: "bytes" };
+}
+
+/** JSON cannot contain bytes, so no JSON value is mistaken for one. */
+function isEncodedValue(value: Value): value is EncodedValue {
+  return typeof value === "object" && value !== null && "encoding" in value && "value" in value &&
+    ArrayBuffer.isView(value.value);
+}
+
+/** The inverse of `Entry.json()`. */
+export function encodeJson(database: string, value: unknown): EncodedValue {
+  if (value === undefined) {
+    throw new RequestError("value is undefined; use null, or delete the key", "notJson");
+  }
+  let encoded: string | Uint8Array;
+  try {
+    encoded = database === "" ? JSON.stringify(value, rejectLossyJson) : encodeV8(value);
+  } catch (error) {
+    throw new RequestError(`cannot serialize the value: ${formatCause(error)}`, "notJson");
+  }
+  return {
+    value: checkedBytes("value", encoded, MAX_VALUE_BYTES),
+    encoding: database === "" ? "bytes" : "v8",
+  };
+}
+
+/** `JSON.stringify` would silently store a Map or a Promise as {}, and NaN as null. */
+function rejectLossyJson(_name: string, value: unknown): unknown {
+  const isNumber = typeof value === "number";
+  const tag = Object.prototype.toString.call(value);
+  if (isNumber ? Number.isFinite(value) : / (Object|Array|String|Boolean|Null|Undefined)]/.test(tag)) {
+    return value;
+  }
+  throw new TypeError(`there is no JSON form of ${isNumber ? value : describeType(value)}; convert it first`);
+}
+
+/** The range that contains only `key`. */
+export function keyBounds(key: Uint8Array): Pick<Range, "from" | "before"> {
+  return { from: key, before: nextKey(key) };
 }
 
 /** An empty bound in the result means unbounded. */

@@ -4,13 +4,13 @@
  * @module
  */
 import { formatVersionstamp, type Range, type StoredEntry } from "../../../packraft/mod.ts";
-import { type CallOptions, checkInteger, pickCallOptions } from "../options.ts";
+import { checkInteger, pickReadOptions, type ReadOptions } from "../options.ts";
 import type { StoreCalls } from "./calls.ts";
 import { Entry } from "./entry.ts";
 import { nextKey, type Selector, selectorBounds } from "./keys.ts";
 
 /** Options for `client.list()`. */
-export interface ListOptions extends CallOptions {
+export interface ListOptions extends ReadOptions {
   /** The maximum number of entries. Default: unlimited. */
   readonly limit?: number | undefined;
   /** Lists in descending key order. */
@@ -42,7 +42,7 @@ const DEFAULT_PAGE_SIZE = 100;
  * }
  * ```
  */
-export class EntryList implements AsyncIterable<Entry> {
+export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
   readonly #calls: StoreCalls;
   readonly #database: string;
   readonly #selector: Selector;
@@ -69,7 +69,7 @@ export class EntryList implements AsyncIterable<Entry> {
   }
 
   /** Yields the entries in order, fetching pages on demand. */
-  async *[Symbol.asyncIterator](): AsyncGenerator<Entry, void> {
+  async *[Symbol.asyncIterator](): AsyncGenerator<Entry<T>, void> {
     const { reverse = false, keysOnly = false, limit = 0, consistent = false } = this.#options;
     const range: Range = {
       ...selectorBounds(this.#database, this.#selector),
@@ -87,15 +87,15 @@ export class EntryList implements AsyncIterable<Entry> {
   }
 
   /** Collects all entries in memory. */
-  async toArray(): Promise<Entry[]> {
-    const entries: Entry[] = [];
+  async toArray(): Promise<Entry<T>[]> {
+    const entries: Entry<T>[] = [];
     for await (const entry of this) entries.push(entry);
     return entries;
   }
 
   async *#stream(range: Range): AsyncGenerator<readonly StoredEntry[], void> {
     const read = { database: this.#database, ranges: [range] };
-    for await (const { entries, version } of this.#calls.readStream(read, pickCallOptions(this.#options))) {
+    for await (const { entries, version } of this.#calls.readStream(read, pickReadOptions(this.#options))) {
       this.#version = version;
       yield entries;
     }
@@ -109,7 +109,7 @@ export class EntryList implements AsyncIterable<Entry> {
       const page = { ...range, from, before, limit: Math.min(left, pageSize) };
       const { version, ranges } = await this.#calls.read(
         { database: this.#database, ranges: [page] },
-        pickCallOptions(this.#options),
+        pickReadOptions(this.#options),
       );
       const { entries = [], hasMore = false } = ranges[0] ?? {};
       // Keep the oldest version, or a watch would miss changes to earlier pages. A stale page can be older

@@ -13,11 +13,20 @@ import {
   LOCK_DATABASE,
   type Range,
   type StoredEntry,
+  type Watch,
 } from "../../../packraft/mod.ts";
 import { encodeTupleKey, tuplePrefixRange } from "../../encodings/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
-import { CompactedError, LockBusyError, RejectedError, RequestError } from "../errors.ts";
-import { type CallOptions, checkedTimeout, describeKind } from "../options.ts";
+import {
+  CompactedError,
+  LeaseLostError,
+  LockBusyError,
+  ProtocolError,
+  RejectedError,
+  RequestError,
+} from "../errors.ts";
+import { interruptible } from "../interruptible.ts";
+import { type CallOptions, checkedTimeout, describeKind, pickCallOptions } from "../options.ts";
 import { AtomicOperation } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
 import { nextKey } from "./keys.ts";
@@ -37,7 +46,7 @@ const MAX_WATCH_ATTEMPTS = 6;
 
 /** Options for `client.lock()` and `client.elect()`. */
 export interface LockOptions extends LeaseOptions {
-  /** How long to wait for the lock. Default: indefinitely. */
+  /** How long to wait for the lock; 0 fails immediately if it is held. Default: indefinitely. */
   readonly timeoutMs?: number | undefined;
   /** Identifies the holder in `lockHolder()`, for example by host name. */
   readonly value?: string | undefined;
@@ -122,6 +131,11 @@ export class Locks {
     return new Lock(name, fencingToken, lease);
   }
 
+  async tryAcquire(name: string, options: LockOptions = {}): Promise<Lock | undefined> {
+    const grant = await this.#tryAcquire(name, options);
+    return grant && new Lock(name, grant.fencingToken, grant.lease);
+  }
+
   /** See `Client.elect`. The lock is not released until `lead` settles, even if the caller aborts. */
   async elect<Result>(
     name: string,
@@ -148,11 +162,82 @@ export class Locks {
 
   async holder(name: string, options?: CallOptions): Promise<LockHolder | undefined> {
     const { entries: [first] } = await this.#readQueue(queuePrefix(name), {}, options);
-    if (first === undefined) return undefined;
-    return { fencingToken: formatVersionstamp(first.version), value: decodeContender(first.value).value };
+    return first && toHolder(first);
+  }
+
+  observe(name: string, signal: AbortSignal | undefined): AsyncGenerator<LockHolder | undefined, void> {
+    const stopped = new AbortController();
+    return interruptible(this.#observe(queuePrefix(name), [signal, stopped.signal]), () => stopped.abort());
+  }
+
+  async *#observe(
+    prefix: Uint8Array,
+    signals: readonly (AbortSignal | undefined)[],
+  ): AsyncGenerator<LockHolder | undefined, void> {
+    const { signal, detach } = combineSignals(signals);
+    let reportedVersion: number | undefined = -1;
+    try {
+      while (!signal.aborted) {
+        const { version, entries: [first] } = await this.#retry(
+          signal,
+          () => this.#readQueue(prefix, {}, { signal }),
+        );
+        if (first?.version !== reportedVersion) yield first && toHolder(first);
+        reportedVersion = first?.version;
+        await this.#waitForChange(first?.key ?? tuplePrefixRange(prefix), version, signal);
+      }
+    } catch (error) {
+      if (!isAbortReason(signal, error)) throw error;
+    } finally {
+      detach();
+    }
+  }
+
+  /** Returns undefined only if the lock is held. An outage is an error. */
+  async #tryAcquire(name: string, options: LockOptions): Promise<LockGrant | undefined> {
+    const prefix = queuePrefix(name);
+    const callOptions = pickCallOptions(options);
+    if (await this.holder(name, callOptions) !== undefined) return undefined;
+    const lease = await Lease.grant(this.#calls, options, false);
+    let grant: LockGrant | undefined;
+    try {
+      const fencingToken = await this.#append(prefix, options.value ?? "", lease, callOptions);
+      const own = queueKey(prefix, fencingToken);
+      for (;;) {
+        const { entries: [first] } = await this.#readQueue(prefix, {}, callOptions);
+        if (first === undefined) {
+          throw new LeaseLostError(`lease lost while acquiring lock ${name}; retry, or raise ttlMs`);
+        }
+        if (compareBytes(first.key, own) === 0) break;
+        // Leave only while the holder remains. An abandoned entry at the front would make a free lock look busy.
+        const left = await new AtomicOperation(this.#calls, LOCK_DATABASE)
+          .check(first.key, formatVersionstamp(first.version)).delete(own).commit(callOptions);
+        if (left.ok) return undefined;
+      }
+      await lease.enforceDeadline(AbortSignal.any([lease.signal, options.signal ?? lease.signal]));
+      return grant = { fencingToken, lease };
+    } finally {
+      if (grant === undefined) await this.#leave(lease);
+    }
+  }
+
+  /** Adds an entry to the queue and returns its fencing token. */
+  async #append(prefix: Uint8Array, value: string, lease: Lease, options: CallOptions): Promise<string> {
+    this.#calls.lockLeases.add(lease.id);
+    const contender = JSON.stringify({ value, ...this.#calls.platform.describeProcess?.() });
+    const position = await new AtomicOperation(this.#calls, LOCK_DATABASE)
+      .setVersionstamped(prefix, new TextEncoder().encode(contender), { lease })
+      .commit(options);
+    if (!position.ok) throw new ProtocolError("the node reported a failed check for a write without checks");
+    return position.version;
   }
 
   async #acquire(name: string, { timeoutMs, signal, ttlMs, value = "" }: LockOptions): Promise<LockGrant> {
+    if (timeoutMs === 0) {
+      const grant = await this.#tryAcquire(name, { signal, ttlMs, value });
+      if (grant === undefined) throw new LockBusyError(`lock ${name} is held; retry later, or wait for it`);
+      return grant;
+    }
     const request = { prefix: queuePrefix(name), value, hasWaited: false };
     const limit = new AbortController();
     const cancel = timeoutMs === undefined ? () => {} : this.#calls.platform.after(
@@ -182,19 +267,14 @@ export class Locks {
     request: LockRequest,
     options: LeaseOptions & { readonly signal: AbortSignal },
   ): Promise<LockGrant | undefined> {
-    const { prefix } = request;
-    const value = JSON.stringify({ value: request.value, ...this.#calls.platform.describeProcess?.() });
     // While waiting, only the cluster decides on expiry, so that a Raft election does not cost a queue
     // position.
     const lease = await Lease.grant(this.#calls, options, false);
-    this.#calls.lockLeases.add(lease.id);
     let isHeld = false;
     try {
-      const position = await new AtomicOperation(this.#calls, LOCK_DATABASE)
-        .setVersionstamped(prefix, { value: new TextEncoder().encode(value), encoding: "bytes" }, { lease })
-        .commit({ signal: options.signal });
-      if (!position.ok) return undefined;
-      const fencingToken = position.version;
+      const fencingToken = await this.#append(request.prefix, request.value, lease, {
+        signal: options.signal,
+      });
       const signal = AbortSignal.any([options.signal, lease.signal]);
       if (!await this.#waitUntilFirst(request, fencingToken, signal)) return undefined;
       await this.#retry(signal, () => lease.enforceDeadline(signal));
@@ -234,8 +314,13 @@ export class Locks {
     }
   }
 
-  async #waitForChange(key: Uint8Array, afterVersion: number, signal: AbortSignal): Promise<void> {
-    const watch = { database: LOCK_DATABASE, keys: [key], ranges: [], afterVersion };
+  async #waitForChange(
+    target: Uint8Array | Watch["ranges"][number],
+    afterVersion: number,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const selector = "before" in target ? { keys: [], ranges: [target] } : { keys: [target], ranges: [] };
+    const watch = { database: LOCK_DATABASE, ...selector, afterVersion };
     try {
       for await (
         const { changes } of new ResumableWatch(this.#calls, watch, signal).iterate(MAX_WATCH_ATTEMPTS)
@@ -279,6 +364,10 @@ export class Locks {
     );
     return { version, entries: queue?.entries ?? [] };
   }
+}
+
+function toHolder({ version, value }: StoredEntry): LockHolder {
+  return { fencingToken: formatVersionstamp(version), value: decodeContender(value).value };
 }
 
 /** Decodes the JSON value of a queue entry. Any writer can store other bytes there, which are returned as text. */

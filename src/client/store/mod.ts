@@ -12,5 +12,12 @@ export { EntryList, type ListOptions } from "./list.ts";
 export { Lock, type LockHolder, type LockOptions } from "./lock.ts";
 export { type EnqueueOptions, Queue, type QueueStats } from "./queue.ts";
 export type { ListenOptions } from "./queue_consumer.ts";
-export { Client, type DatabaseInfo, type RangesResult, type WatchSelector } from "./store.ts";
+export {
+  Client,
+  type DatabaseInfo,
+  type PutOptions,
+  type RangesResult,
+  type WatchSelector,
+  type WriteCondition,
+} from "./store.ts";
 export { Watcher, type WatchEvent, type WatchOptions, type WatchStatus } from "./watch.ts";

@@ -13,7 +13,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { Cluster } from "../cluster.ts";
 import type { StateMachineClient } from "../state_machine.ts";
-import { ClientError, OutcomeUnknownError, ProtocolError, RequestError } from "../errors.ts";
+import { ClientError, OutcomeUnknownError, RequestError, TimeoutError } from "../errors.ts";
 import {
   CALL_OPTIONS,
   type CallOptions,
@@ -22,14 +22,22 @@ import {
   type ReadOptions,
 } from "../options.ts";
 import { type OptionSchema, validateOptions } from "../validation.ts";
-import { AtomicOperation, EXPIRY_OPTIONS, type ExpiryOptions } from "./atomic_operation.ts";
+import {
+  AtomicOperation,
+  commitIncrement,
+  type CommitResult,
+  EXPIRY_OPTIONS,
+  type ExpiryOptions,
+} from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
 import { Entry } from "./entry.ts";
 import {
   boundsToDelete,
   checkedDatabase,
   encodedValue,
+  encodeJson,
   type Key,
+  keyBounds,
   keyBytes,
   nextKey,
   type Selector,
@@ -41,28 +49,52 @@ import { Lease, type LeaseOptions } from "./lease.ts";
 import { EntryList, type ListOptions } from "./list.ts";
 import { type Lock, type LockHolder, type LockOptions, Locks } from "./lock.ts";
 import { toRejectedError } from "./rejections.ts";
-import { parseAfterVersion, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
 import { queueKeyPrefix, tuplePrefixRange } from "../../encodings/mod.ts";
 import { Queue } from "./queue.ts";
+import { WatchedContents } from "./watched_contents.ts";
+import { backOff, parseAfterVersion, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
 
 const GET_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", ...CALL_OPTIONS };
-const PUT_OPTIONS: OptionSchema<ExpiryOptions & CallOptions> = { ...EXPIRY_OPTIONS, ...CALL_OPTIONS };
+const WRITE_OPTIONS: OptionSchema<ExpiryOptions & CallOptions> = { ...EXPIRY_OPTIONS, ...CALL_OPTIONS };
+const CONDITIONS: OptionSchema<WriteCondition> = { ifAbsent: "boolean", ifVersion: "any" };
+const PUT_OPTIONS: OptionSchema<PutOptions & WriteCondition> = {
+  ...WRITE_OPTIONS,
+  ...CONDITIONS,
+  json: "boolean",
+};
+const DELETE_OPTIONS: OptionSchema<CallOptions & WriteCondition> = { ...CALL_OPTIONS, ...CONDITIONS };
 const LIST_OPTIONS: OptionSchema<ListOptions> = {
   limit: "any",
   reverse: "boolean",
   keysOnly: "boolean",
   pageSize: "any",
   consistent: "boolean",
-  ...CALL_OPTIONS,
+  ...GET_OPTIONS,
 };
 const WATCHED_OPTIONS: OptionSchema<WatchSelector> = { keys: "any", ...SELECTOR_OPTIONS };
 const WATCH_OPTIONS: OptionSchema<WatchOptions> = {
   after: "string",
+  initial: "boolean",
+  resync: "boolean",
   signal: "AbortSignal",
   onStatus: "function",
 };
 const LEASE_OPTIONS: OptionSchema<LeaseOptions> = { ttlMs: "any", ...CALL_OPTIONS };
 const LOCK_OPTIONS: OptionSchema<LockOptions> = { value: "string", ...LEASE_OPTIONS };
+
+/** Makes a put or delete conditional. Specify at most one option. */
+export interface WriteCondition {
+  /** Requires that the key does not exist. */
+  readonly ifAbsent?: boolean | undefined;
+  /** Requires that the key has this version, or with `null` that it does not exist. */
+  readonly ifVersion?: string | null;
+}
+
+/** Options for `client.put()`. */
+export interface PutOptions extends ExpiryOptions, CallOptions {
+  /** Stores even a string as JSON, so that `json()` can read it. */
+  readonly json?: boolean | undefined;
+}
 
 /** Several ranges read at a single point in time. */
 export interface RangesResult {
@@ -205,7 +237,7 @@ export class Client implements AsyncDisposable {
    * console.log(entry?.text ?? "not set"); // not set
    * ```
    */
-  async get(key: Key, options?: ReadOptions): Promise<Entry | undefined> {
+  async get<T = unknown>(key: Key, options?: ReadOptions): Promise<Entry<T> | undefined> {
     validateOptions("get()", options, GET_OPTIONS);
     const bytes = keyBytes(this.databaseName, key);
     const range = {
@@ -221,8 +253,28 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Sets a key unconditionally, and resolves to the write's version once it is committed. For
-   * compare-and-swap, use `atomic()`.
+   * Returns the entry, or undefined, for each key in order. Up to ten keys are read at a single point in time; more
+   * are read in batches of ten.
+   *
+   * @example
+   * ```ts ignore
+   * await client.put("a", 1);
+   * const [a, b] = await client.getMany<number>(["a", "b"]);
+   * console.log(a?.json(), b); // 1 undefined
+   * ```
+   */
+  async getMany<T = unknown>(keys: readonly Key[], options?: ReadOptions): Promise<(Entry<T> | undefined)[]> {
+    validateOptions("getMany()", options, GET_OPTIONS);
+    if (!Array.isArray(keys)) {
+      throw new RequestError(`getMany(): keys must be an array, got ${describeKind(keys)}`);
+    }
+    const bounds = keys.map((key) => keyBounds(keyBytes(this.databaseName, key)));
+    const { ranges } = await this.#calls.readMany(this.databaseName, bounds, options);
+    return ranges.map(({ entries: [entry] }) => entry && new Entry<T>(entry));
+  }
+
+  /**
+   * Sets a key, and resolves to the write's version once it is committed.
    *
    * @throws {RequestError} if the key is empty, or the key or value is too large
    * @throws {RejectedError} if `lease` has expired or was revoked
@@ -235,15 +287,31 @@ export class Client implements AsyncDisposable {
    * await client.put("sessions/abc", new Uint8Array([1, 2, 3]), { ttlMs: 60_000 });
    * ```
    */
+  put<T extends Value>(
+    key: Key,
+    value: T,
+    options?: PutOptions & { ifAbsent?: never; ifVersion?: never },
+  ): Promise<{ readonly version: string }>;
+  /**
+   * Sets a key if the condition holds, and otherwise resolves to `{ ok: false }`.
+   *
+   * @example
+   * ```ts ignore
+   * await client.put("owner", "ada");
+   * console.log((await client.put("owner", "bob", { ifAbsent: true })).ok); // false
+   * ```
+   */
+  put<T extends Value>(key: Key, value: T, options: PutOptions & WriteCondition): Promise<CommitResult>;
   async put(
     key: Key,
     value: Value,
-    options?: ExpiryOptions & CallOptions,
-  ): Promise<{ readonly version: string }> {
+    options?: PutOptions & WriteCondition,
+  ): Promise<CommitResult | { version: string }> {
     validateOptions("put()", options, PUT_OPTIONS);
+    const expected = parseCondition(options);
     const isPlain = options?.ttlMs === undefined && options?.expiresAt === undefined &&
-      options?.lease === undefined;
-    const { value: bytes, encoding } = encodedValue(this.databaseName, value);
+      options?.lease === undefined && expected === undefined;
+    const { value: bytes, encoding } = (options?.json ? encodeJson : encodedValue)(this.databaseName, value);
     if (isPlain && this.databaseName === "" && encoding === "bytes") {
       // Fast path: plain puts are batched and skip the encoding of an atomic operation.
       const { index } = await this.#calls.client.put(
@@ -251,11 +319,13 @@ export class Client implements AsyncDisposable {
         bytes,
         options && pickCallOptions(options),
       );
-      return { version: formatVersionstamp(index) };
+      return { ok: true, version: formatVersionstamp(index), sums: [] };
     }
     const { ttlMs, expiresAt, lease } = options ?? {};
     const expiry = { ttlMs, expiresAt, lease };
-    return await this.#commit(this.atomic().set(key, { value: bytes, encoding }, expiry), options);
+    return await this.#atomicIf(key, expected).set(key, { value: bytes, encoding }, expiry).commit(
+      pickCallOptions(options),
+    );
   }
 
   /**
@@ -268,9 +338,90 @@ export class Client implements AsyncDisposable {
    * console.log(await client.get("color")); // undefined
    * ```
    */
-  async delete(key: Key, options?: CallOptions): Promise<{ readonly version: string }> {
-    validateOptions("delete()", options, CALL_OPTIONS);
-    return await this.#commit(this.atomic().delete(key), options);
+  delete(
+    key: Key,
+    options?: CallOptions & { ifAbsent?: never; ifVersion?: never },
+  ): Promise<{ readonly version: string }>;
+  /**
+   * Deletes a key if the condition holds, and otherwise resolves to `{ ok: false }`.
+   *
+   * @example
+   * ```ts ignore
+   * const { version } = await client.put("owner", "ada");
+   * console.log((await client.delete("owner", { ifVersion: version })).ok); // true
+   * ```
+   */
+  delete(key: Key, options: CallOptions & WriteCondition): Promise<CommitResult>;
+  async delete(
+    key: Key,
+    options?: CallOptions & WriteCondition,
+  ): Promise<CommitResult | { version: string }> {
+    validateOptions("delete()", options, DELETE_OPTIONS);
+    return await this.#atomicIf(key, parseCondition(options)).delete(key).commit(pickCallOptions(options));
+  }
+
+  /**
+   * Replaces a JSON value with the result of `change`, using compare-and-swap. After a conflict it backs off and calls
+   * `change` again, so that function should have no side effects. Like `put()`, it replaces the key's expiry.
+   *
+   * @throws {TimeoutError} with reason "conflict" if you pass `timeoutMs` and conflicts last that long
+   *
+   * @example
+   * ```ts ignore
+   * const { value } = await client.update<string[]>("tags", (tags = []) => [...tags, "new"]);
+   * console.log(value.length); // 1
+   * ```
+   */
+  async update<T>(
+    key: Key,
+    change: (value: T | undefined) => T | Promise<T>,
+    options: ExpiryOptions & CallOptions = {},
+  ): Promise<{ readonly value: T; readonly version: string }> {
+    validateOptions("update()", options, WRITE_OPTIONS);
+    if (typeof change !== "function") {
+      throw new RequestError(`update(): expected a function, got ${describeKind(change)}`);
+    }
+    const { platform } = this.#calls;
+    const startMs = platform.now();
+    for (let conflicts = 0;; conflicts++) {
+      const entry = await this.get<T>(key, pickCallOptions(options));
+      const value = await change(entry?.json());
+      const ifVersion = entry?.version ?? null;
+      const result = await this.put(key, encodeJson(this.databaseName, value), { ...options, ifVersion });
+      if (result.ok) return { value, version: result.version };
+      if (platform.now() - startMs >= (options.timeoutMs ?? Infinity)) {
+        throw new TimeoutError(
+          `update() conflicted with other writes for ${options.timeoutMs} ms; raise timeoutMs, or use increment() for a counter`,
+          "conflict",
+        );
+      }
+      await backOff(platform, conflicts, options.signal);
+    }
+  }
+
+  /**
+   * Adds `by` (default 1, may be negative) to an integer, exactly once and in one round trip, and resolves to the new
+   * value. A missing key counts as 0. An expiry applies only if the key has none, so increments never extend it.
+   *
+   * @throws {RejectedError} with reason "outOfRange" if the result is not a safe integer, or "unsupportedValue" if the
+   * stored value is not an integer
+   *
+   * @example
+   * ```ts ignore
+   * console.log(await client.increment("hits", 1, { ttlMs: 60_000 })); // 1
+   * console.log(await client.increment("hits", -3)); // -2
+   * ```
+   */
+  increment(key: Key, by?: number, options?: ExpiryOptions & CallOptions): Promise<number>;
+  /** With a bigint, the counter has the range of a signed 64-bit integer. */
+  increment(key: Key, by: bigint, options?: ExpiryOptions & CallOptions): Promise<bigint>;
+  async increment(
+    key: Key,
+    by: number | bigint = 1,
+    options: ExpiryOptions & CallOptions = {},
+  ): Promise<number | bigint> {
+    validateOptions("increment()", options, WRITE_OPTIONS);
+    return await commitIncrement(this.#calls, this.databaseName, key, by, options);
   }
 
   /**
@@ -337,13 +488,13 @@ export class Client implements AsyncDisposable {
    * }
    * ```
    */
-  list(selector: Selector = {}, options: ListOptions = {}): EntryList {
+  list<T = unknown>(selector: Selector = {}, options: ListOptions = {}): EntryList<T> {
     validateOptions("list()", options, LIST_OPTIONS);
     return new EntryList(this.#calls, this.databaseName, selector, options);
   }
 
   /**
-   * Counts the keys in a range. Linearizable.
+   * Counts the keys in a range. Linearizable unless `stale` is set.
    *
    * @example
    * ```ts ignore
@@ -351,8 +502,8 @@ export class Client implements AsyncDisposable {
    * console.log(await client.count({ start: "a", end: "c" })); // 2
    * ```
    */
-  async count(selector: Selector = {}, options?: CallOptions): Promise<number> {
-    validateOptions("count()", options, CALL_OPTIONS);
+  async count(selector: Selector = {}, options?: ReadOptions): Promise<number> {
+    validateOptions("count()", options, GET_OPTIONS);
     const range = {
       ...selectorBounds(this.databaseName, selector),
       limit: 0,
@@ -373,8 +524,8 @@ export class Client implements AsyncDisposable {
    * console.log(users?.length, groups?.length); // 1 0
    * ```
    */
-  async getRanges(selectors: readonly Selector[], options?: CallOptions): Promise<RangesResult> {
-    validateOptions("getRanges()", options, CALL_OPTIONS);
+  async getRanges(selectors: readonly Selector[], options?: ReadOptions): Promise<RangesResult> {
+    validateOptions("getRanges()", options, GET_OPTIONS);
     const ranges = selectors.map((selector) => {
       return {
         ...selectorBounds(this.databaseName, selector),
@@ -392,7 +543,7 @@ export class Client implements AsyncDisposable {
 
   /**
    * Streams changes from now on, or after the version `after`. Events arrive in order and exactly once, even
-   * across node failures.
+   * across node failures. With `initial`, the current contents come first.
    *
    * @throws {CompactedError} during iteration, if the next event is no longer in any node's history
    *
@@ -406,14 +557,20 @@ export class Client implements AsyncDisposable {
    * }
    * ```
    */
-  watch(watched: WatchSelector = {}, options: WatchOptions = {}): Watcher {
+  watch<T = unknown>(watched: WatchSelector = {}, options: WatchOptions = {}): Watcher<T> {
     const kind = describeKind(watched);
     if (kind !== "an object") {
       throw new RequestError(`watch(): selector must be { keys }, { prefix } or { start, end }, got ${kind}`);
     }
     validateOptions("watch()", watched, WATCHED_OPTIONS);
     validateOptions("watch()", options, WATCH_OPTIONS);
-    const { after, signal, onStatus } = options;
+    const { after, signal, onStatus, resync, initial = resync } = options;
+    if (initial ? after !== undefined : resync) {
+      throw new RequestError(
+        "watch(): initial and resync start from the current contents; omit after and initial: false",
+        "invalidOption",
+      );
+    }
     const { keys = [], ...selector } = watched;
     if (!Array.isArray(keys)) {
       throw new RequestError(`watch(): keys must be an array, got ${describeKind(keys)}`, "invalidOption");
@@ -429,7 +586,8 @@ export class Client implements AsyncDisposable {
       ranges: isRange ? [selectorBounds(this.databaseName, selector)] : [],
       afterVersion: parseAfterVersion(after),
     };
-    return new Watcher(new ResumableWatch(this.#calls, watch, signal, onStatus));
+    const contents = initial ? new WatchedContents(this.#calls, resync ?? true) : undefined;
+    return new Watcher(new ResumableWatch(this.#calls, watch, signal, onStatus, contents));
   }
 
   /**
@@ -480,6 +638,21 @@ export class Client implements AsyncDisposable {
   }
 
   /**
+   * Acquires a lock if it is free, and otherwise resolves to undefined. An unavailable cluster is an error, never
+   * undefined. `timeoutMs` limits requests, as in other calls.
+   *
+   * @example
+   * ```ts ignore
+   * await using lock = await client.tryLock("nightly");
+   * console.log(lock?.isHeld, await client.tryLock("nightly")); // true undefined
+   * ```
+   */
+  async tryLock(name: string, options?: LockOptions): Promise<Lock | undefined> {
+    validateOptions("tryLock()", options, LOCK_OPTIONS);
+    return await this.#locks.tryAcquire(name, options);
+  }
+
+  /**
    * Leader election: acquires the lock `name` and calls `lead`. If the lock is lost, `lock.signal` is
    * aborted, and `lead` runs again after reacquiring it. Resolves to the result of the first run that
    * finishes with the lock held. Other errors from `lead` are rethrown.
@@ -519,6 +692,24 @@ export class Client implements AsyncDisposable {
   }
 
   /**
+   * Yields the leader of an election (or holder of a lock) now and whenever it changes; undefined if there is none.
+   * Short-lived leaders may be skipped. It continues through outages until the loop exits or `signal` is aborted.
+   *
+   * @example
+   * ```ts ignore
+   * await using lock = await client.lock("scheduler", { value: "web-1" });
+   * for await (const leader of client.observe(lock.name)) {
+   *   console.log(leader?.value); // web-1
+   *   break;
+   * }
+   * ```
+   */
+  observe(name: string, options?: Pick<CallOptions, "signal">): AsyncGenerator<LockHolder | undefined, void> {
+    validateOptions("observe()", options, { signal: "AbortSignal" });
+    return this.#locks.observe(name, options?.signal);
+  }
+
+  /**
    * Closes the client: pending requests fail, and its locks are aborted and released. Resolves when they are released, or
    * after 3 s if the cluster is unreachable. Does nothing on a handle from `database()`, which borrows its parent's client.
    */
@@ -535,9 +726,21 @@ export class Client implements AsyncDisposable {
     return new Locks(this.#calls);
   }
 
-  async #commit(operation: AtomicOperation, options?: CallOptions): Promise<{ readonly version: string }> {
-    const committed = await operation.commit(pickCallOptions(options));
-    if (!committed.ok) throw new ProtocolError("the node reported a failed check for a write without checks");
-    return { version: committed.version };
+  #atomicIf(key: Key, expected: string | null | undefined): AtomicOperation {
+    return expected === undefined ? this.atomic() : this.atomic().check(key, expected);
   }
+}
+
+/** Returns the version to check: null if the key must not exist, and undefined for an unconditional write. */
+function parseCondition(condition: WriteCondition | undefined): string | null | undefined {
+  if (condition === undefined || !("ifVersion" in condition)) return condition?.ifAbsent ? null : undefined;
+  if (condition.ifAbsent) {
+    throw new RequestError("ifAbsent and ifVersion are mutually exclusive", "invalidOption");
+  }
+  if (condition.ifVersion !== undefined) return condition.ifVersion;
+  // `ifVersion: entry?.version` must not become an unconditional write.
+  throw new RequestError(
+    "ifVersion is undefined; pass a version, or null if the key must not exist",
+    "invalidOption",
+  );
 }

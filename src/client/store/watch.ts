@@ -23,6 +23,7 @@ import type { ClientPlatform } from "../transport/platform.ts";
 import type { StoreCalls } from "./calls.ts";
 import { Entry } from "./entry.ts";
 import { pause } from "./pause.ts";
+import type { WatchedContents } from "./watched_contents.ts";
 
 const FIRST_BACKOFF_MS = 20;
 const MAX_BACKOFF_MS = 1_000;
@@ -31,7 +32,7 @@ const MAX_BACKOFF_MS = 1_000;
  * The entry that a write produced, and the kind of change. The value is empty unless `kind` is "set". All events of one
  * transaction have the same version. Events carry no expiry: `ttlMs` and `expiresAt` are undefined.
  */
-export interface WatchEvent extends Entry {
+export interface WatchEvent<T = unknown> extends Entry<T> {
   /** "expired" also covers keys whose lease expired or was revoked. */
   readonly kind: "set" | "deleted" | "expired";
 }
@@ -51,6 +52,13 @@ export interface WatchOptions {
    * the current version, and sees every write that this client issues after creating it.
    */
   readonly after?: string | undefined;
+  /** Starts with a "set" event for each existing key, then continues without a gap. Excludes `after`. */
+  readonly initial?: boolean | undefined;
+  /**
+   * After compaction, re-reads the keys and delivers the differences instead of throwing `CompactedError`. Implies
+   * `initial`, and is on by default with it.
+   */
+  readonly resync?: boolean | undefined;
   /** Stops the watch without an error. */
   readonly signal?: AbortSignal | undefined;
   /** Called when the watch connects, and when it is disconnected. If it throws, the watch fails. */
@@ -81,6 +89,7 @@ export class ResumableWatch {
   readonly #calls: WatchSource;
   readonly #watch: Omit<Watch, "afterVersion">;
   readonly #reconnector: Reconnector;
+  readonly #contents: WatchedContents | undefined;
   readonly #onStatus: WatchOptions["onStatus"];
   readonly signal: AbortSignal | undefined;
   /** Called whenever a node accepts the subscription. */
@@ -103,7 +112,9 @@ export class ResumableWatch {
     { afterVersion, ...watch }: Watch,
     signal?: AbortSignal,
     onStatus?: WatchOptions["onStatus"],
+    contents?: WatchedContents,
   ) {
+    this.#contents = contents;
     this.#calls = calls;
     this.#watch = watch;
     this.#version = afterVersion;
@@ -145,13 +156,15 @@ export class ResumableWatch {
       releaseWrites?.();
     };
     try {
-      if (this.#version === 0) await this.#readStartVersion(signal);
+      if (this.#contents !== undefined) yield* this.#synchronize(signal, onStarted);
+      else if (this.#version === 0) await this.#readStartVersion(signal);
       if (holdWrites) cancelGrace = this.#calls.platform.after(SUBSCRIBE_GRACE_MS, onStarted);
       while (!signal?.aborted && this.#failedAttempts < maxFailedAttempts) {
         const madeProgress = yield* this.#attempt(signal, onStarted);
         this.#failedAttempts = madeProgress ? 0 : this.#failedAttempts + 1;
         if (madeProgress) this.#compactedAttempts = 0;
         await backOff(this.#calls.platform, this.#failedAttempts, signal);
+        if (this.#contents !== undefined) yield* this.#synchronize(signal, onStarted);
       }
     } finally {
       onStarted();
@@ -161,10 +174,36 @@ export class ResumableWatch {
 
   /** Without a start version, a connection that breaks before its first response would leave a gap. */
   async #readStartVersion(signal: AbortSignal | undefined): Promise<void> {
+    this.#version = await this.#retryRead(signal, () => this.#calls.version({ signal })) ?? 0;
+  }
+
+  /** Delivers the current contents if the watch is new or its history was compacted. */
+  async *#synchronize(
+    signal: AbortSignal | undefined,
+    onRead: () => void,
+  ): AsyncGenerator<Pick<WatchEvents, "version" | "changes" | "more">, void> {
+    const contents = this.#contents;
+    if (!contents?.needsRead) return;
+    const read = await this.#retryRead(signal, () => contents.read(this.#watch, signal));
+    if (read === undefined) return;
+    // The application may await a write or `ready` before it consumes these events.
+    onRead();
+    this.#setStatus({ connected: true });
+    this.onConnected?.();
+    yield* contents.reconcile(read.entries, read.version);
+    this.#version = read.version;
+    this.#delivered = { version: 0, count: 0 };
+    this.#failedAttempts = this.#compactedAttempts = 0;
+  }
+
+  /** Resolves to undefined if the signal is aborted. */
+  async #retryRead<Result>(
+    signal: AbortSignal | undefined,
+    read: () => Promise<Result>,
+  ): Promise<Result | undefined> {
     while (!signal?.aborted) {
       try {
-        this.#version = await this.#calls.version({ signal });
-        return;
+        return await read();
       } catch (error) {
         if (!signal?.aborted) this.#handleError(error);
       }
@@ -195,7 +234,8 @@ export class ResumableWatch {
       if (signal?.aborted) return false;
       // A rejection that concerns only this watch, such as the subscription limit, must not delay the others.
       report(isRetryable(error) && !(error instanceof FailedPreconditionError) ? "unavailable" : "responded");
-      this.#handleError(error);
+      if (error instanceof CompactedError && this.#contents?.resync) this.#contents.needsRead = true;
+      else this.#handleError(error);
     } finally {
       report("cancelled");
     }
@@ -246,7 +286,7 @@ export class ResumableWatch {
         receivedCount += changes.length;
         if (fresh.length > 0) {
           this.#delivered = { version, count: receivedCount };
-          yield { version, changes: fresh, more };
+          yield { version, changes: this.#contents?.record(fresh, version) ?? fresh, more };
         }
         if (more) continue;
         this.#version = version;
@@ -289,7 +329,7 @@ export function isRetryable(error: unknown): error is ClientError {
  * }
  * ```
  */
-export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
+export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Disposable {
   /**
    * Resolves when the watch first connects, or is stopped before that; rejects if it fails before that. From then on the
    * watch is certain to see the writes of other clients too.
@@ -299,7 +339,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
   #resolveReady: () => void = () => {};
   #rejectReady: (error: unknown) => void = () => {};
   /** Changes that no iterator has taken yet, in reverse order. */
-  #buffered: WatchEvent[] = [];
+  #buffered: WatchEvent<T>[] = [];
   /** Thrown by the next iterator that needs a change. */
   #failure: { readonly error: unknown } | undefined;
   /** Shared by all iterators, so that each change is delivered once. */
@@ -346,7 +386,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
    * `return()` takes effect immediately, even while a `next()` is pending. The last iterator to finish
    * unsubscribes.
    */
-  [Symbol.asyncIterator](): AsyncGenerator<WatchEvent, void> {
+  [Symbol.asyncIterator](): AsyncGenerator<WatchEvent<T>, void> {
     const iterator: { wake?: () => void } = {};
     this.#iterators.add(iterator);
     const finish = () => {
@@ -368,7 +408,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
     this.close();
   }
 
-  async *#iterate(iterator: { wake?: () => void }, finish: () => void): AsyncGenerator<WatchEvent, void> {
+  async *#iterate(iterator: { wake?: () => void }, finish: () => void): AsyncGenerator<WatchEvent<T>, void> {
     try {
       while (this.#iterators.has(iterator) && !this.#isClosed && !this.#source.isAborted) {
         const change = this.#buffered.pop();
@@ -394,7 +434,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
       const { version } = part;
       this.#buffered = part.changes.map(({ kind, key, value, encoding }) => {
         return Object.assign(
-          new Entry({ key, value, encoding, version, expiresAtMs: 0, ttlMs: 0, lease: 0 }),
+          new Entry<T>({ key, value, encoding, version, expiresAtMs: 0, ttlMs: 0, lease: 0 }),
           { kind },
         );
       }).reverse();
@@ -438,7 +478,7 @@ export function parseAfterVersion(after: string | undefined): number {
 type AttemptResult = "responded" | "unavailable" | "cancelled";
 
 /** Waits with exponential backoff and jitter. */
-function backOff(platform: ClientPlatform, failures: number, signal?: AbortSignal): Promise<void> {
+export function backOff(platform: ClientPlatform, failures: number, signal?: AbortSignal): Promise<void> {
   const maxMs = Math.min(FIRST_BACKOFF_MS * 2 ** failures, MAX_BACKOFF_MS);
   return pause(platform, maxMs * (0.5 + platform.random() / 2), signal);
 }

@@ -58,7 +58,7 @@ Deno.test("an invalid line is rejected with its line number and the expected syn
     "set a 1 --ttl soon",
     "delete a --ttl 5s",
     "check a 7",
-    "sum a -1",
+    "min a -1",
     'set "a',
     '{"writes":[{"put":"a"}]}',
     '{"checks":[{"key":"a"}]}',

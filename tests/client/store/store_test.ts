@@ -79,7 +79,7 @@ storeTest(
       RejectedError,
     );
     golden("sum-of-text", error.message);
-    assertEquals([error.reason, error.mayHaveTakenEffect], ["notU64", false]);
+    assertEquals([error.reason, error.mayHaveTakenEffect], ["unsupportedValue", false]);
     assertEquals((await client.get("n"))?.data, 100n);
   },
 );

@@ -44,7 +44,10 @@ export async function atomic(context: ActionContext, [path = "-"]: readonly stri
   const committed = await operation.commit();
   if (committed.ok) {
     const { version } = committed;
-    io.out(isJson ? jsonLine({ ok: true, index: parseVersionstamp(version), version }) : `${version}\n`);
+    const sums = committed.sums.length > 0 && { sums: committed.sums.map(String) };
+    io.out(
+      isJson ? jsonLine({ ok: true, index: parseVersionstamp(version), version, ...sums }) : `${version}\n`,
+    );
     return EXIT_CODES.success;
   }
   const failed = committed.failed.map(({ key, version }) => ({ key: key as Uint8Array, version }));

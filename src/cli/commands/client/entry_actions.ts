@@ -13,7 +13,7 @@ import { noSuchKey } from "./missing_key.ts";
 import { formatSize } from "../../formats/render.ts";
 import { createStore } from "./store_access.ts";
 import { formatKey, keyToJson, type ParsedKey, parseKey } from "../../formats/key_syntax.ts";
-import { formatRawValue, parseValue, valueToJson } from "../../formats/value_syntax.ts";
+import { formatRawValue, parseAmount, parseValue, valueToJson } from "../../formats/value_syntax.ts";
 import { parseTtlMs, validateVersion } from "../../values.ts";
 
 export async function putEntry(
@@ -68,10 +68,24 @@ export async function deletePrefix(context: ActionContext, word: string): Promis
 }
 
 export async function getEntry(context: ActionContext, key: ParsedKey): Promise<number> {
-  if (context.args.flags.has("stale")) {
-    throw new UsageError("--stale cannot be used with tuple keys or --print-version");
-  }
-  return printEntry(context, key, await createStore(context, key.database).get(key.bytes));
+  const stale = context.args.flags.has("stale");
+  return printEntry(context, key, await createStore(context, key.database).get(key.bytes, { stale }));
+}
+
+export async function increment(
+  context: ActionContext,
+  [word = "", amount = "1"]: readonly string[],
+): Promise<number> {
+  const { io, isJson, args } = context;
+  const { database, bytes } = parseKey(args, word);
+  const store = createStore(context, database);
+  const by = parseAmount(amount);
+  // In a database the amount's type becomes that of a new counter, and applications expect a number.
+  const value = database !== "" && Number.isSafeInteger(Number(by))
+    ? await store.increment(bytes, Number(by), parseExpiry(args))
+    : await store.increment(bytes, by, parseExpiry(args));
+  io.out(isJson ? jsonLine({ ok: true, value: String(value) }) : `${value}\n`);
+  return EXIT_CODES.success;
 }
 
 export function printEntry(
@@ -116,7 +130,7 @@ function parseExpectedVersion({ flags, values }: ActionContext["args"]): string 
   throw new UsageError("--if-absent and --if-version are mutually exclusive");
 }
 
-function parseExpiry({ values }: ActionContext["args"]): ExpiryOptions {
+export function parseExpiry({ values }: ActionContext["args"]): ExpiryOptions {
   const ttl = values.get("ttl");
   return ttl === undefined ? {} : { ttlMs: parseTtlMs("ttl", ttl) };
 }

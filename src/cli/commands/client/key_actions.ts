@@ -81,8 +81,8 @@ export async function get(context: ActionContext, words: readonly string[]): Pro
   const { value, ...age } = args.flags.has("stale")
     ? await getStale(client, key)
     : { value: await client.get(key) };
-  if (value !== undefined && mayBeEncoded(value) && !args.flags.has("stale")) {
-    const entry = await createStore(context).get(key);
+  if (value !== undefined && mayBeEncoded(value)) {
+    const entry = await createStore(context).get(key, { stale: args.flags.has("stale") });
     if (entry !== undefined && entry.encoding !== "bytes") {
       return (await import("./entry_actions.ts")).printEntry(context, { database, bytes: key }, entry);
     }

@@ -9,6 +9,7 @@ import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { JsonArray, jsonLine } from "../../formats/json.ts";
 import { printable } from "../../formats/render.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";
+import { noSuchKey } from "./missing_key.ts";
 import { createStore, ignoreForbidden } from "./store_access.ts";
 import { formatKey, keyToJson, parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
 import { formatValue, valueToJson } from "../../formats/value_syntax.ts";
@@ -26,12 +27,13 @@ export async function list(context: ActionContext, words: readonly string[]): Pr
     const other = ["keys", "reverse"].find((name) => flags.has(name)) ??
       (limit === undefined ? undefined : "limit");
     if (other !== undefined) throw new UsageError(`--count and --${other} are mutually exclusive`);
-    const count = await createStore(context, database).count(selector);
+    const count = await createStore(context, database).count(selector, { stale: flags.has("stale") });
     io.out(isJson ? jsonLine({ count }) : `${count}\n`);
     return EXIT_CODES.success;
   }
   const entries = createStore(context, database).list(selector, {
     pageSize: PAGE_SIZE,
+    stale: flags.has("stale"),
     reverse: flags.has("reverse"),
     keysOnly: flags.has("keys"),
     ...(limit === undefined ? {} : { limit: parseInteger("limit", limit, 1, Number.MAX_SAFE_INTEGER) }),
@@ -39,18 +41,33 @@ export async function list(context: ActionContext, words: readonly string[]): Pr
   return await print(context, entries, database, flags.has("keys"));
 }
 
+export async function getMany(context: ActionContext, words: readonly string[]): Promise<number> {
+  const { database, keys } = parseKeys(context.args, words);
+  const entries = await createStore(context, database).getMany(keys, {
+    stale: context.args.flags.has("stale"),
+  });
+  let exitCode = await print(context, entries.filter((entry) => entry !== undefined), database, false);
+  for (const [i, key] of keys.entries()) {
+    if (entries[i] === undefined) exitCode = noSuchKey(context, key, database);
+  }
+  return exitCode;
+}
+
 /** `data --db`: prints a consistent view of a whole database. */
 export async function listAll(context: ActionContext): Promise<number> {
-  if (context.args.flags.has("stale")) {
-    throw new UsageError("--stale cannot be used with --db");
-  }
+  const stale = context.args.flags.has("stale");
   const database = selectedDatabase(context.args);
-  return await print(context, createStore(context, database).list({}, { consistent: true }), database, false);
+  return await print(
+    context,
+    createStore(context, database).list({}, { consistent: true, stale }),
+    database,
+    false,
+  );
 }
 
 async function print(
   context: ActionContext,
-  entries: AsyncIterable<Entry>,
+  entries: AsyncIterable<Entry> | Iterable<Entry>,
   database: string,
   isKeysOnly: boolean,
 ): Promise<number> {
@@ -79,7 +96,7 @@ async function print(
  * If there are no plain keys, points to the databases, so that Deno KV users don't think their data is lost.
  */
 export async function suggestDatabases(context: ActionContext): Promise<void> {
-  if (context.isJson) return;
+  if (context.isJson || context.args.flags.has("stale")) return;
   const store = createStore(context);
   if (await store.count({}).catch(ignoreForbidden) !== 0) return;
   const nonEmpty = (await store.databases().catch(ignoreForbidden) ?? []).filter(({ keyCount }) =>

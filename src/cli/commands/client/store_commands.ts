@@ -19,6 +19,7 @@ export const STALE: Option = {
   name: "stale",
   summary: "read the node's local state without a quorum check, and report how stale it may be",
 };
+const LOCAL_READ: Option = { name: "stale", summary: "read the node's local state without a quorum check" };
 
 const DB: Option = {
   name: "db",
@@ -50,7 +51,8 @@ const LOCK_OPTIONS: readonly Option[] = [
   {
     name: "wait",
     value: "TIME",
-    summary: "exit with code 8 if not acquired in time (default: --timeout if set, otherwise no limit)",
+    summary:
+      "exit with code 8 if not acquired in time; 0s tries once (default: --timeout if set, otherwise no limit)",
   },
   {
     name: "ttl",
@@ -69,6 +71,7 @@ daemonizes. To detach from a terminal, use setsid rather than nohup.`;
 /** For commands that may read or write the entire store. */
 export const LONG_TIMEOUT_MS = 10 * 60_000;
 
+const entries = () => import("./entry_actions.ts");
 const keys = () => import("./key_actions.ts");
 
 export const STORE_COMMANDS: readonly ClientCommand[] = [
@@ -145,6 +148,45 @@ ${TUPLES}`,
     loadAction: async () => (await keys()).get,
   },
   {
+    name: "mget",
+    group: "keys",
+    summary: "print several keys and their values",
+    parameters: ["K..."],
+    longRunning: true,
+    options: [DB, NATIVE, ESCAPED, LOCAL_READ],
+    details:
+      `Up to ten keys are read at one point in time. Missing keys are omitted, and the exit code is then 1.`,
+    examples: ["drafty mget colour motto"],
+    loadAction: async () => (await import("./list_action.ts")).getMany,
+  },
+  {
+    name: "increment",
+    group: "keys",
+    summary: "add to a counter and print its new value",
+    parameters: ["K", "[AMOUNT]"],
+    options: [TTL, DB, NATIVE, ESCAPED, GUID],
+    details:
+      `AMOUNT defaults to 1 and may be negative. A missing key counts as 0. --ttl applies only if the key has no
+expiry. Overflow or a value that is not an integer is an error, and changes nothing.`,
+    examples: ["drafty increment hits --ttl 60s", "drafty increment seats -2"],
+    loadAction: async () => (await entries()).increment,
+  },
+  {
+    name: "update",
+    group: "keys",
+    summary: "transform a JSON value with a program, using compare-and-swap",
+    parameters: ["K", "COMMAND..."],
+    usage: ["update K [--ttl TIME] -- COMMAND..."],
+    longRunning: true,
+    unavailableInRepl: "the program it runs needs the terminal",
+    options: [TTL, DB, NATIVE, ESCAPED],
+    details:
+      `The program reads the value (null if the key is missing) from standard input and prints the new one. It
+runs again after a conflict. If it fails, nothing is changed.`,
+    examples: ["drafty update config -- jq '.replicas += 1'"],
+    loadAction: async () => (await import("./update_action.ts")).update,
+  },
+  {
     name: "delete",
     group: "keys",
     destructive: true,
@@ -200,6 +242,7 @@ bytes; list decodes them.`,
       { name: "reverse", summary: "list in descending order" },
       { name: "keys", summary: "print keys only" },
       { name: "count", summary: "print only the number of keys" },
+      LOCAL_READ,
       DB,
       NATIVE,
       ESCAPED,
@@ -232,7 +275,9 @@ ${TUPLES} A tuple prefix matches the longer tuples that start with it; '[]' matc
   delete --prefix drafts/
   sum sold 1
 
-Prints the commit version. If a check fails, prints the key's current version and exits with code 1. sum,
+Prints the commit version. If a check fails, prints the key's current version and exits with code 1. sum
+is signed, and --json prints its results.
+
 min and max operate on u64 values (put --as u64). The input may also be JSON:
 {"checks":[{"key":"stock","version":null}],"writes":[{"set":"stock","value":"41"}]}
 
@@ -250,6 +295,7 @@ ${TUPLES}`,
     options: [
       { name: "prefix", value: "P", summary: "watch all keys with this prefix" },
       { name: "all", summary: "watch all keys" },
+      { name: "initial", summary: "print the current contents first, and resynchronize after compaction" },
       {
         name: "after",
         value: "VERSION",
@@ -262,7 +308,7 @@ ${TUPLES}`,
     ],
     details:
       `Prints one line per event (set, deleted or expired) with its version. Events arrive in order and exactly
-once, even across failovers. Existing values are not printed; use list for those.
+once, even across failovers. Existing values are printed only with --initial.
 
 To resume, pass a printed version to --after. Events of one transaction share a version, and --limit or
 Ctrl-C can stop between them, so pass the second-to-last version to be sure of missing nothing. Exits with
@@ -293,7 +339,7 @@ token, which increases with each holder. The protected resource should reject a 
 has seen.`,
     examples: [
       "drafty lock deploy -- ./deploy.sh",
-      "drafty lock nightly --wait 1s -- make backup",
+      "drafty lock nightly --wait 0s -- make backup",
     ],
     loadAction: async () => (await import("../lock/lock_action.ts")).lock,
   },
@@ -314,6 +360,18 @@ manager to restart it.
 ${LOCKS}`,
     examples: ["drafty elect scheduler -- ./scheduler"],
     loadAction: async () => (await import("../lock/lock_action.ts")).lock,
+  },
+  {
+    name: "observe",
+    group: "locks",
+    summary: "print the leader of an election whenever it changes",
+    parameters: ["NAME"],
+    unavailableInJsonRepl: "it streams events, but --json allows one line per command",
+    longRunning: true,
+    options: [{ name: "limit", value: "N", summary: "exit after this many lines" }],
+    details: `Prints the leader's fencing token and value, or "no leader". Also works for locks.`,
+    examples: ["drafty observe scheduler", "drafty observe scheduler --limit 1 --json"],
+    loadAction: async () => (await import("./watch_action.ts")).observe,
   },
   {
     name: "backup",

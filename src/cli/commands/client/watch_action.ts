@@ -8,6 +8,7 @@ import { type WatchEvent, type WatchSelector, type WatchStatus } from "../../../
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
+import { printable } from "../../formats/render.ts";
 import { createStore, createStoreCalls } from "./store_access.ts";
 import { formatKey, keyToJson, parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
 import { formatValue, valueToJson } from "../../formats/value_syntax.ts";
@@ -16,25 +17,47 @@ import { parseInteger, validateVersion } from "../../values.ts";
 export async function watch(context: ActionContext, words: readonly string[]): Promise<number> {
   const { io, isJson, args: { values } } = context;
   const { database, selector } = parseSelector(context.args, words);
-  const limit = values.get("limit");
-  let remaining = limit === undefined ? Infinity : parseInteger("limit", limit, 1, Number.MAX_SAFE_INTEGER);
+  let remaining = parseLimit(context.args);
+  const initial = context.args.flags.has("initial");
   const afterOption = values.get("after");
+  if (initial && afterOption !== undefined) {
+    throw new UsageError("--initial and --after are mutually exclusive");
+  }
   const after = afterOption === undefined
     ? formatVersionstamp(await createStoreCalls(context).version())
     : validateVersion("--after", afterOption);
   // Readiness signal for scripts: no event after this line is missed.
-  io.err(`watching for changes after version ${after}\n`);
+  if (!initial) io.err(`watching for changes after version ${after}\n`);
   let wasDisconnected = false;
   const onStatus = ({ connected, error }: WatchStatus) => {
     if (!connected) io.err(`watch disconnected (${error?.code}); reconnecting\n`);
     else if (wasDisconnected) io.err("watch reconnected\n");
     wasDisconnected = !connected;
   };
-  for await (const event of createStore(context, database).watch(selector, { after, onStatus })) {
+  const options = initial ? { initial, onStatus } : { after, onStatus };
+  for await (const event of createStore(context, database).watch(selector, options)) {
     await io.print(isJson ? jsonLine(eventToJson(database, event)) : `${formatEvent(database, event)}\n`);
     if (--remaining === 0) break;
   }
   return EXIT_CODES.success;
+}
+
+export async function observe(context: ActionContext, [name = ""]: readonly string[]): Promise<number> {
+  let remaining = parseLimit(context.args);
+  const store = createStore(context);
+  await store.lockHolder(name); // observe() would retry a wrong address indefinitely
+  for await (const leader of store.observe(name)) {
+    const json = { fencing_token: leader?.fencingToken ?? null, value: leader?.value ?? null };
+    const text = leader === undefined ? "no leader" : `${leader.fencingToken} ${printable(leader.value)}`;
+    await context.io.print(context.isJson ? jsonLine(json) : `${text}\n`);
+    if (--remaining === 0) break;
+  }
+  return EXIT_CODES.success;
+}
+
+function parseLimit({ values }: ActionContext["args"]): number {
+  const limit = values.get("limit");
+  return limit === undefined ? Infinity : parseInteger("limit", limit, 1, Number.MAX_SAFE_INTEGER);
 }
 
 function parseSelector(

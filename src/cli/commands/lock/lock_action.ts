@@ -30,7 +30,7 @@ export async function lock(context: ActionContext, words: readonly string[]): Pr
   const limit = ["wait", "timeout"].find((name) => values.has(name)) ?? "";
   const [wait, ttl] = [values.get(limit), values.get("ttl")];
   const ttlMs = ttl === undefined ? DEFAULT_TTL_MS : Math.round(parseDurationMs("ttl", ttl));
-  const timeoutMs = wait === undefined ? undefined : parseDurationMs(limit, wait);
+  const timeoutMs = wait === undefined ? undefined : parseDurationMs(limit, wait, 0);
   const store = createStore(context);
   const signals = new SignalRelay();
   try {
@@ -39,7 +39,7 @@ export async function lock(context: ActionContext, words: readonly string[]): Pr
       signal: signals.cancelled,
       timeoutMs: Math.max(timeoutMs ?? 0, context.timeoutMs),
     });
-    if (holder !== undefined) {
+    if (holder !== undefined && timeoutMs !== 0) {
       io.err(
         `waiting for ${name}: held by ${printable(holder.value)} (fencing token ${holder.fencingToken})\n`,
       );
@@ -58,7 +58,9 @@ export async function lock(context: ActionContext, words: readonly string[]): Pr
       const holder = await store.lockHolder(name).catch(() => undefined);
       if (holder !== undefined) {
         throw new LockBusyError(
-          `timed out after ${timeoutMs} ms waiting for ${name}: held by ${holder.value}`,
+          timeoutMs === 0
+            ? `${name} is held by ${holder.value}`
+            : `timed out after ${timeoutMs} ms waiting for ${name}: held by ${holder.value}`,
         );
       }
     }

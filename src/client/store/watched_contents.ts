@@ -1,0 +1,87 @@
+/**
+ * Tracks the keys that a watch has delivered, so that a read can be turned into the events that its consumer lacks.
+ *
+ * @module
+ */
+import type { StoredEntry, Watch, WatchEvents } from "../../../packraft/mod.ts";
+import type { StoreCalls } from "./calls.ts";
+import { keyBounds } from "./keys.ts";
+
+type Change = WatchEvents["changes"][number];
+
+const EMPTY = new Uint8Array();
+
+/**
+ * The state behind the `initial` and `resync` options.
+ *
+ * @internal
+ */
+export class WatchedContents {
+  /** Whether compaction causes another read instead of an error. */
+  readonly resync: boolean;
+  /** Whether the watch must read before it subscribes. */
+  needsRead = true;
+  readonly #calls: StoreCalls;
+  /** The delivered version of each existing key. */
+  readonly #versions = new Map<string, number>();
+
+  constructor(calls: StoreCalls, resync: boolean) {
+    this.#calls = calls;
+    this.resync = resync;
+  }
+
+  /** Returns the watched entries, oldest first, and the version to subscribe from. */
+  async read(
+    { database, keys, ranges }: Omit<Watch, "afterVersion">,
+    signal: AbortSignal | undefined,
+  ): Promise<{ version: number; entries: StoredEntry[] }> {
+    const bounds = [...ranges, ...keys.map(keyBounds)];
+    if (bounds.length === 0) bounds.push({ from: EMPTY, before: EMPTY });
+    const read = await this.#calls.readMany(database, bounds, { signal });
+    // A key can be both listed and inside the range.
+    const unique = new Map(
+      read.ranges.flatMap(({ entries }) => entries).map((entry) => [toId(entry.key), entry]),
+    );
+    return { version: read.version, entries: [...unique.values()].sort((a, b) => a.version - b.version) };
+  }
+
+  /** Yields the differences between a read and what has been delivered. */
+  *reconcile(
+    entries: readonly StoredEntry[],
+    readVersion: number,
+  ): Generator<Pick<WatchEvents, "version" | "changes" | "more">, void> {
+    const missing = new Set(this.#versions.keys());
+    for (const { key, value, encoding, version } of entries) {
+      const id = toId(key);
+      missing.delete(id);
+      if (this.#versions.get(id) === version) continue;
+      this.#versions.set(id, version);
+      yield { version, changes: [{ kind: "set", key, value, encoding }], more: false };
+    }
+    for (const id of missing) {
+      this.#versions.delete(id);
+      const key = Uint8Array.from(id, (character) => character.charCodeAt(0));
+      yield {
+        version: readVersion,
+        changes: [{ kind: "deleted", key, value: EMPTY, encoding: "bytes" }],
+        more: false,
+      };
+    }
+    this.needsRead = false;
+  }
+
+  /** Records streamed changes, and returns those that the read did not already reflect. */
+  record(changes: readonly Change[], version: number): Change[] {
+    return changes.filter(({ kind, key }) => {
+      const id = toId(key);
+      if (version <= (this.#versions.get(id) ?? 0)) return false;
+      if (kind !== "set") return this.#versions.delete(id);
+      this.#versions.set(id, version);
+      return true;
+    });
+  }
+}
+
+function toId(key: Uint8Array): string {
+  return String.fromCharCode(...key);
+}

@@ -1,0 +1,179 @@
+/** JSON values, conditions, counters, initial watches, tryLock and backpressure, on virtual time. */
+import { inspect } from "node:util";
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import {
+  Client,
+  ClientError,
+  LockBusyError,
+  RejectedError,
+  RequestError,
+  StoreCalls,
+} from "../../../src/client/mod.ts";
+import { VirtualHost, VirtualStore } from "../virtual_store.ts";
+
+function virtualTest(
+  name: string,
+  run: (client: Client, host: VirtualHost, store: VirtualStore) => Promise<void>,
+) {
+  Deno.test(name, async () => {
+    const store = new VirtualStore();
+    const host = new VirtualHost(store);
+    let isDone = false;
+    const scenario = run(host.client, host, store).finally(() => isDone = true);
+    scenario.catch(() => {});
+    while (!isDone && store.events.nowMs < 60_000) await store.run(50, () => {});
+    assert(isDone, "the scenario hangs");
+    await scenario;
+  });
+}
+
+virtualTest("JSON values round-trip, and lossy ones are rejected", async (client) => {
+  for (const value of [{ value: "a", encoding: "bytes" }, [1], 0, false, null, "7"]) {
+    for (const [handle, key] of [[client, "k"], [client.database(), ["k"]]] as const) {
+      await handle.put(key, value, { json: typeof value === "string" });
+      assertEquals((await handle.get(key))?.json(), value);
+    }
+  }
+  for (const value of [NaN, { a: new Map() }, Promise.resolve(), undefined as never]) {
+    assertEquals((await assertRejects(() => client.put("k", value), RequestError)).reason, "notJson");
+  }
+});
+
+virtualTest("an entry prints its key and value as text", async (client) => {
+  const { version } = await client.put("k", "v");
+  for (const format of [Deno.inspect, inspect]) {
+    assertEquals(format(await client.get("k")), format({ key: "k", value: "v", version }));
+  }
+});
+
+virtualTest("a failed condition writes nothing", async (client) => {
+  const created = await client.put("k", 1, { ifAbsent: true });
+  assert(created.ok);
+  assert(!(await client.put("k", 2, { ifAbsent: true })).ok);
+  assert((await client.put("k", 3, { ifVersion: created.version })).ok);
+  assert(!(await client.delete("k", { ifVersion: created.version })).ok);
+  await assertRejects(() => client.delete("k", { ifVersion: undefined }), RequestError);
+  assertEquals((await client.get("k"))?.json(), 3);
+});
+
+virtualTest(
+  "getMany() preserves order across batches, and every read can be stale",
+  async (client, _, store) => {
+    await client.put("12", 12);
+    const modes = new Set<string>();
+    store.onRequest = (request) => request.type === "QueryRequest" && modes.add(request.mode);
+    const keys = Array.from({ length: 25 }, (_, i) => `${i}`);
+    const entries = await client.getMany(keys, { stale: true });
+    assertEquals(entries.map((entry) => entry?.text), keys.map((key) => key === "12" ? key : undefined));
+    await client.list({}, { stale: true }).toArray();
+    await client.count({}, { stale: true });
+    assertEquals([...modes], ["stale"]);
+  },
+);
+
+virtualTest("concurrent updates are all applied", async (client) => {
+  await Promise.all([1, 2, 3, 4].map((by) => client.update<number>("n", (n = 0) => n + by)));
+  assertEquals(await client.increment("n", 0), 10);
+});
+
+virtualTest("increments admit exactly the limit and do not extend the TTL", async (client, host) => {
+  const hit = () => client.increment("n", 1, { ttlMs: 500 });
+  const counts = await Promise.all(Array.from({ length: 100 }, hit));
+  assertEquals(counts.filter((count) => count <= 50).length, 50);
+  for (const expected of [101, 1]) {
+    await new Promise<void>((resolve) => host.after(300, resolve));
+    assertEquals(await hit(), expected);
+  }
+});
+
+virtualTest("overflow and non-integers are rejected without effect", async (client) => {
+  for (
+    const [value, by, reason] of [
+      [Number.MAX_SAFE_INTEGER, 1, "outOfRange"],
+      [2n ** 63n - 1n, 1n, "outOfRange"],
+      [-(2n ** 63n), -1n, "outOfRange"],
+      [1.5, 1, "unsupportedValue"],
+      ["", 1, "unsupportedValue"],
+    ] as const
+  ) {
+    await client.put("n", `${value}`);
+    assertEquals(
+      (await assertRejects(() => client.increment("n", by as number), RejectedError)).reason,
+      reason,
+    );
+    assertEquals((await client.get("n"))?.text, `${value}`);
+  }
+});
+
+virtualTest("sum() is signed and returns its first 64 results", async (client) => {
+  const operation = client.atomic().sum("max", 2n ** 64n - 1n).sum("n", 1n);
+  for (let i = 0; i < 70; i++) operation.sum("n", -1n);
+  const result = await operation.commit();
+  assert(result.ok);
+  assertEquals([result.sums.length, ...result.sums.slice(0, 4)], [64, 2n ** 64n - 1n, 1n, 0n, -1n]);
+  assertEquals((await client.get("n"))?.data, -69n);
+});
+
+virtualTest(
+  "a watch starts with the contents and delivers the differences after compaction",
+  async (client, host) => {
+    const calls = new StoreCalls(host.rpc, host);
+    const subscribe = calls.subscribe.bind(calls);
+    let compactedVersion = 0;
+    calls.subscribe = async function* (watch, options) {
+      if (watch.afterVersion >= compactedVersion) return yield* subscribe(watch, options);
+      yield { events: [{ version: 0, changes: [], more: false, compactedVersion }], progressVersion: 0 };
+    };
+    for (const key of ["a", "b", "c"]) await client.put(key, 1);
+    using watcher = new Client(calls).watch({}, { initial: true });
+    await watcher.ready;
+    await client.atomic().set("a", 2).delete("b").commit();
+    compactedVersion = await calls.version();
+    const seen: string[] = [];
+    for await (const { kind, keyText, text } of watcher) {
+      seen.push(`${kind} ${keyText}${text}`);
+      if (kind === "deleted") await client.put("d", 3);
+      if (keyText === "d") break;
+    }
+    assertEquals(seen, ["set a1", "set b1", "set c1", "set a2", "deleted b", "set d3"]);
+    assertThrows(() => client.watch({}, { resync: true, after: watcher.resumeAfter }), RequestError);
+  },
+);
+
+virtualTest(
+  "exactly one concurrent tryLock() succeeds, and an outage is not reported as busy",
+  async (client, host) => {
+    const locks = (await Promise.all([1, 2, 3].map(() => client.tryLock("l")))).filter(Boolean);
+    assertEquals(locks.length, 1);
+    await assertRejects(() => client.lock("l", { timeoutMs: 0 }), LockBusyError);
+    await locks[0]?.release();
+    await (await client.lock("l", { timeoutMs: 0 })).release();
+    host.partitioned = true;
+    assertEquals(
+      (await assertRejects(() => client.tryLock("l", { timeoutMs: 200 }), ClientError)).code,
+      "timeout",
+    );
+  },
+);
+
+virtualTest("observe() reports leaders and vacancies", async (client) => {
+  const leaders = client.observe("l");
+  assertEquals(await leaders.next(), { done: false, value: undefined });
+  const [elected, lock] = await Promise.all([leaders.next(), client.lock("l", { value: "a" })]);
+  assertEquals(elected.value, { fencingToken: lock.fencingToken, value: "a" });
+  await lock.release();
+  assertEquals(await leaders.next(), { done: false, value: undefined });
+  const [last] = await Promise.all([leaders.next(), leaders.return()]);
+  assert(last.done);
+});
+
+virtualTest("queued writes time out only if the cluster makes no progress", async (client, host) => {
+  await client.put("n", 0);
+  host.responseDelayMs = 200;
+  const burst = () => Array.from({ length: 2_100 }, () => client.increment("n", 1, { timeoutMs: 300 }));
+  assertEquals(Math.max(...await Promise.all(burst())), 2_100);
+  host.partitioned = true;
+  const startMs = host.now();
+  assert((await Promise.allSettled(burst())).every(({ status }) => status === "rejected"));
+  assert(host.now() - startMs < 400);
+});
