@@ -224,11 +224,11 @@ storeTest(
       );
     }
     assertEquals(await client.count(), 1);
-    for (const value of [5, null, undefined, { name: "ada" }]) {
+    for (const value of [NaN, undefined, new Map(), new ArrayBuffer(1), new Uint16Array(1)]) {
       await assertRejects(
         () => client.put("a", value as unknown as string),
         RequestError,
-        "Uint8Array",
+        "value",
         `${value}`,
       );
     }
