@@ -157,6 +157,34 @@ testOnLoopback(
   },
 );
 
+testOnLoopback("import carries over queued messages, and counts what it skips", async () => {
+  await using node = await startCluster();
+  const path = `${node.folder}/kv.sqlite`;
+  {
+    using old = await Deno.openKv(path);
+    await old.enqueue("interrupted");
+    await old.enqueue("tomorrow", { delay: 86_400_000 });
+    await old.enqueue("fails", { backoffSchedule: [], keysIfUndelivered: [["failed"]] });
+    await old.enqueue("over the limit", { keysIfUndelivered: Array(11).fill(["failed"]) });
+    const { DatabaseSync } = await import("node:sqlite");
+    using sqlite = new DatabaseSync(path, { timeout: 60_000 });
+    const columns = "9e12, id, data, backoff_schedule, keys_if_undelivered";
+    sqlite.exec(`insert into queue_running select ${columns} from queue where rowid = 1`);
+    sqlite.exec("delete from queue where rowid = 1");
+  }
+  const { out } = await node.cli(["import", "--json", path]);
+  assertEquals(JSON.parse(out), { ok: true, keys: 0, messages: 3, skipped: 1 });
+  const queue = node.store.database().queue("default");
+  const received: unknown[] = [];
+  const stop = new AbortController();
+  await queue.listen((message) => {
+    if (received.push(message) === 2) throw new Error("failed delivery");
+  }, { signal: stop.signal, onError: () => stop.abort() });
+  assertEquals([received, (await queue.stats()).delayed], [["interrupted", "fails"], 1]);
+  using kv = await node.openKv();
+  assertEquals((await kv.get(["failed"])).value, "fails");
+});
+
 testOnLoopback("export and import preserve any key and value byte for byte", async () => {
   await using node = await startCluster();
   const { calls } = node;

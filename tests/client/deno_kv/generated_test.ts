@@ -91,7 +91,20 @@ function generateCalls(): fc.Arbitrary<Call[]> {
   );
   const amount = mostly(anyOf(1n, 2n ** 64n - 1n), -1n, 2n ** 64n, 1);
   const arithmetic = fc.oneof(...["sum", "min", "max"].map((method) => call(method, key, amount)));
-  const write = fc.oneof(call("set", key, value, expiry), call("delete", key));
+  const delivery = options({
+    delay: mostly(anyOf(0, 1_000, 2_592_000_000), 2_592_000_001, -1, 1.5, NaN, null, "1"),
+    backoffSchedule: mostly(
+      fc.array(mostly(anyOf(0, 3_600_000), 3_600_001, -1, 1.5, NaN, "1", null), { maxLength: 6 }),
+      null,
+      1,
+    ),
+    keysIfUndelivered: mostly(anyOf([], [["a"], ["b", 1]]), ["a"], [[null]], null, 1),
+  });
+  const write = fc.oneof(
+    call("set", key, value, expiry),
+    call("delete", key),
+    call("enqueue", value, delivery),
+  );
   const step = fc.oneof(
     write,
     call("checkCurrent", tuple),

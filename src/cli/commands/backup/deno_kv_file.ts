@@ -3,7 +3,12 @@
  *
  * @module
  */
-import { type EncodedValue, type ExpiryOptions, MAX_DATE_MS } from "../../../client/mod.ts";
+import {
+  type EncodedValue,
+  type EnqueueOptions,
+  type ExpiryOptions,
+  MAX_DATE_MS,
+} from "../../../client/mod.ts";
 import { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "../../../encodings/mod.ts";
 import { UsageError } from "../../errors.ts";
 import { IoError } from "../../terminal/io.ts";
@@ -16,6 +21,11 @@ export interface ImportedEntry {
   readonly key: Uint8Array;
   readonly value: EncodedValue;
   readonly expiry: ExpiryOptions;
+}
+
+export interface ImportedMessage extends EnqueueOptions {
+  readonly payload: EncodedValue;
+  readonly dueAtMs: number;
 }
 
 export async function isSqliteFile(path: string): Promise<boolean> {
@@ -68,11 +78,42 @@ export async function* readDenoKvEntries(path: string): AsyncGenerator<ImportedE
       };
     }
   } catch (error) {
-    if (error instanceof Error && isMalformed(error)) {
-      throw new UsageError(`${path} is not a valid Deno KV file: ${error.message}`);
-    }
-    throw new IoError(`cannot read ${path}`, error, "specify a readable and writable Deno KV file");
+    throw toReadError(path, error);
   }
+}
+
+/** Yields the queued messages in delivery order. One whose handler was interrupted is due immediately. */
+export async function* readDenoKvMessages(path: string): AsyncGenerator<ImportedMessage, void> {
+  const { DatabaseSync } = await import("node:sqlite");
+  try {
+    using sqlite = new DatabaseSync(path, { readOnly: true, timeout: 5_000 });
+    // The earliest versions of Deno KV had no queues.
+    if (sqlite.prepare("select 1 from sqlite_master where name = 'queue'").get() === undefined) return;
+    const columns = "rowid, data, backoff_schedule, cast(keys_if_undelivered as text) as keys";
+    const rows = sqlite.prepare(
+      `select ts, ${columns} from queue union all select 0, ${columns} from queue_running order by 1, 2`,
+    );
+    for (const { ts, data, backoff_schedule: schedule, keys } of rows.iterate()) {
+      if (!(data instanceof Uint8Array) || !Number.isSafeInteger(ts)) {
+        throw new TypeError("the queue has a malformed row: data must be a blob, and ts an integer");
+      }
+      yield {
+        payload: toEncodedValue(data, 1),
+        dueAtMs: Math.max(0, Number(ts)),
+        // Deno removes an interval after each failure, so these are the remaining retries.
+        backoffScheduleMs: JSON.parse(String(schedule)) ?? [],
+        keysIfUndelivered: JSON.parse(String(keys)).map((key: number[]) => Uint8Array.from(key)),
+      };
+    }
+  } catch (error) {
+    throw toReadError(path, error);
+  }
+}
+
+function toReadError(path: string, error: unknown): Error {
+  return error instanceof Error && isMalformed(error)
+    ? new UsageError(`${path} is not a valid Deno KV file: ${error.message}`)
+    : new IoError(`cannot read ${path}`, error, "specify a readable and writable Deno KV file");
 }
 
 function toEncodedValue(value: Uint8Array, number: number): EncodedValue {
@@ -89,5 +130,6 @@ function toEncodedValue(value: Uint8Array, number: number): EncodedValue {
 const MALFORMED_FILE_CODES = [1, 11, 26];
 
 function isMalformed(error: Error & { errcode?: number }): boolean {
-  return error instanceof TypeError || MALFORMED_FILE_CODES.includes((error.errcode ?? 0) & 0xff);
+  return error instanceof TypeError || error instanceof SyntaxError ||
+    MALFORMED_FILE_CODES.includes((error.errcode ?? 0) & 0xff);
 }

@@ -6,6 +6,7 @@
  */
 import {
   DEFAULT_DATABASE,
+  DEFAULT_QUEUE,
   formatVersionstamp,
   MAX_ADVANCED_VERSION,
   MAX_COMMAND_BYTES,
@@ -18,6 +19,7 @@ import {
 import {
   checkedDatabase,
   ClientError,
+  createEnqueue,
   encodedValue,
   keyBytes,
   RequestError,
@@ -25,7 +27,14 @@ import {
 } from "../../../client/mod.ts";
 import { formatCount } from "../../../diagnostics/explain/phrases.ts";
 import type { ActionContext } from "../client/client_context.ts";
-import { type ImportedEntry, isSqliteFile, readDenoKvEntries, readDenoKvVersion } from "./deno_kv_file.ts";
+import {
+  type ImportedEntry,
+  type ImportedMessage,
+  isSqliteFile,
+  readDenoKvEntries,
+  readDenoKvMessages,
+  readDenoKvVersion,
+} from "./deno_kv_file.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import { IoError } from "../../terminal/io.ts";
 import { jsonLine } from "../../formats/json.ts";
@@ -62,10 +71,10 @@ export async function importEntries(
   const batch = new Batch(context, progress);
   await requireCluster(context);
   const reportIncomplete = () => {
-    if (isJson || batch.count === 0) return;
+    if (isJson || batch.count + batch.messageCount === 0) return;
     io.err(
       `import stopped after at least ${formatCount(batch.count, "key")}; imported keys are kept, and ` +
-        "it is safe to retry\n",
+        (batch.hasMessages ? "a retry may enqueue messages twice\n" : "it is safe to retry\n"),
     );
   };
   using _onSignals = onExitSignal(reportIncomplete);
@@ -75,6 +84,10 @@ export async function importEntries(
       const destination = checkedDatabase(args.values.get("db") ?? DEFAULT_DATABASE);
       await batch.advanceVersion(await readDenoKvVersion(path));
       for await (const entry of readDenoKvEntries(path)) await batch.add(destination, entry, path);
+      // Messages come last, because their handlers may read the keys.
+      for await (const message of readDenoKvMessages(path)) {
+        await batch.addMessage(destination, message, path);
+      }
       await batch.flush();
       return reportImported(context, batch);
     }
@@ -202,12 +215,17 @@ function parseHeader(
   return { version: parseVersionstamp(version), databasesRemaining };
 }
 
-function reportImported({ io, isJson }: ActionContext, { count: keys, skipped, warning }: Batch): number {
+function reportImported({ io, isJson }: ActionContext, batch: Batch): number {
+  const { count: keys, skipped, warning } = batch;
+  const messages = batch.hasMessages ? batch.messageCount : undefined;
   if (isJson) {
-    io.out(jsonLine({ ok: true, keys, skipped: skipped.values().reduce((a, b) => a + b, 0), warning }));
+    io.out(
+      jsonLine({ ok: true, keys, messages, skipped: skipped.values().reduce((a, b) => a + b, 0), warning }),
+    );
   } else {
     const rest = [...skipped].map(([label, count]) => `, skipped ${count} ${label}`).join("");
-    io.out(`imported ${formatCount(keys, "key")}${rest}\n`);
+    const queued = messages === undefined ? "" : ` and ${formatCount(messages, "queued message")}`;
+    io.out(`imported ${formatCount(keys, "key")}${queued}${rest}\n`);
   }
   return EXIT_CODES.success;
 }
@@ -217,7 +235,7 @@ class Batch {
   readonly #context: ActionContext;
   readonly #progress: Progress;
   #database = "";
-  #pending: (ImportedEntry & { readonly location: string })[] = [];
+  #pending: { readonly mutation: Mutation; readonly location: string }[] = [];
   #bytes = 0;
   /** Shrinks when a node rejects a write as too large, since nodes do not advertise `limits.frame_bytes`. */
   #maxBytes = BATCH_BYTES;
@@ -228,6 +246,9 @@ class Batch {
   #versionProblem: string | undefined;
   /** Entries written so far. */
   count = 0;
+  messageCount = 0;
+  /** Whether the file has queued messages, written or not. */
+  hasMessages = false;
   /** Counts of skipped entries, by reason. */
   readonly skipped = new Map<string, number>();
 
@@ -304,12 +325,6 @@ class Batch {
   async add(database: string, { key, value, expiry }: ImportedEntry, location: string): Promise<void> {
     // Writing an expired entry would delete the key's current value.
     if (Number(expiry.expiresAt) <= Date.now()) return this.#skip("already expired");
-    const bytes = key.length + value.value.length + ENTRY_OVERHEAD_BYTES;
-    const isFull = this.#pending.length === MAX_MUTATIONS || this.#bytes + bytes > this.#maxBytes;
-    if (database !== this.#database || isFull) {
-      await this.flush();
-      this.#database = database;
-    }
     try {
       if (database !== "") checkedDatabase(database);
       // Only the length is validated: the store accepts database keys that are not tuples, and a backup restores them.
@@ -318,7 +333,29 @@ class Batch {
     } catch (error) {
       throw error instanceof RequestError ? new UsageError(`${location}: ${error.message}`) : error;
     }
-    this.#pending.push({ key, value, expiry, location });
+    await this.#addMutation(database, toMutation({ key, value, expiry }), location);
+  }
+
+  async addMessage(database: string, message: ImportedMessage, location: string): Promise<void> {
+    this.hasMessages = true;
+    let mutation: Mutation;
+    try {
+      mutation = createEnqueue(database, DEFAULT_QUEUE, message.payload, message);
+    } catch (error) {
+      if (!(error instanceof RequestError)) throw error;
+      return this.#skip(`from the queue (${error.message})`);
+    }
+    await this.#addMutation(database, { ...mutation, expiresAtMs: message.dueAtMs }, location);
+  }
+
+  async #addMutation(database: string, mutation: Mutation, location: string): Promise<void> {
+    const bytes = mutation.key.length + mutation.value.length + ENTRY_OVERHEAD_BYTES;
+    const isFull = this.#pending.length === MAX_MUTATIONS || this.#bytes + bytes > this.#maxBytes;
+    if (database !== this.#database || isFull) {
+      await this.flush();
+      this.#database = database;
+    }
+    this.#pending.push({ mutation, location });
     this.#bytes += bytes;
   }
 
@@ -332,22 +369,31 @@ class Batch {
       await this.advanceVersion(this.#highestLineVersion);
     }
     try {
-      const atomic = { database: this.#database, checks: [], mutations: entries.map(toMutation) };
+      const atomic = {
+        database: this.#database,
+        checks: [],
+        mutations: entries.map(({ mutation }) => mutation),
+      };
       const { result } = await this.#reportIfSlow(createStoreCalls(this.#context).write(atomic));
       if (result.status !== "done") throw toRejectedError(result);
     } catch (error) {
       if (!(error instanceof RequestError && error.reason === "frameTooLong")) throw error;
       if (entries.length === 1) {
         // Include the key, because a Deno KV file has no line numbers.
-        const label = `${first.location}, key ${formatKey(this.#database, first.key)}`;
-        throw new RequestError(`${label}: ${error.message}`, error.reason);
+        const { kind, key } = first.mutation;
+        const item = kind === "enqueue" ? "a queued message" : `key ${formatKey(this.#database, key)}`;
+        throw new RequestError(`${first.location}, ${item}: ${error.message}`, error.reason);
       }
       this.#maxBytes = bytes / 2;
-      for (const entry of entries) await this.add(this.#database, entry, entry.location);
+      for (const { mutation, location } of entries) {
+        await this.#addMutation(this.#database, mutation, location);
+      }
       return await this.flush();
     }
-    this.count += entries.length;
-    this.#progress.update(this.#progress.done + entries.length, "keys imported");
+    const keyCount = entries.filter(({ mutation }) => mutation.kind === "set").length;
+    this.count += keyCount;
+    this.messageCount += entries.length - keyCount;
+    this.#progress.update(this.#progress.done + keyCount, "keys imported");
   }
 
   async #reportIfSlow<Result>(write: Promise<Result>): Promise<Result> {

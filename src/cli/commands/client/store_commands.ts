@@ -421,7 +421,8 @@ individually consistent, but are read at different times. FILE appears only once
     details:
       `Writes keys in batches, overwriting existing values and leaving other keys unchanged. New versions
 continue above those in the file, which requires the admin role. FILE may also be an NDJSON dump of
-@deno/kv-utils, or the SQLite file of Deno.openKv or denokv; stop its writers first.
+@deno/kv-utils, or the SQLite file of Deno.openKv or denokv; stop its writers first. The queued messages
+in a SQLite file are enqueued each time it is imported.
 
 A malformed or truncated file exits with code 2. Keys imported before the error are kept.`,
     examples: [
