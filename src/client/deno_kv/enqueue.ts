@@ -31,10 +31,10 @@ export function prepareEnqueue(message: unknown, options?: KvEnqueueOptions): ()
   if (backoffSchedule !== undefined && backoffSchedule.length > MAX_INTERVALS) {
     throw new TypeError(`Invalid backoffSchedule, max ${MAX_INTERVALS} intervals allowed`);
   }
-  const backoffScheduleMs = backoffSchedule?.map((ms, index) => {
-    if (ms >= 0 && ms <= MAX_BACKOFF_INTERVAL_MS) return Math.trunc(ms);
+  for (const [index, ms] of Array.from(backoffSchedule ?? []).entries()) {
+    if (ms >= 0 && ms <= MAX_BACKOFF_INTERVAL_MS) continue;
     throw new TypeError(`Invalid backoffSchedule, interval at index ${index} is invalid`);
-  });
+  }
   const { value, encoding } = encodeValue(message);
   // The caller may reuse its buffer before the commit.
   const payload = { value: encoding === "bytes" ? new Uint8Array(value) : value, encoding };
@@ -45,12 +45,17 @@ export function prepareEnqueue(message: unknown, options?: KvEnqueueOptions): ()
     try {
       // The mutation is the same in every named database.
       return createEnqueue(DEFAULT_DATABASE, DEFAULT_QUEUE, payload, {
-        delayMs: Math.trunc(delay),
-        backoffScheduleMs,
+        delayMs: truncate(delay ?? 0),
+        backoffScheduleMs: backoffSchedule?.map(truncate),
         keysIfUndelivered: keysIfUndelivered?.map((key) => encodeKey(key)),
       });
     } catch (error) {
       throw error instanceof RequestError ? new TypeError(error.message) : error;
     }
   };
+}
+
+/** Leaves other types for `createEnqueue` to reject. */
+function truncate(ms: number): number {
+  return typeof ms === "number" ? Math.trunc(ms) : ms;
 }
