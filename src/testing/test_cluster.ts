@@ -4,16 +4,8 @@
  *
  * @module
  */
-import {
-  type CallOptions,
-  checkInteger,
-  type Client,
-  type ClientOptions,
-  connect,
-  RequestError,
-  RpcClient,
-  validateOptions,
-} from "../client/mod.ts";
+import { checkInteger, connect, RequestError, RpcClient, validateOptions } from "../client/mod.ts";
+import type { CallOptions, Client, ClientOptions } from "../client/public.ts";
 import { type NodeProcess, spawnNode, TestClusterError } from "./node_process.ts";
 
 const HOST = "127.0.0.1";

@@ -229,6 +229,8 @@ tidyTest("imports point downwards only", () => {
 const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly string[] }[] = [
   // The npm package ships this file without the rest of the platform.
   { from: "src/client/", to: ["src/platform/deno/workarounds/node_sockets.ts"] },
+  // The declarations of client/mod.ts need Deno's types, which npm users lack.
+  { from: "src/testing/", to: ["src/client/public.ts"] },
   // Mutants patch internals.
   { from: "src/sim/mutants/", to: ["src/"] },
   // packraft/mod.ts is public API, and some byte helpers are not.
