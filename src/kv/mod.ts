@@ -12,6 +12,7 @@ export {
 } from "./command.ts";
 export { formatStoreCommand } from "./command_text.ts";
 export { KeyValueMachine } from "./key_value_machine.ts";
+export type { QueueReport } from "./queues.ts";
 export { Store } from "./store.ts";
 export {
   checkQuotaResult,

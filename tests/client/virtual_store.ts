@@ -11,6 +11,7 @@ import { StoreCluster } from "./store_cluster.ts";
 export class VirtualStore {
   readonly events = new EventQueue();
   readonly #cluster = new StoreCluster(0);
+  readonly machine = this.#cluster.machine;
   #clusterTimeMs = 0;
   /** Called when a request reaches the store. */
   onRequest?: (request: ClientRequest) => void;

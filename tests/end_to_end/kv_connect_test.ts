@@ -11,6 +11,7 @@ import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { countFromEnvironment, processProblem, testOnProcesses } from "../chaos/registration.ts";
 import { sleep, transferLeadership } from "../chaos/waiting.ts";
 import { resolveScript, run, runInDeno, runSuiteInDeno, runSuiteInNode } from "../http/kv_clients.ts";
+import { openKv } from "../../src/client/mod.ts";
 
 const KILLS = 3;
 const SECONDS_BETWEEN_KILLS = 2;
@@ -71,6 +72,32 @@ testOnProcesses("the npm client on Node gets the same results and reads values w
         KV_MODULE: `file://${folder}/node_modules/@deno/kv/esm/npm.js`,
       });
     assertEquals(await values("db/deno"), await values("db/node"));
+  });
+}, nodeProblem);
+
+testOnProcesses("an enqueue from the npm client shows in the CLI and reaches listenQueue", async () => {
+  const folder = await npmFolder();
+  await withCluster({ nodeCount: 1, hasHttp: true }, async (cluster) => {
+    const program = `const { openKv } = await import("file://${folder}/node_modules/@deno/kv/esm/npm.js");
+      const kv = await openKv("${databaseUrl(cluster, 1)}", { accessToken: "any" });
+      await kv.enqueue("later", { delay: 3_600_000 });
+      await kv.enqueue({ id: 1 }, { keysIfUndelivered: [["dead"]] });
+      kv.close();`;
+    await run("node", ["--input-type=module", "--eval", program]);
+    const server = `127.0.0.1:${cluster.node(1).address.clientPort}`;
+    const args = [
+      "run",
+      "-A",
+      import.meta.resolve("../../drafty.ts"),
+      "queues",
+      "--json",
+      "--server",
+      server,
+    ];
+    const [{ db, name, ready, delayed, age_ms: ageMs }] = JSON.parse(await run(Deno.execPath(), args));
+    assertEquals([db, name, ready, delayed, typeof ageMs], ["default", "default", 1, 1, "number"]);
+    using kv = await openKv(server);
+    assertEquals(await new Promise((resolve) => kv.listenQueue(resolve)), { id: 1 });
   });
 }, nodeProblem);
 

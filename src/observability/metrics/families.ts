@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClientResponseOf, RoleName } from "../../../packraft/mod.ts";
-import { KeyValueMachine } from "../../kv/mod.ts";
+import { KeyValueMachine, type QueueReport } from "../../kv/mod.ts";
 import { type ConsoleNode, type MessageCounts, snakeCase } from "../console/mod.ts";
 import type { Histogram } from "./histogram.ts";
 import type { RecentMetrics } from "./recent.ts";
@@ -86,6 +86,7 @@ export function collectMetrics(internals: NodeInternals, metrics: NodeMetrics): 
   return [
     ...nodeFamilies(internals, report),
     ...usageFamilies(internals),
+    ...queueFamilies(internals, metrics.wallNow()),
     ...logFamilies(internals, report),
     ...requestFamilies(internals, report, metrics),
     ...eventFamilies(internals, metrics),
@@ -153,6 +154,33 @@ function usageFamilies({ replica, watchCount }: NodeInternals): Family[] {
       gauge("drafty_locks", "Number of locks that are held.", counts.locks),
       gauge("drafty_lock_waiters", "Number of clients waiting for a lock.", counts.lockWaiters),
     ]),
+  ];
+}
+
+function queueFamilies({ replica: { store: { machine } } }: NodeInternals, wallMs: number): Family[] {
+  if (!(machine instanceof KeyValueMachine)) return [];
+  const labels = ({ database, name }: QueueReport) => ({ database, queue: name });
+  // Malformed names can decode to the same text, and a duplicate series would fail the scrape.
+  const queues = [
+    ...new Map(machine.reportQueues().map((queue) => [JSON.stringify(labels(queue)), queue])).values(),
+  ];
+  return [
+    {
+      ...gauge("drafty_queue_messages", "Number of messages in each queue.", 0),
+      samples: queues.flatMap((queue) =>
+        (["ready", "delayed", "claimed"] as const).map((state) => ({
+          labels: { ...labels(queue), state },
+          value: queue[state],
+        }))
+      ),
+    },
+    {
+      ...gauge("drafty_queue_age_seconds", "How long the oldest ready message has been waiting.", 0),
+      samples: queues.map((queue) => ({
+        labels: labels(queue),
+        value: Math.max(0, wallMs - queue.readySinceMs) / 1_000,
+      })),
+    },
   ];
 }
 

@@ -54,6 +54,10 @@ export class NodeMetrics {
     this.recent = new RecentMetrics({ latencies, commits: this.commits, wallMs: options.wallNow });
   }
 
+  wallNow(): number {
+    return this.#options.wallNow();
+  }
+
   recordLeaderContact(nowMs: number): void {
     this.#leaderContactMs = nowMs;
   }

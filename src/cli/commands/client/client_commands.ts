@@ -46,6 +46,18 @@ export const CLIENT_COMMANDS: readonly ClientCommand[] = [
   ...STORE_COMMANDS,
   ...LEASE_COMMANDS,
   {
+    name: "queues",
+    group: "keys",
+    summary: "show the depth and age of work queues",
+    parameters: [],
+    options: [],
+    details:
+      `Lists the queues that have messages, in all databases, so it needs an unscoped token. The age is how long
+the oldest ready message has been waiting for a consumer.`,
+    examples: ["drafty queues", "drafty queues --json"],
+    loadAction: async () => (await import("./queues_action.ts")).listQueues,
+  },
+  {
     name: "submit",
     group: "custom",
     summary: "submit a command to a custom state machine",
