@@ -110,7 +110,13 @@ export async function startHttpServer(
   const router = new HttpRouter({
     databases,
     routes: [
-      ...metricsRoutes(node, metrics, () => listener?.counts, memory),
+      ...metricsRoutes(
+        node,
+        metrics,
+        () => listener?.counts,
+        memory,
+        ({ request, peerHost }) => authenticator.authenticate(request, peerHost)?.scopes === "everywhere",
+      ),
       ...healthRoutes(
         async () => (await fetchReport(own, fetchOptions)).report,
         () => platform.now(),

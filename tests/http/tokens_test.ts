@@ -69,6 +69,11 @@ class TokenCluster implements AsyncDisposable {
     return new RpcClient({ servers: this.servers, timeoutMs: TIMEOUT_MS, ...(token ? { token } : {}) });
   }
 
+  async metrics(token: string): Promise<string> {
+    const headers = { authorization: `Bearer ${token}` };
+    return await (await fetch(`http://${HOST}:${this.#ports[2]}/metrics`, { headers })).text();
+  }
+
   /** Sends a KV Connect request to a node. */
   async call(node: number, call: string, body: Uint8Array<ArrayBuffer>, token: string): Promise<Response> {
     const url = `http://${HOST}:${this.#ports[3 * node - 1]}/kv/${call}`;
@@ -131,6 +136,19 @@ testOnProcesses(
     assertEquals((await shop.get("guarded"))?.text, "v");
     await (await scopedStore.lock("part/lock")).release();
     await assertRejects(() => scopedStore.lock("lock"), ForbiddenError);
+
+    await shop.queue("private").enqueue(1);
+    await assertRejects(() => scopedStore.queue("private").listen(() => {}), ForbiddenError);
+    await scopedStore.queue("part/jobs").enqueue(1);
+    const stop = new AbortController();
+    await scopedStore.queue("part/jobs").listen(() => stop.abort(), { signal: stop.signal });
+    const sample = 'drafty_queue_messages{database="",queue="private",state="ready"} 1';
+    await eventually(
+      "the queue metrics",
+      WAIT_TIMEOUT_MS,
+      async () => (await cluster.metrics(READER.token)).includes(sample),
+    );
+    assertEquals((await cluster.metrics(SCOPED.token)).includes("private"), false);
 
     // A follower forwards writes to the leader with the client's token.
     for (const node of [1, 2, 3]) {

@@ -20,7 +20,7 @@ import {
   type MetricsProvider,
   type PoolReport,
 } from "../../observability/metrics/mod.ts";
-import type { Route } from "../route.ts";
+import { type RequestContext, type Route } from "../route.ts";
 
 /** Metrics of a node that may run in another thread. */
 export interface MetricsSource {
@@ -71,13 +71,14 @@ export function metricsRoutes(
   databases: DatabaseMetrics,
   http: () => ListenerCounts | undefined,
   memory: () => readonly PoolReport[],
+  isUnscoped: (context: RequestContext) => boolean,
 ): readonly Route[] {
   return [
     {
       path: "/metrics",
       method: "GET",
       role: "read",
-      async handle() {
+      async handle(context) {
         const metrics = await node.metrics();
         const own = http();
         const families = [
@@ -86,7 +87,11 @@ export function metricsRoutes(
           ...databases.families(),
           ...await processFamilies(),
         ];
-        return new Response(metrics.text + formatMetrics(families), {
+        // A scoped token must not learn which other databases and queues exist.
+        const text = isUnscoped(context)
+          ? metrics.text
+          : metrics.text.replaceAll(/\ndrafty_queue_[^\n]*/g, "");
+        return new Response(text + formatMetrics(families), {
           headers: { "content-type": METRICS_CONTENT_TYPE, "cache-control": "no-store" },
         });
       },
