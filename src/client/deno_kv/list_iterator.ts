@@ -50,7 +50,8 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
     this.#readBatch = readBatch;
     this.#parts = checkedSelector(selector);
     this.#limit = limit ?? Infinity;
-    this.#batchSize = options.batchSize ?? Math.min(limit ?? DEFAULT_BATCH, MAX_DEFAULT_BATCH);
+    const batchSize = options.batchSize ?? limit ?? DEFAULT_BATCH;
+    this.#batchSize = options.batchSize === undefined ? Math.min(batchSize, MAX_DEFAULT_BATCH) : batchSize;
     this.#isReverse = reverse === true;
     this.#cursor = cursor || undefined;
   }

@@ -35,6 +35,7 @@ export const INVALID_CALLS: readonly ((kv: Deno.Kv) => unknown)[] = [
   (kv) => kv.get(["a"], { consistency: "none" } as Untyped),
   (kv) => kv.getMany(Array(11).fill(["a"])),
   (kv) => kv.list({ prefix: ["a"] }, { batchSize: 1_001 }).next(),
+  (kv) => kv.list({ prefix: ["a"] }, { limit: 1_001, batchSize: null } as Untyped).next(),
   (kv) => kv.list({ prefix: ["a"] }, { limit: 0 }),
   (kv) => kv.list({ prefix: ["a"] }, { limit: 1.5 }),
   (kv) => kv.list({ prefix: ["a"] }, { batchSize: 0 }),
