@@ -202,6 +202,8 @@ const BANS: readonly {
 
 /** Exceptions to `BANS`. */
 const EXCEPTIONS: readonly { readonly path: string; readonly pattern: RegExp }[] = [
+  // As in Deno, whose listenQueue has no other way to report a failing handler.
+  { path: "src/client/store/queue_consumer.ts", pattern: /console\.error\("Exception in queue handler"/ },
   { path: "tests/tidy/tidy_test.ts", pattern: /./ },
   // It replaces the clock and the random source, to detect state machines that use them.
   { path: "src/state_machine/conformance/altered_environment.ts", pattern: /Date|performance|Math\.random/ },

@@ -119,7 +119,8 @@ export class Queue<T = unknown> {
    *
    * @example
    * ```ts ignore
-   * await client.queue("jobs").listen((job) => console.log(job), { concurrency: 4, signal: AbortSignal.timeout(50) });
+   * const signal = AbortSignal.timeout(50);
+   * await client.queue<string>("evictions").listen((key) => client.delete(key), { concurrency: 4, signal });
    * ```
    */
   async listen(handler: (message: T) => unknown, options?: ListenOptions): Promise<void> {
