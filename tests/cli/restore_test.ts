@@ -185,6 +185,21 @@ testOnLoopback("import carries over queued messages, and counts what it skips", 
   assertEquals((await kv.get(["failed"])).value, "fails");
 });
 
+testOnLoopback("export warns if it omits queued messages", async () => {
+  await using node = await startCluster();
+  await node.store.database("jobs").queue().enqueue("later", { delayMs: 86_400_000 });
+  for (
+    const [flags, warns] of [[["--everything"], true], [["--db", "jobs"], true], [
+      ["--db", "job"],
+      false,
+    ]] as const
+  ) {
+    const { err } = await node.cli(["export", ...flags]);
+    const { out } = await node.cli(["export", ...flags, "--json", `${node.folder}/export.jsonl`]);
+    assertEquals([err.includes("warning"), "warning" in JSON.parse(out)], [warns, warns]);
+  }
+});
+
 testOnLoopback("export and import preserve any key and value byte for byte", async () => {
   await using node = await startCluster();
   const { calls } = node;

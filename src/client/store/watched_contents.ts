@@ -24,6 +24,8 @@ export class WatchedContents {
   readonly #calls: StoreCalls;
   /** The delivered version of each existing key. */
   readonly #versions = new Map<string, number>();
+  /** The versions of entries that the subscription will repeat, because a read can take several requests. */
+  readonly #readAhead = new Map<string, number>();
 
   constructor(calls: StoreCalls, resync: boolean) {
     this.#calls = calls;
@@ -51,9 +53,11 @@ export class WatchedContents {
     readVersion: number,
   ): Generator<Pick<WatchEvents, "version" | "changes" | "more">, void> {
     const missing = new Set(this.#versions.keys());
+    this.#readAhead.clear();
     for (const { key, value, encoding, version } of entries) {
       const id = toId(key);
       missing.delete(id);
+      if (version > readVersion) this.#readAhead.set(id, version);
       if (this.#versions.get(id) === version) continue;
       this.#versions.set(id, version);
       yield { version, changes: [{ kind: "set", key, value, encoding }], more: false };
@@ -74,7 +78,8 @@ export class WatchedContents {
   record(changes: readonly Change[], version: number): Change[] {
     return changes.filter(({ kind, key }) => {
       const id = toId(key);
-      if (version <= (this.#versions.get(id) ?? 0)) return false;
+      // Not compared with the delivered version: one command can write a dead-letter key several times.
+      if (version <= (this.#readAhead.get(id) ?? 0)) return false;
       if (kind !== "set") return this.#versions.delete(id);
       this.#versions.set(id, version);
       return true;

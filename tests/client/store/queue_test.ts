@@ -132,6 +132,33 @@ queueTest("a snapshot preserves messages in every state", async ({ store: { mach
   assertEquals([counts(), copy.digest], [[[3, 0, 0]], machine.digest]);
 });
 
+queueTest(
+  "an initial watch sees every dead letter that one command writes to a key",
+  async ({ client, wait }) => {
+    using watcher = client.watch({ keys: ["dead"] }, { initial: true });
+    const seen: unknown[] = [];
+    void Array.fromAsync(watcher, ({ data }) => seen.push(data));
+    for (const n of [1, 2, 3]) {
+      await client.queue().enqueue(n, {
+        backoffScheduleMs: [],
+        keysIfUndelivered: ["dead"],
+      });
+    }
+    void client.queue().listen(fail, QUIET);
+    await wait(1_000);
+    assertEquals(seen, [1, 2, 3]);
+  },
+);
+
+Deno.test("a delayed message stays in its queue, whatever the names", () => {
+  const machine = new KeyValueMachine();
+  const name = "\ufeffa\0";
+  const command = atomic([mutation("enqueue", name, queueMessage(), { ttlMs: 1 })], { database: name });
+  machine.apply(command, { index: 1, digest: 0, timeMs: 0, elapsedMs: 0 });
+  machine.advanceTime({ index: 2, timeMs: 9, elapsedMs: 9 });
+  assertEquals(machine.reportQueues().map(({ database, ready }) => [database, ready]), [[name, 1]]);
+});
+
 queueTest("dropping a database deletes only its own queues", async ({ store, client }) => {
   for (const name of ["a", "ab"]) await client.database(name).queue().enqueue(1);
   await client.dropDatabase("a");

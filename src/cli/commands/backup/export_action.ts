@@ -5,9 +5,10 @@
  *
  * @module
  */
-import { formatVersionstamp, type Range } from "../../../../packraft/mod.ts";
+import { formatVersionstamp, QUEUE_DATABASE, type Range } from "../../../../packraft/mod.ts";
 import { Entry } from "../../../client/mod.ts";
 import { formatCount } from "../../../diagnostics/explain/phrases.ts";
+import { queueKeyPrefix, tuplePrefixRange } from "../../../encodings/mod.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { EXIT_CODES, suggestion, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
@@ -52,6 +53,10 @@ export async function exportEntries(
   const databases = exportAll ? ["", ...await listNonEmptyDatabases(context)] : [selectedDatabase(args)];
   const isExplicit = exportAll || args.values.has("db");
   const skipped = isExplicit ? [] : await listNonEmptyDatabases(context).catch(ignoreForbidden) ?? [];
+  const warning =
+    await hasQueuedMessages(context, exportAll ? undefined : selectedDatabase(args)).catch(ignoreForbidden)
+      ? "queued messages were not exported; use drafty backup to include them"
+      : undefined;
   await using output = await openOutput(path, io);
   const progress = new Progress(io, { log: true });
   const headers: ExportHeader["export"][] = [];
@@ -60,8 +65,9 @@ export async function exportEntries(
   }
   await output.finish();
   const total = headers.reduce((sum, { keys }) => sum + keys, 0);
-  if (isJson) io.out(jsonLine({ ok: true, keys: total, databases: headers, databases_skipped: skipped }));
-  else {io.err(`exported ${formatCount(total, "key")}, ${
+  if (isJson) {
+    io.out(jsonLine({ ok: true, keys: total, databases: headers, databases_skipped: skipped, warning }));
+  } else {io.err(`exported ${formatCount(total, "key")}, ${
       formatVersions(headers.map(({ version }) => version))
     }\n`);}
   // Otherwise a Deno KV user could mistake this for a full backup.
@@ -69,7 +75,20 @@ export async function exportEntries(
     const names = printable(skipped.join(", "));
     io.err(`only plain keys were exported; use --everything to include these databases: ${names}\n`);
   }
+  if (!isJson && warning !== undefined) io.err(`warning: ${warning}\n`);
   return EXIT_CODES.success;
+}
+
+/** @param database undefined for any database */
+async function hasQueuedMessages(context: ActionContext, database: string | undefined): Promise<boolean> {
+  const bounds = database === undefined
+    ? { from: UNBOUNDED, before: UNBOUNDED }
+    : tuplePrefixRange(queueKeyPrefix(database));
+  const { ranges } = await createStoreCalls(context).read({
+    database: QUEUE_DATABASE,
+    ranges: [{ ...bounds, limit: 1, reverse: false, select: "keys" }],
+  });
+  return ranges.some(({ entries }) => entries.length > 0);
 }
 
 /** Databases are read sequentially, so their versions differ under concurrent writes. */
