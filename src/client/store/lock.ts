@@ -37,6 +37,8 @@ import { isTransient } from "./rejections.ts";
 
 const MAX_NAME_BYTES = 1_024;
 const RETRY_PAUSE_MS = 100;
+/** Acquiring a free lock takes several round trips, so a shorter timeout applies only once a holder is seen. */
+const MIN_ACQUIRE_MS = 1_000;
 const LEAVE_TIMEOUT_MS = 1_000;
 /**
  * Re-read the queue after this many failed watch attempts (about 2 s). If nodes are at their watch limit, the
@@ -46,7 +48,10 @@ const MAX_WATCH_ATTEMPTS = 6;
 
 /** Options for `client.lock()` and `client.elect()`. */
 export interface LockOptions extends LeaseOptions {
-  /** How long to wait for the lock; 0 fails immediately if it is held. Default: indefinitely. */
+  /**
+   * How long to wait for the lock; 0 fails immediately if it is held. The cluster always gets at least a second
+   * to grant a free lock. Default: indefinitely.
+   */
   readonly timeoutMs?: number | undefined;
   /** Identifies the holder in `lockHolder()`, for example by host name. */
   readonly value?: string | undefined;
@@ -107,11 +112,11 @@ export class Lock implements AsyncDisposable {
   }
 }
 
-/** `hasWaited` records whether another contender was seen ahead in the queue. */
 interface LockRequest {
   readonly prefix: Uint8Array;
   readonly value: string;
-  hasWaited: boolean;
+  /** Called when another contender is seen ahead in the queue. */
+  onContended(): void;
 }
 
 interface LockGrant {
@@ -132,7 +137,9 @@ export class Locks {
   }
 
   async tryAcquire(name: string, options: LockOptions = {}): Promise<Lock | undefined> {
-    const grant = await this.#tryAcquire(name, options);
+    // As in `lock()`, 0 means "do not wait for the holder".
+    const timeoutMs = options.timeoutMs === 0 ? undefined : options.timeoutMs;
+    const grant = await this.#tryAcquire(name, { ...options, timeoutMs });
     return grant && new Lock(name, grant.fencingToken, grant.lease);
   }
 
@@ -238,15 +245,22 @@ export class Locks {
       if (grant === undefined) throw new LockBusyError(`lock ${name} is held; retry later, or wait for it`);
       return grant;
     }
-    const request = { prefix: queuePrefix(name), value, hasWaited: false };
+    const prefix = queuePrefix(name);
     const limit = new AbortController();
-    const cancel = timeoutMs === undefined ? () => {} : this.#calls.platform.after(
-      checkedTimeout("timeoutMs", timeoutMs),
-      () => {
-        const detail = request.hasWaited ? "" : " (it is held, or the cluster did not respond)";
-        limit.abort(new LockBusyError(`timed out after ${timeoutMs} ms waiting for lock ${name}${detail}`));
-      },
-    );
+    const fail = (afterMs: number, detail = "") =>
+      limit.abort(new LockBusyError(`timed out after ${afterMs} ms waiting for lock ${name}${detail}`));
+    let isContended = false;
+    const request = { prefix, value, onContended: (): void => void (isContended = true) };
+    const { platform } = this.#calls;
+    let cancel = timeoutMs === undefined
+      ? () => {}
+      : platform.after(checkedTimeout("timeoutMs", timeoutMs), () => {
+        if (isContended) return fail(timeoutMs);
+        const detail = " (it is held, or the cluster did not respond)";
+        if (timeoutMs >= MIN_ACQUIRE_MS) return fail(timeoutMs, detail);
+        request.onContended = () => fail(timeoutMs);
+        cancel = platform.after(MIN_ACQUIRE_MS - timeoutMs, () => fail(MIN_ACQUIRE_MS, detail));
+      });
     const cancelled = signal === undefined ? limit.signal : AbortSignal.any([limit.signal, signal]);
     try {
       for (;;) {
@@ -308,7 +322,7 @@ export class Locks {
       });
       if (last === undefined || compareBytes(last.key, own) !== 0) return false;
       if (predecessor === undefined) return true;
-      request.hasWaited = true;
+      request.onContended();
       await this.#waitForChange(predecessor.key, version, signal);
       signal.throwIfAborted();
     }

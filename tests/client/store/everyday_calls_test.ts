@@ -156,6 +156,16 @@ virtualTest(
   },
 );
 
+virtualTest("a timeout shorter than a round trip still acquires a free lock", async (client, host) => {
+  const lock = await client.lock("l", { timeoutMs: 1 });
+  await assertRejects(() => client.lock("l", { timeoutMs: 1 }), LockBusyError);
+  assertEquals(await client.tryLock("l", { timeoutMs: 0 }), undefined);
+  await lock.release();
+  assertEquals(await client.lockHolder("l"), undefined);
+  host.partitioned = true;
+  await assertRejects(() => client.lock("l", { timeoutMs: 1 }), LockBusyError);
+});
+
 virtualTest("observe() reports leaders and vacancies", async (client) => {
   const leaders = client.observe("l");
   assertEquals(await leaders.next(), { done: false, value: undefined });
