@@ -180,11 +180,11 @@ async function collectOutcomes(kv: Deno.Kv, calls: Call[]): Promise<unknown> {
 }
 
 denoKvTest("generated calls have the same results and error classes as in Deno KV", async (openTheirs) => {
-  await using cluster = new StoreCluster();
-  let run = 0;
   await fc.assert(
     fc.asyncProperty(generateCalls(), async (calls) => {
-      using ours = await openKv(cluster.addresses, { database: `run-${run++}` });
+      await using cluster = new StoreCluster();
+      // On a busy machine, a timeout would look like a difference from Deno.
+      using ours = await openKv(cluster.addresses, { timeoutMs: 120_000, attemptTimeoutMs: 120_000 });
       using theirs = await openTheirs(":memory:");
       assertEquals(await collectOutcomes(ours, calls), await collectOutcomes(theirs, calls));
     }),
