@@ -83,7 +83,7 @@ testOnProcesses(
       const options = { servers: cluster.servers, timeoutMs: TIMEOUT_MS };
       await using client = await connect(options);
       using admin = cluster.client();
-      const putters: Record<string, (key: string) => ReturnType<typeof client.put>> = {
+      const putters: Record<string, (key: string) => Promise<{ version: string }>> = {
         ttlMs: (key) => client.put(key, "", { ttlMs: TTL_MS }),
         expiresAt: (key) => client.put(key, "", { expiresAt: new Date(Date.now() + TTL_MS) }),
         async lease(key) {
