@@ -140,11 +140,16 @@ Deno.test("drafty sim --nodes runs a cluster of that size", async () => {
 
 Deno.test("drafty sim --bug list and --scenario list are complete", async () => {
   const bugs = (await run("sim", "--bug", "list")).out;
-  for (const { name } of MUTANTS) assertStringIncludes(bugs, `\n${name} `);
-  assertMatch(bugs, /\ncommits-old-terms +Raft §5\.4\.2, Figure 8 +figure-8 +Leader Completeness\n/);
+  for (const { name, summary } of MUTANTS) {
+    assertStringIncludes(bugs.replaceAll(/ +/g, " "), `\n ${name} ${summary}\n`);
+  }
+  golden("bug-list-end", bugs.split("\n\n").slice(-3).join("\n\n"));
   const listed = JSON.parse((await run("sim", "--bug", "list", "--json")).out);
   assertEquals(listed[0], {
     bug: "votes-twice",
+    description: MUTANTS[0]?.summary,
+    group: "Leader election",
+    classic: true,
     section: "Raft §5.2",
     scenario: "one-vote",
     violates: '"one-vote-per-term"',

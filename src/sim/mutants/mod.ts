@@ -20,22 +20,35 @@ import { TIME_MUTANTS } from "./time.ts";
 import { EVENT_LOOP_MUTANTS } from "./event_loop.ts";
 import { VOTE_MUTANTS } from "./votes.ts";
 
-export const MUTANTS: readonly Mutant[] = [
-  ...VOTE_MUTANTS,
-  ...REPLICATION_MUTANTS,
-  ...SERVICE_MUTANTS,
-  ...QUEUE_MUTANTS,
-  ...STORAGE_MUTANTS,
-  ...STORE_MUTANTS,
-  ...STATE_MUTANTS,
-  ...MEMBER_MUTANTS,
-  ...INCARNATION_MUTANTS,
-  ...STALENESS_MUTANTS,
-  ...TIME_MUTANTS,
-  ...EVENT_LOOP_MUTANTS,
-  ...SHUTDOWN_MUTANTS,
-  ...CLIENT_MUTANTS,
-  ...STALE_STATE_MUTANTS,
+/** By topic, starting with those of the Raft paper. */
+export const MUTANT_GROUPS: Readonly<Record<string, readonly Mutant[]>> = {
+  "Leader election": VOTE_MUTANTS,
+  "Log replication and snapshots": REPLICATION_MUTANTS,
+  "Reads, sessions and the state machine": SERVICE_MUTANTS,
+  "Persistence and recovery": STORAGE_MUTANTS,
+  "Membership, leader stability and follower reads": MEMBER_MUTANTS,
+  "State that outlives a leader change or snapshot": STALE_STATE_MUTANTS,
+  "Rejoining after data loss": INCARNATION_MUTANTS,
+  "Divergence detection": STATE_MUTANTS,
+  "Staleness bounds": STALENESS_MUTANTS,
+  "Replicated time": TIME_MUTANTS,
+  "Transactions, leases and watches": STORE_MUTANTS,
+  "Batches and buffers": QUEUE_MUTANTS,
+  "Event loop": EVENT_LOOP_MUTANTS,
+  "Graceful shutdown": SHUTDOWN_MUTANTS,
+  "Client library": CLIENT_MUTANTS,
+};
+
+export const MUTANTS: readonly Mutant[] = Object.values(MUTANT_GROUPS).flat();
+
+/** Bugs that take only the Raft paper to understand, in the order in which to study them. */
+export const CLASSIC_BUGS: readonly string[] = [
+  "votes-twice",
+  "vote-ignores-log",
+  "no-consistency-check",
+  "commits-on-one",
+  "commits-old-terms",
+  "reads-without-quorum",
 ];
 
 export function findMutant(name: string): Mutant | undefined {

@@ -13,7 +13,7 @@ const LAGGING = { partition: 20, kill: 20, powerCut: 20 } as const;
 export const REPLICATION_MUTANTS: readonly Mutant[] = [
   {
     name: "prev-off-by-one",
-    summary: "prevLogIndex is one too small",
+    summary: "a leader sends a prevLogIndex that is one too small",
     origin: "the classic mistake between 0-based and 1-based logs",
     rules: { prevLogIndexFor: (nextIndex) => Math.max(0, nextIndex - 2) },
   },
@@ -67,7 +67,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "commits-one-too-far",
-    summary: "a follower commits one entry past leaderCommit",
+    summary: "a follower advances its commit index past leaderCommit",
     origin: "drafty #3: max(…) + 1",
     rules: { followerCommitIndex: (leaderCommit, matchIndex) => Math.max(leaderCommit, matchIndex) + 1 },
   },
@@ -80,7 +80,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "failed-replies-count",
-    summary: "a failed reply counts toward commitment",
+    summary: "a leader counts a rejected AppendEntries as replicated",
     origin: "drafty #4, chelseatroy #26: heartbeat replies counted as commits",
     hooks: () => ({
       receive: (message) =>

@@ -57,7 +57,7 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "vote-by-length",
-    summary: "the longer log wins, whatever its terms",
+    summary: "voters compare logs by length and ignore the last term",
     origin: "chelseatroy #26",
     rules: { isUpToDate: (candidate, own) => candidate.lastLogIndex >= own.lastLogIndex },
     // An isolated leader accumulates a long tail, then beats a node with a shorter, committed log.
@@ -78,7 +78,7 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "tie-wins",
-    summary: "half of the votes are enough",
+    summary: "exactly half of the voters count as a majority",
     origin: "chelseatroy #26: two of four",
     rules: { quorum: (voterCount) => Math.ceil(voterCount / 2) },
     settings: { nodes: 4, faults: { partition: 20 } },

@@ -13,6 +13,7 @@ import {
   formatTrace,
   generateStorm,
   invariantTitle,
+  type Mutant,
   type MutantResult,
   type Outcome,
   runMutant,
@@ -27,7 +28,7 @@ import {
   shrinkSteps,
   type TestedProperty,
 } from "../../../sim/mod.ts";
-import { MUTANTS } from "../../../sim/mutants/mod.ts";
+import { CLASSIC_BUGS, findMutant, MUTANT_GROUPS, MUTANTS } from "../../../sim/mutants/mod.ts";
 import { findScenario, runScenario, SCENARIOS } from "../../../sim/scenarios/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { UsageError } from "../../errors.ts";
@@ -36,7 +37,8 @@ import { selfCommand } from "../../self.ts";
 import { type CliIo, ClosedPipe } from "../../terminal/io.ts";
 import { readLines } from "../../terminal/lines.ts";
 import { Progress } from "../../terminal/progress.ts";
-import { table } from "../../terminal/table.ts";
+import { colourize } from "../../terminal/table.ts";
+import { wrapList } from "../../terminal/word_wrap.ts";
 import { killAll } from "../lock/process_tree.ts";
 import { onExitSignal } from "../serve/stop_signals.ts";
 import { MUTANT_SEARCH_SEEDS, parseSimOptions, replayArguments, type SimOptions } from "./sim_options.ts";
@@ -221,26 +223,33 @@ function replayCommand(options: SimOptions, seed: number): string {
 }
 
 function listMutants(io: CliIo, isJson: boolean): number {
-  const knownBugs = MUTANTS.map((mutant) => {
-    const knownBug = findKnownBug(mutant);
-    const scenario = findScenario(knownBug.scenario);
-    // Keep only the paper reference from a source such as "Raft §5.4.1; drafty #2".
-    const section = scenario?.source.split(/[;:]/)[0] ?? null;
-    return {
-      bug: mutant.name,
-      section,
-      scenario: knownBug.scenario,
-      violates: invariantTitle(knownBug.violates),
-    };
-  });
   if (isJson) {
-    io.out(jsonLine(knownBugs));
+    const groups = Object.entries(MUTANT_GROUPS);
+    io.out(jsonLine(groups.flatMap(([group, mutants]) => mutants.map((mutant) => bugToJson(mutant, group)))));
     return 0;
   }
-  const rows = knownBugs.map(({ bug, section, scenario, violates }) => [bug, section, scenario, violates]);
-  io.out(table(["bug", "section", "scenario", "violates"], rows, io));
-  io.out("\nRun drafty sim --bug NAME to inject a bug and see its consequences.\n");
+  // The classic bugs come last, so that they are still on screen after the long list.
+  const groups = { ...MUTANT_GROUPS, "Start here": CLASSIC_BUGS.flatMap((name) => findMutant(name) ?? []) };
+  for (const [title, mutants] of Object.entries(groups)) {
+    const list = wrapList(mutants.map(({ name, summary }) => [name, summary]), io.columns ?? Infinity);
+    io.out(`${colourize(title, "head", io)}\n${list.trimEnd()}\n\n`);
+  }
+  io.out(`To inject a bug and see what it breaks: drafty sim --bug ${CLASSIC_BUGS[0]}\n`);
   return 0;
+}
+
+function bugToJson(mutant: Mutant, group: string): object {
+  const { scenario, violates } = findKnownBug(mutant);
+  return {
+    bug: mutant.name,
+    description: mutant.summary,
+    group,
+    classic: CLASSIC_BUGS.includes(mutant.name),
+    // Keep only the paper reference from a source such as "Raft §5.4.1; drafty #2".
+    section: findScenario(scenario)?.source.split(/[;:]/)[0] ?? null,
+    scenario,
+    violates: invariantTitle(violates),
+  };
 }
 
 function listScenarios(io: CliIo, isJson: boolean): number {
