@@ -53,8 +53,10 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "src/client": ["packraft", "src/encodings", "src/platform/deno/workarounds/node_sockets.ts"],
   "src/testing": ["packraft", "src/client"],
   "src/diagnostics": ["packraft", "src/client", "src/raft/role_reasons.ts"],
+  "src/web": [],
   "src/http": [
     "packraft",
+    "src/web",
     "src/encodings",
     "src/auth",
     "src/config",

@@ -3,8 +3,10 @@
  *
  * @module
  */
+import UPLOT from "uplot/dist/uPlot.esm.js" with { type: "text" };
+import UPLOT_STYLE from "uplot/dist/uPlot.min.css" with { type: "text" };
+import { createSite } from "../../web/mod.ts";
 import HTML from "./assets/index.html" with { type: "text" };
-import ICON from "./assets/icon.svg" with { type: "text" };
 import STYLE from "./assets/style.css" with { type: "text" };
 import DOM from "./assets/dom.js" with { type: "text" };
 import MAIN from "./assets/main.js" with { type: "text" };
@@ -17,33 +19,20 @@ import CHARTS from "./assets/charts.js" with { type: "text" };
 import FORMAT from "./assets/format.js" with { type: "text" };
 import NODE from "./assets/node.js" with { type: "text" };
 
-export interface Asset {
-  readonly type: string;
-  readonly text: string;
-}
-
-const TYPES: Readonly<Record<string, string>> = {
-  css: "text/css; charset=utf-8",
-  js: "text/javascript; charset=utf-8",
-  svg: "image/svg+xml",
-};
-
-export const INDEX_HTML: Asset = { type: "text/html; charset=utf-8", text: HTML };
-
 /** Keyed by path under `/dashboard/`. */
-export const ASSETS: ReadonlyMap<string, Asset> = new Map(
-  Object.entries({
-    "icon.svg": ICON,
-    "style.css": STYLE,
-    "dom.js": DOM,
-    "main.js": MAIN,
-    "ring.js": RING,
-    "logs.js": LOGS,
-    "node.js": NODE,
-    "actions.js": ACTIONS,
-    "api.js": API,
-    "store.js": STORE,
-    "charts.js": CHARTS,
-    "format.js": FORMAT,
-  }).map(([name, text]) => [name, { type: TYPES[name.replace(/.*\./, "")] ?? "text/plain", text }]),
-);
+export const ASSETS = createSite({
+  "index.html": HTML,
+  "uplot.js": UPLOT,
+  "uplot.css": UPLOT_STYLE,
+  "style.css": STYLE,
+  "dom.js": DOM,
+  "main.js": MAIN,
+  "ring.js": RING,
+  "logs.js": LOGS,
+  "node.js": NODE,
+  "actions.js": ACTIONS,
+  "api.js": API,
+  "store.js": STORE,
+  "charts.js": CHARTS,
+  "format.js": FORMAT,
+});

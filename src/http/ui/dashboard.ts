@@ -10,9 +10,10 @@ import { parseBearerToken } from "../../auth/mod.ts";
 import { type ClientPlatform, formatServerAddress, type RpcClient } from "../../client/mod.ts";
 import type { ClusterAdviser, Target } from "../../diagnostics/mod.ts";
 import { ClusterWatcher, type Overview } from "../../diagnostics/overview/mod.ts";
+import { serveFile } from "../../web/mod.ts";
 import type { ResponseLimiter } from "../exchange.ts";
-import { limitConcurrency, type RequestContext, type Route, textResponse } from "../route.ts";
-import { type Asset, ASSETS, INDEX_HTML } from "./assets.ts";
+import { limitConcurrency, type RequestContext, type Route } from "../route.ts";
+import { ASSETS } from "./assets.ts";
 import { storeRoutes } from "./store_routes.ts";
 import {
   type ApiOptions,
@@ -29,16 +30,6 @@ const IDLE_MS = 10_000;
 const MAX_WATCHERS = 16;
 
 const MAX_BODY_BYTES = 4_096;
-
-/** Same-origin resources only, and no framing. */
-const HEADERS = {
-  "content-security-policy":
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
-    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
-  "x-content-type-options": "nosniff",
-  "referrer-policy": "no-referrer",
-  "cache-control": "no-cache",
-};
 
 /** Actions have their own concurrency limit so that readers cannot lock out an admin. */
 const MAX_ACTIONS = 4;
@@ -63,7 +54,13 @@ export function createDashboard(
   const watchers = new Watchers(self, platform, advise);
   const options = { self: self.address, platform };
   const routes: Route[] = [
-    { path: "/", method: "GET", accepts: "text/html", role: "none", handle: () => assetResponse(INDEX_HTML) },
+    {
+      path: "/",
+      method: "GET",
+      accepts: "text/html",
+      role: "none",
+      handle: () => serveFile(ASSETS, "index.html"),
+    },
     ...limitConcurrency(MAX_OVERVIEW_REQUESTS, [{
       path: "/dashboard/overview",
       method: "GET",
@@ -86,17 +83,10 @@ export function createDashboard(
       path: "/dashboard/*",
       method: "GET",
       role: "none",
-      handle({ path }) {
-        const asset = ASSETS.get(path.slice("/dashboard/".length));
-        return asset === undefined ? textResponse(404, "dashboard asset not found") : assetResponse(asset);
-      },
+      handle: ({ path }) => serveFile(ASSETS, path.slice("/dashboard/".length)),
     },
   ];
   return { routes, close: () => watchers.close() };
-}
-
-function assetResponse({ type, text }: Asset): Response {
-  return new Response(text, { headers: { ...HEADERS, "content-type": type } });
 }
 
 type ActionBody = Readonly<Record<string, unknown>>;

@@ -22,9 +22,14 @@ testOnLoopback(
     const files = [...Deno.readDirSync(ASSETS)].map(({ name }) => name).filter((name) =>
       name !== "index.html"
     );
-    for (const name of files) {
+    for (const name of [...files, "base.css", "preact.js", "preact_hooks.js", "uplot.js"]) {
       const { status, text } = await node.get(`/dashboard/${name}`);
-      assertEquals([status, text], [200, await Deno.readTextFile(new URL(name, ASSETS))], name);
+      assertEquals(status, 200, name);
+      assertEquals(
+        text.match(/^import.*?from ?"\w[^"]*"/m),
+        null,
+        `${name} has an unresolved package import`,
+      );
     }
     assertEquals((await node.get("/dashboard/none.js")).status, 404);
   },
