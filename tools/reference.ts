@@ -93,6 +93,7 @@ function readDefaults(): Record<string, unknown> {
     "cluster.election_timeout_ms": [config.electionTimeoutMs.min, config.electionTimeoutMs.max],
     "cluster.linger_ms": config.lingerMs,
     "cluster.read_from": config.readFrom,
+    "cluster.kv_failover": config.kvFailover,
     "cluster.watch_history_bytes": config.watchHistoryBytes,
     "cluster.console": config.consoleEnabled,
     "cluster.log_messages": config.logMessages,

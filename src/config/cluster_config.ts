@@ -56,6 +56,8 @@ export interface ClusterConfig {
   readonly polite: boolean;
   /** Where clients send reads. Both choices are linearizable. */
   readonly readFrom: "leader" | "any";
+  /** When `Deno.openKv(url)` is directed to another node, so that it survives the failure of either. */
+  readonly kvFailover: "auto" | "always" | "never";
   /** If undefined, traffic is unencrypted and peers are not authenticated. */
   readonly tls: TlsConfig | undefined;
   /** Whether nodes may listen on non-loopback addresses without TLS and tokens. */

@@ -24,6 +24,7 @@ export interface ClusterSettings {
     readonly electionTimeoutMs?: readonly [min: number, max: number];
     readonly lingerMs?: number;
     readonly readFrom?: "leader" | "any";
+    readonly kvFailover?: "auto" | "always" | "never";
     readonly watchHistoryBytes?: number;
     readonly console?: boolean;
     readonly logMessages?: boolean;

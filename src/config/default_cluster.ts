@@ -33,6 +33,10 @@ linger_ms = 3000
 # Where clients send reads: to the "leader" or to "any" node. Reads are linearizable either way.
 read_from = "leader"
 
+# Direct Deno.openKv(url) to another node, so that it survives the failure of either: "always", "never", or
+# "auto" if the URL is the advertised address.
+kv_failover = "auto"
+
 # Size of each node's watch history. Lets a watcher resume on another node without missing events.
 # The default holds about 30,000 changes of 256 bytes: watch_history_bytes = 8388608
 

@@ -105,6 +105,9 @@ export function parseRoot(root: Table, source: string): ClusterConfig {
     logMessages: cluster.has("log_messages") ? cluster.flag("log_messages") : preset.logMessages,
     polite: cluster.has("polite") ? cluster.flag("polite") : preset.polite,
     readFrom: cluster.has("read_from") ? cluster.oneOf("read_from", ["leader", "any"]) : "leader",
+    kvFailover: cluster.has("kv_failover")
+      ? cluster.oneOf("kv_failover", ["auto", "always", "never"])
+      : "auto",
     tls: root.has("tls") ? parseTls(root.table("tls")) : undefined,
     insecure: cluster.has("insecure") && cluster.flag("insecure"),
     tokensFile: access.has("tokens") ? access.text("tokens", MAX_PATH_BYTES) : undefined,

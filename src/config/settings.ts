@@ -18,6 +18,8 @@ export const SETTINGS = {
       "Range of the randomized election timeout. Defaults to 2.5 to 3 heartbeats, and must be at least 2.5.",
     linger_ms: "How long an idle peer connection stays open. 0 is one-shot mode: one connection per message.",
     read_from: 'Where clients send reads: `"leader"` or `"any"` node. Both are linearizable.',
+    kv_failover:
+      'Direct `Deno.openKv(url)` to another node, so that it survives the failure of either: `"always"`, `"never"`, or `"auto"` if the URL is the advertised address.',
     watch_history_bytes:
       "Size of each node's watch history. Lets a watcher resume on another node without missing events.",
     console: "Allow console connections from the node's own host.",

@@ -16,7 +16,7 @@ import {
   type NodeCertificate,
   ThrottledLog,
 } from "../node/mod.ts";
-import { getHostMemoryBytes, toListenError } from "../platform/deno/mod.ts";
+import { getHostMemoryBytes, probeHttp, toListenError } from "../platform/deno/mod.ts";
 import { HttpAudit } from "./audit.ts";
 import { HttpAuthenticator } from "./authenticator.ts";
 import { AccessGuard } from "./guard.ts";
@@ -24,10 +24,11 @@ import { DatabaseMetrics, metricsRoutes, type MetricsSource } from "./admin/metr
 import { HttpRouter } from "./router.ts";
 import { healthRoutes } from "./admin/health.ts";
 import { HttpListener } from "./listener.ts";
+import { withHttpUrls } from "./members.ts";
 import { limitConcurrency } from "./route.ts";
 import { statusRoute } from "./admin/status.ts";
 import { ClusterStore } from "./kv_connect/cluster_store.ts";
-import { deriveDatabaseId, KvConnectGateway, systemClock } from "./kv_connect/mod.ts";
+import { deriveDatabaseId, Failover, KvConnectGateway, systemClock } from "./kv_connect/mod.ts";
 import { createDashboard } from "./ui/mod.ts";
 
 /** Each request connects to every node and waits for unresponsive ones. */
@@ -90,6 +91,7 @@ export async function startHttpServer(
       pools,
       limits,
       clock: systemClock,
+      failover: createFailover(options, node, platform),
       metrics,
       onOverload: (reason) => warnings.warn("overloaded", `http port: responding with 503: ${reason}`),
     })
@@ -156,6 +158,24 @@ export async function startHttpServer(
   } catch (error) {
     throw toListenError(error, host, httpPort, "http");
   }
+}
+
+function createFailover(
+  { config, node, host, clientPort }: HttpServerOptions,
+  { certificate }: HttpBackend,
+  platform: ClientPlatform,
+): Failover {
+  const own = { node, address: { host, port: clientPort } };
+  return new Failover({
+    config,
+    node,
+    clock: systemClock,
+    async fetchMembers() {
+      const { report } = await fetchReport(own, { timeoutMs: MAX_WAIT_MS, platform });
+      return report && withHttpUrls(report.configuration.members, config);
+    },
+    isReady: (httpUrl) => probeHttp(`${httpUrl}/readyz`, certificate?.ca, MAX_WAIT_MS),
+  });
 }
 
 /** A client platform that connects to the local node in-process and to other nodes over the network. */

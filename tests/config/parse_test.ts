@@ -71,6 +71,7 @@ http_port = 80
     logMessages: false,
     polite: false,
     readFrom: "leader",
+    kvFailover: "auto",
     tls: { ca: "ca.pem", cert: "{node}.pem", key: "{node}.key", optional: true },
     insecure: true,
     tokensFile: "/etc/tokens.toml",

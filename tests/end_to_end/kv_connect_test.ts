@@ -9,7 +9,7 @@ import { assertEquals, assertGreater } from "@std/assert";
 import GUIDE from "../../docs/guides/deno-kv.md" with { type: "text" };
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { countFromEnvironment, processProblem, testOnProcesses } from "../chaos/registration.ts";
-import { sleep, transferLeadership } from "../chaos/waiting.ts";
+import { eventually, sleep, transferLeadership, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { resolveScript, run, runInDeno, runSuiteInDeno, runSuiteInNode } from "../http/kv_clients.ts";
 import { openKv } from "../../src/client/mod.ts";
 
@@ -44,6 +44,11 @@ const nodeProblem = processProblem ??
 
 function databaseUrl(cluster: TestCluster, node: number, database = ""): string {
   return `http://127.0.0.1:${cluster.node(node).address.httpPort}/${database}`;
+}
+
+/** Not the advertised address, so this node serves the data requests itself. */
+function pinnedUrl(cluster: TestCluster, node: number, database = ""): string {
+  return databaseUrl(cluster, node, database).replace("127.0.0.1", "localhost");
 }
 
 testOnProcesses(
@@ -186,7 +191,7 @@ testOnProcesses(
       const startMs = performance.now();
       try {
         for (let run = 1; run <= SUITE_RUNS; run++) {
-          assertEquals(await runSuiteInDeno(databaseUrl(cluster, 1, `db/run-${run}`)), expected);
+          assertEquals(await runSuiteInDeno(pinnedUrl(cluster, 1, `db/run-${run}`)), expected);
         }
       } finally {
         isDone = true;
@@ -205,7 +210,7 @@ testOnProcesses(`no write is applied twice when the leader is killed ${KILLS} ti
     const gateway = leader === 1 ? 2 : 1;
     const counting = runInDeno(
       resolveScript("kv_counter.js"),
-      databaseUrl(cluster, gateway),
+      pinnedUrl(cluster, gateway),
       `${(KILLS + 1) * SECONDS_BETWEEN_KILLS}`,
     );
     for (let kill = 0; kill < KILLS; kill++) {
@@ -220,6 +225,63 @@ testOnProcesses(`no write is applied twice when the leader is killed ${KILLS} ti
     console.log(`${sums} sums and ${inserts} inserts, the longest wait ${Math.round(longestMs)} ms`);
   });
 });
+
+testOnProcesses(
+  "failover: Deno's client survives the death of the data node, then of the URL's node",
+  async () => {
+    Deno.env.set("DENO_KV_ACCESS_TOKEN", "any-token-will-do");
+    await withCluster({ hasHttp: true }, async (cluster) => {
+      using kv = await Deno.openKv(databaseUrl(cluster, 1, "db/orders"));
+      const waitUntilServedBy = (node: number) =>
+        eventually(`node ${node} to serve the client`, WAIT_TIMEOUT_MS, async () => {
+          const before = await countRequests(cluster, node);
+          await kv.get(["killed"]);
+          return await countRequests(cluster, node) > before;
+        });
+      await waitUntilServedBy(2);
+      const watch = kv.watch([["killed"]]).getReader();
+      await watch.read();
+      const killAndWrite = async (node: number) => {
+        await cluster.node(node).kill();
+        await kv.set(["killed"], node);
+        assertEquals((await watch.read()).value?.[0].value, node);
+      };
+      await killAndWrite(2);
+      await waitUntilServedBy(3);
+      await cluster.node(2).start();
+      await waitUntilServedBy(2);
+      await killAndWrite(1);
+      await watch.cancel();
+      using direct = await Deno.openKv(pinnedUrl(cluster, 3, "db/orders"));
+      assertEquals((await direct.get(["killed"])).value, 1);
+    });
+  },
+);
+
+testOnProcesses("failover: the npm client uses only the node in its URL, on Node and on Deno", async () => {
+  const program = `${await npmFolder()}/pinned.mjs`;
+  await withCluster({ hasHttp: true }, async (cluster) => {
+    await cluster.waitForEqualApplied();
+    await Deno.writeTextFile(
+      program,
+      `import { openKv } from "@deno/kv";
+      import { deserialize as decodeV8, serialize as encodeV8 } from "node:v8";
+      const options = { accessToken: "any", implementation: "remote", encodeV8, decodeV8 };
+      const kv = await openKv("${databaseUrl(cluster, 1)}", options);
+      await kv.get(["a"]);
+      kv.close();`,
+    );
+    await Promise.all([run("node", [program]), runInDeno(program)]);
+    // One metadata exchange and one read each.
+    assertEquals(await Promise.all([1, 2, 3].map((node) => countRequests(cluster, node))), [4, 0, 0]);
+  });
+}, nodeProblem);
+
+/** The number of KV Connect requests that a node has served. */
+async function countRequests(cluster: TestCluster, node: number): Promise<number> {
+  const text = await (await fetch(databaseUrl(cluster, node, "metrics"))).text();
+  return Number(/^drafty_http_request_duration_seconds_count (\d+)$/m.exec(text)?.[1]);
+}
 
 /** Returns the leader, first transferring leadership away from `node` if necessary. */
 async function leaderOtherThan(cluster: TestCluster, node: number): Promise<number> {

@@ -28,7 +28,8 @@ testOnProcesses(
       const recorder = new HistoryRecorder();
       const stop = new AbortController();
       const databases = await Promise.all(
-        GATEWAYS.map((node) => Deno.openKv(`http://127.0.0.1:${cluster.node(node).address.httpPort}`)),
+        // Not the advertised address, so that failover does not direct a client to the victim.
+        GATEWAYS.map((node) => Deno.openKv(`http://localhost:${cluster.node(node).address.httpPort}`)),
       );
       const clients = databases.flatMap((kv, at) =>
         Array.from({ length: CLIENTS_PER_NODE }, (_, number) => {

@@ -21,6 +21,7 @@ import type { Exchange, ResponseLimiter } from "../exchange.ts";
 import type { DatabaseMetrics } from "../admin/metrics.ts";
 import { type Databases, parsePath } from "../router.ts";
 import { HttpError } from "../http_error.ts";
+import type { Failover } from "./failover.ts";
 import { createMetadata } from "./metadata.ts";
 import { type Principal, Principals, type PrincipalsOptions } from "./principals.ts";
 import { handleRead } from "./reads.ts";
@@ -58,6 +59,7 @@ export interface KvConnectOptions extends PrincipalsOptions {
   readonly databaseId: string;
   readonly pools: Pick<MemoryPools, "httpRequestBytes" | "httpResponseBytes">;
   readonly limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs" | "tokenPercent">;
+  readonly failover?: Failover;
   readonly metrics?: DatabaseMetrics;
   readonly audit?: HttpAudit;
   /**
@@ -202,10 +204,11 @@ export class KvConnectGateway implements Databases, ResponseLimiter {
     exchange.onBodyRead?.();
     switch (call) {
       case "metadata": {
-        const { databaseId, clock } = this.#options;
-        const endpoint = dataPathUrl(parsePath(request.url));
+        const { databaseId, clock, failover } = this.#options;
+        const path = parsePath(request.url);
+        const assignment = await failover?.assign(request, connection);
         return Response.json(
-          createMetadata(body, { databaseId, endpoint, token: requestToken(request), clock }),
+          createMetadata(body, { databaseId, path, assignment, token: requestToken(request), clock }),
         );
       }
       case "snapshot_read":
@@ -286,11 +289,4 @@ function parseRoute(path: string): Route | undefined {
   if (data !== null) return { database: data[1] ?? DEFAULT_DATABASE, call: data[2] as Route["call"] };
   const database = ROUTE.exec(path);
   return database === null ? undefined : { database: database[1] ?? DEFAULT_DATABASE, call: "metadata" };
-}
-
-/**
- * The data path URL. It is relative to the requested URL so that it works behind a proxy that adds a prefix.
- */
-function dataPathUrl(path: string): string {
-  return path === "/" ? "./kv" : `./${path.slice(path.lastIndexOf("/") + 1)}/kv`;
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Clock } from "./clock.ts";
+import type { Assignment } from "./failover.ts";
 import { badRequest } from "./rejections.ts";
 
 /** Supported protocol versions, preferred first. Version 1 lacks relative URLs, and no client needs it. */
@@ -21,8 +22,9 @@ const MAX_BODY_BYTES = 1_024;
 
 export interface MetadataOptions {
   readonly databaseId: string;
-  /** The data path URL, relative to the metadata URL. */
-  readonly endpoint: string;
+  /** The path of the metadata URL. */
+  readonly path: string;
+  readonly assignment: Assignment | undefined;
   readonly token: string;
   readonly clock: Clock;
 }
@@ -30,7 +32,7 @@ export interface MetadataOptions {
 /** Builds the JSON response. Do not add fields: the npm client rejects unknown ones. */
 export function createMetadata(
   body: Uint8Array,
-  { databaseId, endpoint, token, clock }: MetadataOptions,
+  { databaseId, path, assignment, token, clock }: MetadataOptions,
 ): object {
   const offered = offeredVersions(body);
   const version = VERSIONS.find((known) => offered.includes(known));
@@ -42,10 +44,16 @@ export function createMetadata(
   return {
     version,
     databaseId,
-    endpoints: [{ url: endpoint, consistency: "strong" }],
+    endpoints: [{ url: dataPathUrl(path, assignment?.httpUrl), consistency: "strong" }],
     token,
-    expiresAt: new Date(clock.wallMs() + METADATA_TTL_MS).toISOString(),
+    expiresAt: new Date(clock.wallMs() + (assignment?.ttlMs ?? METADATA_TTL_MS)).toISOString(),
   };
+}
+
+/** This node's own URL is relative, so that it works behind a proxy that adds a prefix. */
+function dataPathUrl(path: string, peerUrl: string | undefined): string {
+  if (path === "/") return `${peerUrl ?? "."}/kv`;
+  return peerUrl === undefined ? `.${path.slice(path.lastIndexOf("/"))}/kv` : `${peerUrl}${path}/kv`;
 }
 
 /** An empty body implies version 1. */

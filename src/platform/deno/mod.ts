@@ -35,3 +35,4 @@ export { closeQuietly } from "./net/socket_stream.ts";
 export { type SecureSocket, type ServerCertificate, TlsAcceptor } from "./tls/tls_acceptor.ts";
 export { DenoPlatform } from "./deno_platform.ts";
 export { createDenoTracer } from "./deno_tracer.ts";
+export { probeHttp } from "./net/http_probe.ts";
