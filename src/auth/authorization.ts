@@ -12,15 +12,18 @@ import {
   ByteReader,
   type ClientRequest,
   type Codec,
+  compareBytes,
   decodeQueueMessage,
   KEY,
   type Mutation,
   PackraftError,
+  QUEUE_DATABASE,
   type Read,
   STORE_COMMANDS,
   STORE_QUERIES,
   type Watch,
 } from "../../packraft/mod.ts";
+import { queueKeyPrefix, tryDecodeTupleKey, tuplePrefixRange } from "../encodings/mod.ts";
 import { ALL_KEYS, coversKey, coversRange, hasRole, type Identity, type Role } from "./identity.ts";
 
 /** The minimum role per request. Any authenticated identity may read status and membership. */
@@ -53,7 +56,7 @@ export type MissingPermission =
 
 /** Every request that requires `admin` is recorded in the audit log. */
 export function getRequiredRole(request: ClientRequest, isKeyValueStore: boolean): Role {
-  return isKeyValueStore && (advancesVersion(request) || listsLeases(request))
+  return isKeyValueStore && (advancesVersion(request) || listsLeases(request) || dropsQueues(request))
     ? "admin"
     : REQUIRED_ROLES[request.type];
 }
@@ -130,6 +133,22 @@ function coversCommand(identity: Identity, command: Uint8Array): boolean {
 function advancesVersion(request: ClientRequest): boolean {
   return request.type === "SubmitRequest" && request.command[0] === 0 &&
     request.command[1] === STORE_COMMANDS.advanceVersion.number;
+}
+
+/** A writer may delete only the queues of a single database, which is part of dropping that database. */
+function dropsQueues(request: ClientRequest): boolean {
+  if (request.type !== "SubmitRequest" || request.command[0] !== 0) return false;
+  const { command } = request;
+  const { dropDatabase, deleteSome } = STORE_COMMANDS;
+  if (command[1] === dropDatabase.number) {
+    return tryRead(new ByteReader(command, 2), dropDatabase.schema)?.database === QUEUE_DATABASE;
+  }
+  if (command[1] !== deleteSome.number) return false;
+  const range = tryRead(new ByteReader(command, 2), deleteSome.schema);
+  if (range?.database !== QUEUE_DATABASE) return false;
+  const [owner] = tryDecodeTupleKey(range.from) ?? [];
+  return typeof owner !== "string" ||
+    compareBytes(range.before, tuplePrefixRange(queueKeyPrefix(owner)).before) !== 0;
 }
 
 function listsLeases(request: ClientRequest): boolean {

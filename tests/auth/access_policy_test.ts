@@ -1,12 +1,13 @@
 /** Authentication and authorization in the access policy that all listeners share. */
 import { assert, assertEquals } from "@std/assert";
 import { createHash } from "node:crypto";
-import { encodeTupleKey } from "../../src/encodings/mod.ts";
+import { encodeTupleKey, queueKeyPrefix, tuplePrefixRange } from "../../src/encodings/mod.ts";
 import {
   ByteWriter,
   type ClientRequest,
   LOCK_DATABASE,
   type Mutation,
+  QUEUE_DATABASE,
   STORE_COMMANDS,
   STORE_QUERIES,
   type StoreCommands,
@@ -285,4 +286,20 @@ Deno.test("the rejection message stays short for a token with many scopes", () =
     command: new Uint8Array(),
   });
   golden("many-scopes", String(rejection?.message));
+});
+
+Deno.test("only an admin can drop or empty the queue database", () => {
+  const allowedRoles = (request: ClientRequest) =>
+    (["write", "admin"] as const).filter((role) =>
+      new AccessPolicy().authorize({ name: "app", role, scopes: "everywhere" }, request, KEY_VALUE_STORE) ===
+        undefined
+    );
+  const database = QUEUE_DATABASE;
+  assertEquals(allowedRoles(commandRequest("dropDatabase", { database })), ["admin"]);
+  assertEquals(allowedRoles(commandRequest("dropDatabase", { database: "db" })), ["write", "admin"]);
+  const oneDatabase = { database, ...tuplePrefixRange(queueKeyPrefix("db")) };
+  assertEquals(allowedRoles(commandRequest("deleteSome", oneDatabase)), ["write", "admin"]);
+  for (const wider of [{ from: bytes("") }, { before: bytes("") }, { from: encodeTupleKey(["a"]) }]) {
+    assertEquals(allowedRoles(commandRequest("deleteSome", { ...oneDatabase, ...wider })), ["admin"]);
+  }
 });

@@ -167,7 +167,7 @@ export class AtomicOperation {
       { database: this.#database, checks: this.#checks, mutations: this.#mutations },
       options,
     );
-    if (result.status === "rejected") throw toRejectedError(result);
+    if (result.status === "rejected") throw toRejectedError(result, this.#mutations.length);
     if (result.status === "done") {
       return { ok: true, version: formatVersionstamp(version), sums: result.sums.map(decodeSum) };
     }

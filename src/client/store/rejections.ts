@@ -30,11 +30,10 @@ const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], string>> = 
   notLeaseOwner: "the lease belongs to another identity; use a lease created under the same token name",
 };
 
-export function toRejectedError({ rejection, mutation }: AtomicResult): RejectedError {
-  return new RejectedError(
-    `${REJECTION_MESSAGES[rejection]} (mutation ${mutation + 1}); nothing was written`,
-    rejection,
-  );
+/** Says which mutation was rejected only if the caller sent several. */
+export function toRejectedError({ rejection, mutation }: AtomicResult, mutationCount = 1): RejectedError {
+  const position = mutationCount > 1 ? ` (mutation ${mutation + 1})` : "";
+  return new RejectedError(`${REJECTION_MESSAGES[rejection]}${position}; nothing was written`, rejection);
 }
 
 /** Whether repeating a failed call can succeed. */

@@ -57,13 +57,13 @@ async function runDueTimers(): Promise<void> {
     workedMs += performance.now() - startMs;
     if (workedMs < MAX_WORK_MS) continue;
     workedMs = 0;
-    await pause(real);
+    await yieldToIo(real);
   }
   emptySinceMs = performance.now();
   isRunning = false;
 }
 
-async function pause(real: RealTimers): Promise<void> {
+async function yieldToIo(real: RealTimers): Promise<void> {
   const timeout = new Promise((resolve) => real.setTimeout(resolve, 0));
   const endMs = performance.now() + MAX_WAIT_MS; // in a busy process, the ticks could take seconds
   for (let tick = 0; tick <= TICKS_PER_IO_POLL && performance.now() < endMs; tick++) await nextTick(real);
