@@ -113,6 +113,9 @@ export type Numbered<T> = {
 
 // ------------------------------------------------------------------------------------------ commands
 
+/** In a {@linkcode Check}, matches any version of a key that exists. No write can have this version. */
+export const ANY_VERSION: number = Number.MAX_SAFE_INTEGER - 1;
+
 /** A transaction precondition: the key must have this version, or not exist if it is 0. */
 export type Check = {
   readonly key: Uint8Array;

@@ -16,6 +16,8 @@ import { errorHint } from "./hints.ts";
 import { jsonLine } from "./formats/json.ts";
 import { printable } from "./formats/render.ts";
 
+export { UsageError } from "../formats/input.ts";
+
 /** The exit codes of all commands. `docs/reference/errors.md` has the same table, and a test compares them. */
 export const EXIT_CODES = {
   success: 0,
@@ -168,15 +170,6 @@ export class CommandError extends DraftyError {
     super(message, options);
     this.code = code;
     this.fault = COMMAND_FAULTS[code];
-  }
-}
-
-/** Invalid arguments or input. */
-export class UsageError extends CommandError {
-  override readonly name = "UsageError";
-
-  constructor(message: string) {
-    super("badUsage", message);
   }
 }
 

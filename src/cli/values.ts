@@ -5,18 +5,11 @@
  */
 import { MAX_NODE_ID } from "../../packraft/limits.ts";
 import type { MemberAddress, ServerAddress } from "../client/mod.ts";
+import { durationToMs, MAX_TTL_MS } from "../formats/input.ts";
 import type { Arguments } from "./arguments.ts";
 import { UsageError } from "./errors.ts";
 
-const UNITS_MS: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
 const MAX_DURATION_MS = 3_600_000;
-const MAX_TTL_MS = 3_650 * 86_400_000;
 
 /** The bounds are inclusive. */
 export function parseInteger(option: string, text: string, min: number, max: number): number {
@@ -27,7 +20,7 @@ export function parseInteger(option: string, text: string, min: number, max: num
 
 /** Parses a duration such as `500ms`, `1.5s` or `2m`. */
 export function parseDurationMs(option: string, text: string, minMs = 1): number {
-  const ms = toMs(text);
+  const ms = durationToMs(text);
   if (ms >= minMs && ms <= MAX_DURATION_MS) return ms;
   throw new UsageError(
     `invalid --${option} ${text}: expected a duration from ${minMs}ms to 60m, such as 500ms or 5s`,
@@ -36,17 +29,11 @@ export function parseDurationMs(option: string, text: string, minMs = 1): number
 
 /** Parses a TTL such as `10s`, `24h` or `30d`, rounded to whole milliseconds. */
 export function parseTtlMs(option: string, text: string): number {
-  const ms = Math.round(toMs(text));
+  const ms = Math.round(durationToMs(text));
   if (ms >= 1 && ms <= MAX_TTL_MS) return ms;
   throw new UsageError(
     `invalid --${option} ${text}: expected a TTL from 1ms to 3650d, such as 10s, 24h or 30d`,
   );
-}
-
-/** Returns NaN for invalid input. */
-function toMs(text: string): number {
-  const [, amount, unit] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text) ?? [];
-  return Number(amount) * (UNITS_MS[unit ?? ""] ?? NaN);
 }
 
 /** Parses 32 hex digits, ignoring dashes. */

@@ -49,7 +49,7 @@ const MAX_BUFFERED_RESPONSES = 256;
 
 const STATUS_OPTIONS: OptionSchema = { ...CALL_OPTIONS, includeActivity: "boolean" };
 const MACHINE_OPTIONS: OptionSchema<StateMachineCallOptions> = { ...CALL_OPTIONS, machine: "any" };
-const SUBMIT_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, urgent: "boolean" };
+const SUBMIT_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, urgent: "boolean", requestId: "any" };
 const QUERY_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, stale: "boolean" };
 const SUBSCRIBE_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, serverIndex: "any" };
 
@@ -147,15 +147,21 @@ export class RpcClient {
    * At most 1,024 writes or 16 MiB are in flight; the rest are queued. `urgent` skips the queue, for
    * keepalives. It makes sequence numbers depend on timing, so avoid it in a program that may be rerun with
    * the same `clientId`.
+   *
+   * A write with a `requestId` (16 bytes) is the only write of the session with that id, so any client of the same
+   * identity can retry it. It is never queued.
    */
   submit(
     command: Uint8Array | string,
-    options?: StateMachineCallOptions & { readonly urgent?: boolean },
+    options?: StateMachineCallOptions & {
+      readonly urgent?: boolean;
+      readonly requestId?: Uint8Array | undefined;
+    },
   ): Promise<{ result: Uint8Array; index: number }> {
     const call = new Promise<{ result: Uint8Array; index: number }>((resolve, reject) => {
       validateOptions("submit()", options, SUBMIT_OPTIONS);
       const write = new Write(
-        this.#writer,
+        options?.requestId === undefined ? this.#writer : this.#writer.withClientId(options.requestId),
         submitTo(checkedMachine(options?.machine), options?.urgent),
         this.#caller.limits(options),
         resolve,

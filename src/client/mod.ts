@@ -57,7 +57,7 @@ export type {
   WriteBlock,
 } from "../../packraft/mod.ts";
 export { MAX_DATE_MS } from "./store/entry.ts";
-export { checkedDatabase, encodedValue, keyBytes } from "./store/keys.ts";
+export { checkedDatabase, encodedValue, keyBounds, keyBytes, nextKey, selectorBounds } from "./store/keys.ts";
 export { toRejectedError } from "./store/rejections.ts";
 export { encodeValue as encodeKvValue } from "./deno_kv/entries.ts";
 export { MAX_VALUE_BYTES } from "./deno_kv/limits.ts";

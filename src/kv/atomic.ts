@@ -5,6 +5,7 @@
  * @module
  */
 import {
+  ANY_VERSION,
   type Atomic,
   type AtomicResult,
   ByteWriter,
@@ -54,7 +55,8 @@ export function failedChecks(
   const failed: { check: number; version: number }[] = [];
   for (const [check, { key, version: wanted }] of checks.entries()) {
     const version = entries?.versionOf(key, now) ?? 0;
-    if (version !== wanted && failed.length < MAX_FAILED_CHECKS) failed.push({ check, version });
+    const matches = wanted === ANY_VERSION ? version > 0 : version === wanted;
+    if (!matches && failed.length < MAX_FAILED_CHECKS) failed.push({ check, version });
   }
   return failed;
 }

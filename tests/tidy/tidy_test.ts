@@ -54,7 +54,9 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "src/testing": ["packraft", "src/client"],
   "src/diagnostics": ["packraft", "src/client", "src/raft/role_reasons.ts"],
   "src/web": [],
+  "src/formats": ["packraft", "src/encodings", "src/client", "src/diagnostics"],
   "src/http": [
+    "src/formats",
     "packraft",
     "src/web",
     "src/encodings",
@@ -95,6 +97,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/platform",
   ],
   "src/cli": [
+    "src/formats",
     "packraft",
     "src/encodings",
     "src/state_machine",
@@ -247,12 +250,14 @@ const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly st
   { from: "src/storage/file_system.ts", to: ["packraft/drafty_error.ts"] },
   { from: "src/platform/deno/deno_version.ts", to: ["packraft/drafty_error.ts"] },
   // The CLI loads commands lazily. Going through mod.ts for these would load most of the server at startup.
+  { from: "src/formats/", to: ["packraft/drafty_error.ts", "src/diagnostics/explain/json.ts"] },
   {
     from: "src/cli/",
     to: [
       "packraft/drafty_error.ts",
       "packraft/limits.ts",
       "src/config/secrets.ts",
+      "src/formats/input.ts",
       "src/diagnostics/explain/advice.ts",
       "src/diagnostics/explain/json.ts",
       "src/diagnostics/explain/phrases.ts",

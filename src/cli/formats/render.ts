@@ -10,7 +10,6 @@ import { tryDecodeUtf8 } from "../../diagnostics/explain/json.ts";
  * because Persian, Indic scripts and emoji need them.
  */
 const UNPRINTABLE = /[\\\p{Cc}\p{Zl}\p{Zp}]|(?![\u200c\u200d])\p{Cf}/gu;
-const EXCERPT_CHARACTERS = 80;
 
 /**
  * Formats bytes as one unambiguous, terminal-safe line. Uses the escapes `\n`, `\t`, `\r` and `\\`, and
@@ -49,16 +48,6 @@ export function unescapeBytes(line: string): Uint8Array | undefined {
 /** Single-line, terminal-safe JSON. */
 export function jsonText(value: unknown): string {
   return escapeJson(JSON.stringify(value));
-}
-
-/** The start of a parsed JSON value, for error messages. */
-export function jsonExcerpt(value: unknown): string {
-  try {
-    const json = `${JSON.stringify(value)}`;
-    return json.length > EXCERPT_CHARACTERS ? `${json.slice(0, EXCERPT_CHARACTERS)}…` : json;
-  } catch {
-    return "a deeply nested value"; // JSON.parse accepts more levels than JSON.stringify
-  }
 }
 
 /** Escapes what `JSON.stringify` leaves as is, such as the C1 control characters. */

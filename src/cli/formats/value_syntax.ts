@@ -4,11 +4,10 @@
  *
  * @module
  */
-import { type EncodedValue, encodeV8, type Entry } from "../../client/mod.ts";
+import type { EncodedValue, Entry } from "../../client/mod.ts";
 import { formatV8AsJson, previewV8 } from "../../encodings/mod.ts";
-import { tryDecodeUtf8 } from "../../diagnostics/explain/json.ts";
+import { encodeValueAs } from "../../formats/mod.ts";
 import type { Arguments } from "../arguments.ts";
-import { UsageError } from "../errors.ts";
 import { bytesToJson } from "./json.ts";
 import { escapeBytes, escapeJson, printable } from "./render.ts";
 
@@ -17,7 +16,6 @@ const PREVIEW_CHARACTERS = 10_000;
 /** Caps the formatted size: this many characters per byte, plus a fixed allowance for repeated references. */
 const CHARACTERS_PER_BYTE = 8;
 const MAX_REPEATED_CHARACTERS = 200_000;
-const U64_BYTES = 8;
 const encoder = new TextEncoder();
 
 /** @param input an argument or the contents of a file */
@@ -28,46 +26,7 @@ export function parseValue(
 ): EncodedValue {
   const bytes = typeof input === "string" ? encoder.encode(input) : input;
   const kind = values.get("as") ?? (database === "" ? "bytes" : "text");
-  if (kind === "bytes") return { value: bytes, encoding: "bytes" };
-  const text = tryDecodeUtf8(bytes);
-  if (text === undefined) {
-    throw new UsageError("the value is not valid UTF-8; use --as bytes to store it unchanged");
-  }
-  switch (kind) {
-    case "text":
-      return { value: encodeV8(text), encoding: "v8" };
-    case "json":
-      return { value: encodeV8(parseJson(text)), encoding: "v8" };
-    case "u64":
-      return { value: u64Bytes(text.trim()), encoding: "u64" };
-    default:
-      throw new UsageError(`invalid --as ${kind}: expected text, json, bytes or u64`);
-  }
-}
-
-export function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch (error) {
-    throw new UsageError(`the value is not valid JSON: ${error instanceof Error ? error.message : error}`);
-  }
-}
-
-/** Parses a signed integer. The client checks its range. */
-export function parseAmount(text: string): bigint {
-  if (/^-?\d{1,20}$/.test(text)) return BigInt(text);
-  throw new UsageError(`invalid amount ${text}: expected a 64-bit integer, such as 5 or -1`);
-}
-
-/** 8 bytes, little-endian. */
-export function u64Bytes(text: string): Uint8Array {
-  const number = /^\d{1,20}$/.test(text) ? BigInt(text) : -1n;
-  if (number < 0n || number >= 2n ** 64n) {
-    throw new UsageError(`invalid u64 ${text}: expected an integer from 0 to 18446744073709551615`);
-  }
-  const bytes = new Uint8Array(U64_BYTES);
-  new DataView(bytes.buffer).setBigUint64(0, number, true);
-  return bytes;
+  return encodeValueAs(kind, bytes, "--as ");
 }
 
 /** One line: bytes as escaped text, and structured values as JSON. */

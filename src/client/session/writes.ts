@@ -131,6 +131,11 @@ export class Writer {
     return this.#extendedLimits = { deadlineMs, timeoutMs, signal };
   }
 
+  /** A separate session on the same connections. */
+  withClientId(clientId: Uint8Array): Writer {
+    return new Writer(this.caller, clientId, this.#platform);
+  }
+
   /** Later writes get a new client id. */
   startSession(): void {
     this.window = new WriteWindow(this.#platform.randomBytes(CLIENT_ID_BYTES), this.#platform);

@@ -4,6 +4,7 @@
  * @module
  */
 import {
+  ANY_VERSION,
   type Check,
   type ExpiryFields,
   formatVersionstamp,
@@ -62,14 +63,14 @@ export type CommitResult =
  * ```
  */
 export class AtomicOperation {
-  readonly #calls: StoreCalls;
+  readonly #calls: Pick<StoreCalls, "write">;
   readonly #database: string;
   readonly #checks: Check[] = [];
   readonly #checkedKeys: Key[] = [];
   readonly #mutations: Mutation[] = [];
 
   /** Use `client.atomic()`. */
-  constructor(calls: StoreCalls, database: string) {
+  constructor(calls: Pick<StoreCalls, "write">, database: string) {
     this.#calls = calls;
     this.#database = database;
   }
@@ -212,10 +213,12 @@ export class AtomicOperation {
 }
 
 /**
- * On the wire, 0 means "absent". An all-zero versionstamp must never match, so it maps to an unused version.
+ * On the wire, 0 and `ANY_VERSION` are special. As versionstamps they must never match, so they map to an unused version.
  */
 export function versionToCheck(versionstamp: string | null): number {
-  return versionstamp === null ? 0 : parseVersionstamp(versionstamp) || Number.MAX_SAFE_INTEGER;
+  if (versionstamp === null) return 0;
+  const version = parseVersionstamp(versionstamp);
+  return version === 0 || version === ANY_VERSION ? Number.MAX_SAFE_INTEGER : version;
 }
 
 function encodeExpiry(expiry: ExpiryOptions): ExpiryFields {

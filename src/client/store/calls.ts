@@ -141,7 +141,7 @@ export class StoreCalls {
   async command<Name extends Exclude<keyof StoreCommands, "delete">>(
     name: Name,
     fields: StoreCommands[Name],
-    options?: CallOptions & { readonly urgent?: boolean },
+    options?: CallOptions & { readonly urgent?: boolean; readonly requestId?: Uint8Array | undefined },
   ): Promise<WriteResult> {
     const { number } = STORE_COMMANDS[name];
     const schema = STORE_COMMANDS[name].schema as unknown as Codec<typeof fields>;

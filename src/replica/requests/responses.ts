@@ -41,6 +41,7 @@ export function rejectedWrite(result: Exclude<WriteResult, { readonly kind: "don
         "notDone",
         0,
         `this id was already used by a different write at entry ${result.index}; use a unique id for each write`,
+        "idReused",
       );
     case "invalid":
       return error("badRequest", "notDone", 0, "this version does not support the command");

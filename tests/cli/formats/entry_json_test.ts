@@ -8,7 +8,7 @@ import {
   keyFromJson,
   parseJsonObject,
   valueFromJson,
-} from "../../../src/cli/formats/entry_json.ts";
+} from "../../../src/formats/mod.ts";
 import {
   formatRawValue,
   formatValue,

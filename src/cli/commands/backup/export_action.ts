@@ -12,7 +12,7 @@ import { queueKeyPrefix, tuplePrefixRange } from "../../../encodings/mod.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { EXIT_CODES, suggestion, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
-import { entryToJson } from "../../formats/entry_json.ts";
+import { entryToJson } from "../../../formats/mod.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { printable } from "../../formats/render.ts";
 import { createStore, createStoreCalls, ignoreForbidden, requireCluster } from "../client/store_access.ts";

@@ -41,13 +41,13 @@ import { jsonLine } from "../../formats/json.ts";
 import { readLines } from "../../terminal/lines.ts";
 import {
   expiryFromJson,
+  jsonExcerpt,
   type JsonObject,
   keyFromJson,
   parseJsonObject,
   valueFromJson,
-} from "../../formats/entry_json.ts";
+} from "../../../formats/mod.ts";
 import { Progress } from "../../terminal/progress.ts";
-import { jsonExcerpt } from "../../formats/render.ts";
 import { onExitSignal } from "../serve/stop_signals.ts";
 import { createStoreCalls, ignoreForbidden, requireCluster } from "../client/store_access.ts";
 import { isKvUtilsEntry, parseKvUtilsEntry } from "./kv_utils_dump.ts";

@@ -9,8 +9,7 @@
  */
 import { encodeKvValue, encodeTupleKey, KvU64, type TupleKey } from "../../../client/mod.ts";
 import { UsageError } from "../../errors.ts";
-import type { JsonObject } from "../../formats/entry_json.ts";
-import { jsonExcerpt } from "../../formats/render.ts";
+import { jsonExcerpt, type JsonObject } from "../../../formats/mod.ts";
 import type { ImportedEntry } from "./deno_kv_file.ts";
 
 const ERRORS = [Error, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];

@@ -4,14 +4,14 @@
  * @module
  */
 import { MAX_COMMAND_BYTES, parseVersionstamp } from "../../../../packraft/mod.ts";
-import type { AtomicOperation } from "../../../client/mod.ts";
 import { tryDecodeUtf8 } from "../../../diagnostics/explain/json.ts";
-import { parseSteps, type Step } from "../../formats/atomic_text.ts";
+import { addStep, keyToJson } from "../../../formats/mod.ts";
+import { parseSteps } from "../../formats/atomic_text.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { createStore } from "./store_access.ts";
-import { formatKey, keyToJson } from "../../formats/key_syntax.ts";
+import { formatKey } from "../../formats/key_syntax.ts";
 
 /** Escapes and JSON make the input larger than the encoded command. */
 const MAX_TEXT_BYTES = 4 * MAX_COMMAND_BYTES;
@@ -40,7 +40,7 @@ export async function atomic(context: ActionContext, [path = "-"]: readonly stri
     throw new UsageError("a transaction cannot mix tuple keys and plain keys; split it in two");
   }
   const operation = createStore(context, database).atomic();
-  for (const step of steps) add(operation, step);
+  for (const step of steps) addStep(operation, step);
   const committed = await operation.commit();
   if (committed.ok) {
     const { version } = committed;
@@ -67,22 +67,4 @@ export async function atomic(context: ActionContext, [path = "-"]: readonly stri
     io.err("nothing was changed\n");
   }
   return EXIT_CODES.failure;
-}
-
-function add(operation: AtomicOperation, step: Step): void {
-  const key = step.key.bytes;
-  switch (step.kind) {
-    case "check":
-      return void operation.check(key, step.version);
-    case "set":
-      return void operation.set(key, step.value, step.expiry);
-    case "delete":
-      return void operation.delete(key);
-    case "deletePrefix":
-      return void operation.deleteRange({ prefix: key });
-    case "sum":
-    case "min":
-    case "max":
-      return void operation[step.kind](key, step.number);
-  }
 }

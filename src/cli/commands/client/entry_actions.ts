@@ -12,8 +12,9 @@ import { jsonLine } from "../../formats/json.ts";
 import { noSuchKey } from "./missing_key.ts";
 import { formatSize } from "../../formats/render.ts";
 import { createStore } from "./store_access.ts";
-import { formatKey, keyToJson, type ParsedKey, parseKey } from "../../formats/key_syntax.ts";
-import { formatRawValue, parseAmount, parseValue, valueToJson } from "../../formats/value_syntax.ts";
+import { keyToJson, parseAmount, type ParsedKey } from "../../../formats/mod.ts";
+import { formatKey, parseKey } from "../../formats/key_syntax.ts";
+import { formatRawValue, parseValue, valueToJson } from "../../formats/value_syntax.ts";
 import { parseTtlMs, validateVersion } from "../../values.ts";
 
 export async function putEntry(

@@ -11,7 +11,8 @@ import { printable } from "../../formats/render.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";
 import { noSuchKey } from "./missing_key.ts";
 import { createStore, ignoreForbidden } from "./store_access.ts";
-import { formatKey, keyToJson, parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
+import { keyToJson } from "../../../formats/mod.ts";
+import { formatKey, parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
 import { formatValue, valueToJson } from "../../formats/value_syntax.ts";
 import { parseInteger } from "../../values.ts";
 

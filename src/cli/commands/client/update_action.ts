@@ -8,7 +8,7 @@ import { MAX_VALUE_BYTES } from "../../../../packraft/mod.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { parseKey } from "../../formats/key_syntax.ts";
-import { parseJson } from "../../formats/value_syntax.ts";
+import { parseJson } from "../../../formats/mod.ts";
 import type { ActionContext } from "./client_context.ts";
 import { parseExpiry } from "./entry_actions.ts";
 import { createStore } from "./store_access.ts";

@@ -10,7 +10,8 @@ import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { printable } from "../../formats/render.ts";
 import { createStore, createStoreCalls } from "./store_access.ts";
-import { formatKey, keyToJson, parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
+import { keyToJson } from "../../../formats/mod.ts";
+import { formatKey, parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
 import { formatValue, valueToJson } from "../../formats/value_syntax.ts";
 import { parseInteger, validateVersion } from "../../values.ts";
 

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { formatVersionstamp, type LeaseReport, LOCK_DATABASE } from "../../../../packraft/mod.ts";
-import { decodeContender, type StoreCalls, toRejectedError } from "../../../client/mod.ts";
+import { type LeaseReport, LOCK_DATABASE } from "../../../../packraft/mod.ts";
+import { type StoreCalls, toRejectedError } from "../../../client/mod.ts";
 import { formatCount, formatDuration } from "../../../diagnostics/explain/phrases.ts";
-import { tryDecodeTupleKey } from "../../../encodings/mod.ts";
+import { leaseToJson, locksToJson } from "../../../formats/mod.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { printable } from "../../formats/render.ts";
@@ -21,13 +21,7 @@ export async function listLeases(context: ActionContext): Promise<number> {
   const { io, isJson, args } = context;
   const leases = await findLeases(createStoreCalls(context), args.values.get("owner"));
   if (isJson) {
-    io.out(jsonLine(leases.map(({ id, owner, ttlMs, remainingMs, keyCount }) => ({
-      id,
-      owner,
-      ttl_ms: ttlMs,
-      remaining_ms: remainingMs,
-      keys: keyCount,
-    }))));
+    io.out(jsonLine(leases.map(leaseToJson)));
   } else {
     const rows = leases.map(({ id, owner, ttlMs, remainingMs, keyCount }) => {
       return [id, toCell(owner), formatDuration(ttlMs), formatDuration(remainingMs), keyCount];
@@ -76,22 +70,12 @@ export async function listLocks(context: ActionContext): Promise<number> {
     database: LOCK_DATABASE,
     ranges: [{ from: UNBOUNDED, before: UNBOUNDED, limit: 0, reverse: false, select: "entries" }],
   });
-  const owners = new Map((await calls.leases()).map(({ id, owner }) => [id, owner]));
-  const entriesByName = Map.groupBy(all?.entries ?? [], ({ key }) => String(tryDecodeTupleKey(key)?.[0]));
-  const locks = [...entriesByName].map(([name, entries]) => ({
-    name,
-    queue: entries.map(({ lease, version, value }) => ({
-      lease,
-      owner: owners.get(lease) ?? null,
-      ...decodeContender(value),
-      fencing_token: formatVersionstamp(version),
-    })),
-  }));
+  const locks = locksToJson(all?.entries ?? [], await calls.leases());
   if (isJson) {
-    io.out(jsonLine(locks.map(({ name, queue: [holder, ...waiters] }) => ({ name, holder, waiters }))));
+    io.out(jsonLine(locks));
   } else {
-    const rows = locks.flatMap(({ name, queue }) =>
-      queue.map(({ lease, owner, host, pid, fencing_token }, position) => {
+    const rows = locks.flatMap(({ name, holder, waiters }) =>
+      [holder, ...waiters].map(({ lease, owner, host, pid, fencing_token }, position) => {
         const state = position === 0 ? "held" : "waiting";
         return [toCell(name), state, lease, toCell(owner), toCell(host), pid, fencing_token];
       })

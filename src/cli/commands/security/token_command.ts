@@ -25,7 +25,8 @@ import { parseTtlMs } from "../../values.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { table } from "../../terminal/table.ts";
-import { formatKey, keyToJson } from "../../formats/key_syntax.ts";
+import { keyToJson } from "../../../formats/mod.ts";
+import { formatKey } from "../../formats/key_syntax.ts";
 
 /** With this much entropy, the hash needs no salt or key stretching. */
 const TOKEN_BYTES = 32;

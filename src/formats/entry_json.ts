@@ -1,10 +1,10 @@
 /**
- * A lossless JSON encoding of entries, written by `export` and read by `import` and `atomic`.
+ * A lossless JSON encoding of entries, used by `export`, `import`, `atomic` and the JSON API.
  *
  * ```
  * {"key":"colour","value":"green"}                          plain, text
  * {"key":{"hex":"00ff"},"value":{"hex":"00"}}               plain, bytes
- * {"db":"default","key":["users",1],"json":{"name":"ada"}}  input only: JSON, stored as a V8 value
+ * {"db":"default","key":["users",1],"json":{"name":"ada"}}  JSON, stored as a V8 value
  * {"db":"default","key":["hits"],"u64":"7"}                 a 64-bit unsigned integer
  * {"db":"default","key":["when"],"v8":"ff0f44..."}          a V8 value, byte for byte
  * {"db":"default","key":{"tuple":"210007ffffffffffff"},...} a tuple that does not round-trip through JSON
@@ -16,20 +16,17 @@
  *
  * @module
  */
-import { compareBytes } from "../../../packraft/mod.ts";
-import {
-  type EncodedValue,
-  encodeTupleKey,
-  encodeV8,
-  type Entry,
-  type ExpiryOptions,
-} from "../../client/mod.ts";
-import { tryDecodeTupleKey } from "../../encodings/mod.ts";
-import { UsageError } from "../errors.ts";
-import { bytesToJson } from "./json.ts";
-import { jsonExcerpt } from "./render.ts";
-import { keyPartFromJson, keyPartToJson, keyToJson, type ParsedKey } from "./key_syntax.ts";
-import { u64Bytes } from "./value_syntax.ts";
+import { compareBytes } from "../../packraft/mod.ts";
+import type { EncodedValue, Entry, ExpiryOptions } from "../client/mod.ts";
+import { bytesToJson, tryDecodeUtf8 } from "../diagnostics/explain/json.ts";
+import { encodeTupleKey, encodeU64, encodeV8, type KeyPart, tryDecodeTupleKey } from "../encodings/mod.ts";
+import { jsonExcerpt, UsageError } from "./input.ts";
+
+export interface ParsedKey {
+  /** "" for plain keys. */
+  readonly database: string;
+  readonly bytes: Uint8Array;
+}
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
@@ -51,13 +48,13 @@ export function entryToJson(database: string, entry: Entry, isLeased = false): J
 /**
  * Falls back to hex if the tuple does not round-trip. For example, each NaN bit pattern is a distinct key.
  */
-function keyToLosslessJson(database: string, key: Uint8Array): unknown {
+export function keyToLosslessJson(database: string, key: Uint8Array): unknown {
   const tuple = database === "" ? undefined : tryDecodeTupleKey(key);
   if (tuple === undefined) return keyToJson(database, key);
   return compareBytes(encodeTupleKey(tuple), key) === 0 ? tuple.map(keyPartToJson) : { tuple: key.toHex() };
 }
 
-function storedJson(entry: Entry): JsonObject {
+export function storedJson(entry: Entry): JsonObject {
   if (entry.encoding === "bytes") return { value: bytesToJson(entry.value) };
   if (entry.encoding === "u64") return { u64: `${entry.data}` };
   // Never decoded: that is unsafe for untrusted values, and encoding them again could change their bytes and size.
@@ -161,7 +158,7 @@ function bytesFromHex(hex: unknown, label: string): Uint8Array {
 /**
  * Adds the input position to errors. Like Deno KV, the encoders throw a TypeError when a limit is exceeded.
  */
-function encodeAt<Data>(location: string, encode: (data: Data) => Uint8Array, data: Data): Uint8Array {
+export function encodeAt<Data>(location: string, encode: (data: Data) => Uint8Array, data: Data): Uint8Array {
   try {
     return encode(data);
   } catch (error) {
@@ -169,4 +166,94 @@ function encodeAt<Data>(location: string, encode: (data: Data) => Uint8Array, da
     if (error instanceof TypeError) throw new UsageError(`${location}: ${error.message}; reduce its size`);
     throw error;
   }
+}
+
+/** Parts that JSON cannot represent become tagged objects, such as `{"bigint":"7"}`. */
+export function keyPartToJson(part: KeyPart): unknown {
+  if (typeof part === "bigint") return { bigint: `${part}` };
+  if (part instanceof Uint8Array) return { hex: part.toHex() };
+  const isJsonSafe = typeof part !== "number" || (Number.isFinite(part) && !Object.is(part, -0));
+  return isJsonSafe ? part : { number: Object.is(part, -0) ? "-0" : `${part}` };
+}
+
+/** @param word starts with `[` @param hint appended to the message of a syntax error */
+export function parseTuple(word: string, hint = ""): KeyPart[] {
+  let parts: unknown;
+  try {
+    parts = JSON.parse(word);
+  } catch {
+    throw new UsageError(
+      `tuple key ${word} is not valid JSON; use the form '["users",1]'${hint}`,
+    );
+  }
+  const tuple = (parts as unknown[]).map((part) => keyPartFromJson(part, word));
+  const rounded = tuple.find((part) =>
+    Number.isInteger(part) && !Number.isSafeInteger(part) && !word.includes(`${part}`)
+  );
+  if (rounded === undefined) return tuple;
+  throw new UsageError(`${word} contains a number that would be rounded to ${rounded}; use {"bigint":"..."}`);
+}
+
+/** `location` is used in error messages. */
+export function keyPartFromJson(part: unknown, location: string): KeyPart {
+  if (typeof part === "string" || typeof part === "number" || typeof part === "boolean") return part;
+  const [[name, value] = [], ...others] = Object.entries(part ?? {});
+  if (typeof value === "string" && others.length === 0) {
+    if (name === "bigint" && /^-?\d{1,10000}$/.test(value)) return BigInt(value);
+    if (name === "hex" && /^([0-9a-f]{2})*$/i.test(value)) return Uint8Array.fromHex(value);
+    if (name === "number" && /^(-0|NaN|-?Infinity)$/.test(value)) return Number(value);
+  }
+  throw new UsageError(
+    `${location}: invalid key part ${jsonExcerpt(part)}; expected a string, number, boolean, ` +
+      '{"bigint":"7"} or {"hex":"00ff"}',
+  );
+}
+
+/** A string, `{"hex":...}` or an array. Tolerates malformed tuples, so that one key cannot abort a backup. */
+export function keyToJson(database: string, key: Uint8Array): unknown {
+  return database === ""
+    ? bytesToJson(key)
+    : tryDecodeTupleKey(key)?.map(keyPartToJson) ?? { invalid_tuple: key.toHex() };
+}
+
+/** @param option how the user specifies `kind`, for error messages */
+export function encodeValueAs(kind: string, bytes: Uint8Array, option: string): EncodedValue {
+  if (kind === "bytes") return { value: bytes, encoding: "bytes" };
+  const text = tryDecodeUtf8(bytes);
+  if (text === undefined) {
+    throw new UsageError(`the value is not valid UTF-8; use ${option}bytes to store it unchanged`);
+  }
+  switch (kind) {
+    case "text":
+      return { value: encodeV8(text), encoding: "v8" };
+    case "json":
+      return { value: encodeAt("the value", encodeV8, parseJson(text)), encoding: "v8" };
+    case "u64":
+      return { value: u64Bytes(text.trim()), encoding: "u64" };
+    default:
+      throw new UsageError(`invalid ${option}${kind}: expected text, json, bytes or u64`);
+  }
+}
+
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw new UsageError(`the value is not valid JSON: ${error instanceof Error ? error.message : error}`);
+  }
+}
+
+/** Parses a signed integer. The client checks its range. */
+export function parseAmount(text: string): bigint {
+  if (/^-?\d{1,20}$/.test(text)) return BigInt(text);
+  throw new UsageError(`invalid amount ${text}: expected a 64-bit integer, such as 5 or -1`);
+}
+
+/** 8 bytes, little-endian. */
+export function u64Bytes(text: string): Uint8Array {
+  const number = /^\d{1,20}$/.test(text) ? BigInt(text) : -1n;
+  if (number < 0n || number >= 2n ** 64n) {
+    throw new UsageError(`invalid u64 ${text}: expected an integer from 0 to 18446744073709551615`);
+  }
+  return encodeU64(number);
 }

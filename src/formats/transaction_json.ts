@@ -1,0 +1,133 @@
+/**
+ * A transaction as a JSON object, with keys and values as in `entry_json.ts`.
+ *
+ * ```
+ * {"checks":[{"key":"stock","version":"00000000000000070000"},{"key":"orders/7","version":null}],
+ *  "writes":[{"set":"stock","value":"41"},{"set":"orders/7","value":"one chair","ttl_ms":60000},
+ *            {"delete":"cart"},{"delete_prefix":"drafts/"},{"sum":"sold","u64":"1"}]}
+ * ```
+ *
+ * @module
+ */
+import { DEFAULT_DATABASE } from "../../packraft/mod.ts";
+import type { AtomicOperation, EncodedValue, ExpiryOptions } from "../client/mod.ts";
+import {
+  expiryFromJson,
+  type JsonObject,
+  keyFromJson,
+  parseAmount,
+  type ParsedKey,
+  u64Bytes,
+  u64TextFromJson,
+  valueFromJson,
+} from "./entry_json.ts";
+import { jsonExcerpt, UsageError } from "./input.ts";
+
+/** One check or write, for a key or for all keys with a prefix. */
+export type Step =
+  & { readonly key: ParsedKey }
+  & (
+    | { readonly kind: "check"; /** null: the key must not exist. */ readonly version: string | null }
+    | { readonly kind: "set"; readonly value: EncodedValue; readonly expiry: ExpiryOptions }
+    | { readonly kind: "delete" | "deletePrefix" }
+    | { readonly kind: "sum" | "min" | "max"; readonly number: bigint }
+  );
+
+export const NUMBER_STEPS = ["sum", "min", "max"] as const;
+const SET_FIELDS = ["value", "json", "u64", "v8", "expires_at", "ttl_ms"];
+
+/** @param db the database that all keys must be in; if undefined, tuple keys select the default database */
+export function parseJsonSteps(
+  { checks = [], writes = [], ...others }: JsonObject,
+  db: string | undefined,
+): Step[] {
+  const [other] = Object.keys(others);
+  if (other !== undefined || !Array.isArray(checks) || !Array.isArray(writes)) {
+    throw new UsageError(
+      `invalid transaction field ${other ?? "checks or writes"}; expected {"checks":[...],"writes":[...]}`,
+    );
+  }
+  return [
+    ...checks.map((check: unknown, i): Step => {
+      const location = `check ${i + 1}`;
+      const { key, version } = requireStepObject(check, location);
+      if (version !== null && !(typeof version === "string" && /^[0-9a-f]{20}$/.test(version))) {
+        throw new UsageError(
+          `${location}: version must be 20 hex digits, or null if the key must not exist`,
+        );
+      }
+      return {
+        kind: "check",
+        key: parseStepKey(db, key, location),
+        version,
+      };
+    }),
+    ...writes.map((write: unknown, i) => parseJsonStep(write, db, `write ${i + 1}`)),
+  ];
+}
+
+function parseJsonStep(step: unknown, db: string | undefined, location: string): Step {
+  const write = requireStepObject(step, location);
+  const kind = (["set", "delete", "delete_prefix", ...NUMBER_STEPS] as const).find((name) => name in write);
+  if (kind === undefined) {
+    throw new UsageError(
+      `${location}: missing operation; expected set, delete, delete_prefix, sum, min or max, with a key`,
+    );
+  }
+  // Ignoring unknown fields would silently drop an intended expiry ("ttl") or condition ("version").
+  const known = [kind, ...kind === "set" ? SET_FIELDS : kind.startsWith("delete") ? [] : ["u64"]];
+  const other = Object.keys(write).find((name) => !known.includes(name));
+  if (other !== undefined) {
+    throw new UsageError(
+      `${location}: unknown field ${other} for ${kind}; valid fields: ${known.join(", ")}`,
+    );
+  }
+  const key = parseStepKey(db, write[kind], location);
+  if (kind === "set") {
+    return { kind, key, value: valueFromJson(write, location), expiry: expiryFromJson(write, location) };
+  }
+  if (kind === "delete") return { kind, key };
+  if (kind === "delete_prefix") return { kind: "deletePrefix", key };
+  return { kind, key, number: parseOperand(kind, u64TextFromJson(write.u64, location)) };
+}
+
+/** Rejects `db`, which exported lines contain: ignoring it would write to the wrong database. */
+function requireStepObject(step: unknown, location: string): JsonObject {
+  if (typeof step !== "object" || step === null) {
+    throw new UsageError(`${location} must be an object, got ${jsonExcerpt(step)}`);
+  }
+  if ("db" in step) throw new UsageError(`${location}: the db field is not supported; use the db option`);
+  return step as JsonObject;
+}
+
+function parseStepKey(db: string | undefined, key: unknown, location: string): ParsedKey {
+  const parsed = keyFromJson(key, db ?? DEFAULT_DATABASE, location);
+  if (db === undefined || parsed.database === db) return parsed;
+  const text = jsonExcerpt(key);
+  throw new UsageError(
+    `${location}: invalid key ${text}: database ${db} requires a tuple, such as [${text}]`,
+  );
+}
+
+export function parseOperand(kind: Step["kind"], text: string): bigint {
+  if (kind === "sum") return parseAmount(text);
+  return new DataView(u64Bytes(text).buffer).getBigUint64(0, true);
+}
+
+export function addStep(operation: AtomicOperation, step: Step): void {
+  const key = step.key.bytes;
+  switch (step.kind) {
+    case "check":
+      return void operation.check(key, step.version);
+    case "set":
+      return void operation.set(key, step.value, step.expiry);
+    case "delete":
+      return void operation.delete(key);
+    case "deletePrefix":
+      return void operation.deleteRange({ prefix: key });
+    case "sum":
+    case "min":
+    case "max":
+      return void operation[step.kind](key, step.number);
+  }
+}
