@@ -16,7 +16,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { type Client, connect } from "../src/client/mod.ts";
 import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "../src/node/lifecycle/storage_quota.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
-import { setStorage, TIMEOUT_MS } from "./recovery_cluster.ts";
+import { readMemoryBytes } from "./process_usage.ts";
 
 interface Workload {
   readonly name: string;
@@ -30,6 +30,7 @@ const WORKLOADS: readonly Workload[] = [
   { name: "tiny keys with TTLs", value: Uint8Array.of(1), keysPerWrite: 200, ttlMs: 3_600_000 },
 ];
 const NATIVE_WRITERS = 4;
+const TIMEOUT_MS = 10 * 60_000;
 
 /** Writes until every writer is rejected. Returns the acknowledged keys. */
 async function fill(
@@ -69,10 +70,6 @@ async function fill(
   return acknowledged;
 }
 
-function readPeakBytes(pid: number | undefined): number {
-  return Number(/^VmHWM:\s+(\d+) kB$/m.exec(Deno.readTextFileSync(`/proc/${pid}/status`))?.[1]) * 1024;
-}
-
 function formatMb(bytes: number): string {
   return `${Math.round(bytes / 1e6)} MB`;
 }
@@ -84,13 +81,16 @@ async function run(limitBytes: number): Promise<void> {
     `limit ${formatMb(limitBytes)}, quota ${formatMb(quotaBytes)}, formula ${formatMb(formulaBytes)}`,
   );
   await using cluster = new TestCluster({ hasHttp: true });
-  setStorage(cluster, { quota_bytes: quotaBytes });
+  for (const { id } of cluster.nodes) {
+    const table = `\n[storage]\nquota_bytes = ${quotaBytes}\n`;
+    Deno.writeTextFileSync(`${cluster.directory}/node-${id}.toml`, table, { append: true });
+  }
   await cluster.startAll();
   await cluster.waitForLeader();
   let peakBytes = 0;
   const report = async (step: string) => {
     await cluster.waitForEqualApplied(TIMEOUT_MS);
-    const peaks = cluster.nodes.map(({ pid }) => readPeakBytes(pid));
+    const peaks = cluster.nodes.map(({ pid }) => readMemoryBytes(pid, "VmHWM"));
     peakBytes = Math.max(peakBytes, ...peaks);
     console.log(`${step}: peak RSS ${peaks.map(formatMb).join(", ")}`);
   };

@@ -2,7 +2,8 @@
  * Profiles three nodes under load with V8's sampling profiler and prints the time per stage, file and
  * function.
  *
- *     deno run -A bench/profile.ts [--work put] [--connect] [--inflight 256] [--seconds 5] [--save FOLDER]
+ *     deno run -A bench/profile.ts [--work put] [--connect] [--inflight 256] [--connections 1] [--seconds 5]
+ *       [--save FOLDER]
  *
  * `--connect` sends the load to node 1 with the Deno KV client. `--save` keeps `.cpuprofile` files for Chrome
  * or VS Code. `(program)` is time outside JavaScript: the event loop's system calls and scheduling delays.
@@ -10,9 +11,11 @@
  * @module
  */
 import { parseArgs } from "@std/cli/parse-args";
+import { LoadClients } from "../src/cli/commands/bench/load/mod.ts";
 import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient } from "../src/client/mod.ts";
 import { freePorts } from "../src/platform/deno/net/free_ports.ts";
+import { eventually } from "../tests/chaos/waiting.ts";
 import { draftyCommand } from "./self_command.ts";
 
 const HOST = "127.0.0.1";
@@ -89,7 +92,7 @@ const STAGES: readonly (readonly [stage: string, pattern: RegExp])[] = [
 ];
 
 const flags = parseArgs(Deno.args, {
-  string: ["work", "inflight", "seconds", "save"],
+  string: ["work", "inflight", "connections", "seconds", "save"],
   boolean: ["connect"],
 });
 const work = flags.work ?? "put";
@@ -110,18 +113,22 @@ try {
   await client.put("warm", "up");
   const { leader } = await client.ping();
   Deno.env.set("DENO_KV_ACCESS_TOKEN", "any");
-  using kv = await Deno.openKv(cluster.nodes[0]?.kvUrl);
+  using kv = await eventually(
+    "the HTTP port",
+    30_000,
+    () => Deno.openKv(cluster.nodes[0]?.kvUrl).catch(() => undefined),
+  );
+  using clients = new LoadClients(cluster.servers, Number(flags.connections ?? 1));
   const calls = flags.connect
-    ? { get: (key: string) => kv.get([key]), put: (key: string) => kv.set([key], VALUE) }
-    : { get: (key: string) => client.get(key), put: (key: string) => client.put(key, VALUE) };
-  const call = work === "get" ? calls.get : calls.put;
-  await load(call, 2);
+    ? [(key: string) => work === "get" ? kv.get([key]) : kv.set([key], VALUE)]
+    : clients.all.map((client) => (key: string) => work === "get" ? client.get(key) : client.put(key, VALUE));
+  await load(calls, 2);
   for (const inspector of inspectors) {
     await inspector.call("Profiler.enable");
     await inspector.call("Profiler.setSamplingInterval", { interval: 200 });
     await inspector.call("Profiler.start");
   }
-  const count = await load(call, seconds);
+  const count = await load(calls, seconds);
   console.log(`${work}, ${inFlight} in flight: ${Math.round(count / seconds)}/s`);
   for (const [i, inspector] of inspectors.entries()) {
     const { profile } = await inspector.call<{ profile: CpuProfile }>("Profiler.stop");
@@ -139,10 +146,11 @@ try {
   await Deno.remove(folder, { recursive: true });
 }
 
-async function load(call: (key: string) => Promise<unknown>, seconds: number): Promise<number> {
+async function load(calls: readonly ((key: string) => Promise<unknown>)[], seconds: number): Promise<number> {
   const endMs = performance.now() + seconds * 1_000;
   let count = 0;
-  await Promise.all(Array.from({ length: inFlight }, async () => {
+  await Promise.all(Array.from({ length: inFlight }, async (_, worker) => {
+    const call = calls[worker % calls.length]!;
     for (; performance.now() < endMs; count++) {
       await call(`key-${Math.floor(Math.random() * KEYS)}`);
     }

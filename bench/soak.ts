@@ -12,8 +12,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { RpcClient } from "../src/client/mod.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
-import { memoryBytes } from "./recovery_cluster.ts";
-import { withCluster } from "./suite/cluster_load.ts";
+import { readMemoryBytes } from "./process_usage.ts";
 
 const KEYS = 100_000;
 const VALUE = new Uint8Array(256).fill(120);
@@ -30,7 +29,8 @@ interface Sample {
 const flags = parseArgs(Deno.args, { string: ["minutes", "rate", "out"] });
 const minutes = Number(flags.minutes ?? 60);
 const rate = Number(flags.rate ?? 500);
-const samples = await withCluster((cluster) => soak(cluster));
+await using cluster = await TestCluster.start();
+const samples = await soak(cluster);
 if (flags.out !== undefined) {
   Deno.writeTextFileSync(String(flags.out), JSON.stringify({ rate, samples }, undefined, 1) + "\n");
 }
@@ -45,7 +45,7 @@ async function soak(cluster: TestCluster): Promise<Sample[]> {
   let nextSampleMs = 0;
   for (let ms = 0; ms < minutes * 60_000; ms = performance.now() - startMs) {
     if (ms >= nextSampleMs) {
-      const memoryMb = cluster.nodes.map(({ id }) => Math.round(memoryBytes(cluster, id) / 1e6));
+      const memoryMb = cluster.nodes.map(({ pid }) => Math.round(readMemoryBytes(pid) / 1e6));
       samples.push({ minute: nextSampleMs / 60_000, memoryMb, ...counts });
       console.log(`minute ${nextSampleMs / 60_000}: ${memoryMb.join(", ")} MB, ${counts.writes} writes`);
       nextSampleMs += 60_000;

@@ -1,139 +1,202 @@
 /**
- * Runs the benchmark suite, described in `docs/internals/benchmarks.md`.
- *
- *     deno task bench [--only NAME[,NAME]] [--seconds 3] [--rounds 1] [--etcd] [--out FILE.json]
- *                     [--entries 1000000] [--keys 1000000] [--kills 50] [--seeds 200] [--list]
- *
- * Writes JSON and Markdown results to `bench/results` and prints the Markdown. Progress goes to stderr.
+ * `deno task bench`: runs the benchmark suite and publishes its results. See `docs/internals/benchmarks.md`.
  *
  * @module
  */
+import { existsSync } from "node:fs";
+import { cpus } from "node:os";
+import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "@std/cli/parse-args";
-import type { Context, Measurement, Part } from "./suite/measurements.ts";
-import { ETCD_PART, PARTS } from "./suite/parts.ts";
-import {
-  describeHost,
-  formatMarkdown,
-  type PartResult,
-  resultFileName,
-  summarizePart,
-} from "./suite/results.ts";
-import { parseCount } from "./transfer.ts";
+import { interrupts } from "../src/cli/commands/demo/local_cluster.ts";
+import { readLines } from "../src/cli/terminal/lines.ts";
+import { createBundle } from "../tools/build.ts";
+import { DENO_FLAGS } from "./suite/drafty_cluster.ts";
+import { run, type Sample, type Settings } from "./suite/measurement.ts";
+import { PARTS } from "./suite/parts.ts";
+import { renderFiles } from "./suite/report.ts";
+import { addSample, formatValue, type PartResult, type Results } from "./suite/results.ts";
 
-const RESULTS = fileURLToPath(new URL("results/", import.meta.url));
-const NUMBERS = {
-  seconds: 3,
-  rounds: 1,
-  entries: 1_000_000,
-  keys: 1_000_000,
-  kills: 50,
-  seeds: 200,
-} as const;
-const EXIT_FAILED = 1;
-const EXIT_USAGE = 2;
+const ROOT = fileURLToPath(new URL("..", import.meta.url));
+const RESULTS_PATH = "bench/results/latest.json";
+const DEFAULTS = { rounds: 3, seconds: 1.5, keys: 100_000, megabytes: 850 };
+/** Debian installs Go libraries in GOPATH layout, not as modules. */
+const GO_ENVIRONMENT = { GOPATH: "/usr/share/gocode", GO111MODULE: "off" };
+const PART_LINES = Object.entries(PARTS).map(([name, { title, optIn }]) =>
+  `  ${name.padEnd(19)}${title}${optIn ? " (only with --only)" : ""}`
+);
+const HELP = `Usage: deno task bench [OPTIONS]
 
-type Settings = Readonly<Record<keyof typeof NUMBERS, number>> & {
-  readonly parts: readonly Part[];
-  readonly outPath: string;
-  readonly isList: boolean;
-};
+  --etcd PATH        the etcd binary (default: etcd on the PATH)
+  --only PART[,...]  measure these parts, and keep the results of the others
+  --rounds N         interleaved rounds (default: ${DEFAULTS.rounds})
+  --seconds N        duration of each load, excluding its warm-up (default: ${DEFAULTS.seconds})
+  --keys N           number of keys (default: ${DEFAULTS.keys})
+  --megabytes N      data size of the "large" part (default: ${DEFAULTS.megabytes})
+  --out DIR          write the results and documents here instead of into the checkout
+  --render           regenerate the documents from ${RESULTS_PATH} without measuring
 
-class UsageError extends Error {}
+Parts:
+${PART_LINES.join("\n")}
 
-function parseSettings(args: readonly string[]): Settings {
-  const flags = parseArgs([...args], {
-    string: ["only", "out", ...Object.keys(NUMBERS)],
-    boolean: ["etcd", "list"],
-    unknown: (argument: string) => {
-      throw new UsageError(`unknown argument ${argument}; see the usage in bench/suite.ts`);
-    },
-  });
-  const known = [...PARTS, ETCD_PART];
-  const names = typeof flags.only === "string" ? flags.only.split(",") : PARTS.map(({ name }) => name);
-  const unknown = names.find((name) => !known.some((part) => part.name === name));
-  if (unknown !== undefined) {
-    throw new UsageError(
-      `unknown part "${unknown}"; expected ${known.map(({ name }) => name).join(", ")}`,
+Examples:
+  deno task bench --etcd /opt/etcd/etcd
+  deno task bench --only deno-kv,queues --rounds 1 --out scratch`;
+
+function exitWithUsage(message: string): never {
+  console.error(`${message}; see deno task bench --help`);
+  Deno.exit(2);
+}
+
+function log(text: string): void {
+  console.error(`${(performance.now() / 1_000).toFixed(0).padStart(4)} s  ${text}`);
+}
+
+function parseSettings(flags: Record<string, unknown>, folder: string): Settings {
+  const parseNumber = (name: keyof typeof DEFAULTS) => {
+    const value = Number(flags[name] ?? DEFAULTS[name]);
+    if (value > 0 && (name === "seconds" || Number.isInteger(value))) return value;
+    exitWithUsage(
+      `--${name} must be a positive ${name === "seconds" ? "number" : "integer"}, got ${flags[name]}`,
     );
-  }
-  const isWanted = ({ name }: Part) =>
-    names.includes(name) || (name === ETCD_PART.name && flags.etcd === true);
-  const numbers = Object.entries(NUMBERS).map((
-    [name, defaultValue],
-  ) => [name, parseCount(name, flags[name], defaultValue)]);
-  const out = typeof flags.out === "string" ? flags.out : RESULTS + resultFileName(new Date());
-  if (!out.endsWith(".json")) throw new UsageError(`--out must name a .json file, got ${out}`);
+  };
+  const seconds = parseNumber("seconds");
   return {
-    ...Object.fromEntries(numbers) as Record<keyof typeof NUMBERS, number>,
-    parts: known.filter(isWanted),
-    outPath: out,
-    isList: flags.list === true,
+    timing: { seconds, warmUpSeconds: seconds / 3 },
+    rounds: parseNumber("rounds"),
+    keys: parseNumber("keys"),
+    megabytes: parseNumber("megabytes"),
+    programs: { drafty: `${folder}/drafty.js`, etcd: `${flags.etcd ?? "etcd"}`, goLoad: `${folder}/go-load` },
   };
 }
 
-/** Each round runs every part, which spreads transient host noise across them. */
-async function runAll(settings: Settings, log: (text: string) => void): Promise<PartResult[]> {
-  const { parts, rounds } = settings;
-  const measurements = new Map<Part, Measurement[][]>(parts.map((part) => [part, []]));
-  const problems = new Map<Part, string>();
-  for (const part of parts) {
-    const problem = await part.problem?.();
-    if (problem === undefined) continue;
-    problems.set(part, `skipped: ${problem}`);
-    log(`${part.name}: skipped, ${problem}`);
+/** Builds the Go load generator. Resolves to etcd's version. */
+async function prepareEtcd({ programs }: Settings): Promise<string | undefined> {
+  const version = /etcd Version: (\S+)/.exec(await run(programs.etcd, ["--version"]))?.[1];
+  if (!existsSync(programs.goLoad)) {
+    await run("go", ["build", "-o", programs.goLoad, `${ROOT}bench/etcd/main.go`], GO_ENVIRONMENT);
   }
-  for (let round = 0; round < rounds; round++) {
-    for (const part of parts) {
-      if (problems.has(part) || (part.firstRoundOnly === true && round > 0)) continue;
-      const where = `${rounds > 1 ? `round ${round + 1} of ${rounds}, ` : ""}${part.name}`;
-      const context: Context = { ...settings, round, log: (text) => log(`${where}: ${text}`) };
-      try {
-        measurements.get(part)?.push(await part.run(context));
-      } catch (error) {
-        // Continue with the remaining parts.
-        const reason = error instanceof Error ? error.message : String(error);
-        problems.set(part, `failed: ${reason.split("\n")[0]}`);
-        log(`${where} failed: ${reason}`);
-      }
-    }
-  }
-  return parts.map((part) => summarizePart(part, measurements.get(part) ?? [], problems.get(part)));
+  return version;
 }
 
-async function main(): Promise<number> {
-  const settings = parseSettings(Deno.args);
-  const { parts, seconds, rounds, entries, outPath, isList } = settings;
-  if (isList) {
-    for (const { name, description } of [...PARTS, ETCD_PART]) {
-      console.log(`${name.padEnd(14)} ${description}`);
-    }
-    return 0;
-  }
-  const log = (text: string) =>
-    console.error(`${(performance.now() / 1_000).toFixed(1).padStart(7)} s  ${text}`);
-  log(`${parts.map(({ name }) => name).join(", ")}; ${rounds} × ${seconds} s per load`);
-  const before = Deno.loadavg()[0] ?? NaN;
-  const date = new Date().toISOString();
-  const partResults = await runAll(settings, log);
-  const loadAverage = [before, Deno.loadavg()[0] ?? NaN] as const;
-  const results = { date, host: describeHost(), seconds, rounds, entries, loadAverage, parts: partResults };
-  const markdown = formatMarkdown(results);
-  const markdownPath = outPath.replace(/\.json$/, ".md");
-  if (outPath.startsWith(RESULTS)) await Deno.mkdir(RESULTS, { recursive: true });
-  await Deno.writeTextFile(outPath, JSON.stringify(results, null, 2) + "\n");
-  await Deno.writeTextFile(markdownPath, markdown);
-  console.log(markdown);
-  log(`written to ${outPath} and ${markdownPath}`);
-  return partResults.some(({ problem }) => problem?.startsWith("failed")) ? EXIT_FAILED : 0;
+async function describeRun({ rounds, timing, keys }: Settings) {
+  const git = (...args: string[]) => run("git", ["-C", ROOT, ...args]);
+  const changes = await git("status", "--porcelain", "--", "*.ts", "*.go");
+  return {
+    date: new Date().toISOString().slice(0, 10),
+    commit: await git("rev-parse", "--short=8", "HEAD") + (changes === "" ? "" : "-dirty"),
+    host: `${cpus()[0]?.model}, ${navigator.hardwareConcurrency} cores, Deno ${Deno.version.deno}`,
+    method: `Options: \`--rounds ${rounds} --seconds ${timing.seconds} --keys ${keys}\`. ` +
+      `Load average before the run: ${Deno.loadavg()[0]?.toFixed(1)}`,
+  };
 }
 
-if (import.meta.main) {
+/** Runs a part in its own process group, so that a crash or hang leaves nothing behind to disturb the next. */
+async function* runPart(name: string, settings: Settings, folder: string): AsyncGenerator<Sample> {
+  const inherited = Object.entries(Deno.env.toObject()).filter(([name]) => !/^(DRAFTY|ETCD)_/.test(name));
+  const child = new Deno.Command(Deno.execPath(), {
+    args: ["run", "--allow-all", `${ROOT}bench/suite/parts.ts`, name, JSON.stringify(settings)],
+    clearEnv: true,
+    env: { ...Object.fromEntries(inherited), TMPDIR: folder },
+    stdin: "null",
+    stdout: "piped",
+    detached: true,
+  }).spawn();
+  const killGroup = () => {
+    try {
+      Deno.kill(-child.pid, "SIGKILL");
+    } catch {
+      // Every process has already exited.
+    }
+  };
+  const exited = child.status.finally(killGroup);
+  // Capturing listeners run first, so the nodes are killed before their folder is removed.
+  addEventListener("unload", killGroup, { capture: true });
+  const limitSeconds = (PARTS[name]?.optIn ? 600 : 90) + 10 * settings.timing.seconds;
+  let timer = setTimeout(killGroup, limitSeconds * 1_000);
   try {
-    Deno.exit(await main());
-  } catch (error) {
-    if (!(error instanceof UsageError) && !(error instanceof RangeError)) throw error;
-    console.error(error.message);
-    Deno.exit(EXIT_USAGE);
+    for await (const line of readLines(child.stdout)) {
+      clearTimeout(timer);
+      timer = setTimeout(killGroup, limitSeconds * 1_000);
+      yield JSON.parse(line);
+    }
+    const { code, signal } = await exited;
+    if (signal !== null) {
+      yield { error: `killed by ${signal}; the limit per measurement is ${limitSeconds} s` };
+    } else if (code !== 0) yield { error: `exited with code ${code}` };
+  } finally {
+    clearTimeout(timer);
+    killGroup();
+    removeEventListener("unload", killGroup, { capture: true });
   }
 }
+
+async function publish(results: Results, out: string): Promise<void> {
+  const write = (path: string, text: string) => {
+    Deno.mkdirSync(dirname(`${out}/${path}`), { recursive: true });
+    Deno.writeTextFileSync(`${out}/${path}`, text);
+  };
+  // One line per row keeps the file short and its diffs readable.
+  write(RESULTS_PATH, `${JSON.stringify(results, null, 2).replace(/\n {8,}|\n {6}(?=\})/g, " ")}\n`);
+  const files = renderFiles(results, (path) => Deno.readTextFileSync(ROOT + path));
+  for (const [path, text] of Object.entries(files)) write(path, text);
+  const documents = Object.keys(files).filter((path) => path.endsWith(".md")).map((path) => `${out}/${path}`);
+  await run(Deno.execPath(), ["fmt", "--config", `${ROOT}deno.json`, ...documents]);
+}
+
+async function main(): Promise<void> {
+  const flags = parseArgs(Deno.args, {
+    string: ["etcd", "only", "out", ...Object.keys(DEFAULTS)],
+    boolean: ["help", "render"],
+    unknown: (argument: string) => exitWithUsage(`unknown argument ${argument}`),
+  });
+  if (flags.help) return console.log(HELP);
+  const out = `${flags.out ?? ROOT.slice(0, -1)}`;
+  const saved = `${out}/${RESULTS_PATH}`;
+  const results: Results = existsSync(saved) ? JSON.parse(Deno.readTextFileSync(saved)) : {};
+  if (flags.render) return await publish(results, out);
+  const parts = typeof flags.only === "string"
+    ? flags.only.split(",").map((name) =>
+      [name, PARTS[name] ?? exitWithUsage(`unknown part "${name}"`)] as const
+    )
+    : Object.entries(PARTS).filter(([, { optIn }]) => !optIn);
+
+  const folder = Deno.makeTempDirSync({ prefix: "drafty-bench-" });
+  addEventListener("unload", () => Deno.removeSync(folder, { recursive: true }));
+  for (const signal of interrupts()) Deno.addSignalListener(signal, () => Deno.exit(130));
+  const settings = parseSettings(flags, folder);
+  const provenance = await describeRun(settings);
+  Deno.writeTextFileSync(settings.programs.drafty, await createBundle());
+  // Fills Deno's caches, which would otherwise inflate the first nodes' memory.
+  await run(Deno.execPath(), ["run", ...DENO_FLAGS, settings.programs.drafty, "--version"]);
+
+  const failed: string[] = [];
+  for (const [name, { title, needsEtcd }] of parts) {
+    log(`${name}: starting`);
+    try {
+      const etcdVersion = needsEtcd ? await prepareEtcd(settings) : undefined;
+      const result: PartResult = { title, ...provenance, etcdVersion, rows: [], errors: [] };
+      for await (const sample of runPart(name, settings, folder)) {
+        addSample(result, sample);
+        if ("error" in sample) log(`${name} failed: ${sample.error}`);
+        else if (!sample.metric.detail) {
+          log(
+            `${name}: ${sample.metric.name}: ${sample.side} ${formatValue(sample.value, sample.metric.unit)}`,
+          );
+        }
+      }
+      if (result.rows.length > 0) results[name] = result;
+      await publish(results, out);
+      if (result.errors.length > 0) failed.push(name);
+    } catch (error) {
+      log(`${name} failed: ${error}`);
+      failed.push(name);
+    }
+  }
+  log(`results are in ${out}/bench/results/latest.md`);
+  if (failed.length === 0) return;
+  log(`to repeat the failed parts, use --only ${failed.join()}`);
+  Deno.exitCode = 1;
+}
+
+if (import.meta.main) await main();

@@ -3,7 +3,9 @@
  *
  *     git worktree add /tmp/before REVISION
  *     deno run -A bench/versions.ts /tmp/before [--pairs 1] [--rounds 15] [--warm-seconds 2] [--work put,get]
- *       [--inflight 1,64,256] [--connect] [--json]
+ *       [--inflight 1,64,256] [--connections N] [--connect] [--json]
+ *
+ * Each request in flight has its own connection, unless `--connections` sets a lower limit.
  *
  * Both clusters stay up and run in alternating slices, each with its own version's client, so that host noise
  * affects them equally. The result is the median ratio. CPU time covers the client and all nodes. `--connect`
@@ -44,7 +46,7 @@ class Version implements AsyncDisposable {
         "--no-lock",
         "--config",
         `${checkout}/deno.json`,
-        `${checkout}/bench/versions_worker.ts`,
+        `${HERE}bench/versions_worker.ts`,
         checkout,
         ...(tokens ? [tokens] : []),
       ],
@@ -77,6 +79,7 @@ class Version implements AsyncDisposable {
 interface Comparison {
   readonly work: Load["work"];
   readonly inflight: number;
+  readonly connections: number;
   /** Median per request in this checkout. */
   readonly processorUs: number;
   readonly wallUs: number;
@@ -143,7 +146,7 @@ function compare(load: Omit<Load, "forMs">, pairs: readonly Round[][]): Comparis
 
 async function main(): Promise<void> {
   const flags = parseArgs(Deno.args, {
-    string: ["pairs", "rounds", "warm-seconds", "work", "inflight", "tokens"],
+    string: ["pairs", "rounds", "warm-seconds", "work", "inflight", "connections", "tokens"],
     boolean: ["json", "connect"],
   });
   const [other] = flags._;
@@ -153,7 +156,12 @@ async function main(): Promise<void> {
   );
   if (operations.length === 0) throw new RangeError(`--work must be put, get or put,get, got ${flags.work}`);
   const loads = `${flags.inflight ?? "1,64,256"}`.split(",").flatMap((inflight) =>
-    operations.map((work) => ({ work, inflight: Number(inflight), isConnect: flags.connect === true }))
+    operations.map((work) => ({
+      work,
+      inflight: Number(inflight),
+      connections: Math.min(Number(inflight), Number(flags.connections ?? Infinity)),
+      isConnect: flags.connect === true,
+    }))
   );
   const plan = {
     other: Deno.realPathSync(`${other}`),
@@ -174,6 +182,7 @@ async function main(): Promise<void> {
     head: [
       "",
       "in flight",
+      "connections",
       "CPU time",
       "CPU ratio",
       "pairs",
@@ -189,6 +198,7 @@ async function main(): Promise<void> {
     table.push([
       one.work,
       one.inflight,
+      flags.connect ? 1 : one.connections,
       `${one.processorUs.toFixed(1)} us`,
       times(one.cpuRatio),
       `${one.pairRatios[0]?.toFixed(2)} to ${one.pairRatios.at(-1)?.toFixed(2)}`,

@@ -2,21 +2,20 @@
  * Runs one of the two clusters that `versions.ts` compares. Reads a `Load` from each line of stdin and prints its
  * `Cost`, both as JSON.
  *
- * Each checkout runs its own copy of this file. Keep its path, its arguments and the field names of `Load` and `Cost`
- * stable, or older revisions can no longer be compared.
+ * The nodes and the client library come from the checkout in the first argument, so that both sides share this loop.
  *
  * @module
  */
-import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
-import { buildSelfCommand } from "../src/cli/self.ts";
-import { RpcClient } from "../src/client/mod.ts";
-import { readCpuTimeNs } from "./cpu_time.ts";
+import { existsSync } from "node:fs";
+import { setTimeout } from "node:timers/promises";
+import { readCpuTimeNs } from "./process_usage.ts";
 
 export interface Load {
   readonly work: "put" | "get";
   /** Use the Deno KV client and node 1's HTTP port. */
   readonly isConnect: boolean;
   readonly inflight: number;
+  readonly connections: number;
   readonly forMs: number;
 }
 
@@ -37,9 +36,22 @@ interface Client {
 
 const KEYS = 10_000;
 const VALUE = new Uint8Array(256).fill(120);
-const FEW_IN_FLIGHT = 128;
+
+async function importCheckout(checkout: string) {
+  const load = (path: string) => import(`${checkout}/src/${path}`);
+  const [client, self] = [await load("client/mod.ts"), await load("cli/self.ts")];
+  // The baseline revision, 930d3957, has other paths and names.
+  const isBaseline = existsSync(`${checkout}/src/cli/local_cluster.ts`);
+  const { LocalCluster } = await load(`cli/${isBaseline ? "" : "commands/demo/"}local_cluster.ts`);
+  return {
+    LocalCluster,
+    RpcClient: client.RpcClient ?? client.DraftyClient,
+    buildSelfCommand: self.buildSelfCommand ?? self.commandOf,
+  };
+}
 
 async function main(checkout: string, tokens: string | undefined): Promise<void> {
+  const { LocalCluster, RpcClient, buildSelfCommand } = await importCheckout(checkout);
   const program = `${checkout}/drafty.ts`;
   const folder = Deno.makeTempDirSync({ prefix: "drafty-versions-" });
   const drafty = (args: readonly string[]) =>
@@ -56,15 +68,30 @@ async function main(checkout: string, tokens: string | undefined): Promise<void>
     )
       .trim();
     for (const { address } of cluster.nodes) cluster.start(address.id);
-    const clients: Client[] = Array.from(
-      { length: 4 },
-      () => new RpcClient({ servers: cluster.servers, timeoutMs: 30_000, ...(token && { token }) }),
-    );
-    for (const client of clients) await client.put("warm", VALUE);
+    const clients: Client[] = [];
+    const openClients = async (count: number) => {
+      while (clients.length < count) {
+        const client = new RpcClient({
+          servers: cluster.servers,
+          timeoutMs: 30_000,
+          ...(token && { token }),
+        });
+        await client.put("warm", VALUE);
+        clients.push(client);
+      }
+      return clients.slice(0, count);
+    };
+    await openClients(1);
     Deno.env.set("DENO_KV_ACCESS_TOKEN", token ?? "any");
-    const kvUrl = cluster.nodes[0]?.kvUrl;
-    const kv = kvUrl === undefined ? undefined : await Deno.openKv(kvUrl);
-    const kvClients = kv === undefined ? [] : [{
+    // A quorum can serve writes before node 1 is listening.
+    const openKv = (attempts: number): Promise<Deno.Kv> =>
+      Deno.openKv(cluster.nodes[0].kvUrl).catch(async (error) => {
+        if (attempts === 1) throw error;
+        await setTimeout(100);
+        return await openKv(attempts - 1);
+      });
+    const kv = await openKv(100);
+    const kvClients = [{
       put: (key: string, value: Uint8Array) => kv.set([key], value),
       get: (key: string) => kv.get([key]),
     }];
@@ -75,7 +102,8 @@ async function main(checkout: string, tokens: string | undefined): Promise<void>
       for (let end = rest.indexOf("\n"); end >= 0; end = rest.indexOf("\n")) {
         const load: Load = JSON.parse(rest.slice(0, end));
         rest = rest.slice(end + 1);
-        console.log(JSON.stringify(await measureCost(load, load.isConnect ? kvClients : clients, pids)));
+        const used = load.isConnect ? kvClients : await openClients(load.connections);
+        console.log(JSON.stringify(await measureCost(load, used, pids)));
       }
     }
   } finally {
@@ -89,13 +117,12 @@ async function measureCost(
   clients: Client[],
   pids: number[],
 ): Promise<Cost> {
-  const used = inflight < FEW_IN_FLIGHT ? clients.slice(0, 1) : clients;
   const before = pids.map(readCpuTimeNs);
   const startMs = performance.now();
   const endMs = startMs + forMs;
   let count = 0;
   await Promise.all(Array.from({ length: inflight }, async (_, i) => {
-    const client = used[i % used.length];
+    const client = clients[i % clients.length];
     for (; client !== undefined && performance.now() < endMs; count++) {
       const key = `key-${Math.floor(Math.random() * KEYS)}`;
       await (work === "get" ? client.get(key) : client.put(key, VALUE));

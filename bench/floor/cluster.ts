@@ -15,11 +15,10 @@ export interface FloorLoad {
   readonly inflight: number;
   readonly connections: number;
   readonly seconds: number;
+  readonly warmUpSeconds: number;
 }
 
 export class FloorCluster implements AsyncDisposable {
-  /** Leader first. */
-  readonly pids: readonly number[];
   readonly #port: number;
   readonly #children: readonly Deno.ChildProcess[];
   readonly #folder: string;
@@ -28,7 +27,6 @@ export class FloorCluster implements AsyncDisposable {
     this.#port = port;
     this.#children = children;
     this.#folder = folder;
-    this.pids = children.map(({ pid }) => pid);
   }
 
   static async start(): Promise<FloorCluster> {
@@ -40,12 +38,17 @@ export class FloorCluster implements AsyncDisposable {
   }
 
   /** Keeps `inflight` requests in flight and returns their latencies. */
-  async load({ inflight, connections, seconds }: FloorLoad): Promise<LatencyHistogram> {
+  async load({ inflight, connections, seconds, warmUpSeconds }: FloorLoad): Promise<LatencyHistogram> {
     const latencies = new LatencyHistogram();
-    const endMs = performance.now() + seconds * 1_000;
-    await Promise.all(Array.from({ length: connections }, async (_, i) => {
+    // Connect one at a time, because a burst can overflow the listen backlog.
+    const sockets: Deno.TcpConn[] = [];
+    while (sockets.length < connections) {
+      sockets.push(await Deno.connect({ hostname: HOST, port: this.#port }));
+    }
+    const fromMs = performance.now() + warmUpSeconds * 1_000;
+    const endMs = fromMs + seconds * 1_000;
+    await Promise.all(sockets.map(async (connection, i) => {
       const own = Math.floor(inflight / connections) + (i < inflight % connections ? 1 : 0);
-      const connection = await Deno.connect({ hostname: HOST, port: this.#port });
       connection.setNoDelay(true);
       const requests = new Uint8Array(REQUEST_BYTES * own);
       const sentMs: number[] = [];
@@ -58,7 +61,9 @@ export class FloorCluster implements AsyncDisposable {
       await readAll(connection, RESPONSE_BUFFER_BYTES, (bytes) => {
         const count = Math.floor(bytes.length / RESPONSE_BYTES);
         const nowMs = performance.now();
-        for (const startedMs of sentMs.splice(0, count)) latencies.add(nowMs - startedMs);
+        for (const startedMs of sentMs.splice(0, count)) {
+          if (nowMs >= fromMs && nowMs <= endMs) latencies.add(nowMs - startedMs);
+        }
         if (nowMs < endMs) send(count);
         else if (sentMs.length === 0) connection.close();
         return count * RESPONSE_BYTES;

@@ -103,7 +103,7 @@ class Leader {
         if (!this.#isFlushScheduled) queueMicrotask(() => this.#flush());
         this.#isFlushScheduled = true;
         return part.length;
-      });
+      }).then(() => client.close());
     }
   }
 

@@ -1,125 +1,146 @@
 /**
- * A three-node etcd cluster on loopback, and its load generator.
+ * Three etcd nodes, and the Go load generator.
  *
  * @module
  */
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { eventually } from "../../tests/chaos/waiting.ts";
-import { buildGo, checkGoInstalled, goFlags, ProcessGroup, run, tryRun } from "./programs.ts";
+import { eventually, sleep } from "../../tests/chaos/waiting.ts";
+import {
+  type Cluster,
+  type Load,
+  run,
+  type Settings,
+  type Statistics,
+  TIMEOUT_MS,
+  VALUE,
+} from "./measurement.ts";
 
 const HOST = "127.0.0.1";
-const IDS = [1, 2, 3];
-const ELECTION_LIMIT_MS = 30_000;
+const RETRY_INTERVAL_MS = 20;
 
-/** The load generator's output. */
-export interface EtcdLoad {
-  readonly per_s: number;
-  readonly p50_ms: number;
-  readonly p99_ms: number;
-  readonly mean_ms: number;
-  readonly max_ms: number;
-  readonly errors: number;
+interface EtcdNode {
+  readonly httpAddress: string;
+  readonly command: Deno.Command;
+  child?: Deno.ChildProcess;
 }
 
-/** Returns the reason to skip etcd benchmarks, if any. */
-export async function checkEtcdInstalled(): Promise<string | undefined> {
-  if (await tryRun("etcd", ["--version"]) === undefined) return "etcd is not installed";
-  return await checkGoInstalled("go.etcd.io/etcd/clientv3");
+/** Sends loads to the etcd API of either system's leader. */
+export class GoClient {
+  readonly #settings: Settings;
+  readonly #cluster: Cluster;
+
+  constructor(settings: Settings, cluster: Cluster) {
+    this.#settings = settings;
+    this.#cluster = cluster;
+  }
+
+  async preload(): Promise<void> {
+    await this.#run({ operation: "preload" });
+  }
+
+  async load(load: Load): Promise<Statistics> {
+    return JSON.parse(await this.#run(load));
+  }
+
+  async #run(options: object): Promise<string> {
+    const { programs, keys } = this.#settings;
+    const { httpAddress } = await this.#cluster.findLeader();
+    const flags = { ...options, endpoint: httpAddress, keys, valueBytes: VALUE.length };
+    return await run(programs.goLoad, Object.entries(flags).map(([name, value]) => `-${name}=${value}`));
+  }
 }
 
-/** The command that prints etcd's version. Prefers etcdctl. */
-export async function etcdVersionCommand(): Promise<readonly [string, string]> {
-  return await tryRun("etcdctl", ["version"]) === undefined ? ["etcd", "--version"] : ["etcdctl", "version"];
-}
+export class EtcdCluster implements Cluster {
+  readonly #directory = Deno.makeTempDirSync({ prefix: "etcd-" });
+  readonly #nodes: readonly EtcdNode[];
+  readonly #client: GoClient;
 
-export async function buildEtcdLoad(path: string): Promise<void> {
-  await buildGo("etcd", path);
-}
-
-export class EtcdCluster implements AsyncDisposable {
-  readonly #processes = new ProcessGroup();
-  readonly #loadProgram: string;
-  readonly #nodes: readonly { readonly port: number; readonly child: Deno.ChildProcess }[];
-  #leader: { readonly port: number; readonly pid: number } | undefined;
-
-  private constructor(loadProgram: string) {
-    this.#loadProgram = loadProgram;
-    const ports = freePorts(HOST, IDS.length * 2);
-    const addresses = IDS.map((id, at) => {
-      const [peer = 0, client = 0] = ports.slice(at * 2);
-      return { id, peer: `http://${HOST}:${peer}`, client: `http://${HOST}:${client}`, port: client };
-    });
-    const initial = addresses.map(({ id, peer }) => `n${id}=${peer}`).join(",");
-    this.#nodes = addresses.map(({ id, peer, client, port }) => {
-      const options = {
-        "--name": `n${id}`,
-        "--data-dir": `${this.#processes.folder}/${id}`,
-        "--listen-client-urls": client,
-        "--advertise-client-urls": client,
-        "--listen-peer-urls": peer,
-        "--initial-advertise-peer-urls": peer,
-        "--initial-cluster": initial,
-        "--initial-cluster-state": "new",
-      };
-      return { port, child: this.#processes.start("etcd", Object.entries(options).flat()) };
+  constructor(settings: Settings, flags: readonly string[] = []) {
+    this.#client = new GoClient(settings, this);
+    const addresses = freePorts(HOST, 6).map((port) => `${HOST}:${port}`);
+    const peers = addresses.splice(3).map((address) => `http://${address}`);
+    this.#nodes = addresses.map((httpAddress, i) => {
+      const args = [
+        `--name=n${i}`,
+        `--data-dir=${this.#directory}/${i}`,
+        `--listen-client-urls=http://${httpAddress}`,
+        `--advertise-client-urls=http://${httpAddress}`,
+        `--listen-peer-urls=${peers[i]}`,
+        `--initial-advertise-peer-urls=${peers[i]}`,
+        `--initial-cluster=${peers.map((peer, i) => `n${i}=${peer}`).join()}`,
+        ...flags,
+      ];
+      return { httpAddress, command: new Deno.Command(settings.programs.etcd, { args, stderr: "null" }) };
     });
   }
 
-  /** Resolves once a leader is elected. */
-  static async start(loadProgram: string): Promise<EtcdCluster> {
-    const cluster = new EtcdCluster(loadProgram);
-    try {
-      cluster.#leader = await eventually(
-        "etcd to elect a leader",
-        ELECTION_LIMIT_MS,
-        () => cluster.#findLeader(),
+  startAll(): Promise<void> {
+    for (const node of this.#nodes) node.child ??= node.command.spawn();
+    return Promise.resolve();
+  }
+
+  async killAll(): Promise<void> {
+    await Promise.all(this.#nodes.map(kill));
+  }
+
+  findLeader(): ReturnType<Cluster["findLeader"]> {
+    const signal = AbortSignal.timeout(TIMEOUT_MS);
+    return eventually("etcd to elect a leader", TIMEOUT_MS, async () => {
+      const statuses = await Promise.all(
+        this.#nodes.map((node) => post(node, "maintenance/status", {}, signal)),
       );
-      return cluster;
-    } catch (error) {
-      await cluster[Symbol.asyncDispose]();
-      throw error;
+      if (!statuses.every((status) => status?.leader && status.raftAppliedIndex === statuses[0].raftIndex)) {
+        return;
+      }
+      const node = this.#nodes[statuses.findIndex(({ header, leader }) => header.member_id === leader)];
+      return node?.child && { pid: node.child.pid, httpAddress: node.httpAddress, kill: () => kill(node) };
+    });
+  }
+
+  /** Attempts overlap, because one that was forwarded to a dead leader blocks for several seconds. */
+  async write(): Promise<void> {
+    const acknowledged = new AbortController();
+    const timeout = AbortSignal.timeout(TIMEOUT_MS);
+    const signal = AbortSignal.any([acknowledged.signal, timeout]);
+    const running = this.#nodes.filter(({ child }) => child !== undefined);
+    const body = { key: btoa("probe"), value: VALUE.toBase64() };
+    for (let attempt = 0; !signal.aborted; attempt++) {
+      void post(running[attempt % running.length]!, "kv/put", body, signal)
+        .then((response) => response && acknowledged.abort());
+      await sleep(RETRY_INTERVAL_MS, signal);
     }
+    timeout.throwIfAborted();
   }
 
-  /** The resident memory of the leader. */
-  leaderMemoryBytes(): number {
-    const status = Deno.readTextFileSync(`/proc/${this.#requireLeader().pid}/status`);
-    return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1] ?? NaN) * 1024;
+  preload(): Promise<void> {
+    return this.#client.preload();
   }
 
-  /** Runs `bench/etcd/main.go` against the leader with these flags. */
-  async load(options: Readonly<Record<string, string | number>>): Promise<EtcdLoad> {
-    return JSON.parse(await this.#run(options)) as EtcdLoad;
-  }
-
-  /** Writes each key once. */
-  async preload(options: Readonly<Record<string, string | number>>): Promise<void> {
-    await this.#run({ ...options, work: "preload" });
+  load(load: Load): Promise<Statistics> {
+    return this.#client.load(load);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#processes[Symbol.asyncDispose]();
+    await this.killAll();
+    await Deno.remove(this.#directory, { recursive: true });
   }
+}
 
-  async #run(options: Readonly<Record<string, string | number>>): Promise<string> {
-    const all = { ...options, endpoints: `${HOST}:${this.#requireLeader().port}` };
-    return await run(this.#loadProgram, goFlags(all));
-  }
+async function kill(node: EtcdNode): Promise<void> {
+  const { child } = node;
+  node.child = undefined;
+  child?.kill("SIGKILL");
+  await child?.status;
+}
 
-  async #findLeader(): Promise<{ port: number; pid: number } | undefined> {
-    for (const { port, child } of this.#nodes) {
-      try {
-        const metrics = await (await fetch(`http://${HOST}:${port}/metrics`)).text();
-        if (/^etcd_server_is_leader 1$/m.test(metrics)) return { port, pid: child.pid };
-      } catch {
-        // Not listening yet.
-      }
-    }
+/** Calls etcd's JSON gateway. Resolves to undefined on failure. */
+async function post({ httpAddress }: EtcdNode, path: string, body: object, signal: AbortSignal) {
+  try {
+    const request = { method: "POST", body: JSON.stringify(body), signal };
+    const response = await fetch(`http://${httpAddress}/v3/${path}`, request);
+    const json = await response.json();
+    return response.ok ? json : undefined;
+  } catch {
     return undefined;
-  }
-
-  #requireLeader(): { readonly port: number; readonly pid: number } {
-    if (this.#leader === undefined) throw new Error("etcd has no leader");
-    return this.#leader;
   }
 }

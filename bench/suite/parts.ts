@@ -1,71 +1,327 @@
 /**
- * The parts of the suite, in run order.
+ * The parts of the suite, and their targets. `docs/concepts/performance.md` describes what each one measures.
+ *
+ * The suite runs this file once per part, with the part's name and the settings as arguments.
  *
  * @module
  */
-import { measureConnect } from "./connect_part.ts";
-import { checkEtcdInstalled } from "./etcd_cluster.ts";
-import { compareWithEtcd } from "./etcd_part.ts";
-import { measureFailover } from "./failover_part.ts";
-import type { Part } from "./measurements.ts";
-import { measureFloor } from "./floor_part.ts";
-import { measureFollowerDown } from "./follower_down_part.ts";
-import { measureKeys } from "./keys_part.ts";
-import { measureLoads } from "./load_part.ts";
-import { measureMemory } from "./memory_part.ts";
-import { measureMicro } from "./micro_part.ts";
-import { measureNetwork } from "./network_part.ts";
-import { measureOneShot } from "./one_shot_part.ts";
-import { checkGoInstalled } from "./programs.ts";
-import { measureRanges } from "./ranges_part.ts";
-import { measureRestarts } from "./recovery_part.ts";
-import { measureSimulator } from "./sim_part.ts";
-import { measureTls } from "./tls_part.ts";
-import { measureValues } from "./values_part.ts";
-import { measureVersion } from "./version_part.ts";
+import { benchValue, fillKv, lowerMedian, runKvLoad } from "../../src/cli/commands/bench/load/mod.ts";
+import { connect, openKv } from "../../src/client/public.ts";
+import { sleep } from "../../tests/chaos/waiting.ts";
+import { FloorCluster } from "../floor/cluster.ts";
+import { readMemoryBytes } from "../process_usage.ts";
+import { DENO_FLAGS, DraftyCluster } from "./drafty_cluster.ts";
+import { EtcdCluster, GoClient } from "./etcd_cluster.ts";
+import {
+  type Cluster,
+  compare,
+  type Load,
+  loadMetrics,
+  measureLoop,
+  type Metric,
+  run,
+  type Settings,
+  summarize,
+  timeMs,
+  TIMEOUT_MS,
+  VALUE,
+} from "./measurement.ts";
 
-export const PARTS: readonly Part[] = [
-  { name: "load", description: "put and get, 1 to 1,024 in flight", run: measureLoads },
-  { name: "floor", description: "puts compared with an I/O-only baseline", run: measureFloor },
-  {
-    name: "network",
-    description: "puts with 0.5 and 5 ms between the nodes",
-    problem: checkGoInstalled,
-    run: measureNetwork,
-  },
-  { name: "tls", description: "puts and gets with and without TLS", run: measureTls },
-  { name: "one-shot", description: "clients that connect for each request", run: measureOneShot },
-  { name: "values", description: "values of 128 B to 64 KiB", run: measureValues },
-  { name: "keys", description: "small and large key counts", run: measureKeys },
-  {
-    name: "ranges",
-    description: "100-key range reads under write load, compared with etcd",
-    run: measureRanges,
-  },
-  { name: "follower-down", description: "puts with a follower down", run: measureFollowerDown },
-  { name: "memory", description: "resident memory of the leader", run: measureMemory },
-  {
-    name: "failover",
-    description: "downtime after the leader is killed",
-    firstRoundOnly: true,
-    run: measureFailover,
-  },
-  {
-    name: "recovery",
-    description: "restart from the log and from a snapshot; puts during a snapshot",
-    firstRoundOnly: true,
-    run: measureRestarts,
-  },
-  { name: "connect", description: "Deno.openKv, compared with a stub store and SQLite", run: measureConnect },
-  { name: "micro", description: "codec and Raft core microbenchmarks", run: measureMicro },
-  { name: "sim", description: "speed of the simulator", run: measureSimulator },
-  { name: "version", description: "drafty --version", firstRoundOnly: true, run: measureVersion },
+interface Part {
+  readonly title: string;
+  readonly measure: (settings: Settings) => Promise<void>;
+  readonly needsEtcd?: boolean;
+  /** Runs only if `--only` names it. */
+  readonly optIn?: boolean;
+}
+
+export const PARTS: Readonly<Record<string, Part>> = {
+  "native": { title: "Puts, gets and memory", measure: measureNative, needsEtcd: true },
+  "etcd-api": { title: "The etcd API", measure: measureEtcdApi, needsEtcd: true },
+  "coordination": { title: "Watches and locks", measure: measureCoordination, needsEtcd: true },
+  "recovery": { title: "Failover and restart", measure: measureRecovery, needsEtcd: true },
+  "partition": { title: "A lock on a partitioned leader", measure: measurePartition },
+  "deno-kv": { title: "Deno KV", measure: measureDenoKv },
+  "queues": { title: "Queues", measure: measureQueues },
+  "large": { title: "Large data sets", measure: measureLarge, optIn: true },
+};
+
+/** The target is a ratio to etcd: of latency with one request in flight, and otherwise of throughput. */
+type RequestLoad = readonly [
+  operation: "put" | "get",
+  inflight: number,
+  connections: number,
+  target?: number,
 ];
 
-/** Runs only on request. */
-export const ETCD_PART: Part = {
-  name: "etcd",
-  description: "the same workloads on drafty and etcd",
-  problem: checkEtcdInstalled,
-  run: compareWithEtcd,
-};
+const NATIVE_LOADS: readonly RequestLoad[] = [
+  ["put", 1, 1, 0.75],
+  ["put", 16, 16, 2.2],
+  ["put", 64, 64, 3.5],
+  ["put", 256, 256, 4],
+  ["put", 256, 16, 6.5],
+  ["get", 1, 1, 0.43],
+  ["get", 16, 16],
+  ["get", 64, 64],
+  ["get", 256, 256, 4],
+  ["get", 256, 16, 6.6],
+];
+const ETCD_API_LOADS: readonly RequestLoad[] = [
+  ["put", 1, 1],
+  ["put", 256, 256, 1.5],
+  ["put", 256, 16, 1.5],
+  ["get", 1, 1],
+  ["get", 256, 256, 1.5],
+  ["get", 256, 16, 1.5],
+];
+const IDLE_MS = 5_000;
+const KILLS_PER_ROUND = 3;
+const QUEUE_PRODUCERS = 64;
+const MESSAGES_PER_PRODUCER = 25;
+
+async function start<System extends Cluster>(cluster: System): Promise<System> {
+  await cluster.startAll();
+  await cluster.findLeader();
+  return cluster;
+}
+
+/** Writes the keys and gives the JIT compiler time to optimize. Code that runs once per batch takes longest. */
+async function prepare(
+  side: Pick<Cluster, "preload" | "load">,
+  { timing: { seconds } }: Settings,
+): Promise<void> {
+  await side.preload();
+  await side.load({ operation: "get", inflight: 16, connections: 16, seconds, warmUpSeconds: 0 });
+  await side.load({ operation: "put", inflight: 1, connections: 1, seconds: 5 * seconds, warmUpSeconds: 0 });
+}
+
+async function compareRequests(
+  round: number,
+  sides: Record<string, Pick<Cluster, "load">>,
+  [operation, inflight, connections, ratio]: RequestLoad,
+  { timing }: Settings,
+): Promise<void> {
+  const clients = inflight === 1 ? "1 client" : `${inflight} clients`;
+  const name = `${operation === "put" ? "Put" : "Get"}, ${inflight > connections ? "pipelined" : clients}`;
+  const metrics = loadMetrics(name, inflight === 1 ? "p50Ms" : "perSecond", ratio ? { ratio } : undefined);
+  await compare(round, sides, metrics, (side) => side.load({ operation, inflight, connections, ...timing }));
+}
+
+async function measureNative(settings: Settings): Promise<void> {
+  await using drafty = await start(new DraftyCluster(settings));
+  await using etcd = await start(new EtcdCluster(settings));
+  await using floorCluster = await FloorCluster.start();
+  const floor = {
+    async load(load: Load) {
+      const latencies = await floorCluster.load(load);
+      return summarize({ latencies, perSecond: latencies.count / load.seconds });
+    },
+  };
+  const compareMemory = (name: string, target: Metric["target"]) =>
+    compare(0, { drafty, etcd }, { mb: { name, unit: "MB", target } }, async (cluster) => {
+      return { mb: readMemoryBytes((await cluster.findLeader()).pid) / 1e6 };
+    });
+  await sleep(IDLE_MS);
+  await compareMemory("Idle RSS", { value: 80 });
+  for (const side of [etcd, drafty]) await prepare(side, settings);
+  for (let round = 0; round < settings.rounds; round++) {
+    for (const load of NATIVE_LOADS) {
+      await compareRequests(round, { drafty, etcd, ...(load[0] === "put" && { floor }) }, load, settings);
+    }
+  }
+  await compareMemory("Leader RSS after load", { ratio: 1 });
+}
+
+async function measureEtcdApi(settings: Settings): Promise<void> {
+  await using drafty = await start(new DraftyCluster(settings));
+  await using etcd = await start(new EtcdCluster(settings));
+  const sides = { drafty: new GoClient(settings, drafty), etcd: new GoClient(settings, etcd) };
+  for (const side of Object.values(sides)) await prepare(side, settings);
+  for (let round = 0; round < settings.rounds; round++) {
+    for (const load of ETCD_API_LOADS) await compareRequests(round, sides, load, settings);
+  }
+}
+
+async function measureCoordination(settings: Settings): Promise<void> {
+  await using drafty = await start(new DraftyCluster(settings));
+  await using etcd = await start(new EtcdCluster(settings));
+  const loads: Record<string, Load> = {
+    "Watch fan-out": { operation: "watch", inflight: 1_000, connections: 100, ...settings.timing },
+    "Lock hand-over": { operation: "lock", inflight: 8, connections: 8, ...settings.timing },
+  };
+  for (const load of Object.values(loads)) {
+    for (const cluster of [etcd, drafty]) await cluster.load(load); // warm-up
+  }
+  for (let round = 0; round < settings.rounds; round++) {
+    for (const [name, load] of Object.entries(loads)) {
+      await compare(round, { drafty, etcd }, loadMetrics(name, "p50Ms"), (cluster) => cluster.load(load));
+    }
+  }
+}
+
+async function measureRecovery(settings: Settings): Promise<void> {
+  await using drafty = await start(new DraftyCluster(settings));
+  await using etcd = await start(new EtcdCluster(settings));
+  // etcd requires at least five heartbeats per election timeout.
+  await using tuned = await start(
+    new EtcdCluster(settings, ["--election-timeout=225", "--heartbeat-interval=45"]),
+  );
+  const sides = { drafty, etcd, "tuned etcd": tuned };
+  const failover: Metric = { name: "Failover", unit: "ms", target: { value: 265 } };
+  const restart: Metric = { name: "Restart", unit: "ms" };
+  // Failovers precede the preload, so that the killed nodes come back quickly.
+  for (let round = 0; round < settings.rounds; round++) {
+    await compare(
+      round,
+      sides,
+      { failover },
+      async (cluster) => ({ failover: await timeFailoverMs(cluster) }),
+    );
+  }
+  for (const cluster of Object.values(sides)) await cluster.preload();
+  for (let round = 0; round < settings.rounds; round++) {
+    await compare(round, sides, { restart }, async (cluster) => ({ restart: await timeRestartMs(cluster) }));
+  }
+}
+
+async function timeFailoverMs(cluster: Cluster): Promise<number> {
+  const timesMs: number[] = [];
+  while (timesMs.length < KILLS_PER_ROUND) {
+    await sleep(300); // lets the restarted node connect to all its peers
+    const leader = await cluster.findLeader();
+    await cluster.write(); // resets the election timers, as a steady load would
+    timesMs.push(await timeMs(() => leader.kill().then(() => cluster.write())));
+    await start(cluster);
+  }
+  return lowerMedian(timesMs);
+}
+
+async function timeRestartMs(cluster: Cluster): Promise<number> {
+  const restartMs = await timeMs(async () => {
+    await cluster.killAll();
+    await cluster.startAll();
+    await cluster.write();
+  });
+  // A node that is still replaying its log would slow down the next side.
+  await cluster.findLeader();
+  return restartMs;
+}
+
+async function measurePartition(settings: Settings): Promise<void> {
+  await using drafty = await start(new DraftyCluster(settings, { hasLinks: true }));
+  const metric: Metric = {
+    name: "Partition until the waiter has the lock",
+    unit: "ms",
+    target: { value: 2_000 },
+  };
+  for (let round = 0; round < settings.rounds; round++) {
+    await compare(round, { drafty }, { waitMs: metric }, async () => {
+      for (const link of drafty.links) link.open();
+      const { id, server } = await drafty.findLeader();
+      const servers = [server, ...drafty.servers.filter(({ port }) => port !== server.port)];
+      await using holder = await connect({ servers, timeoutMs: TIMEOUT_MS });
+      await using waiter = await connect({ servers, timeoutMs: TIMEOUT_MS });
+      const lock = await holder.lock(`job-${round}`);
+      const acquired = waiter.lock(`job-${round}`, { timeoutMs: TIMEOUT_MS });
+      await sleep(500); // lets the waiter join the queue
+      for (const link of drafty.links) if (link.from === id || link.to === id) link.set({ kind: "halfOpen" });
+      return { waitMs: await timeMs(() => Promise.all([lock.release(), acquired])) };
+    });
+  }
+}
+
+async function measureDenoKv(settings: Settings): Promise<void> {
+  await using cluster = await start(new DraftyCluster(settings));
+  Deno.env.set("DENO_KV_ACCESS_TOKEN", "any");
+  using drafty = await Deno.openKv(`http://${(await cluster.findLeader()).httpAddress}`);
+  using file = await Deno.openKv(`${cluster.directory}/kv.sqlite`);
+  const data = { keys: settings.keys, value: VALUE };
+  for (const kv of [drafty, file]) await fillKv(kv, data);
+  const loads = [
+    ["set", 64, loadMetrics("Set, 64 in flight", "perSecond", { ratio: 2.5 })],
+    ["get", 64, loadMetrics("Get, 64 in flight", "perSecond", { ratio: 0.6 })],
+    ["list", 1, loadMetrics("List of 100, 1 in flight", "p99Ms", { value: 10 })],
+  ] as const;
+  for (let round = 0; round < settings.rounds; round++) {
+    for (const [operation, inflight, metrics] of loads) {
+      const load = { operation, inflight, seconds: settings.timing.seconds, ...data };
+      await compare(round, { drafty, file }, metrics, (kv) => runKvLoad(kv, load).then(summarize));
+    }
+  }
+}
+
+async function measureQueues(settings: Settings): Promise<void> {
+  await using cluster = await start(new DraftyCluster(settings));
+  using drafty = await openKv({ servers: [(await cluster.findLeader()).server] });
+  using file = await Deno.openKv(`${cluster.directory}/kv.sqlite`);
+  const sides = { drafty: listen(drafty), file: listen(file) };
+  const perSecond: Metric = { name: `Messages, ${QUEUE_PRODUCERS} producers`, unit: "/s" };
+  const latency = loadMetrics("Enqueue to handler, 1 producer", "p50Ms");
+  for (const deliver of Object.values(sides)) await deliver(QUEUE_PRODUCERS, MESSAGES_PER_PRODUCER);
+  for (let round = 0; round < settings.rounds; round++) {
+    await compare(round, sides, { perSecond }, async (deliver) => {
+      const seconds = await deliver(QUEUE_PRODUCERS, MESSAGES_PER_PRODUCER) / 1_000;
+      return { perSecond: QUEUE_PRODUCERS * MESSAGES_PER_PRODUCER / seconds };
+    });
+    await compare(round, sides, latency, (deliver) => measureLoop(1, settings.timing, () => deliver(1, 1)));
+  }
+}
+
+/** Returns a function that enqueues messages and resolves to the milliseconds until the last is handled. */
+function listen(kv: Deno.Kv): (producers: number, messagesEach: number) => Promise<number> {
+  let onMessage = () => {};
+  void kv.listenQueue(() => onMessage());
+  return async (producers, messagesEach) => {
+    const { promise, resolve } = Promise.withResolvers<number>();
+    const startMs = performance.now();
+    let remaining = producers * messagesEach;
+    onMessage = () => --remaining === 0 && resolve(performance.now() - startMs);
+    await Promise.all(Array.from({ length: producers }, async () => {
+      for (let sent = 0; sent < messagesEach; sent++) await kv.enqueue(VALUE);
+    }));
+    return await promise;
+  };
+}
+
+async function measureLarge(settings: Settings): Promise<void> {
+  const { megabytes, programs } = settings;
+  await using drafty = await start(new DraftyCluster(settings));
+  const value = benchValue(10_000);
+  const keys = megabytes * 1e6 / value.length;
+  await drafty.preload(keys, value);
+  await drafty.waitForEqualApplied(TIMEOUT_MS);
+  await Promise.all(drafty.servers.map(async (server) => {
+    using client = drafty.client({ servers: [server], timeoutMs: TIMEOUT_MS });
+    await client.snapshot();
+  }));
+  await drafty.preload(0.8 * keys, value); // a long log that does not trigger the next snapshot
+  await drafty.waitForEqualApplied(TIMEOUT_MS);
+  const readMb = (field: "VmRSS" | "VmHWM") =>
+    Math.max(...drafty.nodes.map(({ pid }) => readMemoryBytes(pid, field))) / 1e6;
+  const runningMb = readMb("VmRSS");
+  const metrics = {
+    runningMb: { name: `RSS while running with ${megabytes} MB`, unit: "MB" },
+    peakMb: { name: "Peak RSS on restart", unit: "MB" },
+    growth: { name: "Peak on restart / running", unit: "×", target: { value: 1.1 } },
+    restartMs: { name: "All nodes killed until the first write", unit: "ms", target: { value: 5_000 } },
+    backupMs: { name: "Backup", unit: "ms", target: { value: 6_000 } },
+  } as const;
+  const path = `${drafty.directory}/backup`;
+  const servers = drafty.servers.map(({ host, port }) => `${host}:${port}`).join();
+  const backupArgs = ["run", ...DENO_FLAGS, programs.drafty, "backup", path, "--server", servers];
+  for (let round = 0; round < settings.rounds; round++) {
+    await compare(round, { drafty }, metrics, async () => {
+      const restartMs = await timeRestartMs(drafty);
+      const peakMb = readMb("VmHWM");
+      const backupMs = await timeMs(() => run(Deno.execPath(), backupArgs));
+      await Deno.remove(path);
+      return { runningMb, peakMb, growth: peakMb / runningMb, restartMs, backupMs };
+    });
+  }
+}
+
+if (import.meta.main) {
+  const [name = "", settings = ""] = Deno.args;
+  await PARTS[name]?.measure(JSON.parse(settings));
+  Deno.exit(0);
+}

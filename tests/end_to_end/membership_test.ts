@@ -4,7 +4,7 @@
  * @module
  */
 import { assertEquals, assertLess, assertMatch } from "@std/assert";
-import { SteadyWriters } from "../../bench/transfer.ts";
+import { SteadyWriters } from "../chaos/steady_writers.ts";
 import type { RpcClient } from "../../src/client/mod.ts";
 import type { NodeAddress } from "../../src/config/mod.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";

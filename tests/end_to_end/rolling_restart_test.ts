@@ -4,9 +4,8 @@
  * @module
  */
 import { assertEquals, assertLess } from "@std/assert";
-import { restartAll } from "../../bench/rolling_restart.ts";
-import { SteadyWriters } from "../../bench/transfer.ts";
-import { withCluster } from "../chaos/cluster.ts";
+import { SteadyWriters } from "../chaos/steady_writers.ts";
+import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { sleep } from "../chaos/waiting.ts";
 import { assertAllAgree } from "./agreement.ts";
@@ -71,4 +70,15 @@ class HostStalls implements AsyncDisposable {
       if (tookMs > STALL_THRESHOLD_MS) this.totalMs += tookMs;
     }
   }
+}
+
+/** Restarts the nodes one at a time. Resolves to their exit codes. */
+async function restartAll(cluster: TestCluster): Promise<number[]> {
+  const codes: number[] = [];
+  for (const node of cluster.nodes) {
+    codes.push(await node.terminate());
+    await node.start();
+    await cluster.waitUntilFollows(node.id);
+  }
+  return codes;
 }

@@ -5,7 +5,7 @@
  */
 import { fileURLToPath } from "node:url";
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { SteadyWriters } from "../../bench/transfer.ts";
+import { SteadyWriters } from "../chaos/steady_writers.ts";
 import { ClientError } from "../../src/client/mod.ts";
 import { TestCluster, withCluster } from "../chaos/cluster.ts";
 import { PROGRAM_PATH } from "../chaos/program.ts";

@@ -9,9 +9,6 @@
 import { ClientError, type ClientOptions, RpcClient, type ServerAddress } from "../../../../client/mod.ts";
 import { LatencyHistogram } from "./latencies.ts";
 
-/** Limits the burst after a delay: enough to make up for a late timer without flooding a stalled cluster. */
-const CATCH_UP_MS = 100;
-
 /** "mixed" alternates between a put and a get. */
 export const LOAD_OPERATIONS = ["put", "get", "mixed"] as const;
 export type LoadOperation = typeof LOAD_OPERATIONS[number];
@@ -98,8 +95,6 @@ export interface LoadOptions {
   readonly warmUpSeconds: number;
   readonly keys: number;
   readonly value: Uint8Array;
-  /** Rate limit across all loops. Unlimited by default. */
-  readonly maxPerSecond?: number;
   /** Called periodically with the number of successful requests, including the warm-up. */
   readonly onTick?: (completed: number, elapsedMs: number) => void;
 }
@@ -117,9 +112,8 @@ export interface LoadResult {
 
 /** Failed requests are counted and do not stop the run. */
 export async function runLoad({ all }: LoadClients, options: LoadOptions): Promise<LoadResult> {
-  const { operation, inflight, seconds, warmUpSeconds, keys, value, maxPerSecond, onTick } = options;
+  const { operation, inflight, seconds, warmUpSeconds, keys, value, onTick } = options;
   const latencies = new LatencyHistogram();
-  const limiter = maxPerSecond === undefined ? undefined : new RateLimiter(maxPerSecond, performance.now());
   let [completed, measured, errors] = [0, 0, 0];
   let firstError: string | undefined;
   const startMs = performance.now();
@@ -152,11 +146,6 @@ export async function runLoad({ all }: LoadClients, options: LoadOptions): Promi
       }
       if (operation === "mixed") isPut = !isPut;
       startedMs = nowMs;
-      const waitMs = limiter?.waitMs(nowMs) ?? 0;
-      if (waitMs > 0) {
-        await new Promise((resolve) => setTimeout(resolve, waitMs));
-        startedMs = performance.now();
-      }
     }
   }
 
@@ -197,23 +186,5 @@ export async function preload(
   } finally {
     isDone = true;
     clearInterval(ticks);
-  }
-}
-
-/** Spaces requests evenly at a target rate. */
-export class RateLimiter {
-  readonly #intervalMs: number;
-  #nextMs: number;
-
-  constructor(perSecond: number, nowMs: number) {
-    this.#intervalMs = 1_000 / perSecond;
-    this.#nextMs = nowMs;
-  }
-
-  /** Reserves the next slot and returns the delay until it. */
-  waitMs(nowMs: number): number {
-    const slotMs = Math.max(this.#nextMs, nowMs - CATCH_UP_MS);
-    this.#nextMs = slotMs + this.#intervalMs;
-    return Math.max(0, slotMs - nowMs);
   }
 }

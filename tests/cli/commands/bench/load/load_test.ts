@@ -158,17 +158,6 @@ netTest("runLoad() counts errors and continues", async () => {
   assertEquals(result.firstError?.includes("no"), true);
 });
 
-netTest("runLoad() respects maxPerSecond", async () => {
-  await using node = new FakeNode();
-  using clients = new LoadClients(node.servers, 1);
-  const startMs = performance.now();
-  await runLoad(clients, { ...LOAD, operation: "put", maxPerSecond: 100 });
-  const elapsedMs = performance.now() - startMs;
-  const sent = [...node.puts.values()].reduce((sum, count) => sum + count, 0);
-  // Allow one extra request per worker, since each starts immediately.
-  assert(sent <= LOAD.inflight + 1 + elapsedMs / 10, `${sent} in ${elapsedMs} ms`);
-});
-
 netTest("runLoad() reports progress periodically", async () => {
   await using node = new FakeNode();
   using clients = new LoadClients(node.servers, 1);

@@ -1,0 +1,100 @@
+/**
+ * Three drafty nodes, and loads that use the native client. `bench/etcd/main.go` has the same loads for etcd.
+ *
+ * @module
+ */
+import { LoadClients, preload, runLoad } from "../../src/cli/commands/bench/load/mod.ts";
+import { type Client, connect, type RpcClient } from "../../src/client/mod.ts";
+import { TestCluster, type TestClusterOptions } from "../../tests/chaos/cluster.ts";
+import { PERMISSIONS } from "../../tools/permissions.ts";
+import {
+  type Cluster,
+  type Load,
+  measureLoop,
+  type Settings,
+  type Statistics,
+  summarize,
+  timeMs,
+  TIMEOUT_MS,
+  VALUE,
+} from "./measurement.ts";
+
+/** The flags with which the executable runs its bundle. */
+export const DENO_FLAGS = ["--no-config", "--no-lock", "--unstable-kv", ...PERMISSIONS];
+
+export class DraftyCluster extends TestCluster implements Cluster {
+  readonly #keys: number;
+  readonly #writer: RpcClient = this.client({ timeoutMs: TIMEOUT_MS });
+
+  constructor({ programs, keys }: Settings, options: TestClusterOptions = {}) {
+    super({ hasHttp: true, ...options });
+    this.#keys = keys;
+    for (const node of this.nodes) {
+      node.program = programs.drafty;
+      node.permissions = DENO_FLAGS;
+    }
+  }
+
+  async findLeader() {
+    await this.waitForEqualApplied(TIMEOUT_MS);
+    const node = this.node(await this.waitForLeader());
+    const { id, host, clientPort, httpPort } = node.address;
+    const server = { host, port: clientPort };
+    return { id, pid: node.pid, server, httpAddress: `${host}:${httpPort}`, kill: () => node.kill() };
+  }
+
+  async write(): Promise<void> {
+    await this.#writer.put("probe", VALUE);
+  }
+
+  async preload(keys = this.#keys, value = VALUE): Promise<void> {
+    using clients = new LoadClients([(await this.findLeader()).server], 4);
+    await preload(clients, keys, value);
+  }
+
+  async load(load: Load): Promise<Statistics> {
+    const { operation, connections } = load;
+    const servers = [(await this.findLeader()).server];
+    if (operation === "put" || operation === "get") {
+      using clients = new LoadClients(servers, connections);
+      for (const client of clients.all) await client.get("connect");
+      const result = await runLoad(clients, { ...load, operation, keys: this.#keys, value: VALUE });
+      if (result.errors > 0) throw new Error(`${result.errors} requests failed: ${result.firstError}`);
+      return summarize(result);
+    }
+    await using stack = new AsyncDisposableStack();
+    const clients: Client[] = [];
+    while (clients.length < connections) clients.push(stack.use(await connect({ servers })));
+    return await (operation === "watch" ? measureFanOut : measureHandOver)(clients, load);
+  }
+
+  override async [Symbol.asyncDispose](): Promise<void> {
+    this.#writer.close();
+    await super[Symbol.asyncDispose]();
+    if (this.unexpectedExits.length > 0) throw new Error(`${this.unexpectedExits}\n${this.lastLines()}`);
+  }
+}
+
+async function measureFanOut(clients: readonly Client[], load: Load): Promise<Statistics> {
+  using stack = new DisposableStack();
+  const watches = Array.from(
+    { length: load.inflight },
+    (_, i) => stack.use(clients[i % clients.length]!.watch({ keys: ["watched"] })),
+  );
+  await Promise.all(watches.map(({ ready }) => ready));
+  const iterators = watches.map((watch) => watch[Symbol.asyncIterator]());
+  const deliver = () =>
+    Promise.all([clients[0]!.put("watched", VALUE), ...iterators.map((events) => events.next())]);
+  return await measureLoop(1, load, () => timeMs(deliver));
+}
+
+async function measureHandOver(clients: readonly Client[], load: Load): Promise<Statistics> {
+  let releasedMs = performance.now();
+  return await measureLoop(load.inflight, load, async (worker) => {
+    const lock = await clients[worker % clients.length]!.lock("contended");
+    const handOverMs = performance.now() - releasedMs;
+    releasedMs = performance.now();
+    await lock.release();
+    return handOverMs;
+  });
+}

@@ -1,0 +1,139 @@
+/**
+ * The measurement method that all parts of the suite share.
+ *
+ * @module
+ */
+import { benchValue, LatencyHistogram } from "../../src/cli/commands/bench/load/mod.ts";
+
+export const VALUE = benchValue(256);
+/** Only meant to stop a measurement that hangs. */
+export const TIMEOUT_MS = 60_000;
+
+export interface Timing {
+  readonly seconds: number;
+  readonly warmUpSeconds: number;
+}
+
+export interface Settings {
+  readonly timing: Timing;
+  readonly rounds: number;
+  readonly keys: number;
+  readonly megabytes: number;
+  /** Paths of drafty's bundle, the etcd server and the Go load generator. */
+  readonly programs: { readonly drafty: string; readonly etcd: string; readonly goLoad: string };
+}
+
+export interface Load extends Timing {
+  readonly operation: "put" | "get" | "watch" | "lock";
+  /** Concurrent requests, watches or lock contenders. */
+  readonly inflight: number;
+  readonly connections: number;
+}
+
+export type Statistics = Readonly<Record<"perSecond" | "p50Ms" | "p99Ms", number>>;
+
+/** Three nodes of drafty or etcd. */
+export interface Cluster extends AsyncDisposable {
+  /** Waits until all nodes are serving. */
+  findLeader(): Promise<{ pid: number; httpAddress: string; kill(): Promise<void> }>;
+  /** Starts every node that is not running. */
+  startAll(): Promise<void>;
+  killAll(): Promise<void>;
+  /** Retries until one write is acknowledged. */
+  write(): Promise<void>;
+  /** Writes each key once. */
+  preload(): Promise<void>;
+  /** Uses the system's own client. */
+  load(load: Load): Promise<Statistics>;
+}
+
+export interface Metric {
+  readonly name: string;
+  /** Higher is better for "/s", and lower for the others. */
+  readonly unit: "/s" | "ms" | "MB" | "×";
+  /** A bound on drafty's value, or on its ratio to etcd or the Deno KV file. */
+  readonly target?: { readonly value: number } | { readonly ratio: number };
+  /** Shown only in the full results. */
+  readonly detail?: boolean;
+}
+
+/** What a part's process reports to the suite, as a line of JSON. */
+export type Sample =
+  | { readonly metric: Metric; readonly side: string; readonly value: number }
+  | { readonly error: string };
+
+/** Measures each side in turn. Odd rounds reverse the order, to cancel out drift in the host's speed. */
+export async function compare<Side, Field extends string>(
+  round: number,
+  sides: Readonly<Record<string, Side>>,
+  metrics: Readonly<Record<Field, Metric>>,
+  measure: (side: Side) => Promise<Readonly<Record<NoInfer<Field>, number>>>,
+): Promise<void> {
+  const report = (sample: Sample) => console.log(JSON.stringify(sample));
+  const order = round % 2 === 0 ? Object.entries(sides) : Object.entries(sides).reverse();
+  for (const [side, system] of order) {
+    try {
+      const values = await measure(system);
+      for (const field in metrics) report({ metric: metrics[field], side, value: values[field] });
+    } catch (error) {
+      report({ error: `${Object.values<Metric>(metrics)[0]?.name}, ${side}, round ${round + 1}: ${error}` });
+    }
+  }
+}
+
+/** The metrics of a load. Only `main` has the target and appears outside the full results. */
+export function loadMetrics(
+  name: string,
+  main: keyof Statistics,
+  target?: Metric["target"],
+): Record<keyof Statistics, Metric> {
+  const role = (field: keyof Statistics) => field === main ? { target } : { detail: true };
+  return {
+    perSecond: { name, unit: "/s", ...role("perSecond") },
+    p50Ms: { name: `${name}, p50`, unit: "ms", ...role("p50Ms") },
+    p99Ms: { name: `${name}, p99`, unit: "ms", ...role("p99Ms") },
+  };
+}
+
+/** Calls `step` in a loop on each worker. It resolves to the latency to record, in milliseconds. */
+export async function measureLoop(
+  workers: number,
+  { seconds, warmUpSeconds }: Timing,
+  step: (worker: number) => Promise<number>,
+): Promise<Statistics> {
+  const latencies = new LatencyHistogram();
+  const fromMs = performance.now() + warmUpSeconds * 1_000;
+  const endMs = fromMs + seconds * 1_000;
+  await Promise.all(Array.from({ length: workers }, async (_, worker) => {
+    for (let nowMs = performance.now(); nowMs < endMs;) {
+      const latencyMs = await step(worker);
+      nowMs = performance.now();
+      if (nowMs > fromMs && nowMs < endMs) latencies.add(latencyMs);
+    }
+  }));
+  return summarize({ latencies, perSecond: latencies.count / seconds });
+}
+
+export function summarize(
+  { latencies, perSecond }: { latencies: LatencyHistogram; perSecond: number },
+): Statistics {
+  if (latencies.count === 0) throw new Error("no request completed; raise --seconds");
+  return { perSecond, p50Ms: latencies.percentileMs(0.5), p99Ms: latencies.percentileMs(0.99) };
+}
+
+export async function timeMs(work: () => Promise<unknown>): Promise<number> {
+  const startMs = performance.now();
+  await work();
+  return performance.now() - startMs;
+}
+
+/** Resolves to the program's stdout. Rejects if it fails. */
+export async function run(
+  program: string,
+  args: string[],
+  env: Record<string, string> = {},
+): Promise<string> {
+  const { success, stdout, stderr } = await new Deno.Command(program, { args, env }).output();
+  if (!success) throw new Error(`${program} failed: ${new TextDecoder().decode(stderr).trim()}`);
+  return new TextDecoder().decode(stdout).trim();
+}

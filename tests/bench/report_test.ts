@@ -1,0 +1,50 @@
+import { assertEquals } from "@std/assert";
+import published from "../../bench/results/latest.json" with { type: "text" };
+import type { Metric } from "../../bench/suite/measurement.ts";
+import { renderFiles } from "../../bench/suite/report.ts";
+import { addSample, type PartResult } from "../../bench/suite/results.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/report.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
+const canRead = Deno.permissions.querySync({ name: "read" }).state === "granted";
+
+Deno.test("the report shows medians, ratios, targets and failed measurements", () => {
+  const provenance = {
+    date: "2000-01-01",
+    commit: "abc",
+    host: "Host",
+    method: "Method",
+    etcdVersion: "3.5.0",
+  };
+  const native: PartResult = { title: "Title", ...provenance, rows: [], errors: [] };
+  const add = (metric: Metric, runs: Record<string, number[]>) => {
+    for (const [side, values] of Object.entries(runs)) {
+      for (const value of values) addSample(native, { metric, side, value });
+    }
+  };
+  add({ name: "Put, 256 clients", unit: "/s", target: { ratio: 2 } }, { drafty: [90, 10, 30], etcd: [10] });
+  add({ name: "Put, 1 client, p50", unit: "ms", target: { ratio: 2 } }, { drafty: [3], etcd: [1] });
+  add({ name: "Put, 1 client, p99", unit: "ms", detail: true }, { drafty: [8], etcd: [4] });
+  add({ name: "Get, 256 clients", unit: "/s", target: { ratio: 2 } }, { drafty: [30], floor: [10] });
+  add({ name: "Idle RSS", unit: "MB", target: { value: 80 } }, { drafty: [80], etcd: [20] });
+  addSample(native, { error: "etcd timed out" });
+  const template = ["summary", "native", "large"].map((name) => `<!-- bench:${name} -->old<!-- /bench -->`);
+  const files = renderFiles({ native }, () => template.join("\nkept\n"));
+  golden("blocks", files["README.md"]!);
+  golden("full results", files["bench/results/latest.md"]!);
+  assertEquals(files["docs/images/benchmarks.svg"]!.includes("NaN"), false);
+});
+
+Deno.test({
+  name: `the published figures match the benchmark results${canRead ? "" : " (needs --allow-read)"}`,
+  ignore: !canRead,
+  fn() {
+    const read = (path: string) => Deno.readTextFileSync(new URL(`../../${path}`, import.meta.url));
+    // deno fmt wraps lines and pads tables.
+    const words = (text: string) => text.replace(/-+/g, "-").trim().split(/\s+/);
+    for (const [path, text] of Object.entries(renderFiles(JSON.parse(published), read))) {
+      assertEquals(words(read(path)), words(text), `${path} is out of date; run deno task bench --render`);
+    }
+  },
+});
