@@ -51,6 +51,7 @@ declare module "@std/assert" {
 
 declare module "@std/bytes" {
   export function concat(buffers: Iterable<Uint8Array>): Uint8Array<ArrayBuffer>;
+  export function indexOfNeedle(source: Uint8Array, needle: Uint8Array, start?: number): number;
   export function equals(a: Uint8Array, b: Uint8Array): boolean;
 }
 

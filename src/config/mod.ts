@@ -9,3 +9,4 @@ export { tomlRoot } from "./toml_root.ts";
 export { MIN_MEMORY_BYTES } from "./limits.ts";
 export { configDirectory, loadSettings, parseOverrides, type Settings } from "./load.ts";
 export { type Override, readSetting, SETTING_NAMES, variableName } from "./overrides.ts";
+export { redactTokens } from "./secrets.ts";

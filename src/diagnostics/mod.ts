@@ -27,5 +27,5 @@ export {
 } from "./explain/unreachable_reason.ts";
 export { WRITE_BLOCK_MESSAGES } from "./explain/write_blocks.ts";
 export { explainNotReady } from "./explain/readiness.ts";
-export { toJsonValue, tryDecodeUtf8 } from "./explain/json.ts";
+export { bytesToJson, toJsonValue, tryDecodeUtf8 } from "./explain/json.ts";
 export type { ClusterAdviser } from "./explain/advice.ts";

@@ -34,17 +34,3 @@ export interface Exchange {
   /** Call once the body has been read. Pipelined input is then held back until the response is ready. */
   onBodyRead?(): void;
 }
-
-/** Limits the memory held by large responses, which a client may never read. */
-export interface ResponseLimiter {
-  /**
-   * Builds a response and, if it is large, charges it to the `http_responses` pool until it is sent. If the
-   * pool is full, waits for capacity and calls `build` again. Rejects with an `HttpError` if the wait times
-   * out.
-   */
-  limitResponse(
-    exchange: Exchange,
-    headers: HeadersInit,
-    build: (isRetry: boolean) => Promise<Uint8Array<ArrayBuffer>>,
-  ): Promise<Response>;
-}

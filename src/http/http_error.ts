@@ -6,18 +6,24 @@
 import { DraftyError, type Fault } from "../../packraft/mod.ts";
 
 /** HTTP status and responsible party for each error code. Keep docs/reference/errors.md in sync. */
-const ERROR_CODES = {
+export const ERROR_CODES = {
   badRequest: { status: 400, fault: "sender" },
   unauthenticated: { status: 401, fault: "sender" },
   forbidden: { status: 403, fault: "sender" },
   noSuchPath: { status: 404, fault: "sender" },
+  notFound: { status: 404, fault: "sender" },
   badMethod: { status: 405, fault: "sender" },
   tooSlow: { status: 408, fault: "sender" },
   outcomeUnknown: { status: 409, fault: "cluster" },
   internal: { status: 409, fault: "program" },
+  rejected: { status: 409, fault: "sender" },
+  failedPrecondition: { status: 409, fault: "cluster" },
+  compacted: { status: 410, fault: "sender" },
+  conditionFailed: { status: 412, fault: "sender" },
   tooLong: { status: 413, fault: "sender" },
   // Not 507: Deno KV clients retry every 5xx response indefinitely.
   quotaExceeded: { status: 413, fault: "operator" },
+  idempotencyKeyReused: { status: 422, fault: "sender" },
   notDone: { status: 503, fault: "cluster" },
   overloaded: { status: 503, fault: "machine" },
 } as const satisfies Record<string, { status: number; fault: Fault }>;

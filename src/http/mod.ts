@@ -3,21 +3,14 @@
  *
  * @module
  */
-export type { ConnectionHandle, Exchange, ResponseLimiter, SendProgress } from "./exchange.ts";
-export { type Databases, HttpRouter, parsePath } from "./router.ts";
+export type { ConnectionHandle, Exchange, SendProgress } from "./exchange.ts";
+export { type Gateway, HttpRouter, parsePath } from "./router.ts";
 export { AccessGuard, type Guard } from "./guard.ts";
 export { healthRoutes } from "./admin/health.ts";
 export { HttpListener, type HttpService } from "./listener.ts";
 export { DatabaseMetrics, metricsRoutes, type MetricsSource } from "./admin/metrics.ts";
 export { HttpError } from "./http_error.ts";
-export {
-  limitConcurrency,
-  type RequestContext,
-  type RequiredRole,
-  type Route,
-  textResponse,
-} from "./route.ts";
-export { statusRoute } from "./admin/status.ts";
+export { type RequestContext, type RequiredRole, type Route, textResponse } from "./route.ts";
 export {
   createLocalPlatform,
   type HttpBackend,

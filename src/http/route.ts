@@ -4,7 +4,6 @@
  * @module
  */
 import type { Exchange } from "./exchange.ts";
-import { Semaphore } from "../node/mod.ts";
 
 export interface RequestContext {
   readonly request: Request;
@@ -34,19 +33,4 @@ export function textResponse(status: number, text: string, headers: Readonly<Rec
     status,
     headers: { "content-type": "text/plain; charset=utf-8", "cache-control": "no-store", ...headers },
   });
-}
-
-/**
- * Limits the concurrent requests across `routes` and responds with 503 beyond that. Meant for routes that open a client
- * per request: one HTTP/2 connection could otherwise exhaust the node's memory and client connections.
- */
-export function limitConcurrency(maxRequests: number, routes: readonly Route[]): readonly Route[] {
-  const semaphore = new Semaphore(maxRequests);
-  return routes.map((route) => ({
-    ...route,
-    handle: (context, exchange) =>
-      semaphore.hasCapacity
-        ? semaphore.run(1, async () => await route.handle(context, exchange))
-        : textResponse(503, `too many concurrent requests for this endpoint (max ${maxRequests}); try again`),
-  }));
 }

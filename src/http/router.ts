@@ -1,5 +1,5 @@
 /**
- * Dispatches requests to the KV Connect gateway or the route table.
+ * Dispatches requests to the KV Connect gateway, the JSON API or the route table.
  *
  * @module
  */
@@ -9,27 +9,30 @@ import type { Guard } from "./guard.ts";
 import type { HttpService } from "./listener.ts";
 import { type RequestContext, type Route, textResponse } from "./route.ts";
 
-/** The KV Connect gateway, which does its own routing. */
-export interface Databases extends HttpService {
+/** A gateway, which does its own routing. */
+export interface Gateway extends HttpService {
   hasPath(path: string): boolean;
 }
 
 export interface HttpRouterOptions {
   /** Undefined on a node whose state machine has no databases. */
-  readonly databases: Databases | undefined;
+  readonly databases: Gateway | undefined;
+  readonly api?: Gateway;
   readonly routes: readonly Route[];
   readonly guard: Guard;
   readonly audit?: HttpAudit;
 }
 
 export class HttpRouter implements HttpService {
-  readonly #databases: Databases | undefined;
+  readonly #databases: Gateway | undefined;
+  readonly #api: Gateway | undefined;
   readonly #routes: readonly Route[];
   readonly #guard: Guard;
   readonly #audit: HttpAudit | undefined;
 
-  constructor({ databases, routes, guard, audit }: HttpRouterOptions) {
+  constructor({ databases, api, routes, guard, audit }: HttpRouterOptions) {
     this.#databases = databases;
+    this.#api = api;
     this.#routes = routes;
     this.#guard = guard;
     this.#audit = audit;
@@ -58,6 +61,9 @@ export class HttpRouter implements HttpService {
       return route.method === method && (route.accepts === undefined || accepted.includes(route.accepts));
     });
     if (route !== undefined) return this.#handleRoute(route, context, exchange);
+    if ((path !== "/" || method === "GET") && this.#api?.hasPath(path)) {
+      return this.#api.handle(request, exchange);
+    }
     if (this.#databases?.hasPath(path)) return this.#databases.handle(request, exchange);
     if (this.#databases === undefined && (path === "/" || path.startsWith("/db/"))) {
       return textResponse(
@@ -76,16 +82,13 @@ export class HttpRouter implements HttpService {
     const { request: { headers, url }, peerHost } = context;
     const action = `${route.method} ${route.path}`;
     const rejection = this.#guard.check(context, route.role);
-    if (rejection === undefined && route.role === "admin" && route.method !== "GET") {
-      this.#audit?.onAdminAction({ headers, url }, peerHost, action);
-    }
     const response = rejection ?? await route.handle(context, exchange);
     this.#audit?.onResponse({ headers, url }, peerHost, action, response.status);
     return response;
   }
 
   #paths(): string[] {
-    return [...new Set(this.#routes.map(({ path }) => path))];
+    return [...new Set(this.#routes.map(({ path }) => path)), ...this.#api ? ["/v1/*"] : []];
   }
 }
 

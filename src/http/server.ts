@@ -7,7 +7,7 @@
 import type { AccessPolicy } from "../auth/mod.ts";
 import { type ClientPlatform, runtimePlatform, tlsPlatform } from "../client/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
-import { type ClusterAdviser, fetchClusterStatuses, fetchReport, MAX_WAIT_MS } from "../diagnostics/mod.ts";
+import { type ClusterAdviser, fetchReport, MAX_WAIT_MS } from "../diagnostics/mod.ts";
 import {
   AuditLog,
   computeMemoryPools,
@@ -25,14 +25,11 @@ import { HttpRouter } from "./router.ts";
 import { healthRoutes } from "./admin/health.ts";
 import { HttpListener } from "./listener.ts";
 import { withHttpUrls } from "./members.ts";
-import { limitConcurrency } from "./route.ts";
-import { statusRoute } from "./admin/status.ts";
-import { ClusterStore } from "./kv_connect/cluster_store.ts";
+import { JsonApi } from "./api/mod.ts";
+import { GatewayResources } from "./gateway/resources.ts";
+import { ClusterStore } from "./gateway/cluster_store.ts";
 import { deriveDatabaseId, Failover, KvConnectGateway, systemClock } from "./kv_connect/mod.ts";
-import { createDashboard } from "./ui/mod.ts";
-
-/** Each request connects to every node and waits for unresponsive ones. */
-const MAX_STATUS_REQUESTS = 16;
+import { DASHBOARD_ROUTES } from "./ui/mod.ts";
 
 /** Plain data, so that it can be sent to a worker. */
 export interface HttpServerOptions {
@@ -82,35 +79,38 @@ export async function startHttpServer(
   const warnings = new ThrottledLog(node.log, () => performance.now());
   const extraConnections = { count: 0 };
   const pools = computeMemoryPools(limits.memoryBytes, getHostMemoryBytes());
+  const shared = {
+    authenticator,
+    audit,
+    createStore: (token?: string) => new ClusterStore(own.address, platform, token, limits, extraConnections),
+    pools,
+    limits,
+    clock: systemClock,
+    metrics,
+    onOverload: (reason: string) => warnings.warn("overloaded", `http port: responding with 503: ${reason}`),
+  };
+  const resources = new GatewayResources(shared);
   const databases = options.hasDatabases
     ? new KvConnectGateway({
-      authenticator,
-      audit,
-      createStore: (token) => new ClusterStore(own.address, platform, token, limits, extraConnections),
+      ...shared,
       databaseId: await deriveDatabaseId(clusterId),
-      pools,
-      limits,
-      clock: systemClock,
       failover: createFailover(options, node, platform),
-      metrics,
-      onOverload: (reason) => warnings.warn("overloaded", `http port: responding with 503: ${reason}`),
-    })
+    }, resources)
     : undefined;
-  const dashboard = createDashboard(
-    own,
-    platform,
-    databases &&
-      {
-        limiter: databases,
-        identify: ({ request, peerHost }) => authenticator.authenticate(request, peerHost),
-      },
+  const api = new JsonApi({
+    ...options,
+    ...shared,
+    resources,
+    self: own,
+    wallMs: systemClock.wallMs,
     advise,
-  );
+  });
   const fetchOptions = { timeoutMs: MAX_WAIT_MS, platform };
   let listener: HttpListener | undefined;
-  const memory = () => [...databases?.memory ?? [], ...listener?.memory ?? []];
+  const memory = () => [...resources.memory, ...listener?.memory ?? []];
   const router = new HttpRouter({
     databases,
+    api,
     routes: [
       ...metricsRoutes(
         node,
@@ -124,12 +124,7 @@ export async function startHttpServer(
         () => platform.now(),
         () => node.ping(),
       ),
-      ...limitConcurrency(MAX_STATUS_REQUESTS, [
-        statusRoute((token) =>
-          fetchClusterStatuses([own], { ...fetchOptions, ...(token === undefined ? {} : { token }) })
-        ),
-      ]),
-      ...dashboard.routes,
+      ...DASHBOARD_ROUTES,
     ],
     guard: new AccessGuard(authenticator),
     audit,
@@ -146,8 +141,9 @@ export async function startHttpServer(
     });
     const unsubscribe = certificate?.onChange(() => server.reloadCertificate());
     const abort = () => {
-      dashboard.close();
-      databases?.abort();
+      api.close();
+      resources.close();
+      resources.abort();
     };
     return {
       close() {

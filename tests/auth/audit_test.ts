@@ -102,7 +102,7 @@ testOnLoopback("failures and administrative actions are audited without secrets"
   await cluster.request(1, "/metrics?secret", "drafty_secret-3");
   await cluster.request(1, "/kv/atomic_write", "drafty_secret-3", fromHex(SET_A));
   await cluster.request(1, "/kv/atomic_write", SHOP.token, fromHex(SET_A));
-  for (const { token } of [SHOP, ADMIN]) await cluster.request(1, "/dashboard/snapshot", token, '{"node":1}');
+  for (const { token } of [SHOP, ADMIN]) await cluster.request(1, "/v1/snapshot", token, '{"node":1}');
   await cluster.stop(1);
   const lines = [...new Set(cluster.log.lines({ audit: true, count: 1 }))].join("\n");
   golden("records", lines.replace(/lease=\d+/, "lease=ID"));

@@ -93,7 +93,7 @@ browserTest(
 
       // Drop the response to an admin action.
       await page.evaluate('sessionStorage.setItem("drafty token", "for-all")');
-      await page.route("**/dashboard/snapshot", (route) => route.abort());
+      await page.route("**/v1/snapshot", (route) => route.abort());
       await page.reload();
       await page.locator("[data-action=snapshot]").click();
       golden("unknown-outcome", await confirmAction(page));

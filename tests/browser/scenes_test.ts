@@ -2,9 +2,9 @@
 import { assertEquals } from "@std/assert";
 import type { Browser } from "playwright-core";
 import { HttpRouter } from "../../src/http/mod.ts";
-import { createDashboard } from "../../src/http/ui/mod.ts";
+import { DASHBOARD_ROUTES } from "../../src/http/ui/mod.ts";
 import { createExchange } from "../http/test_gateway.ts";
-import { runtimePlatform } from "../../src/client/mod.ts";
+import { toJsonValue } from "../../src/diagnostics/mod.ts";
 import { assertAccessible, browserTest, openPage, saveScreenshot } from "./browser.ts";
 import { createOverview, type Scene, SCENES } from "./scenes.ts";
 import { goldenFile } from "../../tools/golden.ts";
@@ -20,10 +20,9 @@ const SCREENS = {
 
 /** Serves the dashboard's assets without a node. The test stubs the API calls. */
 function serve(): Deno.HttpServer<Deno.NetAddr> {
-  const page = createDashboard({ node: 1, address: { host: "127.0.0.1", port: 1 } }, runtimePlatform());
   const router = new HttpRouter({
     databases: undefined,
-    routes: page.routes,
+    routes: DASHBOARD_ROUTES,
     guard: { check: () => undefined },
   });
   return Deno.serve(
@@ -36,12 +35,12 @@ async function show(browser: Browser, url: string, scene: Scene): Promise<void> 
   const page = await openPage(browser);
   let second = 1;
   await page.route(
-    "**/dashboard/overview",
-    (route) => route.fulfill({ json: createOverview(scene, second++) }),
+    "**/v1/overview",
+    (route) => route.fulfill({ json: toJsonValue(createOverview(scene, second++)) }),
   );
-  await page.route("**/dashboard/admin", (route) => route.fulfill({ status: 403, body: "forbidden" }));
-  await page.route("**/dashboard/databases", (route) => {
-    return route.fulfill({ json: [{ database: "", keyCount: 41_200, sizeBytes: 9_300_000 }] });
+  await page.route("**/v1/whoami", (route) => route.fulfill({ json: { role: "read", scopes: null } }));
+  await page.route("**/v1/databases", (route) => {
+    return route.fulfill({ json: { databases: [{ db: null, keys: 41_200, bytes: 9_300_000 }] } });
   });
   await page.goto(url);
   const summary = createOverview(scene, 1).health.text;

@@ -10,7 +10,7 @@
 import { setImmediate } from "node:timers/promises";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { assert, assertEquals } from "@std/assert";
-import { ClusterStore } from "../../src/http/kv_connect/cluster_store.ts";
+import { ClusterStore } from "../../src/http/gateway/cluster_store.ts";
 import {
   type KvEntry,
   SnapshotReadOutputSchema,

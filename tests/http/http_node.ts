@@ -56,7 +56,7 @@ export class HttpCluster implements AsyncDisposable {
   }
 
   async get(node: number, path: string): Promise<TextResponse> {
-    const response = await this.fetch(node, path, { headers: { "x-drafty-dashboard": "yes" } });
+    const response = await this.fetch(node, path);
     return { status: response.status, text: await response.text() };
   }
 

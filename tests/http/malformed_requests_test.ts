@@ -10,11 +10,11 @@ testOnLoopback("no route fails on a malformed token or Host header", async () =>
   await cluster.start(1);
   const port = cluster.config.nodes[0]?.httpPort ?? 0;
   const routes = [
-    "GET /status",
+    "GET /v1/status",
     "GET /metrics",
-    "GET /dashboard/overview",
-    "GET /dashboard/keys",
-    "POST /dashboard/transfer",
+    "GET /v1/overview",
+    "GET /v1/kv",
+    "POST /v1/txn",
     "POST /",
   ];
   const malformed = [["localhost", "é"], ["localhost", "a".repeat(MAX_TOKEN_BYTES + 1)], [
@@ -25,8 +25,7 @@ testOnLoopback("no route fails on a malformed token or Host header", async () =>
     for (const [host, token] of malformed) {
       // fetch() does not send such headers.
       using connection = await Deno.connect({ hostname: "127.0.0.1", port });
-      const head =
-        `${route} HTTP/1.1\r\nhost: ${host}\r\nauthorization: Bearer ${token}\r\nx-drafty-dashboard: yes\r\n\r\n`;
+      const head = `${route} HTTP/1.1\r\nhost: ${host}\r\nauthorization: Bearer ${token}\r\n\r\n`;
       await connection.write(new TextEncoder().encode(head));
       const response = new Uint8Array("HTTP/1.1 200".length);
       await connection.read(response);

@@ -6,7 +6,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import {
   AccessGuard,
-  type Databases,
+  type Gateway,
   healthRoutes,
   HttpRouter,
   type RequiredRole,
@@ -21,7 +21,7 @@ import expected from "./testdata/router.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-const databases: Databases = {
+const databases: Gateway = {
   hasPath: (path) => path === "/" || path === "/kv/watch",
   handle: ({ method }) => new Response("a database", { status: method === "POST" ? 200 : 405 }),
   close() {},

@@ -6,21 +6,21 @@ const test = "tests/http/freshness_test.ts";
 export default [
   {
     name: "reads skip the read index",
-    file: "src/http/kv_connect/cluster_store.ts",
+    file: "src/http/gateway/cluster_store.ts",
     find: "read(read, { timeoutMs })",
     replace: "read(read, { timeoutMs, stale: true })",
     test,
   },
   {
     name: "lists skip the read index",
-    file: "src/http/kv_connect/cluster_store.ts",
+    file: "src/http/gateway/cluster_store.ts",
     find: "read(read, { timeoutMs })",
     replace: "read(read, { timeoutMs, stale: queue === this.#lists })",
     test,
   },
   {
     name: "a read reuses an identical read in flight",
-    file: "src/http/kv_connect/cluster_store.ts",
+    file: "src/http/gateway/cluster_store.ts",
     find: "return this.#reads.run(() => this.#coalescer.read(read));",
     replace:
       "const id = JSON.stringify(read); return this[id] ??= this.#reads.run(() => this.#coalescer.read(read)).finally(() => delete this[id]);",
@@ -28,14 +28,14 @@ export default [
   },
   {
     name: "reads of different databases are merged",
-    file: "src/http/kv_connect/cluster_store.ts",
+    file: "src/http/gateway/cluster_store.ts",
     find: "isFull || database !== pending.read.database",
     replace: "isFull",
     test,
   },
   {
     name: "merged reads all get the first result",
-    file: "src/http/kv_connect/cluster_store.ts",
+    file: "src/http/gateway/cluster_store.ts",
     find: "offset += read",
     replace: "offset + read",
     test,

@@ -362,7 +362,6 @@ tidyTest(
       "src/client/transport/node_socket.ts: HandshakeError", // the rest are caught in their own layer
       "src/http/kv_connect/store.ts: NotDoneError",
       "src/http/kv_connect/store.ts: UnknownOutcomeError",
-      "src/http/ui/user_client.ts: BadInputError",
       "src/observability/console/commands.ts: ConsoleError",
       "src/raft/integrity/assertions.ts: InvariantError", // the node wraps it in an InternalError
       "src/storage/snapshot/snapshot_reader.ts: SnapshotDamage",

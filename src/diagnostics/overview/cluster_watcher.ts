@@ -8,10 +8,11 @@ import type { ClusterAdviser } from "../explain/advice.ts";
 import {
   CATCH_UP_MS,
   ClusterPoller,
+  type ClusterReports,
   MAX_WAIT_MS,
-  type NodeReport,
   type Target,
 } from "../explain/cluster_reports.ts";
+import { type NodeStatus, toNodeStatuses } from "../explain/node_status.ts";
 import type { StatusOptions } from "../explain/polled_node.ts";
 import { buildOverview } from "./overview_builder.ts";
 import type { Overview } from "./overview.ts";
@@ -32,7 +33,7 @@ export class ClusterWatcher {
   #isClosed = false;
   #last: Overview | undefined;
   /** The reports behind the latest overview. */
-  #reports: readonly NodeReport[] = [];
+  #cluster: ClusterReports | undefined;
   #next: Promise<Overview> | undefined;
 
   constructor(options: ClusterWatcherOptions) {
@@ -61,7 +62,16 @@ export class ClusterWatcher {
 
   /** The cluster identity of each responding node. An overview shows only one. */
   get clusters(): { readonly node: number; readonly cluster: string; readonly clusterUid: string }[] {
-    return this.#reports.map(({ node, clusterId, clusterUid }) => ({ node, cluster: clusterId, clusterUid }));
+    return (this.#cluster?.reports ?? []).map(({ node, clusterId, clusterUid }) => ({
+      node,
+      cluster: clusterId,
+      clusterUid,
+    }));
+  }
+
+  /** The status table as of the latest overview. */
+  get statuses(): NodeStatus[] {
+    return this.#cluster === undefined ? [] : toNodeStatuses(this.#cluster);
   }
 
   /** Closes all connections. */
@@ -72,13 +82,13 @@ export class ClusterWatcher {
 
   async #refresh(): Promise<Overview> {
     const { platform, wallNow, advise } = this.#options;
-    if (this.#reports.length === 0) {
+    if (!this.#cluster?.reports.length) {
       // Under write load every follower lacks the newest entries. Only a second poll shows which ones lag.
       await this.#poller.poll();
       await new Promise<void>((resolve) => platform.after(CATCH_UP_MS, resolve));
     }
     const cluster = await this.#poller.poll();
-    this.#reports = cluster.reports;
+    this.#cluster = cluster;
     return this.#last = buildOverview(cluster, { atMs: platform.now(), wallMs: wallNow() }, advise);
   }
 }

@@ -35,7 +35,7 @@ export interface MetricsSource {
   recent(): Promise<MetricsProvider["recent"]>;
 }
 
-/** Latency and status codes of KV Connect responses. */
+/** Latency and status codes of KV Connect and JSON API responses. */
 export class DatabaseMetrics {
   readonly #durations = new Histogram();
   readonly #statuses = new LabeledCounter();
@@ -49,12 +49,12 @@ export class DatabaseMetrics {
     return [
       histogram(
         "drafty_http_request_duration_seconds",
-        "KV Connect request latency, up to the start of the response.",
+        "KV Connect and JSON API request latency, up to the start of the response.",
         this.#durations,
       ),
       counterByLabel(
         "drafty_http_responses_total",
-        "KV Connect responses by HTTP status code.",
+        "KV Connect and JSON API responses by HTTP status code.",
         "code",
         this.#statuses,
       ),

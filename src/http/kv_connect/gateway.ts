@@ -6,26 +6,23 @@
  *
  * @module
  */
-import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
+import { DEFAULT_DATABASE, MAX_TOKEN_BYTES } from "../../../packraft/mod.ts";
 import { parseBearerToken } from "../../auth/mod.ts";
-import type { Limits } from "../../config/mod.ts";
-import { type MemoryPools, Semaphore, TokenLimit } from "../../node/mod.ts";
 import type { PoolReport } from "../../observability/metrics/mod.ts";
 import type { HttpAudit } from "../audit.ts";
 import { isFromProxy } from "../authenticator.ts";
-import { BodyReader, type ChargeBytes, REQUEST_BYTES } from "../limits/bodies.ts";
-import { FrameBudget } from "../limits/frame_budget.ts";
-import { PendingResponse, PendingResponses } from "../limits/pending_responses.ts";
-import { Writers } from "../limits/writers.ts";
-import type { Exchange, ResponseLimiter } from "../exchange.ts";
+import type { Principal } from "../gateway/principals.ts";
+import { GatewayResources, type ResourceOptions } from "../gateway/resources.ts";
+import type { ChargeBytes } from "../limits/bodies.ts";
+import type { Exchange } from "../exchange.ts";
 import type { DatabaseMetrics } from "../admin/metrics.ts";
-import { type Databases, parsePath } from "../router.ts";
+import { type Gateway, parsePath } from "../router.ts";
 import { HttpError } from "../http_error.ts";
 import type { Failover } from "./failover.ts";
 import { createMetadata } from "./metadata.ts";
-import { type Principal, Principals, type PrincipalsOptions } from "./principals.ts";
 import { handleRead } from "./reads.ts";
 import { badRequest, toHttpError } from "./rejections.ts";
+import type { ConnectStore } from "./store.ts";
 import { handleWrite } from "./writes.ts";
 
 const NAME = "[A-Za-z0-9._-]{1,64}";
@@ -33,32 +30,12 @@ const ROUTE = new RegExp(`^(?:/|/db/(${NAME}))$`);
 const DATA_ROUTE = new RegExp(`^(?:/db/(${NAME}))?/kv/(snapshot_read|atomic_write|watch)$`);
 
 const DATA_VERSIONS = ["2", "3"];
-/**
- * Larger read responses are streamed so that they can be accounted for until sent. Streaming adds 25% to the
- * cost of a small get, and Deno's own overhead per unread response is almost this size.
- */
-const SMALL_RESPONSE_BYTES = 16 * 1024;
-/** Fixed memory cost of a watch, 75% of it in Deno's server (docs/internals/design/http.md). */
-const WATCH_BYTES = 64 * 1024;
-/** Size of the watch pool relative to the response pool. A factor of 1 would allow only 512 watches. */
-const WATCH_POOL_FACTOR = 8;
-/** Watches that each token may open even when the pool is full. */
-const RESERVED_WATCHES_PER_TOKEN = 64;
-/** The per-token limit assumes at least this pool size, so that its default allows 2,000 watches on a small host. */
-const MIN_WATCHES_FOR_TOKEN_LIMIT = 2_667;
-/**
- * Fraction of the request pool available to reads, plus one read per connection. Reads with large responses
- * can wait for seconds, so clients that never read could otherwise starve writes.
- */
-const READ_POOL_FRACTION = 1 / 2;
 const MESSAGE_HEADERS = { "content-type": "application/x-protobuf" };
 const WATCH_HEADERS = { "content-type": "application/octet-stream" };
 
-export interface KvConnectOptions extends PrincipalsOptions {
+export interface KvConnectOptions extends ResourceOptions<ConnectStore> {
   /** A UUID that is the same on every node and never changes. */
   readonly databaseId: string;
-  readonly pools: Pick<MemoryPools, "httpRequestBytes" | "httpResponseBytes">;
-  readonly limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs" | "tokenPercent">;
   readonly failover?: Failover;
   readonly metrics?: DatabaseMetrics;
   readonly audit?: HttpAudit;
@@ -68,62 +45,23 @@ export interface KvConnectOptions extends PrincipalsOptions {
   readonly onOverload?: (reason: string) => void;
 }
 
-export class KvConnectGateway implements Databases, ResponseLimiter {
+export class KvConnectGateway implements Gateway {
   readonly #options: KvConnectOptions;
-  readonly #principals: Principals;
-  readonly #bodies: BodyReader;
-  readonly #writers: Writers;
-  readonly #responses: PendingResponses;
-  readonly #reads: Semaphore;
-  readonly #watches: Semaphore;
-  readonly #frames: FrameBudget;
+  readonly #resources: GatewayResources<ConnectStore>;
   /** One-entry cache: consecutive requests usually have the same path. */
   #lastPath = "";
   #lastRoute: Route | undefined;
 
-  constructor(options: KvConnectOptions) {
-    const { clock, pools, limits } = options;
+  constructor(
+    options: KvConnectOptions,
+    resources: GatewayResources<ConnectStore> = new GatewayResources(options),
+  ) {
     this.#options = options;
-    this.#bodies = new BodyReader(clock, pools.httpRequestBytes);
-    this.#writers = new Writers(clock, limits.idleTimeoutMs);
-    this.#responses = new PendingResponses(clock, pools.httpResponseBytes, limits, this.#writers);
-    this.#reads = new Semaphore(READ_POOL_FRACTION * pools.httpRequestBytes / REQUEST_BYTES, {
-      reservePerHolder: 1,
-    });
-    this.#watches = new Semaphore(WATCH_POOL_FACTOR * pools.httpResponseBytes / WATCH_BYTES, {
-      reservePerHolder: RESERVED_WATCHES_PER_TOKEN,
-    });
-    this.#frames = new FrameBudget({
-      limitBytes: pools.httpResponseBytes,
-      clock,
-      frameTimeoutMs: limits.frameTimeoutMs,
-      mayClose: (connection) => this.#writers.mayClose(connection),
-    });
-    this.#principals = new Principals(options, {
-      responses: this.#responses,
-      frames: this.#frames,
-      permits: this.#watches,
-      permitsPerToken: new TokenLimit(
-        Math.max(this.#watches.capacity, MIN_WATCHES_FOR_TOKEN_LIMIT),
-        limits.tokenPercent,
-      ),
-      writers: this.#writers,
-    });
+    this.#resources = resources;
   }
 
-  /** Usage of the gateway's memory pools. */
   get memory(): readonly PoolReport[] {
-    const { httpRequestBytes, httpResponseBytes } = this.#options.pools;
-    return [
-      { pool: "http_requests", bytes: this.#bodies.bytes, limitBytes: httpRequestBytes },
-      { pool: "http_responses", bytes: this.#responses.bytes, limitBytes: httpResponseBytes },
-      {
-        pool: "http_watches",
-        bytes: this.#watches.used * WATCH_BYTES,
-        limitBytes: this.#watches.capacity * WATCH_BYTES,
-      },
-      { pool: "http_frames", bytes: this.#frames.bytes, limitBytes: this.#frames.limitBytes },
-    ];
+    return this.#resources.memory;
   }
 
   hasPath(path: string): boolean {
@@ -145,28 +83,29 @@ export class KvConnectGateway implements Databases, ResponseLimiter {
     return response;
   }
 
-  async limitResponse(
-    { connection, whenSent }: Exchange,
-    headers: HeadersInit,
-    build: (isRetry: boolean) => Promise<Uint8Array<ArrayBuffer>>,
-  ): Promise<Response> {
-    const response = await this.#responses.build(connection, SMALL_RESPONSE_BYTES, build);
-    if (!(response instanceof PendingResponse)) return new Response(response, { headers });
-    void whenSent().then(response.release);
-    return new Response(response.stream(), { headers });
-  }
-
-  /** Closes all watches gracefully and rejects new ones. */
   close(): void {
-    this.#principals.close();
-    this.#bodies.close();
-    this.#responses.close();
-    this.#frames.close();
+    this.#resources.close();
   }
 
-  /** Aborts in-flight requests. */
-  abort(): void {
-    this.#principals.abort();
+  /** @throws {HttpError} if authentication fails */
+  #authenticate(request: Request, peerHost: string): Principal<ConnectStore> {
+    const { authenticator } = this.#options;
+    const principal = this.#resources.principals.find(request, peerHost);
+    // Required even with authentication off, as CSRF protection: the header forces a CORS preflight.
+    const token = parseBearerToken(request.headers.get("authorization"));
+    if (principal !== undefined && token !== undefined) return principal;
+    if (!authenticator.access.isOpen) {
+      throw new HttpError(
+        "unauthenticated",
+        "authentication failed: missing or invalid access token; set DENO_KV_ACCESS_TOKEN to a valid one",
+      );
+    }
+    throw new HttpError(
+      "unauthenticated",
+      principal === undefined
+        ? "remote access is disabled because this cluster has no tokens; create one and set DENO_KV_ACCESS_TOKEN"
+        : `missing or malformed access token; set DENO_KV_ACCESS_TOKEN to any 1 to ${MAX_TOKEN_BYTES} ASCII characters without spaces`,
+    );
   }
 
   #handle(request: Request, exchange: Exchange): Promise<Response> {
@@ -184,9 +123,9 @@ export class KvConnectGateway implements Databases, ResponseLimiter {
         },
       );
     }
-    const principal = this.#principals.authenticate(request, exchange.peerHost);
+    const principal = this.#authenticate(request, exchange.peerHost);
     if (route.call !== "metadata") this.#checkDatabase(request.headers);
-    return this.#bodies.withBody(
+    return this.#resources.bodies.withBody(
       request,
       (body, chargeBytes) => this.#dispatch(route, principal, request, body, chargeBytes, exchange),
     );
@@ -194,7 +133,7 @@ export class KvConnectGateway implements Databases, ResponseLimiter {
 
   async #dispatch(
     { call, database }: Route,
-    { identity, store, watches }: Principal,
+    { identity, store, watches }: Principal<ConnectStore>,
     request: Request,
     body: Uint8Array,
     chargeBytes: ChargeBytes,
@@ -211,13 +150,12 @@ export class KvConnectGateway implements Databases, ResponseLimiter {
           createMetadata(body, { databaseId, path, assignment, token: requestToken(request), clock }),
         );
       }
-      case "snapshot_read":
-        return await this.#handleRead(
-          exchange,
-          (isRetry) => handleRead(store, identity, database, body, isRetry),
-        );
+      case "snapshot_read": {
+        const read = (isRetry: boolean) => handleRead(store, identity, database, body, isRetry);
+        return new Response(await this.#resources.limitRead(exchange, read), { headers: MESSAGE_HEADERS });
+      }
       case "atomic_write": {
-        const response = await this.#writers.whileWriting(
+        const response = await this.#resources.writers.whileWriting(
           connection,
           () => handleWrite(store, database, body, chargeBytes),
         );
@@ -228,22 +166,6 @@ export class KvConnectGateway implements Databases, ResponseLimiter {
         return new Response(stream, { headers: WATCH_HEADERS });
       }
     }
-  }
-
-  #handleRead(
-    exchange: Exchange,
-    build: (isRetry: boolean) => Promise<Uint8Array<ArrayBuffer>>,
-  ): Promise<Response> {
-    const releasePermit = this.#reads.tryAcquire(1, exchange.connection);
-    if (releasePermit === undefined) {
-      throw new HttpError(
-        "overloaded",
-        `too many pending reads on this node: the limit is ${this.#reads.capacity} (limits.memory_bytes)`,
-      );
-    }
-    const response = this.limitResponse(exchange, MESSAGE_HEADERS, build);
-    response.then(releasePermit, releasePermit);
-    return response;
   }
 
   #findRoute(path: string): Route | undefined {

@@ -50,6 +50,7 @@ export interface WatchLimits {
 /** A watch response that has not been fully sent. */
 interface UnsentWatch {
   readonly connection: ConnectionHandle;
+  readonly onClose: (() => void) | undefined;
   cancelClosing?: () => void;
 }
 
@@ -92,8 +93,7 @@ export class Watches {
         `Too many watches on one connection (max ${MAX_WATCHES_PER_CONNECTION}); open another Kv for more`,
       );
     }
-    if (this.#isClosed) throw new HttpError("overloaded", "this node is not accepting new watches");
-    const releasePermit = this.#acquirePermit();
+    const release = this.reserve(connection);
     this.#count(connection, 1);
     const shared = this.#getSharedWatch(database, keys);
     const body = new WatchBody(shared, {
@@ -106,13 +106,6 @@ export class Watches {
       },
     });
     this.#bodies.add(body);
-    const unsent: UnsentWatch = { connection };
-    this.#unsent.add(unsent);
-    const release = () => {
-      this.#unsent.delete(unsent);
-      unsent.cancelClosing?.();
-      releasePermit();
-    };
     this.#cancelCheck ??= this.#clock.after(QUORUM_CHECK_MS, () => void this.#check());
     try {
       await shared.ready;
@@ -130,6 +123,23 @@ export class Watches {
       release();
     });
     return body.stream;
+  }
+
+  /**
+   * Counts a watch of any protocol against the limits, until the returned function is called.
+   *
+   * @param onClose called if the node shuts down or the token is revoked
+   */
+  reserve(connection: ConnectionHandle, onClose?: () => void): () => void {
+    if (this.#isClosed) throw new HttpError("overloaded", "this node is not accepting new watches");
+    const releasePermit = this.#acquirePermit();
+    const unsent: UnsentWatch = { connection, onClose };
+    this.#unsent.add(unsent);
+    return () => {
+      this.#unsent.delete(unsent);
+      unsent.cancelClosing?.();
+      releasePermit();
+    };
   }
 
   #acquirePermit(): () => void {
@@ -161,6 +171,7 @@ export class Watches {
   close(): void {
     this.#isClosed = true;
     this.#cancelCheck?.();
+    for (const { onClose } of this.#unsent) onClose?.();
     this.#endAll();
   }
 

@@ -48,15 +48,15 @@ export class BodyReader {
     return this.#usedBytes;
   }
 
-  /** Reads the body and keeps the request charged until `handle` settles. */
+  /** Reads the body and keeps the request charged until `handle` settles. Without `request`, the body is empty. */
   async withBody<Result>(
-    request: Request,
+    request: Request | undefined,
     handle: (body: Uint8Array, chargeBytes: ChargeBytes) => Promise<Result>,
   ): Promise<Result> {
-    const body = await this.#read(request);
-    // No budget check: at least this much was charged while the body was being read.
+    const body = request === undefined ? new Uint8Array() : await this.#read(request);
     let byteCount = REQUEST_BYTES + body.length;
-    this.#usedBytes += byteCount;
+    if (request === undefined) this.#charge(byteCount, false);
+    else this.#usedBytes += byteCount; // at least this much was charged while the body was being read
     try {
       return await handle(body, (moreBytes) => {
         // Doubled so that a small set still counts as small with its copy and its one mutation.

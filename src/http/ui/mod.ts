@@ -3,4 +3,4 @@
  *
  * @module
  */
-export { createDashboard, type Dashboard } from "./dashboard.ts";
+export { DASHBOARD_ROUTES } from "./dashboard.ts";

@@ -9,14 +9,14 @@ import expected from "./testdata/health.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-testOnLoopback("a leader is ready, and /status uses the CLI's field names", async () => {
+testOnLoopback("a leader is ready, and /v1/status uses the CLI's field names", async () => {
   await using node = await HttpNode.start();
   using client = new RpcClient({ servers: [{ host: "127.0.0.1", port: node.clientPort }] });
   await client.put("colour", "green");
   assertEquals(await node.get("/healthz"), { status: 200, text: "ok\n" });
   assertEquals(await node.get("/readyz"), { status: 200, text: "ok\n" });
   const [{ uptime_ms, free_bytes, version, cluster_uid, quota_bytes, ...status }] = JSON.parse(
-    (await node.get("/status")).text,
+    (await node.get("/v1/status")).text,
   );
   assertEquals([typeof uptime_ms, typeof free_bytes, typeof version, typeof cluster_uid], [
     "number",

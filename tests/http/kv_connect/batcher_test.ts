@@ -1,5 +1,5 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { RequestBatcher } from "../../../src/http/kv_connect/cluster_store.ts";
+import { RequestBatcher } from "../../../src/http/gateway/cluster_store.ts";
 import { ManualClock } from "../test_gateway.ts";
 
 /** Manually completed requests. Records the order in which they start. */

@@ -6,7 +6,7 @@
 import { assertEquals, assertInstanceOf, assertStringIncludes } from "@std/assert";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { HttpError } from "../../../src/http/mod.ts";
-import { ClusterStore } from "../../../src/http/kv_connect/cluster_store.ts";
+import { ClusterStore } from "../../../src/http/gateway/cluster_store.ts";
 import { NotDoneError } from "../../../src/http/kv_connect/mod.ts";
 import { FakeTime } from "../../client/fake_time.ts";
 import { goldenFile } from "../../../tools/golden.ts";

@@ -1,6 +1,6 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import type { Read } from "../../../packraft/mod.ts";
-import { ReadCoalescer } from "../../../src/http/kv_connect/cluster_store.ts";
+import { ReadCoalescer } from "../../../src/http/gateway/cluster_store.ts";
 import { HttpError } from "../../../src/http/mod.ts";
 
 /** Creates a read with one range per start byte. */

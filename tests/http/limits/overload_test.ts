@@ -3,7 +3,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { runtimePlatform } from "../../../src/client/mod.ts";
 import { MIN_MEMORY_BYTES } from "../../../src/config/limits.ts";
 import type { LogDetails } from "../../../src/observability/console/mod.ts";
-import { ClusterStore } from "../../../src/http/kv_connect/cluster_store.ts";
+import { ClusterStore } from "../../../src/http/gateway/cluster_store.ts";
 import { HttpError } from "../../../src/http/mod.ts";
 import { HOST, testOnLoopback } from "../../node/loopback.ts";
 import { HttpCluster } from "../http_node.ts";

@@ -37,16 +37,16 @@ testOnLoopback(
 
 testOnLoopback("the overview includes unreachable members", async () => {
   await using node = await HttpNode.start(2, { adviseOnCluster: ({ code }) => `custom advice for ${code}` });
-  const { nodes, clusterId, explanation } = JSON.parse((await node.get("/dashboard/overview")).text);
+  const { nodes, cluster_id: clusterId, explanation } = JSON.parse((await node.get("/v1/overview")).text);
   assertMatch(explanation.at(-1), /custom advice for onlyStaleReads/);
   assertEquals(clusterId, "local");
   assertEquals(nodes.map((one: { report: unknown }) => one.report !== null), [true, false]);
-  assertEquals(nodes[0].unreachableReason, "");
-  golden("unreachable", nodes[1].unreachableReason);
+  assertEquals(nodes[0].unreachable_reason, "");
+  golden("unreachable", nodes[1].unreachable_reason);
 });
 
 testOnLoopback(
-  "the dashboard queries all nodes with the user's token and enforces its role",
+  "the dashboard queries all nodes with the user's token",
   async () => {
     await using cluster = new HttpCluster(2);
     const tokensFile = await Deno.makeTempFile({ prefix: "drafty-tokens-" });
@@ -60,39 +60,9 @@ testOnLoopback(
       const response = await cluster.fetch(1, path, { headers: { authorization: `Bearer ${token}` } });
       return { status: response.status, text: await response.text() };
     };
-    assertEquals((await get("/dashboard/overview", "an-unknown-token")).status, 401);
-    const { nodes } = JSON.parse((await get("/dashboard/overview", "a-reader's-token")).text);
+    assertEquals((await get("/v1/overview", "an-unknown-token")).status, 401);
+    const { nodes } = JSON.parse((await get("/v1/overview", "a-reader's-token")).text);
     assertEquals(nodes.map(({ report }: { report: unknown }) => report !== null), [true, true]);
-    assertEquals((await get("/dashboard/admin", "a-reader's-token")).status, 403);
-    assertEquals((await get("/dashboard/admin", "an-admin's-token")).status, 204);
     await Deno.remove(tokensFile);
   },
 );
-
-testOnLoopback("an action whose body never arrives times out", async () => {
-  await using cluster = new HttpCluster(1);
-  await cluster.start(1);
-  using connection = await Deno.connect({
-    hostname: "127.0.0.1",
-    port: cluster.config.nodes[0]?.httpPort ?? 0,
-  });
-  const head =
-    "POST /dashboard/transfer HTTP/1.1\r\nHost: localhost\r\nx-drafty-dashboard: yes\r\ncontent-length: 9\r\n\r\n";
-  await connection.write(new TextEncoder().encode(head));
-  const response = new Uint8Array(1_000);
-  await connection.read(response);
-  assertMatch(new TextDecoder().decode(response), /^HTTP\/1.1 400/);
-});
-
-testOnLoopback("adding a member with a non-string host is rejected", async () => {
-  await using node = await HttpNode.start();
-  for (const host of [{ toString: 1 }, null, undefined]) {
-    const body = JSON.stringify({ node: 2, host, peerPort: 1, clientPort: 2 });
-    const response = await node.fetch("/dashboard/register", {
-      method: "POST",
-      headers: { "x-drafty-dashboard": "yes" },
-      body,
-    });
-    assertMatch(`${response.status} ${await response.text()}`, /^400 .*\bhost\b/);
-  }
-});

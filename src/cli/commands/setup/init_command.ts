@@ -87,7 +87,7 @@ function writeFiles(directory: string, files: ReadonlyMap<string, string>): void
       Deno.writeTextFileSync(path, text, { createNew: true, mode: 0o600 });
     }
   } catch (error) {
-    if (error instanceof CommandError || error instanceof UsageError) throw error;
+    if (error instanceof CommandError) throw error;
     throw new IoError(`cannot write to ${directory}`, error, "specify a writable directory with --dir");
   }
 }

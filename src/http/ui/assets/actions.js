@@ -3,19 +3,19 @@
  *
  * @module
  */
-import { ApiError, post, request } from "./api.js";
+import { ApiError, request } from "./api.js";
 import { draw, h } from "./dom.js";
 
 /** @typedef {import("../../../diagnostics/overview/overview.ts").NodeOverview} NodeOverview */
 
-/** The HTTP status for an unknown outcome (see `user_client.ts`). */
+/** The HTTP status for an unknown outcome. */
 const OUTCOME_UNKNOWN = 504;
 
 const state = { isAdmin: false };
 
 /** Actions are shown only to admins. @param {() => void} redraw */
 export async function checkAdmin(redraw) {
-  state.isAdmin = await request("admin").then(() => true, () => false);
+  state.isAdmin = await request("whoami").then(({ role }) => role === "admin", () => false);
   redraw();
 }
 
@@ -86,8 +86,8 @@ const NEW_MEMBER = {
   inputs: [
     { name: "node", label: "Node ID", type: "number" },
     { name: "host", label: "Host", type: "text" },
-    { name: "peerPort", label: "Peer port", type: "number" },
-    { name: "clientPort", label: "Client port", type: "number" },
+    { name: "peer_port", label: "Peer port", type: "number" },
+    { name: "client_port", label: "Client port", type: "number" },
   ],
 };
 
@@ -131,9 +131,25 @@ async function submit(event, action) {
   const values = [...new FormData(/** @type {HTMLFormElement} */ (event.target))].map(([name, value]) => {
     return [name, name === "host" ? value : Number(value)];
   });
-  const outcome = await post(action.path, { ...action.fields, ...Object.fromEntries(values) })
-    .then(({ done }) => `${done}.`, formatFailure);
+  const outcome = await run(action.path, { ...action.fields, ...Object.fromEntries(values) })
+    .then((done) => `${done}.`, formatFailure);
   showDialog(action, outcome);
+}
+
+/** @param {string} action @param {Record<string, unknown>} fields */
+async function run(action, fields) {
+  if (action === "deregister") {
+    await request(`members/${fields.node}`, { method: "DELETE" });
+    return `Node ${fields.node} was removed`;
+  }
+  const { leader, index } = await request(action === "register" ? "members" : action, {
+    method: "POST",
+    body: JSON.stringify(fields),
+  });
+  if (action === "register") return `Node ${fields.node} was added; start it now`;
+  return action === "transfer"
+    ? `Node ${leader} is now the leader`
+    : `Node ${fields.node} has a snapshot up to entry ${index}`;
 }
 
 /** Only an explicit rejection proves that the action had no effect. @param {Error} error */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { request, whenVisible } from "./api.js";
+import { request, send, whenVisible } from "./api.js";
 import { h } from "./dom.js";
 import { count, duration, size } from "./format.js";
 
@@ -16,6 +16,8 @@ import { count, duration, size } from "./format.js";
 
 const DATABASES_REFRESH_MS = 5_000;
 const MAX_SHOWN_CHANGES = 12;
+/** A busy store's changes are sampled, because showing all would cost as much as applying them. */
+const MAX_CHANGES_PER_STREAM = 100;
 /** Backoff after an error or a truncated batch of changes. */
 const BACKOFF_MS = 1_000;
 
@@ -176,7 +178,12 @@ async function refreshDatabases(redraw) {
   if (performance.now() - state.databasesFetchedMs < DATABASES_REFRESH_MS) return;
   state.databasesFetchedMs = performance.now();
   try {
-    const databases = /** @type {Database[]} */ (await request("databases"));
+    const { scopes } = await request("whoami");
+    /** @type {{ db: string | null, prefix?: unknown, keys?: number, bytes?: number }[]} */
+    const found = scopes ?? (await request("databases")).databases;
+    const databases = found.map(({ db, prefix = "", keys, bytes }) => (
+      { database: db ?? "", prefix: formatKey(prefix), keyCount: keys, sizeBytes: bytes }
+    ));
     state.databases = databases.filter((database) => database.keyCount !== 0 || isOpen(database));
     state.hasDatabases = true;
     redraw();
@@ -205,9 +212,10 @@ async function load(redraw, from = "") {
   if (open === undefined) return;
   const prefix = state.prefix || (open.prefix ?? "");
   try {
-    const { entries, next } = await request(
-      `keys?${new URLSearchParams({ database: open.database, prefix, from })}`,
+    const page = await request(
+      `kv?${new URLSearchParams({ db: open.database, prefix, cursor: from, preview: "2000" })}`,
     );
+    const [entries, next] = [page.entries.map(toEntry), page.cursor ?? ""];
     if (state.open !== open) return;
     Object.assign(state, {
       entries: from === "" ? entries : [...state.entries, ...entries],
@@ -225,21 +233,40 @@ async function watch({ database, prefix = "" }, redraw) {
   state.changes = [];
   const number = ++state.watchCount;
   const isCurrent = () => state.isWatching && state.watchCount === number;
-  for (let after = ""; isCurrent();) {
+  while (isCurrent()) {
     try {
-      const response = await request(`changes?${new URLSearchParams({ database, prefix, after })}`);
-      if (!isCurrent()) return;
-      after = response.after;
-      const received = response.changes.map((/** @type {Change} */ change) => ({
-        ...change,
-        number: state.changeCount++,
-      }));
-      state.changes = [...received.reverse(), ...state.changes].slice(0, MAX_SHOWN_CHANGES);
-      if (received.length > 0) redraw();
+      const query = new URLSearchParams({ db: database, prefix, preview: "2000" });
+      const { body } = await send(`watch?${query}`, { signal: null });
+      const reader = /** @type {ReadableStream} */ (body).pipeThrough(new TextDecoderStream()).getReader();
+      for (let rest = "", count = 0; count < MAX_CHANGES_PER_STREAM;) {
+        const { done, value } = await reader.read();
+        if (done || !isCurrent() || document.hidden) break;
+        const lines = (rest + value).split("\n");
+        rest = lines.pop() ?? "";
+        const received = lines.filter((line) => line.startsWith("data:")).map((line) =>
+          JSON.parse(line.slice(5))
+        )
+          .filter(({ kind }) => kind !== undefined)
+          .map((change) => ({ ...toEntry(change), kind: change.kind, number: state.changeCount++ }));
+        count += received.length;
+        state.changes = [...received.reverse(), ...state.changes].slice(0, MAX_SHOWN_CHANGES);
+        redraw();
+      }
+      await reader.cancel();
     } catch {
-      after = "";
+      // Retried below.
     }
-    if (after === "") await new Promise((resolve) => setTimeout(resolve, BACKOFF_MS));
+    await new Promise((resolve) => setTimeout(resolve, BACKOFF_MS));
     await whenVisible();
   }
+}
+
+/** @param {{ key: unknown, preview?: string, ttlMs?: number }} entry @returns {Entry} */
+function toEntry({ key, preview = "", ttlMs }) {
+  return { key: formatKey(key), value: preview, ttlMs: ttlMs ?? null };
+}
+
+/** @param {unknown} key */
+function formatKey(key) {
+  return typeof key === "string" ? key : JSON.stringify(key);
 }

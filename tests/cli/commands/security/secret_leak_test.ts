@@ -94,7 +94,7 @@ Deno.test({
       const headers = { authorization: `Bearer ${token}`, accept: "text/html,*/*" };
       using http = Deno.createHttpClient({ caCerts: [tls.ca] });
       const url = `https://localhost:${node.address.httpPort}`;
-      const pages = ["/", "/dashboard/overview", "/status", "/metrics", "/recent", "/readyz", "/nowhere"].map(
+      const pages = ["/", "/v1/overview", "/v1/status", "/metrics", "/recent", "/readyz", "/nowhere"].map(
         async (path) => {
           return await (await fetch(`${url}${path}`, { headers, client: http })).text();
         },

@@ -1,5 +1,5 @@
 /**
- * A `ConnectStore` backed by the cluster. The local node serves reads using ReadIndex. Writes go to the
+ * One principal's client of the cluster, which all gateways share. The local node serves reads using ReadIndex. Writes go to the
  * leader and are deduplicated across retries.
  *
  * Without a leader, requests wait until they time out. The error then indicates whether a write may have been
@@ -7,7 +7,14 @@
  *
  * @module
  */
-import { type Atomic, MAX_RANGES, type Range, type Read, type StoredEntry } from "../../../packraft/mod.ts";
+import {
+  type Atomic,
+  MAX_RANGES,
+  type Range,
+  type Read,
+  type StoredEntry,
+  type Watch,
+} from "../../../packraft/mod.ts";
 import {
   ClientError,
   type ClientPlatform,
@@ -18,12 +25,18 @@ import {
   type ServerAddress,
   StoreCalls,
   UnauthenticatedError,
+  type WatchResponse,
 } from "../../client/mod.ts";
 import { DEFAULT_LIMITS, type Limits } from "../../config/mod.ts";
 import { Semaphore } from "../../node/mod.ts";
 import { HttpError } from "../http_error.ts";
-import { badRequest } from "./rejections.ts";
-import { type ConnectStore, NotDoneError, REQUEST_TIMEOUT_MS, UnknownOutcomeError } from "./store.ts";
+import { badRequest } from "../kv_connect/rejections.ts";
+import {
+  type ConnectStore,
+  NotDoneError,
+  REQUEST_TIMEOUT_MS,
+  UnknownOutcomeError,
+} from "../kv_connect/store.ts";
 
 /** After a batch of at least this size, the next one waits for `MIN_BATCH_INTERVAL_MS`. */
 const LARGE_BATCH_SIZE = 4;
@@ -38,6 +51,8 @@ const MAX_BATCH_WAIT_MS = 20;
  */
 const SHORT_READ_ENTRIES = 500;
 const LIST_ENTRIES = 1_000;
+/** Each scan can hold a connection and a few megabytes. */
+const MAX_SCANS = 2;
 /**
  * Reads queued for longer are shed. They would probably time out, and under overload all work would be
  * wasted.
@@ -51,16 +66,18 @@ interface WatchConnection {
 }
 
 export class ClusterStore implements ConnectStore {
-  readonly #node: ServerAddress;
+  /** For operations that have no method here. They are not batched, and fail with a `ClientError`. */
+  readonly calls: StoreCalls;
+  /** For other clients that act on behalf of this principal. */
+  readonly clientOptions;
   readonly #platform: ClientPlatform;
-  readonly #token: string | undefined;
-  readonly #calls: StoreCalls;
   readonly #watchConnections: WatchConnection[] = [];
   readonly #watchesPerConnection: number;
   readonly #extraConnections: { count: number };
   readonly #maxExtraConnections: number;
   readonly #shortReads = new Semaphore(SHORT_READ_ENTRIES);
   readonly #lists = new Semaphore(LIST_ENTRIES);
+  readonly #scans = new Semaphore(MAX_SCANS);
   readonly #reads: RequestBatcher;
   readonly #writes: RequestBatcher;
   readonly #coalescer: ReadCoalescer;
@@ -87,10 +104,16 @@ export class ClusterStore implements ConnectStore {
     this.#maxExtraConnections = Math.floor(
       Math.min(limits.clientConnections, limits.connectionsPerAddress) / 2,
     );
-    this.#token = token;
-    this.#node = node;
+    this.clientOptions = {
+      servers: [node],
+      readFrom: "any",
+      timeoutMs: REQUEST_TIMEOUT_MS,
+      platform,
+      token,
+      insecure: true, // the node's configuration decides whether traffic between members uses TLS
+    } as const;
     this.#platform = platform;
-    this.#calls = this.#newCalls();
+    this.calls = this.#newCalls();
     const after = (delayMs: number, run: () => void) => platform.after(delayMs, run);
     this.#reads = new RequestBatcher(after);
     this.#writes = new RequestBatcher(after);
@@ -103,7 +126,19 @@ export class ClusterStore implements ConnectStore {
   }
 
   write(atomic: Atomic) {
-    return this.#writes.run(() => mapErrors(this.#calls.write(atomic)));
+    return this.#writes.run(() => mapErrors(this.calls.write(atomic)));
+  }
+
+  /** Queues a task that streams or makes many reads. Its signal is aborted when the request times out. */
+  runScan<Result>(scan: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+    const controller = new AbortController();
+    const cancelTimer = this.#platform.after(REQUEST_TIMEOUT_MS, () => {
+      controller.abort(new NotDoneError(`read timed out after ${REQUEST_TIMEOUT_MS / 1_000} s`));
+    });
+    return this.#scans.run(1, () => {
+      controller.signal.throwIfAborted();
+      return scan(controller.signal);
+    }).finally(cancelTimer);
   }
 
   async *watch(
@@ -111,19 +146,23 @@ export class ClusterStore implements ConnectStore {
     keys: readonly Uint8Array[],
     signal: AbortSignal,
   ): AsyncGenerator<void, void> {
+    let isStarted = false;
+    for await (const { events } of this.subscribe({ database, keys, ranges: [], afterVersion: 0 }, signal)) {
+      // The first response confirms that the watch has started. Later empty ones are keepalives.
+      if (isStarted && events.length === 0) continue;
+      isStarted = true;
+      yield;
+    }
+  }
+
+  /** Streams events from the local node. There is no backpressure, so the consumer must not wait between responses. */
+  async *subscribe(watch: Watch, signal: AbortSignal): AsyncGenerator<WatchResponse, void> {
     const connection = this.#connectionForWatch();
     const isExtra = connection !== this.#watchConnections[0];
     if (isExtra && connection.count === 0) this.#reserveExtraConnection();
     connection.count++;
     try {
-      const watch = { database, keys, ranges: [], afterVersion: 0 };
-      let isStarted = false;
-      for await (const { events } of connection.calls.subscribe(watch, { signal, serverIndex: 0 })) {
-        // The first response confirms that the watch has started. Later empty ones are keepalives.
-        if (isStarted && events.length === 0) continue;
-        isStarted = true;
-        yield;
-      }
+      yield* connection.calls.subscribe(watch, { signal, serverIndex: 0 });
     } catch (error) {
       // The node reports too many subscriptions as a failed precondition.
       throw error instanceof FailedPreconditionError
@@ -136,7 +175,7 @@ export class ClusterStore implements ConnectStore {
   }
 
   close(): void {
-    for (const { calls } of [{ calls: this.#calls }, ...this.#watchConnections]) calls.close();
+    for (const { calls } of [{ calls: this.calls }, ...this.#watchConnections]) calls.close();
   }
 
   /**
@@ -147,7 +186,7 @@ export class ClusterStore implements ConnectStore {
     const { ranges } = await queue.run(countEntries(read), () => {
       const timeoutMs = Math.ceil(deadlineMs - this.#platform.now());
       if (timeoutMs >= REQUEST_TIMEOUT_MS - MAX_QUEUE_MS) {
-        return mapErrors(this.#calls.read(read, { timeoutMs }));
+        return mapErrors(this.calls.read(read, { timeoutMs }));
       }
       throw new NotDoneError(`read timed out after ${MAX_QUEUE_MS / 1_000} s in the queue`);
     }, isRetry);
@@ -175,13 +214,7 @@ export class ClusterStore implements ConnectStore {
   }
 
   #newCalls(): StoreCalls {
-    const options = { servers: [this.#node], readFrom: "any", timeoutMs: REQUEST_TIMEOUT_MS } as const;
-    const more = {
-      platform: this.#platform,
-      token: this.#token,
-      insecure: true, // the node's configuration decides whether traffic between members uses TLS
-    };
-    return new StoreCalls(new RpcClient({ ...options, ...more }), this.#platform);
+    return new StoreCalls(new RpcClient(this.clientOptions), this.#platform);
   }
 }
 
@@ -197,7 +230,7 @@ async function mapErrors<Result>(call: Promise<Result>): Promise<Result> {
   }
 }
 
-function toGatewayError(error: unknown): unknown {
+export function toGatewayError(error: unknown): unknown {
   if (!(error instanceof ClientError)) return error;
   if (error instanceof UnauthenticatedError) return new HttpError("unauthenticated", error.message);
   if (error instanceof ForbiddenError) return new HttpError("forbidden", error.message);

@@ -1,0 +1,119 @@
+/**
+ * Databases, leases, locks and queues.
+ *
+ * @module
+ */
+import { LOCK_DATABASE, QUEUE_DATABASE, type StoredEntry } from "../../../packraft/mod.ts";
+import { selectorBounds, toRejectedError } from "../../client/mod.ts";
+import { findQueues, leaseToJson, locksToJson, readQueueJson } from "../../formats/mod.ts";
+import { HttpError } from "../http_error.ts";
+import { PAGE_BYTES } from "./list.ts";
+import { jsonContent, jsonReply, type Operation, type Reply } from "./operation.ts";
+import type { ApiRequest } from "./request.ts";
+import { array, BOOLEAN, INTEGER, nullable, object, ref, STRING } from "./schemas.ts";
+
+const QUEUES_PER_PAGE = 100;
+
+export function createInventoryOperations(wallMs: () => number): readonly Operation[] {
+  return [{
+    id: "listDatabases",
+    method: "GET",
+    path: "/v1/databases",
+    summary: "List the databases that the caller can read",
+    role: "read",
+    response: jsonContent(object({ databases: array(ref("Database")) })),
+    handle: listDatabases,
+  }, {
+    id: "listLeases",
+    method: "GET",
+    path: "/v1/leases",
+    summary: "List the leases",
+    role: "admin",
+    response: jsonContent(object({ leases: array(ref("Lease")) })),
+    handle: ({ principal: { store } }) =>
+      store.runScan(async (signal) =>
+        jsonReply({ leases: (await store.calls.leases({ signal })).map(leaseToJson) })
+      ),
+  }, {
+    id: "revokeLease",
+    method: "DELETE",
+    path: "/v1/leases/{id}",
+    summary: "Revoke a lease, which deletes its keys and releases its lock",
+    role: "admin",
+    parameters: ["id", "Idempotency-Key"],
+    response: jsonContent(object({ id: INTEGER })),
+    statuses: { 404: "The lease does not exist." },
+    handle: revokeLease,
+  }, {
+    id: "listLocks",
+    method: "GET",
+    path: "/v1/locks",
+    summary: "List the locks with their holders and waiters",
+    role: "read",
+    response: jsonContent(object({ locks: array(ref("Lock")), truncated: BOOLEAN })),
+    handle: (request) => request.principal.store.runScan((signal) => listLocks(request, signal)),
+  }, {
+    id: "listQueues",
+    method: "GET",
+    path: "/v1/queues",
+    summary: "List the queues that have messages",
+    role: "read",
+    parameters: ["cursor"],
+    response: jsonContent(object({ queues: array(ref("Queue")), cursor: nullable(STRING) })),
+    handle: (request) => request.principal.store.runScan(() => listQueues(request, wallMs)),
+  }];
+}
+
+async function listDatabases({ principal: { identity: { scopes }, store } }: ApiRequest): Promise<Reply> {
+  // A scoped token must not learn which other databases exist, or how much is outside its prefixes.
+  if (scopes !== "everywhere") {
+    const names = new Set(scopes.map(({ database }) => database));
+    return jsonReply({ databases: [...names].map((db) => ({ db: db || null, keys: null, bytes: null })) });
+  }
+  const databases = (await store.calls.databases())
+    .filter(({ database }) => database !== LOCK_DATABASE && database !== QUEUE_DATABASE)
+    .map(({ database, keyCount, sizeBytes }) => ({ db: database || null, keys: keyCount, bytes: sizeBytes }));
+  return jsonReply({ databases });
+}
+
+async function revokeLease(request: ApiRequest): Promise<Reply> {
+  const lease = request.integer("id") ?? 0;
+  const { result } = await request.principal.store.calls.command("revokeLease", { lease }, {
+    requestId: await request.requestId(),
+  });
+  if (result.rejection === "noSuchLease") {
+    throw new HttpError("notFound", `lease ${lease} not found; it may have expired`);
+  }
+  if (result.status !== "done") throw toRejectedError(result);
+  return jsonReply({ id: lease });
+}
+
+async function listLocks(
+  { principal: { identity, store: { calls } } }: ApiRequest,
+  signal: AbortSignal,
+): Promise<Reply> {
+  const ranges = [
+    { ...selectorBounds(LOCK_DATABASE, {}), limit: 0, reverse: false, select: "entries" } as const,
+  ];
+  const entries: StoredEntry[] = [];
+  let bytes = 0;
+  let truncated = false;
+  for await (const page of calls.readStream({ database: LOCK_DATABASE, ranges }, { signal })) {
+    truncated = bytes >= PAGE_BYTES;
+    if (truncated) break;
+    entries.push(...page.entries);
+    for (const { key, value } of page.entries) bytes += key.length + value.length;
+  }
+  const leases = identity.role === "admin" ? await calls.leases({ signal }) : [];
+  return jsonReply({ locks: locksToJson(entries, leases), truncated });
+}
+
+async function listQueues(request: ApiRequest, wallMs: () => number): Promise<Reply> {
+  const { calls } = request.principal.store;
+  const queues = [];
+  for await (const keys of findQueues(calls, request.hex("cursor"))) {
+    if (queues.length === QUEUES_PER_PAGE) return jsonReply({ queues, cursor: keys.marker.toHex() });
+    queues.push(await readQueueJson(calls, keys, wallMs));
+  }
+  return jsonReply({ queues, cursor: null });
+}

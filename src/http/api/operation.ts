@@ -1,0 +1,65 @@
+/**
+ * An operation of the JSON API. One declaration drives routing, parameter checks and the OpenAPI document.
+ *
+ * @module
+ */
+import type { Role } from "../../auth/mod.ts";
+import type { ApiRequest } from "./request.ts";
+import type { PARAMETERS, RESPONSE_HEADERS, Schema } from "./schemas.ts";
+
+export type Operation =
+  & Declaration
+  & (
+    /** A GET handler runs again if there was no memory for its reply. */
+    | { handle(request: ApiRequest): Reply | Promise<Reply> }
+    | { open(request: ApiRequest): Promise<EventStream> }
+  );
+
+interface Declaration {
+  readonly id: string;
+  readonly method: "GET" | "PUT" | "POST" | "DELETE";
+  /** May end with one `{parameter}`, which matches the rest of the path. */
+  readonly path: string;
+  readonly summary: string;
+  readonly role: Role;
+  readonly parameters?: readonly (keyof typeof PARAMETERS)[];
+  /** The request body's schema by media type. */
+  readonly body?: Content;
+  readonly response: Content;
+  readonly responseHeaders?: readonly (keyof typeof RESPONSE_HEADERS)[];
+  /** Descriptions of the statuses that are specific to this operation. */
+  readonly statuses?: Readonly<Record<number, string>>;
+}
+
+export type Content = Readonly<Record<string, Schema>>;
+
+export interface Reply {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Uint8Array<ArrayBuffer>;
+}
+
+/** A stream of server-sent events, which holds little memory however slowly it is read. */
+export interface EventStream {
+  /** Returns the next events, or no bytes at the end. With `isRetry`, starts again at the previous result. */
+  read(isRetry: boolean): Promise<Uint8Array<ArrayBuffer>>;
+  close(): void;
+}
+
+const encoder = new TextEncoder();
+
+export function jsonContent(schema: Schema): Content {
+  return { "application/json": schema };
+}
+
+export function jsonReply(value: unknown, headers: Reply["headers"] = {}): Reply {
+  return jsonTextReply(JSON.stringify(value), headers);
+}
+
+export function jsonTextReply(json: string, headers: Reply["headers"] = {}): Reply {
+  return {
+    status: 200,
+    headers: { "content-type": "application/json", ...headers },
+    body: encoder.encode(`${json}\n`),
+  };
+}

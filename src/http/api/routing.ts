@@ -1,0 +1,68 @@
+/**
+ * Finds a request's operation and decides whether the request may run it.
+ *
+ * @module
+ */
+import { forbidden, hasRole, type Identity, parseBearerToken } from "../../auth/mod.ts";
+import { HttpError } from "../http_error.ts";
+import type { Operation } from "./operation.ts";
+import type { RequestParts } from "./request.ts";
+
+type Header = RequestParts["header"];
+
+/** A write that ignored one of these would be less safe than its sender assumes. */
+const SAFETY_HEADERS = ["If-Match", "If-None-Match", "Idempotency-Key"] as const;
+
+export function findOperation(operations: readonly Operation[], method: string, path: string) {
+  const candidates = operations.flatMap((operation) => {
+    const at = operation.path.indexOf("{");
+    const matches = at < 0 ? path === operation.path : path.startsWith(operation.path.slice(0, at));
+    return matches ? [{ operation, pathParameter: at < 0 ? "" : path.slice(at) }] : [];
+  });
+  if (candidates.length === 0) {
+    throw new HttpError("noSuchPath", "unknown path; GET /v1/ lists this node's operations");
+  }
+  const found = candidates.find(({ operation }) => operation.method === method);
+  if (found !== undefined) return found;
+  const allow = candidates.map(({ operation }) => operation.method).join(", ");
+  throw new HttpError("badMethod", `method ${method} is not allowed; this path accepts ${allow}`, { allow });
+}
+
+/** The node checks the scopes when it receives the request from the principal's client. */
+export function checkRequest(
+  { method, role, parameters }: Operation,
+  identity: Identity,
+  header: Header,
+): void {
+  if (mayBeForged(header)) {
+    throw new HttpError(
+      "forbidden",
+      'possible cross-site request; add a bearer token or the header "X-Requested-With: drafty"',
+    );
+  }
+  if (!hasRole(identity, role)) {
+    throw new HttpError("forbidden", forbidden(identity, { kind: "role", needed: role }).message);
+  }
+  const unsupported = SAFETY_HEADERS.find((name) =>
+    header(name.toLowerCase()) !== undefined && !parameters?.includes(name)
+  );
+  if (method !== "GET" && unsupported !== undefined) {
+    throw new HttpError("badRequest", `this operation does not support the header ${unsupported}`);
+  }
+}
+
+/**
+ * Whether a page of another origin could have made a browser send this request (CSRF). Reads count too: such a page
+ * cannot see a response, but its timing reveals which keys exist.
+ */
+function mayBeForged(header: Header): boolean {
+  // Across origins these need a CORS preflight, which nodes never approve.
+  if (header("x-requested-with") === "drafty" || parseBearerToken(header("authorization") ?? null)) {
+    return false;
+  }
+  const site = header("sec-fetch-site");
+  if (site !== undefined) return site !== "same-origin" && site !== "none";
+  // On plain HTTP to hosts other than localhost, a browser's GET has neither Sec-Fetch-Site nor Origin. It still has
+  // the User-Agent, which a page cannot change without a preflight.
+  return header("origin") !== undefined || header("user-agent")?.startsWith("Mozilla/") === true;
+}

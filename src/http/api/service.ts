@@ -1,0 +1,200 @@
+/**
+ * Serves the API's operations under the gateways' shared limits. No other module of the API knows the transport.
+ *
+ * @module
+ */
+import { TokenLimit } from "../../node/mod.ts";
+import type { DatabaseMetrics } from "../admin/metrics.ts";
+import type { HttpAudit } from "../audit.ts";
+import type { Exchange } from "../exchange.ts";
+import type { Principal } from "../gateway/principals.ts";
+import { type GatewayResources, SMALL_RESPONSE_BYTES } from "../gateway/resources.ts";
+import { HttpError } from "../http_error.ts";
+import { PendingResponse } from "../limits/pending_responses.ts";
+import { type Gateway, parsePath } from "../router.ts";
+import {
+  type ClusterOptions,
+  ClusterWatchers,
+  createMemberOperations,
+  createStatusOperations,
+} from "./cluster.ts";
+import { errorReply, toApiError } from "./errors.ts";
+import { createInventoryOperations } from "./inventory.ts";
+import { KEY_OPERATIONS } from "./keys.ts";
+import { LIST_OPERATION } from "./list.ts";
+import { createOpenApiDocument, formatIndex, OPENAPI_PATH } from "./openapi.ts";
+import { type EventStream, jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
+import { ApiRequest } from "./request.ts";
+import { checkRequest, findOperation } from "./routing.ts";
+import { WATCH_OPERATIONS } from "./watch.ts";
+
+/** Any writer can store HTML or a script, and the dashboard keeps its token on this origin. */
+const HEADERS = {
+  "cache-control": "no-store",
+  "x-content-type-options": "nosniff",
+  "content-security-policy": "default-src 'none'; frame-ancestors 'none'",
+  "cross-origin-resource-policy": "same-origin",
+};
+/** The second header stops nginx from buffering events. */
+const EVENT_HEADERS = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
+const INDEX_PATHS = ["/", "/v1", "/v1/"];
+
+export interface JsonApiOptions extends ClusterOptions {
+  readonly resources: GatewayResources;
+  /** False for custom state machines. */
+  readonly hasDatabases: boolean;
+  readonly audit: HttpAudit;
+  readonly metrics: DatabaseMetrics;
+  readonly onOverload: (reason: string) => void;
+}
+
+export class JsonApi implements Gateway {
+  readonly #options: JsonApiOptions;
+  readonly #watchers: ClusterWatchers;
+  readonly #operations: readonly Operation[];
+  readonly #requestsPerToken: TokenLimit;
+  #index: Reply | undefined;
+  #document: Reply | undefined;
+
+  constructor(options: JsonApiOptions) {
+    this.#options = options;
+    this.#watchers = new ClusterWatchers(options);
+    this.#requestsPerToken = new TokenLimit(options.resources.maxReads, options.config.limits.tokenPercent);
+    const store = [
+      ...KEY_OPERATIONS,
+      LIST_OPERATION,
+      ...WATCH_OPERATIONS,
+      ...createInventoryOperations(options.wallMs),
+    ];
+    this.#operations = [
+      ...options.hasDatabases ? store : [],
+      ...createStatusOperations(options, this.#watchers),
+      ...createMemberOperations(options),
+    ];
+  }
+
+  hasPath(path: string): boolean {
+    return path.startsWith("/v1/") || INDEX_PATHS.includes(path);
+  }
+
+  async handle(request: Request, exchange: Exchange): Promise<Response> {
+    const { audit, metrics, onOverload, resources } = this.#options;
+    const path = parsePath(request.url);
+    const method = request.method === "HEAD" ? "GET" : request.method;
+    if (method === "GET" && INDEX_PATHS.includes(path)) {
+      return toResponse(this.#index ??= jsonTextReply(formatIndex(this.#operations)));
+    }
+    if (method === "GET" && path === OPENAPI_PATH) {
+      return toResponse(this.#document ??= jsonReply(createOpenApiDocument(this.#operations)));
+    }
+    const startMs = performance.now();
+    const caller = { headers: request.headers, url: request.url };
+    const header = (name: string) => caller.headers.get(name) ?? undefined;
+    let action = "";
+    let response: Response;
+    try {
+      const { operation, pathParameter } = findOperation(this.#operations, method, path);
+      action = `${method} ${operation.path}`;
+      const principal = resources.principals.authenticate(caller, exchange.peerHost);
+      checkRequest(operation, principal.identity, header);
+      if (operation.role === "admin" && method !== "GET") {
+        audit.onAdminAction(caller, exchange.peerHost, action);
+      }
+      using _permit = this.#acquirePermit(principal);
+      response = await resources.bodies.withBody(operation.body && request, (body, chargeBytes) => {
+        exchange.onBodyRead?.();
+        const parts = {
+          principal,
+          pathParameter,
+          query: caller.url.replace(/^[^?]*\??/, ""),
+          header,
+          body,
+          chargeBytes,
+        };
+        return this.#run(operation, new ApiRequest(parts, operation.parameters ?? []), exchange);
+      });
+    } catch (error) {
+      if (error instanceof HttpError && error.code === "overloaded") onOverload(error.message);
+      response = toResponse(errorReply(error));
+      audit.onResponse(caller, exchange.peerHost, action, response.status);
+    }
+    metrics.record(performance.now() - startMs, response.status);
+    return response;
+  }
+
+  close(): void {
+    this.#watchers.close();
+  }
+
+  #acquirePermit({ identity: { name, role } }: Principal): Disposable {
+    const release = this.#requestsPerToken.tryAcquire(1, { name, isAdmin: role === "admin" });
+    if (release !== undefined) return { [Symbol.dispose]: release };
+    throw new HttpError(
+      "overloaded",
+      `too many pending requests for token ${name} on this node (max ${this.#requestsPerToken.limit}); ` +
+        "send fewer, or raise limits.token_percent or limits.memory_bytes",
+    );
+  }
+
+  async #run(operation: Operation, request: ApiRequest, exchange: Exchange): Promise<Response> {
+    const { resources } = this.#options;
+    if ("open" in operation) {
+      return this.#streamEvents(await operation.open(request), request.principal, exchange);
+    }
+    if (operation.method !== "GET") {
+      // Converted here, so that a rejected write does not protect its connection from eviction.
+      const write = () =>
+        Promise.try(() => operation.handle(request)).catch((error) => Promise.reject(toApiError(error)));
+      return toResponse(await resources.writers.whileWriting(exchange.connection, write));
+    }
+    let head = { status: 200, headers: {} };
+    const body = await resources.limitRead(exchange, async () => {
+      const { body, ...rest } = await operation.handle(request);
+      head = rest;
+      return body;
+    });
+    return toResponse({ ...head, body });
+  }
+
+  #streamEvents(events: EventStream, { watches }: Principal, { connection, whenSent }: Exchange): Response {
+    const { responses } = this.#options.resources;
+    let sending: PendingResponse | undefined;
+    let isSent = false;
+    try {
+      const release = watches.reserve(connection, () => events.close());
+      void whenSent().then(() => {
+        isSent = true;
+        events.close();
+        sending?.release();
+        release();
+      });
+    } catch (error) {
+      events.close();
+      throw error;
+    }
+    const nextChunk = async () => {
+      const chunk = sending?.nextChunk();
+      if (chunk !== undefined) return chunk;
+      sending?.release();
+      // If the pool stays full, the stream ends and the client resumes it.
+      const next = await responses.build(connection, SMALL_RESPONSE_BYTES, (isRetry) => events.read(isRetry))
+        .catch(() => undefined);
+      if (!(next instanceof PendingResponse)) return next;
+      if (isSent) next.release();
+      return (sending = next).nextChunk();
+    };
+    const body = new ReadableStream({
+      async pull(controller) {
+        const chunk = await nextChunk();
+        if (chunk?.length) controller.enqueue(chunk);
+        else controller.close();
+      },
+      cancel: () => events.close(),
+    }, { highWaterMark: 0 });
+    return toResponse({ status: 200, headers: EVENT_HEADERS, body });
+  }
+}
+
+function toResponse({ status, headers, body }: Omit<Reply, "body"> & { readonly body: BodyInit }): Response {
+  return new Response(status === 304 ? null : body, { status, headers: { ...HEADERS, ...headers } });
+}

@@ -1,0 +1,76 @@
+/**
+ * Formats stored values. V8 values are untrusted, so they are translated to text and never deserialized.
+ *
+ * @module
+ */
+import type { StoredEntry } from "../../../packraft/mod.ts";
+import { type EncodedValue, Entry } from "../../client/mod.ts";
+import { bytesToJson, tryDecodeUtf8 } from "../../diagnostics/mod.ts";
+import { decodeU64, formatV8AsJson, previewV8 } from "../../encodings/mod.ts";
+import { keyToLosslessJson } from "../../formats/mod.ts";
+
+/** In UTF-8. */
+const MAX_CHARACTER_BYTES = 4;
+/** Limits how far back-references can expand a V8 value. Beyond that, it is returned in its stored form. */
+const JSON_CHARACTERS_PER_BYTE = 8;
+const encoder = new TextEncoder();
+
+/** @param previewLength replaces the value with a preview; 0 omits it */
+export function formatEntry(database: string, stored: StoredEntry, previewLength?: number): string {
+  const { key, version, ttlMs, expiresAt } = new Entry(stored);
+  const fields = {
+    key: keyToLosslessJson(database, key),
+    version,
+    ttl_ms: ttlMs,
+    expires_at: expiresAt,
+    lease: stored.lease || undefined,
+  };
+  return formatWithValue(fields, stored, previewLength);
+}
+
+/** Returns `fields` as JSON text, with the field that a transaction would use to set the value. */
+export function formatWithValue(fields: object, stored: EncodedValue, previewLength?: number): string {
+  const { value, encoding } = stored;
+  if (previewLength === 0) return JSON.stringify(fields);
+  if (previewLength !== undefined) {
+    return JSON.stringify({ ...fields, preview: previewValue(stored, previewLength), bytes: value.length });
+  }
+  if (encoding === "bytes") return JSON.stringify({ ...fields, value: bytesToJson(value) });
+  if (encoding === "u64") return JSON.stringify({ ...fields, u64: `${decodeU64(value)}` });
+  const json = formatAsJson(value);
+  if (json === undefined) return JSON.stringify({ ...fields, v8: value.toHex() });
+  return `${JSON.stringify(fields).slice(0, -1)},"json":${json}}`;
+}
+
+/** A value as a response body. A PUT of `body` with `as` set to `type` stores the same value. */
+export function formatRawValue({ value, encoding }: EncodedValue) {
+  const binary = (type: string) => ({ type, contentType: "application/octet-stream", body: value.slice() });
+  const text = (type: string, text: string, contentType = "text/plain; charset=utf-8") => ({
+    type,
+    contentType,
+    body: encoder.encode(text),
+  });
+  if (encoding === "bytes") return binary("bytes");
+  if (encoding === "u64") return text("u64", `${decodeU64(value)}`);
+  const json = formatAsJson(value);
+  if (json === undefined) return binary("v8");
+  const string: string | undefined = json.startsWith('"') ? JSON.parse(json) : undefined;
+  return string?.isWellFormed() ? text("text", string) : text("json", json, "application/json");
+}
+
+function formatAsJson(value: Uint8Array): string | undefined {
+  return formatV8AsJson(value, JSON_CHARACTERS_PER_BYTE * value.length);
+}
+
+/** Text for display, truncated with "…" after `maxLength` characters. */
+export function previewValue({ value, encoding }: EncodedValue, maxLength: number): string {
+  if (encoding === "v8") return previewV8(value, maxLength);
+  if (encoding === "u64") return `${decodeU64(value)}`;
+  // Cut on a UTF-8 boundary, or text would be mistaken for binary.
+  const minBytes = MAX_CHARACTER_BYTES * (maxLength + 1);
+  let end = minBytes;
+  while (end < minBytes + MAX_CHARACTER_BYTES && ((value[end] ?? 0) & 0xc0) === 0x80) end++;
+  const start = value.subarray(0, end);
+  const text = tryDecodeUtf8(start) ?? `bytes ${start.toHex()}`;
+  return text.length > maxLength ? `${text.slice(0, maxLength).toWellFormed()}…` : text;
+}

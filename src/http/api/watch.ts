@@ -1,0 +1,214 @@
+/**
+ * Watches as server-sent events.
+ *
+ * An event's id is its version, or `VERSION-N` after the Nth change of a transaction that has more. Every node orders
+ * the changes in the same way, so `Last-Event-ID` resumes on any node without a gap or a duplicate.
+ *
+ * Subscriptions have no backpressure. When the client falls behind, the watch therefore unsubscribes, and later resumes
+ * from the node's history.
+ *
+ * @module
+ */
+import { formatVersionstamp, parseVersionstamp, type Watch } from "../../../packraft/mod.ts";
+import { CompactedError, type WatchResponse } from "../../client/mod.ts";
+import { jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
+import type { ClusterStore } from "../gateway/cluster_store.ts";
+import { errorReply } from "./errors.ts";
+import { parseKey } from "./keys.ts";
+import { parseBounds } from "./list.ts";
+import type { EventStream, Operation } from "./operation.ts";
+import type { ApiRequest } from "./request.ts";
+import { ref } from "./schemas.ts";
+import { formatWithValue } from "./values.ts";
+
+/** The most text that is buffered while the client is not reading. It is part of a watch's fixed memory charge. */
+const MAX_BUFFERED_LENGTH = 8 * 1024;
+const encoder = new TextEncoder();
+
+const COMMON = {
+  method: "GET",
+  role: "read",
+  response: { "text/event-stream": ref("EventData") },
+  statuses: { 410: "The history has been compacted. List the keys again and watch after that version." },
+} as const;
+const PARAMETERS = ["db", "key_encoding", "after", "preview", "Last-Event-ID"] as const;
+
+export const WATCH_OPERATIONS: readonly Operation[] = [{
+  ...COMMON,
+  id: "watchRange",
+  path: "/v1/watch",
+  summary: "Stream the changes to a range of keys",
+  parameters: ["prefix", "start", "end", ...PARAMETERS],
+  open: (request) => openWatch(request, { keys: [], ranges: [parseBounds(request)] }),
+}, {
+  ...COMMON,
+  id: "watchKey",
+  path: "/v1/watch/{key}",
+  summary: "Stream the changes to a key",
+  parameters: ["key", ...PARAMETERS],
+  open: (request) => openWatch(request, { keys: [parseKey(request)], ranges: [] }),
+}];
+
+/** Everything before `version` has been delivered, and `count` of its own changes: Infinity for all. */
+interface Position {
+  readonly version: number;
+  readonly count: number;
+}
+
+async function openWatch(
+  request: ApiRequest,
+  selector: Pick<Watch, "keys" | "ranges">,
+): Promise<EventStream> {
+  const { database, principal: { store } } = request;
+  // EventSource reconnects with the original URL, so the header takes precedence.
+  const id = request.header("last-event-id") || request.text("after");
+  const after = id === undefined ? undefined : parseEventId(id);
+  const version = await store.calls.version();
+  if (after !== undefined && after.version > version) {
+    throw new CompactedError(formatVersionstamp(after.version), formatVersionstamp(version));
+  }
+  const stream = new ChangeStream(
+    store,
+    { database, ...selector },
+    after ?? { version, count: Infinity },
+    request.integer("preview"),
+  );
+  await stream.start();
+  return stream;
+}
+
+function parseEventId(id: string): Position {
+  const [, version, count = Infinity] = /^([0-9a-f]{16}0000)(?:-(\d{1,9}))?$/.exec(id) ?? [];
+  if (version !== undefined) return { version: parseVersionstamp(version), count: Number(count) };
+  throw new UsageError(`after and Last-Event-ID must be a version or an event id, got ${jsonExcerpt(id)}`);
+}
+
+function formatEventId({ version, count }: Position): string {
+  return formatVersionstamp(version) + (count === Infinity ? "" : `-${count}`);
+}
+
+function formatProgress(position: Position): string {
+  return `event: progress\nid: ${formatEventId(position)}\ndata: {}\n\n`;
+}
+
+export class ChangeStream implements EventStream {
+  readonly #store: Pick<ClusterStore, "subscribe">;
+  readonly #watch: Omit<Watch, "afterVersion">;
+  readonly #previewLength: number | undefined;
+  #buffered: string;
+  /** The position after the buffered events. */
+  #position: Position;
+  /** The positions before and after the last result of `read`. */
+  #lastRead: { readonly start: Position; readonly end: Position };
+  #subscription: AbortController | undefined;
+  #failure: unknown;
+  #isClosed = false;
+  #isReading = false;
+  #wake = () => {};
+
+  constructor(
+    store: Pick<ClusterStore, "subscribe">,
+    watch: Omit<Watch, "afterVersion">,
+    position: Position,
+    previewLength?: number,
+  ) {
+    this.#store = store;
+    this.#watch = watch;
+    this.#previewLength = previewLength;
+    this.#position = position;
+    this.#lastRead = { start: position, end: position };
+    // Gives the client an id to resume from even if nothing changes.
+    this.#buffered = formatProgress(position);
+  }
+
+  /** Waits until the node accepts the watch, so that a rejection can still be an HTTP status. */
+  async start(): Promise<void> {
+    await this.#nextResponse();
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  async read(isRetry: boolean): Promise<Uint8Array<ArrayBuffer>> {
+    const start = isRetry ? this.#lastRead.start : this.#lastRead.end;
+    if (isRetry) {
+      this.#unsubscribe();
+      this.#buffered = "";
+      this.#position = start;
+    }
+    this.#isReading = true;
+    while (this.#buffered === "" && !this.#isClosed) await this.#nextResponse();
+    this.#isReading = false;
+    let text = this.#buffered;
+    if (text === "" && this.#failure !== undefined) {
+      text = `event: error\ndata: ${new TextDecoder().decode(errorReply(this.#failure).body)}\n`;
+      this.#failure = undefined;
+    }
+    this.#buffered = "";
+    this.#lastRead = { start, end: this.#position };
+    return encoder.encode(text);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#unsubscribe();
+    this.#wake();
+  }
+
+  #nextResponse(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = resolve;
+      if (this.#subscription === undefined) void this.#follow();
+    });
+  }
+
+  #unsubscribe(): void {
+    this.#subscription?.abort();
+    this.#subscription = undefined;
+  }
+
+  async #follow(): Promise<void> {
+    const { signal } = this.#subscription = new AbortController();
+    const { version, count } = this.#position;
+    // 0 would mean "from now on". The first log entry changes no key.
+    const afterVersion = Math.max(1, count === Infinity ? version : version - 1);
+    const received = { count: 0 };
+    try {
+      for await (const response of this.#store.subscribe({ ...this.#watch, afterVersion }, signal)) {
+        if (signal.aborted) return;
+        this.#buffer(response, received);
+        this.#wake();
+      }
+    } catch (error) {
+      if (!signal.aborted) this.#failure = error;
+    }
+    if (!signal.aborted) this.close();
+  }
+
+  /** @param received counts the subscription's changes of the current version */
+  #buffer({ events, progressVersion }: WatchResponse, received: { count: number }): void {
+    for (const { version, changes, more, compactedVersion } of events) {
+      if (compactedVersion > 0) throw new CompactedError(formatVersionstamp(compactedVersion));
+      for (const change of changes) {
+        received.count++;
+        if (version === this.#position.version && received.count <= this.#position.count) continue;
+        const position = { version, count: !more && change === changes.at(-1) ? Infinity : received.count };
+        const { kind, key } = change;
+        const fields = {
+          kind,
+          key: keyToLosslessJson(this.#watch.database, key),
+          version: formatVersionstamp(version),
+        };
+        const data = formatWithValue(fields, change, kind === "set" ? this.#previewLength : 0);
+        if (!this.#isReading && this.#buffered.length + data.length > MAX_BUFFERED_LENGTH) {
+          return this.#unsubscribe();
+        }
+        this.#buffered += `id: ${formatEventId(position)}\ndata: ${data}\n\n`;
+        this.#position = position;
+      }
+      if (!more) received.count = 0;
+    }
+    if (progressVersion < this.#position.version) return;
+    this.#position = { version: progressVersion, count: Infinity };
+    // The node reports progress every few seconds, which also keeps proxies from closing an idle stream.
+    this.#buffered ||= formatProgress(this.#position);
+  }
+}

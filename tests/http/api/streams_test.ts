@@ -1,0 +1,72 @@
+/** Bounds on what the API holds in memory for a watch or a preview. */
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { serialize } from "node:v8";
+import { formatRawValue, previewValue } from "../../../src/http/api/values.ts";
+import { ChangeStream } from "../../../src/http/api/watch.ts";
+import { parseEvents } from "./api_cluster.ts";
+
+Deno.test("an unread watch unsubscribes, and delivers each change once although reads are discarded", async () => {
+  const versions = Array.from({ length: 20 }, (_, i) => i + 2);
+  const changes = [97, 98, 99].map((
+    byte,
+  ) => ({
+    kind: "set",
+    key: Uint8Array.of(byte),
+    value: new Uint8Array(3_000).fill(byte),
+    encoding: "bytes",
+  } as const));
+  const signals: AbortSignal[] = [];
+  const stream = new ChangeStream(
+    {
+      async *subscribe({ afterVersion }, signal) {
+        signals.push(signal);
+        for (const version of versions.filter((version) => version > afterVersion)) {
+          yield {
+            events: [{ version, changes, more: false, compactedVersion: 0 }],
+            progressVersion: version,
+          };
+        }
+        await new Promise(() => {});
+      },
+    },
+    { database: "", keys: [], ranges: [] },
+    { version: 1, count: Infinity },
+  );
+  await stream.start();
+  assert(signals[0]?.aborted);
+  const received = [];
+  for (let reads = 0; received.length < 60; reads++) {
+    let bytes = await stream.read(false);
+    if (reads % 2 === 1) bytes = await stream.read(true);
+    received.push(...parseEvents(new TextDecoder().decode(bytes)).filter(({ type }) => type === "message"));
+  }
+  assertEquals(
+    received.map(({ data }) => `${parseInt(data.version, 16) >> 16}${data.key}`),
+    versions.flatMap((version) => [..."abc"].map((key) => version + key)),
+  );
+});
+
+Deno.test("values that expand through references are truncated or returned as stored", () => {
+  const repeat = (item: unknown) => Array.from({ length: 200 }, () => item);
+  const items = [
+    repeat(repeat(1)),
+    [2n ** 60_000n],
+    Object(2n ** 60_000n),
+    new String("a".repeat(60_000)),
+    new Error("a".repeat(4_000)),
+    new Set(Array(5_000).keys()),
+    Array(70_000).fill(0),
+  ];
+  for (const item of items) {
+    const stored = { value: serialize(repeat(item)), encoding: "v8" } as const;
+    assertMatch(previewValue(stored, 2_000), /^.{2000}…$/);
+    assertEquals(formatRawValue(stored).type, "v8");
+  }
+});
+
+Deno.test("long multi-byte text is truncated and still shown as text", () => {
+  for (const character of ["x", "я", "漢", "🦕"]) {
+    const value = new TextEncoder().encode(`.${character.repeat(9_000)}`);
+    assertMatch(previewValue({ value, encoding: "bytes" }, 2_000), new RegExp(`^\\.(${character})+.?…$`));
+  }
+});
