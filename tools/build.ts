@@ -9,6 +9,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
+import { embedWorker } from "../src/cli/commands/playground/worker_bundle.ts";
 import { shellQuoted } from "../src/cli/formats/shell_quoting.ts";
 import { OLDEST_DENO } from "../src/platform/deno/deno_version.ts";
 import { VERSION } from "../src/version.ts";
@@ -112,7 +113,7 @@ export async function createBundle(entry = PROGRAM, ...flags: string[]): Promise
       entry,
     ]);
     if (!ok) throw new Error(`deno bundle failed: ${stderr}`);
-    return withLazyRequire(await Deno.readTextFile(bundle));
+    return await embedWorker(withLazyRequire(await Deno.readTextFile(bundle)));
   } finally {
     await Deno.remove(bundle);
   }

@@ -3,6 +3,8 @@
  *
  *     deno run -A tools/screenshot.ts "$(command -v chromium)" [SECONDS]
  *
+ * With `playground` in place of SECONDS, it captures the playground instead.
+ *
  * @module
  */
 import { setTimeout as delay } from "node:timers/promises";
@@ -10,6 +12,7 @@ import { fileURLToPath } from "node:url";
 import { chromium } from "playwright-core";
 import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
 import { type Client, connect } from "../src/client/public.ts";
+import { startPlayground } from "./playground_server.ts";
 
 const PROGRAM = fileURLToPath(new URL("../drafty.ts", import.meta.url));
 const OUTPUT = fileURLToPath(new URL("../docs/images/dashboard.png", import.meta.url));
@@ -39,8 +42,30 @@ async function captureDashboard(executablePath: string, url: string, afterMs: nu
   await page.screenshot({ path: OUTPUT, fullPage: true });
 }
 
+/** Captures the step of the partition lesson that has two leaders. */
+async function capturePlayground(executablePath: string): Promise<void> {
+  await using server = await startPlayground();
+  await using browser = await chromium.launch({ executablePath, args: ["--disable-gpu"] });
+  const page = await browser.newPage({ viewport: { width: 1280, height: 894 } });
+  await page.goto(`${server.url}#lesson=partition`);
+  await page.getByLabel("Speed").selectOption("1");
+  for (let i = 0; i < 2; i++) await page.getByRole("button", { name: "Continue" }).click();
+  await page.getByText("There are two leaders").waitFor();
+  await page.getByLabel("Speed").selectOption("0.05");
+  const timeline = page.getByLabel("Timeline");
+  await timeline.fill(`${Number(await timeline.inputValue()) + 10}`); // messages in mid-flight
+  await timeline.blur();
+  await page.screenshot({ path: fileURLToPath(new URL("../docs/images/playground.png", import.meta.url)) });
+}
+
 const [executablePath, seconds = "600"] = Deno.args; // The charts cover ten minutes.
-if (executablePath === undefined) throw new Error("usage: screenshot.ts CHROMIUM_PATH [SECONDS]");
+if (executablePath === undefined) {
+  throw new Error("usage: screenshot.ts CHROMIUM_PATH [SECONDS | playground]");
+}
+if (seconds === "playground") {
+  await capturePlayground(executablePath);
+  Deno.exit();
+}
 
 const directory = await Deno.makeTempDir({ prefix: "drafty-screenshot-" });
 const cluster = new LocalCluster(directory, 3, (args) => ({

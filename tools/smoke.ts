@@ -1,6 +1,6 @@
 /**
  * `deno task smoke PROGRAM`: checks that an executable is a working drafty. It tests the version, a node, put and get,
- * Deno KV and the dashboard.
+ * Deno KV, the dashboard and the playground.
  *
  * @module
  */
@@ -52,6 +52,10 @@ async function smokeTest(program: string, cwd: string, children: Deno.ChildProce
     return await new Blob([stdout, stderr]).text();
   };
   requireText(await run("--version"), `drafty ${VERSION}\n`);
+
+  step = "the playground";
+  requireText(await run("playground", "--out", "playground"), "Wrote");
+  requireText(await Deno.readTextFile(`${cwd}/playground/worker.js`), "postMessage");
 
   step = "starting a node";
   const [peer, client, http] = freePorts("127.0.0.1", 3);

@@ -10,6 +10,7 @@ import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "./commands/client/client_comma
 import type { ClientCommand } from "./commands/client/client_context.ts";
 import { type Command, CONFIG_OPTION } from "./command.ts";
 import { CA_OPTION, INSECURE_OPTION, TOKEN_FILE_OPTION } from "./commands/client/credentials.ts";
+import { PLAYGROUND_COMMAND } from "./commands/playground/playground_description.ts";
 import { SIM_COMMAND } from "./commands/sim/sim_description.ts";
 import { StopSignals } from "./commands/serve/stop_signals.ts";
 
@@ -393,6 +394,7 @@ Exit codes: 0 success, 1 the demo failed.`,
     load: async () => (await import("./commands/demo/demo.ts")).runDemo,
   },
   SIM_COMMAND,
+  PLAYGROUND_COMMAND,
   {
     name: "bench",
     group: "tools",

@@ -40,6 +40,8 @@ export interface RaftView {
   readonly isOutOfSync: boolean;
   /** The maximum election timeout. */
   readonly electionTimeoutMs: number;
+  /** When the election timer expires. Meaningless on a leader. */
+  readonly electionDeadlineMs: number;
   /** The server's logical clock, which the other times in this view are relative to. */
   readonly nowMs: number;
 }
@@ -65,6 +67,7 @@ export function createView(state: ServerState): RaftView {
     ageMs: stalenessMs(state),
     isOutOfSync: isOutOfSync(state),
     electionTimeoutMs: state.options.electionTimeoutMs.max,
+    electionDeadlineMs: state.electionDeadlineMs,
     nowMs: state.nowMs,
   };
 }

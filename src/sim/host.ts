@@ -88,6 +88,8 @@ export class Host {
   quotaBytes: number | undefined;
   /** How long it takes to apply a command. */
   msPerCommand = 0;
+  /** Replaces Raft's random numbers: 0 gives the shortest election timeout, and 1 the longest. */
+  fixedRandom: number | undefined;
   /** Whether the disk was ever written. */
   hasDisk = false;
   /** The membership the node was given when it joined. */
@@ -130,6 +132,11 @@ export class Host {
 
   get isUp(): boolean {
     return this.#status === "up";
+  }
+
+  /** Whether the process is blocked for much longer than a healthy disk would explain. */
+  get isPaused(): boolean {
+    return (this.#process?.blockedUntilMs ?? 0) > this.#world.queue.nowMs + 30 * SYNC_MS;
   }
 
   get port(): number {
@@ -219,9 +226,10 @@ export class Host {
     checker.onStart(this.id, recovered, store.digest);
     const truncatedBytes = storage instanceof DataDirectory ? storage.report.truncatedBytes : 0;
     this.#world.traceHost(this.id, 1, () => formatStartup(recovered, truncatedBytes));
+    const raft = { ...options.raft, random: () => this.fixedRandom ?? options.raft.random() };
     const replica = this.#replica = new InstrumentedReplica(
       {
-        ...replicaOptions(options, settings, mutant, this.#startCount),
+        ...replicaOptions({ ...options, raft }, settings, mutant, this.#startCount),
         storage: new InstrumentedStorage(this.id, storage, altered ?? found, checker, this.#hooks),
         store,
       },
@@ -308,7 +316,11 @@ export class Host {
   /** Pauses the process, like SIGSTOP or a long GC pause. */
   pause(forMs: number): void {
     this.#process?.pause(forMs);
-    this.#world.traceHost(this.id, 5, () => `pauses for ${Math.round(forMs)} ms`);
+    this.#world.traceHost(
+      this.id,
+      5,
+      () => forMs === Infinity ? "pauses" : `pauses for ${Math.round(forMs)} ms`,
+    );
   }
 
   /** Clears all faults and ensures that the node is running. */
@@ -401,7 +413,10 @@ export class Host {
     const isKnown = cause instanceof StorageError || cause instanceof DivergedError ||
       !(cause instanceof Error);
     if (!isKnown) throw crashViolation(this.id, cause);
-    if (cause instanceof DivergedError) this.#world.checker.corruptedStates.checkStop(this.id, cause);
+    const { checker } = this.#world;
+    if (cause instanceof DivergedError) {
+      checker.guard(() => checker.corruptedStates.checkStop(this.id, cause));
+    }
     const [open] = this.disk.handles;
     if (open !== undefined) {
       throw new Violation("no-file-leaks", `node ${this.id} exited without closing ${open.path}`);

@@ -12,13 +12,21 @@ export {
   type Runner,
   runUntilKilled,
 } from "./campaign.ts";
-export type { Scenario } from "./dsl/scenario.ts";
-export { generateStorm } from "./faults/storm.ts";
+export { type InvariantName, INVARIANTS } from "./checkers/invariants.ts";
+export { ScenarioContext } from "./dsl/context.ts";
+export { type Scenario, SETTINGS } from "./dsl/scenario.ts";
+export type { Host } from "./host.ts";
+export type { Operation } from "./linearizability/history.ts";
 export { findKnownBug } from "./mutants/known_bugs.ts";
 export { runMutant } from "./mutants/run.ts";
 export { formatColumns } from "./report/columns.ts";
 export { formatReport, formatTrace, invariantTitle, type TestedProperty } from "./report/report.ts";
 export { type ShrinkResult, shrinkSteps } from "./report/shrink.ts";
-export { type Failure, type RunOptions, type RunResult, runSeed } from "./run.ts";
-export { runWithLibrary } from "./workload/library_run.ts";
+export { catchFailure, checkHistory, type Failure, type RunOptions, type RunResult, runSeed } from "./run.ts";
+export { runVariant, toRunOptions, type Variant } from "./variant.ts";
+export { FIGURE_7_LOGS } from "./scenarios/replication.ts";
+export type { Settings } from "./settings.ts";
+export type { SimClient } from "./workload/client.ts";
+export { decodePackets } from "./workload/raw_client.ts";
+export { World } from "./world.ts";
 export type { Mutant } from "./mutant.ts";

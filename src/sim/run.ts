@@ -15,13 +15,13 @@ import { Random } from "../platform/virtual/mod.ts";
 import { generateSettings, type Settings, type SettingsOverride } from "./settings.ts";
 import type { TraceLine } from "./report/trace.ts";
 import { Violation } from "./checkers/violation.ts";
-import { World } from "./world.ts";
+import { World, type WorldOptions } from "./world.ts";
 
 /** Time allowed for a healed majority to serve a write and converge. */
 const LIVENESS_LIMIT_MS = 60_000;
 const LIVENESS_STEP_MS = 200;
 
-export interface RunOptions {
+export interface RunOptions extends Pick<WorldOptions, "onCreate"> {
   readonly seed: number;
   /** Overrides for the settings generated from the seed. */
   readonly override?: SettingsOverride;
@@ -74,6 +74,7 @@ export function prepareRun(options: RunOptions): { world: World; plan: readonly 
     settings,
     ...(mutant === undefined ? {} : { mutant }),
     recordTrace: options.recordTrace ?? false,
+    onCreate: options.onCreate,
   });
   for (const { atMs, fault } of plan) {
     // Faults that outlast the safety phase are cleared when the core is healed.

@@ -53,6 +53,8 @@ export interface WorldOptions {
   readonly mutant?: Mutant;
   /** Whether to keep human-readable trace lines. */
   readonly recordTrace?: boolean;
+  /** Called before the hosts start, to attach an observer. */
+  readonly onCreate?: ((world: World) => void) | undefined;
 }
 
 /** Far above the event rate of the busiest generated settings. */
@@ -88,6 +90,8 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
   events = 0;
   /** Number of client requests the nodes have read. */
   requestCount = 0;
+  /** Called between events, before time advances. */
+  beforeStep: (() => void) | undefined;
   readonly #seed: number;
   readonly #leaderIsolation: LeaderIsolation;
   readonly #restartRandom: Random;
@@ -129,6 +133,7 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
     this.directories = new Directories(this, new Random(seed, "directories"));
     this.operator = new Operator(this, new Random(seed, "operator"));
     this.membership = new Membership(this, this.operator, new Random(seed, "membership"));
+    options.onCreate?.(this);
     for (const host of this.hosts) host.start();
   }
 
@@ -196,6 +201,7 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
 
   /** Runs the next event if it is due by `untilMs`. */
   step(untilMs: number): boolean {
+    this.beforeStep?.();
     if (!this.queue.runNext(untilMs)) return false;
     this.#afterEvent();
     return true;

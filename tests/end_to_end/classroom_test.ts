@@ -29,7 +29,7 @@ function parseSteps(document: string): Step[] {
 
 testOnProcesses("the lesson in docs/learn/classroom.md runs from start to finish", async () => {
   await using folder = new DraftyFolder();
-  const ports = freePorts("127.0.0.1", 6);
+  const ports = freePorts("127.0.0.1", 7);
   let nextPort = 0;
   const config = Deno.readTextFileSync(new URL("examples/classroom/cluster.toml", ROOT))
     .replaceAll(/_port = \d+/g, () => `_port = ${ports[nextPort++]}`);

@@ -81,6 +81,7 @@ Deno.test("drafty sim --bug --seeds reports the failure and a command that repro
   golden("failing-seed", [heading, shrinking.replace(/\d+/g, "N"), ...report.split("\n").slice(-1)]);
   assertMatch(shrinking, /seed 1\b.*\b0\b/, "shrinks to no faults");
   const [, replay = ""] = /drafty (sim .*)\n/.exec(out) ?? [];
+  assertStringIncludes(out, `drafty ${replay.replace("sim", "playground")}\n`);
   const again = await run(...replay.split(" "));
   assertEquals(again.exitCode, 1);
   assertStringIncludes(again.out, '"committed-on-quorum"');

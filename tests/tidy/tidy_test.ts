@@ -96,9 +96,20 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/node",
     "src/platform",
   ],
+  "src/playground": [
+    "packraft",
+    "src/raft",
+    "src/kv",
+    "src/observability",
+    "src/platform",
+    "src/sim",
+    "src/web",
+  ],
   "src/cli": [
     "src/formats",
     "packraft",
+    "src/playground",
+    "src/web",
     "src/encodings",
     "src/state_machine",
     "src/kv",
@@ -407,7 +418,8 @@ tidyTest(
         visit(next);
       }
     };
-    for (const path of ["drafty.ts", "mod.ts", "testing.ts"]) {
+    for (const path of ["drafty.ts", "mod.ts", "testing.ts", "src/playground/worker.ts"]) {
+      reached.add(path);
       visit({ path, text: Deno.readTextFileSync(new URL(path, ROOT)) });
     }
     const entryPoints = [

@@ -44,8 +44,18 @@ export interface NetworkCounts {
 /** A node id, or 0 for all clients. */
 export type HostId = number;
 
+/** One copy of a message on its way. It is dropped on arrival if the link is cut by then. */
+export interface Transit {
+  readonly from: HostId;
+  readonly to: HostId;
+  readonly bytes: Uint8Array;
+  readonly arriveMs: number;
+}
+
 export class Network {
   conditions: NetworkConditions;
+  /** Observes the messages whose bytes were passed to `send`. */
+  onTransit: ((transit: Transit) => void) | undefined;
   readonly counts: NetworkCounts = {
     sent: 0,
     delivered: 0,
@@ -59,6 +69,7 @@ export class Network {
   readonly #random: Random;
   readonly #cuts = new Set<number>();
   readonly #clogs = new Map<number, number>();
+  readonly #extraDelaysMs = new Map<number, number>();
 
   constructor(queue: EventQueue, random: Random, conditions: NetworkConditions) {
     this.#queue = queue;
@@ -95,10 +106,22 @@ export class Network {
     this.#clogs.set(linkKey(from, to), untilMs);
   }
 
+  /** Adds latency in one direction; 0 removes it. */
+  slow(from: HostId, to: HostId, byMs: number): void {
+    this.#extraDelaysMs.set(linkKey(from, to), byMs);
+  }
+
+  /** Whether the link is slowed or clogged. */
+  isSlow(from: HostId, to: HostId): boolean {
+    const key = linkKey(from, to);
+    return (this.#extraDelaysMs.get(key) ?? 0) > 0 || (this.#clogs.get(key) ?? 0) > this.#queue.nowMs;
+  }
+
   /** Repairs every link. */
   heal(): void {
     this.#cuts.clear();
     this.#clogs.clear();
+    this.#extraDelaysMs.clear();
   }
 
   /**
@@ -110,6 +133,7 @@ export class Network {
     departMs: number,
     deliver: () => void,
     onLost?: (reason: "lost" | "cut") => void,
+    bytes?: Uint8Array,
   ): void {
     const { conditions, counts } = this;
     counts.sent++;
@@ -117,12 +141,12 @@ export class Network {
       counts.lost++;
       onLost?.("lost");
     } else {
-      this.#deliverAt(from, to, departMs + this.#delayMs(), deliver, onLost);
+      this.#deliverAt(from, to, departMs + this.#delayMs(), deliver, onLost, bytes);
     }
     if (this.#random.chance(conditions.duplicate)) {
       counts.duplicated++;
       const late = this.#random.next() * conditions.replayUpToMs;
-      this.#deliverAt(from, to, departMs + this.#delayMs() + late, deliver, onLost);
+      this.#deliverAt(from, to, departMs + this.#delayMs() + late, deliver, onLost, bytes);
     }
   }
 
@@ -132,12 +156,15 @@ export class Network {
     atMs: number,
     deliver: () => void,
     onLost: ((reason: "lost" | "cut") => void) | undefined,
+    bytes: Uint8Array | undefined,
   ): void {
+    atMs += this.#extraDelaysMs.get(linkKey(from, to)) ?? 0;
     const clogUntilMs = this.#clogs.size === 0 ? undefined : this.#clogs.get(linkKey(from, to));
     if (clogUntilMs !== undefined && clogUntilMs > atMs) {
       this.counts.clogged++;
       atMs = clogUntilMs + this.#delayMs();
     }
+    if (bytes !== undefined) this.onTransit?.({ from, to, bytes, arriveMs: atMs });
     this.#queue.at(atMs, () => {
       if (this.isCut(from, to)) {
         this.counts.cut++;

@@ -76,6 +76,11 @@ export class Process implements Platform {
     return this.#isAlive;
   }
 
+  /** The true time at which a pause or disk operation ends. */
+  get blockedUntilMs(): number {
+    return this.#blockedUntilMs;
+  }
+
   /** True time, including the time spent in the current iteration. */
   get trueMs(): number {
     return this.#options.queue.nowMs + this.#waitedMs;
@@ -141,7 +146,7 @@ export class Process implements Platform {
     this.#waitedMs += durationMs;
   }
 
-  /** Pauses the process, as SIGSTOP or a GC pause would. */
+  /** Pauses the process, as SIGSTOP or a GC pause would. An infinite pause lasts until `wake`. */
   pause(durationMs: number): void {
     this.#blockedUntilMs = Math.max(this.#blockedUntilMs, this.#options.queue.nowMs + durationMs);
   }
@@ -182,7 +187,7 @@ export class Process implements Platform {
   }
 
   #scheduleIteration(): void {
-    if (this.#isIterationScheduled) return;
+    if (this.#isIterationScheduled || this.#blockedUntilMs === Infinity) return;
     this.#isIterationScheduled = true;
     const { queue } = this.#options;
     queue.at(this.#blockedUntilMs, () => {

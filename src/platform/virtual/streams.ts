@@ -213,6 +213,7 @@ export class Streams {
       departMs,
       deliver,
       onLost && ((reason) => onLost(from.hostId, to, bytes, reason)),
+      bytes,
     );
   }
 }

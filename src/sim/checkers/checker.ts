@@ -73,6 +73,13 @@ export class Checker {
   readonly reads = new ReadChecker();
   readonly times = new TimeChecker();
   readonly corruptedStates = new CorruptedStates();
+  /**
+   * Ends the run by default. The playground continues instead, to show the consequences. Violations that leave
+   * nothing to continue with, such as a crash, are always thrown.
+   */
+  onViolation = (violation: Violation): void => {
+    throw violation;
+  };
 
   /** @param nodes all hosts, including non-members */
   constructor(nodes: readonly NodeId[], initial: Configuration) {
@@ -139,8 +146,10 @@ export class Checker {
     // Reconstruct the compacted prefix from the entries applied so far.
     const log = this.#appliedUpTo(recovered.snapshot.index).slice(0, recovered.base.index);
     log.push(...recovered.entries);
-    for (let i = recovered.base.index; i < log.length; i++) this.#entries.check(node, log, i);
-    this.#votes.check(node, recovered.hardState);
+    for (let i = recovered.base.index; i < log.length; i++) {
+      this.guard(() => this.#entries.check(node, log, i));
+    }
+    this.guard(() => this.#votes.check(node, recovered.hardState));
     record.hardState = recovered.hardState;
     record.durable.length = 0;
     for (const entry of log) record.durable.push(entry);
@@ -205,8 +214,8 @@ export class Checker {
     const record = this.#recordOf(node);
     if (persist.hardState !== undefined) {
       record.isBlank = false;
-      this.#votes.check(node, persist.hardState);
       record.hardState = persist.hardState;
+      this.guard(() => this.#votes.check(node, record.hardState));
     }
     // A batch delayed by a full disk may be written after a snapshot has covered it. That overwrites nothing.
     const entries = splitBatches(persist.entries).filter(({ index }) => index > record.snapshotIndex);
@@ -216,7 +225,7 @@ export class Checker {
     for (const entry of entries) {
       record.durable.length = entry.index - 1;
       record.durable.push(entry);
-      this.#entries.check(node, record.durable, entry.index - 1);
+      this.guard(() => this.#entries.check(node, record.durable, entry.index - 1));
     }
     for (const entry of replaced) {
       if (record.durable[entry.index - 1]?.term !== entry.term) this.#checkReplaced(node, entry);
@@ -233,7 +242,7 @@ export class Checker {
   }
 
   #checkVote(node: NodeId, { hardState }: NodeRecord, currentTerm: number, votedFor: NodeId): void {
-    this.#votes.check(node, { ...hardState, currentTerm, votedFor });
+    this.guard(() => this.#votes.check(node, { ...hardState, currentTerm, votedFor }));
   }
 
   /** `digest` is the state machine's digest after applying the entry. */
@@ -242,13 +251,13 @@ export class Checker {
     if (known !== undefined) {
       if (!isSameEntry(known.entry, entry)) {
         const other = known.entry.term === entry.term ? "with different data" : `of term ${known.entry.term}`;
-        throw new Violation(
+        this.#report(
           "state-machine-safety",
           `node ${node} applied entry ${entry.index} of term ${entry.term}; another node applied one ${other} there`,
         );
       }
       if (known.digest !== digest) {
-        throw new Violation(
+        this.#report(
           "equal-digest",
           `the digest of node ${node} after entry ${entry.index} differs from that of the first node to apply it`,
         );
@@ -257,14 +266,14 @@ export class Checker {
     }
     this.#applied[entry.index - 1] = { entry, digest };
     this.times.applied(entry);
-    this.store.applied(entry, result);
+    this.guard(() => this.store.applied(entry, result));
     if (result === undefined || result.kind === "stale" || result.kind === "invalid") return;
     if (result.index !== entry.index) return; // deduplicated, not executed again
     const command = new LoggedCommand(entry);
     const write = `${command.clientId.toHex()}/${command.sequence}`;
     const before = this.#executedAt.get(write);
     if (before !== undefined) {
-      throw new Violation(
+      this.#report(
         "sessions-apply-once",
         `write ${command.sequence} of a client took effect at entry ${before} and again at entry ${entry.index}`,
       );
@@ -286,7 +295,7 @@ export class Checker {
     const entry = this.appliedAt(index);
     const command = entry === undefined || entry.kind !== "command" ? undefined : new LoggedCommand(entry);
     if (command?.sequence === sequence && isSameBytes(command.clientId, write.clientId)) return;
-    throw new Violation(
+    this.#report(
       "acknowledged-is-committed",
       `node ${node} acknowledged client write ${sequence} at entry ${index}, which does not contain that write`,
     );
@@ -327,7 +336,7 @@ export class Checker {
     if (known === undefined) {
       this.#leaders.set(term, leader);
     } else if (known !== leader) {
-      throw new Violation(
+      this.#report(
         "election-safety",
         `node ${leader} and node ${known} both lead term ${term}, according to node ${node}`,
       );
@@ -338,11 +347,25 @@ export class Checker {
   onTruncated(node: NodeId, after: number, view: RaftView): void {
     const record = this.#recordOf(node);
     if (record.role === "leader" && view.role === "leader" && record.roleTerm === view.currentTerm) {
-      throw new Violation(
+      this.#report(
         "leader-append-only",
         `node ${node}, leader of term ${view.currentTerm}, removed entries after ${after}`,
       );
     }
+  }
+
+  /** Passes a violation that `check` throws to `onViolation`. */
+  guard(check: () => void): void {
+    try {
+      check();
+    } catch (error) {
+      if (!(error instanceof Violation)) throw error;
+      this.onViolation(error);
+    }
+  }
+
+  #report(invariant: Violation["invariant"], detail: string): void {
+    this.onViolation(new Violation(invariant, detail));
   }
 
   #recordOf(node: NodeId): NodeRecord {
@@ -356,14 +379,14 @@ export class Checker {
     if (
       currentTerm < record.currentTerm || commitIndex < record.commitIndex || lastApplied < record.lastApplied
     ) {
-      throw new Violation(
+      this.#report(
         "monotonic-state",
         `node ${node} went from term ${record.currentTerm}, commit ${record.commitIndex}, applied ${record.lastApplied} ` +
           `to term ${currentTerm}, commit ${commitIndex}, applied ${lastApplied}`,
       );
     }
     if (lastApplied > commitIndex || commitIndex > lastLogIndex) {
-      throw new Violation(
+      this.#report(
         "index-order",
         `node ${node} has applied ${lastApplied}, committed ${commitIndex}, and its log ends at ${lastLogIndex}`,
       );
@@ -379,7 +402,7 @@ export class Checker {
       if (committed === undefined || committed.inTerm >= term) continue;
       if (index <= view.snapshot.index) return;
       if (view.log.termAt(index) !== committed.term) {
-        throw new Violation(
+        this.#report(
           "leader-completeness",
           `node ${node} leads term ${term} without entry ${index} of term ${committed.term}, which was committed in term ${committed.inTerm}`,
         );
@@ -397,7 +420,7 @@ export class Checker {
         const entry = view.log.entryAt(index);
         if (entry !== undefined) this.#members.record(entry);
       } else if (known.term !== term) {
-        throw new Violation(
+        this.#report(
           "committed-immutable",
           `node ${node} committed entry ${index} of term ${term}; one of term ${known.term} was committed there`,
         );
@@ -414,7 +437,7 @@ export class Checker {
     const isOnQuorum = candidates.some((voters) => this.#holders(voters, index, term) > voters.length / 2);
     if (isOnQuorum) return;
     const [voters = []] = candidates;
-    throw new Violation(
+    this.#report(
       "committed-on-quorum",
       `node ${node} committed entry ${index} of term ${term}, which is durable on ` +
         `${this.#holders(voters, index, term)} of the voters ${voters.join(", ")}`,
@@ -437,7 +460,7 @@ export class Checker {
     if (committed?.term !== replaced.term) return;
     // A node still in an earlier term was not part of the quorum and may follow an earlier leader.
     if (this.#recordOf(node).hardState.currentTerm < committed.inTerm) return;
-    throw new Violation(
+    this.#report(
       "committed-immutable",
       `node ${node} removed or replaced entry ${replaced.index} of term ${replaced.term}, which was committed in term ${committed.inTerm}`,
     );

@@ -118,7 +118,7 @@ export class InstrumentedReplica extends Replica<ClientRequester, Store> {
     this.#responseChecker.check(this.#instrumentation.node);
     const { node, world: { checker, queue } } = this.#instrumentation;
     checker.afterStep(node, view);
-    checker.times.check(node, this.store, queue.nowMs);
+    checker.guard(() => checker.times.check(node, this.store, queue.nowMs));
   }
 
   /**

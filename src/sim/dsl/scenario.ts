@@ -40,7 +40,7 @@ import {
 import { NO_FAULTS, type Settings } from "../settings.ts";
 import { ScenarioContext } from "./context.ts";
 import { Violation } from "../checkers/violation.ts";
-import { World } from "../world.ts";
+import { World, type WorldOptions } from "../world.ts";
 import type { TraceLine } from "../report/trace.ts";
 
 export interface ScenarioOptions {
@@ -69,7 +69,7 @@ export interface ScenarioResult extends RunResult {
   readonly scenario: string;
 }
 
-export interface ScenarioRunOptions {
+export interface ScenarioRunOptions extends Pick<WorldOptions, "onCreate"> {
   readonly mutant?: Mutant;
   /**
    * Continue after a failed expectation, to show which Raft invariant is violated as a result. Default:
@@ -124,8 +124,14 @@ export function runScenario(
   options: ScenarioRunOptions = {},
 ): ScenarioResult {
   const settings: Settings = { ...SETTINGS, nodes: scenario.nodes, ...scenario.settings };
-  const { mutant, recordTrace = false, continueOnFailure = false } = options;
-  const world = new World({ seed, settings, recordTrace, ...(mutant === undefined ? {} : { mutant }) });
+  const { mutant, onCreate, recordTrace = false, continueOnFailure = false } = options;
+  const world = new World({
+    seed,
+    settings,
+    recordTrace,
+    onCreate,
+    ...(mutant === undefined ? {} : { mutant }),
+  });
   let unmet: Failure | undefined;
   let linesUpToUnmet = 0;
   const context = new ScenarioContext(world, seed, (detail) => {

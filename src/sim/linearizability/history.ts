@@ -54,6 +54,11 @@ export class HistoryRecorder {
   readonly #operations = new Map<number, Operation>();
   #nextEvent = 1;
 
+  /** The number of invocations and responses so far. */
+  get eventCount(): number {
+    return this.#nextEvent - 1;
+  }
+
   /** Records an invocation and returns its id. Call this before sending the request. */
   invoke(invocation: Invocation): number {
     const invokedAt = this.#nextEvent++;

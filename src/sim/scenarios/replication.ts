@@ -6,21 +6,24 @@
 import { scenario } from "../dsl/scenario.ts";
 import { hasEntries, isHeartbeat } from "./filters.ts";
 
+/** The terms of each node's entries. Node 1 is the figure's leader. */
+export const FIGURE_7_LOGS = {
+  1: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6],
+  2: [1, 1, 1, 4, 4, 5, 5, 6, 6], // (a)
+  3: [1, 1, 1, 4], // (b)
+  4: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6], // (c)
+  5: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7], // (d)
+  6: [1, 1, 1, 4, 4, 4, 4], // (e)
+  7: [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3], // (f)
+};
+
 export const REPLICATION_SCENARIOS = [
   scenario("figure-7", {
     nodes: 7,
     description: "followers with missing or conflicting entries converge on the leader's log",
     source: "Raft §5.3, Figure 7",
   }, (c) => {
-    c.directories.writeLogs({
-      1: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6],
-      2: [1, 1, 1, 4, 4, 5, 5, 6, 6], // (a)
-      3: [1, 1, 1, 4], // (b)
-      4: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6], // (c)
-      5: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7], // (d)
-      6: [1, 1, 1, 4, 4, 4, 4], // (e)
-      7: [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3], // (f)
-    }, 7);
+    c.directories.writeLogs(FIGURE_7_LOGS, 7);
     c.elect(1);
     c.advance(1_000);
     for (const node of c.nodes) c.expectEqual(`the log of node ${node}`, c.terms(node), c.terms(1));

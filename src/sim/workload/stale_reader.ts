@@ -52,5 +52,6 @@ export function checkStaleRead(
   { checker, queue }: HostWorld,
   [response]: readonly ClientResponse[],
 ): void {
-  if (response?.type === "GetResponse") checker.reads.check(node, KEY_IN_HEX, response, queue.nowMs);
+  if (response?.type !== "GetResponse") return;
+  checker.guard(() => checker.reads.check(node, KEY_IN_HEX, response, queue.nowMs));
 }

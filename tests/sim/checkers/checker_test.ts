@@ -80,6 +80,7 @@ function createView(
     },
     ageMs: undefined,
     isOutOfSync: false,
+    electionDeadlineMs: 0,
     nowMs: 0,
   };
 }

@@ -11,7 +11,6 @@ import {
   formatColumns,
   formatReport,
   formatTrace,
-  generateStorm,
   invariantTitle,
   type Mutant,
   type MutantResult,
@@ -20,13 +19,13 @@ import {
   type Runner,
   type RunOptions,
   type RunResult,
-  runSeed,
   runUntilKilled,
-  runWithLibrary,
+  runVariant,
   type Scenario,
   type ShrinkResult,
   shrinkSteps,
   type TestedProperty,
+  toRunOptions,
 } from "../../../sim/mod.ts";
 import { CLASSIC_BUGS, findMutant, MUTANT_GROUPS, MUTANTS } from "../../../sim/mutants/mod.ts";
 import { findScenario, runScenario, SCENARIOS } from "../../../sim/scenarios/mod.ts";
@@ -86,7 +85,7 @@ async function simulate(args: Arguments, io: CliIo): Promise<number> {
       return result.failure === undefined ? 0 : EXIT_FAILED;
     }
   }
-  const run = createRunner(options);
+  const run: Runner = (seed, recording) => runVariant(options, seed, recording);
   if (options.printEach) return await printEachSeed(options, run, io);
   if (!options.isJson) io.out(formatHeader(options));
   using progress = new Progress(io, { total: options.seeds, quiet: options.isJson });
@@ -172,26 +171,6 @@ function formatHeader(options: SimOptions): string {
   return lines.join("\n") + "\n\n";
 }
 
-function createRunner(options: SimOptions): Runner {
-  const { scenario, mutant } = options;
-  if (options.hasLibrary) {
-    return (seed, { recordTrace }) => runWithLibrary({ ...toRunOptions(options, seed), recordTrace });
-  }
-  if (scenario === undefined) {
-    return (seed, { recordTrace }) => runSeed({ ...toRunOptions(options, seed), recordTrace });
-  }
-  return (seed, { recordTrace }) =>
-    runScenario(scenario, seed, { recordTrace, ...(mutant === undefined ? {} : { mutant }) });
-}
-
-function toRunOptions({ mutant, nodes, hasStorm }: SimOptions, seed: number): RunOptions {
-  return {
-    seed,
-    ...(mutant === undefined ? {} : { mutant }),
-    override: { ...(hasStorm ? generateStorm(seed) : {}), ...(nodes === undefined ? {} : { nodes }) },
-  };
-}
-
 /** Reports the first failure in full, and the others in one line each. */
 async function reportFailures(
   options: SimOptions,
@@ -211,15 +190,20 @@ async function reportFailures(
     ? await shrinkWithProgress(toRunOptions(options, failed.seed), first, io, options.isJson)
     : { result: await run(failed.seed, { recordTrace: true }), runs: 0 };
   if (options.tracePath !== undefined) saveTrace(options.tracePath, result, io);
-  const replay = (seed: number) => replayCommand(options, seed);
+  const replay = (seed: number) => replayCommand("sim", options, seed);
   const report = formatRun(result, result.failure ?? failed.failure, options, io, options.scenario);
   const size = { faults: result.plan.length, faultsBefore: first.plan.length, runs };
   return failureReport(failed, size, report, replay(failed.seed)) +
+    `${playgroundHint(options, failed.seed)}\n` +
     (others.length === 0 ? "" : `\nOther failures:\n${failedList(others, replay)}`);
 }
 
-function replayCommand(options: SimOptions, seed: number): string {
-  return [`drafty sim --seed ${seed}`, ...replayArguments(options)].join(" ");
+function playgroundHint(options: SimOptions, seed: number): string {
+  return `To step through it: ${replayCommand("playground", options, seed)}`;
+}
+
+function replayCommand(command: string, options: SimOptions, seed: number): string {
+  return [`drafty ${command} --seed ${seed}`, ...replayArguments(options)].join(" ");
 }
 
 function listMutants(io: CliIo, isJson: boolean): number {
@@ -375,6 +359,7 @@ function formatScenarioReport(scenario: Scenario, result: RunResult, options: Si
     ...(result.failure === undefined ? ["Passed: all invariants held."] : []),
     "",
     `More: ${more.join("; ")}`,
+    playgroundHint({ ...options, scenario }, result.seed),
     "",
   ].join("\n");
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { findKnownBug, type Mutant, type Scenario } from "../../../sim/mod.ts";
+import { findKnownBug, type Mutant, type Scenario, type Variant } from "../../../sim/mod.ts";
 import { MUTANTS } from "../../../sim/mutants/mod.ts";
 import { findScenario, SCENARIOS } from "../../../sim/scenarios/mod.ts";
 import type { Arguments } from "../../arguments.ts";
@@ -17,18 +17,11 @@ const MAX_SEEDS = 10_000_000;
 const MAX_NODES = 7;
 const MAX_JOBS = 256;
 
-export interface SimOptions {
+export interface SimOptions extends Variant {
   readonly firstSeed: number;
   readonly seeds: number;
   /** The number of parallel processes. */
   readonly jobs: number;
-  readonly nodes: number | undefined;
-  /** Whether simulated clients use the async `RpcClient` API. */
-  readonly hasLibrary: boolean;
-  /** Whether to inject a few kinds of fault at a much higher rate. */
-  readonly hasStorm: boolean;
-  readonly scenario: Scenario | undefined;
-  readonly mutant: Mutant | undefined;
   /** The scenario to report in full. It runs on the first seed, before any search. */
   readonly reportedScenario: Scenario | undefined;
   readonly tracePath: string | undefined;

@@ -1,0 +1,185 @@
+/**
+ * Plays a recording, and asks the worker for a new one when the user intervenes or more of the run is needed.
+ *
+ * @module
+ */
+/** @import { Frame, Recording } from "../recording.ts" */
+
+/** Simulated time to record beyond the playhead. */
+const LOOKAHEAD_MS = 4_000;
+/** Limits the jump after the tab was hidden. */
+const MAX_TICK_MS = 100;
+/** Browsers limit how often the address may change. */
+const ADDRESS_DELAY_MS = 200;
+
+export class Player {
+  /** @type {Recording | undefined} */
+  recording;
+  error = "";
+  nowMs = 0;
+  isPlaying = false;
+  /** Relative to real time. */
+  speed = 0.05;
+  /** The link's parameters, without the playhead. */
+  link = new URLSearchParams();
+  /** How many links were opened, which lets the views reset their state. */
+  openCount = 0;
+  #worker = new Worker("worker.js", { type: "module" });
+  #onChange;
+  #requestId = 0;
+  #isLoading = false;
+  #animation = 0;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #addressTimer;
+
+  /** @param {() => void} onChange */
+  constructor(onChange) {
+    this.#onChange = onChange;
+    this.#worker.onerror = ({ message = "it did not load" }) => {
+      this.error = `the simulator needs a current browser: ${message}`;
+      onChange();
+    };
+  }
+
+  /** The link that reproduces the run and the playhead. */
+  get url() {
+    return new URL(`#${new URLSearchParams([...this.link, ["t", `${this.nowMs}`]])}`, location.href).href;
+  }
+
+  /** @param {string} fragment */
+  async open(fragment) {
+    clearTimeout(this.#addressTimer);
+    this.isPlaying = false;
+    this.link = new URLSearchParams(fragment);
+    const atMs = this.link.has("t") ? Number(this.link.get("t")) || 0 : undefined;
+    this.link.delete("t");
+    const recording = await this.#load(atMs ?? 0);
+    this.openCount++;
+    const failureMs = recording.lesson === undefined ? findViolations(recording)[0]?.atMs : undefined;
+    this.#moveTo(atMs ?? failureMs ?? recording.captions[0]?.atMs ?? 0);
+    const isNewSandbox = atMs === undefined && recording.lesson?.name === "sandbox";
+    if (isNewSandbox && !matchMedia("(prefers-reduced-motion)").matches) this.toggle();
+  }
+
+  /**
+   * Runs a command at the playhead, discarding any later ones.
+   *
+   * @param {string} command
+   */
+  async perform(command) {
+    for (const old of this.link.getAll("do")) if (parseInt(old) > this.nowMs) this.link.delete("do", old);
+    this.nowMs = Math.floor(this.nowMs) + 1;
+    this.link.append("do", `${this.nowMs} ${command}`);
+    this.#updateAddress();
+    await this.#extend();
+    this.#onChange();
+  }
+
+  /** Plays or pauses. */
+  toggle() {
+    if (this.isPlaying) return this.seek(this.nowMs);
+    this.isPlaying = true;
+    let beforeMs = performance.now();
+    const tick = () => {
+      if (!this.isPlaying) return;
+      const elapsedMs = performance.now() - beforeMs;
+      beforeMs += elapsedMs;
+      this.#animation = requestAnimationFrame(tick);
+      this.#advance(Math.min(elapsedMs, MAX_TICK_MS) * this.speed);
+    };
+    cancelAnimationFrame(this.#animation);
+    tick();
+  }
+
+  /**
+   * Pauses at a point in time.
+   *
+   * @param {number} atMs
+   */
+  seek(atMs) {
+    this.isPlaying = false;
+    this.#moveTo(atMs);
+    this.#updateAddress();
+  }
+
+  stepBack() {
+    this.seek(
+      this.recording?.frames.findLast((frame) => frame.atMs < this.nowMs && isStep(frame))?.atMs ?? 0,
+    );
+  }
+
+  async stepForward() {
+    const findNext = () => this.recording?.frames.find((frame) => frame.atMs > this.nowMs && isStep(frame));
+    if (findNext() === undefined && this.recording?.isFinal === false) await this.#extend();
+    this.seek(findNext()?.atMs ?? Infinity);
+  }
+
+  /** @param {number} byMs */
+  #advance(byMs) {
+    const { recording, nowMs } = this;
+    if (recording === undefined || this.#isLoading) return;
+    // A lesson's captions already lead up to its violations.
+    const isNarrated = recording.captions.some(({ atMs }) => atMs > nowMs);
+    const stop = (isNarrated ? recording.captions : findViolations(recording)).find(({ atMs }) =>
+      atMs > nowMs
+    );
+    if (stop !== undefined && stop.atMs <= nowMs + byMs) return this.seek(stop.atMs);
+    this.#moveTo(nowMs + byMs);
+    if (this.nowMs < recording.endMs) return;
+    if (recording.isFinal) this.seek(recording.endMs);
+    else void this.#extend();
+  }
+
+  /** @param {number} atMs */
+  #moveTo(atMs) {
+    this.nowMs = Math.max(0, Math.min(atMs, this.recording?.endMs ?? 0));
+    this.#onChange();
+  }
+
+  #extend() {
+    return this.#load(this.nowMs + LOOKAHEAD_MS);
+  }
+
+  /**
+   * Never resolves if the request fails or a later one supersedes it.
+   *
+   * @param {number} untilMs
+   * @returns {Promise<Recording>}
+   */
+  #load(untilMs) {
+    const id = ++this.#requestId;
+    this.#isLoading = true;
+    this.#worker.postMessage({ id, fragment: `${this.link}`, untilMs });
+    return new Promise((resolve) => {
+      this.#worker.onmessage = ({ data }) => {
+        if (data.id !== id) return;
+        this.#isLoading = false;
+        this.recording = data.recording;
+        this.error = data.error ?? "";
+        if (data.recording === undefined) this.#onChange();
+        else resolve(data.recording);
+      };
+    });
+  }
+
+  #updateAddress() {
+    clearTimeout(this.#addressTimer);
+    this.#addressTimer = setTimeout(() => history.replaceState(null, "", this.url), ADDRESS_DELAY_MS);
+  }
+}
+
+/** @param {Frame} frame */
+export function isStep({ events }) {
+  return events.length > 0;
+}
+
+/**
+ * The violations in order of time.
+ *
+ * @param {Recording} recording
+ */
+export function findViolations({ invariants }) {
+  return invariants.flatMap(({ title, violation }) => violation ? { title, ...violation } : []).sort((a, b) =>
+    a.atMs - b.atMs
+  );
+}

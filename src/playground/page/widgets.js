@@ -1,0 +1,68 @@
+/**
+ * Building blocks of the playground's views.
+ *
+ * @module
+ */
+import { h } from "preact";
+/** @import { ComponentChildren } from "preact" */
+/** @import { Frame, Message, NodeState, Recording } from "../recording.ts" */
+/** @import { Player } from "./player.js" */
+
+/**
+ * @typedef {{ node: number, peer: number, message: Message | undefined }} Selection
+ * @typedef {object} View what every panel receives
+ * @property {Player} player
+ * @property {Recording} recording
+ * @property {Frame} frame
+ * @property {Selection} selection
+ * @property {(change: Partial<Selection>) => void} select
+ */
+
+const TERM_COLOURS = 7;
+
+/** @param {string} name @param {string} title @param {ComponentChildren[]} children */
+export function card(name, title, ...children) {
+  return h("section", { class: `card ${name}`, "aria-label": title }, h("h2", null, title), ...children);
+}
+
+/** @param {ComponentChildren} label @param {() => unknown} onClick @param {object} props */
+export function button(label, onClick, props = {}) {
+  return h("button", { type: "button", class: "quiet", onClick, ...props }, label);
+}
+
+/**
+ * @template {string | number} T
+ * @param {string} label
+ * @param {T} value
+ * @param {readonly (readonly [T, string])[]} options
+ * @param {(value: T) => void} onChange
+ */
+export function dropdown(label, value, options, onChange) {
+  /** @param {{ currentTarget: HTMLSelectElement }} event */
+  const onInput = ({ currentTarget }) => onChange(options[currentTarget.selectedIndex]?.[0] ?? value);
+  return h(
+    "select",
+    { "aria-label": label, value, onInput },
+    options.map(([value, text]) => h("option", { value }, text)),
+  );
+}
+
+/** @param {number} term */
+export function termClass(term) {
+  return term === 0 ? "" : `term-${term % TERM_COLOURS}`;
+}
+
+/** @param {Message} message */
+export function messageClass({ kind, isAccepted }) {
+  return `message is-${kind} ${isAccepted === undefined ? "" : isAccepted ? "reply" : "reply rejected"}`;
+}
+
+/** @param {NodeState} node */
+export function formatRole({ role, isPaused }) {
+  return `${isPaused ? "paused " : ""}${role === "preCandidate" ? "pre-candidate" : role}`;
+}
+
+/** @param {number} ms */
+export function formatTime(ms) {
+  return `${(ms / 1_000).toFixed(3)} s`;
+}

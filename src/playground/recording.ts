@@ -1,0 +1,105 @@
+/**
+ * What the worker sends to the page: a run as plain data, which can be shown at any point in time. Times are
+ * simulated milliseconds. Node 0 stands for the clients.
+ *
+ * @module
+ */
+
+export interface Recording {
+  readonly title: string;
+  /** Everything that the user can open. */
+  readonly lessons: readonly LessonInfo[];
+  /** Undefined for a run of the simulator, which cannot be changed or extended. */
+  readonly lesson: LessonInfo | undefined;
+  readonly captions: readonly Caption[];
+  /** In order of time, starting at 0. Consecutive frames share the objects that did not change. */
+  readonly frames: readonly Frame[];
+  readonly invariants: readonly Invariant[];
+  readonly maxTimeoutMs: number;
+  readonly endMs: number;
+  /** Whether the run cannot continue after `endMs`. */
+  readonly isFinal: boolean;
+  readonly traceHash: string;
+}
+
+export interface LessonInfo {
+  readonly name: string;
+  readonly title: string;
+  /** The section of the Raft paper. */
+  readonly section?: string;
+  /** Set if the lesson shows the mutant of the same name: the rule that prevents the harm. */
+  readonly rule?: string;
+}
+
+export interface Caption {
+  readonly atMs: number;
+  readonly text: string;
+}
+
+/** The state after everything that happened at `atMs`. */
+export interface Frame {
+  readonly atMs: number;
+  readonly events: readonly RunEvent[];
+  readonly nodes: readonly NodeState[];
+  /** Those in flight, and those that have just arrived. */
+  readonly messages: readonly Message[];
+  /** The faulty links, keyed by "from-to". */
+  readonly links: Readonly<Record<string, "cut" | "slow">>;
+  /** The latest client operations. `result` is undefined until one succeeds. */
+  readonly operations: readonly { readonly text: string; readonly result: string | undefined }[];
+  /** The name of the mutant that is switched on. */
+  readonly bug: string | undefined;
+}
+
+export interface RunEvent {
+  /** A kind of trace line, "arrival", "violation", or "bug" where a broken rule decided wrongly. */
+  readonly kind: string;
+  readonly text: string;
+}
+
+export interface NodeState {
+  readonly id: number;
+  /** A Raft role, "learner" or "down". A node that is down shows what is on its disk. */
+  readonly role: string;
+  readonly isPaused: boolean;
+  readonly currentTerm: number;
+  readonly votedFor: number;
+  readonly commitIndex: number;
+  readonly lastApplied: number;
+  /** Undefined unless the election timer is running. */
+  readonly timeoutAtMs: number | undefined;
+  /** The votes or pre-votes that a candidate has, and how many it needs. */
+  readonly votes: { readonly count: number; readonly quorum: number } | undefined;
+  /** The end of the log. */
+  readonly log: readonly LogCell[];
+  /** Recently used keys in the state machine, as "key=value". */
+  readonly values: string;
+}
+
+export interface LogCell {
+  readonly index: number;
+  readonly term: number;
+  readonly label: string;
+}
+
+export interface Message {
+  readonly from: number;
+  readonly to: number;
+  readonly departMs: number;
+  readonly arriveMs: number;
+  readonly name: string;
+  readonly kind: "vote" | "entries" | "heartbeat" | "client" | "other";
+  /** Undefined for a request. */
+  readonly isAccepted: boolean | undefined;
+  readonly summary: string;
+  /** Under the paper's names, where it has the message. */
+  readonly fields: Readonly<Record<string, string>>;
+}
+
+export interface Invariant {
+  readonly name: string;
+  readonly title: string;
+  readonly description: string;
+  /** The first violation. */
+  readonly violation: Caption | undefined;
+}

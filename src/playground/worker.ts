@@ -1,0 +1,16 @@
+/**
+ * The entry point of the browser's worker, which keeps the simulation off the page's thread.
+ *
+ * @module
+ */
+import { record } from "./record.ts";
+
+const page = self as unknown as MessagePort;
+
+page.onmessage = async ({ data: { id, fragment, untilMs } }) => {
+  try {
+    page.postMessage({ id, recording: await record(fragment, untilMs) });
+  } catch (error) {
+    page.postMessage({ id, error: error instanceof Error ? error.message : String(error) });
+  }
+};

@@ -1,0 +1,124 @@
+/** Drives `drafty playground` as a new user would. `tests/playground` checks the content of every lesson. */
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import type { Page } from "playwright-core";
+import { findMutant } from "../../src/sim/mutants/mod.ts";
+import { findScenario, runScenario } from "../../src/sim/scenarios/mod.ts";
+import { startPlayground } from "../../tools/playground_server.ts";
+import { assertAccessible, browserTest, openPage, saveScreenshot } from "./browser.ts";
+
+async function checkScreens(page: Page, name: string): Promise<void> {
+  for (const [width, colorScheme] of [[375, "dark"], [1280, "light"]] as const) {
+    await page.setViewportSize({ width, height: 900 });
+    await page.emulateMedia({ colorScheme });
+    await assertAccessible(page, `${name}, ${colorScheme}`);
+    assertEquals(await page.evaluate("document.documentElement.scrollWidth - innerWidth"), 0, name);
+    await saveScreenshot(page, `playground-${name}-${colorScheme}`);
+  }
+}
+
+browserTest(
+  "a user partitions the cluster, switches on a bug and steps back to its cause",
+  async (browser) => {
+    await using server = await startPlayground("--bug", "votes-twice");
+    const { origin } = new URL(server.url);
+    const page = await openPage(browser, {
+      reducedMotion: "reduce",
+      permissions: ["clipboard-read", "clipboard-write"],
+    });
+    const problems: string[] = [];
+    page.on("request", (request) => request.url().startsWith(origin) || problems.push(request.url()));
+    page.on("console", (message) => message.type() === "error" && problems.push(message.text()));
+    const press = (name: string | RegExp) =>
+      page.getByRole("button", { name, exact: true }).first().press("Enter");
+    const see = (panel: string, text: string) => page.locator(panel, { hasText: text }).first().waitFor();
+    const read = () => page.locator(".logs, .step, .clock").allTextContents();
+
+    // The printed link opens the simulator's run at its failure.
+    await page.goto(server.url);
+    await see(".alarm", "One vote per term is violated");
+    const [scenario, mutant] = [findScenario("one-vote"), findMutant("votes-twice")];
+    assert(scenario && mutant);
+    assertStringIncludes(
+      await page.locator(".caption").innerText(),
+      runScenario(scenario, 1, { mutant }).traceHash,
+    );
+
+    await page.goto(`${origin}/#t=1000`);
+    await see("h1", "Sandbox");
+    await press("Partition");
+    await press("Put");
+    await see(".operations", "put x=1 → no result");
+    await page.getByLabel("Timeline").fill("1300");
+    await see("tr.leader .uncommitted", "x=1");
+
+    await page.keyboard.press("ArrowRight");
+    const before = await read();
+    await page.keyboard.press("ArrowRight");
+    assert(`${await read()}` !== `${before}`);
+    await page.keyboard.press("ArrowLeft");
+    assertEquals(await read(), before);
+
+    await press("Copy link");
+    await see(".playback", "Copied");
+    const link = await page.evaluate<string>("navigator.clipboard.readText()");
+    await page.goto("about:blank");
+    await page.goto(link);
+    await see("h1", "Sandbox");
+    assertEquals(await read(), before);
+
+    await press(/^AppendEntries 1/);
+    assertEquals(await page.locator(".inspector dt").allTextContents(), [
+      "term",
+      "leaderId",
+      "prevLogIndex",
+      "prevLogTerm",
+      "entries",
+      "leaderCommit",
+    ]);
+    await checkScreens(page, "partition");
+    await page.keyboard.press("Escape");
+
+    await page.getByLabel("Bug", { exact: true }).selectOption("commits-on-one");
+    await press("Put");
+    await page.getByLabel("Speed").selectOption("1");
+    await press("Play");
+    await see(".alarm", "Commit on a majority is violated");
+    for (
+      const [label, panel, text] of [
+        ["Heal", ".events", "all links are restored"],
+        ["Slow", ".link.slow", ""],
+        ["Cut", ".link.cut", ""],
+        ["Pause node", ".node.paused", "1"],
+        ["Resume node", ".events", "node 1 resumes"],
+        ["Crash", ".node.down", "1"],
+        ["Restart", ".node.follower:has(.selected)", "1"],
+        ["Add a member", ".events", "registers node 6"],
+        ["Time out", ".events", "forced to expire"],
+        ["Wipe disk", ".node.rejoining", "1"],
+        ["Get", ".operations", "get x"],
+      ] as const
+    ) {
+      await press(label);
+      await see(panel, text);
+    }
+
+    await page.getByRole("link", { name: "Stale candidate" }).press("Enter");
+    for (const position of [1, 2]) {
+      await see(".guide", `${position} of 3`);
+      await press("Continue");
+    }
+    await see(".caption", "An acknowledged write is lost");
+    await checkScreens(page, "bug");
+    await press("Go back to the cause");
+    await see(".alarm", "isUpToDate returned true instead of false");
+    assertEquals(await page.locator(".violated").count(), 0);
+    await page.locator(".diagram .message.reply").last().click();
+    await see(".inspector", "voteGranted");
+    await press("Replay without the bug");
+    await see(".guide", "Replay with the bug");
+
+    await page.goto(`${origin}/#lesson=missing`);
+    await see("[role=alert]", "unknown lesson");
+    assertEquals(problems, []);
+  },
+);

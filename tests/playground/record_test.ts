@@ -1,0 +1,163 @@
+/** Runs the playground's lessons, commands and links without a browser. */
+import { assert, assertArrayIncludes, assertEquals, assertRejects } from "@std/assert";
+import CLASSROOM from "../../docs/learn/classroom.md" with { type: "text" };
+import PAPER from "../../docs/learn/paper.md" with { type: "text" };
+import GUIDE from "../../docs/learn/playground.md" with { type: "text" };
+import { BUGS } from "../../src/playground/bugs.ts";
+import { record, recordLesson } from "../../src/playground/record.ts";
+import type { Frame, Recording } from "../../src/playground/recording.ts";
+import { TOUR } from "../../src/playground/tour.ts";
+import { runVariant, type Variant } from "../../src/sim/mod.ts";
+import { findMutant } from "../../src/sim/mutants/mod.ts";
+import { findScenario } from "../../src/sim/scenarios/mod.ts";
+import { slowTest } from "../../tools/slow.ts";
+
+type Run = Omit<Recording, "lessons">;
+
+const SEEDS = [1, 2, 3];
+const HARM: Readonly<Record<string, string>> = {
+  "votes-twice": "election-safety",
+  "commits-on-one": "linearizability",
+  "no-consistency-check": "state-machine-safety",
+  "vote-ignores-log": "linearizability",
+  "commits-old-terms": "state-machine-safety",
+  "reads-without-quorum": "linearizability",
+};
+
+/** A caption whose claim is false violates "expectation". */
+const findViolated = ({ invariants }: Run) => invariants.filter(({ violation }) => violation !== undefined);
+const findViolation = ({ invariants }: Run, name: string) =>
+  invariants.find((each) => each.name === name)?.violation;
+const frameAt = ({ frames }: Run, ms: number) => frames.findLast(({ atMs }) => atMs <= ms) as Frame;
+const nodeAt = (run: Run, ms: number, id: number) => frameAt(run, ms).nodes[id - 1];
+
+/** In the sandbox, node 1 leads well before 1,000 ms. */
+function play(...commands: string[]): Run {
+  return recordLesson(new URLSearchParams(commands.map((command) => ["do", command])), 6_000);
+}
+
+for (const { name } of [...TOUR, ...BUGS]) {
+  Deno.test(`without a bug, the captions of ${name} are true and all invariants hold`, () => {
+    for (const seed of SEEDS) {
+      const run = recordLesson(new URLSearchParams(`lesson=${name}&fixed`), 0, seed);
+      assertEquals(findViolated(run), [], `seed ${seed}`);
+      assert(run.captions.length >= 2);
+    }
+  });
+}
+
+for (const { name } of BUGS) {
+  Deno.test(`${name} plays from a wrong decision to its harm, and can continue`, () => {
+    for (const seed of SEEDS) {
+      const run = recordLesson(new URLSearchParams(`lesson=${name}`), 4_000, seed);
+      assertEquals([findViolation(run, "expectation"), run.isFinal], [undefined, false], `seed ${seed}`);
+      const cause = run.frames.find(({ events }) => events.some(({ kind }) => kind === "bug"));
+      const [harm, last] = [findViolation(run, HARM[name] ?? ""), run.captions.at(-1)];
+      assert(cause && harm && last && cause.atMs <= harm.atMs && harm.atMs <= last.atMs, `seed ${seed}`);
+    }
+  });
+}
+
+Deno.test("a partitioned leader cannot commit, and the client retries at the new leader", () => {
+  const run = play("1000 partition 1", "1001 put 1 x a b", "4500 heal", "5000 get 1 x");
+  const leader = nodeAt(run, 1_300, 1);
+  assertEquals([leader?.role, leader?.log.at(-1), leader?.commitIndex], ["leader", {
+    index: 3,
+    term: 1,
+    label: "x=a b",
+  }, 2]);
+  assertEquals(frameAt(run, 1_300).operations, [{ text: "put x=a b", result: undefined }]);
+  assertEquals(frameAt(run, 6_000).operations.map(({ result }) => result), ["OK", "a b"]);
+  assertEquals(findViolated(run), []);
+});
+
+Deno.test("a bug acts only while it is switched on", () => {
+  const write = ["1002 partition 1", "1003 put 1 x 1"];
+  const violated = findViolated(play(...write, "1004 bug commits-on-one")).map(({ name }) => name);
+  assertArrayIncludes(violated, ["committed-on-quorum", "leader-completeness"]);
+  assertEquals(findViolated(play("1000 bug commits-on-one", "1001 bug off", ...write)), []);
+});
+
+Deno.test("crashed, paused, wiped and added nodes all catch up", () => {
+  const run = play(
+    "1000 crash 2",
+    "1000 pause 3",
+    "1001 put 1 x 1",
+    "1500 restart 2",
+    "1500 resume 3",
+    "2000 wipe 4",
+    "4000 add",
+  );
+  assertEquals([nodeAt(run, 1_400, 2)?.role, nodeAt(run, 1_400, 3)?.isPaused], ["down", true]);
+  assertEquals(frameAt(run, 1_400).nodes.map(({ log }) => log.length), [3, 2, 2, 3, 3]);
+  assertEquals([nodeAt(run, 2_000, 4)?.role, nodeAt(run, 2_000, 4)?.log], ["rejoining", []]);
+  assertEquals(frameAt(run, 6_000).nodes.map(({ values }) => values), Array(6).fill("x=1"));
+  assertEquals(nodeAt(run, 6_000, 6)?.role, "follower");
+  assertEquals(findViolated(run), []);
+});
+
+Deno.test("a slow link delays messages, and a cut one lets the election timer expire when shown", () => {
+  const run = play("1000 slow 1 2", "1000 cut 1 3", "3000 restore 1 3");
+  assertEquals(frameAt(run, 3_000).links, { "1-2": "slow", "2-1": "slow" });
+  const slow = frameAt(run, 1_200).messages.find(({ from, to }) => from === 1 && to === 2);
+  assertEquals(slow && Math.round(slow.arriveMs - slow.departMs), 120);
+  const timeoutAtMs = nodeAt(run, 1_000, 3)?.timeoutAtMs ?? 0;
+  assertEquals([-2, 2].map((ms) => nodeAt(run, timeoutAtMs + ms, 3)?.role), ["follower", "preCandidate"]);
+});
+
+Deno.test("a command ends a lesson's script and leaves the past unchanged", async () => {
+  const original = await record("lesson=partition");
+  const atMs = Math.floor(original.captions[1]?.atMs ?? 0) + 1;
+  const changed = await record(`lesson=partition&do=${atMs}+heal`, 3_000);
+  const framesBefore = ({ frames }: Run, ms: number) => frames.filter((frame) => frame.atMs < ms);
+  assertEquals(framesBefore(changed, atMs), framesBefore(original, atMs));
+  assertEquals([changed.captions.length, nodeAt(changed, 3_000, 5)?.values], [2, "x=lost"]);
+  const longer = await record(`lesson=partition&do=${atMs}+heal`, 4_000);
+  assertEquals(framesBefore(longer, 3_000), framesBefore(changed, 3_000));
+});
+
+slowTest("recording a simulator run changes neither its trace nor its failure", async () => {
+  const plain = {
+    nodes: undefined,
+    scenario: undefined,
+    mutant: undefined,
+    hasStorm: false,
+    hasLibrary: false,
+  };
+  const variants: Record<string, Partial<Variant>> = {
+    "nodes=3&storm": { nodes: 3, hasStorm: true },
+    "library": { hasLibrary: true },
+    "bug=commits-on-one": { mutant: findMutant("commits-on-one") },
+    "scenario=one-vote&bug=votes-twice": {
+      scenario: findScenario("one-vote"),
+      mutant: findMutant("votes-twice"),
+    },
+  };
+  for (const [link, variant] of Object.entries(variants)) {
+    const { traceHash, failure } = await runVariant({ ...plain, ...variant }, 7, {});
+    const run = await record(`seed=7&${link}`);
+    assertEquals([run.traceHash, findViolated(run)[0]?.name], [traceHash, failure?.invariant], link);
+  }
+});
+
+Deno.test("invalid links are rejected", async () => {
+  for (
+    const link of [
+      "lesson=x",
+      "seed=x",
+      "seed=1&bug=x",
+      "seed=1&nodes=99",
+      "do=1+x",
+      "do=1+crash+9",
+      "do=9999999+heal",
+    ]
+  ) {
+    await assertRejects(() => record(link), RangeError);
+  }
+});
+
+Deno.test("the playground links in the docs open", async () => {
+  const links = new Set((PAPER + GUIDE + CLASSROOM).match(/(?<=:9300\/#)[^\s)>]+/g));
+  assert(links.size > TOUR.length + BUGS.length);
+  for (const link of links) assertEquals(findViolation(await record(link), "expectation"), undefined, link);
+});
