@@ -13,6 +13,7 @@ import { formatVersionstamp, parseVersionstamp, type Watch } from "../../../pack
 import { CompactedError, type WatchResponse } from "../../client/mod.ts";
 import { jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
 import type { ClusterStore } from "../gateway/cluster_store.ts";
+import { NotDoneError } from "../kv_connect/store.ts";
 import { errorReply } from "./errors.ts";
 import { parseKey } from "./keys.ts";
 import { parseBounds } from "./list.ts";
@@ -23,6 +24,8 @@ import { formatWithValue } from "./values.ts";
 
 /** The most text that is buffered while the client is not reading. It is part of a watch's fixed memory charge. */
 const MAX_BUFFERED_LENGTH = 8 * 1024;
+/** A subscription retains its last response, so it is replaced after one with more value bytes than this. */
+const MAX_RETAINED_BYTES = 96 * 1024;
 const encoder = new TextEncoder();
 
 const COMMON = {
@@ -89,6 +92,10 @@ function formatEventId({ version, count }: Position): string {
 
 function formatProgress(position: Position): string {
   return `event: progress\nid: ${formatEventId(position)}\ndata: {}\n\n`;
+}
+
+function countValueBytes({ events }: WatchResponse): number {
+  return events.flatMap(({ changes }) => changes).reduce((sum, { value }) => sum + value.length, 0);
 }
 
 export class ChangeStream implements EventStream {
@@ -174,11 +181,17 @@ export class ChangeStream implements EventStream {
     try {
       for await (const response of this.#store.subscribe({ ...this.#watch, afterVersion }, signal)) {
         if (signal.aborted) return;
+        const before = this.#position;
         this.#buffer(response, received);
+        if (this.#position !== before && countValueBytes(response) > MAX_RETAINED_BYTES) this.#unsubscribe();
         this.#wake();
       }
     } catch (error) {
-      if (!signal.aborted) this.#failure = error;
+      if (signal.aborted) return;
+      // The client library's message has advice for its own API.
+      this.#failure = error instanceof NotDoneError
+        ? new NotDoneError("this node cannot serve the watch now; resume it on any node with Last-Event-ID")
+        : error;
     }
     if (!signal.aborted) this.close();
   }

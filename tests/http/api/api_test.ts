@@ -89,6 +89,11 @@ testOnLoopback("large values shorten pages, reach a slow watcher, and leave no m
     "67",
     "89",
   ]);
+  const watch = await cluster.send("GET /v1/watch?preview=1");
+  await cluster.json("POST /v1/txn", {
+    json: { writes: keys.map((set) => ({ set, value: "x".repeat(100_000) })) },
+  });
+  assertEquals((await readChanges(watch, keys.length)).map(({ data }) => data.key), keys);
   await fill();
   assertEquals((await cluster.json(`GET /v1/watch?after=${version}`)).code, "compacted");
   for (const path of ["kv/0", "watch"]) {
