@@ -13,8 +13,8 @@ export const MIN_KEY_BYTES = 1;
 export const MAX_KEY_BYTES = 2_070;
 /** Maximum size of a key to which a versionstamp may be appended. */
 export const MAX_USER_KEY_BYTES: number = MAX_KEY_BYTES - 22;
-/** Maximum value size. */
-export const MAX_VALUE_BYTES = 1024 * 1024;
+/** Maximum value size, which is the size of etcd's largest request. */
+export const MAX_VALUE_BYTES = 1536 * 1024;
 /** Maximum size of a state machine command. Fits the largest put, or a transaction of several writes. */
 export const MAX_COMMAND_BYTES = 2 * 1024 * 1024;
 /** Maximum size of an identity name (of a token or client certificate). Each logged command carries one. */
@@ -134,3 +134,11 @@ export const MAX_QUEUE_KEY_BYTES = 256;
 export const MAX_CLAIMS = 100;
 /** Size of a claim's receipt, which is the last three parts of its key. */
 export const RECEIPT_BYTES = 27;
+/** Maximum number of databases with history, including `etcd`. Every write updates their digests. */
+export const MAX_HISTORIES = 16;
+/** Maximum number of operations, and separately of comparisons, in a Transaction. Its outcomes must fit in a result. */
+export const MAX_TRANSACTION_STEPS = 768;
+/** Maximum number of keys that a Transaction deletes or compares by range, and that it attaches to one lease. */
+export const MAX_REVISION_KEYS = 10_000;
+/** Maximum size of the old entries that one revision copies into history. */
+export const MAX_REVISION_BYTES = 64 * 1024 * 1024;

@@ -22,7 +22,7 @@
  */
 export { BatchCursor, BatchWriter, splitBatch, splitBatches } from "./messages/batches.ts";
 export { ByteArena } from "./bytes/byte_arena.ts";
-export { compareBytes, isBetween, prefixEnd } from "./bytes/byte_order.ts";
+export { compareBytes, isBetween, isSingleKey, nextKey, prefixEnd } from "./bytes/byte_order.ts";
 export { ByteReader } from "./bytes/byte_reader.ts";
 export { ByteWriter } from "./bytes/byte_writer.ts";
 export {
@@ -71,6 +71,8 @@ export { decodeMembership, encodeMembership } from "./messages/member_list.ts";
 export * from "./messages/messages.ts";
 export * from "./packet_reader.ts";
 export * from "./schema.ts";
+export * from "./messages/history_messages.ts";
+export * from "./messages/store_fields.ts";
 export * from "./messages/store_messages.ts";
 export * from "./messages/versionstamps.ts";
 export * from "./messages/queue_messages.ts";

@@ -68,6 +68,25 @@ export function varintUpTo(max: number): Schema<number> {
   };
 }
 
+/** A signed 64-bit integer: eight bytes, big-endian, in two's complement. */
+export const int64: Schema<bigint> = {
+  shape: { kind: "fixedBytes", count: 8 },
+  minBytes: 8,
+  write(writer, value) {
+    if (value !== BigInt.asIntN(64, value)) {
+      throw new PackraftError("integerOutOfRange", `${value} is not a signed 64-bit integer`);
+    }
+    // Most are 0, and bigint arithmetic allocates.
+    writer.u32(value === 0n ? 0 : Number(BigInt.asUintN(32, value >> 32n)));
+    writer.u32(value === 0n ? 0 : Number(BigInt.asUintN(32, value)));
+  },
+  read(reader) {
+    const high = reader.u32() | 0;
+    const low = reader.u32();
+    return high === 0 && low === 0 ? 0n : (BigInt(high) << 32n) + BigInt(low);
+  },
+};
+
 /** One byte: 0 is false, 1 is true, and nothing else is allowed. */
 export const bool: Schema<boolean> = {
   shape: { kind: "bool" },

@@ -37,3 +37,20 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array {
   if (length > 0) bytes[length - 1] = (bytes[length - 1] ?? 0) + 1;
   return bytes;
 }
+
+/** Whether the range can contain only its start key, which allows a much faster hash lookup. */
+export function isSingleKey(
+  { from, before }: { readonly from: Uint8Array; readonly before: Uint8Array },
+): boolean {
+  const { length } = from;
+  if (length === 0 || before.length !== length + 1 || before[length] !== 0) return false;
+  for (let i = 0; i < length; i++) if (from[i] !== before[i]) return false;
+  return true;
+}
+
+/** The smallest key that is greater than `key`. */
+export function nextKey(key: Uint8Array): Uint8Array {
+  const next = new Uint8Array(key.length + 1);
+  next.set(key);
+  return next;
+}

@@ -8,7 +8,7 @@ import { ByteWriter } from "../bytes/byte_writer.ts";
 import { PackraftError } from "../errors.ts";
 import { bytes, list, record, type Schema, varint, varintUpTo } from "../schema.ts";
 import { KEY } from "./records.ts";
-import { ENCODING, type Encoding } from "./store_messages.ts";
+import { ENCODING, type Encoding } from "./store_fields.ts";
 
 /** The internal database that stores the queues of all others. */
 export const QUEUE_DATABASE = "drafty.queues";

@@ -12,10 +12,8 @@
 import {
   MAX_CHECKS,
   MAX_CLAIMS,
-  MAX_DATABASE_NAME_BYTES,
   MAX_FAILED_CHECKS,
   MAX_IDENTITY_NAME_BYTES,
-  MAX_KEY_BYTES,
   MAX_MUTATIONS,
   MAX_QUEUE_KEY_BYTES,
   MAX_RANGES,
@@ -37,32 +35,21 @@ import {
   varintUpTo,
   withFastRead,
 } from "../schema.ts";
-
-/** Schema for a database name. "" holds plain byte keys; named databases hold tuple keys. */
-export const DATABASE_NAME: Schema<string> = text({ max: MAX_DATABASE_NAME_BYTES });
-/** The database used when none is specified. */
-export const DEFAULT_DATABASE = "default";
-/** The key-value state machine's name, recorded in every file of its data directory. */
-export const KEY_VALUE_NAME = "key-value";
-/** The database that stores locks. The first part of each key is the lock name. */
-export const LOCK_DATABASE = "drafty.locks";
-
-/** A range bound; empty means unbounded. The successor of the longest key needs one extra byte. */
-const BOUND = bytes({ max: MAX_KEY_BYTES + 1 });
-
-/** How a value's bytes are interpreted. */
-export type Encoding =
-  | "bytes"
-  /** A JavaScript value, serialised by V8. */
-  | "v8"
-  /** An unsigned 64-bit little-endian integer. */
-  | "u64";
-/** Schema for {@linkcode Encoding}. */
-export const ENCODING: Schema<Encoding> = oneOf(
-  "bytes",
-  "v8",
-  "u64",
-);
+import {
+  ALIAS_QUERY,
+  ALIASED_LEASE,
+  type AliasedLease,
+  type AliasQuery,
+  HISTORY_READ,
+  HISTORY_WATCH,
+  type HistoryRead,
+  type HistoryWatch,
+  RETENTION,
+  type Retention,
+  TRANSACTION,
+  type Transaction,
+} from "./history_messages.ts";
+import { BOUND, DATABASE_NAME, ENCODING, type Encoding, KEY_RANGE } from "./store_fields.ts";
 
 /** When a key expires. At most one field is non-zero. */
 export type ExpiryFields = {
@@ -253,7 +240,16 @@ export type AtomicResult = {
     | "tooManyDatabases"
     | "tooManyLeases"
     /** The lease belongs to another identity. */
-    | "notLeaseOwner";
+    | "notLeaseOwner"
+    /** The rest concern databases with history. */
+    | "noHistory"
+    | "tooManyHistories"
+    | "compacted"
+    | "futureRevision"
+    | "keyNotFound"
+    | "leaseExists"
+    | "leaseFull"
+    | "revisionTooLarge";
   /** The 0-based position of the rejected mutation. */
   readonly mutation: number;
   /** The number of keys deleted. For `consume`, the number of messages claimed. */
@@ -287,6 +283,14 @@ export const ATOMIC_RESULT: Schema<AtomicResult> = record({
     "tooManyDatabases",
     "tooManyLeases",
     "notLeaseOwner",
+    "noHistory",
+    "tooManyHistories",
+    "compacted",
+    "futureRevision",
+    "keyNotFound",
+    "leaseExists",
+    "leaseFull",
+    "revisionTooLarge",
   ),
   mutation: varint,
   deletedCount: varint,
@@ -334,6 +338,16 @@ export type StoreCommands = {
   /** Gives all later writes a version above this one, which is at most `MAX_ADVANCED_VERSION`. Needs the admin role. */
   readonly advanceVersion: { readonly version: number };
   readonly consume: Consume;
+  /** Enables a database's history, changes its retention, or disables and discards it. */
+  readonly setHistory: {
+    readonly database: string;
+    readonly enabled: boolean;
+    readonly retention: Retention;
+  };
+  readonly transaction: Transaction;
+  /** Makes the revisions before this one unreadable. */
+  readonly compact: { readonly database: string; readonly revision: number };
+  readonly aliasedLease: AliasedLease;
 };
 
 /** Command tags and schemas. `number` is the second byte; the first is 0, which never starts a `put`. */
@@ -347,6 +361,13 @@ export const STORE_COMMANDS: Numbered<StoreCommands> = {
   deleteSome: { number: 7, schema: record({ database: DATABASE_NAME, from: BOUND, before: BOUND }) },
   advanceVersion: { number: 8, schema: record({ version: varint }) },
   consume: { number: 9, schema: CONSUME },
+  setHistory: {
+    number: 10,
+    schema: record({ database: DATABASE_NAME, enabled: bool, retention: RETENTION }),
+  },
+  transaction: { number: 11, schema: TRANSACTION },
+  compact: { number: 12, schema: record({ database: DATABASE_NAME, revision: varint }) },
+  aliasedLease: { number: 13, schema: ALIASED_LEASE },
 };
 
 // ------------------------------------------------------------------------------------------- queries
@@ -448,8 +469,6 @@ export type Watch = {
   /** Delivers changes after this version, or from now on if 0. */
   readonly afterVersion: number;
 };
-/** Schema for the half-open range `[from, before)`. An empty bound means unbounded. */
-export const KEY_RANGE: Schema<Watch["ranges"][number]> = record({ from: BOUND, before: BOUND });
 /** Schema for {@linkcode Watch}. */
 export const WATCH: Schema<Watch> = record({
   database: DATABASE_NAME,
@@ -506,6 +525,23 @@ export type StoreQueries = {
   readonly watch: Watch;
   /** Returns a {@linkcode LeaseReport} for each lease, oldest first. Needs the admin role. */
   readonly leases: Record<never, never>;
+  /** Returns a HistoryReport, or nothing if the database has no history. */
+  readonly historyStatus: { readonly database: string };
+  /** Returns HistoryPages. */
+  readonly readHistory: HistoryRead;
+  /** Returns HistoryPages with a key's states, newest first. 0 turns a bound off. */
+  readonly keyHistory: {
+    readonly database: string;
+    readonly key: Uint8Array;
+    readonly upToRevision: number;
+    readonly limit: number;
+  };
+  /** Evaluates a transaction without writes, and returns what the command would. */
+  readonly transaction: Transaction;
+  /** For a SubscribeRequest. Streams HistoryEvents. */
+  readonly watchHistory: HistoryWatch;
+  /** Returns a HistoryReport and then AliasReports. */
+  readonly aliasedLeases: AliasQuery;
 };
 
 /** Query tags and schemas. `number` is the second byte; the first is 0. */
@@ -515,4 +551,13 @@ export const STORE_QUERIES: Numbered<StoreQueries> = {
   databases: { number: 3, schema: record({}) },
   watch: { number: 4, schema: WATCH },
   leases: { number: 5, schema: record({}) },
+  historyStatus: { number: 6, schema: record({ database: DATABASE_NAME }) },
+  readHistory: { number: 7, schema: HISTORY_READ },
+  keyHistory: {
+    number: 8,
+    schema: record({ database: DATABASE_NAME, key: KEY, upToRevision: varint, limit: varint }),
+  },
+  transaction: { number: 9, schema: TRANSACTION },
+  watchHistory: { number: 10, schema: HISTORY_WATCH },
+  aliasedLeases: { number: 11, schema: ALIAS_QUERY },
 };

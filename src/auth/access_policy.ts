@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type ClientRequest, crc32, MAX_TOKEN_BYTES } from "../../packraft/mod.ts";
+import { type ClientRequest, crc32, hasPlainKeys, MAX_TOKEN_BYTES } from "../../packraft/mod.ts";
 import { tryDecodeTupleKey } from "../encodings/mod.ts";
 import { haveSamePermissions, type Identity, type Scope, serializeScopes } from "./identity.ts";
 import { findMissingPermission, type MissingPermission } from "./authorization.ts";
@@ -183,7 +183,7 @@ function formatScopes(scopes: readonly Scope[]): string {
 function formatScope({ database, prefix }: Scope): string {
   const where = database === "" ? "plain keys" : `database ${database}`;
   if (prefix.length === 0) return where;
-  if (database !== "") return `keys under ${JSON.stringify(tryDecodeTupleKey(prefix))} in ${where}`;
+  if (!hasPlainKeys(database)) return `keys under ${JSON.stringify(tryDecodeTupleKey(prefix))} in ${where}`;
   const isText = prefix.every((byte) => byte >= 0x20 && byte < 0x7f);
   const start = isText ? JSON.stringify(decoder.decode(prefix)) : `0x${prefix.toHex()}`;
   return `${where} with prefix ${start}`;

@@ -8,11 +8,13 @@
  * @module
  */
 import {
+  type AliasQuery,
   type Atomic,
   ByteReader,
   type ClientRequest,
   type Codec,
   compareBytes,
+  DATABASE_NAME,
   decodeQueueMessage,
   KEY,
   type Mutation,
@@ -21,6 +23,7 @@ import {
   type Read,
   STORE_COMMANDS,
   STORE_QUERIES,
+  type Transaction,
   type Watch,
 } from "../../packraft/mod.ts";
 import { queueKeyPrefix, tryDecodeTupleKey, tuplePrefixRange } from "../encodings/mod.ts";
@@ -120,7 +123,19 @@ function coversCommand(identity: Identity, command: Uint8Array): boolean {
       const { schema } = STORE_COMMANDS.consume;
       return decodeAndCheck(reader, schema, ({ database, queue }) => coversKey(identity, database, queue));
     }
-    // The store checks lease ownership when it applies the command. Here its state may lag behind the log.
+    case STORE_COMMANDS.transaction.number:
+      return decodeAndCheck(
+        reader,
+        STORE_COMMANDS.transaction.schema,
+        (fields) => coversTransaction(identity, fields),
+      );
+    // These discard the history of every key. Both start with the database.
+    case STORE_COMMANDS.setHistory.number:
+    case STORE_COMMANDS.compact.number:
+      return decodeAndCheck(reader, DATABASE_NAME, (database) => coversRange(identity, database, ALL_KEYS));
+    case STORE_COMMANDS.aliasedLease.number:
+      return decodeAndCheck(reader, DATABASE_NAME, (database) => hasScopeIn(identity, database));
+      // The store checks lease ownership when it applies the command. Here its state may lag behind the log.
     case STORE_COMMANDS.grantLease.number:
     case STORE_COMMANDS.renewLease.number:
     case STORE_COMMANDS.revokeLease.number:
@@ -167,6 +182,38 @@ function coversQuery(identity: Identity, query: Uint8Array): boolean {
       return decodeAndCheck(reader, STORE_QUERIES.read.schema, (read) => coversRead(identity, read));
     case STORE_QUERIES.watch.number:
       return decodeAndCheck(reader, STORE_QUERIES.watch.schema, (watch) => coversWatch(identity, watch));
+    case STORE_QUERIES.historyStatus.number:
+      return decodeAndCheck(reader, DATABASE_NAME, (database) => hasScopeIn(identity, database));
+    case STORE_QUERIES.readHistory.number:
+      return decodeAndCheck(
+        reader,
+        STORE_QUERIES.readHistory.schema,
+        (read) => coversRange(identity, read.database, read),
+      );
+    case STORE_QUERIES.watchHistory.number:
+      return decodeAndCheck(
+        reader,
+        STORE_QUERIES.watchHistory.schema,
+        (watch) => coversRange(identity, watch.database, watch),
+      );
+    case STORE_QUERIES.keyHistory.number:
+      return decodeAndCheck(
+        reader,
+        STORE_QUERIES.keyHistory.schema,
+        ({ database, key }) => coversKey(identity, database, key),
+      );
+    case STORE_QUERIES.transaction.number:
+      return decodeAndCheck(
+        reader,
+        STORE_QUERIES.transaction.schema,
+        (fields) => coversTransaction(identity, fields),
+      );
+    case STORE_QUERIES.aliasedLeases.number:
+      return decodeAndCheck(
+        reader,
+        STORE_QUERIES.aliasedLeases.schema,
+        (fields) => coversAliasQuery(identity, fields),
+      );
     default:
       return false;
   }
@@ -182,6 +229,27 @@ function coversAtomic(
         ? coversRange(identity, database, { from: key, before })
         : coversKey(identity, database, key)
     ) && mutations.flatMap(findDeadLetterKeys).every((key) => coversKey(identity, database, key));
+}
+
+/** Checks every branch, whichever will run. */
+function coversTransaction(identity: Identity, { database, comparisons, operations }: Transaction): boolean {
+  return hasScopeIn(identity, database) &&
+    comparisons.every((range) => coversRange(identity, database, range)) &&
+    operations.every((operation) =>
+      operation.kind === "put"
+        ? coversKey(identity, database, operation.from)
+        : operation.kind === "nested" || coversRange(identity, database, operation)
+    );
+}
+
+function coversAliasQuery(identity: Identity, query: AliasQuery): boolean {
+  if (query.alias === 0n) return coversRange(identity, query.database, ALL_KEYS);
+  return hasScopeIn(identity, query.database) && coversRead(identity, query);
+}
+
+/** Access to any key of a database reveals its revision. */
+function hasScopeIn({ scopes }: Identity, database: string): boolean {
+  return scopes === "everywhere" || scopes.some((scope) => scope.database === database);
 }
 
 /** These are written with the producer's permissions. The store rejects a malformed message. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { compareBytes, LOCK_DATABASE, prefixEnd, QUEUE_DATABASE } from "../../packraft/mod.ts";
+import { compareBytes, hasPlainKeys, LOCK_DATABASE, prefixEnd, QUEUE_DATABASE } from "../../packraft/mod.ts";
 import { queueKeyPrefix, tuplePrefixRange } from "../encodings/mod.ts";
 
 /** Each role includes the permissions of those before it. */
@@ -121,7 +121,7 @@ function encodeStringPrefix(prefix: Uint8Array): Uint8Array {
  * `["a"]` is not a prefix of `["a\0b"]`, although its encoding is.
  */
 function endsWithPart(database: string, prefix: Uint8Array): boolean {
-  return database !== "" && prefix.length > 0;
+  return !hasPlainKeys(database) && prefix.length > 0;
 }
 
 function startsWith(key: Uint8Array, prefix: Uint8Array): boolean {

@@ -22,7 +22,12 @@
  *
  * @module
  */
-import { MAX_DATABASE_NAME_BYTES, MAX_IDENTITY_NAME_BYTES, MAX_KEY_BYTES } from "../../packraft/mod.ts";
+import {
+  hasPlainKeys,
+  MAX_DATABASE_NAME_BYTES,
+  MAX_IDENTITY_NAME_BYTES,
+  MAX_KEY_BYTES,
+} from "../../packraft/mod.ts";
 import { type Table, tomlRoot } from "../config/mod.ts";
 import { encodeTupleKey, type KeyPart } from "../encodings/mod.ts";
 import type { Grant } from "./access_policy.ts";
@@ -128,14 +133,14 @@ function parseScope(table: Table): Scope {
   const database = table.has("database") ? table.text("database", MAX_DATABASE_NAME_BYTES) : "";
   if (!table.has("prefix")) return { database, prefix: new Uint8Array() };
   const value = table.raw("prefix");
-  const hasValidType = database === ""
+  const hasValidType = hasPlainKeys(database)
     ? typeof value === "string"
     : Array.isArray(value) && value.every(isPart);
   if (!hasValidType) {
-    const problem = database === ""
+    const problem = hasPlainKeys(database)
       ? "must be a string for plain keys"
       : "must be an array of strings, numbers and booleans for a database";
-    throw table.invalid("prefix", `${problem}, such as ${database === "" ? '"users/"' : '["users"]'}`);
+    throw table.invalid("prefix", `${problem}, such as ${hasPlainKeys(database) ? '"users/"' : '["users"]'}`);
   }
   const prefix = typeof value === "string" ? encoder.encode(value) : encodeTupleKey(value as KeyPart[]);
   if (prefix.length <= MAX_KEY_BYTES) return { database, prefix };

@@ -69,3 +69,7 @@ export { RetryPolicy } from "./routing/retry_policy.ts";
 export type { EventPlatform } from "./transport/event_platform.ts";
 export { Caller } from "./routing/caller.ts";
 export { DELETE, PUT, submitTo, Write, type WriteKind, Writer } from "./session/writes.ts";
+export { HistoryClient } from "./history/client.ts";
+export type { HistoryReason } from "./history/errors.ts";
+export type * as history from "./history/requests.ts";
+export type { RevisionWatch } from "./history/watch.ts";

@@ -12,7 +12,7 @@
  *
  * @module
  */
-import { RECEIPT_BYTES } from "../../packraft/mod.ts";
+import { hasPlainKeys, RECEIPT_BYTES } from "../../packraft/mod.ts";
 import { decodeTupleKey, encodeTupleKey, tryDecodeTupleKey, tuplePrefixRange } from "./tuple_key.ts";
 
 export const QUEUE_STATES = ["ready", "delayed", "claimed"] as const;
@@ -27,7 +27,7 @@ const ID_BYTES = 18;
 
 /** A queue is named by a key, so that a token's scopes apply to it. */
 export function encodeQueueName(database: string, name: string): Uint8Array {
-  return database === "" ? new TextEncoder().encode(name) : encodeTupleKey([name]);
+  return hasPlainKeys(database) ? new TextEncoder().encode(name) : encodeTupleKey([name]);
 }
 
 /** The common prefix of the keys of all queues whose encoded name starts with `prefix`. */
@@ -60,7 +60,7 @@ export class QueueKeys {
 
   /** For display. A key that no name encodes to is shown in hexadecimal. */
   get name(): string {
-    if (this.database === "") return new TextDecoder().decode(this.queue);
+    if (hasPlainKeys(this.database)) return new TextDecoder().decode(this.queue);
     const [name, ...rest] = tryDecodeTupleKey(this.queue) ?? [];
     if (typeof name === "string" && rest.length === 0) return name;
     return Array.from(this.queue, (byte) => byte.toString(16).padStart(2, "0")).join("");

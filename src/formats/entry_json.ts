@@ -16,7 +16,7 @@
  *
  * @module
  */
-import { compareBytes } from "../../packraft/mod.ts";
+import { compareBytes, hasPlainKeys } from "../../packraft/mod.ts";
 import type { EncodedValue, Entry, ExpiryOptions } from "../client/mod.ts";
 import { bytesToJson, tryDecodeUtf8 } from "../diagnostics/explain/json.ts";
 import { encodeTupleKey, encodeU64, encodeV8, type KeyPart, tryDecodeTupleKey } from "../encodings/mod.ts";
@@ -49,7 +49,7 @@ export function entryToJson(database: string, entry: Entry, isLeased = false): J
  * Falls back to hex if the tuple does not round-trip. For example, each NaN bit pattern is a distinct key.
  */
 export function keyToLosslessJson(database: string, key: Uint8Array): unknown {
-  const tuple = database === "" ? undefined : tryDecodeTupleKey(key);
+  const tuple = hasPlainKeys(database) ? undefined : tryDecodeTupleKey(key);
   if (tuple === undefined) return keyToJson(database, key);
   return compareBytes(encodeTupleKey(tuple), key) === 0 ? tuple.map(keyPartToJson) : { tuple: key.toHex() };
 }
@@ -78,7 +78,7 @@ export function keyFromJson(key: unknown, database: string, location: string): P
   if (typeof key === "object" && key !== null && "invalid_tuple" in key) {
     return { database, bytes: bytesFromHex(key.invalid_tuple, `${location}: invalid_tuple`) };
   }
-  return { database: "", bytes: bytesFromJson(key, `${location}: key`) };
+  return { database: hasPlainKeys(database) ? database : "", bytes: bytesFromJson(key, `${location}: key`) };
 }
 
 export function valueFromJson(entry: JsonObject, location: string): EncodedValue {
@@ -211,7 +211,7 @@ export function keyPartFromJson(part: unknown, location: string): KeyPart {
 
 /** A string, `{"hex":...}` or an array. Tolerates malformed tuples, so that one key cannot abort a backup. */
 export function keyToJson(database: string, key: Uint8Array): unknown {
-  return database === ""
+  return hasPlainKeys(database)
     ? bytesToJson(key)
     : tryDecodeTupleKey(key)?.map(keyPartToJson) ?? { invalid_tuple: key.toHex() };
 }

@@ -32,7 +32,7 @@ import { keyHash } from "./engine/key_index.ts";
 import { ELAPSED, type ExpirySpec, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { expiryAfter, type Leases, type StoreTime } from "./expiry/leases.ts";
 import { calculate, type EncodedValue, increment, type MutationRejection } from "./numbers.ts";
-import { computeEntryBytes } from "./quota.ts";
+import { computeEntryBytes, estimateHistoryBytes } from "./quota.ts";
 import type { KeyValueState } from "./state.ts";
 
 /** The effect of a mutation. */
@@ -119,11 +119,12 @@ export class AtomicPlan {
   }
 
   /** The quota usage of the entries that the plan writes. */
-  measureAddedBytes(): number {
+  measureAddedBytes(hasHistory: boolean): number {
     let bytes = 0;
     for (const [at, step] of this.#steps.entries()) {
       if (step.kind !== "put" || this.#isSuperseded(step.key, at)) continue;
       bytes += computeEntryBytes(step.key.length + step.value.value.length, step.expiry !== undefined);
+      if (hasHistory) bytes += estimateHistoryBytes(step.key.length);
     }
     return bytes;
   }

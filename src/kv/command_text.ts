@@ -7,10 +7,12 @@ import {
   type Atomic,
   ByteReader,
   type Check,
+  isSingleKey,
   type Mutation,
   PackraftError,
   type Schema,
   STORE_COMMANDS,
+  type Transaction,
 } from "../../packraft/mod.ts";
 
 type FormatBytes = (bytes: Uint8Array) => string;
@@ -46,6 +48,20 @@ function formatByOpcode(command: Uint8Array, format: FormatBytes): string | unde
       return `${formatDatabase(database)}queue ${format(queue)}: acknowledge ${acknowledged.length}, ` +
         `fail ${failed.length}, renew ${renewed.length}, claim up to ${limit}`;
     }
+    case STORE_COMMANDS.setHistory.number: {
+      const { database, enabled } = decode(STORE_COMMANDS.setHistory.schema);
+      return `${formatDatabase(database)}${enabled ? "enable" : "disable"} history`;
+    }
+    case STORE_COMMANDS.transaction.number:
+      return formatTransaction(decode(STORE_COMMANDS.transaction.schema), format);
+    case STORE_COMMANDS.compact.number: {
+      const { database, revision } = decode(STORE_COMMANDS.compact.schema);
+      return `${formatDatabase(database)}compact history before revision ${revision}`;
+    }
+    case STORE_COMMANDS.aliasedLease.number: {
+      const { action, alias } = decode(STORE_COMMANDS.aliasedLease.schema);
+      return `${action} lease with alias ${alias.toString(16)}`;
+    }
     case deleteSome.number: {
       const { database, from, before } = decode(deleteSome.schema);
       return `${formatDatabase(database)}delete a batch of ${formatRange(from, before, format)}`;
@@ -60,6 +76,18 @@ function formatAtomic({ database, checks, mutations }: Atomic, format: FormatByt
   const condition = conditions.length === 0 ? "" : `if ${conditions.join(" and ")}: `;
   const actions = mutations.map((mutation) => formatMutation(mutation, format));
   return `${formatDatabase(database)}${condition}${actions.length === 0 ? "nothing" : actions.join("; ")}`;
+}
+
+function formatTransaction({ database, comparisons, operations }: Transaction, format: FormatBytes): string {
+  const actions = operations.filter(({ kind }) => kind !== "nested").map((operation) => {
+    const { kind, from, before, value, onSuccess } = operation;
+    const keys = kind === "put" || isSingleKey(operation) ? format(from) : formatRange(from, before, format);
+    return `${onSuccess ? "" : "else "}${kind} ${keys}${kind === "put" ? ` = ${format(value)}` : ""}`;
+  });
+  const condition = comparisons.length === 0
+    ? ""
+    : `depending on ${comparisons.map(({ from }) => format(from)).join(", ")}: `;
+  return `${formatDatabase(database)}${condition}${actions.join("; ") || "nothing"}`;
 }
 
 function formatMutation({ kind, key, before, value }: Mutation, format: FormatBytes): string {

@@ -10,13 +10,11 @@
  * @module
  */
 import {
+  type AliasedLease,
   ATOMIC,
   type Atomic,
-  ATOMIC_RESULT,
-  type AtomicResult,
   ByteArena,
   ByteReader,
-  ByteWriter,
   CONSUME,
   KEY,
   KEY_VALUE_NAME,
@@ -27,6 +25,7 @@ import {
   MAX_LEASES,
   MAX_LEASES_PER_OWNER,
   MAX_NON_ADMIN_LEASES,
+  MAX_REVISION_BYTES,
   type Numbered,
   PackraftError,
   QUEUE_DATABASE,
@@ -52,36 +51,35 @@ import { AtomicPlan, failedChecks, isValidMutation } from "./atomic.ts";
 import { isKey, isValidPut, OPCODE_MARKER, parseDeleteKey } from "./command.ts";
 import { type EntryStore, splitEntry } from "./engine/entry_store.ts";
 import { withPauses } from "./engine/live_entries.ts";
+import { estimateCopyBytes } from "./engine/read_views.ts";
 import { RetainedData } from "./engine/retained_data.ts";
 import { encodeSnapshot, loadPages } from "./engine/state_pages.ts";
 import { ELAPSED, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { expiryAfter, Lease, type StoreTime } from "./expiry/leases.ts";
-import type { MutationRejection } from "./numbers.ts";
+import {
+  applyTransaction,
+  compact,
+  isValidAliasedLease,
+  isValidHistorySetting,
+  setHistory,
+} from "./history/commands.ts";
+import { listAliasedLeases, listKeyHistory, queryTransaction, reportHistory } from "./history/queries.ts";
+import { readRange } from "./history/range_read.ts";
+import { isValidTransaction } from "./history/transaction.ts";
+import { HistoryWatches } from "./history/watches.ts";
 import {
   computeEntryBytes,
   DATABASE_OVERHEAD_BYTES,
   encodeQuotaResult,
+  estimateHistoryBytes,
   LEASE_OVERHEAD_BYTES,
 } from "./quota.ts";
 import { listDatabases, listLeases, queryRanges } from "./reads.ts";
-import { KeyValueState } from "./state.ts";
+import { DONE, encodeHistoryResult, encodeRejection, encodeResult, INVALID_COMMAND } from "./results.ts";
+import { EXPIRY_BATCH_SIZE, KeyValueState } from "./state.ts";
 import { CHANGE_LOG_BYTES } from "./watch/change_log.ts";
 import { Watches } from "./watch/watches.ts";
 import { consume, enqueue, measureEnqueues, type QueueReport, reportQueues } from "./queues.ts";
-
-const DEFAULT_RESULT: AtomicResult = {
-  status: "done",
-  failed: [],
-  rejection: "none",
-  mutation: 0,
-  deletedCount: 0,
-  hasMore: false,
-  sums: [],
-};
-/** Encoded once, because it is the most common result. */
-const DONE = encodeResult({});
-/** The result of an unknown or malformed command, which has no effect. */
-const INVALID_COMMAND = encodeRejection("invalidCommand");
 
 const FIRST_VERSION = 0;
 const UNKNOWN = Infinity;
@@ -95,6 +93,10 @@ const LEVELS: { readonly [Name in keyof StoreCommands]: (fields: StoreCommands[N
   dropDatabase: ({ database }) => database !== "" ? FIRST_VERSION : UNKNOWN,
   deleteSome: () => FIRST_VERSION,
   consume: () => FIRST_VERSION,
+  setHistory: (setting) => isValidHistorySetting(setting) ? FIRST_VERSION : UNKNOWN,
+  transaction: (transaction) => isValidTransaction(transaction) ? FIRST_VERSION : UNKNOWN,
+  compact: () => FIRST_VERSION,
+  aliasedLease: (command) => isValidAliasedLease(command) ? FIRST_VERSION : UNKNOWN,
   advanceVersion: ({ version }) => version <= MAX_ADVANCED_VERSION ? FIRST_VERSION : UNKNOWN,
 };
 const NAMES = new Map(
@@ -110,6 +112,7 @@ export class KeyValueMachine implements StateMachine {
   /** Must be the same on every node at each log index. */
   quota: { readonly effectiveBytes: number } = { effectiveBytes: Infinity };
   readonly #watches: Watches;
+  readonly #historyWatches: HistoryWatches;
   readonly #retainedData = new RetainedData<EntryStore>();
   #state: KeyValueState;
   /** Backs the copies returned by reads. */
@@ -121,21 +124,33 @@ export class KeyValueMachine implements StateMachine {
    */
   constructor(hashSeed = 0, changeLogBytes = CHANGE_LOG_BYTES) {
     this.#watches = new Watches(changeLogBytes, hashSeed, () => this.#state.now);
-    this.#state = new KeyValueState(hashSeed, this.#watches, this.#retainedData);
+    this.#historyWatches = new HistoryWatches(hashSeed, (name) => this.#state.histories.get(name));
+    this.#state = this.#createState(hashSeed);
   }
 
-  /** The size of all keys and values in bytes. */
+  #createState(hashSeed: number): KeyValueState {
+    return new KeyValueState({
+      hashSeed,
+      watches: this.#watches,
+      historyWatches: this.#historyWatches,
+      retainedData: this.#retainedData,
+      getQuotaBytes: () => this.quota.effectiveBytes,
+    });
+  }
+
+  /** The size of all keys and values in bytes, including history. */
   get sizeBytes(): number {
-    return this.#state.databases.contentBytes;
+    return this.#state.databases.contentBytes + this.#state.histories.total("contentBytes");
   }
 
   /** The bytes that count towards the storage quota. */
   get usedBytes(): number {
-    return this.#state.databases.usedBytes + this.#state.leases.count * LEASE_OVERHEAD_BYTES;
+    return this.#state.usedBytes;
   }
 
   get retainedBytes(): number {
-    return this.#state.databases.retainedBytes;
+    const recordCount = this.itemCount + this.#state.histories.total("size");
+    return this.#retainedData.retainedBytes(estimateCopyBytes(recordCount, this.sizeBytes));
   }
 
   get itemCount(): number {
@@ -165,6 +180,11 @@ export class KeyValueMachine implements StateMachine {
   /** The version of the entry at `index`, which must not precede the last `advanceVersion`. */
   versionAt(index: number): number {
     return index + this.#state.versionOffset;
+  }
+
+  /** Called when a restore or recovery starts a new cluster from this state, at log index `index`. */
+  skipLostRevisions(index: number): void {
+    this.#state.histories.skipLostRevisions(this.versionAt(index));
   }
 
   advanceTime(context: EntryContext): void {
@@ -218,10 +238,12 @@ export class KeyValueMachine implements StateMachine {
           this.#state.leases.renew(lease, now.elapsedMs);
         });
       case revokeLease.number:
-        return this.#changeLease(read(revokeLease.schema, command).lease, now, principal, (lease) => {
-          this.#state.leases.revoke(lease, now.index);
-          this.#state.runExpiry();
-        });
+        return this.#changeLease(
+          read(revokeLease.schema, command).lease,
+          now,
+          principal,
+          (lease) => this.#revoke(lease),
+        );
       case dropDatabase.number:
         return this.#dropDatabase(read(dropDatabase.schema, command).database, now);
       case deleteSome.number:
@@ -236,6 +258,24 @@ export class KeyValueMachine implements StateMachine {
       }
       case STORE_COMMANDS.advanceVersion.number:
         return this.#advanceVersion(read(STORE_COMMANDS.advanceVersion.schema, command).version, now.index);
+      case STORE_COMMANDS.setHistory.number:
+        return setHistory(this.#state, read(STORE_COMMANDS.setHistory.schema, command));
+      case STORE_COMMANDS.transaction.number: {
+        const transaction = read(STORE_COMMANDS.transaction.schema, command);
+        return applyTransaction(
+          this.#state,
+          transaction,
+          ownerName(principal),
+          (bytes) => this.#checkQuota(bytes),
+        );
+      }
+      case STORE_COMMANDS.compact.number: {
+        const compaction = read(STORE_COMMANDS.compact.schema, command);
+        this.#historyWatches.wake(compaction.database);
+        return compact(this.#state, compaction);
+      }
+      case STORE_COMMANDS.aliasedLease.number:
+        return this.#applyAliasedLease(read(STORE_COMMANDS.aliasedLease.schema, command), now, principal);
     }
     return INVALID_COMMAND;
   }
@@ -253,16 +293,27 @@ export class KeyValueMachine implements StateMachine {
 
   /** Looks up the old value only when the store is nearly full. */
   #checkPutQuota(command: Uint8Array): Uint8Array | undefined {
+    if (this.#state.databases.native.entries.observer !== undefined) {
+      return this.#checkQuota(
+        computeEntryBytes(command.length, false) + estimateHistoryBytes(splitEntry(command).key.length),
+      );
+    }
     if (this.#fits(computeEntryBytes(command.length, false))) return undefined;
     const { key, value } = splitEntry(command);
     const freedBytes = this.#state.databases.native.entries.measureKey(key);
     return this.#checkQuota(computeEntryBytes(key.length + value.length, false) - freedBytes);
   }
 
-  #checkPlanQuota(plan: AtomicPlan, isNewDatabase: boolean, queueBytes: number): Uint8Array | undefined {
-    const entryBytes = plan.measureAddedBytes();
+  #checkPlanQuota(
+    plan: AtomicPlan,
+    isNewDatabase: boolean,
+    queueBytes: number,
+    hasHistory: boolean,
+  ): Uint8Array | undefined {
+    const entryBytes = plan.measureAddedBytes(hasHistory);
     const addedBytes = queueBytes + entryBytes +
       (isNewDatabase && entryBytes > 0 ? DATABASE_OVERHEAD_BYTES : 0);
+    if (hasHistory) return this.#checkQuota(addedBytes); // old entries are freed only by compaction
     return this.#fits(addedBytes) ? undefined : this.#checkQuota(addedBytes - plan.measureFreedBytes());
   }
 
@@ -272,6 +323,10 @@ export class KeyValueMachine implements StateMachine {
     if (target <= current) return DONE;
     this.#state.versionOffset += target - current;
     this.#watches.addGap(current, target);
+    // A watch from a skipped version must not be served from history either.
+    for (const history of this.#state.histories.inUse) {
+      history.trimmed = { ...history.trimmed, version: target };
+    }
     return DONE;
   }
 
@@ -287,9 +342,13 @@ export class KeyValueMachine implements StateMachine {
       const rejection = plan.add(mutation);
       if (rejection !== undefined) return encodeRejection(rejection, number);
     }
+    const hasHistory = this.#state.histories.get(atomic.database) !== undefined;
+    if (hasHistory && plan.measureFreedBytes() > MAX_REVISION_BYTES) {
+      return encodeRejection("revisionTooLarge");
+    }
     const isNewDatabase = atomic.database !== "" && (known?.entries.size ?? 0) === 0;
     const queueBytes = measureEnqueues(this.#state, atomic.database, plan.enqueues);
-    const overQuota = this.#checkPlanQuota(plan, isNewDatabase, queueBytes);
+    const overQuota = this.#checkPlanQuota(plan, isNewDatabase, queueBytes, hasHistory);
     if (overQuota !== undefined) return overQuota;
     const database = plan.hasPuts ? databases.open(atomic.database) : known;
     if (database === undefined && plan.hasPuts) return encodeRejection("tooManyDatabases");
@@ -309,19 +368,30 @@ export class KeyValueMachine implements StateMachine {
     const database = this.#state.databases.get(name);
     if (database === undefined) return DONE;
     const range = { from, before };
-    const deletedCount = database.entries.deleteRange(range, MAX_DELETED_KEYS, now);
+    const history = this.#state.histories.get(name);
+    const deletedCount = database.entries.deleteRange(
+      range,
+      MAX_DELETED_KEYS,
+      now,
+      history && (() => history.isRevisionFull),
+    );
     this.#state.databases.updateTotals(database);
     return encodeResult({ deletedCount, hasMore: database.entries.countIn(range) > 0 });
   }
 
   /** The native database cannot be dropped. */
   #dropDatabase(name: string, { index }: StoreTime): Uint8Array {
-    return name === ""
-      ? INVALID_COMMAND
-      : encodeResult({ deletedCount: this.#state.databases.drop(name, index) });
+    if (name === "") return INVALID_COMMAND;
+    this.#state.histories.use(name)?.clear();
+    return encodeResult({ deletedCount: this.#state.databases.drop(name, index) });
   }
 
-  #grantLease(ttlMs: number, { elapsedMs, index }: StoreTime, principal: Principal | undefined): Uint8Array {
+  #grantLease(
+    ttlMs: number,
+    { elapsedMs, index }: StoreTime,
+    principal: Principal | undefined,
+    alias = 0n,
+  ): Uint8Array {
     const { leases } = this.#state;
     if (ttlMs === 0) return INVALID_COMMAND;
     const owner = ownerName(principal);
@@ -331,8 +401,35 @@ export class KeyValueMachine implements StateMachine {
     if (isAtLimit) return encodeRejection("tooManyLeases");
     const overQuota = this.#checkQuota(LEASE_OVERHEAD_BYTES);
     if (overQuota !== undefined) return overQuota;
-    leases.add(new Lease(index, owner, ttlMs, expiryAfter(elapsedMs, ttlMs)));
+    leases.add(new Lease(index, owner, ttlMs, expiryAfter(elapsedMs, ttlMs), alias));
     return DONE;
+  }
+
+  #revoke(lease: Lease): void {
+    this.#state.leases.revoke(lease, this.#state.now.index);
+    // History shows keys until they are removed, so they must not wait behind other leases.
+    if (this.#state.removeFromHistories(lease, EXPIRY_BATCH_SIZE) > 0) this.#state.runExpiry();
+  }
+
+  #applyAliasedLease(command: AliasedLease, now: StoreTime, principal: Principal | undefined): Uint8Array {
+    if (!isValidAliasedLease(command)) return INVALID_COMMAND;
+    const { database, action, alias, ttlMs } = command;
+    const { leases, histories } = this.#state;
+    const history = histories.get(database);
+    if (history === undefined) return encodeRejection("noHistory");
+    const known = leases.getByAlias(alias);
+    if (action === "grant" && known !== undefined) return encodeRejection("leaseExists");
+    const change = (lease: Lease) =>
+      action === "renew" ? leases.renew(lease, now.elapsedMs) : this.#revoke(lease);
+    const result = action === "grant"
+      ? this.#grantLease(ttlMs, now, principal, alias)
+      : this.#changeLease(known?.id ?? 0, now, principal, change);
+    if (result !== DONE) return result;
+    return encodeHistoryResult({
+      revision: history.revision,
+      position: 0,
+      outcomes: [known?.ttlMs ?? ttlMs],
+    });
   }
 
   #changeLease(
@@ -362,10 +459,31 @@ export class KeyValueMachine implements StateMachine {
       }
       if (query[1] === databases.number && query.length === 2) return listDatabases(() => this.#state);
       if (query[1] === leases.number && query.length === 2) return listLeases(() => this.#state);
+      const results = this.#queryHistory(query);
+      if (results !== undefined) return results;
     }
     throw new RangeError(
       "invalid query: expected a length-prefixed key or a known query type",
     );
+  }
+
+  #queryHistory(query: Uint8Array): Iterable<Uint8Array> | undefined {
+    const { historyStatus, readHistory, keyHistory, transaction, aliasedLeases } = STORE_QUERIES;
+    const getState = () => this.#state;
+    switch (query[1]) {
+      case historyStatus.number:
+        return reportHistory(this.#state.histories.get(read(historyStatus.schema, query).database));
+      case readHistory.number: {
+        const range = read(readHistory.schema, query);
+        return readRange(range, () => this.#state.histories.get(range.database));
+      }
+      case keyHistory.number:
+        return listKeyHistory(read(keyHistory.schema, query), getState);
+      case transaction.number:
+        return queryTransaction(read(transaction.schema, query), getState);
+      case aliasedLeases.number:
+        return listAliasedLeases(read(aliasedLeases.schema, query), getState);
+    }
   }
 
   /** Like {@linkcode KeyValueMachine.entries}, but yields encoded entries and pauses. */
@@ -409,17 +527,26 @@ export class KeyValueMachine implements StateMachine {
   }
 
   subscribe(query: Uint8Array, changed: () => void): Subscription {
-    const { watch } = STORE_QUERIES;
+    const { watch, watchHistory } = STORE_QUERIES;
     if (query[0] === OPCODE_MARKER && query[1] === watch.number) {
-      return this.#watches.subscribe(read(watch.schema, query), changed);
+      const fields = read(watch.schema, query);
+      const isOld = fields.afterVersion > 0 && fields.afterVersion < this.#watches.log.compactedVersion;
+      const fromHistory = isOld ? this.#historyWatches.trySubscribeByVersion(fields, changed) : undefined;
+      return fromHistory ?? this.#watches.subscribe(fields, changed);
+    }
+    if (query[0] === OPCODE_MARKER && query[1] === watchHistory.number) {
+      return this.#historyWatches.subscribe(read(watchHistory.schema, query), changed);
     }
     throw new RangeError("invalid subscription: expected a watch query");
   }
 
   restore(pages: Iterable<Uint8Array>, lastApplied = 0): void {
     this.#state.databases.discardAll();
-    this.#state = new KeyValueState(this.#state.hashSeed, this.#watches, this.#retainedData);
+    for (const store of this.#state.histories.inUse.flatMap(({ stores }) => stores)) store.discard();
+    this.#historyWatches.markEnd();
+    this.#state = this.#createState(this.#state.hashSeed);
     loadPages(pages, this.#state);
+    this.#historyWatches.markEnd();
     this.#watches.restart(this.versionAt(lastApplied));
   }
 }
@@ -456,14 +583,4 @@ function requiredFieldsLevel<Name extends keyof StoreCommands>(name: Name, reade
   const commands: Numbered<StoreCommands> = STORE_COMMANDS;
   const fields = commands[name].schema.read(reader);
   return reader.remaining === 0 ? LEVELS[name](fields) : UNKNOWN;
-}
-
-function encodeResult(result: Partial<AtomicResult>): Uint8Array {
-  const writer = new ByteWriter(16);
-  ATOMIC_RESULT.write(writer, { ...DEFAULT_RESULT, ...result });
-  return writer.finish();
-}
-
-function encodeRejection(rejection: MutationRejection, mutation = 0): Uint8Array {
-  return encodeResult({ status: "rejected", rejection, mutation });
 }

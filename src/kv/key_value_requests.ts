@@ -4,12 +4,15 @@
  * @module
  */
 import {
+  ALIASED_LEASE,
   ATOMIC,
   ByteReader,
   type ByteWriter,
   type ClientResponse,
+  isSingleKey,
   MAX_DELETED_KEYS,
   STORE_COMMANDS,
+  TRANSACTION,
 } from "../../packraft/mod.ts";
 import {
   MAX_SMALL_RESPONSE_BYTES,
@@ -105,6 +108,8 @@ export class KeyValueRequests implements NativeRequests {
 function weighCommand(command: Uint8Array): number {
   if (command[0] !== OPCODE_MARKER) return 1;
   switch (command[1]) {
+    case STORE_COMMANDS.compact.number:
+    case STORE_COMMANDS.setHistory.number:
     case STORE_COMMANDS.deleteSome.number:
     case STORE_COMMANDS.dropDatabase.number: // visits every lease of the database
       return MAX_DELETED_KEYS;
@@ -116,6 +121,14 @@ function weighCommand(command: Uint8Array): number {
       const { checks, mutations } = ATOMIC.read(new ByteReader(command, 2));
       const hasRange = mutations.some(({ kind }) => kind === "deleteRange");
       return Math.max(1, checks.length, hasRange ? MAX_DELETED_KEYS : mutations.length);
+    }
+    case STORE_COMMANDS.aliasedLease.number:
+      return ALIASED_LEASE.read(new ByteReader(command, 2)).action === "revoke" ? MAX_DELETED_KEYS : 1;
+    case STORE_COMMANDS.transaction.number: {
+      const { comparisons, operations } = TRANSACTION.read(new ByteReader(command, 2));
+      const isSmall = comparisons.every(isSingleKey) &&
+        operations.every((each) => each.kind === "delete" ? isSingleKey(each) : !each.keepValue);
+      return isSmall ? Math.max(1, comparisons.length, operations.length) : MAX_DELETED_KEYS;
     }
     default:
       return 1;

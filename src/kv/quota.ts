@@ -29,6 +29,12 @@ export function computeEntryBytes(contentBytes: number, hasExpiry: boolean): num
   return contentBytes + KEY_OVERHEAD_BYTES + (hasExpiry ? EXPIRY_OVERHEAD_BYTES : 0);
 }
 
+/** An upper bound for what a put adds to a database's history, besides the old entry that moves there. */
+export function estimateHistoryBytes(keyLength: number): number {
+  // Two records with their revisions. Escaping can double the key of one.
+  return 3 * (KEY_OVERHEAD_BYTES + keyLength);
+}
+
 export function encodeQuotaResult(usedBytes: number, growthBytes: number, quotaBytes: number): Uint8Array {
   const writer = new ByteWriter(32);
   writer.u8(QUOTA_MARKER);

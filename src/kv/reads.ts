@@ -8,6 +8,7 @@ import {
   ByteArena,
   ByteWriter,
   DATABASE_REPORT,
+  isSingleKey,
   KEY_VALUE_PAIR,
   LEASE_REPORT,
   type LeaseReport,
@@ -103,14 +104,6 @@ function findSome(
 
 function applyLimit({ limit }: Range, count: number): number {
   return limit === 0 ? count : Math.min(count, limit);
-}
-
-/** Whether the range can contain only its start key, which allows a much faster hash lookup. */
-function isSingleKey({ from, before }: Range): boolean {
-  const { length } = from;
-  if (length === 0 || before.length !== length + 1 || before[length] !== 0) return false;
-  for (let i = 0; i < length; i++) if (from[i] !== before[i]) return false;
-  return true;
 }
 
 /**

@@ -4,24 +4,42 @@
  * @module
  */
 import { type EntryContext, finalizeHash, type LoggedTime, mixNumber } from "../state_machine/mod.ts";
-import { type ExpiryCutoff, Leases, type StoreTime } from "./expiry/leases.ts";
+import { type ExpiryCutoff, type Lease, Leases, type StoreTime } from "./expiry/leases.ts";
 import type { RetainedData } from "./engine/retained_data.ts";
 import type { ExpiryIndex, KeyExpiry } from "./expiry/key_expiry.ts";
-import type { EntryStore } from "./engine/entry_store.ts";
+import { EntryStore } from "./engine/entry_store.ts";
 import { type Database, Databases } from "./engine/databases.ts";
 import type { Watches } from "./watch/watches.ts";
-import { QUEUE_DATABASE } from "../../packraft/mod.ts";
+import { MAX_REVISION_KEYS, QUEUE_DATABASE } from "../../packraft/mod.ts";
 import { requeueExpired } from "./queues.ts";
+import { Histories } from "./history/histories.ts";
+import type { HistoryHost } from "./history/history.ts";
+import type { HistoryWatches } from "./history/watches.ts";
+import { LEASE_OVERHEAD_BYTES } from "./quota.ts";
+import type { WatchIndex } from "./watch/watch_index.ts";
 
 /** The number of expired keys or leases removed per step, which takes a few milliseconds. */
 export const EXPIRY_BATCH_SIZE = 500;
+/** How often an idle cluster logs the time while it has aliased leases, whose remaining TTL etcd's clients poll. */
+const LEASE_CLOCK_MS = 1_000;
 
-export class KeyValueState {
+/** The parts of the state machine that outlive a snapshot install. */
+export interface StateContext {
+  readonly hashSeed: number;
+  readonly watches: Watches;
+  readonly historyWatches: HistoryWatches;
+  readonly retainedData: RetainedData<EntryStore>;
+  readonly getQuotaBytes: () => number;
+}
+
+export class KeyValueState implements HistoryHost {
   readonly hashSeed: number;
   readonly databases: Databases;
+  readonly histories: Histories;
   readonly leases = new Leases();
   /** An entry's version minus its log index. Imports raise it, because a running Raft log cannot skip indexes. */
   versionOffset = 0;
+  readonly #context: StateContext;
   #timeMs = 0;
   #elapsedMs = 0;
   #index = 0;
@@ -32,9 +50,32 @@ export class KeyValueState {
   #timeDigest = 0;
   #cutoffsDigest = 0;
 
-  constructor(hashSeed: number, watches: Watches, retainedData: RetainedData<EntryStore>) {
+  constructor(context: StateContext) {
+    const { hashSeed, watches, retainedData } = this.#context = context;
     this.hashSeed = hashSeed;
-    this.databases = new Databases(hashSeed, watches, retainedData);
+    this.databases = new Databases(hashSeed, watches, retainedData, (name) => this.histories.use(name));
+    this.histories = new Histories(this, this.databases);
+  }
+
+  /** The bytes that count towards the storage quota. */
+  get usedBytes(): number {
+    return this.databases.usedBytes + this.histories.usedBytes + this.leases.count * LEASE_OVERHEAD_BYTES;
+  }
+
+  get quotaBytes(): number {
+    return this.#context.getQuotaBytes();
+  }
+
+  findEntries(database: string): EntryStore | undefined {
+    return this.databases.get(database)?.entries;
+  }
+
+  findWatchers(database: string): WatchIndex | undefined {
+    return this.#context.historyWatches.indexOf(database);
+  }
+
+  createStore(): EntryStore {
+    return new EntryStore(this.hashSeed, undefined, this.#context.retainedData);
   }
 
   /** Keys that have expired by this time are invisible, even if they have not been removed yet. */
@@ -50,15 +91,20 @@ export class KeyValueState {
   get digest(): number {
     const offsetDigest = this.versionOffset === 0 ? 0 : finalizeHash(mixNumber(1, this.versionOffset));
     return (offsetDigest + this.databases.digest + this.leases.digest + this.#timeDigest +
-      this.#cutoffsDigest) >>> 0;
+      this.#cutoffsDigest + this.histories.digest) >>> 0;
   }
 
-  /** When the next key or lease is due for removal. */
+  /** When the next key, lease or change in history is due for removal. */
   get due(): LoggedTime | undefined {
     const { dueTimeMs } = this.databases;
     // Expired keys stay due even if the next entry moves the time back.
     const timeMs = dueTimeMs <= this.#timeMs ? 0 : dueTimeMs;
-    const elapsedMs = Math.min(this.databases.dueElapsedMs, this.leases.first?.dueMs ?? Infinity);
+    const elapsedMs = Math.min(
+      this.databases.dueElapsedMs,
+      this.leases.first?.dueMs ?? Infinity,
+      this.histories.dueMs,
+      this.leases.hasAliases ? this.#elapsedMs + LEASE_CLOCK_MS : Infinity,
+    );
     return Math.min(timeMs, elapsedMs) === Infinity ? undefined : { timeMs, elapsedMs };
   }
 
@@ -106,6 +152,7 @@ export class KeyValueState {
     const isDue = databases.dueTimeMs <= now.timeMs || databases.dueElapsedMs <= now.elapsedMs;
     if (isDue) this.removeExpired(databases.inUse(), EXPIRY_BATCH_SIZE);
     this.removeExpiredLeases(EXPIRY_BATCH_SIZE);
+    this.histories.trim(EXPIRY_BATCH_SIZE);
   }
 
   removeExpired(databases: readonly Database[], limit: number): void {
@@ -119,11 +166,27 @@ export class KeyValueState {
       const lease = leases.first;
       left = this.#removeKeys(
         this.databases.attachedTo(lease),
-        left,
+        this.removeFromHistories(lease, left),
         (expiries) => expiries.firstAttachedTo(lease),
       );
       if (left > 0) leases.remove(lease);
     }
+  }
+
+  /**
+   * Deletes an expired lease's keys from databases with history: as in etcd, in key order and in one revision each,
+   * which may exceed `limit`. Returns the unused part of `limit`.
+   */
+  removeFromHistories(lease: Lease, limit: number): number {
+    if (this.histories.inUse.length === 0 || lease.keyCount > MAX_REVISION_KEYS) return limit;
+    let left = limit;
+    for (const database of this.databases.attachedTo(lease)) {
+      if (database.entries.observer === undefined || left === 0) continue;
+      const keys = database.entries.expiries.sortAttachedTo(lease).reverse();
+      const unused = this.#removeKeys([database], MAX_REVISION_KEYS, () => keys.pop());
+      left = Math.max(0, left - (MAX_REVISION_KEYS - unused));
+    }
+    return left;
   }
 
   /** Returns the unused part of `limit`. */
@@ -136,6 +199,8 @@ export class KeyValueState {
     for (const database of databases) {
       const { entries } = database;
       const leftBefore = left;
+      const history = entries.observer && this.histories.get(database.name);
+      history?.closeRevision();
       for (
         let expiry = next(entries.expiries);
         expiry !== undefined && left > 0;
@@ -143,8 +208,9 @@ export class KeyValueState {
       ) {
         if (database.name === QUEUE_DATABASE) requeueExpired(entries, expiry, this.now);
         else entries.deleteExpired(expiry, this.now);
-        left--;
+        left = history?.isRevisionFull ? 0 : left - 1;
       }
+      history?.closeRevision();
       if (left < leftBefore) this.databases.updateTotals(database);
       if (left === 0) break;
     }

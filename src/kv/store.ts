@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { FEATURE_LEVELS, type KeyValue } from "../../packraft/mod.ts";
+import { type Configuration, FEATURE_LEVELS, type KeyValue } from "../../packraft/mod.ts";
 import { ReplicatedState, Sessions } from "../state_machine/mod.ts";
 import { KeyValueMachine } from "./key_value_machine.ts";
 import { KeyValueRequests } from "./key_value_requests.ts";
@@ -34,6 +34,11 @@ export class Store extends ReplicatedState<KeyValueMachine> {
 
   override versionAt(index: number): number {
     return this.machine.versionAt(index);
+  }
+
+  override continueAfter(configuration: Configuration): void {
+    super.continueAfter(configuration);
+    this.machine.skipLostRevisions(configuration.index);
   }
 
   get keyCount(): number {

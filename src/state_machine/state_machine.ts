@@ -165,7 +165,7 @@ export interface StateMachine {
   advanceTime?(context: EntryContext): void;
 
   /**
-   * Runs a read-only query and returns its results, each at most 1 MiB. If it throws, the client receives the
+   * Runs a read-only query and returns its results, each at most 1.5 MiB. If it throws, the client receives the
    * error message.
    *
    * The node pulls results as backpressure allows, and calls the iterator's `return` if it stops early. All
@@ -207,7 +207,7 @@ export interface StateMachine {
 /** One subscriber's event stream, returned by {@linkcode StateMachine.subscribe}. */
 export interface Subscription {
   /**
-   * Returns the oldest pending event (at most 1 MiB, in a buffer that is not reused), or undefined if there
+   * Returns the oldest pending event (at most 1.5 MiB, in a buffer that is not reused), or undefined if there
    * is none. Return an empty array to yield during a long scan; the node calls again later. An oversized
    * event or an exception closes the subscription.
    */

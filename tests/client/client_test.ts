@@ -607,7 +607,7 @@ Deno.test("arguments outside the protocol's limits are rejected with the limit",
   golden("long-key", (await assertRejects(() => client.get("k".repeat(2071)), RequestError)).message);
   golden(
     "long-value",
-    (await assertRejects(() => client.put("k", new Uint8Array(1024 * 1024 + 1)), RequestError)).message,
+    (await assertRejects(() => client.put("k", new Uint8Array(1536 * 1024 + 1)), RequestError)).message,
   );
   golden("lone-surrogate", (await assertRejects(() => client.put("k", "\ud800"), RequestError)).message);
   const long = new Uint8Array(2 * 1024 * 1024 + 1);

@@ -55,8 +55,8 @@ Deno.test("a command with an oversized key or value is invalid", () => {
     [0, 1, false],
     [2_070, 0, true],
     [2_071, 0, false],
-    [1, 1_048_576, true],
-    [1, 1_048_577, false],
+    [1, 1_572_864, true],
+    [1, 1_572_865, false],
   ];
   for (const [key, value, isValid] of lengths) {
     const writer = new ByteWriter();

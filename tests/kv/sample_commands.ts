@@ -3,9 +3,16 @@
  *
  * @module
  */
-import { MUTATION, type Mutation, type StoreCommands } from "../../packraft/mod.ts";
+import { DEFAULT_RETENTION, MUTATION, type Mutation, type StoreCommands } from "../../packraft/mod.ts";
 import { bytes } from "./commands.ts";
-import { atomic, consumeFields, encodeStoreCommand, mutation, queueMessage } from "./store_commands.ts";
+import {
+  atomic,
+  consumeFields,
+  encodeStoreCommand,
+  mutation,
+  putTransaction,
+  queueMessage,
+} from "./store_commands.ts";
 
 /** The type forces a sample for every new command. */
 const FIELDS: StoreCommands = {
@@ -18,6 +25,10 @@ const FIELDS: StoreCommands = {
   deleteSome: { database: "", from: bytes("k1"), before: bytes("k2") },
   advanceVersion: { version: 1_000 },
   consume: consumeFields(),
+  setHistory: { database: "db", enabled: true, retention: DEFAULT_RETENTION },
+  transaction: putTransaction("db", "k"),
+  compact: { database: "db", revision: 1 },
+  aliasedLease: { database: "db", action: "grant", alias: -1n, ttlMs: 1 },
 };
 
 const KINDS = MUTATION.shape.kind === "record" ? MUTATION.shape.fields.kind : undefined;

@@ -19,6 +19,7 @@ import {
   type ReadResult,
   STORE_COMMANDS,
   STORE_QUERIES,
+  type Transaction,
   type TypeOf,
 } from "../../packraft/mod.ts";
 import { PAUSE } from "../../src/state_machine/mod.ts";
@@ -102,4 +103,20 @@ export function range(rest: Partial<Range> = {}): Range {
 export function decodeReadResults(results: Iterable<Uint8Array>): ReadResult[] {
   return [...results].filter((result) => result !== PAUSE)
     .map((result) => READ_RESULT.read(new ByteReader(result)));
+}
+
+export function putTransaction(database: string, key: string, lease = 0n): Transaction {
+  const put = {
+    kind: "put",
+    parent: 0,
+    onSuccess: true,
+    from: bytes(key),
+    before: NO_BYTES,
+    value: bytes("v"),
+  } as const;
+  return {
+    database,
+    comparisons: [],
+    operations: [{ ...put, lease, keepValue: false, keepLease: false, revision: 0 }],
+  };
 }

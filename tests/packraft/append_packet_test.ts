@@ -63,7 +63,7 @@ Deno.test("a failed appendPacket() leaves the writer unchanged", () => {
 });
 
 Deno.test("appendPacket() applies the size limit per frame, not per buffer", () => {
-  const big = new Uint8Array(MAX_VALUE_BYTES);
+  const big = new Uint8Array(MAX_FRAME_BYTES / 4);
   const withLast = (bytes: number) =>
     append([...[1, 2, 3].map((i) => entry(i, big)), entry(4, new Uint8Array(bytes))]);
   const overhead = encodePacket(withLast(1_000_000)).length - 1_000_000;

@@ -213,11 +213,11 @@ Deno.test("values at a limit round-trip, and the encoder rejects values above it
 });
 
 Deno.test("a frame of exactly MAX_FRAME_BYTES round-trips, and the encoder rejects one more byte", () => {
-  const big = new Uint8Array(MAX_VALUE_BYTES);
+  const big = new Uint8Array(MAX_FRAME_BYTES / 4);
   const entriesOf = (lastBytes: number): Entry[] =>
     [...new Array(3).fill(big), new Uint8Array(lastBytes)]
       .map((data, i) => ({ index: i + 1, term: 1, kind: "command", data }));
-  const overhead = encodePacket(append(entriesOf(MAX_VALUE_BYTES - 1000))).length - (MAX_VALUE_BYTES - 1000);
+  const overhead = encodePacket(append(entriesOf(big.length - 1000))).length - (big.length - 1000);
   const longest = append(entriesOf(MAX_FRAME_BYTES - overhead));
   const frame = encodePacket(longest);
   assertEquals(frame.length, MAX_FRAME_BYTES);
@@ -261,7 +261,7 @@ Deno.test("PacketReader.end() reports how much of an incomplete frame arrived", 
   reader.end();
 });
 
-Deno.test("a 1 MiB frame pushed byte by byte takes linear time", () => {
+Deno.test("a large frame pushed byte by byte takes linear time", () => {
   const frame = encodePacket(found(new Uint8Array(MAX_VALUE_BYTES).fill(7)));
   for (const readsEach of [true, false]) {
     const start = performance.now();

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
+import { DEFAULT_DATABASE, hasPlainKeys } from "../../../packraft/mod.ts";
 import { encodeTupleKey } from "../../encodings/mod.ts";
 import type { Arguments } from "../arguments.ts";
 import { UsageError } from "../errors.ts";
@@ -28,6 +28,7 @@ export function parseKey(args: OptionArgs, word: string): ParsedKey {
       "--native and --db are mutually exclusive: database keys are always tuples",
     );
   }
+  if (dbOption && hasPlainKeys(dbOption)) return { database: dbOption, bytes: parseBytes(args, word) };
   const isTuple = word.startsWith("[") && !flags.has("native") && !flags.has("escaped");
   if (isTuple) {
     return {
@@ -62,5 +63,5 @@ export function parseBytes({ flags }: Pick<Arguments, "flags">, word: string): U
 
 /** Formats a key in command-line syntax. */
 export function formatKey(database: string, key: Uint8Array): string {
-  return database === "" ? escapeBytes(key) : jsonText(keyToJson(database, key));
+  return hasPlainKeys(database) ? escapeBytes(key) : jsonText(keyToJson(database, key));
 }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { hasPlainKeys } from "../../../packraft/mod.ts";
 import type { EncodedValue, Entry } from "../../client/mod.ts";
 import { formatV8AsJson, previewV8 } from "../../encodings/mod.ts";
 import { encodeValueAs } from "../../formats/mod.ts";
@@ -25,7 +26,7 @@ export function parseValue(
   input: string | Uint8Array,
 ): EncodedValue {
   const bytes = typeof input === "string" ? encoder.encode(input) : input;
-  const kind = values.get("as") ?? (database === "" ? "bytes" : "text");
+  const kind = values.get("as") ?? (hasPlainKeys(database) ? "bytes" : "text");
   return encodeValueAs(kind, bytes, "--as ");
 }
 

@@ -8,6 +8,7 @@ import {
   type Check,
   type ExpiryFields,
   formatVersionstamp,
+  hasPlainKeys,
   MAX_KEY_BYTES,
   MAX_USER_KEY_BYTES,
   type Mutation,
@@ -277,7 +278,9 @@ export async function commitIncrement(
     ...MUTATION_DEFAULTS,
     kind: "increment",
     key: keyBytes(database, key),
-    ...(database === "" ? encodedValue("", String(by)) : { value: encodeV8Number(by), encoding: "v8" }),
+    ...(hasPlainKeys(database)
+      ? encodedValue("", String(by))
+      : { value: encodeV8Number(by), encoding: "v8" }),
     ...encodeExpiry(options),
     ...(!isBigint && SAFE_INTEGER_BOUNDS),
   };

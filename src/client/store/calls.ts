@@ -33,6 +33,7 @@ import {
 import type { RpcClient } from "../client.ts";
 import { clientClosed, ProtocolError, RequestError } from "../errors.ts";
 import type { CallOptions, ReadOptions, StateMachineCallOptions } from "../options.ts";
+import type { QueryResult } from "../read_results.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
 
 /** One page of a read. */
@@ -143,11 +144,29 @@ export class StoreCalls {
     fields: StoreCommands[Name],
     options?: CallOptions & { readonly urgent?: boolean; readonly requestId?: Uint8Array | undefined },
   ): Promise<WriteResult> {
+    const { result, index } = await this.submit(name, fields, options);
+    return { version: index, result: decodeResult(ATOMIC_RESULT, result) };
+  }
+
+  /** Sends a command and returns its encoded result. */
+  submit<Name extends keyof StoreCommands>(
+    name: Name,
+    fields: StoreCommands[Name],
+    options?: CallOptions & { readonly urgent?: boolean },
+  ): Promise<{ result: Uint8Array; index: number }> {
     const { number } = STORE_COMMANDS[name];
     const schema = STORE_COMMANDS[name].schema as unknown as Codec<typeof fields>;
     const bytes = ARENA.copy(encodeRequest(number, schema, fields));
-    const { result, index } = await this.client.submit(bytes, forStore(options));
-    return { version: index, result: decodeResult(ATOMIC_RESULT, result) };
+    return this.client.submit(bytes, forStore(options));
+  }
+
+  /** Sends a query and returns its encoded results. */
+  query<Name extends keyof StoreQueries>(
+    name: Name,
+    fields: StoreQueries[Name],
+    options?: ReadOptions,
+  ): Promise<QueryResult> {
+    return this.client.query(encodeQuery(name, fields), forStore(options));
   }
 
   /** Reads several ranges at a single point in time. */
@@ -223,13 +242,13 @@ export class StoreCalls {
 
   /** Lists all databases, including internal ones. */
   async databases(options?: CallOptions): Promise<DatabaseReport[]> {
-    const { results } = await this.client.query(encodeQuery("databases", {}), forStore(options));
+    const { results } = await this.query("databases", {}, options);
     return results.map((result) => decodeResult(DATABASE_REPORT, result));
   }
 
   /** Lists all leases, oldest first. Needs the admin role. */
   async leases(options?: CallOptions): Promise<LeaseReport[]> {
-    const { results } = await this.client.query(encodeQuery("leases", {}), forStore(options));
+    const { results } = await this.query("leases", {}, options);
     return results.map((result) => decodeResult(LEASE_REPORT, result));
   }
 
@@ -247,7 +266,7 @@ function forStore<Options extends CallOptions>(
   return { ...options, machine: KEY_VALUE_NAME } as Partial<Options> & StateMachineCallOptions;
 }
 
-function decodeResult<T>(codec: Codec<T>, result: Uint8Array): T {
+export function decodeResult<T>(codec: Pick<Codec<T>, "read">, result: Uint8Array): T {
   try {
     return codec.read(new ByteReader(result));
   } catch (error) {
@@ -256,7 +275,7 @@ function decodeResult<T>(codec: Codec<T>, result: Uint8Array): T {
   }
 }
 
-function encodeQuery<Name extends keyof StoreQueries>(
+export function encodeQuery<Name extends keyof StoreQueries>(
   name: Name,
   fields: StoreQueries[Name],
 ): Uint8Array {

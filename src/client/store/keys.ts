@@ -8,9 +8,11 @@
 import {
   compareBytes,
   type Encoding,
+  hasPlainKeys,
   MAX_DATABASE_NAME_BYTES,
   MAX_KEY_BYTES,
   MAX_VALUE_BYTES,
+  nextKey,
   prefixEnd,
   type Range,
 } from "../../../packraft/mod.ts";
@@ -68,7 +70,7 @@ export function keyBytes(database: string, key: Key, maxBytes = MAX_KEY_BYTES): 
 }
 
 function boundBytes(database: string, key: Key): Uint8Array {
-  if (database === "") {
+  if (hasPlainKeys(database)) {
     if (!Array.isArray(key)) return checkedBytes("key", key as string | Uint8Array, MAX_KEY_BYTES);
     throw new RequestError(
       "key must be a string or Uint8Array, got an array; use client.database() for tuple keys",
@@ -89,7 +91,7 @@ function boundBytes(database: string, key: Key): Uint8Array {
 }
 
 export function encodedValue(database: string, value: Value): EncodedValue {
-  if (typeof value === "string" && database !== "") return { value: encodeV8(value), encoding: "v8" };
+  if (typeof value === "string" && !hasPlainKeys(database)) return { value: encodeV8(value), encoding: "v8" };
   if (isEncodedValue(value)) {
     // An entry that was read can be written back as a value. In any other object, an extra field is a mistake.
     const extra = Object.keys(value).find((name) => name !== "value" && name !== "encoding");
@@ -120,13 +122,13 @@ export function encodeJson(database: string, value: unknown): EncodedValue {
   }
   let encoded: string | Uint8Array;
   try {
-    encoded = database === "" ? JSON.stringify(value, rejectLossyJson) : encodeV8(value);
+    encoded = hasPlainKeys(database) ? JSON.stringify(value, rejectLossyJson) : encodeV8(value);
   } catch (error) {
     throw new RequestError(`cannot serialize the value: ${formatCause(error)}`, "notJson");
   }
   return {
     value: checkedBytes("value", encoded, MAX_VALUE_BYTES),
-    encoding: database === "" ? "bytes" : "v8",
+    encoding: hasPlainKeys(database) ? "bytes" : "v8",
   };
 }
 
@@ -154,7 +156,7 @@ export function selectorBounds(database: string, selector: Selector): Pick<Range
     const bytes = boundBytes(database, prefix);
     Object.assign(
       bounds,
-      database === "" ? { from: bytes, before: prefixEnd(bytes) } : tuplePrefixRange(bytes),
+      hasPlainKeys(database) ? { from: bytes, before: prefixEnd(bytes) } : tuplePrefixRange(bytes),
     );
   }
   if (start !== undefined) {
@@ -188,12 +190,7 @@ export function boundsToDelete(database: string, selector: Selector): Pick<Range
   throw new RequestError(`deleteRange(): ${missing[0]} must be a key, got undefined`);
 }
 
-/** The smallest key greater than `key`. */
-export function nextKey(key: Uint8Array): Uint8Array {
-  const next = new Uint8Array(key.length + 1);
-  next.set(key);
-  return next;
-}
+export { nextKey };
 
 export function checkedDatabase(name: string): string {
   if (typeof name !== "string") {

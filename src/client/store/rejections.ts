@@ -5,13 +5,16 @@
  */
 import {
   type AtomicResult,
+  MAX_HISTORIES,
   MAX_LEASES,
   MAX_LEASES_PER_OWNER,
   MAX_NON_ADMIN_LEASES,
+  MAX_REVISION_BYTES,
+  MAX_REVISION_KEYS,
 } from "../../../packraft/mod.ts";
 import { ClientError, RejectedError, SessionLostError } from "../errors.ts";
 
-const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], string>> = {
+export const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], string>> = {
   none: "the store rejected the write",
   invalidCommand: "unsupported write; the nodes may be running an older version",
   notU64: "the stored value is not a 64-bit integer",
@@ -28,6 +31,15 @@ const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], string>> = 
     `too many leases: the limit is ${MAX_LEASES_PER_OWNER} per token and ${MAX_NON_ADMIN_LEASES} in total ` +
     `(${MAX_LEASES} for admins); reuse leases, or find their owners with drafty lease list`,
   notLeaseOwner: "the lease belongs to another identity; use a lease created under the same token name",
+  noHistory: "the database does not keep history; enable it first",
+  tooManyHistories: `at most ${MAX_HISTORIES} databases can keep history`,
+  compacted: "the revision has been compacted; use a later one",
+  futureRevision: "the revision does not exist yet",
+  keyNotFound: "the key does not exist, so it has no value or lease to keep",
+  leaseExists: "a lease with this id already exists",
+  leaseFull: `a lease can have at most ${MAX_REVISION_KEYS} keys; use another lease`,
+  revisionTooLarge:
+    `a transaction can delete, replace or compare at most ${MAX_REVISION_KEYS} keys and ${MAX_REVISION_BYTES} B; split the range`,
 };
 
 /** Says which mutation was rejected only if the caller sent several. */

@@ -11,6 +11,7 @@ import {
   type Atomic,
   type Check,
   formatVersionstamp,
+  hasPlainKeys,
   MAX_CHECKS,
   MAX_MUTATIONS,
   MAX_VALUE_BYTES,
@@ -233,7 +234,7 @@ function parseValue(request: ApiRequest): EncodedValue {
 
 function inferValueType({ database, header }: ApiRequest): string {
   const mediaType = header("content-type")?.split(";")[0]?.trim().toLowerCase();
-  if (database === "" || mediaType === "application/octet-stream") return "bytes";
+  if (hasPlainKeys(database) || mediaType === "application/octet-stream") return "bytes";
   return mediaType === "application/json" ? "json" : "text";
 }
 

@@ -4,7 +4,13 @@
  * @module
  */
 import { indexOfNeedle } from "@std/bytes";
-import { compareBytes, formatVersionstamp, type Range, type StoredEntry } from "../../../packraft/mod.ts";
+import {
+  compareBytes,
+  formatVersionstamp,
+  hasPlainKeys,
+  type Range,
+  type StoredEntry,
+} from "../../../packraft/mod.ts";
 import { keyBounds, selectorBounds } from "../../client/mod.ts";
 import { encodeTupleKey, tryDecodeTupleKey } from "../../encodings/mod.ts";
 import { keyToLosslessJson, UsageError } from "../../formats/mod.ts";
@@ -172,7 +178,7 @@ class Page {
   #findFolder(key: Uint8Array): Uint8Array | undefined {
     if (this.#delimiter === undefined) return undefined;
     const start = this.#prefix.length;
-    if (this.#database === "") {
+    if (hasPlainKeys(this.#database)) {
       const at = indexOfNeedle(key, this.#delimiter, start);
       return at < 0 ? undefined : key.subarray(0, at + this.#delimiter.length);
     }

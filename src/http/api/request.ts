@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { CLIENT_ID_BYTES } from "../../../packraft/mod.ts";
+import { CLIENT_ID_BYTES, hasPlainKeys } from "../../../packraft/mod.ts";
 import { checkedDatabase } from "../../client/mod.ts";
 import { tryDecodeUtf8 } from "../../diagnostics/mod.ts";
 import { encodeTupleKey } from "../../encodings/mod.ts";
@@ -113,7 +113,7 @@ export class ApiRequest {
   key(name: "key" | "prefix" | "start" | "end"): Uint8Array | undefined {
     if (this.choice("key_encoding") === "hex") return this.hex(name);
     const encoded = this.#values.get(name);
-    if (this.database === "" || !encoded) return this.bytes(name);
+    if (hasPlainKeys(this.database) || !encoded) return this.bytes(name);
     const text = this.text(name) ?? "";
     const parts = text.startsWith("[") ? parseTuple(text) : text.replace(/\/$/, "").split("/");
     return encodeAt(name, encodeTupleKey, parts);

@@ -6,10 +6,9 @@
  */
 import { MAX_DATABASES, QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import { hashBytes } from "../../state_machine/mod.ts";
-import { estimateCopyBytes } from "./read_views.ts";
 import type { ExpiryCutoff, Lease } from "../expiry/leases.ts";
 import type { RetainedData } from "./retained_data.ts";
-import { EntryStore } from "./entry_store.ts";
+import { EntryStore, type WriteObserver } from "./entry_store.ts";
 import { DATABASE_OVERHEAD_BYTES } from "../quota.ts";
 import type { Watches } from "../watch/watches.ts";
 
@@ -50,6 +49,7 @@ export class Databases {
   /** Cache of all databases sorted by name; undefined if invalidated. */
   #sorted: Database[] | undefined;
   readonly #retainedData: RetainedData<EntryStore>;
+  readonly #findObserver: (name: string) => WriteObserver | undefined;
   #digest = 0;
   #contentBytes = 0;
   #usedBytes = 0;
@@ -57,7 +57,13 @@ export class Databases {
   /** Cache of the earliest expiries in the named databases; undefined if invalidated. */
   #deadlines: Deadlines | undefined = NEVER;
 
-  constructor(hashSeed: number, watches: Watches, retainedData: RetainedData<EntryStore>) {
+  constructor(
+    hashSeed: number,
+    watches: Watches,
+    retainedData: RetainedData<EntryStore>,
+    findObserver: (name: string) => WriteObserver | undefined,
+  ) {
+    this.#findObserver = findObserver;
     this.#retainedData = retainedData;
     this.#hashSeed = hashSeed;
     this.#watches = watches;
@@ -75,10 +81,6 @@ export class Databases {
   /** The bytes that count towards the storage quota. */
   get usedBytes(): number {
     return this.native.entries.usedBytes + this.#usedBytes;
-  }
-
-  get retainedBytes(): number {
-    return this.#retainedData.retainedBytes(estimateCopyBytes(this.size, this.contentBytes));
   }
 
   get size(): number {
@@ -127,6 +129,7 @@ export class Databases {
       size: 0,
       ...NEVER,
     };
+    database.entries.observer = this.#findObserver(name);
     this.#named.set(name, database);
     this.#sorted = undefined;
     return database;
@@ -172,7 +175,7 @@ export class Databases {
   }
 
   /** Must be called after each write to a database. */
-  updateTotals({ name }: Database): void {
+  updateTotals({ name }: Pick<Database, "name">): void {
     const database = this.#named.get(name);
     if (database === undefined) return;
     const digest = Math.imul(database.entries.digest, database.factor);

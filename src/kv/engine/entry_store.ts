@@ -48,9 +48,16 @@ export interface ScanRange {
   readonly isReverse?: boolean;
 }
 
+export interface WriteObserver {
+  /** @param entry starts with the length-prefixed key */
+  beforeWrite(kind: number, hash: number, entry: Uint8Array, old: EntryView | undefined): void;
+}
+
 const ABANDONED = new FinalizationRegistry<() => void>((close) => close());
 
 export class EntryStore {
+  /** The database's history, if it has one. */
+  observer: WriteObserver | undefined;
   readonly #records = new EntryRecords();
   readonly #index: KeyIndex;
   readonly #changes: DatabaseChanges | undefined;
@@ -159,7 +166,13 @@ export class EntryStore {
   /** The entry with its metadata, valid until the next write. */
   getEntry(key: Uint8Array, now: StoreTime): EntryView | undefined {
     const record = this.#find(key, now);
-    return record < 0 ? undefined : this.#currentEntry(record);
+    return record < 0 ? undefined : this.entryAt(record);
+  }
+
+  /** Like `getEntry`, but includes an expired key that has not been removed yet. */
+  peek(key: Uint8Array): EntryView | undefined {
+    const record = this.#index.find(this.#index.hashOf(key, 0, key.length), key, 0, key.length);
+    return record < 0 ? undefined : this.entryAt(record);
   }
 
   /** The version of a key; 0 if the key does not exist. */
@@ -181,7 +194,8 @@ export class EntryStore {
     return record >= 0 && this.#records.expiryOf(record)?.isExpired(now) === true ? -1 : record;
   }
 
-  #currentEntry(record: number): EntryView {
+  /** A key keeps its record number until it is deleted. */
+  entryAt(record: number): EntryView {
     const records = this.#records;
     return {
       bytes: records.bytesOf(record),
@@ -191,8 +205,8 @@ export class EntryStore {
     };
   }
 
-  /** Stores an encoded key and value. `bytesDigest` is the hash of those bytes. */
-  put(entry: Uint8Array, bytesDigest: number, version: number, encoding = 0, expiry?: ExpirySpec): void {
+  /** Stores an encoded key and value, and returns its record. `bytesDigest` is the hash of those bytes. */
+  put(entry: Uint8Array, bytesDigest: number, version: number, encoding = 0, expiry?: ExpirySpec): number {
     if (this.#retainedData.reclaimable.size > 0) this.#reclaim(entry.length);
     const { epoch } = this.#views;
     const keyLength = keyLengthAt(entry, 0);
@@ -200,6 +214,7 @@ export class EntryStore {
     const hash = this.#index.hashOf(entry, keyStart, keyLength);
     const digest = entryDigest(bytesDigest, version, encoding, expiry);
     let record = this.#index.find(hash, entry, keyStart, keyLength);
+    this.observer?.beforeWrite(SET, hash, entry, record < 0 ? undefined : this.entryAt(record));
     if (record < 0) {
       record = this.#records.add(entry, digest, epoch);
       this.#index.add(hash, record);
@@ -208,7 +223,8 @@ export class EntryStore {
       this.#size++;
     } else {
       const oldExpiry = this.#records.expiryOf(record);
-      if (oldExpiry) {
+      // History records a plain overwrite, and a watch must get the same events from either source.
+      if (oldExpiry && this.observer === undefined) {
         this.#changes?.replace(oldExpiry, version, hash, entry.subarray(0, keyStart + keyLength));
       }
       this.#untrack(record, keyLength);
@@ -224,6 +240,7 @@ export class EntryStore {
     this.#digest = (this.#digest + digest) | 0;
     this.#contentBytes += contentBytesOf(entry.length, keyLength);
     this.#changes?.add(SET, encoding, version, hash, entry);
+    return record;
   }
 
   #setMetadata(record: number, version: number, encoding: number, spec: ExpirySpec | undefined): void {
@@ -275,6 +292,7 @@ export class EntryStore {
     const keyLength = keyLengthAt(entry, 0);
     const keyStart = keyPrefixBytes(keyLength);
     const hash = this.#index.hashOf(entry, keyStart, keyLength);
+    this.observer?.beforeWrite(isExpired ? EXPIRED : DELETED, hash, entry, this.entryAt(record));
     this.#changes?.add(
       isExpired ? EXPIRED : DELETED,
       0,
@@ -337,7 +355,7 @@ export class EntryStore {
   firstIn({ from, before, isReverse }: ScanRange, limit: number, maxBytes: number): EntryView[] | undefined {
     const records = this.#order.firstIn(this.#order.spanOf(from, before), limit, isReverse);
     const sizeBytes = records.reduce((sum, record) => sum + this.#records.sizeBytesOf(record), 0);
-    return sizeBytes > maxBytes ? undefined : records.map((record) => this.#currentEntry(record));
+    return sizeBytes > maxBytes ? undefined : records.map((record) => this.entryAt(record));
   }
 
   /** Scans a range as of this call, unaffected by later writes. */
@@ -373,7 +391,7 @@ export class EntryStore {
 
   #visibleEntry(view: ReadView, record: number): EntryView {
     const old = this.#views.findOldEntry(view, record);
-    if (old === undefined) return this.#currentEntry(record);
+    if (old === undefined) return this.entryAt(record);
     const { version, encoding, expiry } = old;
     return { bytes: this.#records.retainedBytes(old), version, encoding, expiry };
   }
@@ -416,7 +434,7 @@ function contentBytesOf(entryBytes: number, keyLength: number): number {
 }
 
 /**
- * The size of a value's varint prefix, given the size of prefix and value together. Values are at most 1 MiB.
+ * The size of a value's varint prefix, given the size of prefix and value together. Values are below 2 MiB.
  */
 function valuePrefixBytes(valueWithLength: number): number {
   return valueWithLength <= 0x80 ? 1 : valueWithLength <= 0x4001 ? 2 : 3;

@@ -9,7 +9,8 @@
  *
  * lease pages, in grant order
  *   0   4  number of leases in this page, at least 1
- *   4      each: varint id, varint TTL, varint expiry in elapsed time (0 if revoked), text owner
+ *   4      each: varint id, varint TTL, varint expiry in elapsed time (0 if revoked), text owner,
+ *          8 bytes alias
  *
  * for each non-empty database, sorted by name (the native one first), a header page
  *   0      text name, varint digest, varint entry count
@@ -18,6 +19,17 @@
  *   0   4  number of entries in this page, at least 1
  *   4      each: varint version, 1 byte (encoding | expiry kind << 2), varint expiry time or lease id
  *          if the kind is not 0, bytes key, bytes value
+ *
+ * if any database has ever used history, a page
+ *   0      varint history count, retired revision
+ *
+ * and for each history, sorted by name, a header page
+ *   0      text name, varint revision, compacted revision, trimmed revision, trimmed version, first position, the
+ *          three retention limits; then, to the end of the page, each hold: varint elapsed time, position
+ *
+ * followed by its key metadata (`history.ts`) and its undo log (`undo_log.ts`), each as a page
+ *   0      varint digest, varint entry count
+ * and entry pages
  * ```
  *
  * A page ends with the item that brings it to {@linkcode PAGE_BYTES} or more.
@@ -27,10 +39,12 @@
 import {
   ByteReader,
   ByteWriter,
+  int64,
   KEY_VALUE_PAIR,
   MAX_DATABASE_NAME_BYTES,
   MAX_IDENTITY_NAME_BYTES,
   MAX_KEY_BYTES,
+  MAX_PAGE_BYTES,
   MAX_VALUE_BYTES,
   MIN_KEY_BYTES,
   PackraftError,
@@ -46,12 +60,13 @@ const ENCODING_BITS = 2;
 
 /** Serializes the state as of the time the first page is pulled. */
 export function* encodeSnapshot(
-  { databases, leases, now, versionOffset }: KeyValueState,
+  { databases, histories, leases, now, versionOffset }: KeyValueState,
 ): Generator<Uint8Array> {
-  const scans = databases.inUse().map(({ name, entries }) => {
-    const { digest, size } = entries;
-    return { name, digest, size, entries: entries.scan() };
-  });
+  const scans = databases.inUse().map(({ name, entries }) => ({ name, ...scanStore(entries) }));
+  const { retiredRevision } = histories;
+  const historyScans = histories.inUse.map((history) => (
+    { header: encodeHeader(history.saveHeader(), history.name), stores: history.stores.map(scanStore) }
+  ));
   try {
     const all = leases.all();
     const dueMs = all.map((lease) => lease.dueMs); // the other serialized fields are immutable
@@ -65,19 +80,34 @@ export function* encodeSnapshot(
       versionOffset,
       ...cutoffs,
     ]);
-    yield* itemPages(all.entries(), (writer, [index, { id, owner, ttlMs }]) => {
+    yield* itemPages(all.entries(), (writer, [index, { id, alias, owner, ttlMs }]) => {
       writer.varint(id);
       writer.varint(ttlMs);
       writer.varint(dueMs[index] ?? 0);
       writer.text(owner, MAX_IDENTITY_NAME_BYTES);
+      int64.write(writer, alias);
     });
     for (const { name, digest, size, entries } of scans) {
       yield encodeHeader([digest, size], name);
       yield* itemPages(entries, writeEntry);
     }
+    if (historyScans.length + retiredRevision > 0) yield encodeHeader([historyScans.length, retiredRevision]);
+    for (const { header, stores } of historyScans) {
+      yield header;
+      for (const { digest, size, entries } of stores) {
+        yield encodeHeader([digest, size]);
+        yield* itemPages(entries, writeEntry);
+      }
+    }
   } finally {
-    for (const { entries } of scans) entries.return(undefined);
+    for (const { entries } of [...scans, ...historyScans.flatMap(({ stores }) => stores)]) {
+      entries.return(undefined);
+    }
   }
+}
+
+function scanStore(store: EntryStore) {
+  return { digest: store.digest, size: store.size, entries: store.scan() };
 }
 
 function encodeHeader(numbers: readonly number[], name?: string): Uint8Array {
@@ -140,12 +170,37 @@ export function loadPages(pages: Iterable<Uint8Array>, state: KeyValueState): vo
   state.setCutoffs(cutoffs);
   loadItems(leaseCount, next, (reader) => loadLease(reader, state.leases));
   for (let i = 0; i < databaseCount; i++) loadDatabase(next, state);
+  const trailer = source.next();
+  if (trailer.done === true) return;
+  const reader = new ByteReader(trailer.value);
+  const historyCount = reader.varint();
+  state.histories.retiredRevision = reader.varint();
+  requireEnd(reader);
+  for (let i = 0; i < historyCount; i++) loadHistory(next, state);
+}
+
+function loadHistory(next: () => Uint8Array, { histories, leases }: KeyValueState): void {
+  const header = new ByteReader(next());
+  const history = histories.enable(header.text(MAX_DATABASE_NAME_BYTES));
+  if (history === undefined || history.usedBytes > 0) {
+    throw malformed("a history is duplicated or over the limit");
+  }
+  history.loadHeader(header);
+  for (const store of history.stores) {
+    const counts = new ByteReader(next());
+    const [digest, size] = [counts.varint(), counts.varint()];
+    requireEnd(counts);
+    // The undo log adds its own fields to keys and values of the maximum size.
+    loadItems(size, next, (reader, page) => loadEntry(reader, page, store, leases, MAX_PAGE_BYTES));
+    store.endLoading(digest);
+  }
+  history.log.endLoading();
 }
 
 function loadLease(reader: ByteReader, leases: Leases): void {
   const [id, ttlMs, expiresAtMs] = [reader.varint(), reader.varint(), reader.varint()];
   if (leases.get(id) !== undefined) throw malformed("duplicate lease id");
-  const lease = new Lease(id, reader.text(MAX_IDENTITY_NAME_BYTES), ttlMs, expiresAtMs);
+  const lease = new Lease(id, reader.text(MAX_IDENTITY_NAME_BYTES), ttlMs, expiresAtMs, int64.read(reader));
   if (expiresAtMs === 0) lease.revokedVersion = 0;
   leases.add(lease);
 }
@@ -166,14 +221,20 @@ function loadDatabase(next: () => Uint8Array, { databases, leases, now }: KeyVal
   databases.updateTotals(database);
 }
 
-function loadEntry(reader: ByteReader, page: Uint8Array, entries: EntryStore, leases: Leases): void {
+function loadEntry(
+  reader: ByteReader,
+  page: Uint8Array,
+  entries: EntryStore,
+  leases: Leases,
+  maxFieldBytes?: number,
+): void {
   const version = reader.varint();
   const flags = reader.u8();
   const kind = flags >>> ENCODING_BITS;
   const expiry = kind === 0 ? undefined : decodeExpiry(kind, reader.varint(), leases);
   const { offset } = reader;
-  if (reader.skipBytes(MAX_KEY_BYTES) < MIN_KEY_BYTES) throw malformed("empty key");
-  reader.skipBytes(MAX_VALUE_BYTES);
+  if (reader.skipBytes(maxFieldBytes ?? MAX_KEY_BYTES) < MIN_KEY_BYTES) throw malformed("empty key");
+  reader.skipBytes(maxFieldBytes ?? MAX_VALUE_BYTES);
   const encoding = flags & ((1 << ENCODING_BITS) - 1);
   if (!entries.load(page, offset, reader.offset - offset, version, encoding, expiry)) {
     throw malformed("keys are out of order");

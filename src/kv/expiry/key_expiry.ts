@@ -6,7 +6,12 @@
  *
  * @module
  */
-import { LOCK_DATABASE, MAX_KEY_BYTES, MAX_USER_KEY_BYTES } from "../../../packraft/mod.ts";
+import {
+  LOCK_DATABASE,
+  MAX_KEY_BYTES,
+  MAX_REVISION_KEYS,
+  MAX_USER_KEY_BYTES,
+} from "../../../packraft/mod.ts";
 import { hashBytes } from "../../state_machine/mod.ts";
 import { Heap, type HeapItem } from "./heap.ts";
 import type { ExpiryCutoff, Lease, StoreTime } from "./leases.ts";
@@ -165,6 +170,12 @@ export class ExpiryIndex {
 
   firstAttachedTo(lease: Lease): KeyExpiry | undefined {
     return this.#byLease.get(lease)?.first;
+  }
+
+  /** A lease's keys in key order. Beyond `MAX_REVISION_KEYS` it returns an arbitrary subset, which differs between nodes. */
+  sortAttachedTo(lease: Lease): KeyExpiry[] {
+    const keys = this.#byLease.get(lease)?.items().slice(0, MAX_REVISION_KEYS) ?? [];
+    return keys.sort((a, b) => this.#records.compareRecords(a.record, b.record));
   }
 
   #heapOf({ kind, lease }: KeyExpiry): Heap<KeyExpiry> {

@@ -33,6 +33,8 @@ export class Lease implements HeapItem {
   heapIndex = 0;
   /** The version at which the lease was granted. */
   readonly id: number;
+  /** A second id, chosen by the client as etcd's API allows; 0 if there is none. */
+  readonly alias: bigint;
   /** The name of the identity that created the lease; "" if it needed no credentials. */
   readonly owner: string;
   readonly ttlMs: number;
@@ -44,7 +46,8 @@ export class Lease implements HeapItem {
   databaseNames: readonly string[] = [];
   keyCount = 0;
 
-  constructor(id: number, owner: string, ttlMs: number, expiresAtMs: number) {
+  constructor(id: number, owner: string, ttlMs: number, expiresAtMs: number, alias = 0n) {
+    this.alias = alias;
     this.id = id;
     this.owner = owner;
     this.ttlMs = ttlMs;
@@ -72,6 +75,7 @@ export class Lease implements HeapItem {
 
 export class Leases {
   readonly #byId = new Map<number, Lease>();
+  readonly #byAlias = new Map<bigint, Lease>();
   readonly #byDeadline = new Heap<Lease>((a, b) => a.dueMs - b.dueMs || a.id - b.id);
   readonly #countsByOwner = new Map<string, number>();
   #digest = 0;
@@ -99,6 +103,14 @@ export class Leases {
     return this.#byId.get(id);
   }
 
+  get hasAliases(): boolean {
+    return this.#byAlias.size > 0;
+  }
+
+  getByAlias(alias: bigint): Lease | undefined {
+    return this.#byAlias.get(alias);
+  }
+
   countOwnedBy(owner: string): number {
     return this.#countsByOwner.get(owner) ?? 0;
   }
@@ -106,6 +118,7 @@ export class Leases {
   add(lease: Lease): void {
     this.#countsByOwner.set(lease.owner, this.countOwnedBy(lease.owner) + 1);
     this.#byId.set(lease.id, lease);
+    if (lease.alias !== 0n) this.#byAlias.set(lease.alias, lease);
     this.#byDeadline.add(lease);
     this.#digest = (this.#digest + hashLease(lease)) | 0;
   }
@@ -121,6 +134,7 @@ export class Leases {
   remove(lease: Lease): void {
     this.#countsByOwner.set(lease.owner, this.countOwnedBy(lease.owner) - 1);
     this.#byId.delete(lease.id);
+    this.#byAlias.delete(lease.alias);
     this.#byDeadline.remove(lease);
     this.#digest = (this.#digest - hashLease(lease)) | 0;
   }
@@ -138,6 +152,7 @@ export function expiryAfter(elapsedMs: number, ttlMs: number): number {
   return Math.min(elapsedMs + ttlMs, Number.MAX_SAFE_INTEGER);
 }
 
-function hashLease({ id, owner, ttlMs, dueMs }: Lease): number {
-  return finalizeHash(mixText(mixNumber(mixNumber(mixNumber(0, id), ttlMs), dueMs), owner));
+function hashLease({ id, alias, owner, ttlMs, dueMs }: Lease): number {
+  const seed = alias === 0n ? 0 : mixText(0, alias.toString(16));
+  return finalizeHash(mixText(mixNumber(mixNumber(mixNumber(seed, id), ttlMs), dueMs), owner));
 }

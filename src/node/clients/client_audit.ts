@@ -66,11 +66,11 @@ export class ClientAudit {
     if (request.type !== "SubmitRequest" || !this.#isKeyValueStore || request.command[0] !== 0) {
       return undefined;
     }
-    // These two need only the write role, so an application may send them at any rate.
+    // These need only the write role, so an application may send them at any rate.
     const opcode = request.command[1];
     const { principal } = client;
     if (
-      opcode === STORE_COMMANDS.dropDatabase.number ||
+      opcode === STORE_COMMANDS.dropDatabase.number || opcode === STORE_COMMANDS.setHistory.number ||
       (opcode === STORE_COMMANDS.revokeLease.number && principal?.isAdmin === true)
     ) return this.#logAction(client, request, "writeThrottled");
     if (opcode === STORE_COMMANDS.delete.number) return undefined; // has another result type

@@ -62,7 +62,7 @@ export const MACHINE_RULES: readonly MachineRule[] = [
   },
   ...APPLY_RULES,
   {
-    rule: "pages (1 B to 2 MiB) and query results (at most 1 MiB) must be Uint8Arrays",
+    rule: "pages (1 B to 2 MiB) and query results (at most 1.5 MiB) must be Uint8Arrays",
     findViolation: checkOutputLimits,
   },
   { rule: "query results must not reuse a buffer", findViolation: checkResultBuffers },
@@ -391,7 +391,7 @@ function checkEventDelivery({ create, commands, subscriptionQueries }: CheckCont
         return `next() returned ${describeType(received[wrong])}; expected a Uint8Array or undefined`;
       }
       const long = events.find(({ length }) => length > MAX_QUERY_RESULT_BYTES);
-      if (long !== undefined) return `an event was ${long.length} B long; the limit is 1 MiB`;
+      if (long !== undefined) return `an event was ${long.length} B long; the limit is 1.5 MiB`;
       if (events.length > 0 && !fast.isCalled) {
         const orTime = "advanceTime" in fast.host.machine ? " or the preceding advanceTime()" : "";
         return `${formatBytes(command)}${orTime} produced an event without calling changed()`;

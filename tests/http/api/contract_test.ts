@@ -99,7 +99,7 @@ testOnLoopback("the server and its OpenAPI document agree", async () => {
     headers: { ...once.headers, "If-Match": "*" },
   });
   await call(422, "PUT /v1/kv/a", once);
-  await call(413, "PUT /v1/kv/a", { body: new Uint8Array(2 ** 20 + 1) });
+  await call(413, "PUT /v1/kv/a", { body: new Uint8Array(1536 * 1024 + 1) });
   assertEquals(await call(200, "GET /v1/kv/61?key_encoding=hex"), "x");
   assert((await call(200, "GET /v1/kv/a?format=entry")).ttl_ms > 0);
   await call(304, "GET /v1/kv/a", { headers: { "If-None-Match": `"other", W/"${version}"` } });

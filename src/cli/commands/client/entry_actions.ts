@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { parseVersionstamp } from "../../../../packraft/mod.ts";
+import { hasPlainKeys, parseVersionstamp } from "../../../../packraft/mod.ts";
 import { type CommitResult, type Entry, type ExpiryOptions } from "../../../client/mod.ts";
 import { AYE } from "../../../observability/log/courtesy.ts";
 import type { ActionContext } from "./client_context.ts";
@@ -82,7 +82,7 @@ export async function increment(
   const store = createStore(context, database);
   const by = parseAmount(amount);
   // In a database the amount's type becomes that of a new counter, and applications expect a number.
-  const value = database !== "" && Number.isSafeInteger(Number(by))
+  const value = !hasPlainKeys(database) && Number.isSafeInteger(Number(by))
     ? await store.increment(bytes, Number(by), parseExpiry(args))
     : await store.increment(bytes, by, parseExpiry(args));
   io.out(isJson ? jsonLine({ ok: true, value: String(value) }) : `${value}\n`);

@@ -16,7 +16,7 @@ import {
 import { type ClusterConfig, DEFAULT_CLUSTER_TOML, DEFAULT_CONFIG_PATH } from "../../../config/mod.ts";
 import { TOKEN_PREFIX } from "../../../config/secrets.ts";
 import { readPrivateText, replacePrivateText, resolveSymlinks } from "../../../platform/deno/mod.ts";
-import { DEFAULT_DATABASE } from "../../../../packraft/mod.ts";
+import { DEFAULT_DATABASE, hasPlainKeys } from "../../../../packraft/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { loadConfig } from "../../settings.ts";
 import { requireNoToken } from "../client/credentials.ts";
@@ -335,6 +335,7 @@ function parseScope({ flags, values }: Arguments): ScopeConfig | undefined {
     throw new UsageError("--native and --db are mutually exclusive");
   }
   if (prefix === undefined) return database === undefined ? isNative ? {} : undefined : { database };
+  if (database && hasPlainKeys(database)) return { database, prefix };
   if (prefix.startsWith("[") && !isNative) {
     return { database: database ?? DEFAULT_DATABASE, prefix: parseTuple(prefix) };
   }

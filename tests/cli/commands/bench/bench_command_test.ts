@@ -43,7 +43,7 @@ const USAGE_ERRORS = [
   "--inflight",
   "--connections 0",
   "--put --inflight 16,4096 --connections 2",
-  "--value-bytes 1048577",
+  "--value-bytes 1572865",
   "--keys 0",
   "--seconds 0",
   "--seconds 5s",

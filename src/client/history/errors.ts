@@ -1,0 +1,46 @@
+/**
+ * The rejections of `HistoryClient`. Each is a `RejectedError` with a {@linkcode HistoryReason}.
+ *
+ * @module
+ */
+import {
+  type AtomicResult,
+  MAX_KEY_BYTES,
+  MAX_TRANSACTION_STEPS,
+  MAX_VALUE_BYTES,
+} from "../../../packraft/mod.ts";
+import { RejectedError } from "../errors.ts";
+import { REJECTION_MESSAGES } from "../store/rejections.ts";
+
+/** etcd's limits. */
+export const MAX_BRANCH_OPERATIONS = 128;
+export const MAX_TTL_SECONDS = 9_000_000_000;
+/** A sort cannot be sliced. */
+export const MAX_SORTED_KEYS = 50_000;
+
+const MESSAGES = {
+  ...REJECTION_MESSAGES,
+  emptyKey: "the key must not be empty",
+  keyTooLong: `a key can have at most ${MAX_KEY_BYTES} B`,
+  valueProvided: "value and ignoreValue are mutually exclusive",
+  leaseProvided: "lease and ignoreLease are mutually exclusive",
+  duplicateKey: "a transaction must not write a key twice",
+  tooManyOperations: `a transaction can have ${MAX_BRANCH_OPERATIONS} operations per branch; split it`,
+  tooManySteps:
+    `a transaction can have ${MAX_TRANSACTION_STEPS} operations and as many comparisons across all nesting levels; split it`,
+  requestTooLarge: `the values of a request can have ${MAX_VALUE_BYTES} B in total; split it`,
+  responseTooLarge: "the response is too large; set a limit and read the range in pages",
+  sortTooLarge: `at most ${MAX_SORTED_KEYS} keys can be sorted by anything but their key; narrow the range`,
+  ttlTooLarge: `a lease's TTL can be at most ${MAX_TTL_SECONDS} s`,
+  emptyRange: "the watched range is empty; its end must be greater than its key",
+};
+
+export type HistoryReason = AtomicResult["rejection"] | keyof typeof MESSAGES;
+
+export function historyError(reason: HistoryReason, actual?: number): RejectedError {
+  return new RejectedError(MESSAGES[reason] + (actual === undefined ? "" : ` (got ${actual})`), reason);
+}
+
+export function isRejection(error: unknown, ...reasons: HistoryReason[]): boolean {
+  return error instanceof RejectedError && reasons.includes(error.reason as HistoryReason);
+}

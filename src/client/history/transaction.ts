@@ -1,0 +1,211 @@
+/**
+ * Validates a transaction as etcd does, flattens it for the store, and builds its response from the store's result.
+ *
+ * @module
+ */
+import {
+  compareBytes,
+  type Comparison,
+  type HistoryResult,
+  isBetween,
+  type KeyRange,
+  MAX_COMMAND_BYTES,
+  MAX_TRANSACTION_STEPS,
+  MAX_VALUE_BYTES,
+  type Operation,
+} from "../../../packraft/mod.ts";
+import { historyError, MAX_BRANCH_OPERATIONS } from "./errors.ts";
+import {
+  checkKey,
+  EMPTY,
+  type KeySpan,
+  type PutRequest,
+  type RangeRequest,
+  type RangeResponse,
+  type RequestOp,
+  type ResponseOp,
+  toKeyRange,
+  toUnsigned,
+  type TxnRequest,
+  type TxnResponse,
+} from "./requests.ts";
+
+/** An upper bound for the encoded size of a step's other fields, and of the transaction's header. */
+const STEP_BYTES = 80;
+const NO_RANGE: KeyRange = { from: EMPTY, before: EMPTY };
+
+export class FlatTransaction {
+  readonly comparisons: Comparison[] = [];
+  readonly operations: Operation[] = [];
+  /** An upper bound for its encoded size. */
+  sizeBytes = STEP_BYTES;
+  hasWrites = false;
+  /** Whether it has reads that must be linearizable. */
+  needsQuorum = false;
+  #valueBytes = 0;
+  #nestedCount = 0;
+
+  /** @throws RejectedError */
+  constructor(request: TxnRequest) {
+    this.#addTransaction(request, 0, MAX_BRANCH_OPERATIONS);
+    if (this.operations.length > 1) {
+      for (const branch of [request.success, request.failure]) collectWrites(branch);
+    }
+    if (this.#valueBytes > MAX_VALUE_BYTES || this.sizeBytes > MAX_COMMAND_BYTES) {
+      throw historyError("requestTooLarge", this.sizeBytes);
+    }
+  }
+
+  #addTransaction(
+    { compare = [], success = [], failure = [] }: TxnRequest,
+    parent: number,
+    maxCount: number,
+  ): void {
+    const count = Math.max(compare.length, success.length, failure.length);
+    if (count > maxCount) throw historyError("tooManyOperations", count);
+    for (const comparison of compare) {
+      const { target, operator, operand = 0n, value = EMPTY } = comparison;
+      const { from, before } = toKeyRange(comparison);
+      this.#push(this.comparisons, { parent, from, before, target, operator, operand, value });
+    }
+    for (const request of success) this.#addOperation(request, parent, true, maxCount - count);
+    for (const request of failure) this.#addOperation(request, parent, false, maxCount - count);
+  }
+
+  #addOperation(
+    { range, put, deleteRange, txn }: RequestOp,
+    parent: number,
+    onSuccess: boolean,
+    maxCount: number,
+  ): void {
+    const add = (kind: Operation["kind"], { from, before }: KeyRange, fields?: PutRequest) =>
+      this.#push(this.operations, {
+        kind,
+        parent,
+        onSuccess,
+        from,
+        before,
+        value: fields?.value ?? EMPTY,
+        lease: fields?.lease ?? 0n,
+        keepValue: fields?.ignoreValue ?? false,
+        keepLease: fields?.ignoreLease ?? false,
+        revision: toUnsigned(range?.revision),
+      });
+    const write = put ?? deleteRange;
+    this.hasWrites ||= write !== undefined;
+    this.needsQuorum ||= range?.serializable !== true;
+    if (write?.prevKv) add("read", toKeyRange(write));
+    if (range) add("read", toKeyRange(range));
+    else if (deleteRange) add("delete", toKeyRange(deleteRange));
+    else if (put) {
+      add("put", { from: checkKey(put.key), before: EMPTY }, put);
+      if (put.ignoreValue && put.value?.length) throw historyError("valueProvided");
+      if (put.ignoreLease && put.lease) throw historyError("leaseProvided");
+    } else if (txn) {
+      add("nested", NO_RANGE);
+      this.#addTransaction(txn, ++this.#nestedCount, maxCount);
+    } else throw historyError("keyNotFound"); // etcd's error for an empty operation
+  }
+
+  #push<Step extends Comparison | Operation>(steps: Step[], step: Step): void {
+    if (steps.push(step) > MAX_TRANSACTION_STEPS) throw historyError("tooManySteps");
+    this.#valueBytes += step.value.length;
+    this.sizeBytes += STEP_BYTES + step.from.length + step.before.length + step.value.length;
+  }
+}
+
+/**
+ * Rejects a branch that may write a key twice. It lets the same cases through as etcd: an unbounded delete overlaps
+ * nothing, and a nested delete does not overlap the puts of earlier nested transactions.
+ */
+function collectWrites(branch: readonly RequestOp[] = []): { puts: Uint8Array[]; deletes: KeySpan[] } {
+  const puts: Uint8Array[] = [];
+  const deletes: KeySpan[] = branch.flatMap(({ deleteRange }) => deleteRange ?? []);
+  const addPuts = (keys: readonly Uint8Array[]) => {
+    for (const key of keys) {
+      const isDeleted = deletes.some(({ key: start, rangeEnd }) =>
+        rangeEnd?.length ? isBetween(key, start, rangeEnd) : compareBytes(key, start) === 0
+      );
+      if (isDeleted || puts.some((other) => compareBytes(key, other) === 0)) {
+        throw historyError("duplicateKey");
+      }
+    }
+    puts.push(...keys);
+  };
+  for (const { txn } of branch) {
+    if (txn === undefined) continue;
+    const [success, failure] = [collectWrites(txn.success), collectWrites(txn.failure)];
+    addPuts([...success.puts, ...failure.puts]); // only one of the two runs
+    deletes.push(...success.deletes, ...failure.deletes);
+  }
+  for (const { put } of branch) if (put !== undefined) addPuts([put.key]);
+  return { puts, deletes };
+}
+
+/** A part of a response that must still be read from history. */
+export interface PendingRead {
+  readonly request: RangeRequest;
+  readonly position: number;
+  readonly fill: (response: RangeResponse) => void;
+}
+
+/** Follows the branches that the store took. `response` is complete once every one of `reads` has been filled. */
+export class ResponseBuilder {
+  readonly reads: PendingRead[] = [];
+  readonly response: TxnResponse;
+  readonly #result: HistoryResult;
+  /** The responses that precede the first change. They report the old revision. */
+  readonly #early: { revision: number }[] = [];
+  #outcomeIndex = 0;
+  #changeCount = 0;
+
+  constructor(request: TxnRequest, result: HistoryResult) {
+    this.#result = result;
+    this.response = this.#buildTransaction(request, result.revision);
+    if (this.#changeCount > 0) { for (const response of this.#early) response.revision--; }
+  }
+
+  #buildTransaction({ success = [], failure = [] }: TxnRequest, revision: number): TxnResponse {
+    const succeeded = this.#nextOutcome() === 1;
+    return {
+      revision,
+      succeeded,
+      responses: (succeeded ? success : failure).map((each) => this.#buildOperation(each)),
+    };
+  }
+
+  #buildOperation({ range, put, deleteRange, txn = {} }: RequestOp): ResponseOp {
+    const { revision } = this.#result;
+    if (range) {
+      const response = { revision, kvs: [], more: false, count: 0 };
+      this.#read(range, ({ kvs, more, count }) => Object.assign(response, { kvs, more, count }));
+      if (this.#changeCount === 0) this.#early.push(response);
+      return { range: response };
+    }
+    if (deleteRange) {
+      const response = { revision, deleted: 0, prevKvs: [] };
+      if (deleteRange.prevKv) this.#read(deleteRange, ({ kvs }) => Object.assign(response, { prevKvs: kvs }));
+      response.deleted = this.#nextOutcome();
+      this.#changeCount += response.deleted;
+      if (this.#changeCount === 0) this.#early.push(response);
+      return { deleteRange: response };
+    }
+    if (put) {
+      const response = { revision, prevKv: undefined };
+      if (put.prevKv) this.#read(put, ({ kvs }) => Object.assign(response, { prevKv: kvs[0] }));
+      this.#changeCount += this.#nextOutcome();
+      return { put: response };
+    }
+    return { txn: this.#buildTransaction(txn, 0) };
+  }
+
+  #read(request: RangeRequest, fill: PendingRead["fill"]): void {
+    if (this.#nextOutcome() > 0) {
+      this.reads.push({ request, position: this.#result.position + this.#changeCount, fill });
+    }
+  }
+
+  #nextOutcome(): number {
+    return this.#result.outcomes[this.#outcomeIndex++] ?? 0;
+  }
+}

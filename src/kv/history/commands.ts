@@ -1,0 +1,76 @@
+/**
+ * The commands that only databases with history support.
+ *
+ * @module
+ */
+import {
+  type AliasedLease,
+  ETCD_DATABASE,
+  LOCK_DATABASE,
+  MAX_DELETED_KEYS,
+  QUEUE_DATABASE,
+  type StoreCommands,
+  type Transaction,
+} from "../../../packraft/mod.ts";
+import { DATABASE_OVERHEAD_BYTES } from "../quota.ts";
+import { DONE, encodeHistoryResult, encodeRejection, INVALID_COMMAND } from "../results.ts";
+import type { KeyValueState } from "../state.ts";
+import { isValidTransaction, TransactionPlan } from "./transaction.ts";
+
+/** @param checkQuota returns the command's result if the store cannot grow by this much */
+export function applyTransaction(
+  state: KeyValueState,
+  transaction: Transaction,
+  owner: string,
+  checkQuota: (growthBytes: number) => Uint8Array | undefined,
+): Uint8Array {
+  if (!isValidTransaction(transaction)) return INVALID_COMMAND;
+  const history = state.histories.use(transaction.database);
+  if (history === undefined) return encodeRejection("noHistory");
+  const plan = new TransactionPlan(state, history);
+  const rejection = plan.prepare(transaction, owner);
+  if (rejection !== undefined) return encodeRejection(rejection);
+  if (plan.addedBytes > 0) {
+    const newStoreCount = (history.entries?.size ? 0 : 1) + (history.usedBytes > 0 ? 0 : 2);
+    const overQuota = checkQuota(plan.addedBytes + newStoreCount * DATABASE_OVERHEAD_BYTES);
+    if (overQuota !== undefined) return overQuota;
+    if (state.databases.open(history.name) === undefined) return encodeRejection("tooManyDatabases");
+  }
+  if (plan.readPosition < Infinity) history.hold(plan.readPosition);
+  const position = history.log.end;
+  const outcomes = plan.execute();
+  state.databases.updateTotals(history);
+  return encodeHistoryResult({ revision: history.revision, position, outcomes });
+}
+
+export function compact(
+  { histories }: KeyValueState,
+  { database, revision }: StoreCommands["compact"],
+): Uint8Array {
+  const history = histories.use(database);
+  if (history === undefined) return encodeRejection("noHistory");
+  if (revision > history.revision) return encodeRejection("futureRevision");
+  if (history.compactedRevision > 0 && revision <= history.compactedRevision) {
+    return encodeRejection("compacted");
+  }
+  history.compactedRevision = revision;
+  history.trim(MAX_DELETED_KEYS);
+  return encodeHistoryResult({ revision: history.revision, position: 0, outcomes: [] });
+}
+
+export function isValidHistorySetting({ database, enabled }: StoreCommands["setHistory"]): boolean {
+  return database !== LOCK_DATABASE && database !== QUEUE_DATABASE && (enabled || database !== ETCD_DATABASE);
+}
+
+export function setHistory({ histories }: KeyValueState, setting: StoreCommands["setHistory"]): Uint8Array {
+  if (!isValidHistorySetting(setting)) return INVALID_COMMAND;
+  const history = setting.enabled ? histories.enable(setting.database) : histories.get(setting.database);
+  if (history === undefined) return setting.enabled ? encodeRejection("tooManyHistories") : DONE;
+  if (setting.enabled) history.retention = setting.retention;
+  else histories.disable(history);
+  return DONE;
+}
+
+export function isValidAliasedLease({ action, alias, ttlMs }: AliasedLease): boolean {
+  return action === "grant" ? alias !== 0n && ttlMs > 0 : ttlMs === 0;
+}

@@ -1,0 +1,101 @@
+/**
+ * The histories of all databases. A history outlives its database's last key.
+ *
+ * @module
+ */
+import { ETCD_DATABASE, MAX_HISTORIES, RESTORE_VERSION_MARGIN } from "../../../packraft/mod.ts";
+import type { Databases } from "../engine/databases.ts";
+import { History, type HistoryHost } from "./history.ts";
+
+export class Histories {
+  /** New histories start above this, so that enabling history again never reuses a revision or position. */
+  retiredRevision = 0;
+  /** Sorted by name. `etcd` joins when it is first modified, and costs nothing until then. */
+  readonly inUse: History[] = [];
+  readonly #byName = new Map<string, History>();
+  readonly #host: HistoryHost;
+  readonly #databases: Databases;
+
+  constructor(host: HistoryHost, databases: Databases) {
+    this.#host = host;
+    this.#databases = databases;
+    this.#byName.set(ETCD_DATABASE, new History(ETCD_DATABASE, host));
+  }
+
+  get digest(): number {
+    let digest = this.retiredRevision % 0xffffffff;
+    for (const history of this.inUse) digest += history.digest;
+    return digest;
+  }
+
+  get usedBytes(): number {
+    let bytes = 0;
+    for (const history of this.inUse) bytes += history.usedBytes;
+    return bytes;
+  }
+
+  /** The elapsed time at which `trim` has work to do. */
+  get dueMs(): number {
+    let dueMs = Infinity;
+    for (const history of this.inUse) dueMs = Math.min(dueMs, history.dueMs);
+    return dueMs;
+  }
+
+  /** Sums a counter of the underlying stores. */
+  total(counter: "size" | "contentBytes"): number {
+    return this.inUse.reduce((sum, { metadata, log }) => sum + metadata[counter] + log.store[counter], 0);
+  }
+
+  /** For reading. */
+  get(name: string): History | undefined {
+    return this.#byName.get(name);
+  }
+
+  /** For writing. */
+  use(name: string): History | undefined {
+    const history = this.get(name);
+    if (history !== undefined && !this.inUse.includes(history)) {
+      // An import before this point may have skipped versions that a watcher saw in another cluster.
+      if (this.#host.versionOffset > 0) {
+        history.trimmed = { ...history.trimmed, version: this.#host.now.index };
+      }
+      this.inUse.push(history);
+      this.inUse.sort((a, b) => a.name < b.name ? -1 : 1);
+    }
+    return history;
+  }
+
+  /** Returns undefined if too many databases have history. */
+  enable(name: string): History | undefined {
+    if (!this.#byName.has(name) && this.#byName.size < MAX_HISTORIES) {
+      this.#byName.set(name, new History(name, this.#host, this.retiredRevision + 1, this.#host.now.index));
+      this.#updateObserver(name);
+    }
+    return this.use(name);
+  }
+
+  disable(history: History): void {
+    history.clear();
+    this.retiredRevision = Math.max(this.retiredRevision, history.revision, history.log.end);
+    this.#byName.delete(history.name);
+    this.inUse.splice(this.inUse.indexOf(history), 1);
+    this.#updateObserver(history.name);
+  }
+
+  trim(limit: number): void {
+    let left = limit;
+    for (const history of this.inUse) left = history.trim(left);
+  }
+
+  /** Skips every revision that a lost cluster may have used after this state. `version` is the new cluster's first. */
+  skipLostRevisions(version: number): void {
+    this.use(ETCD_DATABASE);
+    this.retiredRevision += RESTORE_VERSION_MARGIN;
+    for (const history of this.inUse) history.skipRevisions(RESTORE_VERSION_MARGIN, version);
+  }
+
+  #updateObserver(name: string): void {
+    const entries = this.#databases.get(name)?.entries;
+    if (entries !== undefined) entries.observer = this.get(name);
+  }
+}

@@ -1,0 +1,287 @@
+/**
+ * The history of one database. The current keys stay in the database's ordinary store, and this class observes its
+ * writes. A key's state at a position is what its next change replaced, or the current entry if there is none.
+ * See `docs/internals/design/history.md`.
+ *
+ * @module
+ */
+import {
+  ByteReader,
+  ByteWriter,
+  DEFAULT_RETENTION,
+  type HistoryEntry,
+  MAX_REVISION_BYTES,
+  MAX_REVISION_KEYS,
+  type Retention,
+} from "../../../packraft/mod.ts";
+import { finalizeHash, hashBytes, mixNumber, mixText } from "../../state_machine/mod.ts";
+import { entryKey, keyPrefixBytes } from "../engine/entry_records.ts";
+import {
+  ENCODINGS,
+  type EntryStore,
+  type EntryView,
+  splitEntry,
+  type WriteObserver,
+} from "../engine/entry_store.ts";
+import { expiryAfter, type StoreTime } from "../expiry/leases.ts";
+import { DATABASE_OVERHEAD_BYTES } from "../quota.ts";
+import { SET } from "../watch/change_log.ts";
+import type { WatchIndex } from "../watch/watch_index.ts";
+import { CREATED, NO_BYTES, parseKey, parsePrevious, parseTime, UndoLog } from "./undo_log.ts";
+
+/** How long a transaction's client has to read its response. Elections do not count. */
+export const HOLD_MS = 10_000;
+/** A change is retained for this long even if it is compacted, so that connected watchers still receive it. */
+const GRACE_MS = 1_000;
+/** The revisions of a key that was written before history was enabled. */
+const INITIAL_METADATA = Uint8Array.of(1, 1, 1);
+
+/** What a history needs from the rest of the store. */
+export interface HistoryHost {
+  readonly now: StoreTime;
+  readonly versionOffset: number;
+  readonly usedBytes: number;
+  readonly quotaBytes: number;
+  findEntries(database: string): EntryStore | undefined;
+  findWatchers(database: string): WatchIndex | undefined;
+  createStore(): EntryStore;
+}
+
+export class History implements WriteObserver {
+  readonly name: string;
+  revision: number;
+  /** Earlier revisions cannot be read. Their changes are trimmed later, in batches. */
+  compactedRevision: number;
+  /** Changes up to this revision and version may be missing from the log. */
+  trimmed: { readonly revision: number; readonly version: number };
+  retention: Retention = DEFAULT_RETENTION;
+  log: UndoLog;
+  /** For each current key: varint create revision, modification revision, write count. The version is the position. */
+  metadata: EntryStore;
+  readonly #host: HistoryHost;
+  /** Each keeps the log from `position` on. Sorted by time, with at most one per second. */
+  #holds: { readonly untilMs: number; position: number }[] = [];
+  /** The revision that further changes of the same log entry join. */
+  #open: { readonly version: number; keyCount: number; copiedBytes: number } | undefined;
+
+  /** @param first the initial revision and position */
+  constructor(name: string, host: HistoryHost, first = 1, version = 0) {
+    this.name = name;
+    this.#host = host;
+    this.revision = first;
+    this.compactedRevision = first === 1 ? 0 : first;
+    this.trimmed = { revision: first - 1, version };
+    this.log = new UndoLog(host.createStore(), first);
+    this.metadata = host.createStore();
+  }
+
+  /** Includes expired keys: in history, a key exists until the revision that removes it. */
+  get entries(): EntryStore | undefined {
+    return this.#host.findEntries(this.name);
+  }
+
+  get stores(): readonly EntryStore[] {
+    return [this.metadata, this.log.store];
+  }
+
+  get usedBytes(): number {
+    const bytes = this.metadata.usedBytes + this.log.store.usedBytes;
+    return bytes === 0 ? 0 : bytes + 2 * DATABASE_OVERHEAD_BYTES;
+  }
+
+  get digest(): number {
+    const stores = mixNumber(mixNumber(mixText(0, this.name), this.metadata.digest), this.log.store.digest);
+    return finalizeHash(this.saveHeader().reduce(mixNumber, stores));
+  }
+
+  /** The replicated state outside the two stores. */
+  saveHeader(): number[] {
+    const { revision, compactedRevision, trimmed, retention, log } = this;
+    const numbers = [revision, compactedRevision, trimmed.revision, trimmed.version, log.start];
+    numbers.push(retention.maxAgeMs, retention.maxRevisions, retention.maxQuotaPercent);
+    for (const { untilMs, position } of this.#holds) numbers.push(untilMs, position);
+    return numbers;
+  }
+
+  loadHeader(reader: ByteReader): void {
+    this.revision = reader.varint();
+    this.compactedRevision = reader.varint();
+    this.trimmed = { revision: reader.varint(), version: reader.varint() };
+    this.log.start = reader.varint();
+    this.retention = {
+      maxAgeMs: reader.varint(),
+      maxRevisions: reader.varint(),
+      maxQuotaPercent: reader.varint(),
+    };
+    while (reader.remaining > 0) this.#holds.push({ untilMs: reader.varint(), position: reader.varint() });
+  }
+
+  /** Why a revision cannot be read. 0 means the current one. */
+  checkRevision(revision: number): "compacted" | "futureRevision" | undefined {
+    if (revision > this.revision) return "futureRevision";
+    return revision > 0 && revision < this.compactedRevision ? "compacted" : undefined;
+  }
+
+  /** The key just before the change at `position`. Valid until the next write. */
+  get(key: Uint8Array, position: number = this.log.end): HistoryEntry | undefined {
+    const metadata = this.metadata.peek(key);
+    const isUnchanged = metadata !== undefined && metadata.version < position;
+    const next = isUnchanged ? undefined : this.log.find(key, position, this.log.end);
+    if (next !== undefined) return parsePrevious(next, key);
+    const current = this.entries?.peek(key);
+    return current && toHistoryEntry(current, metadata);
+  }
+
+  /** The entry that a change wrote. A deletion yields a tombstone, whose write count is 0. */
+  getWritten(change: EntryView): HistoryEntry {
+    const key = parseKey(change);
+    const { encoding: kind, version: position } = change;
+    if (kind === SET || kind === CREATED) return this.get(key, position + 1) as HistoryEntry;
+    const { revision: modRevision, version } = parseTime(change);
+    return {
+      key,
+      value: NO_BYTES,
+      encoding: "bytes",
+      version,
+      createRevision: 0,
+      modRevision,
+      writeCount: 0,
+      lease: 0n,
+    };
+  }
+
+  beforeWrite(kind: number, hash: number, entry: Uint8Array, old: EntryView | undefined): void {
+    const { now } = this.#host;
+    if (this.#open?.version !== now.index) {
+      this.#open = { version: now.index, keyCount: 0, copiedBytes: 0 };
+      this.revision++;
+    }
+    this.#open.keyCount++;
+    this.#open.copiedBytes += old?.bytes.length ?? 0;
+    const key = entryKey(entry);
+    const position = this.log.end;
+    const previous = old && toHistoryEntry(old, this.metadata.peek(key));
+    const time = { revision: this.revision, version: now.index, elapsedMs: now.elapsedMs };
+    this.log.append(previous === undefined ? CREATED : kind, key, time, previous);
+    if (kind === SET) this.#putMetadata(key, position, previous);
+    else this.metadata.delete(key, now);
+    this.#host.findWatchers(this.name)?.notify(hash, entry, position);
+    this.trim(1); // so that fast writers cannot outpace compaction
+  }
+
+  #putMetadata(key: Uint8Array, position: number, previous: HistoryEntry | undefined): void {
+    writer.reset();
+    writer.bytes(key);
+    const lengthAt = writer.length;
+    writer.u8(0); // three varints always have a one-byte length
+    writer.varint(previous?.createRevision ?? this.revision);
+    writer.varint(this.revision);
+    writer.varint((previous?.writeCount ?? 0) + 1);
+    const entry = writer.view();
+    entry[lengthAt] = entry.length - lengthAt - 1;
+    this.metadata.put(entry, hashBytes(entry), position);
+  }
+
+  /** Makes the next change start a new revision, even within the same log entry. */
+  closeRevision(): void {
+    this.#open = undefined;
+  }
+
+  /** Whether work that can be split should leave its remaining keys to a later log entry. */
+  get isRevisionFull(): boolean {
+    const open = this.#open;
+    return open?.version === this.#host.now.index &&
+      (open.keyCount >= MAX_REVISION_KEYS || open.copiedBytes >= MAX_REVISION_BYTES);
+  }
+
+  /** Keeps the state at `position` and later readable for {@linkcode HOLD_MS}, even if it is compacted. */
+  hold(position: number): void {
+    const { elapsedMs } = this.#host.now;
+    const untilMs = roundedDeadline(elapsedMs, HOLD_MS);
+    const last = this.#holds.at(-1);
+    if (last?.untilMs === untilMs) last.position = Math.min(last.position, position);
+    else this.#holds = [...this.#holds.filter((hold) => hold.untilMs > elapsedMs), { untilMs, position }];
+  }
+
+  /** The elapsed time at which the oldest change can be trimmed. */
+  get dueMs(): number {
+    let dueMs = this.#unheldDueMs;
+    for (const { untilMs, position } of this.#holds) {
+      if (position <= this.log.start) dueMs = Math.max(dueMs, untilMs);
+    }
+    return dueMs;
+  }
+
+  get #unheldDueMs(): number {
+    const { oldest, store } = this.log;
+    if (oldest === undefined) return Infinity;
+    const { maxAgeMs, maxRevisions, maxQuotaPercent } = this.retention;
+    const { quotaBytes, usedBytes } = this.#host;
+    const isSpaceLow = store.usedBytes > quotaBytes - usedBytes;
+    // Otherwise the changes of the compacted revision itself are kept, because a watch may start there.
+    if (isSpaceLow && oldest.revision <= this.compactedRevision) return 0;
+    const isObsolete = oldest.revision < this.compactedRevision || oldest.revision <= this.trimmed.revision ||
+      (maxRevisions > 0 && oldest.revision <= this.revision - maxRevisions) ||
+      (maxQuotaPercent > 0 && (isSpaceLow || store.usedBytes > quotaBytes * maxQuotaPercent / 100));
+    if (isObsolete) return oldest.elapsedMs + GRACE_MS;
+    return maxAgeMs === 0 ? Infinity : roundedDeadline(oldest.elapsedMs, Math.max(maxAgeMs, GRACE_MS));
+  }
+
+  /** Removes up to `limit` changes that are due, which compacts their revisions. Returns the unused part of `limit`. */
+  trim(limit: number): number {
+    const { now } = this.#host;
+    let left = limit;
+    for (; left > 0 && this.log.oldest !== undefined && this.dueMs <= now.elapsedMs; left--) {
+      const { revision, version } = this.log.oldest;
+      this.trimmed = { revision, version: Math.max(version, this.trimmed.version) };
+      this.compactedRevision = Math.max(this.compactedRevision, revision);
+      this.log.removeOldest(now);
+    }
+    return left;
+  }
+
+  /** Advances the revision and discards all changes, which cancels every watch. */
+  skipRevisions(count: number, version: number): void {
+    const { end, store } = this.log;
+    store.discard();
+    this.log = new UndoLog(this.#host.createStore(), end + 1);
+    this.compactedRevision = this.revision += count;
+    this.trimmed = { revision: this.revision, version };
+    this.#holds = [];
+    this.#host.findWatchers(this.name)?.notifyAll(end);
+  }
+
+  /** Called when the database is dropped. Recording each deletion would be unbounded work. */
+  clear(): void {
+    this.skipRevisions(1, this.#host.now.index);
+    this.metadata.discard();
+    this.metadata = this.#host.createStore();
+  }
+}
+
+const writer = new ByteWriter(4_096);
+
+/** Whole seconds, so that nearby deadlines share a hold or a log entry. */
+function roundedDeadline(elapsedMs: number, delayMs: number): number {
+  return expiryAfter(Math.ceil(elapsedMs / 1_000) * 1_000, delayMs);
+}
+
+function toHistoryEntry(
+  { bytes, encoding, version, expiry }: EntryView,
+  metadata: EntryView | undefined,
+): HistoryEntry {
+  const { key, value } = splitEntry(bytes);
+  const reader = metadata === undefined
+    ? new ByteReader(INITIAL_METADATA)
+    : new ByteReader(metadata.bytes, keyPrefixBytes(key.length) + key.length + 1);
+  return {
+    key,
+    value,
+    encoding: ENCODINGS[encoding] ?? "bytes",
+    version,
+    createRevision: reader.varint(),
+    modRevision: reader.varint(),
+    writeCount: reader.varint(),
+    lease: expiry?.lease?.alias ?? 0n,
+  };
+}

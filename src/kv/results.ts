@@ -1,0 +1,56 @@
+/**
+ * Encodes the results of commands and queries.
+ *
+ * @module
+ */
+import {
+  ATOMIC_RESULT,
+  type AtomicResult,
+  ByteArena,
+  ByteWriter,
+  type Codec,
+  HISTORY_RESULT,
+  type HistoryResult,
+} from "../../packraft/mod.ts";
+import type { MutationRejection } from "./numbers.ts";
+
+const shared = new ByteWriter(4_096);
+const arena = new ByteArena();
+
+const DEFAULT_RESULT: AtomicResult = {
+  status: "done",
+  failed: [],
+  rejection: "none",
+  mutation: 0,
+  deletedCount: 0,
+  hasMore: false,
+  sums: [],
+};
+/** Encoded once, because it is the most common result. */
+export const DONE = encodeResult({});
+/** The result of an unknown or malformed command, which has no effect. */
+export const INVALID_COMMAND = encodeRejection("invalidCommand");
+
+export function encodeResult(result: Partial<AtomicResult>): Uint8Array {
+  const writer = new ByteWriter(16);
+  ATOMIC_RESULT.write(writer, { ...DEFAULT_RESULT, ...result });
+  return writer.finish();
+}
+
+export function encodeRejection(rejection: MutationRejection, mutation = 0): Uint8Array {
+  return encodeResult({ status: "rejected", rejection, mutation });
+}
+
+export function encodeHistoryResult(result: HistoryResult): Uint8Array {
+  shared.reset();
+  shared.raw(DONE);
+  HISTORY_RESULT.write(shared, result);
+  return shared.finish();
+}
+
+/** For query results and events only: a cached command result would pin a whole arena block. */
+export function encodeRecord<T>(codec: Codec<T>, value: T): Uint8Array {
+  shared.reset();
+  codec.write(shared, value);
+  return arena.copy(shared.view());
+}

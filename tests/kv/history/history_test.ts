@@ -1,0 +1,304 @@
+import { assert, assertEquals, assertLess, assertLessOrEqual } from "@std/assert";
+import {
+  ByteReader,
+  DEFAULT_RETENTION,
+  formatVersionstamp,
+  MAX_KEY_BYTES,
+  MAX_REVISION_KEYS,
+  MAX_VALUE_BYTES,
+  NO_CONFIGURATION,
+  RESTORE_VERSION_MARGIN,
+  WATCH_EVENTS,
+} from "../../../packraft/mod.ts";
+import { findMissingPermission } from "../../../src/auth/authorization.ts";
+import { ForbiddenError, type history, HistoryClient } from "../../../src/client/mod.ts";
+import { HOLD_MS } from "../../../src/kv/history/history.ts";
+import { KeyValueMachine, Store } from "../../../src/kv/mod.ts";
+import { hashBytes } from "../../../src/state_machine/mod.ts";
+import { VirtualHost, VirtualStore } from "../../client/virtual_store.ts";
+import { StoreCalls } from "../../../src/client/store/calls.ts";
+import { bytes } from "../commands.ts";
+import { atomic, encodeStoreCommand, encodeStoreQuery, mutation } from "../store_commands.ts";
+import { ALL, drain, Harness, outcome } from "./harness.ts";
+
+const key = bytes("k");
+const database = "etcd";
+const numbered = (number: number) => `n${String(number).padStart(5, "0")}`;
+
+async function fill({ etcd }: Harness, count: number, lease = 0n): Promise<void> {
+  for (let at = 0; at < count; at += 100) {
+    await etcd.txn({
+      success: Array.from({ length: 100 }, (_, i) => ({ put: { key: bytes(numbered(at + i)), lease } })),
+    });
+  }
+}
+
+Deno.test("a sliced read and a snapshot see one revision while keys change", async () => {
+  const store = new Harness();
+  await fill(store, 1_500);
+  const expected = await store.etcd.range(ALL);
+  const { revision } = expected;
+  const { digest } = store.replica;
+  const snapshot = store.replica.snapshot();
+  const first = snapshot.next().value;
+  for (let i = 0; i < 600; i++) await store.etcd.put({ key: bytes(numbered(700)) });
+  let step = 0;
+  store.interleave = () => {
+    const at = ++step * 377 % 1_500;
+    store.apply(
+      atomic([
+        mutation("deleteRange", numbered(at), "", { before: bytes(numbered(at + 90)) }),
+        mutation("set", `${numbered(at)}x`),
+      ], { database }),
+    );
+    if (step === 3) store.installSnapshot();
+  };
+  assertEquals((await store.etcd.range({ ...ALL, revision })).kvs, expected.kvs);
+  const { kvs, count, more } = await store.etcd.range({
+    ...ALL,
+    revision,
+    sortOrder: "descend",
+    limit: 1_000,
+  });
+  assertEquals([kvs, count, more], [expected.kvs.slice(500).reverse(), 1_500, true]);
+  await store.etcd.compact(revision + 600);
+  store.pass(2_000);
+  const copy = new KeyValueMachine();
+  copy.restore([first, ...snapshot]);
+  assertEquals(copy.digest, digest);
+});
+
+Deno.test("a transaction gets its response despite a compaction in between, until its hold ends", async () => {
+  for (const delayMs of [HOLD_MS - 1, 2 * HOLD_MS]) {
+    const store = new Harness();
+    for (const value of ["1", "2"]) await store.etcd.put({ key, value: bytes(value) });
+    store.interleave = () => {
+      store.interleave = () => {};
+      store.apply(atomic([mutation("delete", "k")], { database }));
+      store.apply(encodeStoreCommand("compact", { database, revision: 5 }));
+      store.pass(delayMs);
+      store.installSnapshot();
+    };
+    const call = store.etcd.txn({
+      success: [{ put: { key, prevKv: true } }, { range: { key, revision: 2 } }],
+    });
+    if (delayMs > HOLD_MS) assertEquals(await outcome(call), "responseLost");
+    else {assertEquals(
+        (await call).responses.map(({ put, range }) => (put?.prevKv ?? range?.kvs[0])?.value),
+        [bytes("2"), bytes("1")],
+      );}
+  }
+});
+
+Deno.test("a transaction without writes takes no log entry", async () => {
+  const store = new Harness();
+  await store.etcd.put({ key });
+  const { responses } = await store.etcd.txn({ success: [{ txn: { success: [{ range: ALL }] } }] });
+  assertEquals([responses[0]?.txn?.responses[0]?.range?.count, store.index], [1, 2]);
+});
+
+Deno.test("the largest key and value survive history, snapshots and watches", async () => {
+  const store = new Harness();
+  const put = {
+    key: new Uint8Array(MAX_KEY_BYTES),
+    value: new Uint8Array(MAX_VALUE_BYTES).fill(7),
+    prevKv: true,
+  };
+  await store.etcd.put(put);
+  assertEquals(hashBytes((await store.etcd.put(put)).prevKv!.value), hashBytes(put.value));
+  await store.etcd.put({ ...put, key });
+  store.installSnapshot();
+  assertEquals((await store.etcd.range(ALL)).count, 2);
+  assertEquals(
+    store.watch(2)().map(({ entries }) => entries[0]?.value.length),
+    new Array(3).fill(MAX_VALUE_BYTES),
+  );
+  assertEquals(await outcome(new HistoryClient(store.calls, database, 2e6).range(ALL)), "responseTooLarge");
+});
+
+Deno.test("history counts against the quota, and a full store can delete and compact", async () => {
+  const { etcd, machine, client } = new Harness(1e6);
+  await etcd.configure({ maxAgeMs: 0, maxRevisions: 0, maxQuotaPercent: 0 });
+  const put = { key, value: new Uint8Array(400_000) };
+  for (const expected of ["ok", "ok", "quotaExceeded"]) assertEquals(await outcome(etcd.put(put)), expected);
+  assertEquals(await outcome(client.database(database).put(key, put.value)), "quotaExceeded");
+  assertLessOrEqual(machine.usedBytes, 1e6);
+  await etcd.compact((await etcd.deleteRange(ALL)).revision);
+  assertEquals(await outcome(etcd.put(put)), "ok");
+});
+
+Deno.test("history is compacted automatically by size, count and age", async () => {
+  const store = new Harness(4e6);
+  for (let i = 0; i < 500; i++) {
+    await store.etcd.put({ key, value: new Uint8Array(20_000) });
+    store.pass(1_000);
+  }
+  assertLess(store.machine.usedBytes, 1.2e6);
+  assertEquals((await store.etcd.status())?.compactedRevision, 501 - 49);
+  await store.etcd.configure({ ...DEFAULT_RETENTION, maxRevisions: 10 });
+  store.pass(1_000);
+  assertEquals((await store.etcd.status())?.compactedRevision, 491);
+  store.pass(DEFAULT_RETENTION.maxAgeMs);
+  assertEquals((await store.etcd.status())?.compactedRevision, 501);
+  assertEquals((await store.etcd.range({ key })).kvs[0]?.writeCount, 500);
+});
+
+Deno.test("a lease expires in one revision, and larger revisions are rejected", async () => {
+  const store = new Harness();
+  const { etcd } = store;
+  const { id } = await etcd.grantLease(2n ** 63n - 1n, 10);
+  assertEquals(await outcome(etcd.grantLease(id, 10)), "leaseExists");
+  await fill(store, MAX_REVISION_KEYS, id);
+  assertEquals(await outcome(etcd.put({ key, lease: id })), "leaseFull");
+  const { revision } = await etcd.put({ key });
+  assertEquals(await outcome(etcd.deleteRange(ALL)), "revisionTooLarge");
+  store.pass(9_000);
+  assertEquals((await etcd.keepAlive(id)).ttlSeconds, 10);
+  store.pass(4_500);
+  const { ttlSeconds, keys } = await etcd.timeToLive(id, true);
+  assertEquals([ttlSeconds, keys.length, (await etcd.leases()).ids], [5, MAX_REVISION_KEYS, [id]]);
+  store.pass(5_500);
+  assertEquals(await etcd.range({ ...ALL, countOnly: true }), {
+    revision: revision + 1,
+    kvs: [],
+    more: false,
+    count: 1,
+  });
+  assertEquals((await etcd.range({ ...ALL, countOnly: true, revision })).count, MAX_REVISION_KEYS + 1);
+  assertEquals([(await etcd.keepAlive(id)).ttlSeconds, (await etcd.timeToLive(id, true)).ttlSeconds], [
+    0,
+    -1,
+  ]);
+});
+
+Deno.test("history can be enabled on existing keys, and serves ordinary watches after a restart", async () => {
+  for (const database of ["", "shop"]) {
+    const store = new Harness();
+    const shop = new HistoryClient(store.calls, database);
+    store.apply(atomic([mutation("set", "k", "old")], { database }));
+    assertEquals(await outcome(shop.range({ key })), "noHistory");
+    await shop.configure(DEFAULT_RETENTION);
+    const watch = encodeStoreQuery("watch", { database, keys: [key], ranges: [], afterVersion: store.index });
+    const before = store.machine.subscribe(watch, () => {});
+    store.apply(atomic([mutation("set", "k", "new", { ttlMs: 5 })], { database }));
+    store.pass(5);
+    const events = drain(before);
+    assertEquals(events.map((event) => WATCH_EVENTS.read(new ByteReader(event)).changes[0]?.kind), [
+      "set",
+      "expired",
+    ]);
+    store.installSnapshot();
+    assertEquals(drain(store.machine.subscribe(watch, () => {})), events);
+    assertEquals(
+      (await shop.keyHistory({ key })).kvs.map(({ value }) => value),
+      ["", "new", "old"].map(bytes),
+    );
+    await shop.configure(false);
+    store.installSnapshot();
+    assertEquals(store.machine.usedBytes, 0);
+    await shop.configure(DEFAULT_RETENTION);
+    assertEquals(await outcome(shop.range({ key, revision: 3 })), "compacted");
+  }
+});
+
+Deno.test("a watch continues across a snapshot that skips entries, and ends when the database is dropped", async () => {
+  const store = new Harness();
+  await store.etcd.put({ key });
+  const older = [...store.machine.snapshot()];
+  await store.etcd.deleteRange({ key });
+  store.machine.restore(older, 2);
+  const take = store.watch(2);
+  assertEquals(take(), []);
+  store.installSnapshot();
+  assertEquals(take().map(({ kind }) => kind), ["previous", "deleted"]);
+  await store.client.dropDatabase(database);
+  assertEquals(take().map(({ kind }) => kind), ["compacted"]);
+  assertEquals((await store.etcd.put({ key })).revision, 5);
+  assertEquals((await store.client.database(database).get("k"))?.version, formatVersionstamp(store.index));
+});
+
+Deno.test("a recovered cluster skips revisions and compacts its history", async () => {
+  const store = new Harness();
+  await store.etcd.put({ key });
+  const recovered = new Store();
+  recovered.machine.restore(store.machine.snapshot());
+  recovered.continueAfter({ ...NO_CONFIGURATION, index: RESTORE_VERSION_MARGIN });
+  store.machine.restore(recovered.machine.snapshot());
+  const { revision, kvs } = await store.etcd.range({ key });
+  assertEquals([revision, kvs[0]?.modRevision], [2 + RESTORE_VERSION_MARGIN, 2]);
+  assertEquals(await outcome(store.etcd.range({ key, revision: 1_000 })), "compacted");
+  assertEquals(store.watch(1_000)()[0]?.kind, "compacted");
+});
+
+Deno.test("scopes apply to every key and range, in every branch", async () => {
+  const { etcd, calls: { client: rpc } } = new Harness();
+  const identity = { name: "app", role: "write", scopes: [{ database, prefix: key }] } as const;
+  const session = { clientId: new Uint8Array(16), sequence: 1, acknowledgedUpTo: 0 };
+  const { submit, query } = rpc;
+  const forbid = () => Promise.reject(new ForbiddenError("out of scope"));
+  rpc.submit = (command: Uint8Array) =>
+    findMissingPermission(identity, { type: "SubmitRequest", ...session, command }, true)
+      ? forbid()
+      : submit(command);
+  rpc.query = (bytes: Uint8Array) =>
+    findMissingPermission(identity, { type: "QueryRequest", query: bytes, mode: "any" }, true)
+      ? forbid()
+      : query(bytes);
+  for (const [end, single, expected] of [["l", "k1", "ok"], ["m", "l", "forbidden"]] as const) {
+    const span = { key, rangeEnd: bytes(end) };
+    const range = { from: key, before: span.rangeEnd };
+    const operations: history.RequestOp[] = [{ range: span }, { deleteRange: span }, {
+      put: { key: bytes(single) },
+    }, { txn: { compare: [{ ...span, target: "value", operator: "less" }] } }];
+    const calls = [
+      ...operations.map((each) => etcd.txn({ failure: [{ txn: { failure: [each] } }] })),
+      etcd.range(span),
+      etcd.watch(span),
+      etcd.keyHistory({ key: bytes(single) }),
+      etcd.timeToLive(1n, [range]),
+    ];
+    assertEquals(await Promise.all(calls.map(outcome)), calls.map(() => expected));
+    const watch = encodeStoreQuery("watchHistory", {
+      database,
+      ...range,
+      afterRevision: 0,
+      includePrevious: false,
+    });
+    assertEquals(
+      findMissingPermission(identity, { type: "SubscribeRequest", query: watch }, true) === undefined,
+      expected === "ok",
+    );
+  }
+  const wide = [etcd.compact(1), etcd.configure(DEFAULT_RETENTION), etcd.leases(), etcd.timeToLive(1n, true)];
+  assertEquals(await Promise.all(wide.map(outcome)), wide.map(() => "forbidden"));
+});
+
+Deno.test("a client's watch resumes after a partition and reports progress on request", async () => {
+  const store = new VirtualStore();
+  const [reader, writer] = [new VirtualHost(store), new VirtualHost(store).client.database(database)];
+  const run = (ms: number) => store.run(ms, () => {});
+  const creating = new HistoryClient(new StoreCalls(reader.rpc, reader)).watch({ key, prevKv: true });
+  await run(50);
+  const watch = await creating;
+  const batches = Array.fromAsync(watch);
+  for (
+    const [name, partitioned, ms] of [["k", false, 50], ["k", true, 50], ["k", false, 30_000], [
+      "x",
+      false,
+      50,
+    ]] as const
+  ) {
+    reader.partitioned = partitioned;
+    await Promise.all([writer.put(name, "v"), run(ms)]);
+  }
+  watch.requestProgress();
+  await run(50);
+  watch.close();
+  const events = (await batches).flatMap(({ events }) => events);
+  assertEquals(events.map(({ kv, prevKv }) => [kv.modRevision, prevKv?.modRevision]), [
+    [2, undefined],
+    [3, 2],
+    [4, 3],
+  ]);
+  assert((await batches).at(-1)?.revision === 5);
+});
