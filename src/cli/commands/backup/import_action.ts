@@ -55,7 +55,7 @@ import { readChunks } from "./text_files.ts";
 import { formatKey } from "../../formats/key_syntax.ts";
 
 /** JSON escaping can expand one byte to six characters. */
-const MAX_LINE_LENGTH = 4 * MAX_COMMAND_BYTES;
+const MAX_LINE_LENGTH = 6 * MAX_COMMAND_BYTES;
 /** Entry bytes per write, with headroom for the rest of the command. */
 const BATCH_BYTES = MAX_COMMAND_BYTES / 2;
 const ENTRY_OVERHEAD_BYTES = 64;
