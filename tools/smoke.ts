@@ -77,9 +77,6 @@ async function smokeTest(program: string, cwd: string, children: Deno.ChildProce
   node.kill("SIGTERM");
   const { code } = await node.status;
   if (code !== 0) throw new Error(`exit code ${code}`);
-  step = "the HTTP worker";
-  const fallback = /.*serving HTTP on the main thread.*/.exec(await log);
-  if (fallback !== null) throw new Error(fallback[0]);
 }
 
 if (import.meta.main) {

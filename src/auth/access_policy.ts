@@ -135,7 +135,7 @@ export class AccessPolicy {
 }
 
 /** Parses an HTTP `Authorization: Bearer TOKEN` header. A malformed token counts as missing. */
-export function parseBearerToken(header: string | null): string | undefined {
+export function parseBearerToken(header: string | null | undefined): string | undefined {
   const token = /^bearer +([!-~]+) *$/i.exec(header ?? "")?.[1];
   return token !== undefined && token.length <= MAX_TOKEN_BYTES ? token : undefined;
 }

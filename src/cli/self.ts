@@ -28,17 +28,6 @@ export function selfCommand(args: readonly string[]): CommandLine {
   });
 }
 
-/**
- * The bundle, or the source directories without their parent, which may contain private keys. Empty if drafty
- * is compiled or loaded from a URL.
- */
-export function programPaths(): string[] {
-  const { filename } = import.meta;
-  if (Deno.build.standalone || filename === undefined) return [];
-  const root = /^(.*)src\/cli\/self\.ts$/.exec(filename)?.[1];
-  return root === undefined ? [filename] : [`${root}src`, `${root}packraft`];
-}
-
 /** The shell command that runs drafty from the current directory, for use in instructions. */
 export function displayCommand(): string {
   const { pathname } = new URL(Deno.mainModule);

@@ -106,3 +106,8 @@ function buildLimits(
   );
   return { memoryBytes, ...Object.fromEntries(values) as Record<Setting["name"], number> };
 }
+
+/** How many HTTP connections may be open without a slot, because they are unauthenticated or waiting for one. */
+export function countQueuedHttpConnections({ httpConnections }: Pick<Limits, "httpConnections">): number {
+  return 3 * httpConnections;
+}

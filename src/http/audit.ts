@@ -4,9 +4,8 @@
  *
  * @module
  */
-import { parseBearerToken } from "../auth/mod.ts";
 import type { AuditLog } from "../node/mod.ts";
-import type { AuthRequest, HttpAuthenticator } from "./authenticator.ts";
+import { type AuthRequest, getCredentials, type HttpAuthenticator } from "./authenticator.ts";
 
 /** An `action` must not be taken from the URL, which may contain a key or a misplaced token. */
 export class HttpAudit {
@@ -18,21 +17,24 @@ export class HttpAudit {
     this.#authenticator = authenticator;
   }
 
-  onAdminAction(request: AuthRequest, address: string, action: string): void {
-    const identity = this.#authenticator.authenticate(request, address)?.name;
+  onAdminAction(request: AuthRequest, action: string): void {
+    const identity = this.#authenticator.authenticate(request)?.name;
+    const address = request.connection.peerHost;
     this.#log.write({ event: "admin_action", port: "http", address, identity, action });
   }
 
-  onResponse(request: AuthRequest, address: string, action: string, status: number): void {
+  onResponse(request: AuthRequest, action: string, status: number): void {
     if (status !== 401 && status !== 403) return;
-    const identity = this.#authenticator.authenticate(request, address)?.name;
-    const token = parseBearerToken(request.headers.get("authorization"));
+    const identity = this.#authenticator.authenticate(request)?.name;
+    const address = request.connection.peerHost;
     this.#log.writeThrottled({
       event: status === 403 && identity !== undefined ? "authorization_failed" : "authentication_failed",
       port: "http",
       address,
       action,
-      ...identity === undefined ? this.#authenticator.access.explainFailure({ token }) : { identity },
+      ...identity === undefined
+        ? this.#authenticator.access.explainFailure(getCredentials(request))
+        : { identity },
     });
   }
 }

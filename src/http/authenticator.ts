@@ -1,11 +1,18 @@
 /**
- * Authenticates HTTP requests by bearer token. If the cluster has no tokens, local requests have full access,
- * and remote ones are accepted only in insecure mode.
+ * Authenticates HTTP requests by token or client certificate. If the cluster has no tokens, local requests have
+ * full access, and remote ones are accepted only in insecure mode.
  *
  * @module
  */
-import { type AccessPolicy, ANONYMOUS, type Identity, parseBearerToken } from "../auth/mod.ts";
+import {
+  type AccessPolicy,
+  ANONYMOUS,
+  type Credentials,
+  type Identity,
+  parseBearerToken,
+} from "../auth/mod.ts";
 import { isLoopback } from "../node/mod.ts";
+import type { ConnectionHandle, HttpRequest } from "./message.ts";
 
 /** Requests with these headers count as remote, even if the proxy runs locally. */
 const PROXY_HEADERS = ["forwarded", "x-forwarded-for"];
@@ -13,13 +20,21 @@ const PROXY_HEADERS = ["forwarded", "x-forwarded-for"];
 const LOOPBACK_HOSTS = /^(localhost|127\.[0-9.]+|\[::1\])(:\d+)?$/i;
 
 /** The parts of a request needed for authentication. */
-export type AuthRequest = Pick<Request, "headers" | "url">;
+export interface AuthRequest extends Pick<HttpRequest, "headers" | "authority"> {
+  readonly connection: Pick<ConnectionHandle, "peerHost" | "certificateName">;
+}
+
+/** gRPC clients send their token in a `token` header. As on the client port, a token overrides a certificate. */
+export function getCredentials({ headers, connection: { certificateName } }: AuthRequest): Credentials {
+  const token = parseBearerToken(headers.get("authorization") ?? `Bearer ${headers.get("token") ?? ""}`);
+  return token === undefined ? { certificateName } : { token };
+}
 
 export class HttpAuthenticator {
   readonly access: AccessPolicy;
   readonly isInsecure: boolean;
-  /** One-entry cache: consecutive requests usually carry the same header. */
-  #last: { readonly header: string; readonly identity: Identity } | undefined;
+  /** One-entry cache: consecutive requests usually carry the same token. */
+  #last: { readonly token: string; readonly identity: Identity } | undefined;
 
   constructor(access: AccessPolicy, isInsecure = false) {
     this.access = access;
@@ -28,42 +43,29 @@ export class HttpAuthenticator {
   }
 
   /** Returns undefined if authentication fails. */
-  authenticate(request: AuthRequest, peerHost: string): Identity | undefined {
-    const { headers } = request;
-    if (this.access.isOpen) {
-      const isAllowed = this.isInsecure || isLocalPeer(headers, peerHost) && hasLoopbackHost(request);
-      return isAllowed ? ANONYMOUS : undefined;
+  authenticate(request: AuthRequest): Identity | undefined {
+    if (this.access.isOpen) return this.isInsecure || isLocal(request) ? ANONYMOUS : undefined;
+    const credentials = getCredentials(request);
+    const { token } = credentials;
+    if (token && this.#last !== undefined && constantTimeEqual(token, this.#last.token)) {
+      return this.#last.identity;
     }
-    const header = headers.get("authorization") ?? "";
-    if (this.#last !== undefined && constantTimeEqual(header, this.#last.header)) return this.#last.identity;
-    const identity = this.access.identify({ token: parseBearerToken(header) });
-    if (identity !== undefined) this.#last = { header, identity };
+    const identity = this.access.identify(credentials);
+    if (token && identity !== undefined) this.#last = { token, identity };
     return identity;
   }
 }
 
-function isLocalPeer(headers: Headers, peerHost: string): boolean {
-  // Dual-stack listeners report IPv4-mapped addresses.
-  return isLoopback(peerHost.replace(/^::ffff:/, "")) && !isFromProxy(headers);
-}
-
-export function isFromProxy(headers: Headers): boolean {
-  return PROXY_HEADERS.some((name) => headers.get(name) !== null);
-}
-
 /**
- * Prevents DNS rebinding. A website that resolves its own name to this host becomes same-origin with the
- * node, but its requests still carry the website's name.
+ * Checking the authority prevents DNS rebinding. A website that resolves its own name to this host becomes same-origin
+ * with the node, but its requests still carry the website's name.
  */
-function hasLoopbackHost({ headers, url }: AuthRequest): boolean {
-  // HTTP/2 has no Host header.
-  return LOOPBACK_HOSTS.test(headers.get("host") ?? parseHost(url));
+function isLocal({ headers, authority, connection }: AuthRequest): boolean {
+  return isLoopback(connection.peerHost) && !isFromProxy(headers) && LOOPBACK_HOSTS.test(authority);
 }
 
-/** Avoids `new URL()`, which is too slow for the hot path. */
-function parseHost(url: string): string {
-  const start = url.indexOf("://") + 3;
-  return url.slice(start, url.indexOf("/", start));
+export function isFromProxy(headers: AuthRequest["headers"]): boolean {
+  return PROXY_HEADERS.some((name) => headers.has(name));
 }
 
 /** Prevents timing attacks on the cached token. */

@@ -6,11 +6,12 @@
  */
 import { forbidden, hasRole } from "../auth/mod.ts";
 import type { HttpAuthenticator } from "./authenticator.ts";
-import { type RequestContext, type RequiredRole, textResponse } from "./route.ts";
+import { type HttpRequest, type HttpResponse, textResponse } from "./message.ts";
+import type { RequiredRole } from "./route.ts";
 
 export interface Guard {
   /** Returns an error response if access is denied, otherwise undefined. */
-  check(context: RequestContext, role: RequiredRole): Response | undefined;
+  check(request: HttpRequest, role: RequiredRole): HttpResponse | undefined;
 }
 
 export class AccessGuard implements Guard {
@@ -20,9 +21,9 @@ export class AccessGuard implements Guard {
     this.#authenticator = authenticator;
   }
 
-  check({ request, peerHost }: RequestContext, role: RequiredRole): Response | undefined {
+  check(request: HttpRequest, role: RequiredRole): HttpResponse | undefined {
     if (role === "none") return undefined;
-    const identity = this.#authenticator.authenticate(request, peerHost);
+    const identity = this.#authenticator.authenticate(request);
     if (this.#authenticator.access.isOpen) {
       if (identity !== undefined) return undefined;
       return textResponse(403, "remote access is disabled because this cluster has no tokens configured");

@@ -1,57 +1,110 @@
 /**
- * The HTTP listener. Accepts HTTP/1.1 (browsers, Prometheus, npm's `@deno/kv`) and HTTP/2 with prior
- * knowledge (Deno).
+ * The HTTP/1.1 and HTTP/2 server. It needs only a port and timers, so it runs on any platform
+ * (docs/internals/design/http.md).
  *
  * @module
  */
-import { ANONYMOUS } from "../auth/mod.ts";
-import { DEFAULT_LIMITS } from "../config/mod.ts";
+import { ANONYMOUS, type Identity } from "../auth/mod.ts";
+import { DEFAULT_LIMITS, type Limits } from "../config/mod.ts";
+import {
+  type ByteStream,
+  checkEncryption,
+  computeMemoryPools,
+  type ConnectionCounts,
+  getClientCertificateName,
+  LoopBudget,
+  type Platform,
+  type Port,
+  ResponseBuffers,
+  Semaphore,
+  type Timers,
+  type TrustConfig,
+} from "../node/mod.ts";
 import type { PoolReport } from "../observability/metrics/mod.ts";
-import { computeMemoryPools, type ConnectionCounts } from "../node/mod.ts";
-import { waitAtMost } from "../platform/deno/mod.ts";
-import { HttpConnections, type HttpConnectionsOptions } from "./transport/connections.ts";
-import type { Exchange } from "./exchange.ts";
+import { HttpError } from "./http_error.ts";
+import { type HttpHandler, type HttpRequest, type HttpResponse, textResponse } from "./message.ts";
+import { Admission } from "./transport/admission.ts";
+import { HttpConnection, type PortContext } from "./transport/connection.ts";
+import type { Exchange } from "./transport/exchange.ts";
 
-/**
- * On shutdown, in-flight requests get `GRACE_MS` to finish, and then their responses get `FLUSH_MS` to be
- * sent.
- */
+/** On shutdown, in-flight requests get `GRACE_MS` to finish, and then their responses get `FLUSH_MS` to be sent. */
 const GRACE_MS = 1_000;
 const FLUSH_MS = 500;
+/** For each direction. */
+const BYTES_PER_ITERATION = 1024 * 1024;
+/** Allows about 200 requests per iteration, since their asynchronous work is not timed. */
+const REQUEST_COST_BYTES = 4 * 1024;
+/** Shared by all unauthenticated connections. Beyond it, the one that holds the most is closed. */
+const UNAUTHENTICATED_BYTES = 8 * 1024 * 1024;
+/** Requests allowed per connection even if the pool is full, so that a few clients cannot lock out the rest. */
+const RESERVED_REQUESTS = 4;
+const POOL_FULL = new HttpError(
+  "overloaded",
+  "too many open requests or unread responses (limits.memory_bytes); request not applied",
+);
 
 /** Handles the listener's requests. */
 export interface HttpService {
-  handle(request: Request, exchange: Exchange): Response | Promise<Response>;
+  readonly handle: HttpHandler;
   /** Ends long-lived streaming responses and rejects new ones. */
   close(): void;
 }
 
-/** Omitted limits take the configuration defaults. */
-export type HttpListenerOptions =
-  & Pick<HttpConnectionsOptions, "hostname" | "port">
-  & Partial<
-    Pick<HttpConnectionsOptions, "limits" | "onWarning" | "certificate" | "identify" | "backlogBytes">
-  >;
+/** The defaults are those of a cluster without TLS, tokens or a `[limits]` table. */
+export interface HttpListenerOptions {
+  readonly port: Port;
+  readonly timers: Timers & Pick<Platform, "wallNow">;
+  readonly limits?: Limits;
+  readonly trust?: TrustConfig;
+  /** Memory for the open requests and unsent responses of authenticated connections. */
+  readonly poolBytes?: number;
+  /** Decides whose connection limits apply. Handlers must still authenticate every request. */
+  readonly identify?: (request: HttpRequest) => Identity | undefined;
+  /** `kind` groups warnings by cause. */
+  readonly onWarning?: (kind: string, message: string) => void;
+}
 
 export class HttpListener {
-  /** The bound port. */
-  readonly port: number;
   readonly #service: HttpService;
-  readonly #connections: HttpConnections;
+  readonly #options: Required<HttpListenerOptions>;
+  readonly #connections: Admission;
+  readonly #memory: Semaphore;
+  readonly #context: PortContext;
+  #connectionCount = 0;
+  #date = { second: NaN, text: "" };
+  #onDrained: (() => void) | undefined;
   #closed: Promise<void> | undefined;
 
-  /** @throws the error of `Deno.listen` if the port cannot be opened */
   constructor(service: HttpService, options: HttpListenerOptions) {
     this.#service = service;
-    this.#connections = new HttpConnections({
+    this.#options = {
       limits: DEFAULT_LIMITS,
-      backlogBytes: computeMemoryPools(undefined, 0).httpRequestBytes,
-      onWarning: () => {},
+      trust: { clusterId: "", tls: undefined },
+      poolBytes: computeMemoryPools(undefined, 0).httpRequestBytes,
       identify: () => ANONYMOUS,
+      onWarning: () => {},
       ...options,
-      handler: (request, exchange) => service.handle(request, exchange),
+    };
+    const { port, timers, limits, poolBytes, onWarning } = this.#options;
+    this.#connections = new Admission(limits, timers, onWarning);
+    this.#memory = new Semaphore(poolBytes);
+    this.#context = {
+      timers,
+      idleTimeoutMs: limits.idleTimeoutMs,
+      readBudget: new LoopBudget(BYTES_PER_ITERATION, timers),
+      writeBudget: new LoopBudget(BYTES_PER_ITERATION, timers),
+      buffers: new ResponseBuffers(),
+      unauthenticatedMemory: new Semaphore(UNAUTHENTICATED_BYTES),
+      formatDate: () => this.#formatDate(),
+      hasQueue: () => this.#connections.hasQueue,
+      enforceMemoryLimit: () => this.#enforceMemoryLimit(),
+      onRequest: (connection, exchange) => this.#onRequest(connection, exchange),
+      onWarning,
+    };
+    port.start((stream) => this.#serve(stream), ({ message, isShortage }) => {
+      onWarning("accept", `http port: accept failed: ${message}`);
+      if (isShortage) this.#connections.shedConnections();
     });
-    this.port = this.#connections.port;
   }
 
   get counts(): ConnectionCounts {
@@ -59,12 +112,12 @@ export class HttpListener {
   }
 
   get memory(): readonly PoolReport[] {
-    return [this.#connections.memory];
-  }
-
-  /** Uses the current certificate for new connections. Open connections are unaffected. */
-  reloadCertificate(): void {
-    this.#connections.reloadCertificate();
+    const pools = { http_streams: this.#memory, http_unauthenticated: this.#context.unauthenticatedMemory };
+    return Object.entries(pools).map(([pool, { used, capacity }]) => ({
+      pool,
+      bytes: used,
+      limitBytes: capacity,
+    }));
   }
 
   /**
@@ -72,17 +125,125 @@ export class HttpListener {
    *
    * @param abort called after draining or when the grace period expires; must abort any remaining requests
    */
-  close(abort: () => void): Promise<void> {
+  close(abort = () => {}): Promise<void> {
     return this.#closed ??= this.#close(abort);
   }
 
   async #close(abort: () => void): Promise<void> {
+    const released = new Promise<void>((resolve) => this.#options.port.close(resolve));
     this.#service.close();
-    const drained = this.#connections.shutdown();
-    await waitAtMost(GRACE_MS, drained);
+    this.#connections.shutdown();
+    await this.#whenDrained(GRACE_MS);
     abort();
-    await waitAtMost(FLUSH_MS, drained);
-    // Unread responses and incomplete requests must not keep the process alive.
-    this.#connections.close();
+    await this.#whenDrained(FLUSH_MS);
+    this.#connections.pending.closeAll();
+    this.#connections.admitted.closeAll();
+    await released;
+  }
+
+  async #whenDrained(timeoutMs: number): Promise<void> {
+    if (this.#connections.size === 0) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#onDrained = resolve;
+    await promise.finally(this.#options.timers.after(timeoutMs, resolve));
+  }
+
+  #serve(stream: ByteStream): void {
+    if (this.#closed !== undefined) return stream.close();
+    const luid = `http-connection-${++this.#connectionCount}`;
+    const certificateName = getClientCertificateName(stream, this.#options.trust);
+    const connection = new HttpConnection(luid, stream, certificateName, this.#context);
+    connection.onClose = () => {
+      this.#connections.delete(connection);
+      if (this.#connections.size === 0) this.#onDrained?.();
+    };
+    this.#connections.pending.add(connection);
+  }
+
+  #onRequest(connection: HttpConnection, exchange: Exchange): void {
+    this.#context.readBudget.spend(REQUEST_COST_BYTES);
+    if (connection.state === "admitted") return this.#dispatch(connection, exchange);
+    const problem = checkEncryption(connection.stream, this.#options.trust);
+    if (problem !== undefined) {
+      return this.#rejectConnection(
+        connection,
+        exchange,
+        new HttpError("badRequest", `${problem}; use https://`),
+      );
+    }
+    const identity = this.#options.identify(exchange);
+    if (identity === undefined) return this.#dispatch(connection, exchange);
+    connection.state = "queued";
+    connection.chargeTo(this.#memory);
+    this.#connections.admit(connection, identity, (exceededLimit) => {
+      connection.state = exceededLimit === undefined ? "admitted" : "unauthenticated";
+      connection.wake();
+      if (exceededLimit === undefined) return this.#dispatch(connection, exchange);
+      connection.chargeTo(this.#context.unauthenticatedMemory);
+      connection.warn("capacity", `responding with 503: ${exceededLimit}`);
+      this.#rejectConnection(connection, exchange, new HttpError("overloaded", exceededLimit));
+    });
+  }
+
+  #rejectConnection(connection: HttpConnection, exchange: Exchange, error: HttpError): void {
+    connection.shutdown();
+    exchange.respond(this.#toErrorResponse(error));
+  }
+
+  #dispatch(connection: HttpConnection, exchange: Exchange): void {
+    const hasReserve = connection.handlerCount + connection.responseCount < RESERVED_REQUESTS;
+    if (connection.state === "admitted" && !this.#memory.hasCapacity && !hasReserve) {
+      const { code, status, message, headers } = POOL_FULL;
+      this.#options.onWarning(code, `http port: responding with ${status}: ${message}`);
+      return exchange.respond({ status, headers }); // a client could block a body through flow control
+    }
+    connection.handlerCount++;
+    const respond = (response: HttpResponse) => this.#respond(connection, exchange, response);
+    const fail = (error: unknown) => respond(this.#toErrorResponse(error));
+    try {
+      const response = this.#service.handle(exchange);
+      if (response instanceof Promise) response.then(respond, fail);
+      else respond(response);
+    } catch (error) {
+      fail(error);
+    }
+  }
+
+  #respond(connection: HttpConnection, exchange: Exchange, response: HttpResponse): void {
+    try {
+      exchange.respond(response);
+    } catch (error) {
+      exchange.respond(this.#toErrorResponse(error));
+    }
+    connection.handlerCount--;
+    const counter = exchange.isStreaming ? "streamingCount" : "responseCount";
+    connection[counter]++;
+    exchange.onClose(() => connection[counter]--);
+  }
+
+  #toErrorResponse(error: unknown): HttpResponse {
+    if (error instanceof HttpError) return textResponse(error.status, error.message, error.headers);
+    this.#options.onWarning("internal", `http port: responding with 500: ${error}`);
+    return textResponse(500, "internal error");
+  }
+
+  #enforceMemoryLimit(): void {
+    const { pending } = this.#connections;
+    while (this.#context.unauthenticatedMemory.available < 0) {
+      const holders = [...pending].filter(({ state, chargedBytes }) =>
+        state !== "queued" && chargedBytes > 0
+      );
+      if (holders.length === 0) return;
+      const heaviest = holders.reduce((a, b) => b.chargedBytes > a.chargedBytes ? b : a);
+      const detail =
+        `unauthenticated requests hold over ${UNAUTHENTICATED_BYTES} B, and this connection the most`;
+      pending.closeAs("capacity", heaviest, detail);
+    }
+  }
+
+  #formatDate(): string {
+    const second = Math.floor(this.#options.timers.wallNow() / 1_000);
+    if (second !== this.#date.second) this.#date = { second, text: new Date(second * 1_000).toUTCString() };
+    return this.#date.text;
   }
 }

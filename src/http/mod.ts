@@ -3,21 +3,21 @@
  *
  * @module
  */
-export type { ConnectionHandle, Exchange, SendProgress } from "./exchange.ts";
-export { type Gateway, HttpRouter, parsePath } from "./router.ts";
+export {
+  type ConnectionHandle,
+  type Fields,
+  type HttpHandler,
+  type HttpRequest,
+  type HttpResponse,
+  jsonResponse,
+  textResponse,
+} from "./message.ts";
+export { type Gateway, HttpRouter } from "./router.ts";
 export { AccessGuard, type Guard } from "./guard.ts";
 export { healthRoutes } from "./admin/health.ts";
-export { HttpListener, type HttpService } from "./listener.ts";
-export { DatabaseMetrics, metricsRoutes, type MetricsSource } from "./admin/metrics.ts";
+export { HttpListener, type HttpListenerOptions, type HttpService } from "./listener.ts";
+export { DatabaseMetrics, metricsRoutes } from "./admin/metrics.ts";
 export { HttpError } from "./http_error.ts";
-export { type RequestContext, type RequiredRole, type Route, textResponse } from "./route.ts";
-export {
-  createLocalPlatform,
-  type HttpBackend,
-  type HttpServer,
-  type StartHttpServer,
-  startHttpServer,
-} from "./server.ts";
-export type { Channel } from "./worker/rpc.ts";
-export { runHttpWorker } from "./worker/http_side.ts";
-export { startHttpServerInWorker } from "./worker/node_side.ts";
+export { type RequiredRole, type Route } from "./route.ts";
+export { createLocalPlatform } from "./local_clients.ts";
+export { type HttpServer, startHttpServer } from "./server.ts";

@@ -4,10 +4,10 @@
  * @module
  */
 import type { HttpAudit } from "./audit.ts";
-import type { Exchange } from "./exchange.ts";
 import type { Guard } from "./guard.ts";
 import type { HttpService } from "./listener.ts";
-import { type RequestContext, type Route, textResponse } from "./route.ts";
+import { type HttpRequest, type HttpResponse, textResponse } from "./message.ts";
+import type { Route } from "./route.ts";
 
 /** A gateway, which does its own routing. */
 export interface Gateway extends HttpService {
@@ -38,33 +38,31 @@ export class HttpRouter implements HttpService {
     this.#audit = audit;
   }
 
-  handle(request: Request, exchange: Exchange): Response | Promise<Response> {
-    const path = parsePath(request.url);
+  handle(request: HttpRequest): HttpResponse | Promise<HttpResponse> {
+    const { path } = request;
     const databases = this.#databases;
     // Fast path: KV Connect gets thousands of requests per second, and all other requests are rare.
     if (databases !== undefined && request.method === "POST" && databases.hasPath(path)) {
-      return databases.handle(request, exchange);
+      return databases.handle(request);
     }
-    return this.#dispatch({ request, path, peerHost: exchange.peerHost }, exchange);
+    return this.#dispatch(request);
   }
 
   close(): void {
     this.#databases?.close();
   }
 
-  #dispatch(context: RequestContext, exchange: Exchange): Response | Promise<Response> {
-    const { request, path } = context;
+  #dispatch(request: HttpRequest): HttpResponse | Promise<HttpResponse> {
+    const { path } = request;
     const candidates = this.#routes.filter((route) => matchesPath(route.path, path));
     const method = request.method === "HEAD" ? "GET" : request.method;
     const accepted = request.headers.get("accept") ?? "";
     const route = candidates.find((route) => {
       return route.method === method && (route.accepts === undefined || accepted.includes(route.accepts));
     });
-    if (route !== undefined) return this.#handleRoute(route, context, exchange);
-    if ((path !== "/" || method === "GET") && this.#api?.hasPath(path)) {
-      return this.#api.handle(request, exchange);
-    }
-    if (this.#databases?.hasPath(path)) return this.#databases.handle(request, exchange);
+    if (route !== undefined) return this.#handleRoute(route, request);
+    if ((path !== "/" || method === "GET") && this.#api?.hasPath(path)) return this.#api.handle(request);
+    if (this.#databases?.hasPath(path)) return this.#databases.handle(request);
     if (this.#databases === undefined && (path === "/" || path.startsWith("/db/"))) {
       return textResponse(
         404,
@@ -78,13 +76,16 @@ export class HttpRouter implements HttpService {
     return textResponse(405, `method not allowed; ${path} accepts ${allow}`, { allow });
   }
 
-  async #handleRoute(route: Route, context: RequestContext, exchange: Exchange): Promise<Response> {
-    const { request: { headers, url }, peerHost } = context;
+  /** Synchronous if the handler is, so that its response is charged before the next request is admitted. */
+  #handleRoute(route: Route, request: HttpRequest): HttpResponse | Promise<HttpResponse> {
     const action = `${route.method} ${route.path}`;
-    const rejection = this.#guard.check(context, route.role);
-    const response = rejection ?? await route.handle(context, exchange);
-    this.#audit?.onResponse({ headers, url }, peerHost, action, response.status);
-    return response;
+    const rejection = this.#guard.check(request, route.role);
+    const audit = (response: HttpResponse) => {
+      this.#audit?.onResponse(request, action, response.status);
+      return response;
+    };
+    const response = rejection ?? route.handle(request);
+    return response instanceof Promise ? response.then(audit) : audit(response);
   }
 
   #paths(): string[] {
@@ -94,11 +95,4 @@ export class HttpRouter implements HttpService {
 
 function matchesPath(pattern: string, path: string): boolean {
   return pattern.endsWith("/*") ? path.startsWith(pattern.slice(0, -1)) : path === pattern;
-}
-
-/** Avoids `new URL()`, which is too slow for the hot path. */
-export function parsePath(url: string): string {
-  const start = url.indexOf("/", url.indexOf("://") + 3);
-  const end = url.indexOf("?", start);
-  return end < 0 ? url.slice(start) : url.slice(start, end);
 }

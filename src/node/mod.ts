@@ -55,9 +55,15 @@ export type {
   Port,
   Ports,
   StreamHandler,
+  Timers,
 } from "./platform.ts";
 export { ReceiveBuffer } from "./net/receive_buffer.ts";
-export { NO_CERTIFICATE } from "./net/certificate_policy.ts";
+export {
+  checkEncryption,
+  getClientCertificateName,
+  NO_CERTIFICATE,
+  type TrustConfig,
+} from "./net/certificate_policy.ts";
 export { type NodeAddresses, resolveNodeAddresses } from "./lifecycle/node_addresses.ts";
 export { Node } from "./node.ts";
 export { ClientRequester } from "./clients/client_listener.ts";

@@ -11,6 +11,7 @@ import type { StateMachine } from "../state_machine/mod.ts";
 import type { MetricsProvider } from "../observability/metrics/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
 import type { LocalConnection } from "./clients/local_port.ts";
+import type { CertificateVerification, Platform, Port } from "./platform.ts";
 
 /** Options for running a node. */
 export interface NodeOptions {
@@ -109,15 +110,10 @@ export interface AddressMismatchNotice {
 
 /** A live view of the node's certificate, updated on reload. */
 export interface NodeCertificate {
-  /** `cert` and `key` are PEM-encoded. */
-  readonly cert: string;
-  readonly key: string;
   /** The trusted CA certificates, PEM-encoded. */
   readonly ca: string;
   /** Expiry of the certificate or its CA, whichever is earlier, in Unix milliseconds. */
   readonly expiresAtMs: number;
-  /** Registers a callback for certificate reloads. Returns a function that unregisters it. */
-  onChange(listener: () => void): () => void;
 }
 
 /** A handle to a running node. */
@@ -132,8 +128,7 @@ export interface RunningNode {
   connect(): LocalConnection | undefined;
   /**
    * Shuts down gracefully: transfers leadership (waiting up to 1 s), responds to pending requests, seals the
-   * log and unlocks the data directory. Idempotent. Deno keeps the socket of an HTTP client that is stuck
-   * mid-request or mid-response open until that client disconnects.
+   * log and unlocks the data directory. Idempotent.
    */
   stop(): Promise<void>;
   /** Resolves when the node has stopped for any reason. A failure is reported in `error`. */
@@ -145,4 +140,9 @@ export interface BareNode extends RunningNode {
   /** Undefined if the cluster does not use TLS. */
   readonly certificate?: NodeCertificate | undefined;
   readonly metrics: MetricsProvider;
+  readonly platform: Platform;
+  /** @param verification makes the connection act as a TLS client with this certificate */
+  connect(verification?: CertificateVerification): LocalConnection | undefined;
+  /** Binds a port on the node's addresses, with the node's TLS credentials. */
+  openHttpPort(port: number): Promise<Port>;
 }

@@ -129,13 +129,12 @@ function connectInProcess(
   // Redirects to this node carry its advertised address.
   const own = config.nodes.find((member) => member.id === id) ?? node.address;
   const members = [own, ...config.nodes.filter((member) => member.id !== id)];
-  const backend = { certificate: node.certificate, connect: () => Promise.resolve(node.connect()) };
   return connect({
     cluster: { id: config.clusterId },
     insecure: config.insecure,
     readFrom: config.readFrom,
     ...options,
     servers: members.map(({ host, clientPort }) => ({ host, port: clientPort })),
-    platform: createLocalPlatform(backend, { ...own, config }),
+    platform: createLocalPlatform(node, { ...own, config }),
   });
 }

@@ -5,11 +5,4 @@
  */
 export type { JoinOptions } from "./join.ts";
 export type { EmbeddedNode, Leadership } from "./embedded_node.ts";
-export { type EmbeddedNodeOptions, startNode, type StartNodeOptions, startNodeWith } from "./serve.ts";
-export {
-  type Channel,
-  runHttpWorker,
-  type StartHttpServer,
-  startHttpServer,
-  startHttpServerInWorker,
-} from "../http/mod.ts";
+export { type EmbeddedNodeOptions, startConfiguredNode, startNode, type StartNodeOptions } from "./serve.ts";

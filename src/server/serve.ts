@@ -8,9 +8,8 @@ import type { AccessPolicy } from "../auth/mod.ts";
 import { formatServerAddress } from "../client/mod.ts";
 import { type ClusterConfig, type ClusterSettings, ConfigError, createClusterConfig } from "../config/mod.ts";
 import type { ClusterAdviser } from "../diagnostics/mod.ts";
-import { type HttpBackend, type StartHttpServer, startHttpServer } from "../http/mod.ts";
+import { startHttpServer } from "../http/mod.ts";
 import {
-  type BareNode,
   type BareNodeOptions,
   createSafeLog,
   type Log,
@@ -19,7 +18,6 @@ import {
   toDirectoryError,
   validateNodeOptions,
 } from "../node/mod.ts";
-import { formatMetrics } from "../observability/metrics/mod.ts";
 import {
   createLineLog,
   requireDenoVersion,
@@ -34,9 +32,6 @@ import { startNode as startBareNode } from "./start.ts";
 const machineOwners = new WeakMap<object, number>();
 
 type MemberAddress = RunningNode["address"];
-
-/** Prepares the HTTP gateway. Called only if the node has an HTTP port. */
-type PrepareHttpServer = () => Promise<StartHttpServer>;
 
 /** Options for {@linkcode startNode}. */
 export interface EmbeddedNodeOptions extends Omit<StartNodeOptions, "config"> {
@@ -79,7 +74,7 @@ export interface StartNodeOptions extends NodeOptions {
  */
 export async function startNode(options: EmbeddedNodeOptions): Promise<EmbeddedNode> {
   const config = options?.config;
-  return await startNodeWith(() => Promise.resolve(startHttpServer), {
+  return await startConfiguredNode({
     ...options,
     config: withAbsolutePaths(isSettings(config) ? createClusterConfig(config) : config),
     dataDirectory: toAbsolutePath(options?.dataDirectory),
@@ -117,9 +112,8 @@ function toAbsolutePath(path: string): string {
   }
 }
 
-/** Like {@linkcode startNode}, with a custom way to start the HTTP gateway. */
-export async function startNodeWith(
-  prepare: PrepareHttpServer,
+/** Like {@linkcode startNode}, for a validated configuration whose paths are used as they are. */
+export async function startConfiguredNode(
   options: StartNodeOptions & Pick<BareNodeOptions, "isPeerBlocked">,
 ): Promise<EmbeddedNode> {
   requireDenoVersion();
@@ -128,14 +122,13 @@ export async function startNodeWith(
     const log = createSafeLog(options.log ?? createLineLog());
     const warning = untestedDenoWarning();
     if (warning !== undefined) log(warning, { level: "warn" });
-    return await withExclusiveMachine(options, () => startWithAccess(prepare, options, log));
+    return await withExclusiveMachine(options, () => startWithAccess(options, log));
   } catch (error) {
     throw toDirectoryError(error, options.dataDirectory);
   }
 }
 
 async function startWithAccess(
-  prepare: PrepareHttpServer,
   options: StartNodeOptions,
   log: Log,
 ): Promise<EmbeddedNode> {
@@ -144,7 +137,6 @@ async function startWithAccess(
   const { access, stop } = await watchAccessPolicy(options.config, nodeLog);
   try {
     const node = await startWithHttp(
-      prepare,
       { ...options, ...(members && { members }), log, access },
       nodeLog,
     );
@@ -159,12 +151,9 @@ async function startWithAccess(
 type OptionsWithAccess = StartNodeOptions & { readonly access: AccessPolicy };
 
 async function startWithHttp(
-  prepare: PrepareHttpServer,
   options: OptionsWithAccess,
   nodeLog: Log,
 ): Promise<EmbeddedNode> {
-  // Prepare first: once the node responds, clients assume that its HTTP port is open too.
-  const prepared = resolveHttpPort(options) === undefined ? undefined : await prepare();
   const tracker = new LeadershipTracker(options.node, nodeLog);
   const node = await startBareNode({ ...options, onLeader: tracker.update });
   const httpPort = resolveHttpPort(options, node.address);
@@ -180,9 +169,8 @@ async function startWithHttp(
       httpPort,
       hasDatabases,
     };
-    const backend = createHttpBackend(node, options, nodeLog);
-    const startHttp = prepared ?? await prepare();
-    const httpServer = await startHttp(httpOptions, backend, options.adviseOnCluster);
+    const backend = { ...node, access: options.access, log: nodeLog };
+    const httpServer = await startHttpServer(httpOptions, backend, options.adviseOnCluster);
     const url = `${backend.certificate === undefined ? "http" : "https"}://${
       formatServerAddress({ host, port: httpPort })
     }`;
@@ -203,24 +191,6 @@ async function startWithHttp(
 function resolveHttpPort({ address, config, node }: NodeOptions, known?: MemberAddress): number | undefined {
   const findPort = (member?: MemberAddress) => member?.endpoints?.find(({ name }) => name === "http")?.port;
   return findPort(address) ?? config.nodes.find(({ id }) => id === node)?.httpPort ?? findPort(known);
-}
-
-function createHttpBackend(node: BareNode, { access }: OptionsWithAccess, nodeLog: Log): HttpBackend {
-  const { metrics } = node;
-  return {
-    access,
-    log: nodeLog,
-    certificate: node.certificate,
-    connect: () => Promise.resolve(node.connect()),
-    ping: () => Promise.resolve(),
-    metrics: () =>
-      Promise.resolve({
-        text: formatMetrics(metrics.families()),
-        ports: metrics.listeners(),
-        memory: metrics.memory(),
-      }),
-    recent: () => Promise.resolve({ intervals: metrics.recent.intervals, gaps: metrics.recent.gaps }),
-  };
 }
 
 /**

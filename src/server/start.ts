@@ -13,7 +13,6 @@ import {
   type Log,
   Node,
   type NodeAddresses,
-  type NodeCertificate,
   type NodeExit,
   type NodeOptions,
   resolveNodeAddresses,
@@ -23,7 +22,6 @@ import {
   type Family,
   gauge,
   MeasuredReplica,
-  type MetricsProvider,
   NodeMetrics,
   toRateReports,
   TracedReplica,
@@ -38,6 +36,7 @@ import {
   findLockHolder,
   getHostMemoryBytes,
   ListenError,
+  openHttpPort,
   type OpenPorts,
   openPorts,
   PortInUseError,
@@ -125,7 +124,15 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
         ...(tls === undefined ? [] : [certificateExpiryGauge(tls.expiresAtMs)]),
       ],
     };
-    return createNodeHandle(node, client, exit.promise, metricsSource, tls);
+    const { host } = node.address;
+    return createNodeHandle(node, {
+      platform,
+      certificate: tls,
+      exited: exit.promise,
+      metrics: metricsSource,
+      connect: (verification) => client.connect(verification),
+      openHttpPort: (port) => openHttpPort(host, port, nodeLog, tls?.createHttpsPort(options.config.limits)),
+    });
   } catch (error) {
     if (ports !== undefined) closePorts(ports);
     node?.releaseDirectory();
@@ -152,16 +159,10 @@ function certificateExpiryGauge(expiresAtMs: number): Family {
 
 function createNodeHandle(
   node: Node,
-  clientPort: LocalPort,
-  exited: Promise<NodeExit>,
-  metricsSource: MetricsProvider,
-  certificate: NodeCertificate | undefined,
+  parts: Omit<BareNode, "logMessages" | "address" | "isConsoleAttached" | "stop">,
 ): BareNode {
   return {
-    certificate,
-    exited,
-    metrics: metricsSource,
-    connect: () => clientPort.connect(),
+    ...parts,
     logMessages(enabled) {
       node.internals.messageLogger.isVerbose = enabled;
     },
@@ -173,7 +174,7 @@ function createNodeHandle(
     },
     async stop() {
       node.stop();
-      await exited;
+      await parts.exited;
     },
   };
 }

@@ -5,9 +5,8 @@
  * @module
  */
 import { createClusterConfig, type NodeAddress } from "../config/mod.ts";
-import { startHttpServer } from "../http/mod.ts";
 import { freePorts } from "../platform/deno/mod.ts";
-import { startNodeWith } from "./serve.ts";
+import { startConfiguredNode } from "./serve.ts";
 
 const [directory = ""] = Deno.args;
 let blockedPeers: readonly number[] = [];
@@ -18,7 +17,7 @@ const COMMANDS = {
     blockedPeers = peers;
   },
   async start(node: number, clusterId: string, nodes: readonly NodeAddress[]) {
-    const { exited } = await startNodeWith(() => Promise.resolve(startHttpServer), {
+    const { exited } = await startConfiguredNode({
       config: createClusterConfig({ cluster: { id: clusterId }, nodes }),
       node,
       dataDirectory: `${directory}/${node}`,

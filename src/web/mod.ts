@@ -53,9 +53,14 @@ export function createSite(ownFiles: Readonly<Record<string, string>>): Site {
 }
 
 /** Responds with one of a site's files, or with 404. */
-export function serveFile(site: Site, name: string): Response {
+export function serveFile(
+  site: Site,
+  name: string,
+): { status: number; headers: Record<string, string>; body: string } {
   const text = site.get(name);
-  if (text === undefined) return new Response("file not found\n", { status: 404 });
+  if (text === undefined) {
+    return { status: 404, headers: { "content-type": "text/plain" }, body: "file not found\n" };
+  }
   const type = CONTENT_TYPES[name.replace(/.*\./, "")] ?? "text/plain";
-  return new Response(text, { headers: { ...HEADERS, "content-type": type } });
+  return { status: 200, headers: { ...HEADERS, "content-type": type }, body: text };
 }

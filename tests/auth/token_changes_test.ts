@@ -66,9 +66,10 @@ Deno.test("a token file change takes effect immediately and invalidates exactly 
           check(policy.identify({ token }), text);
           check(
             http.authenticate({
-              url: "http://node/",
-              headers: new Headers({ authorization: `Bearer ${token}` }),
-            }, "127.0.0.1"),
+              authority: "node",
+              headers: new Map([["authorization", `Bearer ${token}`]]),
+              connection: { peerHost: "::1", certificateName: undefined },
+            }),
             text,
           );
         }

@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import type { Browser } from "playwright-core";
 import { HttpRouter } from "../../src/http/mod.ts";
 import { DASHBOARD_ROUTES } from "../../src/http/ui/mod.ts";
-import { createExchange } from "../http/test_gateway.ts";
+import { TestListener } from "../http/test_listener.ts";
 import { toJsonValue } from "../../src/diagnostics/mod.ts";
 import { assertAccessible, browserTest, openPage, saveScreenshot } from "./browser.ts";
 import { createOverview, type Scene, SCENES } from "./scenes.ts";
@@ -19,16 +19,13 @@ const SCREENS = {
 } as const;
 
 /** Serves the dashboard's assets without a node. The test stubs the API calls. */
-function serve(): Deno.HttpServer<Deno.NetAddr> {
+function serve(): TestListener {
   const router = new HttpRouter({
     databases: undefined,
     routes: DASHBOARD_ROUTES,
     guard: { check: () => undefined },
   });
-  return Deno.serve(
-    { hostname: "127.0.0.1", port: 0, onListen() {} },
-    (request) => router.handle(request, createExchange("127.0.0.1")),
-  );
+  return new TestListener(router);
 }
 
 async function show(browser: Browser, url: string, scene: Scene): Promise<void> {
@@ -62,7 +59,7 @@ browserTest(
   "the dashboard summarizes each cluster state, is accessible and fits the screen",
   async (browser) => {
     await using server = serve();
-    const url = `http://127.0.0.1:${server.addr.port}/`;
+    const url = `http://127.0.0.1:${server.port}/`;
     for (const scene of SCENES) await show(browser, url, scene);
   },
 );

@@ -23,14 +23,6 @@ export const PING_FRAME = frame(PING, 0, 0, new Uint8Array(8));
 /** Sets the initial stream window to 0, so that the server cannot send any response body. */
 export const NO_WINDOW_FRAME = frame(SETTINGS, 0, 0, Uint8Array.of(0, INITIAL_WINDOW_SIZE, 0, 0, 0, 0));
 
-/** Sets the initial stream window to 2 MiB, like Deno's client. It is the second setting in the frame. */
-export const WIDE_STREAMS_FRAME = frame(
-  SETTINGS,
-  0,
-  0,
-  Uint8Array.of(0, 2, 0, 0, 0, 0, 0, INITIAL_WINDOW_SIZE, 0, 32, 0, 0),
-);
-
 /** An unterminated GET on the first stream: HEADERS followed by `frameCount` empty DATA frames. */
 export function endlessRequest(
   path: string,
@@ -90,7 +82,7 @@ function streamId(number: number): number {
   return 2 * number + 1;
 }
 
-function frame(type: number, flags: number, stream: number, payload: Uint8Array): Uint8Array {
+export function frame(type: number, flags: number, stream: number, payload: Uint8Array): Uint8Array {
   const header = new DataView(new ArrayBuffer(HEADER_BYTES));
   header.setUint32(0, payload.length << 8 | type);
   header.setUint8(4, flags);

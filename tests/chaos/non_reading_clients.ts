@@ -54,7 +54,7 @@ export class NonReadingClients implements Disposable {
     return new NonReadingClients(port, (await response.json()).databaseId);
   }
 
-  /** Sends requests on a new connection. A node allows 200 concurrent streams. */
+  /** Sends requests on a new connection. */
   async connect(requests: readonly RawKvRequest[]): Promise<void> {
     const connection = await Deno.connect({ hostname: "127.0.0.1", port: this.#port });
     this.#connections.push(connection);

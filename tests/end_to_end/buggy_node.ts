@@ -6,16 +6,12 @@
 import { processIo } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
 
-let thread: Worker | undefined;
-
 export const BUGS = {
   SIGVTALRM: () =>
     setTimeout(() => {
       throw new Error("thrown in a timer");
     }),
   SIGURG: () => void Promise.reject(new Error("rejected")),
-  // The worker expects an array.
-  SIGALRM: () => thread?.postMessage(null),
 } satisfies Partial<Record<Deno.Signal, () => unknown>>;
 
 /** Fills the stderr pipe, then triggers an unhandled rejection. */
@@ -29,12 +25,6 @@ if (import.meta.main) {
     void flood();
     setTimeout(BUGS.SIGURG, 2_000);
   });
-  globalThis.Worker = class extends Worker {
-    constructor(...args: ConstructorParameters<typeof Worker>) {
-      super(...args);
-      thread = this;
-    }
-  };
   for (const [signal, bug] of Object.entries(BUGS)) Deno.addSignalListener(signal as Deno.Signal, bug);
   Deno.exit(await main(Deno.args, processIo()));
 }

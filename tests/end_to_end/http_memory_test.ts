@@ -47,7 +47,7 @@ async function readPoolGauge(
 
 function waitForEmptyPools(
   node: NodeProcess,
-  pools = ["http_responses", "http_requests", "http_watches", "http_frames"],
+  pools = ["http_responses", "http_requests", "http_watches"],
 ): Promise<unknown> {
   return eventually("the memory pools to drain", WAIT_TIMEOUT_MS, async () => {
     const usedBytes = await Promise.all(pools.map((pool) => readPoolGauge(node, "used_bytes", pool)));
@@ -74,7 +74,7 @@ testOnProcesses("a watch on large values receives complete frames", async () => 
     assertEquals(await next(), keys.map(largeValue));
     await kv.set(["k0"], "short");
     assertEquals(await next(), ["short", ...keys.slice(1).map(largeValue)]);
-    await waitForEmptyPools(node, ["http_responses", "http_requests", "http_frames"]);
+    await waitForEmptyPools(node, ["http_responses", "http_requests"]);
     assertEquals(await readPoolGauge(node, "used_bytes", "http_watches"), 64 * 1024);
     await frames.cancel();
     await waitForEmptyPools(node);
@@ -95,7 +95,7 @@ for (const [what, request] of Object.entries(UNREAD)) {
         for (let count = 0; count < 8; count++) {
           await clients.connect(Array.from({ length: 16 }, (_, at) => request(16 * count + at)));
         }
-        await eventually("a stalled connection to be closed", WAIT_TIMEOUT_MS, async () => {
+        await eventually("a stalled response to be cancelled", WAIT_TIMEOUT_MS, async () => {
           assertLessOrEqual(await readPoolGauge(node, "used_bytes", "http_responses"), limitBytes);
           return node.countLogged({ warning: "stalled", text: /limits\.frame_timeout_ms/ }) > 0;
         });
@@ -112,14 +112,13 @@ testOnProcesses(
   async () => {
     await withDatabase(async (kv, node) => {
       const [connections, frameBytes] = [4, 64 * 1024];
-      const limitBytes = await readPoolGauge(node, "limit_bytes", "http_frames");
       {
         using clients = await NonReadingClients.create(node.address.httpPort ?? 0);
         for (let count = 0; count < connections; count++) {
           await clients.connect(Array(190).fill(watchRequest(["k0"])));
         }
-        await eventually("the frame pool to fill up", WAIT_TIMEOUT_MS, async () => {
-          return await readPoolGauge(node, "used_bytes", "http_frames") > limitBytes - frameBytes;
+        await eventually("all watches to be charged", WAIT_TIMEOUT_MS, async () => {
+          return await readPoolGauge(node, "used_bytes", "http_watches") === connections * 190 * frameBytes;
         });
         const watches = KEYS.slice(0, 10).map((key) => kv.watch([[key]]).getReader());
         const values = await Promise.all(
@@ -127,13 +126,20 @@ testOnProcesses(
         );
         assertEquals(values, KEYS.slice(0, 10).map(largeValue));
         await Promise.all(watches.map((frames) => frames.cancel()));
-        const maxBytes = limitBytes + (connections + 1) * 2 * frameBytes;
-        assertLessOrEqual(await readPoolGauge(node, "used_bytes", "http_frames"), maxBytes);
-        await eventually("a stalled connection to be closed", WAIT_TIMEOUT_MS, () => {
-          return node.countLogged({ warning: "stalled", text: /watch/ }) > 0;
-        });
       }
       await waitForEmptyPools(node);
     });
   },
 );
+
+testOnProcesses("one Deno.Kv holds 1,000 watches", async () => {
+  await withDatabase(async (kv, node) => {
+    const watches = Array.from({ length: 1_000 }, (_, i) => kv.watch([["shared"], [i]]).getReader());
+    const next = () => Promise.all(watches.map(async (frames) => (await frames.read()).value?.[0].value));
+    await next();
+    await kv.set(["shared"], 1);
+    assertEquals(await next(), Array(1_000).fill(1));
+    await Promise.all(watches.map((frames) => frames.cancel()));
+    await waitForEmptyPools(node);
+  });
+});

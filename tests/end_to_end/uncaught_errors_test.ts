@@ -14,7 +14,6 @@ const PROGRAM = fileURLToPath(new URL("buggy_node.ts", import.meta.url));
 const EXPECTED_ERRORS: Record<keyof typeof BUGS, RegExp> = {
   SIGVTALRM: /thrown in a timer$/,
   SIGURG: /rejected$/,
-  SIGALRM: /HTTP.*null/,
 };
 
 testOnProcesses(

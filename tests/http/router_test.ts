@@ -15,24 +15,25 @@ import {
 
 import { AccessPolicy } from "../../src/auth/mod.ts";
 import { HttpAuthenticator } from "../../src/http/authenticator.ts";
-import { createAccessPolicy, createExchange } from "./test_gateway.ts";
+import { createAccessPolicy } from "./test_gateway.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/router.golden" with { type: "text" };
+import { createConnection, TestRequest } from "./test_request.ts";
 
 const golden = goldenFile(import.meta, expected);
 
 const databases: Gateway = {
   hasPath: (path) => path === "/" || path === "/kv/watch",
-  handle: ({ method }) => new Response("a database", { status: method === "POST" ? 200 : 405 }),
+  handle: ({ method }) => ({ body: "a database", status: method === "POST" ? 200 : 405 }),
   close() {},
 };
 
 function route(path: string, role: RequiredRole, rest: Partial<Route> = {}): Route {
-  return { path, method: "GET", role, handle: () => new Response(path), ...rest };
+  return { path, method: "GET", role, handle: () => ({ status: 200, body: path }), ...rest };
 }
 
 const routes = [
-  ...healthRoutes(() => Promise.resolve(undefined), () => 0, () => Promise.resolve()),
+  ...healthRoutes(() => Promise.resolve(undefined), () => 0),
   route("/", "read", { accepts: "text/html" }),
   route("/dashboard/*", "none"),
   route("/act", "admin", { method: "POST" }),
@@ -52,11 +53,11 @@ async function send(
 ) {
   const access = token === undefined ? new AccessPolicy() : createAccessPolicy({ [token]: "read" });
   const router = new HttpRouter({ databases, routes, guard: new AccessGuard(new HttpAuthenticator(access)) });
-  const request = new Request(`http://localhost:9101${path}`, {
+  const request = new TestRequest(`http://localhost:9101${path}`, {
     method,
     headers: { host: "localhost:9101", ...headers },
-  });
-  const response = await router.handle(request, createExchange(peerHost));
+  }, createConnection(peerHost));
+  const response = request.toResponse(await router.handle(request));
   return `${response.status} ${(await response.text()).trim()}`;
 }
 

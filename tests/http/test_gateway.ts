@@ -7,9 +7,10 @@ import { AccessPolicy, type Grant } from "../../src/auth/mod.ts";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { computeMemoryPools, type MemoryPools } from "../../src/node/mod.ts";
 import { HttpAuthenticator } from "../../src/http/authenticator.ts";
-import type { Exchange } from "../../src/http/mod.ts";
+import type { ConnectionHandle } from "../../src/http/mod.ts";
 import { type Clock, type ConnectStore, KvConnectGateway } from "../../src/http/kv_connect/mod.ts";
 import { MachineStore } from "./machine_store.ts";
+import { createConnection, TestRequest } from "./test_request.ts";
 
 export const DATABASE_ID = "6d6f636b-0000-4000-8000-000000000001";
 /** Hex request bodies that set `["a"]` to "hello" and watch it. */
@@ -51,15 +52,14 @@ interface SendOptions {
   readonly method?: string;
   readonly peerHost?: string;
   /** Defaults to a new connection per request. */
-  readonly exchange?: Exchange;
+  readonly connection?: ConnectionHandle;
 }
 
 export class TestGateway {
   readonly store = new MachineStore();
   readonly clock = new ManualClock();
   readonly gateway: KvConnectGateway;
-  /** Resolve it to close the connections of all watches. */
-  readonly watchersGone = Promise.withResolvers<void>();
+  readonly requests: TestRequest[] = [];
 
   /** @param access defaults to no authentication */
   constructor(
@@ -89,11 +89,11 @@ export class TestGateway {
     return { status: response.status, hex: bytes.toHex(), text: new TextDecoder().decode(bytes) };
   }
 
-  respond(
+  async respond(
     path: string,
     body: BodyInit | null,
     headers: Readonly<Record<string, string | null>> = {},
-    { method = "POST", peerHost = LOOPBACK, exchange = createExchange(peerHost) }: SendOptions = {},
+    { method = "POST", peerHost = LOOPBACK, connection = createConnection(peerHost) }: SendOptions = {},
   ): Promise<Response> {
     const all = new Headers({
       authorization: "Bearer x",
@@ -104,19 +104,18 @@ export class TestGateway {
       if (value === null) all.delete(name);
       else all.set(name, value);
     }
-    const request = new Request(`http://localhost:9101${path}`, {
+    const request = new TestRequest(`http://localhost:9101${path}`, {
       method,
       headers: all,
       ...(method === "POST" ? { body } : {}),
-    });
-    const streaming = path.endsWith("/watch") ? { whenSent: () => this.watchersGone.promise } : {};
-    return this.gateway.handle(request, { ...exchange, ...streaming });
+    }, connection);
+    this.requests.push(request);
+    return request.toResponse(await this.gateway.handle(request));
   }
-}
 
-/** Creates an exchange on a new connection whose client reads responses immediately. */
-export function createExchange(peerHost: string): Exchange {
-  return { peerHost, connection: { closeAsStalled() {} }, whenSent: () => Promise.resolve() };
+  disconnectAll(): void {
+    for (const request of this.requests) request.close();
+  }
 }
 
 /** Creates a policy from a token-to-role map, using the identity function as the hash. */

@@ -144,9 +144,10 @@ testOnProcesses("HTTP watches are limited per token", async () => {
 });
 
 testOnProcesses("HTTP connections are limited per token", async () => {
-  await using node = await startNode("http_connections = 16");
-  // Each watch occupies an HTTP/1.1 connection. Those over the limit are rejected or replace an older one.
-  for (let i = 0; i < 20; i++) await node.postKv(GUEST, "watch", WATCH_A);
+  await using node = await startNode("http_connections = 16\nframe_timeout_ms = 1000");
+  // Each watch occupies an HTTP/1.1 connection. Those over the limit wait and are then rejected.
+  const statuses = await Promise.all(Array.from({ length: 20 }, () => node.postKv(GUEST, "watch", WATCH_A)));
+  assertEquals(statuses.sort(), [...Array(12).fill(200), ...Array(8).fill(503)]);
   await eventually("only the token's connections and the scraper's to remain", WAIT_TIMEOUT_MS, async () => {
     const [open] = await node.metrics('open_connections{listener="http"}');
     return open === 12 + 1;

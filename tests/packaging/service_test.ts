@@ -2,7 +2,7 @@
  * Runs the command of the systemd unit in `deploy/`, which grants only the permissions from `drafty
  * permissions`.
  */
-import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { RpcClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { build } from "../../tools/build.ts";
@@ -12,28 +12,15 @@ import { tidyTest } from "../tidy/source_files.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const HOST = "127.0.0.1";
-/** The warning that the HTTP worker could not start. */
-const NO_WORKER = /"level":"warn".*\bHTTP\b/;
 
-testOnProcesses("the service runs a node with minimal permissions", async () => {
-  assertNotMatch(await runService(""), NO_WORKER);
-});
-
-testOnProcesses(
-  "a node that cannot read its own script serves HTTP without a worker and logs the missing permission",
-  async () => {
-    const log = await runService("--deny-read=drafty.js");
-    assertMatch(log, NO_WORKER);
-    assertMatch(log, /drafty\.js.*--allow-read/);
-  },
-);
+testOnProcesses("the service runs a node with minimal permissions", () => runService());
 
 testOnProcesses("the service works with a symlinked data directory", async () => {
-  assertNotMatch(await runService("", { isLinked: true }), NO_WORKER);
+  await runService({ isLinked: true });
 });
 
-/** Starts the service with extra Deno flags, exercises it, stops it and returns its log. */
-async function runService(flags: string, { isLinked = false } = {}): Promise<string> {
+/** Starts the service, exercises it and stops it. */
+async function runService({ isLinked = false } = {}): Promise<void> {
   const unit = await Deno.readTextFile(new URL("deploy/drafty.service", ROOT));
   const [, command = ""] = /^ExecStart=\/bin\/sh -c '(.*)'$/m.exec(unit) ?? [];
   const temp = await Deno.makeTempDir({ prefix: "drafty-service-" });
@@ -50,7 +37,6 @@ async function runService(flags: string, { isLinked = false } = {}): Promise<str
       "/var/lib/drafty",
       `${temp}/data`,
     )
-      .replace(" $permissions", ` $permissions ${flags}`)
       .replaceAll("deno run", `'${Deno.execPath()}' run`);
     const node = new Deno.Command("/bin/sh", {
       args: ["-c", here],
@@ -74,7 +60,6 @@ async function runService(flags: string, { isLinked = false } = {}): Promise<str
     }
     node.kill("SIGTERM");
     assertEquals((await node.status).code, 0, await log);
-    return await log;
   } finally {
     await Deno.remove(temp, { recursive: true });
   }

@@ -6,7 +6,8 @@
  * @module
  */
 import { explainNotReady, type NodeReport } from "../../diagnostics/mod.ts";
-import { type Route, textResponse } from "../route.ts";
+import { textResponse } from "../message.ts";
+import type { Route } from "../route.ts";
 
 /**
  * How long a report is cached. Probes are unauthenticated, and a thousand concurrent reports would depose a
@@ -14,15 +15,10 @@ import { type Route, textResponse } from "../route.ts";
  */
 const REPORT_CACHE_MS = 50;
 
-/**
- * @param ownReport fetches the local node's report; undefined on timeout
- * @param ping resolves after one iteration of the node's event loop, so that an HTTP worker notices a hung
- * node
- */
+/** @param ownReport fetches the local node's report; undefined on timeout */
 export function healthRoutes(
   ownReport: () => Promise<NodeReport | undefined>,
   now: () => number,
-  ping: () => Promise<void>,
 ): readonly Route[] {
   let last: { readonly report: Promise<NodeReport | undefined>; readonly expiresAtMs: number } | undefined;
   const cachedReport = () => {
@@ -37,7 +33,7 @@ export function healthRoutes(
       path: "/healthz",
       method: "GET",
       role: "none",
-      handle: () => ping().then(() => textResponse(200, "ok")),
+      handle: () => textResponse(200, "ok"),
     },
     {
       path: "/readyz",

@@ -20,20 +20,9 @@ import {
   type MetricsProvider,
   type PoolReport,
 } from "../../observability/metrics/mod.ts";
-import { type RequestContext, type Route } from "../route.ts";
-
-/** Metrics of a node that may run in another thread. */
-export interface MetricsSource {
-  /** Families are preformatted as text because a histogram would lose its buckets in a structured clone. */
-  metrics(): Promise<
-    {
-      readonly text: string;
-      readonly ports: ReturnType<MetricsProvider["listeners"]>;
-      readonly memory: readonly PoolReport[];
-    }
-  >;
-  recent(): Promise<MetricsProvider["recent"]>;
-}
+import { type HttpRequest, jsonResponse } from "../message.ts";
+import type { Route } from "../route.ts";
+import { loadBuiltIn } from "../../platform/deno/mod.ts";
 
 /** Latency and status codes of KV Connect and JSON API responses. */
 export class DatabaseMetrics {
@@ -67,50 +56,47 @@ export class DatabaseMetrics {
  * @param memory memory pools of the HTTP port and the KV Connect gateway
  */
 export function metricsRoutes(
-  node: MetricsSource,
+  node: MetricsProvider,
   databases: DatabaseMetrics,
   http: () => ListenerCounts | undefined,
   memory: () => readonly PoolReport[],
-  isUnscoped: (context: RequestContext) => boolean,
+  isUnscoped: (request: HttpRequest) => boolean,
 ): readonly Route[] {
   return [
     {
       path: "/metrics",
       method: "GET",
       role: "read",
-      async handle(context) {
-        const metrics = await node.metrics();
+      handle(request) {
+        const all = formatMetrics(node.families());
         const own = http();
         const families = [
-          ...listenerFamilies({ ...metrics.ports, ...(own && { http: own }) }),
-          ...memoryFamilies([...metrics.memory, ...memory()]),
+          ...listenerFamilies({ ...node.listeners(), ...(own && { http: own }) }),
+          ...memoryFamilies([...node.memory(), ...memory()]),
           ...databases.families(),
-          ...await processFamilies(),
+          ...processFamilies(),
         ];
         // A scoped token must not learn which other databases and queues exist.
-        const text = isUnscoped(context)
-          ? metrics.text
-          : metrics.text.replaceAll(/\ndrafty_queue_[^\n]*/g, "");
-        return new Response(text + formatMetrics(families), {
+        const text = isUnscoped(request) ? all : all.replaceAll(/\ndrafty_queue_[^\n]*/g, "");
+        return {
+          status: 200,
+          body: text + formatMetrics(families),
           headers: { "content-type": METRICS_CONTENT_TYPE, "cache-control": "no-store" },
-        });
+        };
       },
     },
     {
       path: "/recent",
       method: "GET",
       role: "read",
-      async handle() {
-        return Response.json(toJsonValue(await node.recent()), { headers: { "cache-control": "no-store" } });
-      },
+      handle: () => jsonResponse(toJsonValue({ intervals: node.recent.intervals, gaps: node.recent.gaps })),
     },
   ];
 }
 
 /** The standard Prometheus process metrics. */
-async function processFamilies(): Promise<Family[]> {
-  // Imported lazily to keep CLI startup fast.
-  const { default: process } = await import("node:process");
+function processFamilies(): Family[] {
+  const process = loadBuiltIn("node:process") as typeof import("node:process");
   const { user, system } = process.cpuUsage();
   return [
     counter(

@@ -6,24 +6,23 @@
 import { TokenLimit } from "../../node/mod.ts";
 import type { DatabaseMetrics } from "../admin/metrics.ts";
 import type { HttpAudit } from "../audit.ts";
-import type { Exchange } from "../exchange.ts";
+import type { HttpRequest, HttpResponse } from "../message.ts";
 import type { Principal } from "../gateway/principals.ts";
 import { type GatewayResources, SMALL_RESPONSE_BYTES } from "../gateway/resources.ts";
 import { HttpError } from "../http_error.ts";
-import { PendingResponse } from "../limits/pending_responses.ts";
-import { type Gateway, parsePath } from "../router.ts";
+import type { Gateway } from "../router.ts";
 import {
   type ClusterOptions,
   ClusterWatchers,
   createMemberOperations,
   createStatusOperations,
 } from "./cluster.ts";
-import { errorReply, toApiError } from "./errors.ts";
+import { errorReply } from "./errors.ts";
 import { createInventoryOperations } from "./inventory.ts";
 import { KEY_OPERATIONS } from "./keys.ts";
 import { LIST_OPERATION } from "./list.ts";
 import { createOpenApiDocument, formatIndex, OPENAPI_PATH } from "./openapi.ts";
-import { type EventStream, jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
+import { jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
 import { ApiRequest } from "./request.ts";
 import { checkRequest, findOperation } from "./routing.ts";
 import { WATCH_OPERATIONS } from "./watch.ts";
@@ -77,9 +76,9 @@ export class JsonApi implements Gateway {
     return path.startsWith("/v1/") || INDEX_PATHS.includes(path);
   }
 
-  async handle(request: Request, exchange: Exchange): Promise<Response> {
+  async handle(request: HttpRequest): Promise<HttpResponse> {
     const { audit, metrics, onOverload, resources } = this.#options;
-    const path = parsePath(request.url);
+    const { path } = request;
     const method = request.method === "HEAD" ? "GET" : request.method;
     if (method === "GET" && INDEX_PATHS.includes(path)) {
       return toResponse(this.#index ??= jsonTextReply(formatIndex(this.#operations)));
@@ -88,35 +87,33 @@ export class JsonApi implements Gateway {
       return toResponse(this.#document ??= jsonReply(createOpenApiDocument(this.#operations)));
     }
     const startMs = performance.now();
-    const caller = { headers: request.headers, url: request.url };
-    const header = (name: string) => caller.headers.get(name) ?? undefined;
+    const header = (name: string) => request.headers.get(name);
     let action = "";
-    let response: Response;
+    let response: HttpResponse;
     try {
       const { operation, pathParameter } = findOperation(this.#operations, method, path);
       action = `${method} ${operation.path}`;
-      const principal = resources.principals.authenticate(caller, exchange.peerHost);
+      const principal = resources.principals.authenticate(request);
       checkRequest(operation, principal.identity, header);
       if (operation.role === "admin" && method !== "GET") {
-        audit.onAdminAction(caller, exchange.peerHost, action);
+        audit.onAdminAction(request, action);
       }
       using _permit = this.#acquirePermit(principal);
-      response = await resources.bodies.withBody(operation.body && request, (body, chargeBytes) => {
-        exchange.onBodyRead?.();
+      response = await resources.bodies.withBody(request, (body, chargeBytes) => {
         const parts = {
           principal,
           pathParameter,
-          query: caller.url.replace(/^[^?]*\??/, ""),
+          query: request.query,
           header,
           body,
           chargeBytes,
         };
-        return this.#run(operation, new ApiRequest(parts, operation.parameters ?? []), exchange);
+        return this.#run(operation, new ApiRequest(parts, operation.parameters ?? []), request);
       });
     } catch (error) {
       if (error instanceof HttpError && error.code === "overloaded") onOverload(error.message);
       response = toResponse(errorReply(error));
-      audit.onResponse(caller, exchange.peerHost, action, response.status);
+      audit.onResponse(request, action, response.status);
     }
     metrics.record(performance.now() - startMs, response.status);
     return response;
@@ -136,65 +133,26 @@ export class JsonApi implements Gateway {
     );
   }
 
-  async #run(operation: Operation, request: ApiRequest, exchange: Exchange): Promise<Response> {
+  async #run(operation: Operation, request: ApiRequest, http: HttpRequest): Promise<HttpResponse> {
     const { resources } = this.#options;
     if ("open" in operation) {
-      return this.#streamEvents(await operation.open(request), request.principal, exchange);
+      const events = await operation.open(request);
+      http.onClose(() => events.close());
+      request.principal.watches.reserve(http, () => events.close());
+      const body = resources.responses.stream(http, SMALL_RESPONSE_BYTES, (isRetry) => events.read(isRetry));
+      return toResponse({ status: 200, headers: EVENT_HEADERS, body });
     }
-    if (operation.method !== "GET") {
-      // Converted here, so that a rejected write does not protect its connection from eviction.
-      const write = () =>
-        Promise.try(() => operation.handle(request)).catch((error) => Promise.reject(toApiError(error)));
-      return toResponse(await resources.writers.whileWriting(exchange.connection, write));
-    }
+    if (operation.method !== "GET") return toResponse(await operation.handle(request));
     let head = { status: 200, headers: {} };
-    const body = await resources.limitRead(exchange, async () => {
+    const body = await resources.limitRead(http, async () => {
       const { body, ...rest } = await operation.handle(request);
       head = rest;
       return body;
     });
     return toResponse({ ...head, body });
   }
-
-  #streamEvents(events: EventStream, { watches }: Principal, { connection, whenSent }: Exchange): Response {
-    const { responses } = this.#options.resources;
-    let sending: PendingResponse | undefined;
-    let isSent = false;
-    try {
-      const release = watches.reserve(connection, () => events.close());
-      void whenSent().then(() => {
-        isSent = true;
-        events.close();
-        sending?.release();
-        release();
-      });
-    } catch (error) {
-      events.close();
-      throw error;
-    }
-    const nextChunk = async () => {
-      const chunk = sending?.nextChunk();
-      if (chunk !== undefined) return chunk;
-      sending?.release();
-      // If the pool stays full, the stream ends and the client resumes it.
-      const next = await responses.build(connection, SMALL_RESPONSE_BYTES, (isRetry) => events.read(isRetry))
-        .catch(() => undefined);
-      if (!(next instanceof PendingResponse)) return next;
-      if (isSent) next.release();
-      return (sending = next).nextChunk();
-    };
-    const body = new ReadableStream({
-      async pull(controller) {
-        const chunk = await nextChunk();
-        if (chunk?.length) controller.enqueue(chunk);
-        else controller.close();
-      },
-      cancel: () => events.close(),
-    }, { highWaterMark: 0 });
-    return toResponse({ status: 200, headers: EVENT_HEADERS, body });
-  }
 }
 
-function toResponse({ status, headers, body }: Omit<Reply, "body"> & { readonly body: BodyInit }): Response {
-  return new Response(status === 304 ? null : body, { status, headers: { ...HEADERS, ...headers } });
+function toResponse(response: HttpResponse): HttpResponse {
+  return { ...response, headers: { ...HEADERS, ...response.headers } };
 }

@@ -1,11 +1,11 @@
 /**
- * Per-token state of the gateways. Each token has its own store client, which authenticates with that token,
+ * Per-identity state of the gateways. Each identity has its own store client, which uses its credentials,
  * so nodes apply the same authorization as on the client port.
  *
  * @module
  */
-import { type Identity, parseBearerToken } from "../../auth/mod.ts";
-import type { AuthRequest, HttpAuthenticator } from "../authenticator.ts";
+import type { Credentials, Identity } from "../../auth/mod.ts";
+import { type AuthRequest, getCredentials, type HttpAuthenticator } from "../authenticator.ts";
 import { HttpError } from "../http_error.ts";
 import type { Clock } from "../kv_connect/clock.ts";
 import type { ConnectStore } from "../kv_connect/store.ts";
@@ -21,8 +21,8 @@ export interface Principal<Store = ClusterStore> {
 export interface PrincipalsOptions<Store> {
   readonly authenticator: HttpAuthenticator;
   readonly clock: Clock;
-  /** `token` is undefined if authentication is off. */
-  readonly createStore: (token: string | undefined) => Store;
+  /** The credentials are empty if authentication is off. */
+  readonly createStore: (credentials: Credentials) => Store;
 }
 
 export class Principals<Store extends ConnectStore> {
@@ -38,16 +38,16 @@ export class Principals<Store extends ConnectStore> {
   }
 
   /** Returns undefined if authentication fails. */
-  find(request: AuthRequest, peerHost: string): Principal<Store> | undefined {
-    const identity = this.#options.authenticator.authenticate(request, peerHost);
+  find(request: AuthRequest): Principal<Store> | undefined {
+    const identity = this.#options.authenticator.authenticate(request);
     if (identity === undefined) return undefined;
     return this.#byIdentity.get(identity) ??
-      this.#register(identity, parseBearerToken(request.headers.get("authorization")));
+      this.#register(identity, getCredentials(request));
   }
 
   /** @throws {HttpError} if authentication fails */
-  authenticate(request: AuthRequest, peerHost: string): Principal<Store> {
-    const principal = this.find(request, peerHost);
+  authenticate(request: AuthRequest): Principal<Store> {
+    const principal = this.find(request);
     if (principal !== undefined) return principal;
     throw this.#options.authenticator.access.isOpen
       ? new HttpError(
@@ -68,9 +68,9 @@ export class Principals<Store extends ConnectStore> {
     for (const { store } of this.#byIdentity.values()) store.close();
   }
 
-  #register(identity: Identity, token: string | undefined): Principal<Store> {
+  #register(identity: Identity, credentials: Credentials): Principal<Store> {
     const { authenticator, clock, createStore } = this.#options;
-    const store = createStore(authenticator.access.isOpen ? undefined : token);
+    const store = createStore(authenticator.access.isOpen ? {} : credentials);
     const principal = { identity, store, watches: new Watches(identity, store, this.#watchLimits, clock) };
     this.#byIdentity.set(identity, principal);
     return principal;

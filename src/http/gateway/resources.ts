@@ -6,23 +6,17 @@
 import type { Limits } from "../../config/mod.ts";
 import { type MemoryPools, Semaphore, TokenLimit } from "../../node/mod.ts";
 import type { PoolReport } from "../../observability/metrics/mod.ts";
-import type { Exchange } from "../exchange.ts";
+import type { HttpRequest } from "../message.ts";
 import { HttpError } from "../http_error.ts";
 import type { ConnectStore } from "../kv_connect/store.ts";
 import { BodyReader, REQUEST_BYTES } from "../limits/bodies.ts";
-import { FrameBudget } from "../limits/frame_budget.ts";
 import { PendingResponse, PendingResponses } from "../limits/pending_responses.ts";
-import { Writers } from "../limits/writers.ts";
 import type { ClusterStore } from "./cluster_store.ts";
 import { Principals, type PrincipalsOptions } from "./principals.ts";
+import { WATCH_BYTES } from "../kv_connect/watches.ts";
 
-/**
- * Larger read responses are streamed so that they can be accounted for until sent. Streaming adds 25% to the
- * cost of a small get, and Deno's own overhead per unread response is almost this size.
- */
+/** Smaller responses never wait for memory. The listener's pool accounts for them. */
 export const SMALL_RESPONSE_BYTES = 16 * 1024;
-/** Fixed memory cost of a watch, 75% of it in Deno's server (docs/internals/design/http.md). */
-const WATCH_BYTES = 64 * 1024;
 /** Size of the watch pool relative to the response pool. A factor of 1 would allow only 512 watches. */
 const WATCH_POOL_FACTOR = 8;
 /** Watches that each token may open even when the pool is full. */
@@ -43,40 +37,30 @@ export interface ResourceOptions<Store> extends PrincipalsOptions<Store> {
 export class GatewayResources<Store extends ConnectStore = ClusterStore> {
   readonly principals: Principals<Store>;
   readonly bodies: BodyReader;
-  readonly writers: Writers;
   readonly responses: PendingResponses;
   readonly #reads: Semaphore;
   readonly #watches: Semaphore;
-  readonly #frames: FrameBudget;
   readonly #options: ResourceOptions<Store>;
 
   constructor(options: ResourceOptions<Store>) {
     const { clock, pools, limits } = options;
     this.#options = options;
     this.bodies = new BodyReader(clock, pools.httpRequestBytes);
-    this.writers = new Writers(clock, limits.idleTimeoutMs);
-    this.responses = new PendingResponses(clock, pools.httpResponseBytes, limits, this.writers);
+    this.responses = new PendingResponses(clock, pools.httpResponseBytes, limits);
     this.#reads = new Semaphore(READ_POOL_FRACTION * pools.httpRequestBytes / REQUEST_BYTES, {
       reservePerHolder: 1,
     });
     this.#watches = new Semaphore(WATCH_POOL_FACTOR * pools.httpResponseBytes / WATCH_BYTES, {
       reservePerHolder: RESERVED_WATCHES_PER_TOKEN,
     });
-    this.#frames = new FrameBudget({
-      limitBytes: pools.httpResponseBytes,
-      clock,
-      frameTimeoutMs: limits.frameTimeoutMs,
-      mayClose: (connection) => this.writers.mayClose(connection),
-    });
     this.principals = new Principals(options, {
       responses: this.responses,
-      frames: this.#frames,
       permits: this.#watches,
       permitsPerToken: new TokenLimit(
         Math.max(this.#watches.capacity, MIN_WATCHES_FOR_TOKEN_LIMIT),
         limits.tokenPercent,
       ),
-      writers: this.writers,
+      idleTimeoutMs: limits.idleTimeoutMs,
     });
   }
 
@@ -91,7 +75,6 @@ export class GatewayResources<Store extends ConnectStore = ClusterStore> {
         bytes: this.#watches.used * WATCH_BYTES,
         limitBytes: this.#watches.capacity * WATCH_BYTES,
       },
-      { pool: "http_frames", bytes: this.#frames.bytes, limitBytes: this.#frames.limitBytes },
     ];
   }
 
@@ -104,10 +87,10 @@ export class GatewayResources<Store extends ConnectStore = ClusterStore> {
    * pool is full, waits for capacity and calls `build` again. Rejects with an `HttpError` if the node is overloaded.
    */
   async limitRead(
-    { connection, whenSent }: Exchange,
+    request: HttpRequest,
     build: (isRetry: boolean) => Promise<Uint8Array<ArrayBuffer>>,
-  ): Promise<BodyInit> {
-    const releasePermit = this.#reads.tryAcquire(1, connection);
+  ): Promise<Uint8Array> {
+    const releasePermit = this.#reads.tryAcquire(1, request.connection);
     if (releasePermit === undefined) {
       throw new HttpError(
         "overloaded",
@@ -115,10 +98,10 @@ export class GatewayResources<Store extends ConnectStore = ClusterStore> {
       );
     }
     try {
-      const response = await this.responses.build(connection, SMALL_RESPONSE_BYTES, build);
+      const response = await this.responses.build(request, SMALL_RESPONSE_BYTES, build);
       if (!(response instanceof PendingResponse)) return response;
-      void whenSent().then(response.release);
-      return response.stream();
+      request.onClose(response.release);
+      return response.bytes;
     } finally {
       releasePermit();
     }
@@ -129,7 +112,6 @@ export class GatewayResources<Store extends ConnectStore = ClusterStore> {
     this.principals.close();
     this.bodies.close();
     this.responses.close();
-    this.#frames.close();
   }
 
   /** Aborts in-flight requests. */

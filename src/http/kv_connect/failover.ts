@@ -75,9 +75,10 @@ export class Failover {
   }
 
   /** A client that reached this node's advertised address can presumably reach the others' too. */
-  #isDirect({ headers, url }: AuthRequest): boolean {
+  #isDirect({ headers, authority }: AuthRequest): boolean {
     const own = URL.parse(this.#members.find(({ id }) => id === this.#options.node)?.httpUrl ?? "");
-    return own !== null && own.host === URL.parse(url)?.host && !isFromProxy(headers);
+    return own !== null && own.host === URL.parse(`${own.protocol}//${authority}`)?.host &&
+      !isFromProxy(headers);
   }
 
   async #throttle(connection: object): Promise<void> {
@@ -95,7 +96,7 @@ export class Failover {
  * it never leaves a dead endpoint. It can run on Deno too, where `fetch` gives it an Accept-Language header.
  */
 function isBuiltInClient({ headers }: AuthRequest): boolean {
-  return headers.get("user-agent")?.startsWith("Deno/") === true && headers.get("accept-language") === null;
+  return headers.get("user-agent")?.startsWith("Deno/") === true && !headers.has("accept-language");
 }
 
 /** Shares a call's result while it is in flight, and for `CHOICE_CACHE_MS` afterwards. */

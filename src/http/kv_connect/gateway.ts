@@ -10,13 +10,12 @@ import { DEFAULT_DATABASE, MAX_TOKEN_BYTES } from "../../../packraft/mod.ts";
 import { parseBearerToken } from "../../auth/mod.ts";
 import type { PoolReport } from "../../observability/metrics/mod.ts";
 import type { HttpAudit } from "../audit.ts";
-import { isFromProxy } from "../authenticator.ts";
 import type { Principal } from "../gateway/principals.ts";
 import { GatewayResources, type ResourceOptions } from "../gateway/resources.ts";
 import type { ChargeBytes } from "../limits/bodies.ts";
-import type { Exchange } from "../exchange.ts";
+import { type HttpRequest, type HttpResponse, jsonResponse, textResponse } from "../message.ts";
 import type { DatabaseMetrics } from "../admin/metrics.ts";
-import { type Gateway, parsePath } from "../router.ts";
+import type { Gateway } from "../router.ts";
 import { HttpError } from "../http_error.ts";
 import type { Failover } from "./failover.ts";
 import { createMetadata } from "./metadata.ts";
@@ -68,16 +67,16 @@ export class KvConnectGateway implements Gateway {
     return this.#findRoute(path) !== undefined;
   }
 
-  async handle(request: Request, exchange: Exchange): Promise<Response> {
+  async handle(request: HttpRequest): Promise<HttpResponse> {
     const startMs = performance.now();
-    let response: Response;
+    let response: HttpResponse;
     try {
-      response = await this.#handle(request, exchange);
+      response = await this.#handle(request);
     } catch (error) {
       const { code, status, message, headers } = toHttpError(error);
       if (code === "overloaded") this.#options.onOverload?.(message);
-      this.#options.audit?.onResponse(request, exchange.peerHost, "KV Connect", status);
-      response = new Response(message, { status, headers });
+      this.#options.audit?.onResponse(request, "KV Connect", status);
+      response = { ...textResponse(status, message, headers), body: message };
     }
     this.#options.metrics?.record(performance.now() - startMs, response.status);
     return response;
@@ -88,9 +87,9 @@ export class KvConnectGateway implements Gateway {
   }
 
   /** @throws {HttpError} if authentication fails */
-  #authenticate(request: Request, peerHost: string): Principal<ConnectStore> {
+  #authenticate(request: HttpRequest): Principal<ConnectStore> {
     const { authenticator } = this.#options;
-    const principal = this.#resources.principals.find(request, peerHost);
+    const principal = this.#resources.principals.find(request);
     // Required even with authentication off, as CSRF protection: the header forces a CORS preflight.
     const token = parseBearerToken(request.headers.get("authorization"));
     if (principal !== undefined && token !== undefined) return principal;
@@ -108,8 +107,8 @@ export class KvConnectGateway implements Gateway {
     );
   }
 
-  #handle(request: Request, exchange: Exchange): Promise<Response> {
-    const path = parsePath(request.url);
+  #handle(request: HttpRequest): Promise<HttpResponse> {
+    const { path } = request;
     const route = this.#findRoute(path);
     if (route === undefined) {
       throw new HttpError("noSuchPath", 'not found; databases are served at "/" and "/db/NAME"');
@@ -123,48 +122,47 @@ export class KvConnectGateway implements Gateway {
         },
       );
     }
-    const principal = this.#authenticate(request, exchange.peerHost);
+    const principal = this.#authenticate(request);
     if (route.call !== "metadata") this.#checkDatabase(request.headers);
     return this.#resources.bodies.withBody(
       request,
-      (body, chargeBytes) => this.#dispatch(route, principal, request, body, chargeBytes, exchange),
+      (body, chargeBytes) => this.#dispatch(route, principal, request, body, chargeBytes),
     );
   }
 
   async #dispatch(
     { call, database }: Route,
     { identity, store, watches }: Principal<ConnectStore>,
-    request: Request,
+    request: HttpRequest,
     body: Uint8Array,
     chargeBytes: ChargeBytes,
-    exchange: Exchange,
-  ): Promise<Response> {
-    const { connection } = exchange;
-    exchange.onBodyRead?.();
+  ): Promise<HttpResponse> {
     switch (call) {
       case "metadata": {
         const { databaseId, clock, failover } = this.#options;
-        const path = parsePath(request.url);
-        const assignment = await failover?.assign(request, connection);
-        return Response.json(
+        const { path } = request;
+        const assignment = await failover?.assign(request, request.connection);
+        return jsonResponse(
           createMetadata(body, { databaseId, path, assignment, token: requestToken(request), clock }),
         );
       }
       case "snapshot_read": {
-        const read = (isRetry: boolean) => handleRead(store, identity, database, body, isRetry);
-        return new Response(await this.#resources.limitRead(exchange, read), { headers: MESSAGE_HEADERS });
+        const read = (isRetry: boolean) =>
+          handleRead(store, identity, database, body, isRetry, request.connection);
+        return {
+          status: 200,
+          headers: MESSAGE_HEADERS,
+          body: await this.#resources.limitRead(request, read),
+        };
       }
-      case "atomic_write": {
-        const response = await this.#resources.writers.whileWriting(
-          connection,
-          () => handleWrite(store, database, body, chargeBytes),
-        );
-        return new Response(response, { headers: MESSAGE_HEADERS });
-      }
-      case "watch": {
-        const stream = await watches.open(database, body, exchange, isFromProxy(request.headers));
-        return new Response(stream, { headers: WATCH_HEADERS });
-      }
+      case "atomic_write":
+        return {
+          status: 200,
+          headers: MESSAGE_HEADERS,
+          body: await handleWrite(store, database, body, chargeBytes),
+        };
+      case "watch":
+        return { status: 200, headers: WATCH_HEADERS, body: await watches.open(database, body, request) };
     }
   }
 
@@ -176,7 +174,7 @@ export class KvConnectGateway implements Gateway {
     return this.#lastRoute;
   }
 
-  #checkDatabase(headers: Headers): void {
+  #checkDatabase(headers: HttpRequest["headers"]): void {
     const version = headers.get("x-denokv-version") ?? "";
     if (!DATA_VERSIONS.includes(version)) {
       throw badRequest(`x-denokv-version must be 2 or 3, got ${JSON.stringify(version.slice(0, 20))}`);
@@ -194,7 +192,7 @@ export class KvConnectGateway implements Gateway {
 /**
  * Never share tokens between clients: with authentication off, a token may be a secret for another cluster.
  */
-function requestToken({ headers }: Request): string {
+function requestToken({ headers }: HttpRequest): string {
   return parseBearerToken(headers.get("authorization")) ?? "";
 }
 

@@ -15,7 +15,8 @@ import {
   type MessageShape,
   toBinary,
 } from "@bufbuild/protobuf";
-import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
+import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
+import { concat } from "@std/bytes";
 import {
   formatVersionstamp,
   MAX_BACKOFF_INTERVALS,
@@ -32,6 +33,7 @@ import {
   type Enqueue,
   EnqueueSchema,
   MutationSchema,
+  ReadRangeOutputSchema,
   ReadRangeSchema,
   SnapshotReadOutputSchema,
   SnapshotReadStatus,
@@ -41,6 +43,7 @@ import {
 import { MAX_WATCHED_KEYS, type ReadMessage, type WatchMessage, type WriteMessage } from "./limits.ts";
 import { badRequest } from "./rejections.ts";
 import { WIRE_ENCODINGS } from "./values.ts";
+import type { ConnectionHandle } from "../message.ts";
 
 /** Size of a watch frame's little-endian length prefix. */
 export const FRAME_LENGTH_BYTES = 4;
@@ -103,6 +106,37 @@ export function encodeReadOutput(
     readIsStronglyConsistent: true,
     status: SnapshotReadStatus.SR_SUCCESS,
   });
+}
+
+/** At most a megabyte. */
+export const ENTRIES_PER_SLICE = 16;
+
+/**
+ * Like {@linkcode encodeReadOutput}, within the event loop budget, since a response can be 67 MB. It relies on the
+ * concatenation of protobuf messages being their merge.
+ */
+export async function encodeReadOutputInSlices(
+  ranges: readonly { readonly entries: readonly StoredEntry[] }[],
+  connection: ConnectionHandle,
+): Promise<Uint8Array<ArrayBuffer>> {
+  const parts: Uint8Array[] = [];
+  for (const { entries } of ranges) {
+    const slices: Uint8Array[] = [];
+    for (let start = 0; start < entries.length; start += ENTRIES_PER_SLICE) {
+      const values = entries.slice(start, start + ENTRIES_PER_SLICE).map(toWireEntry);
+      const encodeSlice = () => encode(ReadRangeOutputSchema, { values });
+      slices.push(
+        await new Promise((resolve) => connection.runInBudget(() => resolve(Promise.try(encodeSlice)))),
+      );
+    }
+    const header = new BinaryWriter().tag(
+      SnapshotReadOutputSchema.field.ranges.number,
+      WireType.LengthDelimited,
+    )
+      .uint32(slices.reduce((sum, { length }) => sum + length, 0));
+    parts.push(header.finish(), ...slices);
+  }
+  return concat([...parts, encodeReadOutput([])]);
 }
 
 export function encodeWriteSuccess(version: number): Uint8Array<ArrayBuffer> {

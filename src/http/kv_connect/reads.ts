@@ -8,8 +8,9 @@ import { findScopeEnd, type Identity } from "../../auth/mod.ts";
 import { tryDecodeTupleKey } from "../../encodings/mod.ts";
 import type { ReadRange } from "./datapath_pb.ts";
 import { checkRead } from "./limits.ts";
-import { decodeRead, encodeReadOutput } from "./messages.ts";
+import { decodeRead, encodeReadOutput, encodeReadOutputInSlices, ENTRIES_PER_SLICE } from "./messages.ts";
 import type { ConnectStore } from "./store.ts";
+import type { ConnectionHandle } from "../message.ts";
 
 /** Used as both bounds to form an empty range. */
 const EMPTY_RANGE_BOUND = new Uint8Array([0]);
@@ -22,18 +23,19 @@ export async function handleRead(
   database: string,
   body: Uint8Array,
   isRetry: boolean,
+  connection: ConnectionHandle,
 ): Promise<Uint8Array<ArrayBuffer>> {
   const { ranges } = checkRead(decodeRead(body));
   if (ranges.length === 0) return encodeReadOutput([]);
-  return encodeReadOutput(
-    await store.read(
-      {
-        database,
-        ranges: ranges.map((range) => toStoreRange(clampToScope(range, identity, database))),
-      },
-      isRetry,
-    ),
-  );
+  const read = {
+    database,
+    ranges: ranges.map((range) => toStoreRange(clampToScope(range, identity, database))),
+  };
+  const results = await store.read(read, isRetry);
+  const entryCount = results.reduce((sum, { entries }) => sum + entries.length, 0);
+  return entryCount <= ENTRIES_PER_SLICE
+    ? encodeReadOutput(results)
+    : encodeReadOutputInSlices(results, connection);
 }
 
 /**

@@ -9,10 +9,10 @@
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
 import type { Identity } from "../../auth/mod.ts";
 import type { Semaphore, TokenLimit } from "../../node/mod.ts";
-import { type FrameBudget, SMALL_FRAME_BYTES, type WatchBudget } from "../limits/frame_budget.ts";
-import { PendingResponse, type PendingResponses } from "../limits/pending_responses.ts";
-import type { Writers } from "../limits/writers.ts";
-import type { ConnectionHandle, Exchange } from "../exchange.ts";
+import type { PendingResponses } from "../limits/pending_responses.ts";
+import type { ConnectionHandle, HttpRequest } from "../message.ts";
+import { MAX_STREAMS } from "../transport/http2.ts";
+import { isFromProxy } from "../authenticator.ts";
 import { HttpError } from "../http_error.ts";
 import type { Clock } from "./clock.ts";
 import { checkWatch } from "./limits.ts";
@@ -27,12 +27,12 @@ const FRAMES_PER_BURST = 16;
 /** Keepalive interval. */
 const PING_MS = 5_000;
 /**
- * Deno's client uses one connection, which Deno's server limits to 200 concurrent streams. If all were
+ * Deno's client uses one connection, which has a limited number of concurrent streams. If all were
  * watches, every other call would hang silently. Proxies are exempt because they open more connections.
  */
-const MAX_WATCHES_PER_CONNECTION = 190;
-/** Deno may deliver a new request before it reports the client's earlier cancellations. */
-const CANCEL_GRACE_MS = 250;
+const MAX_WATCHES_PER_CONNECTION = MAX_STREAMS - 48;
+/** The charge for a watch, which covers one unsent frame of this size. Larger frames go to the response pool. */
+export const WATCH_BYTES = 64 * 1024;
 const NO_FRAME = new Uint8Array();
 /** How often a node with watches verifies that it can still reach a quorum. */
 const QUORUM_CHECK_MS = 5_000;
@@ -40,18 +40,10 @@ const QUORUM_CHECK_MS = 5_000;
 /** Limits shared by the watches of all tokens. */
 export interface WatchLimits {
   readonly responses: PendingResponses;
-  readonly frames: FrameBudget;
   /** One permit per watch. */
   readonly permits: Semaphore;
   readonly permitsPerToken: TokenLimit;
-  readonly writers: Writers;
-}
-
-/** A watch response that has not been fully sent. */
-interface UnsentWatch {
-  readonly connection: ConnectionHandle;
-  readonly onClose: (() => void) | undefined;
-  cancelClosing?: () => void;
+  readonly idleTimeoutMs: number;
 }
 
 /** All watches of one token on this node. */
@@ -62,7 +54,8 @@ export class Watches {
   readonly #clock: Clock;
   readonly #shared = new Map<string, SharedWatch>();
   readonly #bodies = new Set<WatchBody>();
-  readonly #unsent = new Set<UnsentWatch>();
+  /** Includes watches that have ended but whose last frame is unsent. */
+  readonly #requests = new Map<HttpRequest, (() => void) | undefined>();
   readonly #countsByConnection = new WeakMap<ConnectionHandle, number>();
   readonly #throttle: FrameThrottle;
   #cancelCheck: (() => void) | undefined;
@@ -79,33 +72,31 @@ export class Watches {
   /** Starts a watch and returns its response body, whose first frame is the current state. */
   async open(
     database: string,
-    request: Uint8Array,
-    { connection, whenSent }: Pick<Exchange, "connection" | "whenSent">,
-    isFromProxy: boolean,
-  ): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
+    message: Uint8Array,
+    request: HttpRequest,
+  ): Promise<AsyncIterable<Uint8Array>> {
+    const { connection, headers } = request;
     // Copy the keys: a view would retain the request, which may be padded to 2 MB, for the watch's lifetime.
-    const keys = checkWatch(decodeWatch(request)).keys.map(({ key }) => key.slice());
-    const isFull = () =>
-      !isFromProxy && (this.#countsByConnection.get(connection) ?? 0) >= MAX_WATCHES_PER_CONNECTION;
-    if (isFull()) await new Promise<void>((resolve) => this.#clock.after(CANCEL_GRACE_MS, resolve));
-    if (isFull()) {
+    const keys = checkWatch(decodeWatch(message)).keys.map(({ key }) => key.slice());
+    if (
+      !isFromProxy(headers) && (this.#countsByConnection.get(connection) ?? 0) >= MAX_WATCHES_PER_CONNECTION
+    ) {
       throw badRequest(
         `Too many watches on one connection (max ${MAX_WATCHES_PER_CONNECTION}); open another Kv for more`,
       );
     }
-    const release = this.reserve(connection);
+    this.reserve(request);
     this.#count(connection, 1);
     const shared = this.#getSharedWatch(database, keys);
     const body = new WatchBody(shared, {
       throttle: this.#throttle,
       clock: this.#clock,
-      limits: this.#limits,
-      connection,
       onClose: () => {
         if (this.#bodies.delete(body)) this.#count(connection, -1);
       },
     });
     this.#bodies.add(body);
+    request.onClose(() => body.end());
     this.#cancelCheck ??= this.#clock.after(QUORUM_CHECK_MS, () => void this.#check());
     try {
       await shared.ready;
@@ -113,33 +104,21 @@ export class Watches {
       // If this node closed the watch meanwhile, replace the abort error with one that clients retry.
       const wasClosed = shared.isClosed;
       body.end();
-      release();
       throw wasClosed ? new NotDoneError("this node is temporarily unable to start a watch") : error;
     }
-    void whenSent().then(() => {
-      // Deno neither reads nor cancels the body if the connection is already closed.
-      body.cancel();
-      // Release only now: Deno buffers a finished watch's response until the client has read it.
-      release();
-    });
-    return body.stream;
+    return this.#limits.responses.stream(request, WATCH_BYTES, (isRetry) => body.nextFrame(isRetry));
   }
 
   /**
-   * Counts a watch of any protocol against the limits, until the returned function is called.
+   * Counts a watch of any protocol against the limits, until its request closes.
    *
-   * @param onClose called if the node shuts down or the token is revoked
+   * @param end called if the node shuts down or the token is revoked
    */
-  reserve(connection: ConnectionHandle, onClose?: () => void): () => void {
+  reserve(request: HttpRequest, end?: () => void): void {
     if (this.#isClosed) throw new HttpError("overloaded", "this node is not accepting new watches");
-    const releasePermit = this.#acquirePermit();
-    const unsent: UnsentWatch = { connection, onClose };
-    this.#unsent.add(unsent);
-    return () => {
-      this.#unsent.delete(unsent);
-      unsent.cancelClosing?.();
-      releasePermit();
-    };
+    request.onClose(this.#acquirePermit());
+    this.#requests.set(request, end);
+    request.onClose(() => this.#requests.delete(request));
   }
 
   #acquirePermit(): () => void {
@@ -171,21 +150,22 @@ export class Watches {
   close(): void {
     this.#isClosed = true;
     this.#cancelCheck?.();
-    for (const { onClose } of this.#unsent) onClose?.();
+    for (const end of this.#requests.values()) end?.();
     this.#endAll();
   }
 
   /**
    * Closes all watches because their token was revoked. A client that never drains them would hold its
-   * permits forever, and Deno frees the responses only when the connection closes.
+   * permits forever.
    */
   revoke(): void {
     this.close();
-    for (const unsent of this.#unsent) {
-      unsent.cancelClosing = this.#limits.writers.closeLater(
-        unsent.connection,
-        (timeoutSeconds) => `watch still unread ${timeoutSeconds} s after its token was revoked`,
-      );
+    const { idleTimeoutMs } = this.#limits;
+    const reason = `watch still unread ${
+      idleTimeoutMs / 1_000
+    } s after its token was revoked (limits.idle_timeout_ms)`;
+    for (const request of this.#requests.keys()) {
+      request.onClose(this.#clock.after(idleTimeoutMs, () => request.abort(reason)));
     }
   }
 
@@ -224,54 +204,25 @@ export class Watches {
 interface WatchBodyOptions {
   readonly throttle: FrameThrottle;
   readonly clock: Clock;
-  readonly limits: WatchLimits;
-  readonly connection: ConnectionHandle;
   readonly onClose: () => void;
 }
 
 /** The response body of one client. */
 class WatchBody {
-  readonly stream: ReadableStream<Uint8Array<ArrayBuffer>>;
   readonly #shared: SharedWatch;
   readonly #options: WatchBodyOptions;
   readonly #unsubscribe: () => void;
-  readonly #budget: WatchBudget;
   /** The versions in the last frame. */
   #versions: string | undefined;
   /** The shared watch's change count as of the last frame. */
   #changeCount = -1;
-  /**
-   * A large frame being sent in chunks. It is completed even after `end()`, since a partial frame is an
-   * error.
-   */
-  #sending: PendingResponse | undefined;
   #isEnded = false;
-  #isCancelled = false;
   #wake: (() => void) | undefined;
 
   constructor(shared: SharedWatch, options: WatchBodyOptions) {
     this.#shared = shared;
     this.#options = options;
     this.#unsubscribe = shared.subscribe(() => this.#wake?.());
-    this.#budget = options.limits.frames.register(options.connection, () => this.#wake?.());
-    this.stream = new ReadableStream({
-      pull: async (controller) => {
-        const chunk = await this.#nextChunk();
-        if (this.#isCancelled) return this.#sending?.release();
-        this.#budget.commit(chunk?.length ?? 0);
-        if (chunk === undefined) controller.close();
-        else controller.enqueue(chunk);
-      },
-      cancel: () => this.cancel(),
-    }, { highWaterMark: 0 });
-  }
-
-  /** Called when the reader has disconnected. */
-  cancel(): void {
-    this.#isCancelled = true;
-    this.#sending?.release();
-    this.#budget.close();
-    this.end();
   }
 
   /** Ends the body cleanly so that clients reopen the watch. Some treat an aborted body as an error. */
@@ -283,47 +234,30 @@ class WatchBody {
     this.#wake?.();
   }
 
-  /** Waits for a small frame or the next chunk of a large one. Resolves to undefined at end of stream. */
-  async #nextChunk(): Promise<Uint8Array<ArrayBuffer> | undefined> {
-    const chunk = this.#sending?.nextChunk();
-    if (chunk !== undefined) return chunk;
-    this.#sending?.release();
-    this.#sending = undefined;
-    const frame = await this.#nextFrame();
-    if (!(frame instanceof PendingResponse)) return frame;
-    this.#sending = frame;
-    return frame.nextChunk();
-  }
-
-  async #nextFrame(): Promise<Uint8Array<ArrayBuffer> | PendingResponse | undefined> {
-    try {
-      while (!this.#isEnded && !this.#shared.isClosed) {
-        if (this.#changeCount !== this.#shared.changeCount && this.#budget.tryReserve()) {
-          const frame = await this.#buildFrame();
-          if (frame !== undefined) return frame;
-          this.#budget.commit(0);
-        } else if (!await this.#isWokenWithin(PING_MS)) return PING;
-      }
-    } catch {
-      // The store is unavailable or the pool is full. The client reopens the watch and receives the error
-      // then.
+  /**
+   * Resolves to no bytes at the end. If it rejects, the client reopens the watch and receives the error then.
+   *
+   * @param isRetry whether the previous frame was discarded for lack of memory
+   */
+  async nextFrame(isRetry: boolean): Promise<Uint8Array<ArrayBuffer>> {
+    if (isRetry) [this.#versions, this.#changeCount] = [undefined, -1];
+    while (!this.#isEnded && !this.#shared.isClosed) {
+      if (this.#changeCount !== this.#shared.changeCount) {
+        const frame = await this.#buildFrame();
+        if (frame !== undefined) return frame;
+      } else if (!await this.#isWokenWithin(PING_MS)) return PING;
     }
-    this.end();
-    return undefined;
+    return NO_FRAME;
   }
 
   /** Resolves to undefined if the client already has this state. */
-  async #buildFrame(): Promise<Uint8Array<ArrayBuffer> | PendingResponse | undefined> {
-    const { limits: { responses }, connection, throttle } = this.#options;
+  async #buildFrame(): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    await this.#options.throttle.acquire();
     const before = this.#versions;
-    const frame = await responses.build(connection, SMALL_FRAME_BYTES, async () => {
-      await throttle.acquire();
-      this.#changeCount = this.#shared.changeCount;
-      const { versions, frame } = await this.#shared.state();
-      this.#versions = versions;
-      return versions === before ? NO_FRAME : frame;
-    });
-    return frame === NO_FRAME ? undefined : frame;
+    this.#changeCount = this.#shared.changeCount;
+    const { versions, frame } = await this.#shared.state();
+    this.#versions = versions;
+    return versions === before ? undefined : frame;
   }
 
   async #isWokenWithin(limitMs: number): Promise<boolean> {

@@ -7,13 +7,14 @@
 import { ByteWriter } from "../../../packraft/mod.ts";
 import { HttpError } from "../http_error.ts";
 import type { Clock } from "../kv_connect/clock.ts";
+import type { HttpRequest } from "../message.ts";
 
 /** Well above the atomic operation limits, so that most oversized writes get the more specific error. */
 const MAX_BODY_BYTES = 2_000_000;
 /** Fraction of the budget reserved for small bodies, so that a few stalled uploads cannot block every get. */
 const RESERVED_FRACTION = 1 / 4;
 const SMALL_BODY_BYTES = 4 * 1024;
-/** Fixed overhead per request in Deno's server, the gateway and its client. */
+/** Fixed overhead per request in the gateway and its client. */
 export const REQUEST_BYTES = 8 * 1024;
 /**
  * One timer checks all bodies at this interval. A timer per body would cost more than reading a small one.
@@ -48,23 +49,34 @@ export class BodyReader {
     return this.#usedBytes;
   }
 
-  /** Reads the body and keeps the request charged until `handle` settles. Without `request`, the body is empty. */
+  /** Reads the body and calls `handle` within the event loop budget. The request is charged until that settles. */
   async withBody<Result>(
-    request: Request | undefined,
+    request: HttpRequest,
     handle: (body: Uint8Array, chargeBytes: ChargeBytes) => Promise<Result>,
   ): Promise<Result> {
-    const body = request === undefined ? new Uint8Array() : await this.#read(request);
-    let byteCount = REQUEST_BYTES + body.length;
-    if (request === undefined) this.#charge(byteCount, false);
-    else this.#usedBytes += byteCount; // at least this much was charged while the body was being read
+    let chargedBytes = 0;
+    let isReleased = false;
+    const charge = (byteCount: number, isLarge: boolean) => {
+      if (isReleased) return;
+      this.#charge(byteCount, isLarge);
+      chargedBytes += byteCount;
+    };
     try {
-      return await handle(body, (moreBytes) => {
-        // Doubled so that a small set still counts as small with its copy and its one mutation.
-        this.#charge(moreBytes, moreBytes > 2 * SMALL_BODY_BYTES);
-        byteCount += moreBytes;
+      const body = await this.#withTimeout(readBody(request, MAX_BODY_BYTES, (bodyBytes) => {
+        charge(REQUEST_BYTES + bodyBytes - chargedBytes, bodyBytes > SMALL_BODY_BYTES);
+      }));
+      // Doubled so that a small set still counts as small with its copy and its one mutation.
+      const chargeBytes = (byteCount: number) => charge(byteCount, byteCount > 2 * SMALL_BODY_BYTES);
+      return await new Promise<Result>((resolve, reject) => {
+        request.connection.runInBudget(() => {
+          // The client will resend a write whose connection has closed.
+          if (request.isClosed) reject(new HttpError("notDone", "the request was cancelled and not applied"));
+          else Promise.try(handle, body, chargeBytes).then(resolve, reject);
+        });
       });
     } finally {
-      this.#usedBytes -= byteCount;
+      isReleased = true;
+      this.#usedBytes -= chargedBytes;
     }
   }
 
@@ -78,35 +90,17 @@ export class BodyReader {
     this.#usedBytes += byteCount;
   }
 
-  #read(request: Request): Promise<Uint8Array> {
-    // A duplicated header reads as "5, 5", which is NaN. Adding NaN to the total would disable the limit
-    // permanently.
-    const length = Number(request.headers.get("content-length") ?? NaN);
-    const hasLength = length >= 0;
-    const bodyBytes = hasLength ? length : MAX_BODY_BYTES;
-    if (bodyBytes > MAX_BODY_BYTES) throw tooLong();
-    const byteCount = REQUEST_BYTES + bodyBytes;
-    this.#charge(byteCount, bodyBytes > SMALL_BODY_BYTES);
+  async #withTimeout(reading: Promise<Uint8Array>): Promise<Uint8Array> {
+    const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
+    const pending = { sweeps: 0, abort: reject };
+    this.#pending.add(pending);
     this.#cancelSweep ??= this.#clock.after(SWEEP_MS, () => this.#sweep());
-    return new Promise((resolve, reject) => {
-      const pending = { sweeps: 0, abort: reject };
-      this.#pending.add(pending);
-      const release = () => {
-        this.#usedBytes -= byteCount;
-        this.#pending.delete(pending);
-      };
-      (hasLength ? request.bytes() : readAll(request.body)).then((bytes) => {
-        release();
-        resolve(bytes);
-      }, (error) => {
-        release();
-        reject(
-          error instanceof HttpError
-            ? error
-            : new HttpError("badRequest", "incomplete request body; request not applied"),
-        );
-      });
-    });
+    reading.then(resolve, reject);
+    try {
+      return await promise;
+    } finally {
+      this.#pending.delete(pending);
+    }
   }
 
   /** Stops the timeout timer. */
@@ -128,17 +122,31 @@ export class BodyReader {
   }
 }
 
-/** Copies each chunk immediately: in Deno even a one-byte chunk retains a 64 KiB buffer. */
-async function readAll(body: ReadableStream<Uint8Array<ArrayBuffer>> | null): Promise<Uint8Array> {
-  const writer = new ByteWriter(SMALL_BODY_BYTES, MAX_BODY_BYTES);
-  for await (const chunk of body ?? []) {
-    if (writer.length + chunk.length > MAX_BODY_BYTES) throw tooLong();
-    writer.raw(chunk);
+/**
+ * Reads a whole body, without a timeout.
+ *
+ * @param reserve called with the declared length, or else with the length so far; throws to reject the request
+ */
+export async function readBody(
+  request: HttpRequest,
+  maxBytes: number,
+  reserve?: (bodyBytes: number) => void,
+): Promise<Uint8Array> {
+  const { contentLength } = request;
+  const admit = (bodyBytes: number) => {
+    if (bodyBytes > maxBytes) {
+      throw new HttpError("tooLong", `request body exceeds ${maxBytes} bytes; request not applied`);
+    }
+    reserve?.(bodyBytes);
+  };
+  admit(contentLength ?? 0);
+  const writer = new ByteWriter(contentLength ?? 0);
+  let whole: Uint8Array | undefined;
+  for (let chunk = await request.read(); chunk !== undefined; chunk = await request.read()) {
+    if (contentLength === undefined) admit(writer.length + chunk.length);
+    if (chunk.length === contentLength) whole = chunk;
+    else writer.raw(chunk);
   }
-  // Trim the buffer, which may be twice the length that is charged from here on.
-  return writer.view().slice();
-}
-
-function tooLong(): HttpError {
-  return new HttpError("tooLong", `request body exceeds ${MAX_BODY_BYTES} bytes; request not applied`);
+  // Trim the buffer, which may be twice the length that is charged.
+  return whole ?? (writer.capacity === writer.length ? writer.view() : writer.finish());
 }

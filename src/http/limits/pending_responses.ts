@@ -7,72 +7,49 @@
  * Each connection has a quota of a quarter of the budget. A response above the quota is charged as one quota,
  * and only one is admitted at a time: a 67 MB read must be possible without blocking all others.
  *
- * Deno frees an unread response only when its connection closes, so a connection is closed if its response
- * stalls while blocking others. Connections that have written get more time (`writers.ts`).
+ * If a response stalls while blocking others, its connection's large responses are cancelled. The connection stays
+ * open, because clients resend a write whose response was lost.
  *
  * @module
  */
 import type { Limits } from "../../config/mod.ts";
-import type { ConnectionHandle } from "../exchange.ts";
+import type { ConnectionHandle, HttpRequest } from "../message.ts";
 import { HttpError } from "../http_error.ts";
 import type { Clock } from "../kv_connect/clock.ts";
 import { REQUEST_TIMEOUT_MS } from "../kv_connect/store.ts";
-import type { Writers } from "./writers.ts";
 
 type Bytes = Uint8Array<ArrayBuffer>;
 
 const CONNECTION_QUOTA_FRACTION = 1 / 4;
-/** Deno reads about this far ahead of the socket. */
-const CHUNK_BYTES = 64 * 1024;
 const SWEEP_MS = 1_000;
+
+/** The parts of a request that its response's accounting needs. */
+export type Recipient = Pick<HttpRequest, "connection" | "onProgress" | "abort">;
 
 /** A response that is charged to the budget until released. */
 export class PendingResponse {
-  readonly connection: ConnectionHandle;
-  readonly byteCount: number;
-  /** False for a reservation whose response is still being built. */
-  readonly isBuilt: boolean;
-  /** Returns the bytes to the budget. Idempotent. */
-  readonly release: () => void;
-  /** How long this response has blocked others since its last chunk was read. */
+  /** How long this response has blocked others since part of it was last sent. */
   stalledMs = 0;
-  #rest: Bytes | undefined;
 
+  /**
+   * @param bytes empty for a reservation whose response is still being built
+   * @param release returns the bytes to the budget; idempotent
+   */
   constructor(
-    connection: ConnectionHandle,
-    byteCount: number,
-    bytes: Bytes | undefined,
-    release: () => void,
-  ) {
-    this.connection = connection;
-    this.byteCount = byteCount;
-    this.isBuilt = bytes !== undefined;
-    this.#rest = bytes;
-    this.release = release;
-  }
+    readonly request: Recipient,
+    readonly byteCount: number,
+    readonly bytes: Bytes,
+    readonly release: () => void,
+  ) {}
 
-  /** Returns undefined after the last chunk. Chunks are copies, so they do not retain the whole response. */
-  nextChunk(): Bytes | undefined {
-    const rest = this.#rest;
-    this.#rest = rest !== undefined && rest.length > CHUNK_BYTES ? rest.subarray(CHUNK_BYTES) : undefined;
-    this.stalledMs = 0;
-    return rest?.slice(0, CHUNK_BYTES);
-  }
-
-  stream(): ReadableStream<Bytes> {
-    return new ReadableStream({
-      pull: (controller) => {
-        const chunk = this.nextChunk();
-        if (chunk === undefined) controller.close();
-        else controller.enqueue(chunk);
-      },
-    }, { highWaterMark: 0 });
+  get connection(): ConnectionHandle {
+    return this.request.connection;
   }
 }
 
 /** A discarded response waiting for capacity. */
 interface Waiter {
-  readonly connection: ConnectionHandle;
+  readonly request: Recipient;
   readonly byteCount: number;
   waitedMs: number;
   readonly resolve: (reserved: PendingResponse) => void;
@@ -83,8 +60,7 @@ export class PendingResponses {
   readonly #clock: Clock;
   readonly #budgetBytes: number;
   readonly #quotaBytes: number;
-  readonly #limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">;
-  readonly #writers: Writers;
+  readonly #limits: Pick<Limits, "frameTimeoutMs">;
   readonly #pending = new Set<PendingResponse>();
   readonly #waiters = new Set<Waiter>();
   readonly #bytesByConnection = new WeakMap<ConnectionHandle, number>();
@@ -96,11 +72,9 @@ export class PendingResponses {
   constructor(
     clock: Clock,
     budgetBytes: number,
-    limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">,
-    writers: Writers,
+    limits: Pick<Limits, "frameTimeoutMs">,
   ) {
     this.#clock = clock;
-    this.#writers = writers;
     this.#budgetBytes = budgetBytes;
     this.#quotaBytes = Math.floor(budgetBytes * CONNECTION_QUOTA_FRACTION);
     this.#limits = limits;
@@ -117,16 +91,42 @@ export class PendingResponses {
    * {@linkcode HttpError} if the wait for capacity times out.
    */
   build(
-    connection: ConnectionHandle,
+    request: Recipient,
     smallBytes: number,
     build: (isRetry: boolean) => Promise<Bytes>,
   ): Promise<Bytes | PendingResponse> {
     // Not `await`: a suspended function would retain the discarded bytes.
     return build(false).then((bytes) => {
       if (bytes.length <= smallBytes) return bytes;
-      if (this.#hasCapacity(connection, bytes.length)) return this.#add(connection, bytes.length, bytes);
-      return this.#rebuild(connection, bytes.length, smallBytes, build);
+      if (this.#hasCapacity(request.connection, bytes.length)) return this.#add(request, bytes.length, bytes);
+      return this.#rebuild(request, bytes.length, smallBytes, build);
     });
+  }
+
+  /**
+   * A streaming body whose chunks are built like responses, each after the previous one has been sent. It ends when
+   * `build` returns no bytes or fails, or if the pool stays full.
+   */
+  stream(
+    request: HttpRequest,
+    smallBytes: number,
+    build: (isRetry: boolean) => Promise<Bytes>,
+  ): AsyncIterable<Bytes> {
+    let sending: PendingResponse | undefined;
+    request.onClose(() => sending?.release());
+    // Not a generator, which would retain the previous chunk while it waits.
+    const next = async (): Promise<IteratorResult<Bytes>> => {
+      sending?.release();
+      sending = undefined;
+      const chunk = await this.build(request, smallBytes, build).catch(() => undefined);
+      if (!(chunk instanceof PendingResponse)) {
+        return chunk?.length ? { value: chunk } : { done: true, value: undefined };
+      }
+      sending = chunk;
+      if (request.isClosed) chunk.release();
+      return { value: chunk.bytes };
+    };
+    return { [Symbol.asyncIterator]: () => ({ next }) };
   }
 
   /** Rejects all waiters. */
@@ -137,18 +137,18 @@ export class PendingResponses {
   }
 
   async #rebuild(
-    connection: ConnectionHandle,
+    request: Recipient,
     byteCount: number,
     smallBytes: number,
     build: (isRetry: boolean) => Promise<Bytes>,
   ): Promise<Bytes | PendingResponse> {
     const reserved = await new Promise<PendingResponse>((resolve, reject) => {
-      this.#waiters.add({ connection, byteCount, waitedMs: 0, resolve, reject });
+      this.#waiters.add({ request, byteCount, waitedMs: 0, resolve, reject });
       this.#cancelSweep ??= this.#clock.after(SWEEP_MS, () => this.#sweep());
     });
     try {
       const bytes = await build(true);
-      return bytes.length <= smallBytes ? bytes : this.#add(connection, bytes.length, bytes);
+      return bytes.length <= smallBytes ? bytes : this.#add(request, bytes.length, bytes);
     } finally {
       reserved.release();
     }
@@ -173,12 +173,14 @@ export class PendingResponses {
     return this.#bytesByConnection.get(connection) ?? 0;
   }
 
-  #add(connection: ConnectionHandle, byteCount: number, bytes?: Bytes): PendingResponse {
-    const pending = new PendingResponse(connection, byteCount, bytes, () => {
+  #add(request: Recipient, byteCount: number, bytes = new Uint8Array()): PendingResponse {
+    const pending = new PendingResponse(request, byteCount, bytes, () => {
       if (!this.#pending.delete(pending)) return;
+      if (bytes.length > 0) request.onProgress = undefined; // it would retain the bytes for the lifetime of a watch
       this.#count(pending, -1);
       this.#admitWaiters();
     });
+    if (bytes.length > 0) request.onProgress = () => pending.stalledMs = 0;
     this.#pending.add(pending);
     this.#count(pending, 1);
     return pending;
@@ -194,9 +196,9 @@ export class PendingResponses {
   #admitWaiters(): void {
     for (const waiter of this.#waiters) {
       if (this.#isFull) return;
-      if (!this.#hasCapacity(waiter.connection, waiter.byteCount)) continue;
+      if (!this.#hasCapacity(waiter.request.connection, waiter.byteCount)) continue;
       this.#waiters.delete(waiter);
-      waiter.resolve(this.#add(waiter.connection, waiter.byteCount));
+      waiter.resolve(this.#add(waiter.request, waiter.byteCount));
     }
   }
 
@@ -204,10 +206,10 @@ export class PendingResponses {
     const all = [...this.#pending].sort((one, other) => other.byteCount - one.byteCount);
     let isBlocking = this.#findBlockers();
     for (const pending of all) {
-      const isStalled = this.#pending.has(pending) && pending.isBuilt;
+      const isStalled = this.#pending.has(pending) && pending.bytes.length > 0;
       pending.stalledMs = isStalled && isBlocking(pending) ? pending.stalledMs + SWEEP_MS : 0;
       // Evict the largest first and re-evaluate, since that may be enough.
-      if (this.#maybeClose(pending)) isBlocking = this.#findBlockers();
+      if (this.#maybeCancel(pending)) isBlocking = this.#findBlockers();
     }
     for (const waiter of this.#waiters) {
       waiter.waitedMs += SWEEP_MS;
@@ -222,26 +224,27 @@ export class PendingResponses {
   /** Returns a predicate for responses that currently block a waiter. */
   #findBlockers(): (pending: PendingResponse) => boolean {
     // Ignore waiters that are blocked by their own connection's quota.
-    const hasWaiters = this.#waiters.values().some(({ connection }) => this.#isWithinQuota(connection));
+    const hasWaiters = this.#waiters.values().some(({ request }) => this.#isWithinQuota(request.connection));
     // If the budget is not exhausted, waiters need the single slot for an oversized response.
     const minBytes = this.#isFull ? 0 : this.#quotaBytes + 1;
     return ({ byteCount }) => hasWaiters && byteCount >= minBytes;
   }
 
-  /** Returns whether the connection was closed. */
-  #maybeClose({ connection, stalledMs }: PendingResponse): boolean {
-    const [limitMs, setting] = this.#writers.hasWritten(connection)
-      ? [this.#limits.idleTimeoutMs, "idle_timeout_ms"]
-      : [this.#limits.frameTimeoutMs, "frame_timeout_ms"];
+  /** Returns whether the connection's large responses were cancelled. */
+  #maybeCancel({ connection, stalledMs }: PendingResponse): boolean {
+    const limitMs = this.#limits.frameTimeoutMs;
     // The limit must be exceeded, because the first sweep may have run just after a chunk was read.
-    if (stalledMs <= limitMs || !this.#writers.mayClose(connection)) return false;
-    connection.closeAsStalled(
-      `response unread for ${limitMs / 1_000} s while blocking other clients (limits.${setting})`,
-    );
+    if (stalledMs <= limitMs) return false;
     for (const waiter of this.#waiters) {
-      if (waiter.connection === connection) this.#reject(waiter, "the connection is closed");
+      if (waiter.request.connection === connection) this.#reject(waiter, "an earlier response was not read");
     }
-    for (const pending of [...this.#pending]) if (pending.connection === connection) pending.release();
+    for (const pending of [...this.#pending]) {
+      if (pending.connection !== connection) continue;
+      pending.request.abort(
+        `unread for ${limitMs / 1_000} s while blocking other clients (limits.frame_timeout_ms)`,
+      );
+      pending.release();
+    }
     return true;
   }
 

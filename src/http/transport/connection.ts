@@ -1,129 +1,263 @@
 /**
- * State of one HTTP connection: authentication, pending responses and read allowance.
+ * Moves bytes between a stream and its HTTP session, within the port's event loop budgets.
  *
  * @module
  */
-import { TrackedConnection } from "../../node/mod.ts";
-import { HttpBacklog } from "./backlog.ts";
-import type { ConnectionServer } from "../../platform/deno/mod.ts";
-import { type ClientSocket, Relay } from "./relay.ts";
+import type { ByteWriter } from "../../../packraft/mod.ts";
+import {
+  type ByteStream,
+  type LoopBudget,
+  type ResponseBuffers,
+  type Semaphore,
+  type StreamHandler,
+  type Timers,
+  TrackedConnection,
+} from "../../node/mod.ts";
+import { type Exchange, type Session, type SessionHost, WRITE_BYTES } from "./exchange.ts";
+import { Http1Session } from "./http1.ts";
+import { Http2Session } from "./http2.ts";
+import { PREFACE } from "./http2_frames.ts";
 
-/**
- * Deno does not report when a small response has been sent, so its connection is exempt from eviction for
- * this long.
- */
-const FLUSH_GRACE_MS = 1_000;
-/**
- * Unauthenticated bytes read per event loop iteration, so that the server delivers a request before buffering
- * much.
- */
-const SLICE_BYTES = 2 * 1024;
-/** Bytes allowed before the first request. Exceeds Deno's maximum header size. */
-const MAX_HEADER_BYTES = 80 * 1024;
+/** The read buffer of an admitted connection grows whenever a read fills it. */
+const INITIAL_READ_BYTES = 4 * 1024;
+const MAX_READ_BYTES = 64 * 1024;
+/** No HTTP/1.1 method starts like this. */
+const HTTP2_PREFIX = PREFACE.subarray(0, 3);
+/** Budget charge for a frame or a write, in addition to its size. */
+const STEP_COST_BYTES = 256;
+/** Closing a socket with unread input resets it, and the client could lose the last response (RFC 9112, 9.6). */
+const LINGER_MS = 250;
+/** A client that was just served may be sending its next request, and could not tell whether that was applied. */
+const REUSE_GRACE_MS = 1_000;
+/** Beyond this multiple of the memory pool, a connection may buffer request data only within its reserve. */
+const MAX_OVERDRAFT_RATIO = 3 / 2;
+const RESERVED_BYTES = 128 * 1024;
 
-export class HttpConnection extends TrackedConnection<Relay> {
-  readonly backlog = new HttpBacklog();
-  /** The backlog's current charge against the global budget. */
+/** What the connections of a port share. */
+export interface PortContext {
+  readonly timers: Timers;
+  readonly idleTimeoutMs: number;
+  readonly readBudget: LoopBudget;
+  readonly writeBudget: LoopBudget;
+  readonly buffers: ResponseBuffers;
+  readonly unauthenticatedMemory: Semaphore;
+  formatDate(): string;
+  hasQueue(): boolean;
+  /** May close any connection, so it is never called from within a session. */
+  enforceMemoryLimit(): void;
+  onRequest(connection: HttpConnection, exchange: Exchange): void;
+  onWarning(kind: string, message: string): void;
+}
+
+export class HttpConnection extends TrackedConnection<ByteStream> implements SessionHost, StreamHandler {
+  readonly peerHost: string;
+  readonly certificateName: string | undefined;
+  /** A queued connection has authenticated and is waiting for a slot. Its input is not processed. */
+  state: "unauthenticated" | "queued" | "admitted" = "unauthenticated";
+  /** Requests whose handler is running, and responses that are being sent. */
+  handlerCount = 0;
+  responseCount = 0;
+  streamingCount = 0;
   chargedBytes = 0;
-  server: ConnectionServer | undefined;
-  /** Bytes that the client sent before authenticating. */
-  sentBytes = 0;
-  requestCount = 0;
-  #isAuthenticated = false;
-  #isShuttingDown = false;
-  #pendingCount = 0;
-  #lastResponseMs = -Infinity;
-  /** Resumes the relay's reading. */
-  #resume: (() => void) | undefined;
-  readonly #closed = Promise.withResolvers<void>();
-  readonly #onResponse = () => {
-    this.#pendingCount--;
-    this.recordWriteComplete();
-    this.#lastResponseMs = this.lastContactMs;
-  };
-  /** Checked when the response is ready, since shutdown may have started after the request arrived. */
-  readonly #finish = (response: Response) => this.#isShuttingDown ? withConnectionClose(response) : response;
+  readonly #port: PortContext;
+  #memory: Semaphore;
+  #session: Session | undefined;
+  /** The unprocessed input is between `#start` and `#end`. */
+  #input = new Uint8Array(INITIAL_READ_BYTES);
+  #start = 0;
+  #end = 0;
+  #isInputPaused = false;
+  #hasInputEnded = false;
+  #nextWrite: ByteWriter | undefined;
+  #currentWrite: ByteWriter | undefined;
+  #outputBytes = 0;
+  #lastWriteMs = -Infinity;
+  #isFlushDue = false;
+  #cancelLinger: (() => void) | undefined;
 
-  constructor(luid: string, socket: ClientSocket) {
-    super(luid, new Relay(socket), () => performance.now());
+  constructor(luid: string, stream: ByteStream, certificateName: string | undefined, port: PortContext) {
+    super(luid, stream, () => port.timers.now());
+    this.peerHost = stream.remoteHost;
+    this.certificateName = certificateName;
+    this.#port = port;
+    this.#memory = port.unauthenticatedMemory;
+    stream.start(this);
+    stream.read(this.#input);
   }
 
-  /** Whether any request on this connection has authenticated. */
-  get isAuthenticated(): boolean {
-    return this.#isAuthenticated;
+  get output(): ByteWriter {
+    return this.#nextWrite ??= this.#port.buffers.acquire();
   }
 
-  markAuthenticated(): void {
-    this.#isAuthenticated = true;
+  get date(): string {
+    return this.#port.formatDate();
   }
 
-  onRequest(): void {
-    const isFirst = !this.isEstablished;
-    this.recordRead(true, 0);
-    if (isFirst) this.#resume?.();
+  get isSlotWanted(): boolean {
+    return this.state === "admitted" && this.#port.hasQueue();
   }
 
-  /**
-   * How many bytes may be read next. If no request arrives, the connection table times the connection out.
-   */
-  readAllowance(): number | Promise<number> {
-    if (this.isClosed) return Infinity;
-    if (this.#isAuthenticated) return this.backlog.readAllowance();
-    if (this.sentBytes === 0) return SLICE_BYTES;
-    return new Promise((resolve) => {
-      const timer = this.isEstablished || this.sentBytes < MAX_HEADER_BYTES
-        ? setTimeout(() => this.#resume?.(), 0)
-        : undefined;
-      this.#resume = () => {
-        this.#resume = undefined;
-        clearTimeout(timer);
-        resolve(SLICE_BYTES);
-      };
-    });
+  get isOverdrawn(): boolean {
+    return this.chargedBytes > RESERVED_BYTES &&
+      this.#memory.used > this.#memory.capacity * MAX_OVERDRAFT_RATIO;
   }
 
-  /** Prevents eviction until the response is sent, because clients resend a write whose response was lost. */
-  trackResponse(response: Response): Response;
-  trackResponse(response: Response | Promise<Response>): Response | Promise<Response>;
-  trackResponse(response: Response | Promise<Response>): Response | Promise<Response> {
-    if (!(response instanceof Promise)) return this.#finish(response);
-    this.#pendingCount++;
-    response.then(this.#onResponse, this.#onResponse);
-    return response.then(this.#finish);
+  now(): number {
+    return this.#port.timers.now();
   }
 
+  charge(deltaBytes: number): void {
+    this.chargedBytes += deltaBytes;
+    this.#memory.adjust(deltaBytes);
+  }
+
+  /** Moves this connection's charges to another pool. */
+  chargeTo(memory: Semaphore): void {
+    this.#memory.adjust(-this.chargedBytes);
+    this.#memory = memory;
+    memory.adjust(this.chargedBytes);
+  }
+
+  onRequest(exchange: Exchange): void {
+    this.#port.onRequest(this, exchange);
+  }
+
+  warn(kind: string, message: string): void {
+    this.#port.onWarning(kind, `${this.luid}: ${message}`);
+  }
+
+  runInBudget(work: () => void): void {
+    this.#run(this.#port.readBudget, work, true);
+  }
+
+  /** Clients resend a write whose response was lost, so a connection that may have one is not evicted. */
   override hasPendingResponses(): boolean {
-    return this.#isAuthenticated &&
-      (this.#pendingCount > 0 || performance.now() < this.#lastResponseMs + FLUSH_GRACE_MS);
+    if (this.state !== "admitted") return this.state === "queued";
+    const isSending = this.responseCount + this.streamingCount + this.#outputBytes > 0;
+    const graceMs = isSending ? this.#port.idleTimeoutMs : REUSE_GRACE_MS;
+    return this.handlerCount > 0 || this.#isFlushDue || this.now() < this.#lastWriteMs + graceMs;
   }
 
-  override isUnauthenticated(): boolean {
-    return this.isEstablished && !this.#isAuthenticated;
-  }
-
-  /** Stops accepting requests. Resolves when the pending responses have been sent. */
-  shutdown(): Promise<void> {
-    this.#isShuttingDown = true;
-    // Deno would wait indefinitely for a missing or incomplete first request.
-    if (this.isEstablished) this.server?.shutdown();
-    else this.close();
-    return this.#closed.promise;
+  /** Stops accepting requests, and closes once the open ones have their responses. */
+  shutdown(): void {
+    if (this.#session === undefined) return this.close();
+    this.#session.shutdown();
+    this.wake();
   }
 
   override close(): void {
     if (this.isClosed) return;
     super.close();
-    this.server?.close();
-    this.#resume?.();
-    this.#closed.resolve();
+    this.#cancelLinger?.();
+    this.#session?.close();
+    // Don't return these to the pool: the OS may still be reading the write in flight.
+    this.#nextWrite = this.#currentWrite = undefined;
+    this.charge(-this.#outputBytes);
   }
-}
 
-/**
- * Deno closes HTTP/1.1 connections without notice, which would lose the client's next request. With HTTP/2 it
- * strips this header and sends GOAWAY.
- */
-function withConnectionClose(response: Response): Response {
-  response.headers.set("connection", "close");
-  return response;
+  onError(): void {
+    this.close();
+  }
+
+  onRead(byteCount: number | null): void {
+    if (byteCount === null) {
+      this.#hasInputEnded = true;
+      this.#session?.receiveEnd();
+      return this.shutdown();
+    }
+    this.#end += byteCount;
+    if (this.#session === undefined) {
+      if (this.#end < HTTP2_PREFIX.length) return this.stream.read(this.#input.subarray(this.#end));
+      // A client that negotiated h2 with ALPN sends the same preface as one with prior knowledge.
+      const isHttp2 = HTTP2_PREFIX.every((byte, i) => byte === this.#input[i]);
+      this.#session = isHttp2 ? new Http2Session(this) : new Http1Session(this);
+    }
+    this.#scheduleInput();
+  }
+
+  #scheduleInput(): void {
+    this.#isInputPaused = false;
+    this.#run(this.#port.readBudget, this.#processInput, this.#end < INITIAL_READ_BYTES);
+  }
+
+  readonly #processInput = (): void => {
+    const session = this.#session;
+    if (session === undefined || this.isClosed) return;
+    const { readBudget } = this.#port;
+    let completedFrame = false;
+    while (this.#start < this.#end && !this.#isInputPaused && readBudget.checkCapacity()) {
+      const start = this.#start;
+      // Without this backpressure, a client that never reads could accumulate acknowledgements and rejections.
+      const canRespond = this.state !== "queued" && (this.#nextWrite?.length ?? 0) < WRITE_BYTES;
+      if (session.isFinished) this.#start = this.#end;
+      else if (canRespond) this.#start = session.receive(this.#input, start, this.#end);
+      this.#isInputPaused = this.#start === start;
+      completedFrame ||= session.pendingBytes === 0;
+      readBudget.spend(STEP_COST_BYTES + this.#start - start);
+      this.#port.enforceMemoryLimit();
+      if (this.isClosed) return;
+    }
+    this.recordRead(completedFrame, session.pendingBytes);
+    if (this.isClosed || this.#isInputPaused) return;
+    if (this.#start < this.#end) return this.#scheduleInput();
+    if (this.#end === this.#input.length && this.#end < MAX_READ_BYTES && this.state === "admitted") {
+      this.#input = new Uint8Array(4 * this.#end);
+    }
+    this.#start = this.#end = 0;
+    this.stream.read(this.#input);
+  };
+
+  /** Deferred, so that all responses that are ready in this iteration share one write. */
+  wake(): void {
+    if (this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    this.#port.timers.soon(() => this.#run(this.#port.writeBudget, this.#flush, this.#outputBytes === 0));
+  }
+
+  readonly #flush = (): void => {
+    const session = this.#session;
+    if (session === undefined || this.isClosed) return;
+    if (this.#currentWrite === undefined) this.#write(session);
+    this.#isFlushDue = false;
+    const outputBytes = (this.#currentWrite?.capacity ?? 0) + (this.#nextWrite?.capacity ?? 0);
+    this.charge(outputBytes - this.#outputBytes);
+    this.#outputBytes = outputBytes;
+    if (session.isFinished && this.#currentWrite === undefined) {
+      if (this.#hasInputEnded || !(session.expectsInput || this.#start < this.#end)) return this.close();
+      this.#cancelLinger ??= this.#port.timers.after(LINGER_MS, () => this.close());
+    }
+    this.#port.enforceMemoryLimit();
+    if (this.#isInputPaused) this.#scheduleInput();
+  };
+
+  #write(session: Session): void {
+    session.fill();
+    const writer = this.#nextWrite;
+    this.#nextWrite = undefined;
+    if (writer === undefined) return;
+    if (writer.length === 0) return this.#port.buffers.release(writer);
+    this.#currentWrite = writer;
+    this.#lastWriteMs = this.now();
+    this.#port.writeBudget.spend(STEP_COST_BYTES + writer.length);
+    this.stream.write(writer.view());
+  }
+
+  onWritten(bytesLeft: number): void {
+    if (bytesLeft > 0 || this.#currentWrite === undefined) return;
+    this.recordWriteComplete();
+    this.#port.buffers.release(this.#currentWrite);
+    this.#currentWrite = undefined;
+    this.wake();
+  }
+
+  /** A bug that a client can trigger must cost only its connection, not the node. */
+  #run(budget: LoopBudget, work: () => void, isShort: boolean): void {
+    if (!budget.hasCapacity) return budget.whenAvailable(() => this.#run(budget, work, isShort), isShort);
+    try {
+      budget.measure(work);
+    } catch (error) {
+      this.warn("internal", `closed, internal error: ${error}`);
+      this.close();
+    }
+  }
 }

@@ -5,7 +5,14 @@
  * @module
  */
 import { ConnectionClosedError } from "../errors.ts";
-import type { AcceptFailure, ByteStream, Port, StreamHandler, Timers } from "../platform.ts";
+import type {
+  AcceptFailure,
+  ByteStream,
+  CertificateVerification,
+  Port,
+  StreamHandler,
+  Timers,
+} from "../platform.ts";
 
 /** In-process connections are treated as loopback connections. */
 const LOCAL_HOST = "127.0.0.1";
@@ -44,10 +51,14 @@ export class LocalPort implements Port {
     this.#port.close(onClosed);
   }
 
-  /** Opens an in-process connection. Returns undefined if the port is not listening. */
-  connect(): LocalConnection | undefined {
+  /**
+   * Opens an in-process connection. Returns undefined if the port is not listening.
+   *
+   * @param verification makes it an ordinary TLS client with this certificate, without in-process privileges
+   */
+  connect(verification?: CertificateVerification): LocalConnection | undefined {
     if (this.#serve === undefined) return undefined;
-    const pipe = new LocalPipe(this.#timers);
+    const pipe = new LocalPipe(this.#timers, verification);
     this.#serve(pipe);
     return pipe.clientEnd;
   }
@@ -55,7 +66,8 @@ export class LocalPort implements Port {
 
 /** An unbuffered duplex pipe: a write waits until the other side reads. */
 class LocalPipe implements ByteStream {
-  readonly isInProcess = true;
+  readonly isInProcess: boolean;
+  readonly verification: CertificateVerification | undefined;
   readonly remoteHost = LOCAL_HOST;
   readonly localHost = LOCAL_HOST;
   readonly #timers: Pick<Timers, "soon">;
@@ -68,7 +80,9 @@ class LocalPipe implements ByteStream {
   #clientRead: PendingIo<number | null> | undefined;
   #clientWrite: PendingIo<number> | undefined;
 
-  constructor(timers: Pick<Timers, "soon">) {
+  constructor(timers: Pick<Timers, "soon">, verification: CertificateVerification | undefined) {
+    this.isInProcess = verification === undefined;
+    this.verification = verification;
     this.#timers = timers;
   }
 

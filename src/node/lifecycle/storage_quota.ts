@@ -8,7 +8,7 @@
 const MB = 1_000_000;
 /** The runtime, the code, the watch history and uncollected garbage under load. */
 const BASE_BYTES = 200 * MB;
-/** The HTTP thread has its own V8 heap. */
+/** The HTTP port's buffers and garbage under load. */
 const HTTP_BYTES = 80 * MB;
 /** Allocator slack, and a second copy of data that is overwritten or deleted but not yet freed. */
 const BYTES_PER_USED_BYTE = 2.5;

@@ -143,7 +143,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     // The listener may have closed just after it accepted this connection.
     if (this.#isClosed) return connection.close();
     this.#connections.add(connection);
-    this.#new.add(connection);
+    if (!connection.isEstablished) this.#new.add(connection);
     const address = toRateLimitKey(connection.stream.remoteHost);
     const count = (this.#perAddress.get(address) ?? 0) + 1;
     this.#perAddress.set(address, count);
@@ -154,10 +154,9 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   }
 
   #enforceLimits(connection: Connection, address: string, count: number): void {
-    const { setting, maxPerAddress, maxNew, reject } = this.#options;
+    const { maxPerAddress, maxNew, reject } = this.#options;
     if (count > maxPerAddress) {
-      const detail =
-        `more than ${maxPerAddress} connections from ${address} (limits.connections_per_address)`;
+      const detail = this.#describeLimit(address);
       return this.#close(this.#findEvictionCandidate(address) ?? connection, "capacity", detail, reject);
     }
     if (this.#new.size > maxNew) {
@@ -168,21 +167,54 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     }
     if (this.#connections.size <= this.#maxConnections) return;
     const [busiestAddress] = [...this.#perAddress].reduce((a, b) => b[1] > a[1] ? b : a);
-    const globalCandidate = this.#findEvictionCandidate(undefined) ?? connection;
-    const candidate = globalCandidate.isUnauthenticated()
-      ? globalCandidate
-      : this.#findEvictionCandidate(busiestAddress) ?? globalCandidate;
-    const detail = `more than ${this.#maxConnections} connections (limits.${setting})`;
-    this.#close(candidate, "capacity", detail, reject);
+    const candidate = this.#findEvictionCandidate(busiestAddress) ?? this.#findEvictionCandidate(undefined);
+    this.#close(candidate ?? connection, "capacity", this.#describeLimit(undefined), reject);
   }
 
   /**
    * Charges a connection to the identity that it authenticated as. At a limit, evicts the idlest connection that counts
    * against that limit. If all are busy, returns the reason with which the caller must reject this one.
    */
-  admit(connection: Connection, { name, role }: Pick<Identity, "name" | "role">): string | undefined {
+  admit(connection: Connection, identity: Pick<Identity, "name" | "role">): string | undefined {
     this.#leaveGroups(connection);
-    if (role === "admin" || !this.#connections.has(connection)) return undefined;
+    return this.#connections.has(connection) ? this.#joinGroups(connection, identity) : undefined;
+  }
+
+  /**
+   * Moves a connection that has completed a request here from `source`, and admits it. If a limit is reached and no
+   * connection can be evicted, leaves it there and returns the reason.
+   */
+  tryTransfer(
+    connection: Connection,
+    identity: Pick<Identity, "name" | "role">,
+    source: ConnectionTable<Connection>,
+  ): string | undefined {
+    connection.recordRead(true, 0);
+    const detail = this.#freeSlot(toRateLimitKey(connection.stream.remoteHost)) ??
+      this.#joinGroups(connection, identity);
+    if (detail !== undefined) return detail;
+    source.delete(connection);
+    this.add(connection);
+  }
+
+  #freeSlot(address: string): string | undefined {
+    const isAddressFull = (this.#perAddress.get(address) ?? 0) >= this.#options.maxPerAddress;
+    if (!isAddressFull && this.#connections.size < this.#maxConnections) return undefined;
+    const scope = isAddressFull ? address : undefined;
+    const idlest = this.#findEvictionCandidate(scope);
+    if (idlest === undefined) return this.#describeLimit(scope);
+    this.evict(idlest, this.#describeLimit(scope));
+  }
+
+  #describeLimit(address: string | undefined): string {
+    const { setting, maxPerAddress } = this.#options;
+    return address === undefined
+      ? `more than ${this.#maxConnections} connections (limits.${setting})`
+      : `more than ${maxPerAddress} connections from ${address} (limits.connections_per_address)`;
+  }
+
+  #joinGroups(connection: Connection, { name, role }: Pick<Identity, "name" | "role">): string | undefined {
+    if (role === "admin") return undefined;
     const { setting, maxPerAddress, tokenPercent = 100 } = this.#options;
     const from = `from ${toRateLimitKey(connection.stream.remoteHost)} (limits.connections_per_address)`;
     const limits = new Map([
@@ -222,11 +254,11 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     this.#groupNames.delete(connection);
   }
 
-  /** Finds the lowest-priority connection without pending responses, optionally restricted to one address. */
+  /** Finds the idlest connection without pending responses, optionally restricted to one address. */
   #findEvictionCandidate(address: string | undefined, among = this.#connections): Connection | undefined {
     let candidate: Connection | undefined;
     for (const connection of among) {
-      if (candidate !== undefined && !hasLowerPriority(connection, candidate)) continue;
+      if (candidate !== undefined && connection.lastContactMs >= candidate.lastContactMs) continue;
       if (address !== undefined && toRateLimitKey(connection.stream.remoteHost) !== address) continue;
       if (!connection.hasPendingResponses()) candidate = connection;
     }
@@ -241,7 +273,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   shedConnections(): void {
     const size = this.#connections.size;
     const nowMs = this.#options.timers.now();
-    // Several ports or many relays can fail simultaneously. Shedding for each would evict every client.
+    // Several ports can fail simultaneously. Shedding for each would evict every client.
     if (size <= RESERVED_DESCRIPTORS || nowMs < (this.#shortage?.sinceMs ?? -Infinity) + SHED_COOLDOWN_MS) {
       return;
     }
@@ -249,8 +281,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     const idle = [...this.#connections].filter((connection) => !connection.hasPendingResponses());
     // Evict authenticated clients last: a watcher is always idler than the flood that used up the
     // descriptors.
-    const priority = (connection: Connection) =>
-      Number(connection.isEstablished && !connection.isUnauthenticated());
+    const priority = (connection: Connection) => Number(connection.isEstablished);
     idle.sort((a, b) => priority(a) - priority(b) || a.lastContactMs - b.lastContactMs);
     for (const connection of idle.slice(0, RESERVED_DESCRIPTORS)) {
       this.#close(connection, "capacity", "out of file descriptors (ulimit -n)");
@@ -393,11 +424,4 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     else reject(connection, detail);
     this.#options.onClosed(kind, connection.luid, detail);
   }
-}
-
-/** Eviction order: unauthenticated connections first, then the longest idle. */
-function hasLowerPriority(one: TrackedConnection, other: TrackedConnection): boolean {
-  return one.isUnauthenticated() === other.isUnauthenticated()
-    ? one.lastContactMs < other.lastContactMs
-    : one.isUnauthenticated();
 }

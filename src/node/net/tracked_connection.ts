@@ -91,11 +91,6 @@ export class TrackedConnection<Stream extends ClosableStream = ClosableStream> {
     return true;
   }
 
-  /** Whether the client sent requests without authenticating. Such connections are evicted first. */
-  isUnauthenticated(): boolean {
-    return false;
-  }
-
   /** Whether the client is waiting for this node, which exempts it from eviction and the idle timeout. */
   hasPendingResponses(): boolean {
     return false;

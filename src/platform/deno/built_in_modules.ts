@@ -1,5 +1,5 @@
 /**
- * Loads Node built-in modules on demand. Only TLS needs them, and static imports would slow CLI startup.
+ * Loads Node built-in modules on demand, because static imports would slow CLI startup.
  *
  * @module
  */

@@ -12,7 +12,7 @@ export {
   parseLogLine,
 } from "./log_formats.ts";
 export { readPrivateText, replacePrivateText, resolveSymlinks, watchFiles } from "./fs/private_files.ts";
-export { loadSha256, watchAccessPolicy } from "./token_access.ts";
+export { watchAccessPolicy } from "./token_access.ts";
 export { type DenoVersionError, requireDenoVersion, untestedDenoWarning } from "./deno_version.ts";
 export { createHostInfoProvider, getHostMemoryBytes } from "./host_info.ts";
 export { isIpAddress, systemLookup } from "./net/host_names.ts";
@@ -21,18 +21,14 @@ export {
   closePorts,
   ListenError,
   type ListenErrorCode,
+  openHttpPort,
   type OpenPorts,
   openPorts,
   PortInUseError,
-  toListenError,
 } from "./net/listen.ts";
 export type { CredentialsErrorCode } from "./tls/credentials.ts";
 export { freePorts } from "./net/free_ports.ts";
-export { waitAtMost } from "./timeout.ts";
-export { type ConnectionServer, connectionServer } from "./workarounds/http_server.ts";
-export { acceptAll, toAcceptFailure } from "./net/accepting_port.ts";
-export { closeQuietly } from "./net/socket_stream.ts";
-export { type SecureSocket, type ServerCertificate, TlsAcceptor } from "./tls/tls_acceptor.ts";
 export { DenoPlatform } from "./deno_platform.ts";
 export { createDenoTracer } from "./deno_tracer.ts";
 export { probeHttp } from "./net/http_probe.ts";
+export { loadBuiltIn } from "./built_in_modules.ts";

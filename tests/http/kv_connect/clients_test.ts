@@ -9,7 +9,7 @@ import { AccessPolicy } from "../../../src/auth/mod.ts";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { computeMemoryPools } from "../../../src/node/mod.ts";
 import { HttpAuthenticator } from "../../../src/http/authenticator.ts";
-import { HttpListener } from "../../../src/http/mod.ts";
+import { TestListener } from "../test_listener.ts";
 import { KvConnectGateway, systemClock } from "../../../src/http/kv_connect/mod.ts";
 import { testOnProcesses } from "../../chaos/registration.ts";
 import { DATABASE_ID } from "../test_gateway.ts";
@@ -26,7 +26,7 @@ function database(): { readonly url: string } & AsyncDisposable {
     authenticator: new HttpAuthenticator(new AccessPolicy()),
     clock: systemClock,
   });
-  const listener = new HttpListener(gateway, { hostname: "127.0.0.1", port: 0 });
+  const listener = new TestListener(gateway);
   return { url: `http://127.0.0.1:${listener.port}`, [Symbol.asyncDispose]: () => listener.close(() => {}) };
 }
 

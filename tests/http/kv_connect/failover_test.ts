@@ -6,6 +6,7 @@ import { Failover } from "../../../src/http/kv_connect/mod.ts";
 import { withHttpUrls } from "../../../src/http/members.ts";
 import { sleep } from "../../chaos/waiting.ts";
 import { ManualClock } from "../test_gateway.ts";
+import { TestRequest } from "../test_request.ts";
 
 const nodeUrl = (id: number) => `http://db${id}:9101`;
 
@@ -25,7 +26,10 @@ function setUp(config: Partial<ClusterConfig> = {}, ids = [1, 2, 3]) {
     },
   });
   const assign = ({ url = nodeUrl(2), headers = {}, connection = {} } = {}) =>
-    failover.assign(new Request(url, { headers: { "user-agent": "Deno/2.9.6", ...headers } }), connection);
+    failover.assign(
+      new TestRequest(url, { headers: { "user-agent": "Deno/2.9.6", ...headers } }),
+      connection,
+    );
   return { clock, state, assign };
 }
 

@@ -6,9 +6,10 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import { NotDoneError, UnknownOutcomeError } from "../../../src/http/kv_connect/mod.ts";
-import { createAccessPolicy, createExchange, DATABASE_ID, fromHex, TestGateway } from "../test_gateway.ts";
+import { createAccessPolicy, DATABASE_ID, fromHex, TestGateway } from "../test_gateway.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/rejections.golden" with { type: "text" };
+import { createConnection } from "../test_request.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -225,36 +226,23 @@ Deno.test("pending writes are charged per mutation, and large ones cannot starve
 
 Deno.test("watches are limited per connection to leave streams for other calls, except through a proxy", async () => {
   const server = new TestGateway(createAccessPolicy({ x: "read" }));
-  const exchange = { ...createExchange("127.0.0.1"), whenSent: () => server.watchersGone.promise };
-  const watch = (more = {}) => {
-    const headers = {
-      authorization: "Bearer x",
-      "x-denokv-version": "3",
-      "x-denokv-database-id": DATABASE_ID,
-      ...more,
-    };
-    const request = new Request("http://localhost/kv/watch", {
-      method: "POST",
-      headers,
-      body: fromHex("0a050a03026100"),
-    });
-    return server.gateway.handle(request, exchange);
-  };
-  const open = await Array.fromAsync({ length: 190 }, () => watch());
+  const connection = createConnection();
+  const watch = (headers = {}) =>
+    server.respond("/kv/watch", fromHex("0a050a03026100"), headers, { connection });
+  const open = await Array.fromAsync({ length: 2_000 }, () => watch());
   assertEquals(new Set(open.map(({ status }) => status)), new Set([200]));
-  /** Opens a watch at the limit and runs `meanwhile` during its grace period. */
-  const watchOverLimit = async (meanwhile = () => {}) => {
-    const { timerCount } = server.clock;
-    const response = watch();
-    while (server.clock.timerCount === timerCount) await new Promise((resolve) => setTimeout(resolve));
-    meanwhile();
-    server.clock.advance(250);
-    return await response;
-  };
-  const rejected = await watchOverLimit();
+  const rejected = await watch();
   assertEquals(rejected.status, 400);
   golden("watches-per-connection", await rejected.text());
-  assertEquals((await watchOverLimit(() => void open[0]?.body?.cancel())).status, 200);
+  await open[0]?.body?.cancel();
+  assertEquals((await watch()).status, 200);
   assertEquals((await watch({ "x-forwarded-for": "10.0.0.1" })).status, 200);
   server.gateway.close();
+});
+
+Deno.test("a write is not applied if its client disconnects while the body is buffered", async () => {
+  const server = new TestGateway();
+  const response = server.send("/kv/atomic_write", "1205 0a0101 1802");
+  server.disconnectAll();
+  assertEquals([(await response).status, server.store.written], [503, []]);
 });

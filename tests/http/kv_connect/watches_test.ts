@@ -6,7 +6,7 @@
 import { assertEquals } from "@std/assert";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { NotDoneError } from "../../../src/http/kv_connect/mod.ts";
-import { createAccessPolicy, createExchange, fromHex, SET_A, TestGateway, WATCH_A } from "../test_gateway.ts";
+import { createAccessPolicy, fromHex, SET_A, TestGateway, WATCH_A } from "../test_gateway.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/watches.golden" with { type: "text" };
 
@@ -56,7 +56,7 @@ Deno.test("a watch closes with its connection, even if its body was never read o
   const server = new TestGateway();
   await openWatch(server);
   assertEquals(server.store.watchCount, 1);
-  server.watchersGone.resolve();
+  server.disconnectAll();
   await settled();
   assertEquals(server.store.watchCount, 0);
 });
@@ -144,7 +144,7 @@ Deno.test("all tokens share one watch limit, and each has a small reserve", asyn
   const rejection = await send("first");
   assertEquals(rejection.status, 503);
   golden("watch-limit", await rejection.text());
-  server.watchersGone.resolve();
+  server.disconnectAll();
   await settled();
   assertEquals([watchPoolBytes(server), (await send("first")).status], [0, 200]);
 });
@@ -155,7 +155,7 @@ Deno.test("a watch closed by the node stays charged until its response is sent",
   server.gateway.close();
   await settled();
   assertEquals([server.store.watchCount, watchPoolBytes(server)], [0, 64 * 1024]);
-  server.watchersGone.resolve();
+  server.disconnectAll();
   await settled();
   assertEquals(watchPoolBytes(server), 0);
 });
@@ -163,40 +163,24 @@ Deno.test("a watch closed by the node stays charged until its response is sent",
 /** Opens a watch whose client never reads, then revokes its token. */
 async function watchWithRevokedToken() {
   const server = new TestGateway(createAccessPolicy({ gone: "read", writer: "write" }));
-  const closeReasons: string[] = [];
-  const connection = { closeAsStalled: (reason: string) => void closeReasons.push(reason) };
-  const send = (token: string, path: string, hex: string) =>
-    server.respond(path, fromHex(hex), { authorization: `Bearer ${token}` }, {
-      exchange: { ...createExchange("127.0.0.1"), connection },
-    });
-  await send("gone", "/kv/watch", WATCH_A);
+  await server.respond("/kv/watch", fromHex(WATCH_A), { authorization: "Bearer gone" });
   server.access.replace(createAccessPolicy({ writer: "write" }).grants ?? []);
-  return { server, closeReasons, write: () => send("writer", "/kv/atomic_write", SET_B) };
+  return server;
 }
 
-Deno.test("a revoked token's undrained watch gets its connection closed", async () => {
-  const { server, closeReasons } = await watchWithRevokedToken();
-  server.clock.advance(DEFAULT_LIMITS.idleTimeoutMs - 1);
-  assertEquals(closeReasons, []);
-  server.clock.advance(1);
-  golden("revoked-token", closeReasons.join());
+Deno.test("a revoked token's undrained watch is cancelled", async () => {
+  const { clock, requests: [request] } = await watchWithRevokedToken();
+  clock.advance(DEFAULT_LIMITS.idleTimeoutMs - 1);
+  assertEquals(request?.isClosed, false);
+  clock.advance(1);
+  golden("revoked-token", request?.abortReason ?? "");
 });
 
-Deno.test("a revoked token's connection stays open if its watches are drained", async () => {
-  const { server, closeReasons } = await watchWithRevokedToken();
-  server.watchersGone.resolve();
-  await settled();
+Deno.test("a revoked token's drained watch is not cancelled", async () => {
+  const server = await watchWithRevokedToken();
+  server.disconnectAll();
   server.clock.advance(DEFAULT_LIMITS.idleTimeoutMs);
-  assertEquals(closeReasons, []);
-});
-
-Deno.test("a revoked token's connection stays open while another token writes on it, as with a proxy", async () => {
-  const { server, closeReasons, write } = await watchWithRevokedToken();
-  assertEquals((await write()).status, 200);
-  server.clock.advance(DEFAULT_LIMITS.idleTimeoutMs);
-  assertEquals(closeReasons.length, 0);
-  server.clock.advance(DEFAULT_LIMITS.idleTimeoutMs);
-  assertEquals(closeReasons.length, 1);
+  assertEquals(server.requests[0]?.abortReason, undefined);
 });
 
 Deno.test("a new watch does not reuse a read that started before it", async () => {

@@ -3,11 +3,16 @@ import { BodyReader } from "../../../src/http/limits/bodies.ts";
 import { HttpError } from "../../../src/http/mod.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/bodies.golden" with { type: "text" };
+import { TestRequest } from "../test_request.ts";
 
 const golden = goldenFile(import.meta, expected);
 
-function createRequest(byteCount: number, body: BodyInit): Request {
-  return new Request("http://node/", { method: "POST", headers: { "content-length": `${byteCount}` }, body });
+function createRequest(byteCount: number, body: BodyInit): TestRequest {
+  return new TestRequest("http://node/", {
+    method: "POST",
+    headers: { "content-length": `${byteCount}` },
+    body,
+  });
 }
 
 function createReader(budgetBytes: number): BodyReader {
@@ -59,19 +64,7 @@ Deno.test("the chunks of a body without Content-Length are not retained", async 
       else controller.enqueue(chunk.fill(byte));
     },
   }, { highWaterMark: 0 });
-  const request = new Request("http://node/", { method: "POST", body });
+  const request = new TestRequest("http://node/", { method: "POST", body });
   const read = await createReader(16 * 1024 * 1024).withBody(request, echo);
   assertEquals([read.toHex(), read.buffer.byteLength], [sent.toHex(), sent.length]);
-});
-
-Deno.test("a duplicated Content-Length is ignored and does not corrupt the accounting", async () => {
-  const reader = createReader(16 * 1024 * 1024);
-  const request = createRequest(3_000_000, new Uint8Array(3_000_000));
-  request.headers.append("content-length", "3000000");
-  await assertRejects(
-    () => reader.withBody(request, echo).then(() => {}),
-    HttpError,
-    "2000000",
-  );
-  assertEquals(reader.bytes, 0);
 });

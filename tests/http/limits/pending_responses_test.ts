@@ -6,7 +6,6 @@
 import { assert, assertEquals, assertInstanceOf } from "@std/assert";
 import { type ConnectionHandle, HttpError } from "../../../src/http/mod.ts";
 import { PendingResponse, PendingResponses } from "../../../src/http/limits/pending_responses.ts";
-import { Writers } from "../../../src/http/limits/writers.ts";
 import { ManualClock } from "../test_gateway.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/pending_responses.golden" with { type: "text" };
@@ -17,13 +16,16 @@ const BUDGET_BYTES = 1_000_000;
 /** The per-connection limit. */
 const QUOTA_BYTES = BUDGET_BYTES / 4;
 const SMALL_BYTES = 100;
-const LIMITS = { frameTimeoutMs: 5_000, idleTimeoutMs: 12_000 };
+const LIMITS = { frameTimeoutMs: 5_000 };
 
 class FakeConnection implements ConnectionHandle {
-  closeReason: string | undefined;
+  readonly peerHost = "";
+  readonly certificateName = undefined;
+  readonly runInBudget = () => {};
+  abortReason: string | undefined;
 
-  closeAsStalled(reason: string): void {
-    this.closeReason = reason;
+  createRequest() {
+    return { connection: this, onProgress: undefined, abort: (reason: string) => this.abortReason = reason };
   }
 }
 
@@ -35,8 +37,7 @@ interface TrackedRead {
 
 class Fixture {
   readonly clock = new ManualClock();
-  readonly writers = new Writers(this.clock, LIMITS.idleTimeoutMs);
-  readonly responses = new PendingResponses(this.clock, BUDGET_BYTES, LIMITS, this.writers);
+  readonly responses = new PendingResponses(this.clock, BUDGET_BYTES, LIMITS);
 
   /** @param size the response size in bytes, or a function of the 1-based build attempt */
   async request(
@@ -45,7 +46,7 @@ class Fixture {
   ): Promise<TrackedRead> {
     const read: TrackedRead = { connection, buildCount: 0 };
     const record = (result: NonNullable<TrackedRead["result"]>) => read.result = result;
-    this.responses.build(connection, SMALL_BYTES, async () => {
+    this.responses.build(connection.createRequest(), SMALL_BYTES, async () => {
       read.buildCount++;
       return new Uint8Array(typeof size === "number" ? size : await size(read.buildCount));
     }).then(record, record);
@@ -57,10 +58,6 @@ class Fixture {
   async fill(): Promise<[TrackedRead, TrackedRead, TrackedRead, TrackedRead]> {
     const request = () => this.request(QUOTA_BYTES);
     return [await request(), await request(), await request(), await request()];
-  }
-
-  write(connection: FakeConnection, done = Promise.resolve()): Promise<void> {
-    return this.writers.whileWriting(connection, () => done);
   }
 
   async advanceSeconds(seconds: number): Promise<void> {
@@ -85,12 +82,10 @@ async function consume(read: TrackedRead): Promise<void> {
   await settled();
 }
 
-Deno.test("a large response is copied out in chunks and charged until released", async () => {
+Deno.test("a large response is charged until released", async () => {
   const fixture = new Fixture();
   const read = await fixture.request(150_000);
   const pending = requirePending(read);
-  const chunks = [pending.nextChunk(), pending.nextChunk(), pending.nextChunk(), pending.nextChunk()];
-  assertEquals(chunks.map((chunk) => chunk?.buffer.byteLength), [65_536, 65_536, 18_928, undefined]);
   assertEquals([read.buildCount, fixture.responses.bytes], [1, 150_000]);
   pending.release();
   pending.release();
@@ -131,7 +126,7 @@ Deno.test("a connection at its quota blocks only itself, stays open and gets a 5
   assertEquals(more.result, undefined);
   await fixture.advanceSeconds(1);
   assertInstanceOf(more.result, HttpError);
-  assertEquals([more.result.status, connection.closeReason, fixture.clock.timerCount], [503, undefined, 0]);
+  assertEquals([more.result.status, connection.abortReason, fixture.clock.timerCount], [503, undefined, 0]);
 });
 
 Deno.test("responses larger than the quota are sent one at a time and do not block smaller ones", async () => {
@@ -143,44 +138,26 @@ Deno.test("responses larger than the quota are sent one at a time and do not blo
   assertEquals(requirePending(second).byteCount, QUOTA_BYTES + 1);
 });
 
-Deno.test("a stalled reader is evicted only under contention, and later if it has written", async () => {
+Deno.test("a stalled reader is evicted only under contention", async () => {
   const fixture = new Fixture();
-  const [stalled, writer, slow, other] = await fixture.fill();
-  for (const { connection } of [writer, other]) await fixture.write(connection);
+  const [stalled, ...slow] = await fixture.fill();
   await fixture.advanceSeconds(30);
   const waiting = [await fixture.request(QUOTA_BYTES), await fixture.request(QUOTA_BYTES)];
   const advanceWhileReading = async (seconds: number) => {
     for (let second = 0; second < seconds; second++) {
-      for (const { result } of [slow, ...waiting]) if (result instanceof PendingResponse) result.nextChunk();
+      for (const { result } of [...slow, ...waiting]) {
+        if (result instanceof PendingResponse) result.request.onProgress?.();
+      }
       await fixture.advanceSeconds(1);
     }
   };
   await advanceWhileReading(5);
-  assertEquals(stalled.connection.closeReason, undefined);
+  assertEquals(stalled.connection.abortReason, undefined);
   await advanceWhileReading(1);
-  golden("stalled-reader", stalled.connection.closeReason ?? "");
+  golden("stalled-reader", stalled.connection.abortReason ?? "");
   assertEquals(waiting.map(({ buildCount }) => buildCount), [2, 1]);
   await advanceWhileReading(6);
-  assertEquals(writer.connection.closeReason, undefined);
-  await advanceWhileReading(1);
-  golden("stalled-writer", writer.connection.closeReason ?? "");
-  assertEquals([waiting.map(({ buildCount }) => buildCount), slow.connection.closeReason], [
-    [2, 2],
-    undefined,
-  ]);
-});
-
-Deno.test("a writing connection is not evicted, because its client would repeat the write", async () => {
-  const fixture = new Fixture();
-  const [busy, waiting, ...others] = await fixture.fill();
-  void fixture.write(waiting.connection, new Promise(() => {}));
-  await fixture.request(QUOTA_BYTES);
-  for (let second = 0; second < 19; second++) {
-    await fixture.write(busy.connection);
-    for (const other of others) requirePending(other).nextChunk();
-    await fixture.advanceSeconds(1);
-  }
-  assertEquals([busy.connection.closeReason, waiting.connection.closeReason], [undefined, undefined]);
+  assertEquals(slow.filter(({ connection }) => connection.abortReason !== undefined), []);
 });
 
 Deno.test("only connections that block a waiter are evicted, largest first", async () => {
@@ -189,15 +166,15 @@ Deno.test("only connections that block a waiter are evicted, largest first", asy
   const oversized = await fixture.request(2 * QUOTA_BYTES);
   const next = await fixture.request(2 * QUOTA_BYTES);
   await fixture.advanceSeconds(6);
-  golden("stalled-reader", oversized.connection.closeReason ?? "");
-  assertEquals([next.buildCount, paused.connection.closeReason], [2, undefined]);
+  golden("stalled-reader", oversized.connection.abortReason ?? "");
+  assertEquals([next.buildCount, paused.connection.abortReason], [2, undefined]);
 
   await fixture.request(QUOTA_BYTES);
   await fixture.request(QUOTA_BYTES);
   const last = await fixture.request(1_000);
   await fixture.advanceSeconds(6);
-  golden("stalled-reader", next.connection.closeReason ?? "");
-  assertEquals([last.buildCount, paused.connection.closeReason], [2, undefined]);
+  golden("stalled-reader", next.connection.abortReason ?? "");
+  assertEquals([last.buildCount, paused.connection.abortReason], [2, undefined]);
 });
 
 Deno.test("an unread response does not block an oversized one on the same connection", async () => {
@@ -212,14 +189,16 @@ Deno.test("an unread response does not block an oversized one on the same connec
 Deno.test("a slow rebuild does not get its client evicted", async () => {
   const fixture = new Fixture();
   const [first, ...others] = await fixture.fill();
-  for (const { connection } of others) await fixture.write(connection);
   const rebuilding = await fixture.request((count) =>
     count === 1 ? Promise.resolve(QUOTA_BYTES) : new Promise(() => {})
   );
   await fixture.request(QUOTA_BYTES);
   await consume(first);
-  await fixture.advanceSeconds(10);
-  assertEquals([rebuilding.buildCount, rebuilding.connection.closeReason], [2, undefined]);
+  for (let second = 0; second < 10; second++) {
+    for (const other of others) requirePending(other).request.onProgress?.();
+    await fixture.advanceSeconds(1);
+  }
+  assertEquals([rebuilding.buildCount, rebuilding.connection.abortReason], [2, undefined]);
 });
 
 Deno.test("queued responses are rejected on shutdown", async () => {
@@ -236,7 +215,7 @@ Deno.test("the builder receives isRetry when budget is reserved for it", async (
   const fixture = new Fixture();
   const [first] = await fixture.fill();
   const retryFlags: boolean[] = [];
-  const built = fixture.responses.build(new FakeConnection(), SMALL_BYTES, (isRetry) => {
+  const built = fixture.responses.build(new FakeConnection().createRequest(), SMALL_BYTES, (isRetry) => {
     retryFlags.push(isRetry);
     return Promise.resolve(new Uint8Array(QUOTA_BYTES));
   });

@@ -1,8 +1,9 @@
 /** Pending reads must not starve writes of request memory. */
 import { assertEquals } from "@std/assert";
-import { createExchange, fromHex, SET_A, TestGateway } from "../test_gateway.ts";
+import { fromHex, SET_A, TestGateway } from "../test_gateway.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/read_budget.golden" with { type: "text" };
+import { createConnection } from "../test_request.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -17,8 +18,8 @@ Deno.test("pending reads are limited to half the request pool, plus one per conn
   const [unblocked, read] = [Promise.withResolvers<void>(), server.store.read.bind(server.store)];
   let waitingCount = 0;
   server.store.read = (query) => (waitingCount++, unblocked.promise.then(() => read(query)));
-  const exchange = createExchange("127.0.0.1");
-  const get = () => server.respond("/kv/snapshot_read", fromHex(GET_A), lengthHeader(GET_A), { exchange });
+  const connection = createConnection();
+  const get = () => server.respond("/kv/snapshot_read", fromHex(GET_A), lengthHeader(GET_A), { connection });
   const gets = [];
   while (gets.length < 200) {
     gets.push(get());

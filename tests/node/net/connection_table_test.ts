@@ -368,22 +368,6 @@ Deno.test("at the global limit, the address with the most connections is evicted
   golden("connection-limit", fixture.details[0]!);
 });
 
-Deno.test("at the global limit, unauthenticated connections are evicted before those of the busiest address", () => {
-  const closed: string[] = [];
-  const table = new ConnectionTable({
-    ...LIMITS,
-    maxConnections: 3,
-    timers: { now: () => 0, after: () => () => {} },
-    onClosed: (_kind, luid) => closed.push(luid),
-  });
-  const from = (luid: string, remoteHost: string) =>
-    new TrackedConnection(luid, { remoteHost, close() {} }, () => 0);
-  for (const luid of ["a", "b"]) table.add(from(luid, "10.0.0.1"));
-  table.add(Object.assign(from("unauthenticated", "10.0.0.2"), { isUnauthenticated: () => true }));
-  for (const luid of ["c", "d"]) table.add(from(luid, "10.0.0.1"));
-  assertEquals(closed, ["unauthenticated", "a"]);
-});
-
 Deno.test("after a process stall, the sweep is deferred once so that sockets are read first", () => {
   const closed: string[] = [];
   let nowMs = 0;

@@ -42,7 +42,10 @@ function listen(site: Site, hostname: string, port: number | undefined): Deno.Ht
   try {
     return Deno.serve(
       { hostname, port: port ?? DEFAULT_PORT, onListen() {} },
-      ({ url }) => serveFile(site, new URL(url).pathname.slice(1) || "index.html"),
+      ({ url }) => {
+        const { body, ...head } = serveFile(site, new URL(url).pathname.slice(1) || "index.html");
+        return new Response(body, head);
+      },
     );
   } catch (error) {
     if (port === undefined && error instanceof Deno.errors.AddrInUse) return listen(site, hostname, 0);

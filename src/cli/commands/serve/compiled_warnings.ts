@@ -3,12 +3,10 @@
  *
  * @module
  */
-import type { Limits } from "../../../config/mod.ts";
+import { countQueuedHttpConnections, type Limits } from "../../../config/mod.ts";
 
 /** For log segments, snapshots and the runtime itself. */
 const RESERVED_DESCRIPTORS = 256;
-/** The relay adds both ends of a loopback connection. */
-const DESCRIPTORS_PER_HTTP_CONNECTION = 3;
 
 /** Call this before the node revokes its permissions. */
 export function findCompiledWarnings(
@@ -17,7 +15,7 @@ export function findCompiledWarnings(
   v8Flags = Deno.env.get("DENO_V8_FLAGS"),
 ): string[] {
   const needed = limits.clientConnections + limits.peerConnections +
-    DESCRIPTORS_PER_HTTP_CONNECTION * limits.httpConnections + RESERVED_DESCRIPTORS;
+    limits.httpConnections + countQueuedHttpConnections(limits) + RESERVED_DESCRIPTORS;
   const warnings: string[] = [];
   if (openFileLimit < needed) {
     warnings.push(

@@ -5,9 +5,8 @@
  */
 import type { RunningNode } from "../../../node/mod.ts";
 import { ListenError } from "../../../platform/deno/mod.ts";
-import { type StartNodeOptions, startNodeWith } from "../../../server/mod.ts";
+import { startConfiguredNode, type StartNodeOptions } from "../../../server/mod.ts";
 import { toErrorReport } from "../../errors.ts";
-import { startHttpThread } from "./http_thread.ts";
 import type { StopSignals } from "./stop_signals.ts";
 
 const TIMEOUT_MS = 120_000;
@@ -18,19 +17,10 @@ export async function startWhenAddressExists(
   options: StartNodeOptions,
   signals: StopSignals,
 ): Promise<RunningNode | undefined> {
-  // Attempts that fail before they use the HTTP worker leave it to the next one.
-  let unused: ReturnType<typeof startHttpThread> | undefined;
-  const prepare: typeof startHttpThread = async () => {
-    const start = await (unused ??= startHttpThread());
-    return (...args) => {
-      unused = undefined;
-      return start(...args);
-    };
-  };
   const deadlineMs = performance.now() + TIMEOUT_MS;
   for (let attempt = 0;; attempt++) {
     try {
-      return await startNodeWith(prepare, options);
+      return await startConfiguredNode(options);
     } catch (error) {
       const isMissing = error instanceof ListenError && error.code === "foreignAddress";
       if (!isMissing || performance.now() > deadlineMs) throw error;

@@ -297,7 +297,7 @@ export class Verbosity implements Disposable {
 }
 
 /**
- * Exits on an uncaught error in the main thread or the HTTP worker.
+ * Exits on an uncaught error.
  *
  * Deno's default handler writes no structured log line and exits with code 1, which here means a negative
  * result. Everything is synchronous, so that the node cannot continue in an inconsistent state.

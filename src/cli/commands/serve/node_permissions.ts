@@ -12,8 +12,6 @@ export interface PermissionsOptions {
   readonly storageDirectory: string;
   /** Its real path, if it involves a symlink. Deno checks both paths when creating a file. */
   readonly linkedDirectory?: string | undefined;
-  /** The program files that the HTTP worker loads. */
-  readonly programPaths?: readonly string[];
   /** The file with the token for `--join`. */
   readonly joinTokenFile?: string | undefined;
   /** Undefined for flags that work for every node of the configuration. */
@@ -22,7 +20,7 @@ export interface PermissionsOptions {
 
 /** The minimal `deno run` flags for this configuration. */
 export function permissionFlags(options: PermissionsOptions): string[] {
-  const { config, configPath, storageDirectory, linkedDirectory, programPaths = [], node } = options;
+  const { config, configPath, storageDirectory, linkedDirectory, node } = options;
   const directories = [storageDirectory, linkedDirectory].filter((path) => path !== undefined);
   const { tokensFile, tls, nodes } = config;
   // A joining node need not be in the configuration.
@@ -32,7 +30,7 @@ export function permissionFlags(options: PermissionsOptions): string[] {
   );
   const secretPaths = own.flatMap(({ id }) => secrets.map((path) => path.replaceAll("{node}", `${id}`)));
   // The parent directory is opened to fsync the creation of a data directory.
-  const readable = new Set([configPath, ...directories, ...secretPaths, ...programPaths]);
+  const readable = new Set([configPath, ...directories, ...secretPaths]);
   return [
     // Permissions are fixed at startup, and a member can be added at any address later.
     "--allow-net",

@@ -10,7 +10,6 @@ import { loadConfig } from "../../settings.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { permissionFlags } from "./node_permissions.ts";
-import { programPaths } from "../../self.ts";
 import { parseOwnNodeId } from "../../values.ts";
 
 /** Imported dynamically to keep other commands' startup fast. */
@@ -37,8 +36,6 @@ export function runPermissions(args: Arguments, io: CliIo): number {
     configPath: values.get("config") ?? DEFAULT_CONFIG_PATH,
     storageDirectory,
     linkedDirectory,
-    // Flags cannot express such paths. The node then runs without the HTTP worker and logs a warning.
-    programPaths: programPaths().filter((path) => !/[\s,]/.test(path)),
     joinTokenFile: environmentVariable("DRAFTY_TOKEN_FILE"),
     node: parseOwnNodeId(args),
   });

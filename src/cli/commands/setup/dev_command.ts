@@ -8,7 +8,7 @@ import { formatServerAddress, RpcClient } from "../../../client/mod.ts";
 import { type ClusterConfig, MAX_NODES, parseOverrides } from "../../../config/mod.ts";
 import type { RunningNode } from "../../../node/mod.ts";
 import { freePorts } from "../../../platform/deno/mod.ts";
-import { startNodeWith } from "../../../server/mod.ts";
+import { startConfiguredNode } from "../../../server/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
@@ -17,7 +17,6 @@ import { type CliIo, IoError } from "../../terminal/io.ts";
 import { parseInteger } from "../../values.ts";
 import { isNodeDirectory } from "../data_dir/data_directory_argument.ts";
 import { interrupts } from "../demo/local_cluster.ts";
-import { startHttpThread } from "../serve/http_thread.ts";
 import { createNodeLog } from "../serve/node_command.ts";
 
 const HOST = "127.0.0.1";
@@ -50,7 +49,7 @@ export async function runDev(args: Arguments, io: CliIo): Promise<number> {
     await Promise.all(nodes.map((node) => node.stop()));
   });
   for (const { id } of config.nodes) {
-    const node = await startNodeWith(startHttpThread, {
+    const node = await startConfiguredNode({
       config,
       node: id,
       dataDirectory: `${data}/${id}`,

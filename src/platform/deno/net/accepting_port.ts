@@ -85,8 +85,7 @@ export async function acceptAll<Connection>(
   }
 }
 
-/** Classifies an error from `accept` or `connect`. */
-export function toAcceptFailure(error: unknown): AcceptFailure {
+function toAcceptFailure(error: unknown): AcceptFailure {
   if (!(error instanceof Error)) return { message: String(error), isShortage: false };
   const isShortage = "code" in error && SHORTAGE_CODES.includes(String(error.code));
   return { message: error.message, isShortage };

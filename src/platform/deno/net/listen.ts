@@ -56,6 +56,8 @@ type Purpose = "peer" | "client" | "http";
  */
 const BIND_TIMEOUT_MS = 120_000;
 const BIND_RETRY_MS = 500;
+/** HTTP/1.1 clients open thousands of connections together, and those beyond the backlog are delayed by a second. */
+const HTTP_BACKLOG = 4_096;
 
 /** A port that counts the bytes of its connections. */
 export interface CountingPort extends Port {
@@ -108,6 +110,17 @@ export async function openPorts(
     peer.close(() => {});
     throw error;
   }
+}
+
+/** Binds the HTTP port on all addresses of a host whose other ports are already open. */
+export async function openHttpPort(
+  host: string,
+  port: number,
+  log: (message: string) => void,
+  createPort: PortFactory = createPlaintextPort,
+): Promise<Port> {
+  const addresses = await resolveListenAddresses(host, () => {}, systemLookup);
+  return createPort(await listenOnAll(addresses, port, "http", log));
 }
 
 async function resolveListenAddresses(
@@ -198,7 +211,7 @@ async function hasListener(address: string, port: number): Promise<boolean> {
 
 export function listenOn(host: string, port: number, purpose: Purpose): Deno.TcpListener {
   try {
-    return Deno.listen({ hostname: host, port });
+    return Deno.listen({ hostname: host, port, ...purpose === "http" && { tcpBacklog: HTTP_BACKLOG } });
   } catch (error) {
     throw toListenError(error, host, port, purpose);
   }

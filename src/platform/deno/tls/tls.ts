@@ -32,6 +32,8 @@ const { connect, createSecureContext, createServer } = await import("node:tls");
 const { X509Certificate: Certificate } = await import("node:crypto");
 
 const VERSION = { minVersion: "TLSv1.3" } as const;
+/** Many proxies still default to TLS 1.2 towards their backends. */
+const HTTPS = { minVersion: "TLSv1.2" as const, ALPNProtocols: ["h2", "http/1.1"] };
 
 /** A node's active TLS credentials. */
 export class TlsIdentity {
@@ -118,10 +120,10 @@ export class TlsIdentity {
   }
 
   /** Creates a non-listening server that performs handshakes on already accepted sockets. */
-  createServer(): Server {
+  createServer(isHttps = false): Server {
     const { ca, cert, key } = this.#credentials;
     return createServer({
-      ...VERSION,
+      ...isHttps ? HTTPS : VERSION,
       ca,
       cert,
       key,
@@ -153,7 +155,7 @@ function createContext({ ca, cert, key }: Credentials): SecureContext {
 /** Explains why Deno rejected a certificate from a trusted CA. Deno's own reason is inaccurate. */
 function explainUnauthorized(name: CertificateIdentity | undefined): string {
   if (name?.client !== undefined) {
-    return "certificate was issued to a client and is not valid for this purpose: it needs clientAuth, and works only on the client port";
+    return "certificate was issued to a client and is not valid for this purpose: it needs clientAuth, and works only on the client and HTTP ports";
   }
   return "certificate is from a trusted CA but not valid for a node: it must allow serverAuth and clientAuth, " +
     "not be a CA, and not be signed with SHA-1";

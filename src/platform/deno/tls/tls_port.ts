@@ -7,6 +7,7 @@
  */
 import type { Server, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { countQueuedHttpConnections, type Limits } from "../../../config/mod.ts";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
 import type { AcceptFailure, ByteStream, CertificateVerification } from "../../../node/mod.ts";
 import { acceptAll } from "../net/accepting_port.ts";
@@ -17,16 +18,18 @@ import { NetStream } from "./net_stream.ts";
 import { closeQuietly } from "../net/socket_stream.ts";
 import type { TlsIdentity } from "./tls.ts";
 import { limitTlsIntake } from "../workarounds/node_sockets.ts";
+import { HandshakeQueue } from "./handshake_queue.ts";
 
 const HANDSHAKE_BYTE = 0x16;
-/** Covers both the wait for the first byte and the handshake. */
+/** Applies to the wait for the first byte, and again to the handshake. */
 const HANDSHAKE_TIMEOUT_MS = 5_000;
 /** Beyond this many pending handshakes, the oldest is dropped. */
 const MAX_HANDSHAKES = 256;
 
 interface PendingHandshake {
   readonly socket: Socket;
-  readonly cancelTimeout: () => void;
+  timeout: ReturnType<typeof setTimeout>;
+  leaveQueue?: () => void;
 }
 
 export class TlsPort implements CountingPort {
@@ -39,11 +42,17 @@ export class TlsPort implements CountingPort {
   #serverCredentials: Credentials | undefined;
   /** Connections that have not completed the handshake, keyed by remote address and port. */
   readonly #pending = new Map<string, PendingHandshake>();
+  /** The keys of those whose handshake has started. */
+  readonly #started = new Set<string>();
+  readonly #queue = new HandshakeQueue();
+  readonly #https: Limits | undefined;
   #acceptLoops: Promise<unknown> = Promise.resolve();
   #serve: ((stream: ByteStream) => void) | undefined;
   #onError: (failure: AcceptFailure) => void = () => {};
 
-  constructor(listeners: readonly Deno.TcpListener[], identity: TlsIdentity) {
+  /** @param https set for the HTTP port, which negotiates its protocol and queues bursts of connections */
+  constructor(listeners: readonly Deno.TcpListener[], identity: TlsIdentity, https?: Limits) {
+    this.#https = https;
     this.#listeners = listeners;
     this.#identity = identity;
   }
@@ -80,18 +89,31 @@ export class TlsPort implements CountingPort {
     const drop = () => {
       if (this.#pending.get(key)?.socket === socket) this.#drop(key);
     };
-    const timeout = setTimeout(drop, HANDSHAKE_TIMEOUT_MS);
-    this.#pending.set(key, { socket, cancelTimeout: () => clearTimeout(timeout) });
+    const timeoutMs = this.#https?.frameTimeoutMs ?? HANDSHAKE_TIMEOUT_MS;
+    const pending: PendingHandshake = { socket, timeout: setTimeout(drop, timeoutMs) };
+    this.#pending.set(key, pending);
+    const startHandshake = () => {
+      // More chunks may have arrived in the queue, and peeking joins them.
+      if (socket.destroyed || peekFirstByte(socket) === undefined) return drop();
+      pending.timeout = setTimeout(drop, timeoutMs);
+      this.#getServer().emit("connection", socket);
+      const secure = getTlsWrapper(socket);
+      limitTlsIntake(secure);
+      secure.once("end", drop);
+      const [oldest = key] = this.#started.add(key);
+      if (this.#started.size > (this.#https?.pendingConnections ?? MAX_HANDSHAKES)) this.#drop(oldest);
+    };
     socket.on("error", drop);
     socket.once("close", drop);
     socket.once("readable", () => {
       const first = peekFirstByte(socket);
-      if (first === undefined) return drop();
+      if (first === undefined || socket.destroyed) return drop();
       if (first !== HANDSHAKE_BYTE) return this.#handOff(socket, undefined);
-      this.#getServer().emit("connection", socket);
-      limitTlsIntake(getTlsWrapper(socket));
+      clearTimeout(pending.timeout);
+      if (this.#https === undefined) startHandshake();
+      else pending.leaveQueue = this.#queue.enqueue(socket.remoteAddress ?? "", startHandshake);
     });
-    this.#dropOldest(MAX_HANDSHAKES);
+    this.#dropOldest(this.#https === undefined ? MAX_HANDSHAKES : countQueuedHttpConnections(this.#https));
   }
 
   #dropOldest(keptCount: number): void {
@@ -102,24 +124,27 @@ export class TlsPort implements CountingPort {
   }
 
   #handOff(socket: Socket, verification: CertificateVerification | undefined): void {
-    const key = connectionKey(socket);
-    this.#pending.get(key)?.cancelTimeout();
-    if (this.#pending.delete(key)) this.#serve?.(new NetStream(socket, verification, this.traffic));
+    if (this.#remove(connectionKey(socket))) this.#serve?.(new NetStream(socket, verification, this.traffic));
     else socket.destroy();
   }
 
   #drop(key: string): void {
+    this.#remove(key)?.socket.destroy();
+  }
+
+  #remove(key: string): PendingHandshake | undefined {
     const pending = this.#pending.get(key);
-    if (pending === undefined) return;
     this.#pending.delete(key);
-    pending.cancelTimeout();
-    pending.socket.destroy();
+    this.#started.delete(key);
+    clearTimeout(pending?.timeout);
+    pending?.leaveQueue?.();
+    return pending;
   }
 
   #getServer(): Server {
     const { credentials } = this.#identity;
     if (this.#server !== undefined && this.#serverCredentials === credentials) return this.#server;
-    const server = this.#identity.createServer();
+    const server = this.#identity.createServer(this.#https !== undefined);
     server.on(
       "secureConnection",
       (socket: TLSSocket) => this.#handOff(socket, this.#identity.verifyPeer(socket)),

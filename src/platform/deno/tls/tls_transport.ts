@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { Limits } from "../../../config/mod.ts";
 import type { Log, NodeCertificate, TlsConfig } from "../../../node/mod.ts";
 import { type Dialer, dialPlaintext } from "../net/connecting.ts";
 import { type CredentialPaths, CredentialsError, readCredentials } from "./credentials.ts";
@@ -28,7 +29,6 @@ export class TlsTransport implements NodeCertificate {
   readonly #options: TlsTransportOptions;
   readonly #paths: CredentialPaths;
   readonly #identity: TlsIdentity;
-  readonly #listeners = new Set<() => void>();
   readonly #stopWatching: () => void;
   readonly #timers: readonly ReturnType<typeof setInterval>[];
 
@@ -53,14 +53,6 @@ export class TlsTransport implements NodeCertificate {
     this.#logExpiryWarning();
   }
 
-  get cert(): string {
-    return this.#identity.credentials.cert;
-  }
-
-  get key(): string {
-    return this.#identity.credentials.key;
-  }
-
   get ca(): string {
     return this.#identity.credentials.ca;
   }
@@ -69,12 +61,11 @@ export class TlsTransport implements NodeCertificate {
     return this.#identity.credentials.expiresAtMs;
   }
 
-  onChange(listener: () => void): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
-  }
-
   readonly createPort: PortFactory = (listeners) => new TlsPort(listeners, this.#identity);
+
+  createHttpsPort(limits: Limits): PortFactory {
+    return (listeners) => new TlsPort(listeners, this.#identity, limits);
+  }
 
   readonly dial: Dialer = async (...args) => {
     try {
@@ -101,7 +92,6 @@ export class TlsTransport implements NodeCertificate {
       level: "info",
       fields: { event: "certificate_reloaded" },
     });
-    for (const listener of this.#listeners) listener();
   }
 
   /** A warning if the certificate or its CA has expired or will soon. */

@@ -1,10 +1,11 @@
 /** Several chunks may be buffered before a TLS port inspects a connection's first bytes. */
 import { assertEquals } from "@std/assert";
 import { Socket } from "node:net";
-import { HttpListener } from "../../../../src/http/mod.ts";
+import { DEFAULT_LIMITS } from "../../../../src/config/mod.ts";
+import { hello, TestListener } from "../../../http/test_listener.ts";
 import { TlsPort } from "../../../../src/platform/deno/tls/tls_port.ts";
 import { HOST, readToEnd, testOnLoopback, untilCalled } from "../../../node/loopback.ts";
-import { CLUSTER, createTlsIdentity, issueCertificate, TRUSTED_CA } from "../certificates.ts";
+import { CLUSTER, createTlsIdentity, TRUSTED_CA } from "../certificates.ts";
 
 const NODE = { cluster: CLUSTER, node: 1 };
 
@@ -39,12 +40,12 @@ testOnLoopback("a TLS port survives fragmented garbage", async () => {
 
 testOnLoopback("the HTTPS port survives fragmented garbage and serves a fragmented request", async () => {
   using _fragmented = fragmentReads();
-  const listener = new HttpListener({ handle: () => new Response("hello"), close() {} }, {
-    hostname: HOST,
-    port: 0,
-    certificate: await issueCertificate(NODE),
-  });
-  await using _open = { [Symbol.asyncDispose]: () => listener.close(() => {}) };
+  const identity = await createTlsIdentity(NODE);
+  await using listener = new TestListener(
+    { handle: hello, close() {} },
+    {},
+    (sockets) => new TlsPort(sockets, identity, DEFAULT_LIMITS),
+  );
   await sendGarbage(listener.port);
   using client = Deno.createHttpClient({ caCerts: [TRUSTED_CA.cert] });
   assertEquals(await (await fetch(`https://localhost:${listener.port}/`, { client })).text(), "hello");

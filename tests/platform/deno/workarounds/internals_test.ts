@@ -5,7 +5,6 @@ import { Socket } from "node:net";
 import process from "node:process";
 import { connect, createServer, TLSSocket } from "node:tls";
 import { ListenError } from "../../../../src/platform/deno/net/listen.ts";
-import { connectionServer } from "../../../../src/platform/deno/workarounds/http_server.ts";
 import {
   getHandle,
   keepNetPermission,
@@ -19,8 +18,6 @@ import {
 import { testOnProcesses } from "../../../chaos/registration.ts";
 
 const HOST = "127.0.0.1";
-
-Deno.test("Deno provides serveHttpOnConnection", () => void connectionServer());
 
 testOnProcesses("Deno provides the socket internals and calls the hooks during a TLS handshake", async () => {
   const { issueCertificate: certified, CLUSTER, TRUSTED_CA: HOME } = await import("../certificates.ts");
