@@ -18,27 +18,40 @@ const PROGRAM = fileURLToPath(new URL("../drafty.ts", import.meta.url));
 const OUTPUT = fileURLToPath(new URL("../docs/images/dashboard.png", import.meta.url));
 const CONCURRENCY = 64;
 const KEY_COUNT = 10_000;
+const WRITE_FRACTION = 0.3;
+const WAVE_MS = 20_000;
 const VALUE = new Uint8Array(256);
 /** Throttles the load, leaving CPU for the browser. */
 const PAUSE_MS = 100;
 
 async function generateLoad(client: Client, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
-    await Promise.all(Array.from({ length: CONCURRENCY }, async () => {
-      const key = `key-${Math.floor(Math.random() * KEY_COUNT)}`;
-      await client.put(key, VALUE);
-      await client.get(key);
+    const wave = 0.65 + 0.35 * Math.sin(performance.now() / WAVE_MS);
+    await Promise.all(Array.from({ length: wave * CONCURRENCY }, async () => {
+      const key = `sessions/${Math.floor(Math.random() * KEY_COUNT)}`;
+      await (Math.random() < WRITE_FRACTION ? client.put(key, VALUE) : client.get(key));
     }));
     await delay(PAUSE_MS);
   }
 }
 
-async function captureDashboard(executablePath: string, url: string, afterMs: number): Promise<void> {
-  await delay(afterMs);
+/** Restarts a follower on the way, so that the timeline shows an outage. */
+async function captureDashboard(
+  executablePath: string,
+  cluster: LocalCluster,
+  client: Client,
+  afterMs: number,
+): Promise<void> {
+  await delay(0.6 * afterMs);
+  const follower = (await client.cluster.members()).leader === 3 ? 2 : 3;
+  await cluster.kill(follower, "SIGKILL");
+  await delay(0.1 * afterMs);
+  cluster.start(follower);
+  await delay(0.3 * afterMs);
   await using browser = await chromium.launch({ executablePath, args: ["--disable-gpu"] });
-  const page = await browser.newPage({ viewport: { width: 1200, height: 700 } });
-  await page.goto(url);
-  await delay(8_000); // Let latency recover from the browser's startup.
+  const page = await browser.newPage({ viewport: { width: 1280, height: 700 } });
+  await page.goto(cluster.nodes[0]?.kvUrl ?? "");
+  await page.locator(".health.healthy").waitFor();
   await page.screenshot({ path: OUTPUT, fullPage: true });
 }
 
@@ -76,10 +89,9 @@ try {
   for (const { address } of cluster.nodes) cluster.start(address.id);
   await using client = await connect({ servers: cluster.servers, timeoutMs: 60_000 });
   const done = new AbortController();
-  const url = cluster.nodes[0]?.kvUrl ?? "";
   await Promise.all([
     generateLoad(client, done.signal),
-    captureDashboard(executablePath, url, Number(seconds) * 1_000).finally(() => done.abort()),
+    captureDashboard(executablePath, cluster, client, Number(seconds) * 1_000).finally(() => done.abort()),
   ]);
   console.log(`wrote ${OUTPUT}`);
 } finally {

@@ -269,7 +269,7 @@ STATUS = {
     "warnings": [TEXT, 16], **integers("snapshotIndex firstLogIndex"), "isAgeKnown": BOOL, "ageMs": INTEGER,
     "traffic": [integers("id heartbeats entries elections snapshots others sinceContactMs"), 16],
     "rates": [integers("wallMs durationMs reads writes readP50Us readP99Us writeP50Us writeP99Us"), 120],
-    "events": [{"wallMs": INTEGER, "kind": WORD, "text": TEXT, "leaderlessMs": INTEGER}, 64],
+    "events": [{"wallMs": INTEGER, "kind": WORD, "text": TEXT, "leaderlessMs": INTEGER, "peer": INTEGER}, 64],
 }
 MESSAGES = {
     "PingRequest": (0x40, {}),

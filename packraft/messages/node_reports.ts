@@ -94,6 +94,8 @@ export type EventReport = {
   readonly text: string;
   /** If the node was elected, how long it had been without a leader. Otherwise 0. */
   readonly leaderlessMs: number;
+  /** For "peerDown" and "peerUp", the node that stopped or started responding. Otherwise 0. */
+  readonly peer: number;
 };
 /** Schema for {@linkcode EventReport}. */
 export const EVENT_REPORT: Schema<EventReport> = record({
@@ -101,6 +103,7 @@ export const EVENT_REPORT: Schema<EventReport> = record({
   kind: text({ max: MAX_EVENT_KIND_BYTES }),
   text: text({ max: MAX_REASON_BYTES }),
   leaderlessMs: varint,
+  peer: varint,
 });
 
 /** Client request counts and latencies for an interval of a few seconds. */

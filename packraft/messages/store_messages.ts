@@ -429,12 +429,14 @@ export type DatabaseReport = {
   readonly database: string;
   readonly keyCount: number;
   readonly sizeBytes: number;
+  readonly hasHistory: boolean;
 };
 /** Schema for {@linkcode DatabaseReport}. */
 export const DATABASE_REPORT: Schema<DatabaseReport> = record({
   database: DATABASE_NAME,
   keyCount: varint,
   sizeBytes: varint,
+  hasHistory: bool,
 });
 
 /** An active lease. */

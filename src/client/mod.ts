@@ -10,6 +10,7 @@ export { checkInteger, CLIENT_OPTIONS } from "./options.ts";
 export { validateOptions } from "./validation.ts";
 export { readAge } from "./read_results.ts";
 export {
+  decodeResult,
   type RangePage,
   type ReadResult,
   StoreCalls,
@@ -70,6 +71,6 @@ export type { EventPlatform } from "./transport/event_platform.ts";
 export { Caller } from "./routing/caller.ts";
 export { DELETE, PUT, submitTo, Write, type WriteKind, Writer } from "./session/writes.ts";
 export { HistoryClient } from "./history/client.ts";
-export type { HistoryReason } from "./history/errors.ts";
+export { historyError, type HistoryReason } from "./history/errors.ts";
 export type * as history from "./history/requests.ts";
 export type { RevisionWatch } from "./history/watch.ts";

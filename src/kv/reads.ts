@@ -284,6 +284,7 @@ export function* listDatabases(getState: () => KeyValueState): Generator<Uint8Ar
       database: name,
       keyCount: entries.size,
       sizeBytes: entries.contentBytes,
+      hasHistory: getState().histories.get(name) !== undefined,
     });
     return writer.finish();
   });

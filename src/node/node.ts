@@ -194,7 +194,9 @@ export class Node {
     this.#activity = new ActivityTracker(
       { now: () => clock.now(), wallNow: () => platform.wallNow() },
       rates,
+      config.electionTimeoutMs.max,
     );
+    this.#activity.recordStart();
     this.#log = this.#messageLogger.logEvent;
     const now = () => platform.now();
     const warnings = this.#warnings = new ThrottledLog(this.#log, now);

@@ -64,15 +64,29 @@ export async function openPage(browser: Browser, options: BrowserContextOptions 
 export async function assertAccessible(page: Page, where: string): Promise<void> {
   const { default: AXE } = await import("axe-core"); // reads the environment on import
   // The page's content security policy would block a script tag.
-  await page.evaluate(AXE.source);
+  if (!await page.evaluate("'axe' in globalThis")) await page.evaluate(AXE.source);
   const found = await page.evaluate(
-    "axe.run().then(({ violations }) => violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`))",
+    "axe.run({ resultTypes: ['violations'] }).then(({ violations }) => violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`))",
   );
   assertEquals(found, [], where);
 }
 
 export async function saveScreenshot(page: Page, name: string): Promise<void> {
   if (SCREENSHOT_DIRECTORY === undefined) return;
-  await page.waitForTimeout(1_500); // let the message animation start
   await page.screenshot({ path: `${SCREENSHOT_DIRECTORY}/${name}.png`, fullPage: true });
+}
+
+/** Asserts that the page is accessible and fits the screen, on a phone in dark mode and on a desktop in light mode. */
+export async function checkScreens(page: Page, name: string): Promise<void> {
+  for (const [screen, width, colorScheme] of [["phone", 375, "dark"], ["desktop", 1280, "light"]] as const) {
+    await page.setViewportSize({ width, height: 800 });
+    await page.emulateMedia({ colorScheme, reducedMotion: "reduce" });
+    await saveScreenshot(page, `${name}-${screen}`);
+    await assertAccessible(page, `${name}, ${screen}`);
+    assertEquals(
+      await page.evaluate("document.documentElement.scrollWidth - innerWidth"),
+      0,
+      `${name}, ${screen}`,
+    );
+  }
 }

@@ -1,104 +1,294 @@
-/** Drives the dashboard of a real cluster in a browser. */
-import { assertEquals } from "@std/assert";
-import type { Page } from "playwright-core";
-import { type Client, connect } from "../../src/client/mod.ts";
-import { HttpCluster } from "../http/http_node.ts";
+/** Drives the dashboard of a real cluster with tokens in a browser. */
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import type { Browser, Locator, Page } from "playwright-core";
+import { connect } from "../../src/client/mod.ts";
+import { ApiCluster, TOKENS } from "../http/api/api_cluster.ts";
 import { writeTokens } from "../http/token_files.ts";
-import { assertAccessible, browserTest, openPage } from "./browser.ts";
-import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
-import { redact } from "../node/redact.ts";
-import { goldenFile } from "../../tools/golden.ts";
-import expected from "./testdata/dashboard.golden" with { type: "text" };
+import { browserTest, checkScreens, openPage } from "./browser.ts";
 
-const golden = goldenFile(import.meta, expected);
-
-/** The watch starts shortly after its checkbox is ticked, so a single put could be missed. */
-async function putUntilShown(page: Page, store: Client, key: string, value: string): Promise<void> {
-  const changed = page.getByRole("listitem").filter({ hasText: `${key} ${value}` });
-  await eventually("the dashboard to show a change", WAIT_TIMEOUT_MS, async () => {
-    await store.put(key, value);
-    await page.waitForTimeout(200);
-    return await changed.count() > 0;
-  });
+/** Fails the test if the page contacts another origin or violates its content security policy. */
+async function openDashboard(browser: Browser, cluster: ApiCluster): Promise<Page> {
+  const url = `http://127.0.0.1:${cluster.config.nodes[0]?.httpPort}/`;
+  const page = await openPage(browser);
+  page.on("request", (request) => assert(request.url().startsWith(url), request.url()));
+  page.on(
+    "console",
+    (message) => assert(!message.text().includes("Content Security Policy"), message.text()),
+  );
+  await page.goto(url);
+  return page;
 }
 
-/** Submits the confirmation dialog and returns the outcome that it shows. */
-async function confirmAction(page: Page): Promise<string> {
-  const dialog = page.getByRole("dialog");
-  await dialog.locator("button:not([type=button])").click();
-  return await dialog.getByRole("status").filter({ hasText: /\S/ }).innerText();
+async function signIn(page: Page, token: string): Promise<void> {
+  await page.getByLabel("Access token").fill(token);
+  await page.keyboard.press("Enter");
 }
+
+// Buttons and links are operated by keyboard.
+const press = (within: Page | Locator, name: string) =>
+  within.getByRole("button", { name, exact: true }).press("Enter");
+const follow = (page: Page, name: string) => page.getByRole("link", { name }).first().press("Enter");
+const waitForText = (page: Page, region: string, text: string | RegExp) =>
+  page.getByRole("region", { name: region, exact: true }).filter({ hasText: text }).waitFor();
+
+async function confirm(page: Page, name: string): Promise<void> {
+  await press(page.getByRole("dialog"), name);
+  await page.locator("dialog").waitFor({ state: "detached" });
+}
+
+browserTest("the dashboard follows a cluster through failures and runs admin actions", async (browser) => {
+  // A transfer must finish within one election timeout, and the browser can hog the CPU beyond the default.
+  await using cluster = await ApiCluster.start(
+    3,
+    "election_timeout_ms = [1500, 1800]\n[storage]\nquota_bytes = 100000",
+  );
+  const page = await openDashboard(browser, cluster);
+  await page.getByLabel("Access token").waitFor();
+  assertEquals(await page.getByRole("alert").count(), 0);
+  await checkScreens(page, "signed-out");
+  await signIn(page, "wrong");
+  await page.getByRole("alert").waitFor();
+  await checkScreens(page, "wrong-token");
+  await signIn(page, "admin-token\u200b"); // as pasted from a chat
+  await page.locator(".health.healthy").waitFor();
+  await waitForText(page, "Fault tolerance", "1 more failure");
+  assertMatch(await page.locator(".session").innerText(), /admin[^]*node 1/);
+
+  const row = (node: number) => page.getByRole("row", { name: `Node ${node}` });
+  const [leader, follower] = (await cluster.json("GET /v1/members")).leader === 2 ? [3, 2] : [2, 3];
+  await press(row(leader), "Make leader");
+  await confirm(page, "Make leader");
+  await waitForText(page, "Leader", `Node ${leader}`);
+  const election = await page.locator("[data-kind=elected] span", { hasText: `Node ${leader}` }).first()
+    .innerText();
+
+  await press(page, "Add node");
+  for (
+    const [label, text] of Object.entries({
+      "Node ID": "4",
+      Host: "127.0.0.1",
+      "Peer port": "1",
+      "Client port": "2",
+    })
+  ) {
+    await page.getByLabel(label).fill(text);
+  }
+  await confirm(page, "Add node");
+  await press(row(4), "Remove");
+  await checkScreens(page, "remove-node");
+  await page.keyboard.press("Enter"); // Cancel has the focus
+  await page.locator("dialog").waitFor({ state: "detached" });
+  assertEquals((await cluster.json("GET /v1/members")).members.length, 4);
+  await press(row(4), "Remove");
+  await confirm(page, "Remove");
+  assertEquals((await cluster.json("GET /v1/members")).members.length, 3);
+
+  await cluster.json("PUT /v1/kv/large", { body: "x".repeat(90_000) });
+  await page.getByRole("heading", { level: 1, name: /9\d%/ }).waitFor();
+  await checkScreens(page, "quota-nearly-full");
+
+  await cluster.stop(leader);
+  await waitForText(page, "Events", `Node ${leader} went down`);
+  await page.reload();
+  await waitForText(page, "Fault tolerance", "None");
+  await waitForText(page, "Events", election);
+  await checkScreens(page, "node-down");
+  await cluster.stop(follower);
+  await waitForText(page, "Fault tolerance", "No quorum");
+  await waitForText(page, "Leader", "None");
+  assertMatch(await page.title(), /No leader/);
+  await checkScreens(page, "no-quorum");
+  await follow(page, "Keys");
+  await page.getByRole("alert").waitFor();
+  await cluster.startWithTokens(leader);
+  await waitForText(page, "Keys", "large");
+  await follow(page, "Overview");
+  await waitForText(page, "Events", `Node ${leader} came back`);
+
+  await cluster.stop(1);
+  await page.getByRole("link", { name: "Open node 2" }).waitFor();
+  await checkScreens(page, "disconnected");
+  await press(row(1), "Snapshot");
+  await press(page.getByRole("dialog"), "Snapshot");
+  await page.getByText("Outcome unknown").waitFor();
+});
 
 browserTest(
-  "the dashboard shows health, keys and changes, and transfers leadership",
+  "the key browser creates, edits and deletes keys without overwriting other writes",
   async (browser) => {
-    // A transfer must finish within one election timeout, and the browser can hog the CPU beyond the default.
-    await using cluster = new HttpCluster(3, "election_timeout_ms = [2000, 2500]");
-    await Promise.all([1, 2, 3].map((node) => cluster.start(node)));
-    const servers = cluster.config.nodes.map(({ clientPort }) => `127.0.0.1:${clientPort}`).join(",");
-    await using store = await connect(servers);
-    await store.put("colour", "green");
-    await store.database("shop").put(["users", 1], "ada");
+    await using cluster = await ApiCluster.start();
+    await using client = await connect({ servers: cluster.servers, token: "admin-token" });
+    const page = await openDashboard(browser, cluster);
+    const dialog = page.getByRole("dialog");
+    await signIn(page, "admin-token");
+    await follow(page, "Keys");
+    await waitForText(page, "Keys", "no keys");
+    await checkScreens(page, "empty-database");
 
-    const page = await openPage(browser);
-    await page.goto(`http://127.0.0.1:${cluster.config.nodes[0]?.httpPort}/`);
-    await page.locator(".health.healthy").getByRole("heading").waitFor();
+    const json = '{"id":12345678901234567890,"tags":["<b>",true],"limits":{}}';
+    await press(page, "New key");
+    await dialog.getByRole("textbox", { name: /^Key/ }).fill("shop/config");
+    await dialog.locator("textarea").fill(json);
+    await dialog.getByLabel("TTL").fill("3600");
+    await confirm(page, "Save");
+    await page.reload();
+    assertMatch(await page.locator("pre").innerText(), /^{\n {2}"id": 12345678901234567890,\n.*\n {4}"<b>"/);
+    await waitForText(page, "Selected key", `${(await client.get("shop/config"))?.version}`);
+    await client.put("shop/orders/1", "chair");
+    await waitForText(page, "Keys", /orders\/.*config TTL/);
+    await checkScreens(page, "json-value");
 
-    await page.locator(".databases").getByRole("button").filter({ hasNotText: "shop" }).click();
-    await page.getByRole("row", { name: "colour green" }).waitFor();
-    await page.locator(".store").getByRole("checkbox").check();
-    golden("no-changes", await page.locator(".changes .aside").innerText());
-    await putUntilShown(page, store, "colour", "red");
+    await press(page, "Edit");
+    assertEquals(await dialog.locator("textarea").inputValue(), json);
+    await dialog.locator("textarea").fill("mine");
+    await client.put("shop/config", "theirs");
+    await page.locator(".details").getByText("theirs").waitFor();
+    await press(dialog, "Save");
+    await dialog.getByText("theirs").waitFor();
+    assertEquals(await dialog.locator(":focus").innerText(), "Cancel");
+    await checkScreens(page, "edit-conflict");
+    assertEquals((await client.get("shop/config"))?.text, "theirs");
+    await confirm(page, "Overwrite");
+    const saved = await client.get("shop/config");
+    assertEquals([saved?.text, saved?.ttlMs !== undefined], ["mine", true]);
 
-    await page.getByRole("button", { name: /shop/ }).click();
-    await page.getByRole("row", { name: /users.*1.*ada/ }).waitFor();
-    await assertAccessible(page, "key list");
+    await press(page, "New key");
+    await dialog.getByRole("textbox", { name: /^Key/ }).fill("shop/config");
+    await press(dialog, "Save");
+    await dialog.getByText("mine").waitFor();
+    await confirm(page, "Cancel");
+    await press(page, "Delete");
+    await client.put("shop/config", "newer");
+    await press(dialog, "Delete");
+    await dialog.getByText("newer").waitFor();
+    await confirm(page, "Delete anyway");
+    await waitForText(page, "Selected key", "does not exist");
 
-    const { leader } = await store.cluster.members();
-    const next = leader === 2 ? 3 : 2;
-    const actions = page.getByRole("group", { name: `node ${next}` });
-    await actions.locator("[data-action=transfer]").click();
-    await assertAccessible(page, "confirmation dialog");
-    golden("transferred", redact(await confirmAction(page), { next }));
-    await page.keyboard.press("Escape");
-    await page.getByRole("img", { name: new RegExp(`node ${next}\\b[^,]*\\blead`) }).waitFor();
-    assertEquals((await store.cluster.members()).leader, next);
+    const tuples = client.database("default");
+    await client.put(Uint8Array.of(0, 255), Uint8Array.of(0, 1, 254));
+    await client.put("..", "line\r\n");
+    await tuples.put(["users", 1n], "ada");
+    await cluster.json("POST /v1/txn?db=default", {
+      json: { writes: [{ set: ["date"], v8: "ff0f440000000000000000" }, { set: ["hits"], u64: "7" }] },
+    });
+    for (
+      const [links, shown, read, screenshot] of [
+        [["Plain keys", "00ff"], "00 01 fe", () => client.get(Uint8Array.of(0, 255)), "binary-key"],
+        [[".."], "0d 0a", () => client.get("..")],
+        [["default", "date"], "1970", () => tuples.get(["date"]), "deno-kv"],
+        [["hits"], "counter", () => tuples.get(["hits"])],
+        [["users", "bigint"], '"ada"', () => tuples.get(["users", 1n])],
+      ] as const
+    ) {
+      for (const link of links) await follow(page, link);
+      await waitForText(page, "Selected key", shown);
+      if (screenshot) await checkScreens(page, screenshot);
+      const before = await read();
+      await press(page, "Edit");
+      await confirm(page, "Save");
+      const after = await read();
+      assertEquals([after?.value, after?.encoding, after?.version === before?.version], [
+        before?.value,
+        before?.encoding,
+        false,
+      ]);
+    }
+
+    for (const body of ["first", "second"]) await cluster.json("PUT /v1/kv/mode?db=etcd", { body });
+    await follow(page, "Plain keys");
+    await follow(page, "etcd");
+    await follow(page, "mode");
+    await cluster.json("DELETE /v1/kv/mode?db=etcd");
+    await cluster.json("PUT /v1/kv/mode?db=etcd", { body: "third" });
+    await waitForText(page, "Selected key", /History.*third.*deleted.*second.*first/);
+    await checkScreens(page, "history");
+    await follow(page, "first");
+    await page.locator("pre").getByText("first").waitFor();
+    assertEquals(await page.getByRole("button", { name: /Edit|Delete|New/ }).count(), 0);
+
+    // More keys than one search request examines.
+    await Promise.all(Array.from({ length: 10_500 }, (_, i) => client.put(`users/${10_000 + i}`, "x")));
+    await follow(page, "Plain keys");
+    await follow(page, "users/");
+    await follow(page, "Next page");
+    await waitForText(page, "Keys", "10199");
+    await checkScreens(page, "large-database");
+    await page.getByRole("searchbox").fill("20499");
+    await page.keyboard.press("Enter");
+    await waitForText(page, "Keys", "20499");
+    await page.goBack();
+    await waitForText(page, "Keys", "10199");
   },
 );
 
 browserTest(
-  "a scoped token shows only its keys, even if pasted with a zero-width space",
+  "the dashboard shows leases, locks, queues and keys as far as the token allows",
   async (browser) => {
-    const folder = Deno.makeTempDirSync({ prefix: "drafty-page-" });
-    try {
-      await writeTokens(`${folder}/tokens.toml`, [
-        { name: "boss", role: "admin", token: "for-all" },
-        { name: "shop", role: "read", token: "for-shop", prefix: "shop/" },
-      ]);
-      await using cluster = new HttpCluster(1, `[access]\ntokens = "${folder}/tokens.toml"`);
-      await cluster.start(1);
-      await using store = await connect(`127.0.0.1:${cluster.servers[0]?.port}`, { token: "for-all" });
-      await store.put("shop/colour", "green");
-      await store.put("bank/pin", "1234");
+    await using cluster = await ApiCluster.start();
+    await using client = await connect({ servers: cluster.servers, token: "admin-token" });
+    await client.put("shop/colour", "green");
+    await client.put("bank/pin", "1234");
+    await client.put("worker", "alive", { lease: await client.lease({ ttlMs: 600_000 }) });
+    await client.queue("mail").enqueue("hello");
+    await client.lock("nightly-report", { ttlMs: 600_000 });
+    const waiter = client.lock("nightly-report", { ttlMs: 600_000, timeoutMs: 300_000 });
 
-      const page = await openPage(browser);
-      await page.goto(`http://127.0.0.1:${cluster.config.nodes[0]?.httpPort}/`);
-      await page.locator("#token").fill("for-shop\u200b");
-      await page.locator("form.login").getByRole("button").click();
-      await page.getByRole("button", { name: "shop/" }).click();
-      await page.getByRole("row", { name: "shop/colour green" }).waitFor();
-      assertEquals(await page.getByText("bank/pin").count(), 0);
-      await page.locator(".store").getByRole("checkbox").check();
-      await putUntilShown(page, store, "shop/colour", "red");
+    const page = await openDashboard(browser, cluster);
+    await signIn(page, "admin-token");
+    await follow(page, "Leases");
+    await waitForText(page, "Leases", "admin");
+    await checkScreens(page, "leases");
+    await press(page.locator("tbody tr").first(), "Revoke");
+    await confirm(page, "Revoke");
+    assertEquals((await cluster.json("GET /v1/kv/worker")).code, "notFound");
+    await follow(page, "Locks");
+    await waitForText(page, "Locks", "nightly-report");
+    await checkScreens(page, "locks");
+    await press(page, "Force release");
+    await confirm(page, "Force release");
+    await waitForText(page, "Locks", (await waiter).fencingToken);
+    await follow(page, "Queues");
+    await page.getByRole("row", { name: "mail 1 0 0" }).waitFor();
+    await checkScreens(page, "queues");
 
-      // Drop the response to an admin action.
-      await page.evaluate('sessionStorage.setItem("drafty token", "for-all")');
-      await page.route("**/v1/snapshot", (route) => route.abort());
-      await page.reload();
-      await page.locator("[data-action=snapshot]").click();
-      golden("unknown-outcome", await confirmAction(page));
-    } finally {
-      Deno.removeSync(folder, { recursive: true });
+    await press(page, "Sign out");
+    assertEquals(await page.evaluate("sessionStorage.length"), 0);
+    await signIn(page, "reader-token");
+    await follow(page, "Overview");
+    await waitForText(page, "Nodes", "Node 1");
+    assertEquals(await page.getByRole("button").allInnerTexts(), ["Sign out"]);
+    for (const link of ["Keys", "bank/", "pin"]) await follow(page, link);
+    await waitForText(page, "Selected key", "1234");
+    assertEquals(await page.getByRole("button").allInnerTexts(), ["Sign out", "Search"]);
+    await checkScreens(page, "read-only-token");
+
+    await press(page, "Sign out");
+    await signIn(page, "shop-token");
+    await page.locator(".details").getByRole("alert").waitFor();
+    assertEquals(await page.getByText("1234").count(), 0);
+    for (const link of ["Keys", "colour"]) await follow(page, link);
+    await waitForText(page, "Selected key", "green");
+    await client.put("shop/colour", "violet");
+    await waitForText(page, "Selected key", "violet");
+    await checkScreens(page, "scoped-token");
+    await writeTokens(cluster.tokensFile, [
+      ...TOKENS.filter(({ name }) => name !== "shop"),
+      { name: "users", role: "write", token: "users-token", prefix: ["users"] },
+      { name: "tuples", role: "write", token: "tuples-token", prefix: [] },
+    ]);
+    await page.locator(".sign-in").getByRole("alert").waitFor();
+
+    for (const name of ["users", "tuples"]) {
+      await signIn(page, `${name}-token`);
+      await follow(page, "default");
+      await page.locator(".breadcrumbs").getByText("default").waitFor();
+      await press(page, "New key");
+      await page.getByRole("textbox", { name: /^Key/ }).fill(`users/${name}`);
+      await page.locator("textarea").fill('{"age": 36}');
+      await confirm(page, "Save");
+      await page.locator(".items").getByText(name).waitFor();
+      assertEquals((await client.database("default").get(["users", name]))?.data, { age: 36 });
+      await press(page, "Sign out");
     }
   },
 );

@@ -130,7 +130,7 @@ function createStatus(
     firstLogIndex: 29_000,
     traffic: peers.map((id) => trafficTo(id, second, report.leader === 0)),
     rates: report.node === 2 ? createRates() : [],
-    events: isLeader ? EVENTS : [],
+    events: isLeader ? EVENTS.map((event) => ({ ...event, peer: 0 })) : [],
     ...overrides,
   });
 }

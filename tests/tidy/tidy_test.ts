@@ -428,6 +428,7 @@ tidyTest(
       "src/state_machine/mod.ts",
       "src/kv/mod.ts",
       "src/server/test_node.ts",
+      "src/http/ui/api_types.ts", // imported in JSDoc
       "src/replica/mod.ts",
     ];
     assertEquals([...files.keys()].filter((path) => !reached.has(path) && !entryPoints.includes(path)), []);

@@ -169,6 +169,15 @@ export class StoreCalls {
     return this.client.query(encodeQuery(name, fields), forStore(options));
   }
 
+  /** Like `query()`, but yields the results as they arrive. */
+  queryStream<Name extends keyof StoreQueries>(
+    name: Name,
+    fields: StoreQueries[Name],
+    options?: CallOptions,
+  ): AsyncGenerator<QueryResult, void> {
+    return this.client.queryStream(encodeQuery(name, fields), forStore(options));
+  }
+
   /** Reads several ranges at a single point in time. */
   async read(read: Read, options?: CallOptions & { readonly stale?: boolean }): Promise<ReadResult> {
     const ranges = read.ranges.map(() => ({ entries: [] as StoredEntry[], count: 0, hasMore: false }));
@@ -213,12 +222,7 @@ export class StoreCalls {
     read: Read,
     options?: CallOptions,
   ): AsyncGenerator<RangePage & { readonly version: number }, void> {
-    for await (
-      const { results, appliedIndex } of this.client.queryStream(
-        encodeQuery("read", read),
-        forStore(options),
-      )
-    ) {
+    for await (const { results, appliedIndex } of this.queryStream("read", read, options)) {
       for (const result of results) {
         yield { ...decodeResult(READ_RESULT, result), version: appliedIndex };
       }

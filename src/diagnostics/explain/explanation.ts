@@ -24,7 +24,7 @@ import { adviseUnreachable, isRejection } from "./unreachable_reason.ts";
 import { formatWriteBlock } from "./write_blocks.ts";
 
 /** Matches the alert in `deploy/alerts.yml`. */
-const QUOTA_WARNING_PERCENT = 80;
+export const QUOTA_WARNING_PERCENT = 80;
 
 /** Explains the leadership or its absence, pending requests and replication lag. */
 export function explainCluster(cluster: ClusterReports, advise?: ClusterAdviser): string[] {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+export { ActivityHistory } from "./activity_history.ts";
 export { ClusterWatcher, type ClusterWatcherOptions } from "./cluster_watcher.ts";
 export type {
   BrokenLink,

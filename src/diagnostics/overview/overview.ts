@@ -17,12 +17,18 @@ export interface Overview {
   /** The leader of the highest term, or 0 if there is none. */
   readonly leader: number;
   readonly term: number;
+  /** The cluster tolerates `available - quorum` more failures. */
+  readonly voters: { readonly total: number; readonly available: number; readonly quorum: number };
+  /** The storage quota; null if no node reports one. */
+  readonly quota:
+    | { readonly usedBytes: number; readonly limitBytes: number; readonly isNearlyFull: boolean }
+    | null;
   /** The output of `explain`, most important sentence first. */
   readonly explanation: readonly string[];
   /** All members and other polled nodes, sorted by id. */
   readonly nodes: readonly NodeOverview[];
   readonly brokenLinks: readonly BrokenLink[];
-  /** The last ten minutes, oldest first. */
+  /** The last ten minutes, oldest first. Intervals without data are omitted. */
   readonly load: readonly LoadSample[];
   /** Newest first. */
   readonly timeline: readonly TimelineEvent[];
@@ -106,15 +112,16 @@ export interface LoadSample {
   readonly wallMs: number;
   readonly readsPerSecond: number;
   readonly writesPerSecond: number;
-  /** Latency percentiles; 0 if there were no requests. */
-  readonly writeP50Ms: number;
-  readonly writeP99Ms: number;
-  readonly readP50Ms: number;
-  readonly readP99Ms: number;
+  /** Latency percentiles; null if there were no requests. */
+  readonly writeP50Ms: number | null;
+  readonly writeP99Ms: number | null;
+  readonly readP50Ms: number | null;
+  readonly readP99Ms: number | null;
 }
 
 export interface TimelineEvent {
   readonly wallMs: number;
+  /** The node that the event is about. */
   readonly node: number;
   /** See packraft's `EventReport`. */
   readonly kind: string;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ClientResponseOf, EventReport, Member, RateReport, WriteBlock } from "../../../packraft/mod.ts";
+import type { EventReport, Member, RateReport, WriteBlock } from "../../../packraft/mod.ts";
 import type { ClusterAdviser } from "../explain/advice.ts";
 import type { ClusterReports, NodeReport, Target } from "../explain/cluster_reports.ts";
 import {
@@ -12,12 +12,13 @@ import {
   isOverdue,
   isUnresponsive,
 } from "../explain/cluster_view.ts";
-import { explainCluster } from "../explain/explanation.ts";
+import { explainCluster, QUOTA_WARNING_PERCENT } from "../explain/explanation.ts";
 import { explainPendingBootstrap } from "../explain/leaderless_explanation.ts";
 import { knownFreeBytes, knownKeyCount } from "../explain/node_status.ts";
 import { capitalize, describeRoleReason, formatCount, formatDuration, nodeList } from "../explain/phrases.ts";
 import { isRejection, REJECTION_LABELS, UNREACHABLE_MESSAGES } from "../explain/unreachable_reason.ts";
 import { WRITE_BLOCK_MESSAGES } from "../explain/write_blocks.ts";
+import type { NodeActivity } from "./activity_history.ts";
 import type {
   BrokenLink,
   Health,
@@ -28,10 +29,12 @@ import type {
   TimelineEvent,
 } from "./overview.ts";
 
-const MAX_TIMELINE_EVENTS = 60;
+const MAX_TIMELINE_EVENTS = 100;
 
 const STEP_MS = 10_000;
 const STEPS = 60;
+/** Nodes report their rates in intervals of five seconds. */
+const REPORT_DELAY_MS = 5_500;
 
 /** An idle follower confirms its freshness only through round trips, which are infrequent. */
 const USUAL_AGE_TIMEOUTS = 3;
@@ -45,6 +48,7 @@ export function buildOverview(
   cluster: ClusterReports,
   { atMs, wallMs }: Timestamps,
   advise?: ClusterAdviser,
+  activity: readonly NodeActivity[] = cluster.reports,
 ): Overview {
   const reports = new Map(cluster.reports.map((report) => [report.node, report]));
   const view = new ClusterView(cluster);
@@ -74,22 +78,42 @@ export function buildOverview(
   const leader = view.leader?.node ?? view.rejecting.find((node) => node === view.claim?.leader) ?? 0;
   const [first] = reports.values();
   const brokenLinks = cluster.reports.flatMap(findBrokenLinks);
+  const quota = toQuota(view.leader ?? first);
   return {
     atMs,
     wallMs,
     clusterId: first?.clusterId ?? "",
     clusterUid: first?.clusterUid ?? "",
     health: explainPendingBootstrap(view) === undefined
-      ? assessHealth(nodes, leader, brokenLinks)
+      ? assessHealth(nodes, leader, brokenLinks, quota)
       : { status: "down", text: "Waiting for all members to start" },
     leader,
     term: Math.max(0, ...cluster.reports.map(({ term }) => term)),
+    voters: { total: view.voters.length, available: countAvailableVoters(view), quorum: view.quorum },
+    quota,
     explanation: explainCluster(cluster, advise),
     nodes,
     brokenLinks,
-    load: buildLoadSamples(cluster.reports.map(({ rates }) => rates), wallMs),
-    timeline: buildTimeline(cluster.reports),
+    load: buildLoadSamples(activity.map(({ rates }) => rates), wallMs - REPORT_DELAY_MS),
+    timeline: buildTimeline(activity),
   };
+}
+
+/** Counts the voters that can acknowledge a write. */
+function countAvailableVoters(view: ClusterView): number {
+  const disconnected = view.leader === undefined
+    ? []
+    : findUnresponsiveFollowers(view.leader).map(({ id }) => id);
+  return [
+    ...view.eligibleVoters.filter((node) => view.findReport(node)?.writeBlock === "none"),
+    ...view.rejecting.filter((node) => view.isVoter(node)),
+  ].filter((node) => !disconnected.includes(node)).length;
+}
+
+function toQuota(report: NodeReport | undefined): Overview["quota"] {
+  const { usedBytes = 0, quotaBytes: limitBytes } = report ?? {};
+  if (limitBytes === undefined) return null;
+  return { usedBytes, limitBytes, isNearlyFull: 100 * usedBytes / limitBytes >= QUOTA_WARNING_PERCENT };
 }
 
 function resolveAddress(member: Member | undefined, target: Target | undefined) {
@@ -164,8 +188,9 @@ export function buildLoadSamples(nodes: readonly (readonly RateReport[])[], wall
   const all = nodes.flat();
   return Array.from({ length: STEPS }, (_, at) => {
     const upTo = end - (STEPS - 1 - at) * STEP_MS;
-    return toLoadSample(all.flatMap((report) => findOverlap(report, upTo - STEP_MS, upTo)), upTo);
-  });
+    const overlaps = all.flatMap((report) => findOverlap(report, upTo - STEP_MS, upTo));
+    return overlaps.length === 0 ? [] : [toLoadSample(overlaps, upTo)];
+  }).flat();
 }
 
 /** An interval, and the fraction of it that falls within the step. */
@@ -181,8 +206,12 @@ function findOverlap(report: RateReport, after: number, upTo: number): Overlap[]
 }
 
 function toLoadSample(overlaps: readonly Overlap[], wallMs: number): LoadSample {
+  // The oldest step can begin before any node started.
+  const startMs = Math.min(...overlaps.map(({ report }) => report.wallMs - report.durationMs));
+  const seconds = Math.min(STEP_MS, wallMs - startMs) / 1_000;
+  const toMs = (us: number | undefined) => us ? us / 1_000 : null;
   const perSecond = (getCount: (report: RateReport) => number) =>
-    overlaps.reduce((sum, { report, fraction }) => sum + getCount(report) * fraction, 0) / (STEP_MS / 1_000);
+    overlaps.reduce((sum, { report, fraction }) => sum + getCount(report) * fraction, 0) / seconds;
   // Percentiles cannot be merged, so use the busiest node's.
   const busiest = (getCount: (report: RateReport) => number) =>
     overlaps.toSorted((a, b) => getCount(b.report) - getCount(a.report))[0]?.report;
@@ -191,24 +220,37 @@ function toLoadSample(overlaps: readonly Overlap[], wallMs: number): LoadSample 
     wallMs,
     readsPerSecond: perSecond(({ reads }) => reads),
     writesPerSecond: perSecond(({ writes }) => writes),
-    writeP50Ms: (writer?.writeP50Us ?? 0) / 1_000,
-    writeP99Ms: (writer?.writeP99Us ?? 0) / 1_000,
-    readP50Ms: (reader?.readP50Us ?? 0) / 1_000,
-    readP99Ms: (reader?.readP99Us ?? 0) / 1_000,
+    writeP50Ms: toMs(writer?.writeP50Us),
+    writeP99Ms: toMs(writer?.writeP99Us),
+    readP50Ms: toMs(reader?.readP50Us),
+    readP99Ms: toMs(reader?.readP99Us),
   };
 }
 
-/** Merges all nodes' events, newest first. Membership changes, which every node reports, appear once. */
-function buildTimeline(reports: readonly ClientResponseOf<"StatusResponse">[]): TimelineEvent[] {
-  const all = reports.flatMap(({ node, events }) => events.map((event) => toTimelineEvent(node, event)));
-  all.sort((a, b) => b.wallMs - a.wallMs || a.node - b.node);
-  const seen = new Set<string>();
-  return all.filter(({ kind, text }) => {
-    if (kind !== "configuration") return true;
-    const isNew = !seen.has(text);
-    seen.add(text);
-    return isNew;
-  }).slice(0, MAX_TIMELINE_EVENTS);
+/** Merges all nodes' events, newest first. Membership changes and outages, which several nodes report, appear once. */
+function buildTimeline(activity: readonly NodeActivity[]): TimelineEvent[] {
+  const all = activity.flatMap(({ node, events }) => events.map((event) => ({ ...event, node })));
+  const configurations = new Set<string>();
+  const downSinceMs = new Map<number, number>();
+  const timeline: TimelineEvent[] = [];
+  for (const event of all.sort((a, b) => a.wallMs - b.wallMs)) {
+    const { node, peer, kind, text, wallMs } = event;
+    const sinceMs = downSinceMs.get(peer);
+    if (kind === "peerDown") {
+      if (sinceMs !== undefined) continue;
+      downSinceMs.set(peer, wallMs);
+      event.text = `went down, as seen from node ${node}`;
+    } else if (kind === "peerUp") {
+      if (sinceMs === undefined) continue;
+      downSinceMs.delete(peer);
+      event.text = `came back after ${formatDuration(wallMs - sinceMs)}`;
+    } else if (kind === "configuration") {
+      if (configurations.has(text)) continue;
+      configurations.add(text);
+    }
+    timeline.push(toTimelineEvent(peer || node, event));
+  }
+  return timeline.slice(-MAX_TIMELINE_EVENTS).reverse();
 }
 
 function toTimelineEvent(node: number, { wallMs, kind, text, leaderlessMs }: EventReport): TimelineEvent {
@@ -221,6 +263,7 @@ function assessHealth(
   nodes: readonly NodeOverview[],
   leader: number,
   brokenLinks: readonly BrokenLink[],
+  quota: Overview["quota"],
 ): Health {
   const members = nodes.filter(({ member }) => member !== null);
   const ids = (those: readonly NodeOverview[]) => nodeList(those.map(({ node }) => node));
@@ -270,6 +313,10 @@ function assessHealth(
   const [link] = brokenLinks;
   if (link !== undefined) {
     return { status: "degraded", text: `Node ${link.node} receives no messages from node ${link.to}` };
+  }
+  if (quota?.isNearlyFull) {
+    const percent = Math.floor(100 * quota.usedBytes / quota.limitBytes);
+    return { status: "degraded", text: `The storage quota is ${percent}% full` };
   }
   return { status: "healthy", text: "Healthy" };
 }

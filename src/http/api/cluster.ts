@@ -8,7 +8,7 @@ import { ANONYMOUS } from "../../auth/mod.ts";
 import { RpcClient } from "../../client/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import { type ClusterAdviser, type Target, toJsonValue } from "../../diagnostics/mod.ts";
-import { ClusterWatcher, type Overview } from "../../diagnostics/overview/mod.ts";
+import { ActivityHistory, ClusterWatcher, type Overview } from "../../diagnostics/overview/mod.ts";
 import { jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
 import type { Principal } from "../gateway/principals.ts";
 import { HttpError } from "../http_error.ts";
@@ -212,6 +212,8 @@ function membersReply(config: ClusterConfig, { leader, members }: MembersRespons
 /** One watcher per principal, which polls the members with that principal's credentials. Idle ones are closed. */
 export class ClusterWatchers {
   readonly #options: ClusterOptions;
+  /** Shared, because all identities receive the same events and rates. */
+  readonly #history = new ActivityHistory();
   /** Least recently used first. */
   readonly #entries = new Map<
     Principal,
@@ -227,7 +229,13 @@ export class ClusterWatchers {
     const { clientOptions } = principal.store;
     const known = this.#entries.get(principal);
     const watcher = known?.watcher ??
-      new ClusterWatcher({ ...clientOptions, targets: [self], wallNow: wallMs, advise });
+      new ClusterWatcher({
+        ...clientOptions,
+        targets: [self],
+        wallNow: wallMs,
+        advise,
+        history: this.#history,
+      });
     known?.cancelTimer();
     this.#entries.delete(principal);
     this.#entries.set(principal, {

@@ -40,6 +40,7 @@ function classify(error: unknown): HttpError {
   if (error instanceof UsageError) return new HttpError("badRequest", error.message);
   if (error instanceof ClientError) {
     const { code, reason, message, mayHaveTakenEffect } = error;
+    if (reason === "compacted") return new HttpError("compacted", message);
     if (reason === "idReused") {
       return new HttpError(
         "idempotencyKeyReused",

@@ -4,7 +4,7 @@
  * @module
  */
 import { LOCK_DATABASE, QUEUE_DATABASE, type StoredEntry } from "../../../packraft/mod.ts";
-import { selectorBounds, toRejectedError } from "../../client/mod.ts";
+import { HistoryClient, selectorBounds, toRejectedError } from "../../client/mod.ts";
 import { findQueues, leaseToJson, locksToJson, readQueueJson } from "../../formats/mod.ts";
 import { HttpError } from "../http_error.ts";
 import { PAGE_BYTES } from "./list.ts";
@@ -65,14 +65,26 @@ export function createInventoryOperations(wallMs: () => number): readonly Operat
 }
 
 async function listDatabases({ principal: { identity: { scopes }, store } }: ApiRequest): Promise<Reply> {
-  // A scoped token must not learn which other databases exist, or how much is outside its prefixes.
-  if (scopes !== "everywhere") {
-    const names = new Set(scopes.map(({ database }) => database));
-    return jsonReply({ databases: [...names].map((db) => ({ db: db || null, keys: null, bytes: null })) });
+  const readHistory = async (database: string) => {
+    const report = await new HistoryClient(store.calls, database).status();
+    return report === undefined
+      ? null
+      : { revision: report.revision, compacted_revision: report.compactedRevision };
+  };
+  const databases = [];
+  if (scopes === "everywhere") {
+    for (
+      const { database: db, keyCount: keys, sizeBytes: bytes, hasHistory } of await store.calls.databases()
+    ) {
+      if (db === LOCK_DATABASE || db === QUEUE_DATABASE) continue;
+      databases.push({ db: db || null, keys, bytes, history: hasHistory ? await readHistory(db) : null });
+    }
+  } else {
+    // A scoped token must not learn which other databases exist, or how much is outside its prefixes.
+    for (const db of new Set(scopes.map(({ database }) => database))) {
+      databases.push({ db: db || null, keys: null, bytes: null, history: await readHistory(db) });
+    }
   }
-  const databases = (await store.calls.databases())
-    .filter(({ database }) => database !== LOCK_DATABASE && database !== QUEUE_DATABASE)
-    .map(({ database, keyCount, sizeBytes }) => ({ db: database || null, keys: keyCount, bytes: sizeBytes }));
   return jsonReply({ databases });
 }
 

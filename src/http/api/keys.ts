@@ -39,9 +39,11 @@ import {
 } from "../../formats/mod.ts";
 import { HttpError } from "../http_error.ts";
 import { errorReply } from "./errors.ts";
+import { HISTORY_STATUSES, readRange, streamHistory } from "./history.ts";
+import { PAGE_BYTES } from "./list.ts";
 import { jsonContent, jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
 import type { ApiRequest } from "./request.ts";
-import { array, BOOLEAN, object, ref, STRING, VERSION } from "./schemas.ts";
+import { array, BOOLEAN, object, PARAMETERS, ref, STRING, VERSION } from "./schemas.ts";
 import { formatEntry, formatRawValue } from "./values.ts";
 
 /** Memory per parsed check or mutation, besides its key and value. */
@@ -59,15 +61,26 @@ export const KEY_OPERATIONS: readonly Operation[] = [{
   path: "/v1/kv/{key}",
   summary: "Read a value",
   role: "read",
-  parameters: [...KEY_PARAMETERS, "format"],
+  parameters: [...KEY_PARAMETERS, "format", "preview", "revision"],
   response: { ...RAW_VALUE, "application/vnd.drafty.entry+json": ref("Entry") },
   responseHeaders: ["ETag", "Drafty-Value-Type", "Drafty-TTL-Ms"],
   statuses: {
+    ...HISTORY_STATUSES,
     304: "The key has a version in If-None-Match.",
     404: "The key does not exist.",
     412: "If-Match failed.",
   },
   handle: getKey,
+}, {
+  id: "getKeyHistory",
+  method: "GET",
+  path: "/v1/history/{key}",
+  summary: "List a key's retained revisions, newest first",
+  role: "read",
+  parameters: ["key", "db", "key_encoding", "revision", "limit", "preview"],
+  response: jsonContent(object({ entries: array(ref("Entry")), more: BOOLEAN })),
+  statuses: HISTORY_STATUSES,
+  handle: (request) => request.principal.store.runScan((signal) => getKeyHistory(request, signal)),
 }, {
   id: "putKey",
   method: "PUT",
@@ -107,17 +120,24 @@ async function getKey(request: ApiRequest): Promise<Reply> {
   const { database, principal: { store } } = request;
   const format = request.choice("format");
   const range = { ...keyBounds(parseKey(request)), limit: 1, reverse: false, select: "entries" } as const;
-  const entry = (await store.read({ database, ranges: [range] }))[0]?.entries[0];
+  const found = request.integer("revision") === undefined
+    ? (await store.read({ database, ranges: [range] }))[0]
+    : await store.runScan((signal) => readRange(request, range, signal));
+  const entry = found?.entries[0];
   if (entry === undefined) throw new HttpError("notFound", "key not found");
   const version = formatVersionstamp(entry.version);
-  const headers = { etag: `"${version}"`, ...entry.ttlMs > 0 && { "drafty-ttl-ms": `${entry.ttlMs}` } };
+  const headers = {
+    etag: `"${version}"`,
+    ..."ttlMs" in entry && entry.ttlMs > 0 && { "drafty-ttl-ms": `${entry.ttlMs}` },
+  };
   const matches = (tag: string) => tag === "*" || tag === version;
   if (parseTags(request, "if-match")?.some(matches) === false) return conditionFailed(entry.version);
   if (parseTags(request, "if-none-match")?.some((tag) => matches(tag.replace(/^W\//, "")))) {
     return { status: 304, headers, body: new Uint8Array() };
   }
-  if (format === "entry") {
-    return jsonTextReply(formatEntry(database, entry), {
+  const previewLength = request.integer("preview");
+  if (format === "entry" || previewLength !== undefined) {
+    return jsonTextReply(formatEntry(database, entry, previewLength), {
       ...headers,
       "content-type": "application/vnd.drafty.entry+json",
     });
@@ -128,6 +148,27 @@ async function getKey(request: ApiRequest): Promise<Reply> {
     headers: { ...headers, "content-type": contentType, "drafty-value-type": type },
     body,
   };
+}
+
+async function getKeyHistory(request: ApiRequest, signal: AbortSignal): Promise<Reply> {
+  const query = {
+    database: request.database,
+    key: parseKey(request),
+    upToRevision: request.integer("revision") ?? 0,
+    limit: request.integer("limit") ?? PARAMETERS.limit.schema.default,
+  };
+  const entries: string[] = [];
+  let bytes = 0;
+  let more = false;
+  for await (const page of streamHistory(request, "keyHistory", query, signal)) {
+    for (const entry of page.entries) {
+      entries.push(formatEntry(query.database, entry, request.integer("preview")));
+      bytes += entry.key.length + entry.value.length;
+    }
+    more = page.hasMore;
+    if (bytes >= PAGE_BYTES) break;
+  }
+  return jsonTextReply(`{"entries":[${entries.join()}],"more":${more}}`);
 }
 
 async function writeKey(

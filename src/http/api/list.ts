@@ -8,12 +8,14 @@ import {
   compareBytes,
   formatVersionstamp,
   hasPlainKeys,
+  type HistoryEntry,
   type Range,
   type StoredEntry,
 } from "../../../packraft/mod.ts";
 import { keyBounds, selectorBounds } from "../../client/mod.ts";
 import { encodeTupleKey, tryDecodeTupleKey } from "../../encodings/mod.ts";
 import { keyToLosslessJson, UsageError } from "../../formats/mod.ts";
+import { HISTORY_STATUSES, readRange, streamRange } from "./history.ts";
 import { jsonContent, jsonTextReply, type Operation, type Reply } from "./operation.ts";
 import type { ApiRequest } from "./request.ts";
 import { array, nullable, object, PARAMETERS, ref, STRING, VERSION } from "./schemas.ts";
@@ -46,7 +48,9 @@ export const LIST_OPERATION: Operation = {
     "preview",
     "delimiter",
     "search",
+    "revision",
   ],
+  statuses: HISTORY_STATUSES,
   response: jsonContent(
     object({ entries: array(ref("Entry")), cursor: nullable(STRING), version: VERSION }, {
       folders: array(ref("Key")),
@@ -125,13 +129,8 @@ class Page {
   async #streamEntries(signal: AbortSignal): Promise<void> {
     if (this.#rest === undefined) return;
     const select = this.#previewLength === 0 ? "keys" : "entries";
-    const ranges = [{ ...this.#rest, limit: this.#limit, reverse: this.#reverse, select } as const];
-    const { calls } = this.#request.principal.store;
-    for await (
-      const { entries, version, hasMore } of calls.readStream({ database: this.#database, ranges }, {
-        signal,
-      })
-    ) {
+    const range = { ...this.#rest, limit: this.#limit, reverse: this.#reverse, select } as const;
+    for await (const { entries, version, hasMore } of streamRange(this.#request, range, signal)) {
       this.#version = version;
       for (const entry of entries) {
         if (this.#isFull) return;
@@ -144,23 +143,20 @@ class Page {
 
   /** Each read starts after the last folder, so the cost does not depend on how many keys a folder has. */
   async #scanKeys(signal: AbortSignal): Promise<void> {
-    const { calls } = this.#request.principal.store;
     for (let reads = 0; reads < MAX_SCAN_READS && this.#rest !== undefined; reads++) {
       const range = { ...this.#rest, limit: SCAN_KEYS, reverse: this.#reverse, select: "keys" } as const;
-      const { version, ranges: [found] } = await calls.read({ database: this.#database, ranges: [range] }, {
-        signal,
-      });
+      const { version, entries, hasMore } = await readRange(this.#request, range, signal);
       this.#version ||= version;
-      for (const entry of found?.entries ?? []) {
+      for (const entry of entries) {
         if (!contains(this.#rest, entry.key)) continue;
         if (this.#isFull) return;
         this.#addKey(entry);
       }
-      if (!found?.hasMore) this.#rest = undefined;
+      if (!hasMore) this.#rest = undefined;
     }
   }
 
-  #addKey(entry: StoredEntry): void {
+  #addKey(entry: StoredEntry | HistoryEntry): void {
     if (this.#search && indexOfNeedle(entry.key, this.#search) < 0) return this.#skip(keyBounds(entry.key));
     const folder = this.#findFolder(entry.key);
     if (folder === undefined) return this.#addEntry(entry, 0);
@@ -169,7 +165,7 @@ class Page {
     this.#skip(selectorBounds(this.#database, { prefix: folder }));
   }
 
-  #addEntry(entry: StoredEntry, previewLength: number | undefined): void {
+  #addEntry(entry: StoredEntry | HistoryEntry, previewLength: number | undefined): void {
     this.#entries.push(formatEntry(this.#database, entry, previewLength));
     this.#bytes += entry.key.length + entry.value.length;
     this.#skip(keyBounds(entry.key));

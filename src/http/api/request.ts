@@ -96,7 +96,7 @@ export class ApiRequest {
     throw new UsageError(`${name} must be true or false, got ${jsonExcerpt(text)}`);
   }
 
-  integer(name: "limit" | "preview" | "id"): number | undefined {
+  integer(name: "limit" | "preview" | "id" | "revision"): number | undefined {
     const text = this.text(name);
     if (text === undefined) return undefined;
     return requireInteger(name, /^\d+$/.test(text) ? Number(text) : text, PARAMETERS[name].schema.maximum);

@@ -74,6 +74,11 @@ export const PARAMETERS = {
     { ...STRING, maxLength: 100 },
     "Text that the key must contain. Implies keys_only.",
   ),
+  revision: parameter(
+    "query",
+    upTo(Number.MAX_SAFE_INTEGER),
+    "Reads a database with history as of this revision.",
+  ),
   after: parameter("query", STRING, "A version or an event id. Default: the current version."),
   "Last-Event-ID": parameter("header", STRING, "Resumes after this event. Overrides after."),
   "If-Match": parameter("header", STRING, "The ETag that the key must have, or * if it must exist."),
@@ -130,7 +135,17 @@ export const SCHEMAS: Fields = {
     object({ tuple: HEX }),
     object({ invalid_tuple: HEX }),
   ),
-  Entry: object({ key: KEY, version: VERSION }, { ...VALUE, ...PREVIEW, ...EXPIRY, lease: INTEGER }),
+  Entry: object({ key: KEY, version: VERSION }, {
+    ...VALUE,
+    ...PREVIEW,
+    ...EXPIRY,
+    lease: INTEGER,
+    revision: described(
+      INTEGER,
+      "The revision that wrote it. Only in reads of history, which omit the expiry.",
+    ),
+    deleted: described(BOOLEAN, "Marks a deletion or expiry in a key's history."),
+  }),
   Change: object({ kind: choice("set", "deleted", "expired"), key: KEY, version: VERSION }, {
     ...VALUE,
     ...PREVIEW,
@@ -156,7 +171,14 @@ export const SCHEMAS: Fields = {
     authenticated: BOOLEAN,
     node: INTEGER,
   }),
-  Database: object({ db: DB, ...each(nullable(INTEGER), "keys", "bytes") }),
+  Database: object({
+    db: DB,
+    ...each(nullable(INTEGER), "keys", "bytes"),
+    history: described(
+      nullable(object(each(INTEGER, "revision", "compacted_revision"))),
+      "Null if it keeps no history.",
+    ),
+  }),
   Lease: object({ owner: STRING, ...each(INTEGER, "id", "ttl_ms", "remaining_ms", "keys") }),
   Lock: object({ name: STRING, holder: ref("Contender"), waiters: array(ref("Contender")) }),
   Contender: object({
@@ -195,12 +217,14 @@ export const SCHEMAS: Fields = {
     health: ref("Health"),
     leader: nullable(INTEGER),
     term: INTEGER,
+    voters: object(each(INTEGER, "total", "available", "quorum")),
+    quota: nullable(object({ used_bytes: INTEGER, limit_bytes: INTEGER, is_nearly_full: BOOLEAN })),
     explanation: array(STRING),
     nodes: array(ref("NodeOverview")),
     broken_links: array(object({ node: INTEGER, to: INTEGER, for_ms: NUMBER })),
     load: array(object({
       ...each(NUMBER, "wall_ms", "reads_per_second", "writes_per_second"),
-      ...each(NUMBER, "write_p50_ms", "write_p99_ms", "read_p50_ms", "read_p99_ms"),
+      ...each(nullable(NUMBER), "write_p50_ms", "write_p99_ms", "read_p50_ms", "read_p99_ms"),
     })),
     timeline: array(ref("ClusterEvent")),
   }),

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { StoredEntry } from "../../../packraft/mod.ts";
+import { formatVersionstamp, type HistoryEntry, type StoredEntry } from "../../../packraft/mod.ts";
 import { type EncodedValue, Entry } from "../../client/mod.ts";
 import { bytesToJson, tryDecodeUtf8 } from "../../diagnostics/mod.ts";
 import { decodeU64, formatV8AsJson, previewV8 } from "../../encodings/mod.ts";
@@ -16,7 +16,21 @@ const JSON_CHARACTERS_PER_BYTE = 8;
 const encoder = new TextEncoder();
 
 /** @param previewLength replaces the value with a preview; 0 omits it */
-export function formatEntry(database: string, stored: StoredEntry, previewLength?: number): string {
+export function formatEntry(
+  database: string,
+  stored: StoredEntry | HistoryEntry,
+  previewLength?: number,
+): string {
+  if ("modRevision" in stored) {
+    const fields = {
+      key: keyToLosslessJson(database, stored.key),
+      version: formatVersionstamp(stored.version),
+      revision: stored.modRevision,
+    };
+    return stored.writeCount === 0
+      ? JSON.stringify({ ...fields, deleted: true })
+      : formatWithValue(fields, stored, previewLength);
+  }
   const { key, version, ttlMs, expiresAt } = new Entry(stored);
   const fields = {
     key: keyToLosslessJson(database, key),

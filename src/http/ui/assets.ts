@@ -8,16 +8,21 @@ import UPLOT_STYLE from "uplot/dist/uPlot.min.css" with { type: "text" };
 import { createSite } from "../../web/mod.ts";
 import HTML from "./assets/index.html" with { type: "text" };
 import STYLE from "./assets/style.css" with { type: "text" };
-import DOM from "./assets/dom.js" with { type: "text" };
-import MAIN from "./assets/main.js" with { type: "text" };
-import RING from "./assets/ring.js" with { type: "text" };
-import LOGS from "./assets/logs.js" with { type: "text" };
-import ACTIONS from "./assets/actions.js" with { type: "text" };
 import API from "./assets/api.js" with { type: "text" };
-import STORE from "./assets/store.js" with { type: "text" };
 import CHARTS from "./assets/charts.js" with { type: "text" };
+import EDITOR from "./assets/editor.js" with { type: "text" };
 import FORMAT from "./assets/format.js" with { type: "text" };
-import NODE from "./assets/node.js" with { type: "text" };
+import INVENTORY from "./assets/inventory.js" with { type: "text" };
+import KEY_DETAILS from "./assets/key_details.js" with { type: "text" };
+import KEY_FORMAT from "./assets/key_format.js" with { type: "text" };
+import KEYS from "./assets/keys.js" with { type: "text" };
+import LOGS from "./assets/logs.js" with { type: "text" };
+import MAIN from "./assets/main.js" with { type: "text" };
+import NODES from "./assets/nodes.js" with { type: "text" };
+import OVERVIEW from "./assets/overview.js" with { type: "text" };
+import RING from "./assets/ring.js" with { type: "text" };
+import VALUES from "./assets/values.js" with { type: "text" };
+import WIDGETS from "./assets/widgets.js" with { type: "text" };
 
 /** Keyed by path under `/dashboard/`. */
 export const ASSETS = createSite({
@@ -25,14 +30,19 @@ export const ASSETS = createSite({
   "uplot.js": UPLOT,
   "uplot.css": UPLOT_STYLE,
   "style.css": STYLE,
-  "dom.js": DOM,
-  "main.js": MAIN,
-  "ring.js": RING,
-  "logs.js": LOGS,
-  "node.js": NODE,
-  "actions.js": ACTIONS,
   "api.js": API,
-  "store.js": STORE,
   "charts.js": CHARTS,
+  "editor.js": EDITOR,
   "format.js": FORMAT,
+  "inventory.js": INVENTORY,
+  "key_details.js": KEY_DETAILS,
+  "key_format.js": KEY_FORMAT,
+  "keys.js": KEYS,
+  "logs.js": LOGS,
+  "main.js": MAIN,
+  "nodes.js": NODES,
+  "overview.js": OVERVIEW,
+  "ring.js": RING,
+  "values.js": VALUES,
+  "widgets.js": WIDGETS,
 });

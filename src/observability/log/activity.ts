@@ -20,8 +20,18 @@ import { formatReplicaEvent } from "./message_format.ts";
 
 type Category = "heartbeats" | "entries" | "elections" | "snapshots" | "others";
 
-/** Counts of the messages sent to one peer, and the time of the last message received from it. */
-type Traffic = Record<Category, number> & { lastContactMs: number };
+interface Traffic {
+  readonly sent: Record<Category, number>;
+  /** When the peer's last message arrived; undefined if none has. */
+  lastContactMs: number | undefined;
+  lastRequestMs: number;
+  /** When the oldest request without a response was sent. Infinity once the peer has been reported as down. */
+  pendingSinceMs: number | undefined;
+}
+
+const MIN_DOWN_AFTER_MS = 2_000;
+/** A candidate sends a request only once per election timeout. */
+const DOWN_AFTER_TIMEOUTS = 1.5;
 
 interface Clocks {
   /** Monotonic time. */
@@ -34,28 +44,51 @@ export class ActivityTracker {
   readonly #clock: Clocks;
   readonly #rates: () => readonly RateReport[];
   readonly #startMs: number;
+  readonly #downAfterMs: number;
   readonly #traffic = new Map<number, Traffic>();
   readonly #events: EventReport[] = [];
   /** When this node last received a message from a leader or was the leader; undefined if never. */
   #leaderContactMs: number | undefined;
 
   /** @param rates request rates and latencies for the last ten minutes */
-  constructor(
-    clock: Clocks,
-    rates: () => readonly RateReport[] = () => [],
-  ) {
+  constructor(clock: Clocks, rates: () => readonly RateReport[] = () => [], maxElectionTimeoutMs = 0) {
     this.#clock = clock;
     this.#rates = rates;
     this.#startMs = clock.now();
+    this.#downAfterMs = Math.max(MIN_DOWN_AFTER_MS, DOWN_AFTER_TIMEOUTS * maxElectionTimeoutMs);
   }
 
-  sent(to: number, message: PeerMessage, isHeartbeat: boolean): void {
-    this.#trafficWith(to)[isHeartbeat ? "heartbeats" : CATEGORIES[message.type]]++;
+  /** Makes a restart visible even if it is too quick for the peers to notice. */
+  recordStart(): void {
+    this.#record("started", "started");
+  }
+
+  sent(to: number, { type }: PeerMessage, isHeartbeat: boolean): void {
+    const traffic = this.#trafficWith(to);
+    traffic.sent[isHeartbeat ? "heartbeats" : CATEGORIES[type]]++;
+    if (type !== "AppendEntriesRequest" && type !== "PreVoteRequest") return;
+    const nowMs = this.#clock.now();
+    // After a gap in its own requests, as a follower or during a stall, this node knows nothing about the peer.
+    if (nowMs - traffic.lastRequestMs >= this.#downAfterMs) traffic.pendingSinceMs = undefined;
+    traffic.lastRequestMs = nowMs;
+    const agoMs = nowMs - (traffic.pendingSinceMs ??= nowMs);
+    // A member that has never responded may not have been started yet.
+    if (agoMs < this.#downAfterMs || traffic.lastContactMs === undefined) return;
+    traffic.pendingSinceMs = Infinity;
+    this.#record("peerDown", `lost contact with node ${to}`, { peer: to, agoMs });
   }
 
   received(from: number, { type }: PeerMessage): void {
     const nowMs = this.#clock.now();
-    this.#trafficWith(from).lastContactMs = nowMs;
+    const traffic = this.#trafficWith(from);
+    // Recorded after any long gap, because it may have been an earlier leader that saw the peer go down.
+    if (
+      traffic.lastRequestMs > -Infinity && nowMs - (traffic.lastContactMs ?? -Infinity) >= this.#downAfterMs
+    ) {
+      this.#record("peerUp", `has contact with node ${from}`, { peer: from });
+    }
+    traffic.lastContactMs = nowMs;
+    traffic.pendingSinceMs = undefined;
     if (type === "AppendEntriesRequest" || type === "InstallSnapshotRequest") this.#leaderContactMs = nowMs;
   }
 
@@ -71,16 +104,21 @@ export class ActivityTracker {
       event.kind === "role" ? formatRoleChange(event) : formatReplicaEvent(event),
       MAX_REASON_BYTES,
     );
-    this.#events.push({ wallMs: Math.round(this.#clock.wallNow()), kind, text, leaderlessMs });
+    this.#record(kind, text, { leaderlessMs });
+  }
+
+  #record(kind: string, text: string, { leaderlessMs = 0, peer = 0, agoMs = 0 } = {}): void {
+    const wallMs = Math.max(0, Math.round(this.#clock.wallNow() - agoMs));
+    this.#events.push({ wallMs, kind, text, leaderlessMs, peer });
     if (this.#events.length > MAX_EVENTS) this.#events.shift();
   }
 
   report(): Pick<ClientResponseOf<"StatusResponse">, "traffic" | "rates" | "events"> {
     const nowMs = this.#clock.now();
     const traffic = [...this.#traffic].slice(0, MAX_MEMBERS).map((
-      [id, { lastContactMs, ...counts }],
+      [id, { lastContactMs = this.#startMs, sent }],
     ): TrafficReport => (
-      { id, ...counts, sinceContactMs: Math.round(nowMs - lastContactMs) }
+      { id, ...sent, sinceContactMs: Math.round(nowMs - lastContactMs) }
     ));
     return { traffic, rates: this.#rates(), events: this.#events };
   }
@@ -93,8 +131,8 @@ export class ActivityTracker {
       if (this.#traffic.size < MAX_MEMBERS) break;
       this.#traffic.delete(oldest);
     }
-    const lastContactMs = this.#startMs;
-    const traffic = { heartbeats: 0, entries: 0, elections: 0, snapshots: 0, others: 0, lastContactMs };
+    const sent = { heartbeats: 0, entries: 0, elections: 0, snapshots: 0, others: 0 };
+    const traffic = { sent, lastContactMs: undefined, lastRequestMs: -Infinity, pendingSinceMs: undefined };
     this.#traffic.set(node, traffic);
     return traffic;
   }

@@ -1,5 +1,6 @@
 /** Tests the cluster overview built from status reports. */
 import { assertEquals } from "@std/assert";
+import { ActivityHistory } from "../../../src/diagnostics/overview/mod.ts";
 import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { follower, leader, report } from "../explain/node_reports.ts";
 import { fakeOverview, withFields } from "./fake_overview.ts";
@@ -102,6 +103,7 @@ Deno.test("the timeline merges and deduplicates events, newest first", () => {
     kind,
     text,
     leaderlessMs,
+    peer: 0,
   });
   const members = event(3_000, "configuration", "applied configuration 9 with voters 1 and 2");
   const { timeline } = fakeOverview([
@@ -141,4 +143,39 @@ Deno.test("a one-way partition from a follower to the leader degrades the cluste
     [],
     false,
   ]);
+});
+
+Deno.test("a voter is not available if it is unreachable, partitioned from the leader or unable to write", () => {
+  const partitioned = leader({ followers: [follower(2), follower(3, { sinceContactMs: 9_000 })] });
+  const clusters = [
+    [leader(), report(2), report(3)],
+    [leader(), report(2)],
+    [partitioned, report(2), report(3)],
+    [partitioned, report(2, { writeBlock: "noSpace" }), report(3)],
+  ];
+  assertEquals(clusters.map((reports) => fakeOverview(reports).voters.available), [3, 2, 2, 1]);
+});
+
+function peerEvent(wallMs: number, kind: string) {
+  return { wallMs, kind, text: "", leaderlessMs: 0, peer: 3 };
+}
+
+Deno.test("an outage appears once, whichever nodes saw its start and its end", () => {
+  const { timeline } = fakeOverview([
+    leader({ events: [peerEvent(30, "peerDown"), peerEvent(40, "peerUp")] }),
+    report(2, { events: [peerEvent(10, "peerUp"), peerEvent(20, "peerDown"), peerEvent(50, "peerUp")] }),
+  ]);
+  assertEquals(timeline.map(({ wallMs, node, kind }) => [wallMs, node, kind]), [[40, 3, "peerUp"], [
+    20,
+    3,
+    "peerDown",
+  ]]);
+});
+
+Deno.test("a node's events outlast its outage and its restart", () => {
+  const history = new ActivityHistory();
+  const [first, second] = [peerEvent(1, "peerDown"), peerEvent(2, "peerUp")];
+  for (const _ of [1, 2]) history.merge([report(1, { events: [first] })]);
+  assertEquals(history.merge([])[0]?.events, [first]);
+  assertEquals(history.merge([report(1, { events: [second] })])[0]?.events, [first, second]);
 });

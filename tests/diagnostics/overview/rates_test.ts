@@ -15,7 +15,7 @@ Deno.test("throughput is summed over nodes, and latency comes from the busiest n
     [rate(5_000, { writes: 100 }), rate(0, { writes: 300, writeP50Us: 900, writeP99Us: 4_000 })],
     [rate(0, { reads: 50, writes: 1, writeP50Us: 70_000, readP50Us: 300 })],
   ], NOW_MS + 3_000);
-  assertEquals(samples.length, 60);
+  assertEquals(samples.length, 1, "there are no samples from before the nodes started");
   assertEquals(samples.at(-1), {
     wallMs: NOW_MS,
     readsPerSecond: 5,
@@ -23,12 +23,11 @@ Deno.test("throughput is summed over nodes, and latency comes from the busiest n
     writeP50Ms: 0.9,
     writeP99Ms: 4,
     readP50Ms: 0.3,
-    readP99Ms: 0,
+    readP99Ms: null,
   });
-  assertEquals(samples.at(-2)?.writesPerSecond, 0);
 });
 
 Deno.test("an idle node's long interval is spread over every sample it overlaps", () => {
-  const samples = buildLoadSamples([[rate(0, { durationMs: 20_000, reads: 200 })]], NOW_MS);
-  assertEquals(samples.slice(-3).map(({ readsPerSecond }) => readsPerSecond), [0, 10, 10]);
+  const samples = buildLoadSamples([[rate(0, { durationMs: 25_000, reads: 250 })]], NOW_MS);
+  assertEquals(samples.map(({ readsPerSecond }) => readsPerSecond), [10, 10, 10]);
 });

@@ -1,7 +1,7 @@
 /** Holds the served OpenAPI document to the server: all that happens is documented, and all that is documented happens. */
 import { assert, assertEquals } from "@std/assert";
 import { Ajv2020 } from "ajv/2020";
-import { connect } from "../../../src/client/mod.ts";
+import { connect, HistoryClient, RpcClient, runtimePlatform, StoreCalls } from "../../../src/client/mod.ts";
 import { testOnLoopback } from "../../node/loopback.ts";
 import { ApiCluster, type Call, readChanges } from "./api_cluster.ts";
 
@@ -174,6 +174,26 @@ testOnLoopback("the server and its OpenAPI document agree", async () => {
     await call(200, `DELETE /v1/leases/${holder.lease}`, { headers: { "Idempotency-Key": "2" } });
   }
   await call(404, `DELETE /v1/leases/${holder.lease}`);
+
+  for (const body of ["one", "two", "three"]) await call(200, "PUT /v1/kv/a?db=etcd", { body });
+  using rpc = new RpcClient({ servers: cluster.servers, token: "admin-token" });
+  await new HistoryClient(new StoreCalls(rpc, runtimePlatform())).compact(3);
+  assertEquals((await call(200, "GET /v1/databases")).databases.at(-1).history, {
+    revision: 4,
+    compacted_revision: 3,
+  });
+  await call(200, "DELETE /v1/kv/a?db=etcd");
+  assertEquals(
+    (await call(200, "GET /v1/history/61?db=etcd&key_encoding=hex&limit=1")).entries[0].deleted,
+    true,
+  );
+  for (const path of ["kv/a", "kv", "history/a"]) {
+    const found = await call(200, `GET /v1/${path}?db=etcd&revision=3&preview=9`);
+    assertEquals((found.entries?.[0] ?? found).preview, "two");
+    await call(410, `GET /v1/${path}?db=etcd&revision=2`);
+    assertEquals((await call(409, `GET /v1/${path}?db=etcd&revision=9`)).reason, "futureRevision");
+    assertEquals((await call(409, `GET /v1/${path}?revision=1`)).reason, "noHistory");
+  }
 
   assertEquals((await call(200, "GET /v1/whoami", { as: "shop" })).scopes, [{ db: null, prefix: "shop/" }]);
   const node = 3 - (await call(200, "GET /v1/members")).leader;

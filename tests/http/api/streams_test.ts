@@ -1,6 +1,12 @@
-/** Bounds on what the API holds in memory for a watch or a preview. */
+/** Bounds on what the API holds in memory for a watch, a list or a preview. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { serialize } from "node:v8";
+import { setImmediate } from "node:timers/promises";
+import { runtimePlatform } from "../../../src/client/mod.ts";
+import { LIST_OPERATION } from "../../../src/http/api/list.ts";
+import { ApiRequest } from "../../../src/http/api/request.ts";
+import { ClusterStore } from "../../../src/http/gateway/cluster_store.ts";
+import type { Principal } from "../../../src/http/gateway/principals.ts";
 import { formatRawValue, previewValue } from "../../../src/http/api/values.ts";
 import { ChangeStream } from "../../../src/http/api/watch.ts";
 import { parseEvents } from "./api_cluster.ts";
@@ -69,4 +75,38 @@ Deno.test("long multi-byte text is truncated and still shown as text", () => {
     const value = new TextEncoder().encode(`.${character.repeat(9_000)}`);
     assertMatch(previewValue({ value, encoding: "bytes" }, 2_000), new RegExp(`^\\.(${character})+.?…$`));
   }
+});
+
+Deno.test("a token runs two lists at a time, and a failed list lets the next one start", async () => {
+  const store = new ClusterStore({ host: "unused", port: 1 }, runtimePlatform());
+  const reads: PromiseWithResolvers<void>[] = [];
+  store.calls.readStream = async function* () {
+    reads.push(Promise.withResolvers());
+    await reads.at(-1)?.promise;
+    yield { range: 0, entries: [], count: 0, hasMore: false, version: 1 };
+  };
+  const request = new ApiRequest({
+    principal: { store } as Principal,
+    pathParameter: "",
+    query: "",
+    header: () => undefined,
+    body: new Uint8Array(),
+    chargeBytes() {},
+  }, []);
+  const lists = Promise.allSettled(
+    [1, 2, 3, 4].map(() => "handle" in LIST_OPERATION && LIST_OPERATION.handle(request)),
+  );
+  for (const [at, startedCount] of [2, 3, 4, 4].entries()) {
+    await setImmediate();
+    assertEquals(reads.length, startedCount);
+    if (at === 0) reads[at]?.reject(new Error("connection lost"));
+    else reads[at]?.resolve();
+  }
+  assertEquals((await lists).map(({ status }) => status), [
+    "rejected",
+    "fulfilled",
+    "fulfilled",
+    "fulfilled",
+  ]);
+  store.close();
 });

@@ -23,12 +23,11 @@ Deno.test("counts messages by category and peer", () => {
   activity.received(2, appendRequest({ term: 1 }));
   nowMs = 1_500;
   const zeroCounts = { heartbeats: 0, entries: 0, elections: 0, snapshots: 0, others: 0 };
-  const { traffic, ...rest } = activity.report();
+  const { traffic } = activity.report();
   assertEquals(traffic, [
     { id: 2, ...zeroCounts, heartbeats: 1, entries: 1, sinceContactMs: 200 },
     { id: 3, ...zeroCounts, elections: 1, sinceContactMs: 500 },
   ]);
-  assertEquals(rest, { rates: [], events: [] });
 });
 
 Deno.test("a new leader reports how long the cluster was leaderless", () => {
@@ -84,4 +83,18 @@ Deno.test("a node's own tenure does not count as leaderless time", () => {
   nowMs = 21_800;
   activity.recordEvent(elected(3));
   assertEquals(activity.report().events.at(-1)?.leaderlessMs, 1_800);
+});
+
+Deno.test("records once when a peer stops responding and when it returns, but not after this node's own stall", () => {
+  let nowMs = 0;
+  const activity = new ActivityTracker({ now: () => nowMs, wallNow: () => nowMs });
+  activity.received(2, voteRequest(2));
+  activity.sent(2, appendRequest({ term: 1 }), true);
+  for (nowMs = 10_000; nowMs < 20_000; nowMs += 100) activity.sent(2, appendRequest({ term: 1 }), true);
+  for (const _ of [1, 2]) activity.received(2, voteRequest(2));
+  assertEquals(activity.report().events.map(({ kind, peer, wallMs }) => [kind, peer, wallMs]), [[
+    "peerDown",
+    2,
+    10_000,
+  ], ["peerUp", 2, 20_000]]);
 });

@@ -75,9 +75,9 @@ function sortRank({ node, report }: NodeOverview, leader: number, order: NodeOrd
 }
 
 function formatThroughput(sample: LoadSample | undefined, columns: number): string[] {
-  const { writesPerSecond = 0, readsPerSecond = 0, writeP50Ms = 0, writeP99Ms = 0 } = sample ?? {};
+  const { writesPerSecond = 0, readsPerSecond = 0, writeP50Ms = null, writeP99Ms = null } = sample ?? {};
   const rates = `${formatRate(writesPerSecond)} writes/s, ${formatRate(readsPerSecond)} reads/s`;
-  if (writeP99Ms === 0) return [rates];
+  if (writeP50Ms === null || writeP99Ms === null) return [rates];
   const latency = `write latency: p50 ${formatDuration(writeP50Ms)}, p99 ${formatDuration(writeP99Ms)}`;
   return columns >= WIDE_COLUMNS ? [`${rates}; ${latency}`] : [rates, latency];
 }

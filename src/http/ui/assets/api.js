@@ -1,70 +1,166 @@
 /**
- * Client for the JSON API. The user's token is kept in this tab's session storage.
+ * Client for the JSON API, and the hook that keeps a view's data current.
  *
  * @module
  */
+import { useEffect, useState } from "preact/hooks";
 
-const TIMEOUT_MS = 5_000;
+/** Longer than a node waits for a leader, so that its own error arrives first. */
+const TIMEOUT_MS = 25_000;
+const RETRY_MS = 1_000;
+/** A view of busy keys reloads at most this often, and spends at most a quarter of its time loading. */
+const MIN_RELOAD_MS = 500;
+const RELOAD_PAUSE_FACTOR = 3;
 const TOKEN_KEY = "drafty token";
 
-/** A non-2xx response. */
+/** An error response, or with status 0 the lack of any response. */
 export class ApiError extends Error {
-  /** @param {number} status @param {string} message */
-  constructor(status, message) {
-    super(message);
+  /** @param {number} status @param {{ error: string, outcome?: string, reason?: string }} body */
+  constructor(status, { error, outcome = "unknown", reason = "" }) {
+    super(error);
     this.status = status;
+    this.outcome = outcome;
+    this.reason = reason;
   }
 }
 
-/** @param {string} token */
-export function rememberToken(token) {
+/** Keeps a token until the tab closes, or discards it. @param {string | null} token */
+export function storeToken(token) {
+  if (token === null) return sessionStorage.removeItem(TOKEN_KEY);
   // Strip invisible characters picked up by copy and paste. They are invalid in both tokens and headers.
   sessionStorage.setItem(TOKEN_KEY, token.replaceAll(/[^!-~]/g, ""));
 }
 
+export function hasToken() {
+  return sessionStorage.getItem(TOKEN_KEY) !== null;
+}
+
+/** Appends the parameters that are not empty. @param {string} path @param {Record<string, unknown>} parameters */
+export function withQuery(path, parameters) {
+  const fields = Object.entries(parameters).filter(([, value]) => value)
+    .map(([name, value]) => `${name}=${encodeURIComponent(`${value}`).replaceAll("%2F", "/")}`);
+  return fields.length === 0 ? path : `${path}?${fields.join("&")}`;
+}
+
+/** @returns {never} */
+function throwNoResponse() {
+  throw new ApiError(0, { error: "no response from the node" });
+}
+
+/** @param {string} path @param {RequestInit} options */
+async function send(path, options) {
+  const headers = new Headers({ "x-requested-with": "drafty" });
+  if (hasToken()) headers.set("authorization", `Bearer ${sessionStorage.getItem(TOKEN_KEY)}`);
+  const response = await fetch(`v1/${path}`, { ...options, headers, cache: "no-store" }).catch(
+    throwNoResponse,
+  );
+  if (response.ok) return response;
+  const { status } = response;
+  throw new ApiError(status, await response.json().catch(() => ({ error: `HTTP status ${status}` })));
+}
+
 /**
  * @param {string} path
- * @param {RequestInit} [options]
- * @returns {Promise<Response>} a successful response
+ * @param {{ method?: string, json?: unknown, signal?: AbortSignal, timeoutMs?: number }} options
+ * @returns {Promise<any>}
  */
-export async function send(path, { headers, ...options } = {}) {
-  const token = sessionStorage.getItem(TOKEN_KEY);
-  const response = await fetch(`v1/${path}`, {
-    headers: {
-      ...headers,
-      "x-requested-with": "drafty",
-      ...(token === null ? {} : { authorization: `Bearer ${token}` }),
-    },
-    cache: "no-store",
-    signal: AbortSignal.timeout(TIMEOUT_MS),
-    ...options,
-  });
-  if (response.ok) return response;
-  const { error } = await response.json().catch(() => ({ error: `HTTP status ${response.status}` }));
-  throw new ApiError(response.status, error);
+export async function request(path, { method, json, signal, timeoutMs = TIMEOUT_MS } = {}) {
+  const timeout = AbortSignal.timeout(timeoutMs);
+  const options = {
+    method,
+    body: JSON.stringify(json),
+    signal: AbortSignal.any([timeout, signal ?? timeout]),
+  };
+  return (await send(path, options)).json().catch(throwNoResponse);
 }
 
-/** @param {string} path @param {RequestInit} [options] @returns {Promise<any>} the body, with camelCase names */
-export async function request(path, options) {
-  return JSON.parse(await (await send(path, options)).text(), (name, value) => {
-    if (name === "leader") return value ?? 0;
-    if (name === "role" || name === "kind") return camelCase(value);
-    if (name === "traffic") {
-      return value.map((/** @type {{ node: number }} */ peer) => ({ ...peer, id: peer.node }));
-    }
-    if (value?.constructor !== Object) return value;
-    return Object.fromEntries(Object.entries(value).map(([field, member]) => [camelCase(field), member]));
-  });
-}
-
-/** @param {string} name */
-function camelCase(name) {
-  return name.replaceAll(/_(.)/g, (_, letter) => letter.toUpperCase());
-}
-
-/** Resolves when the tab is visible. Hidden tabs do not poll. */
-export async function whenVisible() {
-  while (document.hidden) {
-    await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
+/** Resolves at the first change in an event stream, or when it ends. @param {Response} response */
+async function waitForChange({ body }) {
+  const reader = /** @type {ReadableStream} */ (body).pipeThrough(new TextDecoderStream()).getReader();
+  for (let text = ""; !text.includes('"kind":');) {
+    const { done, value } = await reader.read();
+    if (done) return;
+    text = text.slice(text.lastIndexOf("\n") + 1) + value;
   }
+  await reader.cancel();
+}
+
+/** @param {number} ms */
+function delay(ms) {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
+/**
+ * @template T
+ * @typedef {object} Source
+ * @property {(signal: AbortSignal) => Promise<T>} load
+ * @property {string} [watch] the path of a watch whose changes cause a reload
+ * @property {number} [pollMs]
+ * @property {boolean} [paused]
+ */
+
+/**
+ * @template T
+ * @param {Source<T>} source
+ * @param {AbortSignal} stopped
+ * @param {(result: { data?: T, error?: ApiError, loadedMs?: number }) => void} publish
+ */
+async function follow({ load, watch, pollMs }, stopped, publish) {
+  while (!stopped.aborted) {
+    const round = new AbortController();
+    const signal = AbortSignal.any([stopped, round.signal]);
+    try {
+      // The watch starts before the read, so that no change is missed.
+      const changed = watch && waitForChange(await send(watch, { signal })).catch(() => {});
+      const startMs = performance.now();
+      publish({ data: await load(signal), error: undefined, loadedMs: Date.now() });
+      if (!watch && !pollMs) return;
+      await delay(pollMs ?? Math.max(MIN_RELOAD_MS, RELOAD_PAUSE_FACTOR * (performance.now() - startMs)));
+      await changed;
+    } catch (error) {
+      if (!(error instanceof ApiError)) throw error;
+      round.abort();
+      publish({ error });
+      if (error.status >= 400 && error.status < 500) return;
+      await delay(RETRY_MS);
+    }
+  }
+}
+
+/**
+ * Loads data and keeps it current while the tab is visible. After an error, the last data stays available.
+ *
+ * @template T
+ * @param {string} id identifies the data, which is discarded when this changes
+ * @param {Source<T> & { hiddenPollMs?: number }} source
+ * @returns {{ data?: T, error?: ApiError, loadedMs?: number }}
+ */
+export function useLiveData(id, source) {
+  const [state, setState] = useState({ id });
+  const isHidden = useEventValue(document, "visibilitychange", () => document.hidden);
+  useEffect(() => {
+    if (source.paused || isHidden && !source.hiddenPollMs) return;
+    const controller = new AbortController();
+    void follow(
+      isHidden ? { ...source, pollMs: source.hiddenPollMs } : source,
+      controller.signal,
+      (result) => {
+        if (!controller.signal.aborted) setState((old) => ({ ...old.id === id && old, ...result, id }));
+      },
+    );
+    return () => controller.abort();
+  }, [id, isHidden, source.paused]);
+  return { data: undefined, ...state.id === id && state };
+}
+
+/** Reads a value again after each event. @template T @param {EventTarget} target @param {string} type @param {() => T} read */
+export function useEventValue(target, type, read) {
+  const [value, setValue] = useState(read);
+  useEffect(() => {
+    const update = () => setValue(read);
+    update();
+    target.addEventListener(type, update);
+    return () => target.removeEventListener(type, update);
+  }, []);
+  return value;
 }

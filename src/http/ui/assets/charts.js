@@ -1,104 +1,172 @@
 /**
- * Charts of throughput, latency and leaderless periods over the last ten minutes.
+ * Charts of throughput and latency over the last ten minutes. Where there is no data, they have gaps.
  *
  * @module
  */
-import { h } from "./dom.js";
-import { count, duration } from "./format.js";
+import { h } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import uPlot from "uplot";
+import { useEventValue } from "./api.js";
+import { duration, pluralize } from "./format.js";
+import { card, placeholder } from "./widgets.js";
+/** @import { LoadSample, Overview } from "../api_types.ts" */
 
-/**
- * @typedef {import("../../../diagnostics/overview/overview.ts").Overview} Overview
- * @typedef {import("../../../diagnostics/overview/overview.ts").LoadSample} LoadSample
- */
+/** @typedef {{ title: string, unit: string, series: Record<string, keyof LoadSample> }} ChartKind */
 
-const WIDTH = 300;
-const HEIGHT = 44;
-const SPAN_MS = 600_000;
+const HEIGHT_PX = 150;
+const STEP_MS = 10_000;
+const MIN_SPAN_MS = 60_000;
+const MAX_SPAN_MS = 600_000;
+const TICK_STEPS_MS = [20_000, 30_000, 60_000, 120_000, 180_000, 300_000];
+const COLOURS = ["--blue", "--violet"];
+const NUMBER = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+const DARK_MODE = matchMedia("(prefers-color-scheme: dark)");
+/** @type {ChartKind[]} */
+const KINDS = [
+  { title: "Writes", unit: "/s", series: { rate: "writes_per_second" } },
+  { title: "Reads", unit: "/s", series: { rate: "reads_per_second" } },
+  { title: "Write latency", unit: " ms", series: { p50: "write_p50_ms", p99: "write_p99_ms" } },
+  { title: "Read latency", unit: " ms", series: { p50: "read_p50_ms", p99: "read_p99_ms" } },
+];
 
 /** @param {Overview} overview */
-export function charts({ load, timeline, wallMs, leader }) {
-  const gaps = timeline.filter((event) => event.leaderlessMs > 0 && wallMs - event.wallMs < SPAN_MS);
-  const last = load.at(-1);
-  /** @param {string} name @param {string} now @param {((sample: LoadSample) => number)[]} curves */
-  const line = (name, now, ...curves) =>
-    h(
-      "div",
-      { key: name, class: "curve" },
-      h("dt", null, name),
-      h("dd", null, h("strong", null, now), chart(load, curves, gaps, wallMs)),
-    );
-  return h(
-    "section",
-    { key: "charts", class: "card charts", "aria-labelledby": "charts-title" },
-    h("h2", { id: "charts-title" }, "Last 10 minutes"),
-    h(
-      "dl",
+export function charts({ load, timeline, wall_ms, leader }) {
+  const outages = timeline.filter((event) =>
+    event.leaderless_ms > 0 && wall_ms - event.wall_ms < MAX_SPAN_MS
+  );
+  const marksMs = outages.map((event) => event.wall_ms);
+  const figures = KINDS.map((kind) => {
+    const hasData = load.some((sample) => Object.values(kind.series).some((name) => sample[name] !== null));
+    const empty = placeholder(load.length === 0 ? "Collecting data…" : "No requests");
+    return h(
+      "figure",
       null,
-      line("Writes per second", rate(last?.writesPerSecond), (sample) => sample.writesPerSecond),
-      line("Reads per second", rate(last?.readsPerSecond), (sample) => sample.readsPerSecond),
-      line(
-        "Write latency",
-        formatLatency(last?.writeP50Ms, last?.writeP99Ms),
-        (sample) => sample.writeP99Ms,
-        (sample) => sample.writeP50Ms,
-      ),
-      line(
-        "Read latency",
-        formatLatency(last?.readP50Ms, last?.readP99Ms),
-        (sample) => sample.readP99Ms,
-        (sample) => sample.readP50Ms,
-      ),
-    ),
-    h("p", { class: "gaps" }, formatOutages(gaps, leader)),
+      h("figcaption", null, kind.title),
+      hasData ? h(Chart, { kind, load, marksMs }) : empty,
+    );
+  });
+  const caption = leader === null ? "There is currently no leader." : formatOutages(outages);
+  return card(
+    "charts",
+    "Last 10 minutes",
+    h("div", { class: "figures" }, figures),
+    h("small", null, caption),
   );
 }
 
-/** @param {Overview["timeline"]} gaps @param {number} leader */
-function formatOutages(gaps, leader) {
-  if (leader === 0) return "There is currently no leader.";
-  if (gaps.length === 0) return "No leader outages.";
-  const longest = duration(Math.max(...gaps.map(({ leaderlessMs }) => leaderlessMs)));
-  return gaps.length === 1
-    ? `1 leader outage, lasting ${longest}.`
-    : `${gaps.length} leader outages; the longest lasted ${longest}.`;
+/** @param {Overview["timeline"]} outages */
+function formatOutages(outages) {
+  if (outages.length === 0) return "No leader changes.";
+  const longest = duration(Math.max(...outages.map((event) => event.leaderless_ms)));
+  return `${
+    pluralize(outages.length, "leader change", "leader changes")
+  } (amber). Longest time without a leader: ${longest}.`;
 }
 
-/** @param {readonly LoadSample[]} load @param {((sample: LoadSample) => number)[]} curves @param {Overview["timeline"]} gaps @param {number} wallMs */
-function chart(load, curves, gaps, wallMs) {
-  const top = Math.max(1e-9, ...curves.flatMap((valueOf) => load.map(valueOf)));
-  const x = (/** @type {number} */ atMs) => WIDTH * (1 - (wallMs - atMs) / SPAN_MS);
-  const y = (/** @type {number} */ value) => HEIGHT - 1 - (HEIGHT - 4) * value / top;
-  return h(
-    "svg",
-    { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" },
-    h("path", { key: "ground", class: "ground", d: `M0 ${HEIGHT - 0.5}H${WIDTH}` }),
-    ...gaps.map((event) =>
-      h("path", { key: `gap ${event.wallMs}`, class: "gap", d: `M${x(event.wallMs).toFixed(1)} 0V${HEIGHT}` })
-    ),
-    ...curves.map((valueOf, at) => {
-      const points = load.map((sample) => `${x(sample.wallMs).toFixed(1)} ${y(valueOf(sample)).toFixed(1)}`);
-      const isUpper = at === 0;
-      return h("path", {
-        key: `curve ${at}`,
-        class: isUpper && curves.length > 1 ? "upper" : "median",
-        d: `M${points.join("L")}`,
-      });
-    }),
-  );
+/** @param {{ kind: ChartKind, load: LoadSample[], marksMs: number[] }} props */
+function Chart({ kind, load, marksMs }) {
+  const ref = useRef(/** @type {HTMLDivElement | null} */ (null));
+  const plot = useRef(/** @type {uPlot | null} */ (null));
+  const isDark = useEventValue(DARK_MODE, "change", () => DARK_MODE.matches);
+  const columns = toColumns(kind, load);
+  useLayoutEffect(() => {
+    const element = /** @type {HTMLElement} */ (ref.current);
+    const chart = plot.current = new uPlot(createOptions(kind, element, marksMs), columns, element);
+    const observer = new ResizeObserver(() =>
+      chart.setSize({ width: element.clientWidth, height: HEIGHT_PX })
+    );
+    observer.observe(element);
+    return () => {
+      observer.disconnect();
+      chart.destroy();
+    };
+  }, [isDark, marksMs.join()]);
+  useLayoutEffect(() => plot.current?.setData(columns), [JSON.stringify(columns)]);
+  /** @param {KeyboardEvent} event */
+  const onKeyDown = ({ key }) => {
+    const [chart, [times], step] = [plot.current, columns, { ArrowLeft: -1, ArrowRight: 1 }[key]];
+    const timeMs = step && times[(chart?.cursor.idx ?? times.length) + step];
+    if (timeMs) chart?.setCursor({ left: chart.valToPos(timeMs, "x"), top: 0 });
+  };
+  const onBlur = () => plot.current?.setCursor({ left: -1, top: -1 });
+  const label = `${kind.title}; the arrow keys select a time`;
+  return h("div", { ref, tabindex: 0, role: "group", "aria-label": label, onKeyDown, onBlur });
 }
 
-/** @param {number | undefined} value */
-function rate(value = 0) {
-  return value > 0 && value < 10 ? value.toFixed(1) : count(Math.round(value));
+/** @param {ChartKind} kind @param {LoadSample[]} load @returns {uPlot.AlignedData} */
+function toColumns({ series }, load) {
+  const samples = new Map(load.map((sample) => [sample.wall_ms, sample]));
+  const endMs = Math.max(...samples.keys());
+  const startMs = Math.min(endMs - MIN_SPAN_MS, ...samples.keys());
+  const times = Array.from({ length: (endMs - startMs) / STEP_MS + 1 }, (_, at) => startMs + at * STEP_MS);
+  return [times, ...Object.values(series).map((name) => times.map((ms) => samples.get(ms)?.[name] ?? null))];
 }
 
-/** @param {number | undefined} p50 @param {number | undefined} p99 */
-function formatLatency(p50 = 0, p99 = 0) {
-  if (p99 === 0) return "–";
-  return `p50 ${milliseconds(p50)}, p99 ${milliseconds(p99)}`;
+/** @param {number} wallMs */
+function formatTime(wallMs) {
+  return new Date(wallMs).toLocaleTimeString("en-GB");
 }
 
-/** @param {number} ms */
-function milliseconds(ms) {
-  return ms < 9.95 ? `${ms.toFixed(1)} ms` : duration(ms);
+/** A canvas cannot use CSS variables. @param {HTMLElement} element @param {string} variable */
+function resolveColour(element, variable) {
+  element.style.caretColor = `var(${variable})`;
+  return getComputedStyle(element).caretColor;
+}
+
+/** @param {ChartKind} kind @param {HTMLElement} element @param {number[]} marksMs @returns {uPlot.Options} */
+function createOptions({ unit, series }, element, marksMs) {
+  const [text, line, mark = "", ...colours] = ["--soft", "--line", "--amber", ...COLOURS]
+    .map((variable) => resolveColour(element, variable));
+  const format = (/** @type {number} */ value) => NUMBER.format(value) + unit;
+  /** Shows the value under the cursor, or else the latest. @param {(value: number) => string} format @returns {uPlot.Series.Value} */
+  const legendValue = (format) => (chart, _, column, at) => {
+    const value = chart.data?.[column]?.at(at ?? -1) ?? null;
+    return value === null ? "–" : format(value);
+  };
+  const axis = {
+    stroke: text,
+    font: "11px system-ui, sans-serif",
+    grid: { stroke: line, width: 1 },
+    ticks: { show: false },
+  };
+  /** @param {uPlot} chart */
+  const drawMarks = (chart) => {
+    const { ctx, bbox: { left, top, width, height } } = chart;
+    ctx.save();
+    ctx.fillStyle = mark;
+    for (const x of marksMs.map((ms) => chart.valToPos(ms, "x", true))) {
+      if (x >= left && x <= left + width) ctx.fillRect(x, top, 1.5 * devicePixelRatio, height);
+    }
+    ctx.restore();
+  };
+  return {
+    width: element.clientWidth,
+    height: HEIGHT_PX,
+    ms: 1,
+    padding: [10, 26, 0, 0],
+    cursor: { y: false, drag: { x: false }, sync: { key: "load" } },
+    scales: { y: { range: (_, _min, max) => [0, 1.15 * max || 1] } },
+    axes: [
+      {
+        ...axis,
+        size: 24,
+        space: 62,
+        incrs: TICK_STEPS_MS,
+        values: (_, ticks) => ticks.map(formatTime),
+      },
+      { ...axis, size: 56, space: 24, values: (_, ticks) => ticks.map(format) },
+    ],
+    series: [
+      { label: "at", value: legendValue(formatTime) },
+      ...Object.keys(series).map((label, at) => ({
+        label,
+        stroke: colours[at],
+        width: 1.75,
+        // A sample between two gaps has no line.
+        points: { show: true, size: 3, fill: colours[at] },
+        value: legendValue(format),
+      })),
+    ],
+    hooks: { drawAxes: [drawMarks] },
+  };
 }

@@ -38,16 +38,18 @@ export function size(bytes) {
   return `${unit === 0 || value >= 99.5 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
 }
 
-/** "14:03:21" @param {number} wallMs */
+/** "14:03:21", with the date unless it is today. @param {number} wallMs */
 export function timeOfDay(wallMs) {
-  return new Date(wallMs).toLocaleTimeString("en-GB");
+  const date = new Date(wallMs);
+  const isToday = date.toDateString() === new Date().toDateString();
+  return date.toLocaleTimeString("en-GB", isToday ? undefined : { day: "numeric", month: "short" });
 }
 
-/** @param {import("../../../diagnostics/overview/overview.ts").NodeOverview} node */
+/** @param {import("../api_types.ts").NodeOverview} node */
 export function displayRole({ report, member, rejection }) {
   if (rejection) return "running";
   if (report === null) return "unreachable";
-  if (report.role === "preCandidate" || report.role === "candidate") return "candidate";
+  if (report.role === "pre_candidate" || report.role === "candidate") return "candidate";
   if (report.role === "rejoining") return "rejoining";
   return member === "learner" ? "learner" : report.role;
 }

@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { h } from "./dom.js";
-import { duration, pluralize } from "./format.js";
+import { h } from "preact";
+import { count, duration, pluralize } from "./format.js";
 
 /**
- * @typedef {import("../../../diagnostics/overview/overview.ts").Overview} Overview
- * @typedef {import("../../../diagnostics/overview/overview.ts").LogOverview} LogOverview
- * @typedef {import("../../../diagnostics/overview/overview.ts").NodeDetails} NodeDetails
+ * @typedef {import("../api_types.ts").Overview} Overview
+ * @typedef {import("../api_types.ts").LogOverview} LogOverview
+ * @typedef {import("../api_types.ts").NodeDetails} NodeDetails
  * @typedef {{ first: number, last: number }} IndexRange
  */
 
@@ -46,7 +46,8 @@ export function strip(log, range) {
   };
   return h(
     "svg",
-    { class: "strip", viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" },
+    { class: "strip", viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", role: "img" },
+    h("title", null, describeLog(log)),
     h("rect", { key: "ground", class: "ground", x: 0, y: 3, width: WIDTH, height: HEIGHT - 6, rx: 2 }),
     bar("last", 0, log.last),
     bar("durable", 0, log.durable),
@@ -64,36 +65,34 @@ export function strip(log, range) {
   );
 }
 
-/** @param {IndexRange} range */
-export function scale({ first, last }) {
-  return h("div", { class: "scale" }, h("span", null, `entry ${first}`), h("span", null, last));
-}
-
 /** Whether a node is lagging, or is too stale to know. @param {NodeDetails} report */
-export function isBehind({ lagEntries, isStale, role }) {
-  return lagEntries > 0 || (role !== "leader" && isStale);
+export function isBehind({ lag_entries, is_stale, role }) {
+  return lag_entries > 0 || (role !== "leader" && is_stale);
 }
 
 /** @param {NodeDetails} report */
 export function lag(report) {
-  const { lagEntries, ageMs, role } = report;
+  const { lag_entries, age_ms, role } = report;
   if (role === "leader") return "up to date";
-  const behind = pluralize(lagEntries, "entry", "entries");
-  if (ageMs === null) return lagEntries === 0 ? "in sync" : `${behind} behind`;
-  if (lagEntries > 0) return `${behind} behind, ${duration(ageMs)} old`;
-  return isBehind(report) ? `last in sync ${duration(ageMs)} ago` : `in sync, ${duration(ageMs)} old`;
+  if (report.leader === null && !isBehind(report)) return "has no leader";
+  const behind = pluralize(lag_entries, "entry", "entries");
+  if (age_ms === null) return lag_entries === 0 ? "in sync" : `${behind} behind`;
+  if (lag_entries > 0) return `${behind} behind, ${duration(age_ms)} old`;
+  return isBehind(report) ? `last in sync ${duration(age_ms)} ago` : "in sync";
 }
 
-/** Text alternative for screen readers. @param {LogOverview} log */
-export function describeLog({ snapshot, applied, committed, durable, last }) {
+/** For the tooltip and screen readers. @param {LogOverview} log */
+function describeLog({ snapshot, applied, committed, durable, last }) {
   const kept = snapshot === 0 ? "no snapshot" : `snapshot up to ${snapshot}`;
   return `last entry ${last}, durable ${durable}, committed ${committed}, applied ${applied}, ${kept}`;
 }
 
-export function legend() {
+/** @param {IndexRange} range */
+export function legend({ first, last }) {
   return h(
     "ul",
     { class: "legend", "aria-label": "Log legend" },
+    h("li", null, `Log entries ${count(first)} to ${count(last)}:`),
     ...[
       ["snapshot", "in snapshot"],
       ["applied", "applied"],

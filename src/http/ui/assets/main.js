@@ -1,155 +1,169 @@
 /**
- * Dashboard entry point. Polls the cluster overview once a second while the tab is visible, and renders it.
+ * Dashboard entry point: sign-in, the header, and routing. The URL's fragment selects a view and its parameters.
  *
  * @module
  */
-import { checkAdmin } from "./actions.js";
-import { ApiError, rememberToken, request, whenVisible } from "./api.js";
-import { draw, h } from "./dom.js";
-import { nodes } from "./node.js";
-import { charts } from "./charts.js";
-import { animateMessages, ring } from "./ring.js";
-import { store } from "./store.js";
-import { duration, timeOfDay } from "./format.js";
+import { h, render } from "preact";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { hasToken, request, storeToken, useEventValue, useLiveData } from "./api.js";
+import { timeOfDay } from "./format.js";
+import { Leases, Locks, Queues } from "./inventory.js";
+import { Keys } from "./keys.js";
+import { ClusterOverview } from "./overview.js";
+import { button, errorMessage, field, placeholder, readForm } from "./widgets.js";
+/** @import { ComponentChildren } from "preact" */
+/** @import { Identity, Overview } from "../api_types.ts" */
 
-/** @typedef {import("../../../diagnostics/overview/overview.ts").Overview} Overview */
+const POLL_MS = 1_000;
+/** Keeps the title of a background tab current. */
+const HIDDEN_POLL_MS = 8_000;
+const POLL_TIMEOUT_MS = 5_000;
+const NOTIFICATION_MS = 6_000;
+const OVERVIEW = { path: "#/", name: "Overview", View: ClusterOverview };
+const VIEWS = [
+  OVERVIEW,
+  { path: "#/keys", name: "Keys", View: Keys },
+  { path: "#/leases", name: "Leases", View: Leases },
+  { path: "#/locks", name: "Locks", View: Locks },
+  { path: "#/queues", name: "Queues", View: Queues },
+];
+const TITLE_SYMBOLS = { healthy: "✓ ", degraded: "⚠ ", down: "✕ ", unknown: "" };
+const ROLE_NAMES = { read: "read-only", write: "read and write", admin: "admin" };
 
-const POLL_INTERVAL_MS = 1_000;
-
-const state = {
-  /** @type {Overview | undefined} */
-  overview: undefined,
-  /** The current polling error, and when polling started to fail. */
-  errorMessage: "",
-  errorSinceMs: 0,
-  /** Whether the last poll failed with 401 or 403. */
-  needsToken: false,
-};
-
-async function poll() {
-  try {
-    const before = state.overview;
-    const overview = /** @type {Overview} */ (await request("overview"));
-    Object.assign(state, { overview, errorMessage: "", needsToken: false });
-    render();
-    if (before !== undefined) animateMessages(document.body, before, overview);
-  } catch (error) {
-    state.needsToken = error instanceof ApiError && (error.status === 401 || error.status === 403);
-    if (state.errorMessage === "") state.errorSinceMs = Date.now();
-    state.errorMessage = error instanceof ApiError ? error.message : "This node is not responding";
-    render();
-  }
-}
-
-async function pollLoop() {
-  for (;;) {
-    await whenVisible();
-    const startMs = performance.now();
-    await poll();
-    const leftMs = Math.max(50, POLL_INTERVAL_MS - (performance.now() - startMs));
-    await new Promise((resolve) => setTimeout(resolve, leftMs));
-  }
-}
-
-function render() {
-  const { overview, errorMessage } = state;
-  const top = document.querySelector("#top");
-  const main = document.querySelector("#main");
-  if (top === null || main === null) return;
-  document.body.classList.toggle("stale", errorMessage !== "");
-  draw(top, header(overview));
-  draw(
-    main,
-    state.needsToken && loginForm(),
-    overview !== undefined &&
-      h("div", { key: "left", class: "column" }, cluster(overview), nodes(overview), store(render)),
-    overview !== undefined &&
-      h("div", { key: "right", class: "column" }, summary(overview), charts(overview), timeline(overview)),
-  );
-}
-
-/** @param {Overview} overview */
-function cluster(overview) {
-  return h(
-    "section",
-    { key: "cluster", class: "card cluster", "aria-labelledby": "cluster-title" },
-    h("h2", { id: "cluster-title" }, "Cluster"),
-    ring(overview),
-  );
-}
-
-/** @param {Overview | undefined} overview */
-function header(overview) {
-  const { errorMessage, errorSinceMs, needsToken } = state;
-  const name = overview?.clusterId ?? "";
-  const status = errorMessage === "" ? overview?.health.status ?? "waiting" : needsToken ? "waiting" : "down";
-  const text = errorMessage === ""
-    ? overview?.health.text ?? "Loading"
-    : needsToken
-    ? "Authentication required"
-    : errorMessage;
-  const since = errorMessage === "" || needsToken
-    ? ""
-    : `for ${duration(Date.now() - errorSinceMs)}; retrying`;
+function Dashboard() {
+  const [attempt, setAttempt] = useState(0);
+  const { data, error } = useLiveData(`session ${attempt}`, {
+    async load(signal) {
+      const [identity, { operations }] = await Promise.all([
+        request("whoami", { signal }),
+        request("", { signal }),
+      ]);
+      return { identity, hasStore: "GET /v1/kv" in operations };
+    },
+  });
+  const authenticate = () => setAttempt(attempt + 1);
+  if (data !== undefined) return h(Console, { ...data, authenticate });
+  const needsToken = error?.status === 401;
   return [
-    h("p", { class: "brand" }, h("b", null, "drafty"), name === "drafty" ? "" : ` ${name}`),
-    h("div", { class: `health ${status}`, role: "status" }, h("h1", null, text)),
-    h("p", { class: "since" }, since),
+    h(Header, { status: "unknown", text: needsToken ? "Sign in" : error ? "Not connected" : "Connecting" }),
+    h("main", null, needsToken ? h(SignIn, { authenticate }) : errorMessage(error?.message)),
   ];
 }
 
-function loginForm() {
+/** @param {{ authenticate: () => void }} props */
+function SignIn({ authenticate }) {
+  const [wasRejected] = useState(hasToken);
+  useLayoutEffect(() => {
+    storeToken(null);
+    document.querySelector("input")?.focus();
+  }, []);
+  /** @param {SubmitEvent} event */
+  const onSubmit = (event) => {
+    storeToken(readForm(event).token ?? "");
+    authenticate();
+  };
   return h(
     "form",
-    { key: "login", class: "card login", onsubmit: submitToken },
-    h("label", { for: "token" }, "Access token"),
-    h("input", { id: "token", name: "token", type: "password", autocomplete: "off", required: true }),
-    h("button", null, "Sign in"),
-    h("p", null, "The token is stored only in this tab and is discarded when you close it."),
-  );
-}
-
-/** @param {SubmitEvent} event */
-function submitToken(event) {
-  event.preventDefault();
-  const form = /** @type {HTMLFormElement} */ (event.target);
-  rememberToken(`${new FormData(form).get("token")}`);
-  void poll();
-  void checkAdmin(render);
-}
-
-/** @param {Overview} overview */
-function summary({ explanation }) {
-  return h(
-    "section",
-    { key: "summary", class: "card summary", "aria-labelledby": "summary-title" },
-    h("h2", { id: "summary-title" }, "Summary"),
-    ...explanation.map((text, at) => h("p", { key: at }, text)),
-  );
-}
-
-/** @param {Overview} overview */
-function timeline({ timeline }) {
-  return h(
-    "section",
-    { key: "timeline", class: "card timeline", "aria-labelledby": "timeline-title" },
-    h("h2", { id: "timeline-title" }, "Events"),
-    timeline.length === 0 && h("p", { class: "aside" }, "No recent events."),
+    { class: "card sign-in", onSubmit },
     h(
-      "ol",
-      { tabindex: "0", "aria-labelledby": "timeline-title" },
-      ...timeline.map(({ wallMs, node, kind, text }) =>
-        h(
-          "li",
-          { key: `${wallMs} ${node} ${text}`, class: kind },
-          h("time", null, timeOfDay(wallMs)),
-          " ",
-          text,
-        )
-      ),
+      "p",
+      null,
+      "This cluster requires a token. It is kept only in this tab, until you sign out or close it.",
     ),
+    field("Access token", { name: "token", type: "password", required: true, "aria-invalid": wasRejected }),
+    wasRejected && errorMessage("This token is not valid. It may be mistyped, expired or revoked."),
+    h("button", null, "Sign in"),
   );
 }
 
-void pollLoop();
-void checkAdmin(render);
+/** @param {{ status: keyof typeof TITLE_SYMBOLS, text: string, cluster?: string, children?: ComponentChildren }} props */
+function Header({ status, text, cluster, children }) {
+  const suffix = cluster && cluster !== "drafty" ? ` ${cluster}` : "";
+  const title = `${TITLE_SYMBOLS[status]}${text} · drafty${suffix}`;
+  useLayoutEffect(() => void (document.title = title), [title]);
+  return h(
+    "header",
+    null,
+    h("p", { class: "brand" }, h("b", null, "drafty"), suffix),
+    h("div", { class: `health ${status}`, "aria-live": "polite" }, h("h1", null, text)),
+    children,
+  );
+}
+
+/** @param {{ identity: Identity, hasStore: boolean, authenticate: () => void }} props */
+function Console({ identity, hasStore, authenticate }) {
+  const hash = useEventValue(globalThis, "hashchange", () => location.hash);
+  const [dialog, showDialog] = useState(/** @type {ComponentChildren} */ (null));
+  const [notification, notify] = useState("");
+  const { data: overview, error, loadedMs = 0 } = useLiveData("overview", {
+    /** @returns {Promise<Overview>} */
+    load: (signal) => request("overview", { signal, timeoutMs: POLL_TIMEOUT_MS }),
+    pollMs: POLL_MS,
+    hiddenPollMs: HIDDEN_POLL_MS,
+  });
+  useEffect(() => {
+    if (error?.status === 401) authenticate();
+  }, [error]);
+  useEffect(() => {
+    const timer = setTimeout(notify, NOTIFICATION_MS, "");
+    return () => clearTimeout(timer);
+  }, [notification]);
+
+  const view = hasStore && VIEWS.find(({ path }) => path === hash.split("?")[0]) || OVERVIEW;
+  const query = new URLSearchParams(hash.slice(view.path.length));
+  const paused = overview?.leader === null;
+  /** @type {Parameters<typeof Header>[0]} */
+  const health = error
+    ? { status: "down", text: `No connection to node ${identity.node}` }
+    : overview?.health ?? { status: "unknown", text: "Connecting" };
+  const tabs = VIEWS.map(({ path, name }) =>
+    h("a", { href: path, "aria-current": path === view.path && "page" }, name)
+  );
+  return [
+    h(Header, { ...health, cluster: overview?.cluster_id }, session(identity, authenticate)),
+    hasStore && h("nav", { class: "tabs", "aria-label": "Views" }, tabs),
+    h(
+      "main",
+      { class: error ? "stale" : "" },
+      error && overview ? staleNotice(error, loadedMs, overview, identity) : errorMessage(error?.message),
+      paused && view !== OVERVIEW &&
+        errorMessage("There is no leader. This view resumes when one is elected."),
+      overview
+        ? h(view.View, { identity, overview, query, paused, showDialog, notify })
+        : placeholder("Loading…"),
+    ),
+    dialog,
+    h("p", { class: "notification", role: "status" }, notification || null),
+  ];
+}
+
+/** @param {Identity} identity @param {() => void} authenticate */
+function session({ name, role, scopes, authenticated, node }, authenticate) {
+  const signOut = () => {
+    storeToken(null);
+    authenticate();
+  };
+  const user = authenticated
+    ? ["Signed in as ", h("b", null, name), ` (${ROLE_NAMES[role]}${scopes ? ", scoped" : ""})`]
+    : "Authentication is off";
+  return h(
+    "div",
+    { class: "session" },
+    h("p", null, user, " ", h("small", null, `Served by node ${node}`)),
+    authenticated && button("Sign out", signOut),
+  );
+}
+
+/** @param {Error} error @param {number} loadedMs @param {Overview} overview @param {Identity} identity */
+function staleNotice(error, loadedMs, { nodes }, identity) {
+  const links = nodes.filter(({ node, http_port }) => node !== identity.node && http_port !== 0)
+    .map(({ node, host, http_port }) => {
+      const href = `//${host.includes(":") ? `[${host}]` : host}:${http_port}/${location.hash}`;
+      return h("a", { href }, `Open node ${node}`);
+    });
+  const text = `Showing the state at ${timeOfDay(loadedMs)}: ${error.message}. Retrying. `;
+  return h("p", { class: "notice error", role: "alert" }, text, links);
+}
+
+document.body.replaceChildren();
+render(h(Dashboard, null), document.body);

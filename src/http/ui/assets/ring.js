@@ -3,26 +3,33 @@
  *
  * @module
  */
-import { h } from "./dom.js";
+import { h } from "preact";
+import { useEffect, useRef } from "preact/hooks";
 import { displayRole } from "./format.js";
 
 /**
- * @typedef {import("../../../diagnostics/overview/overview.ts").Overview} Overview
- * @typedef {import("../../../diagnostics/overview/overview.ts").NodeOverview} NodeOverview
+ * @typedef {import("../api_types.ts").Overview} Overview
+ * @typedef {import("../api_types.ts").NodeOverview} NodeOverview
  * @typedef {{ x: number, y: number }} Point
  */
 
 const WIDTH = 640;
 const CENTRE = { x: WIDTH / 2, y: 290 };
-const RADIUS = { x: 225, y: 190 };
+const RADIUS = { x: 225, y: 140 };
 /** Vertical space for a node and its labels, on each side of its centre. */
-const NODE_MARGIN = 98;
+const NODE_MARGIN = 86;
 /** Links bend around this radius to avoid the central label. */
 const CENTRE_CLEARANCE = 64;
 
-/** @param {Overview} overview */
-export function ring(overview) {
-  const { nodes, leader, term } = overview;
+/** @param {{ overview: Overview }} props */
+export function Ring({ overview }) {
+  const messages = useRef(/** @type {SVGGElement | null} */ (null));
+  const previous = useRef(overview);
+  useEffect(() => {
+    animateMessages(messages.current, previous.current, overview);
+    previous.current = overview;
+  }, [overview]);
+  const { nodes, term } = overview;
   const centres = layOut(nodes);
   const heights = [...centres.values()].map(({ y }) => y);
   const top = Math.min(...heights) - NODE_MARGIN;
@@ -39,17 +46,12 @@ export function ring(overview) {
     nodes.length > 1 &&
       h("ellipse", { class: "orbit", cx: CENTRE.x, cy: CENTRE.y, rx: RADIUS.x, ry: RADIUS.y }),
     h("g", { key: "links" }, ...links(overview, centres)),
-    h("g", { key: "messages", class: "messages" }),
+    h("g", { key: "messages", ref: messages }),
     nodes.length > 1 && h(
       "g",
       { key: "middle", class: "middle" },
-      h("text", { x: CENTRE.x, y: CENTRE.y - 10, class: "small" }, "term"),
+      h("text", { x: CENTRE.x, y: CENTRE.y - 16, class: "small" }, "term"),
       h("text", { x: CENTRE.x, y: CENTRE.y + 26, class: "term" }, term),
-      h(
-        "text",
-        { x: CENTRE.x, y: CENTRE.y + 48, class: "small" },
-        leader === 0 ? "no leader" : `leader: node ${leader}`,
-      ),
     ),
     h(
       "g",
@@ -72,19 +74,16 @@ function layOut(nodes) {
 function disc(node, { x, y }, count) {
   const role = displayRole(node);
   const r = (role === "leader" ? 43 : 35) * (count > 7 ? 0.7 : 1);
-  const address = `${node.host}:${node.clientPort}`;
   // Put labels on the outside, away from the links.
   const isAbove = count > 1 && y < CENTRE.y;
-  const labels = isAbove ? { role: -r - 34, address: -r - 16 } : { role: r + 28, address: r + 46 };
   return h(
     "g",
     { key: node.node, class: `node ${role}`, transform: `translate(${x} ${y})` },
     h("circle", { class: "halo", r: r + 7 }),
     h("circle", { class: "body", r }),
     h("text", { class: "number", y: r * 0.3, "font-size": r * 0.9 }, node.node),
-    h("text", { class: "role", y: labels.role }, role),
-    count <= 7 && h("text", { class: "address", y: labels.address }, address),
-    (node.report?.writeBlock ?? "none") !== "none" &&
+    h("text", { class: "role", y: isAbove ? -r - 16 : r + 32 }, role),
+    (node.report?.write_block ?? "none") !== "none" &&
       h("text", { class: "alarm", y: isAbove ? r + 26 : -r - 16 }, "writes blocked"),
   );
 }
@@ -93,16 +92,16 @@ function disc(node, { x, y }, count) {
  * Draws leader-to-follower links, and broken links between nodes that have lost contact.
  * @param {Overview} overview @param {Map<number, Point>} centres
  */
-function links({ nodes, leader, brokenLinks }, centres) {
-  const cut = new Set(brokenLinks.flatMap(({ node, to }) => [`${node}-${to}`, `${to}-${node}`]));
+function links({ nodes, leader, broken_links }, centres) {
+  const cut = new Set(broken_links.flatMap(({ node, to }) => [`${node}-${to}`, `${to}-${node}`]));
   const followers = nodes.filter(({ node, report }) => {
     return report !== null && node !== leader && report.leader === leader && !cut.has(`${node}-${leader}`);
   });
   const broken = new Map(
-    brokenLinks.map(({ node, to }) => [`${Math.min(node, to)}-${Math.max(node, to)}`, { node, to }]),
+    broken_links.map(({ node, to }) => [`${Math.min(node, to)}-${Math.max(node, to)}`, { node, to }]),
   );
   return [
-    ...(leader === 0 ? [] : followers).map(({ node }) => {
+    ...leader === null ? [] : followers.map(({ node }) => {
       return h("path", { key: `link ${node}`, class: "link", d: svgPath(curve(centres, leader, node)) });
     }),
     ...[...broken].map(([key, { node, to }]) => {
@@ -150,10 +149,10 @@ function pointAt([a, c, b], t) {
 }
 
 /** @param {Overview} overview */
-function describeCluster({ nodes, leader, term, brokenLinks }) {
+function describeCluster({ nodes, leader, term, broken_links }) {
   const each = nodes.map((node) => `node ${node.node} is ${displayRole(node)}`);
-  const broken = brokenLinks.map(({ node, to }) => `node ${node} has no contact with node ${to}`);
-  return [`Term ${term}`, leader === 0 ? "no leader" : `node ${leader} is the leader`, ...each, ...broken]
+  const broken = broken_links.map(({ node, to }) => `node ${node} has no contact with node ${to}`);
+  return [`Term ${term}`, leader === null ? "no leader" : `node ${leader} is the leader`, ...each, ...broken]
     .join(
       ", ",
     );
@@ -168,20 +167,19 @@ const SAMPLES = 12;
 /**
  * Animates a logarithmically scaled sample of the messages sent between two overviews.
  *
- * @param {Element} parent
+ * @param {Element | null} group
  * @param {Overview} before
  * @param {Overview} now
  */
-export function animateMessages(parent, before, now) {
-  const group = parent.querySelector(".messages");
-  if (group === null || matchMedia("(prefers-reduced-motion: reduce)").matches) return;
+function animateMessages(group, before, now) {
+  if (group === null || document.hidden || matchMedia("(prefers-reduced-motion: reduce)").matches) return;
   const centres = layOut(now.nodes);
-  const spanMs = Math.min(1_000, now.atMs - before.atMs);
+  const spanMs = Math.min(1_000, now.at_ms - before.at_ms);
   for (const { node, report } of now.nodes) {
     const old = before.nodes.find((other) => other.node === node)?.report;
     for (const traffic of report?.traffic ?? []) {
-      const known = old?.traffic.find(({ id }) => id === traffic.id);
-      if (known === undefined || !centres.has(traffic.id)) continue;
+      const known = old?.traffic.find((peer) => peer.node === traffic.node);
+      if (known === undefined || !centres.has(traffic.node)) continue;
       for (const category of CATEGORIES) {
         const sent = traffic[category] - known[category];
         const shown = sent <= 0
@@ -190,7 +188,7 @@ export function animateMessages(parent, before, now) {
           ? 1
           : Math.min(5, Math.ceil(Math.log2(1 + sent)));
         for (let i = 0; i < shown; i++) {
-          launch(group, curve(centres, node, traffic.id), category, (i + Math.random()) / shown * spanMs);
+          launch(group, curve(centres, node, traffic.node), category, (i + Math.random()) / shown * spanMs);
         }
       }
     }

@@ -1,0 +1,147 @@
+/**
+ * Dialogs that create, edit and delete a key. Every write is conditional on the version that the user has seen.
+ *
+ * @module
+ */
+import { h } from "preact";
+import { useState } from "preact/hooks";
+import { ApiError, request, withQuery } from "./api.js";
+import {
+  formatKey,
+  formatLink,
+  hasPlainKeys,
+  listPrefixes,
+  parseKey,
+  startsWith,
+  tryParseJson,
+} from "./key_format.js";
+import { computeTtlMs, readEntry, toEditable, Value, VALUE_TYPES } from "./values.js";
+import { ActionDialog, field } from "./widgets.js";
+/** @import { Entry, Key } from "../api_types.ts" */
+/** @import { Route } from "./key_format.js" */
+/** @import { App } from "./widgets.js" */
+
+/** After a conflict, shows the current value and makes the next attempt conditional on that. @param {Entry | undefined} entry */
+function useConditionalWrite(entry) {
+  const [conflict, setConflict] = useState(/** @type {{ current: Entry | null } | null} */ (null));
+  /** @param {string} db @param {Key} key @param {object} write @returns {Promise<boolean>} false on a conflict */
+  const commit = async (db, key, write) => {
+    const checks = [{ key, version: (conflict ? conflict.current : entry)?.version ?? null }];
+    try {
+      await request(withQuery("txn", { db }), { method: "POST", json: { checks, writes: [write] } });
+      return true;
+    } catch (error) {
+      if (!(error instanceof ApiError && error.status === 412)) throw error;
+      setConflict({ current: await readEntry({ db, key }) });
+      return false;
+    }
+  };
+  const problem = !conflict?.current
+    ? "no longer exists."
+    : `${entry ? "has changed since you opened it" : "already exists"}. Its value is now:`;
+  const notice = conflict && h(
+    "div",
+    { class: "notice", role: "alert" },
+    h("p", null, h("b", null, "Conflict: nothing was written."), ` This key ${problem}`),
+    conflict.current && h(Value, { entry: conflict.current }),
+  );
+  return { commit, notice, clearConflict: () => setConflict(null) };
+}
+
+/** @param {{ app: App, db: string, entry: Entry }} props */
+export function DeleteDialog({ app, db, entry }) {
+  const { key } = entry;
+  const { commit, notice } = useConditionalWrite(entry);
+  const run = async () => await commit(db, key, { delete: key }) ? `Deleted ${formatKey(key)}.` : undefined;
+  return h(
+    ActionDialog,
+    {
+      app,
+      run,
+      title: `Delete ${formatKey(key)}?`,
+      label: notice ? "Delete anyway" : "Delete",
+      destructive: true,
+    },
+    h("p", null, "The key is deleted on all nodes. This cannot be undone."),
+    notice,
+  );
+}
+
+/** Edits `entry`, or creates a key if there is none. @param {{ app: App, route: Route, entry?: Entry }} props */
+export function Editor({ app, route, entry }) {
+  const { commit, notice, clearConflict } = useConditionalWrite(entry);
+  const [db, setDb] = useState(route.db);
+  const [initial] = useState(() => {
+    const ttlMs = entry && !entry.lease ? computeTtlMs(entry) : Infinity;
+    return { ...entry && toEditable(entry), ttl: ttlMs < Infinity ? `${Math.ceil(ttlMs / 1_000)}` : "" };
+  });
+  const [chosenType, setType] = useState(initial.type);
+  const type = chosenType ?? (hasPlainKeys(db) ? "Text (UTF-8 bytes)" : "Deno KV value (JSON)");
+  /** @param {Record<string, string>} fields */
+  const run = async ({ name = "", text = "", ttl }) => {
+    if (!hasPlainKeys(db) && name.startsWith("[") && !tryParseJson(name)) {
+      throw new Error(`the key ${name} is not valid JSON; use the form ["users", 1]`);
+    }
+    const key = entry?.key ?? parseKey(db, name);
+    const expiry = ttl === initial.ttl && entry?.expires_at
+      ? { expires_at: entry.expires_at }
+      : ttl && { ttl_ms: Number(ttl) * 1_000 };
+    if (!await commit(db, key, { set: key, ...VALUE_TYPES[type](text), ...expiry })) return undefined;
+    if (!entry) location.hash = formatLink({ db, key, prefix: findFolder(app, db, key) });
+    return `Saved ${formatKey(key)}.`;
+  };
+  const readInput = (/** @type {Event} */ event) => /** @type {HTMLInputElement} */ (event.target).value;
+  const onType = (/** @type {Event} */ event) => setType(/** @type {typeof type} */ (readInput(event)));
+  const keyHint = hasPlainKeys(db) ? 'Text, or {"hex": "00ff"}' : 'A tuple: ["users", 1] or users/ada';
+  const title = entry ? `Edit ${formatKey(entry.key)}` : "New key";
+  return h(
+    ActionDialog,
+    { app, run, title, label: notice ? "Overwrite" : "Save", destructive: notice !== null },
+    !entry && h(
+      "div",
+      { class: "fields", onInput: clearConflict },
+      field("Key", { name: "name", required: true, defaultValue: formatKey(route.prefix) }, keyHint),
+      field("Database", {
+        value: db,
+        placeholder: "Plain keys",
+        onInput: (/** @type {Event} */ event) => setDb(readInput(event)),
+      }),
+    ),
+    h(
+      "label",
+      { class: "field" },
+      "Value",
+      h("textarea", { name: "text", rows: notice ? 4 : 9, spellcheck: false, defaultValue: initial.text }),
+    ),
+    h(
+      "div",
+      { class: "fields" },
+      h(
+        "label",
+        { class: "field" },
+        "Type",
+        h(
+          "select",
+          { value: type, onInput: onType },
+          Object.keys(VALUE_TYPES).map((name) => h("option", null, name)),
+        ),
+      ),
+      field("TTL in seconds", {
+        name: "ttl",
+        type: "number",
+        min: 1,
+        defaultValue: initial.ttl,
+        placeholder: "Never expires",
+      }),
+    ),
+    entry?.lease && h("p", { class: "notice" }, `Saving detaches this key from lease ${entry.lease}.`),
+    notice,
+  );
+}
+
+/** The key's folder, or the token's scope if that is narrower. @param {App} app @param {string} db @param {Key} key */
+function findFolder({ identity }, db, key) {
+  const folder = listPrefixes(key).at(-2) ?? parseKey(db, "");
+  const scope = identity.scopes?.find((scope) => (scope.db ?? "") === db && startsWith(key, scope.prefix));
+  return scope && !startsWith(folder, scope.prefix) ? scope.prefix : folder;
+}

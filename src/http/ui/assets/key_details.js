@@ -1,0 +1,92 @@
+/**
+ * The selected key: its value, version, expiry and history.
+ *
+ * @module
+ */
+import { h } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import { request, useLiveData } from "./api.js";
+import { DeleteDialog, Editor } from "./editor.js";
+import { duration } from "./format.js";
+import { formatKey, formatKeyPath, formatLink } from "./key_format.js";
+import { computeTtlMs, readEntry, Value } from "./values.js";
+import { button, loadingState, placeholder } from "./widgets.js";
+/** @import { Entry, Key } from "../api_types.ts" */
+/** @import { Route } from "./key_format.js" */
+/** @import { App } from "./widgets.js" */
+
+const HISTORY_PAGE = { limit: 20, preview: 80 };
+
+/** @param {{ app: App, route: Route & { key: Key }, canWrite: boolean }} props */
+export function KeyDetails({ app, route, canWrite }) {
+  const { db, key, revision } = route;
+  const id = formatKeyPath("history", key, { db, revision, ...HISTORY_PAGE });
+  const result = useLiveData(id, {
+    load: (signal) =>
+      Promise.all([
+        readEntry(route, signal),
+        request(id, { signal }).catch((error) => error.reason === "noHistory" ? null : Promise.reject(error)),
+      ]),
+    watch: revision ? undefined : formatKeyPath("watch", key, { db, preview: 1 }),
+    paused: app.paused,
+  });
+  const [entry, history] = result.data ?? [];
+  // Spares keyboard users the rest of the list, and scrolls a phone to the value.
+  const ref = useRef(/** @type {HTMLHeadingElement | null} */ (null));
+  useLayoutEffect(() => ref.current?.focus(), [id]);
+  return h(
+    "section",
+    { class: "card details", "aria-label": "Selected key" },
+    h("a", { class: "back", href: formatLink({ ...route, key: undefined }) }, "Back to the list"),
+    h(
+      "div",
+      { class: "toolbar" },
+      h("h2", { ref, tabindex: -1 }, h("code", null, formatKey(key))),
+      canWrite && entry && h(
+        "div",
+        { class: "buttons" },
+        button("Edit", () => app.showDialog(h(Editor, { app, route, entry }))),
+        button("Delete", () => app.showDialog(h(DeleteDialog, { app, db, entry })), true),
+      ),
+    ),
+    loadingState(app, result),
+    entry === null &&
+      placeholder(revision ? `This key did not exist at revision ${revision}.` : "This key does not exist."),
+    entry && [metadata(entry, result.loadedMs), h(Value, { entry })],
+    history?.entries.length > 0 && historyList(route, history),
+  );
+}
+
+/** @param {Entry} entry @param {number | undefined} loadedMs */
+function metadata(entry, loadedMs) {
+  const ttlMs = computeTtlMs(entry, loadedMs);
+  const expiry = entry.lease
+    ? `With lease ${entry.lease}`
+    : ttlMs < Infinity
+    ? `Within ${duration(ttlMs)}`
+    : "Never";
+  const facts = {
+    Version: h("code", null, entry.version),
+    ...entry.revision ? { Revision: entry.revision } : { Expires: expiry },
+  };
+  return h(
+    "dl",
+    null,
+    Object.entries(facts).map(([name, value]) => h("div", null, h("dt", null, name), h("dd", null, value))),
+  );
+}
+
+/** @param {Route} route @param {{ entries: Entry[], more: boolean }} history */
+function historyList(route, { entries, more }) {
+  const items = entries.map(({ revision, deleted, preview }) => {
+    const value = deleted ? h("i", null, "deleted") : h("code", null, preview);
+    const href = formatLink({ ...route, revision });
+    return h("li", { key: revision }, h("a", { href }, h("small", null, `Revision ${revision}`), " ", value));
+  });
+  const older = formatLink({ ...route, revision: (entries.at(-1)?.revision ?? 0) - 1 });
+  return [
+    h("h3", null, "History"),
+    h("ol", { class: "items history", "aria-label": "History" }, items),
+    more && h("a", { href: older }, "Older revisions"),
+  ];
+}

@@ -1,0 +1,99 @@
+/**
+ * Keys as text, in links and in requests. A key that is not ordinary text is written in the API's JSON form.
+ *
+ * @module
+ */
+import { withQuery } from "./api.js";
+/** @import { Key } from "../api_types.ts" */
+
+/** @typedef {{ db: string, prefix: Key, key?: Key, search?: string, cursor?: string, revision?: number }} Route */
+
+/** @param {string} db */
+export function hasPlainKeys(db) {
+  return db === "" || db === "etcd";
+}
+
+/** @param {Key} key */
+export function formatKey(key) {
+  return typeof key === "string" && !/^["{\s]|\s$|\p{Cc}/u.test(key) ? key : JSON.stringify(key);
+}
+
+/** The inverse of `formatKey`. A tuple of strings can also be a path. @param {string} db @param {string} text @returns {Key} */
+export function parseKey(db, text) {
+  const json = tryParseJson(text);
+  const isHex = (/** @type {unknown} */ hex) => typeof hex === "string" && /^([0-9a-f]{2})+$/i.test(hex);
+  if (hasPlainKeys(db)) {
+    return typeof json === "string" ? json.toWellFormed() : isHex(json?.hex) ? json : text;
+  }
+  if (Array.isArray(json) || isHex(json?.tuple ?? json?.invalid_tuple)) return json;
+  return text === "" ? [] : text.split("/");
+}
+
+/** @param {string} text */
+export function tryParseJson(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** @param {Exclude<Key, unknown[]>} key */
+export function toHex(key) {
+  if (typeof key !== "string") return key.hex ?? key.tuple ?? key.invalid_tuple ?? "";
+  return Array.from(new TextEncoder().encode(key), (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/** @param {string} hex @returns {Key} */
+function fromHex(hex) {
+  try {
+    return decodeURIComponent(hex.replaceAll(/../g, "%$&"));
+  } catch {
+    return { hex };
+  }
+}
+
+/** The prefixes of a key that end a folder, followed by the key itself. @param {Key} key @returns {Key[]} */
+export function listPrefixes(key) {
+  if (Array.isArray(key)) return key.map((_, at) => key.slice(0, at + 1));
+  if (typeof key !== "string" && !key.hex) return [key];
+  const parts = toHex(key).match(/(..)*?2f|(..)+/g) ?? []; // 2f is the slash
+  return parts.map((_, at) => fromHex(parts.slice(0, at + 1).join("")));
+}
+
+/** @param {Key} key @param {Key} prefix */
+export function startsWith(key, prefix) {
+  if (!Array.isArray(prefix)) return !Array.isArray(key) && toHex(key).startsWith(toHex(prefix));
+  return prefix.length === 0 ||
+    Array.isArray(key) && formatKey(key.slice(0, prefix.length)) === formatKey(prefix);
+}
+
+/** The part of a key after a prefix, for display. @param {Key} key @param {Key} prefix */
+export function formatRelative(key, prefix) {
+  if (Array.isArray(key)) {
+    return key.slice(Array.isArray(prefix) ? prefix.length : 0).map((part) => JSON.stringify(part)).join(
+      ", ",
+    );
+  }
+  return !Array.isArray(prefix) && formatKey(fromHex(toHex(key).slice(toHex(prefix).length))) ||
+    formatKey(key);
+}
+
+/** Hex also reaches binary keys, and keys such as ".." that browsers normalize. @param {Key} key */
+export function toParameter(key) {
+  return Array.isArray(key)
+    ? { text: JSON.stringify(key), key_encoding: "text" }
+    : { text: toHex(key), key_encoding: "hex" };
+}
+
+/** @param {"kv" | "watch" | "history"} resource @param {Key} key @param {Record<string, unknown>} parameters */
+export function formatKeyPath(resource, key, parameters) {
+  const { text, key_encoding } = toParameter(key);
+  return withQuery(`${resource}/${encodeURIComponent(text)}`, { ...parameters, key_encoding });
+}
+
+/** @param {Route} route */
+export function formatLink({ db, prefix, key, search, cursor, revision }) {
+  const folder = listPrefixes(prefix).length > 0 && formatKey(prefix);
+  return withQuery("#/keys", { db, prefix: folder, key: key && formatKey(key), search, cursor, revision });
+}

@@ -1,0 +1,100 @@
+/**
+ * The first screen: key figures, nodes, the output of `explain`, charts and events.
+ *
+ * @module
+ */
+import { h } from "preact";
+import { charts } from "./charts.js";
+import { count, duration, pluralize, size, timeOfDay } from "./format.js";
+import { nodeTable } from "./nodes.js";
+import { Ring } from "./ring.js";
+import { card, placeholder } from "./widgets.js";
+/** @import { ComponentChildren } from "preact" */
+/** @import { Overview } from "../api_types.ts" */
+
+/** @param {import("./widgets.js").App} app */
+export function ClusterOverview(app) {
+  const { overview } = app;
+  const summary = card("summary", "Summary", overview.explanation.map((text) => h("p", null, text)));
+  return [
+    h(
+      "div",
+      { class: "tiles" },
+      [toleranceTile, leaderTile, quotaTile, dataTile].map((render) => render(overview)),
+    ),
+    nodeTable(app),
+    h(
+      "div",
+      { class: "columns" },
+      h("div", { class: "column" }, summary, charts(overview)),
+      h("div", { class: "column" }, card("", "Topology", h(Ring, { overview })), timeline(overview)),
+    ),
+  ];
+}
+
+/** @param {string} title @param {"" | "degraded" | "down"} status @param {string} value @param {string} detail @param {ComponentChildren} [meter] */
+function tile(title, status, value, detail, meter) {
+  return card(
+    `tile ${status}`,
+    title,
+    h("p", null, h("strong", null, value), meter),
+    h("small", null, detail),
+  );
+}
+
+/** @param {Overview} overview */
+function toleranceTile({ voters: { total, available, quorum }, leader }) {
+  const title = "Fault tolerance";
+  if (total === 0) return tile(title, "", "Unknown", "No node has reported the members");
+  const spare = available - quorum;
+  const detail = `${available} of ${pluralize(total, "voter", "voters")} available, ${quorum} needed`;
+  if (spare < 0) return tile(title, "down", "No quorum", detail);
+  // Voters that this node can reach may still be partitioned from each other.
+  if (leader === null) return tile(title, "degraded", "Unknown", detail);
+  const value = spare === 0 ? "None" : pluralize(spare, "more failure", "more failures");
+  return tile(title, available < total ? "degraded" : "", value, detail);
+}
+
+/** @param {Overview} overview */
+function leaderTile({ leader, term, nodes }) {
+  if (leader === null) return tile("Leader", "down", "None", `Term ${term}; writes are unavailable`);
+  const report = nodes.find(({ node }) => node === leader)?.report;
+  return tile(
+    "Leader",
+    "",
+    `Node ${leader}`,
+    `Term ${term}${report ? `, elected ${duration(report.role_ms)} ago` : ""}`,
+  );
+}
+
+/** @param {Overview} overview */
+function quotaTile({ quota }) {
+  if (quota === null) return tile("Storage quota", "", "–", "No quota is reported");
+  const percent = Math.floor(100 * quota.used_bytes / quota.limit_bytes);
+  return tile(
+    "Storage quota",
+    quota.is_nearly_full ? "degraded" : "",
+    percent === 0 && quota.used_bytes > 0 ? "<1%" : `${percent}%`,
+    `${size(quota.used_bytes)} of ${size(quota.limit_bytes)} used`,
+    h("span", { class: "meter" }, h("span", { style: { width: `${percent}%` } })),
+  );
+}
+
+/** @param {Overview} overview */
+function dataTile({ nodes, leader }) {
+  const report = nodes.find(({ node }) => node === leader)?.report ??
+    nodes.find(({ report }) => report)?.report;
+  if (!report) return tile("Data", "", "–", "No node has reported its size");
+  const { key_count: keys, data_bytes: bytes, log } = report;
+  const value = keys === null ? size(bytes) : pluralize(keys, "key", "keys");
+  return tile("Data", "", value, `Commit index ${count(log.committed)}`);
+}
+
+/** @param {Overview} overview */
+function timeline({ timeline }) {
+  const items = timeline.map(({ wall_ms, kind, text }) =>
+    h("li", { "data-kind": kind }, h("time", null, timeOfDay(wall_ms)), " ", h("span", null, text))
+  );
+  const list = h("ol", { tabindex: 0, "aria-label": "Events, newest first" }, items);
+  return card("timeline", "Events", items.length === 0 ? placeholder("No recent events.") : list);
+}

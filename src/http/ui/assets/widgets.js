@@ -1,0 +1,165 @@
+/**
+ * Building blocks of the dashboard's views.
+ *
+ * @module
+ */
+import { h } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { ApiError } from "./api.js";
+/** @import { ComponentChildren } from "preact" */
+/** @import { Identity, Overview } from "../api_types.ts" */
+
+/**
+ * @typedef {object} App what every view receives
+ * @property {Identity} identity
+ * @property {Overview} overview
+ * @property {URLSearchParams} query the view's parameters in the URL
+ * @property {boolean} paused whether the store cannot be read, for lack of a leader
+ * @property {(dialog: ComponentChildren) => void} showDialog
+ * @property {(message: string) => void} notify
+ *
+ * @typedef {object} Action
+ * @property {string} title
+ * @property {string} label of the submit button
+ * @property {boolean} [destructive]
+ * @property {(fields: Record<string, string>) => Promise<string | undefined>} run resolves to a success message, or to
+ *   undefined to keep the dialog open
+ */
+
+/** @param {string} name @param {string} title @param {ComponentChildren[]} children */
+export function card(name, title, ...children) {
+  return h("section", { class: `card ${name}`, "aria-label": title }, h("h2", null, title), ...children);
+}
+
+/** @param {string} label @param {() => unknown} onClick @param {boolean} destructive */
+export function button(label, onClick, destructive = false) {
+  return h(
+    "button",
+    { key: label, type: "button", class: destructive ? "quiet danger" : "quiet", onClick },
+    label,
+  );
+}
+
+/** @param {string} label @param {object} props @param {string} [hint] */
+export function field(label, props, hint) {
+  const input = h("input", { autocomplete: "off", autocapitalize: "off", spellcheck: false, ...props });
+  return h("label", { class: "field" }, label, input, hint && h("small", null, hint));
+}
+
+/** @param {SubmitEvent} event @returns {Record<string, string>} */
+export function readForm(event) {
+  event.preventDefault();
+  const fields = [...new FormData(/** @type {HTMLFormElement} */ (event.target))];
+  return Object.fromEntries(fields.map(([name, value]) => [name, `${value}`]));
+}
+
+/** @param {string | undefined} text */
+export function errorMessage(text) {
+  return text
+    ? h("p", { class: "notice error", role: "alert" }, text.replace(/^./, (first) => first.toUpperCase()))
+    : null;
+}
+
+/** @param {string} text */
+export function placeholder(text) {
+  return h("p", { class: "placeholder" }, text);
+}
+
+/** @param {App} app @param {{ data?: unknown, error?: Error }} result */
+export function loadingState({ paused }, { data, error }) {
+  if (paused) return data === undefined && placeholder("Waiting for a leader…");
+  return errorMessage(error?.message) ?? (data === undefined && placeholder("Loading…"));
+}
+
+/** A value with a second, smaller line. @param {ComponentChildren} value @param {ComponentChildren} detail */
+export function detailed(value, detail) {
+  return [value, " ", h("small", null, detail)];
+}
+
+/**
+ * A table whose rows become labelled blocks on a narrow screen.
+ *
+ * @template Row
+ * @param {readonly Row[]} rows
+ * @param {(row: Row) => string | number} getKey
+ * @param {Record<string, false | ((row: Row) => ComponentChildren)>} columns by heading; false omits one
+ */
+export function table(rows, getKey, columns) {
+  const shown = Object.entries(columns).flatMap(([label, render]) => render ? [{ label, render }] : []);
+  const cells = (/** @type {Row} */ row) =>
+    shown.map(({ label, render }, at) =>
+      at === 0 ? h("th", { scope: "row" }, render(row)) : h("td", { "data-label": label }, render(row))
+    );
+  return h(
+    "table",
+    { class: "table" },
+    h(
+      "thead",
+      null,
+      h("tr", null, shown.map(({ label }) => h("th", { scope: "col", "data-label": label }, label))),
+    ),
+    h("tbody", null, rows.map((row) => h("tr", { key: getKey(row) }, cells(row)))),
+  );
+}
+
+/** A button that runs an action after confirmation. @param {App} app @param {Action} action @param {string} text @param {ComponentChildren[]} more */
+export function actionButton(app, action, text, ...more) {
+  const show = () => app.showDialog(h(ActionDialog, { app, ...action }, h("p", null, text), ...more));
+  return button(action.label, show, action.destructive);
+}
+
+/** @param {Action & { app: App, children?: ComponentChildren }} props */
+export function ActionDialog({ app, title, label, destructive, run, children }) {
+  const ref = useRef(/** @type {HTMLDialogElement | null} */ (null));
+  const [{ isBusy, failure }, setState] = useState({ isBusy: false, failure: "" });
+  useLayoutEffect(() => ref.current?.showModal(), []);
+  // When a conflict turns Save into Overwrite, a second Enter must not confirm it.
+  useLayoutEffect(() => {
+    if (destructive) ref.current?.querySelector("button")?.focus();
+  }, [label]);
+  const close = () => ref.current?.close();
+  /** @param {SubmitEvent} event */
+  const onSubmit = async (event) => {
+    const fields = readForm(event);
+    if (isBusy) return;
+    setState({ isBusy: true, failure: "" });
+    try {
+      const message = await run(fields);
+      if (message === undefined) return setState({ isBusy: false, failure: "" });
+      close();
+      app.notify(message);
+    } catch (error) {
+      const failure = formatFailure(/** @type {Error} */ (error));
+      if (ref.current?.open) setState({ isBusy: false, failure });
+      else app.notify(failure);
+    }
+  };
+  return h(
+    "dialog",
+    { ref, "aria-label": title, onClose: () => app.showDialog(null) },
+    h(
+      "form",
+      { onSubmit },
+      h("h2", null, title),
+      children,
+      errorMessage(failure),
+      h(
+        "div",
+        { class: "buttons" },
+        h("button", { type: "button", class: "quiet", onClick: close }, isBusy ? "Close" : "Cancel"),
+        h(
+          "button",
+          { class: destructive ? "danger" : "", "aria-disabled": isBusy },
+          isBusy ? "Working…" : label,
+        ),
+      ),
+    ),
+  );
+}
+
+/** Only an explicit rejection proves that an action had no effect. @param {Error} error */
+function formatFailure(error) {
+  return error instanceof ApiError && error.outcome === "unknown"
+    ? `Outcome unknown (the action may still take effect): ${error.message}`
+    : `Failed: ${error.message}`;
+}
