@@ -21,12 +21,16 @@ const LOOPBACK_HOSTS = /^(localhost|127\.[0-9.]+|\[::1\])(:\d+)?$/i;
 
 /** The parts of a request needed for authentication. */
 export interface AuthRequest extends Pick<HttpRequest, "headers" | "authority"> {
+  readonly path?: string;
   readonly connection: Pick<ConnectionHandle, "peerHost" | "certificateName">;
 }
 
-/** gRPC clients send their token in a `token` header. As on the client port, a token overrides a certificate. */
-export function getCredentials({ headers, connection: { certificateName } }: AuthRequest): Credentials {
-  const token = parseBearerToken(headers.get("authorization") ?? `Bearer ${headers.get("token") ?? ""}`);
+/** As on the client port, a token overrides a certificate. */
+export function getCredentials({ headers, path, connection: { certificateName } }: AuthRequest): Credentials {
+  const authorization = headers.get("authorization");
+  // etcd's clients send a token without a scheme: in Authorization to the JSON gateway, and in `token` over gRPC.
+  const bare = path?.startsWith("/v3") ? authorization : headers.get("token");
+  const token = parseBearerToken(authorization) ?? parseBearerToken(`Bearer ${bare ?? ""}`);
   return token === undefined ? { certificateName } : { token };
 }
 
@@ -66,6 +70,22 @@ function isLocal({ headers, authority, connection }: AuthRequest): boolean {
 
 export function isFromProxy(headers: AuthRequest["headers"]): boolean {
   return PROXY_HEADERS.some((name) => headers.has(name));
+}
+
+/**
+ * Whether a page of another origin could have made a browser send this request (CSRF). Reads count too: such a page
+ * cannot see a response, but its timing reveals which keys exist.
+ */
+export function mayBeForged(header: (name: string) => string | undefined): boolean {
+  // Across origins these need a CORS preflight, which nodes never approve.
+  if (header("x-requested-with") === "drafty" || parseBearerToken(header("authorization") ?? null)) {
+    return false;
+  }
+  const site = header("sec-fetch-site");
+  if (site !== undefined) return site !== "same-origin" && site !== "none";
+  // On plain HTTP to hosts other than localhost, a browser's GET has neither Sec-Fetch-Site nor Origin. It still has
+  // the User-Agent, which a page cannot change without a preflight.
+  return header("origin") !== undefined || header("user-agent")?.startsWith("Mozilla/") === true;
 }
 
 /** Prevents timing attacks on the cached token. */

@@ -12,6 +12,10 @@ export interface HttpMember extends Member {
   readonly httpUrl: string | undefined;
 }
 
+export function getHttpScheme({ tls }: Pick<ClusterConfig, "tls">): string {
+  return tls === undefined || tls.optional ? "http" : "https";
+}
+
 /**
  * Adds each member's URL. The replicated membership covers nodes that joined or moved after bootstrap. The
  * configuration file supplies an `http_port` that was set after the member was added.
@@ -20,7 +24,7 @@ export function withHttpUrls(
   members: readonly Member[],
   { nodes, tls }: Pick<ClusterConfig, "nodes" | "tls">,
 ): HttpMember[] {
-  const scheme = tls === undefined || tls.optional ? "http" : "https";
+  const scheme = getHttpScheme({ tls });
   return members.map((member) => {
     const { id, host, endpoints } = member;
     const port = endpoints?.find(({ name }) => name === "http")?.port ??

@@ -1,5 +1,5 @@
 /**
- * Dispatches requests to the KV Connect gateway, the JSON API or the route table.
+ * Dispatches requests to the KV Connect or etcd gateway, the JSON API or the route table.
  *
  * @module
  */
@@ -18,6 +18,7 @@ export interface HttpRouterOptions {
   /** Undefined on a node whose state machine has no databases. */
   readonly databases: Gateway | undefined;
   readonly api?: Gateway;
+  readonly etcd?: Pick<Gateway, "hasPath" | "handle"> | undefined;
   readonly routes: readonly Route[];
   readonly guard: Guard;
   readonly audit?: HttpAudit;
@@ -26,13 +27,15 @@ export interface HttpRouterOptions {
 export class HttpRouter implements HttpService {
   readonly #databases: Gateway | undefined;
   readonly #api: Gateway | undefined;
+  readonly #etcd: HttpRouterOptions["etcd"];
   readonly #routes: readonly Route[];
   readonly #guard: Guard;
   readonly #audit: HttpAudit | undefined;
 
-  constructor({ databases, api, routes, guard, audit }: HttpRouterOptions) {
+  constructor({ databases, api, etcd, routes, guard, audit }: HttpRouterOptions) {
     this.#databases = databases;
     this.#api = api;
+    this.#etcd = etcd;
     this.#routes = routes;
     this.#guard = guard;
     this.#audit = audit;
@@ -41,11 +44,11 @@ export class HttpRouter implements HttpService {
   handle(request: HttpRequest): HttpResponse | Promise<HttpResponse> {
     const { path } = request;
     const databases = this.#databases;
-    // Fast path: KV Connect gets thousands of requests per second, and all other requests are rare.
+    // Fast path: the gateways get thousands of requests per second, and all other requests are rare.
     if (databases !== undefined && request.method === "POST" && databases.hasPath(path)) {
       return databases.handle(request);
     }
-    return this.#dispatch(request);
+    return this.#etcd?.hasPath(path) ? this.#etcd.handle(request) : this.#dispatch(request);
   }
 
   close(): void {

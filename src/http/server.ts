@@ -22,6 +22,7 @@ import { deriveDatabaseId, Failover, KvConnectGateway, systemClock } from "./kv_
 import { DASHBOARD_ROUTES } from "./ui/mod.ts";
 import { createDelegate, createLocalPlatform } from "./local_clients.ts";
 import { JsonApi } from "./api/mod.ts";
+import { EtcdGateway } from "./etcd/mod.ts";
 import { GatewayResources } from "./gateway/resources.ts";
 
 export interface HttpServerOptions {
@@ -92,15 +93,24 @@ export async function startHttpServer(
     wallMs: systemClock.wallMs,
     advise,
   });
+  const etcd = options.hasDatabases
+    ? new EtcdGateway({
+      ...shared,
+      resources,
+      config: options.config,
+      getReport: () => node.metrics.report(),
+    })
+    : undefined;
   const fetchOptions = { timeoutMs: MAX_WAIT_MS, platform };
   const probes = healthRoutes(
     async () => (await fetchReport(own, fetchOptions)).report,
     () => platform.now(),
-  );
+  ).concat(etcd?.probes ?? []);
   const memory = () => [...resources.memory, ...listener.memory];
   const router = new HttpRouter({
     databases,
     api,
+    etcd,
     routes: [
       ...metricsRoutes(
         node.metrics,

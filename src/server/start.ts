@@ -117,6 +117,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
       recent: metrics.recent,
       listeners: internals.listeners,
       memory: internals.memory,
+      report: () => internals.replica.status(),
       families: () => [
         ...collectMetrics(internals, metrics),
         ...trafficFamilies(traffic),

@@ -371,6 +371,7 @@ tidyTest(
       "packraft/drafty_error.ts: DraftyError", // the base class
       "src/cli/terminal/io.ts: ClosedPipe", // exits a command silently
       "src/client/transport/node_socket.ts: HandshakeError", // the rest are caught in their own layer
+      "src/http/etcd/errors.ts: GrpcError",
       "src/http/kv_connect/store.ts: NotDoneError",
       "src/http/kv_connect/store.ts: UnknownOutcomeError",
       "src/observability/console/commands.ts: ConsoleError",

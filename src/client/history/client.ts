@@ -50,6 +50,11 @@ const DEFAULT_MAX_RESPONSE_BYTES = 512 * 1024 * 1024;
 /** A read of the current state starts again if compaction overtakes it. */
 const MAX_READ_ATTEMPTS = 3;
 
+const SMALL_READ_BYTES = 64 * 1024;
+
+/** Awaited before a call reads more than 64 KiB, so that a server can limit its memory use. */
+type LargeReadHook = () => Promise<void>;
+
 const RESULT: Pick<Codec<HistoryResult>, "read"> = {
   read(reader) {
     const { status, rejection } = ATOMIC_RESULT.read(reader);
@@ -103,19 +108,31 @@ export class HistoryClient {
     if (result.status !== "done") throw historyError(result.rejection);
   }
 
-  async range(request: RangeRequest, options?: CallOptions): Promise<RangeResponse> {
-    const read = toHistoryRead(this.#database, request, 0, this.#maxResponseBytes);
+  async range(
+    request: RangeRequest,
+    options?: CallOptions,
+    beforeLargeRead?: LargeReadHook,
+  ): Promise<RangeResponse> {
     const readOptions = request.serializable ? { ...options, stale: true } : options;
+    const read = toHistoryRead(this.#database, request, 0, this.#getFirstLimit(beforeLargeRead));
     for (let attempt = 1;; attempt++) {
       try {
         const { results } = await this.#calls.query("readHistory", read, readOptions);
         return sortRange(request, await decodePages(results, this.#calls.platform));
       } catch (error) {
+        if (beforeLargeRead && isRejection(error, "responseTooLarge")) {
+          await beforeLargeRead();
+          return await this.range(request, options);
+        }
         if (read.revision > 0 || attempt === MAX_READ_ATTEMPTS || !isRejection(error, "compacted")) {
           throw error;
         }
       }
     }
+  }
+
+  #getFirstLimit(beforeLargeRead: LargeReadHook | undefined): number {
+    return beforeLargeRead ? SMALL_READ_BYTES : this.#maxResponseBytes;
   }
 
   /** The retained states of a key, newest first. A deletion has a `writeCount` of 0. */
@@ -132,9 +149,10 @@ export class HistoryClient {
     return decodePages((await this.#calls.query("keyHistory", query, options)).results, this.#calls.platform);
   }
 
-  async put(put: PutRequest, options?: CallOptions): Promise<PutResponse> {
+  async put(put: PutRequest, options?: CallOptions, beforeLargeRead?: LargeReadHook): Promise<PutResponse> {
     try {
-      return (await this.txn({ success: [{ put }] }, options)).responses[0]?.put as PutResponse;
+      return (await this.txn({ success: [{ put }] }, options, beforeLargeRead)).responses[0]
+        ?.put as PutResponse;
     } catch (error) {
       if (!put.lease || !isRejection(error, "keyNotFound")) throw error;
       // Outside a transaction, etcd checks the lease first.
@@ -144,8 +162,12 @@ export class HistoryClient {
     }
   }
 
-  async deleteRange(deleteRange: DeleteRangeRequest, options?: CallOptions): Promise<DeleteRangeResponse> {
-    return (await this.txn({ success: [{ deleteRange }] }, options)).responses[0]
+  async deleteRange(
+    deleteRange: DeleteRangeRequest,
+    options?: CallOptions,
+    beforeLargeRead?: LargeReadHook,
+  ): Promise<DeleteRangeResponse> {
+    return (await this.txn({ success: [{ deleteRange }] }, options, beforeLargeRead)).responses[0]
       ?.deleteRange as DeleteRangeResponse;
   }
 
@@ -153,10 +175,14 @@ export class HistoryClient {
    * Takes one round trip, and a second if the response contains keys. If that fails after a write, it throws an
    * `OutcomeUnknownError` with the reason "responseLost".
    */
-  async txn(request: TxnRequest, options?: CallOptions): Promise<TxnResponse> {
+  async txn(
+    request: TxnRequest,
+    options?: CallOptions,
+    beforeLargeRead?: LargeReadHook,
+  ): Promise<TxnResponse> {
     const flat = new FlatTransaction(request);
     if (!flat.hasWrites && flat.sizeBytes <= MAX_QUERY_BYTES) {
-      return await this.#queryTxn(request, flat, options);
+      return await this.#queryTxn(request, flat, options, beforeLargeRead);
     }
     const { comparisons, operations } = flat;
     const { result } = await this.#calls.submit("transaction", {
@@ -166,7 +192,7 @@ export class HistoryClient {
     }, options);
     const { response, reads } = new ResponseBuilder(request, decodeResult(RESULT, result));
     try {
-      if (reads.length > 0) await this.#fill(reads, options);
+      if (reads.length > 0) await this.#fill(reads, options, beforeLargeRead);
       return response;
     } catch (error) {
       if (!(error instanceof ClientError) || !flat.hasWrites) throw error;
@@ -181,6 +207,7 @@ export class HistoryClient {
     request: TxnRequest,
     { comparisons, operations, needsQuorum }: FlatTransaction,
     options?: CallOptions,
+    beforeLargeRead?: LargeReadHook,
   ): Promise<TxnResponse> {
     const readOptions = { ...options, stale: !needsQuorum && operations.length > 0 };
     for (let attempt = 1;; attempt++) {
@@ -191,7 +218,7 @@ export class HistoryClient {
       }, readOptions);
       const { response, reads } = new ResponseBuilder(request, decodeResult(RESULT, results[0] ?? EMPTY));
       try {
-        await this.#fill(reads, readOptions);
+        await this.#fill(reads, readOptions, beforeLargeRead);
         return response;
       } catch (error) {
         if (attempt === MAX_READ_ATTEMPTS || !isRejection(error, "compacted", "futureRevision")) throw error;
@@ -200,7 +227,11 @@ export class HistoryClient {
   }
 
   /** The reads run concurrently, with equal parts of the size limit. Those that need more then take what is left. */
-  async #fill(reads: readonly PendingRead[], options?: ReadOptions): Promise<void> {
+  async #fill(
+    reads: readonly PendingRead[],
+    options?: ReadOptions,
+    beforeLargeRead?: LargeReadHook,
+  ): Promise<void> {
     let leftBytes = this.#maxResponseBytes;
     const run = async ({ request, position, fill }: PendingRead, maxBytes: number) => {
       const read = toHistoryRead(this.#database, request, position, Math.max(1, Math.floor(maxBytes)));
@@ -209,12 +240,16 @@ export class HistoryClient {
       for (const { length } of results) leftBytes -= length;
     };
     const large: PendingRead[] = [];
-    await Promise.all(reads.map((read) =>
-      run(read, this.#maxResponseBytes / reads.length).catch((error) => {
-        if (reads.length === 1 || !isRejection(error, "responseTooLarge")) throw error;
-        large.push(read);
-      })
-    ));
+    await Promise.all(
+      reads.map((read) =>
+        run(read, this.#getFirstLimit(beforeLargeRead) / reads.length).catch((error) => {
+          const hadFullLimit = reads.length === 1 && !beforeLargeRead;
+          if (hadFullLimit || !isRejection(error, "responseTooLarge")) throw error;
+          large.push(read);
+        })
+      ),
+    );
+    if (large.length > 0) await beforeLargeRead?.();
     for (const read of large) await run(read, leftBytes);
   }
 

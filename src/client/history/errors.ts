@@ -17,6 +17,7 @@ export const MAX_BRANCH_OPERATIONS = 128;
 export const MAX_TTL_SECONDS = 9_000_000_000;
 /** A sort cannot be sliced. */
 export const MAX_SORTED_KEYS = 50_000;
+export const MAX_SORTED_VALUE_BYTES = 4 * 1024 * 1024;
 
 const MESSAGES = {
   ...REJECTION_MESSAGES,
@@ -30,7 +31,8 @@ const MESSAGES = {
     `a transaction can have ${MAX_TRANSACTION_STEPS} operations and as many comparisons across all nesting levels; split it`,
   requestTooLarge: `the values of a request can have ${MAX_VALUE_BYTES} B in total; split it`,
   responseTooLarge: "the response is too large; set a limit and read the range in pages",
-  sortTooLarge: `at most ${MAX_SORTED_KEYS} keys can be sorted by anything but their key; narrow the range`,
+  sortTooLarge:
+    `at most ${MAX_SORTED_KEYS} keys can be sorted by anything but their key, and ${MAX_SORTED_VALUE_BYTES} B by value; narrow the range`,
   ttlTooLarge: `a lease's TTL can be at most ${MAX_TTL_SECONDS} s`,
   emptyRange: "the watched range is empty; its end must be greater than its key",
 };

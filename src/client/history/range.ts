@@ -7,7 +7,7 @@ import { compareBytes, HISTORY_PAGE, type HistoryEntry, type HistoryRead } from 
 import { decodeResult } from "../store/calls.ts";
 import { pause } from "../store/pause.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
-import { historyError, MAX_SORTED_KEYS } from "./errors.ts";
+import { historyError, MAX_SORTED_KEYS, MAX_SORTED_VALUE_BYTES } from "./errors.ts";
 import { EMPTY, type RangeRequest, type RangeResponse, toKeyRange, toUnsigned } from "./requests.ts";
 
 /** The caller may share its event loop with a node. */
@@ -75,6 +75,10 @@ export function sortRange(request: RangeRequest, response: RangeResponse): Range
   if (response.more && countKeysToSort(request) > MAX_SORTED_KEYS) {
     throw historyError("sortTooLarge", response.count);
   }
+  const valueBytes = sortTarget === "value"
+    ? response.kvs.reduce((sum, { value }) => sum + value.length, 0)
+    : 0;
+  if (valueBytes > MAX_SORTED_VALUE_BYTES) throw historyError("sortTooLarge", valueBytes);
   const sign = sortOrder === "descend" ? -1 : 1;
   const kvs = response.kvs
     .toSorted((a, b) =>

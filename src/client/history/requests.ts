@@ -117,8 +117,8 @@ export interface WatchRequest extends KeySpan {
   readonly prevKv?: boolean;
   readonly noPut?: boolean;
   readonly noDelete?: boolean;
-  /** Fails the watch while the cluster has no leader, instead of waiting for one. */
-  readonly requireLeader?: boolean;
+  /** Called with the size of the events that wait for the rest of their revision. Throwing ends the iteration. */
+  readonly onPartialRevision?: (sizeBytes: number) => void;
 }
 
 export interface RevisionEvent {

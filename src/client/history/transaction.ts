@@ -4,12 +4,11 @@
  * @module
  */
 import {
-  compareBytes,
   type Comparison,
   type HistoryResult,
-  isBetween,
   type KeyRange,
   MAX_COMMAND_BYTES,
+  MAX_KEY_BYTES,
   MAX_TRANSACTION_STEPS,
   MAX_VALUE_BYTES,
   type Operation,
@@ -18,7 +17,6 @@ import { historyError, MAX_BRANCH_OPERATIONS } from "./errors.ts";
 import {
   checkKey,
   EMPTY,
-  type KeySpan,
   type PutRequest,
   type RangeRequest,
   type RangeResponse,
@@ -118,19 +116,21 @@ export class FlatTransaction {
  * Rejects a branch that may write a key twice. It lets the same cases through as etcd: an unbounded delete overlaps
  * nothing, and a nested delete does not overlap the puts of earlier nested transactions.
  */
-function collectWrites(branch: readonly RequestOp[] = []): { puts: Uint8Array[]; deletes: KeySpan[] } {
-  const puts: Uint8Array[] = [];
-  const deletes: KeySpan[] = branch.flatMap(({ deleteRange }) => deleteRange ?? []);
-  const addPuts = (keys: readonly Uint8Array[]) => {
+function collectWrites(
+  branch: readonly RequestOp[] = [],
+): { puts: Set<string>; deletes: [string, string][] } {
+  const puts = new Set<string>();
+  const deletes = branch.flatMap(({ deleteRange }) => deleteRange ?? [])
+    .map((
+      { key, rangeEnd },
+    ): [string, string] => [toText(key), rangeEnd?.length ? toText(rangeEnd) : `${toText(key)}\0`]);
+  const addPuts = (keys: readonly string[]) => {
     for (const key of keys) {
-      const isDeleted = deletes.some(({ key: start, rangeEnd }) =>
-        rangeEnd?.length ? isBetween(key, start, rangeEnd) : compareBytes(key, start) === 0
-      );
-      if (isDeleted || puts.some((other) => compareBytes(key, other) === 0)) {
+      if (puts.has(key) || deletes.some(([from, before]) => key >= from && key < before)) {
         throw historyError("duplicateKey");
       }
     }
-    puts.push(...keys);
+    for (const key of keys) puts.add(key);
   };
   for (const { txn } of branch) {
     if (txn === undefined) continue;
@@ -138,8 +138,13 @@ function collectWrites(branch: readonly RequestOp[] = []): { puts: Uint8Array[];
     addPuts([...success.puts, ...failure.puts]); // only one of the two runs
     deletes.push(...success.deletes, ...failure.deletes);
   }
-  for (const { put } of branch) if (put !== undefined) addPuts([put.key]);
+  for (const { put } of branch) if (put !== undefined) addPuts([toText(put.key)]);
   return { puts, deletes };
+}
+
+/** Strings are compared natively. Comparing hundreds of long keys pairwise as bytes would block the event loop. */
+function toText(key: Uint8Array): string {
+  return Reflect.apply(String.fromCharCode, null, key.subarray(0, MAX_KEY_BYTES + 1));
 }
 
 /** A part of a response that must still be read from history. */

@@ -11,7 +11,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import type { RpcClient } from "../client.ts";
-import { FailedPreconditionError, NoLeaderError } from "../errors.ts";
+import { FailedPreconditionError } from "../errors.ts";
 import { decodeResult, encodeQuery, type StoreCalls } from "../store/calls.ts";
 import { backOff, isRetryable, Reconnector } from "../store/watch.ts";
 import {
@@ -24,15 +24,14 @@ import {
 
 /** Leaves capacity for the client's other subscriptions, and for those that are being replaced. */
 const WATCHES_PER_CONNECTION = MAX_SUBSCRIPTIONS / 2;
-/** Long enough for an election. */
-const LEADER_TIMEOUT_MS = 3_000;
+/** The approximate memory of a decoded record, excluding its key and value. */
+const EVENT_BYTES = 256;
 
 /** Spreads a client's watches over as many connections as they need. */
 export class WatchConnections {
   readonly calls: StoreCalls;
   readonly reconnector: Reconnector;
   readonly #counts = new Map<RpcClient, number>();
-  #leaderCheck: Promise<unknown> | undefined;
 
   constructor(calls: StoreCalls) {
     this.calls = calls;
@@ -52,13 +51,6 @@ export class WatchConnections {
     if (count > 0 || client === this.calls.client) return void this.#counts.set(client, count);
     this.#counts.delete(client);
     client.close();
-  }
-
-  /** Rejects unless a leader responds soon. Concurrent callers share one request. */
-  requireLeader(): Promise<unknown> {
-    return this.#leaderCheck ??= this.calls.version({ timeoutMs: LEADER_TIMEOUT_MS }).catch((error) => {
-      throw isRetryable(error) ? new NoLeaderError(`the watch requires a leader: ${error.message}`) : error;
-    }).finally(() => this.#leaderCheck = undefined);
   }
 }
 
@@ -101,6 +93,12 @@ export class RevisionWatch implements AsyncIterable<RevisionBatch> {
     if (this.#hasCaughtUp) this.#attempt.abort();
   }
 
+  /** Creates a watch that continues this one, whose iteration must have ended. */
+  resumeAfter(revision: number): RevisionWatch {
+    const request = { ...this.#request, startRevision: revision + 1 };
+    return new RevisionWatch(this.#connections, this.#database, request, this.#minProgress, this.#signal);
+  }
+
   /** Ends the iteration without an error, as does aborting the signal or closing the client. */
   close(): void {
     this.#isClosed = true;
@@ -128,8 +126,7 @@ export class RevisionWatch implements AsyncIterable<RevisionBatch> {
     let report: Awaited<ReturnType<Reconnector["acquire"]>> | undefined;
     if (this.#failedAttempts > 0) {
       await backOff(calls.platform, this.#failedAttempts - 1, signal);
-      if (this.#request.requireLeader && !signal.aborted) await this.#connections.requireLeader();
-      else report = await reconnector.acquire(signal);
+      report = await reconnector.acquire(signal);
     }
     try {
       yield* this.#stream(client, signal, () => report?.("responded"));
@@ -155,7 +152,8 @@ export class RevisionWatch implements AsyncIterable<RevisionBatch> {
       afterRevision: this.#afterRevision,
       includePrevious,
     };
-    const serverIndex = this.#failedAttempts < 2 ? undefined : this.#failedAttempts % client.serverCount;
+    const prefersLeader = client.readFrom === "leader" && this.#failedAttempts < 2;
+    const serverIndex = prefersLeader ? undefined : this.#failedAttempts % client.serverCount;
     const responses = client.subscribe(encodeQuery("watchHistory", watch), {
       signal,
       serverIndex,
@@ -164,12 +162,14 @@ export class RevisionWatch implements AsyncIterable<RevisionBatch> {
     const received: RevisionEvent[] = [];
     let prevKv: HistoryEntry | undefined;
     let revision = 0;
+    let partialBytes = 0;
     for await (const { events: records, progressIndex } of responses) {
       onResponse();
       let completeCount = 0;
       let compactRevision: number | undefined;
       for (const record of records) {
         const event = decodeResult(HISTORY_EVENT, record);
+        partialBytes = event.more ? partialBytes + EVENT_BYTES + record.length : 0;
         const { kind, entries: [kv] } = event;
         if (kind === "compacted") compactRevision = event.revision;
         else if (kind === "previous") prevKv = kv;
@@ -181,6 +181,7 @@ export class RevisionWatch implements AsyncIterable<RevisionBatch> {
           if (!event.more) [revision, completeCount] = [event.revision, received.length];
         }
       }
+      this.#request.onPartialRevision?.(partialBytes);
       if (revision >= this.#minProgress) this.#failedAttempts = 0;
       this.#afterRevision = Math.max(this.#afterRevision, revision);
       this.#minProgress = Math.max(this.#minProgress, revision);

@@ -24,7 +24,7 @@ import { type HttpRequest, jsonResponse } from "../message.ts";
 import type { Route } from "../route.ts";
 import { loadBuiltIn } from "../../platform/deno/mod.ts";
 
-/** Latency and status codes of KV Connect and JSON API responses. */
+/** Latency and status codes of KV Connect, JSON API and etcd API responses. */
 export class DatabaseMetrics {
   readonly #durations = new Histogram();
   readonly #statuses = new LabeledCounter();
@@ -38,12 +38,12 @@ export class DatabaseMetrics {
     return [
       histogram(
         "drafty_http_request_duration_seconds",
-        "KV Connect and JSON API request latency, up to the start of the response.",
+        "KV Connect, JSON API and etcd API request latency, up to the start of the response.",
         this.#durations,
       ),
       counterByLabel(
         "drafty_http_responses_total",
-        "KV Connect and JSON API responses by HTTP status code.",
+        "KV Connect, JSON API and etcd API responses by HTTP status code.",
         "code",
         this.#statuses,
       ),

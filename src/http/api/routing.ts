@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { forbidden, hasRole, type Identity, parseBearerToken } from "../../auth/mod.ts";
+import { forbidden, hasRole, type Identity } from "../../auth/mod.ts";
+import { mayBeForged } from "../authenticator.ts";
 import { HttpError } from "../http_error.ts";
 import type { Operation } from "./operation.ts";
 import type { RequestParts } from "./request.ts";
@@ -49,20 +50,4 @@ export function checkRequest(
   if (method !== "GET" && unsupported !== undefined) {
     throw new HttpError("badRequest", `this operation does not support the header ${unsupported}`);
   }
-}
-
-/**
- * Whether a page of another origin could have made a browser send this request (CSRF). Reads count too: such a page
- * cannot see a response, but its timing reveals which keys exist.
- */
-function mayBeForged(header: Header): boolean {
-  // Across origins these need a CORS preflight, which nodes never approve.
-  if (header("x-requested-with") === "drafty" || parseBearerToken(header("authorization") ?? null)) {
-    return false;
-  }
-  const site = header("sec-fetch-site");
-  if (site !== undefined) return site !== "same-origin" && site !== "none";
-  // On plain HTTP to hosts other than localhost, a browser's GET has neither Sec-Fetch-Site nor Origin. It still has
-  // the User-Agent, which a page cannot change without a preflight.
-  return header("origin") !== undefined || header("user-agent")?.startsWith("Mozilla/") === true;
 }

@@ -3,11 +3,9 @@
  *
  * @module
  */
-import { TokenLimit } from "../../node/mod.ts";
 import type { DatabaseMetrics } from "../admin/metrics.ts";
 import type { HttpAudit } from "../audit.ts";
 import type { HttpRequest, HttpResponse } from "../message.ts";
-import type { Principal } from "../gateway/principals.ts";
 import { type GatewayResources, SMALL_RESPONSE_BYTES } from "../gateway/resources.ts";
 import { HttpError } from "../http_error.ts";
 import type { Gateway } from "../router.ts";
@@ -51,14 +49,12 @@ export class JsonApi implements Gateway {
   readonly #options: JsonApiOptions;
   readonly #watchers: ClusterWatchers;
   readonly #operations: readonly Operation[];
-  readonly #requestsPerToken: TokenLimit;
   #index: Reply | undefined;
   #document: Reply | undefined;
 
   constructor(options: JsonApiOptions) {
     this.#options = options;
     this.#watchers = new ClusterWatchers(options);
-    this.#requestsPerToken = new TokenLimit(options.resources.maxReads, options.config.limits.tokenPercent);
     const store = [
       ...KEY_OPERATIONS,
       LIST_OPERATION,
@@ -98,7 +94,7 @@ export class JsonApi implements Gateway {
       if (operation.role === "admin" && method !== "GET") {
         audit.onAdminAction(request, action);
       }
-      using _permit = this.#acquirePermit(principal);
+      using _permit = resources.acquireRequestPermit(principal.identity);
       response = await resources.bodies.withBody(request, (body, chargeBytes) => {
         const parts = {
           principal,
@@ -121,16 +117,6 @@ export class JsonApi implements Gateway {
 
   close(): void {
     this.#watchers.close();
-  }
-
-  #acquirePermit({ identity: { name, role } }: Principal): Disposable {
-    const release = this.#requestsPerToken.tryAcquire(1, { name, isAdmin: role === "admin" });
-    if (release !== undefined) return { [Symbol.dispose]: release };
-    throw new HttpError(
-      "overloaded",
-      `too many pending requests for token ${name} on this node (max ${this.#requestsPerToken.limit}); ` +
-        "send fewer, or raise limits.token_percent or limits.memory_bytes",
-    );
   }
 
   async #run(operation: Operation, request: ApiRequest, http: HttpRequest): Promise<HttpResponse> {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { Identity } from "../../auth/mod.ts";
 import type { Limits } from "../../config/mod.ts";
 import { type MemoryPools, Semaphore, TokenLimit } from "../../node/mod.ts";
 import type { PoolReport } from "../../observability/metrics/mod.ts";
@@ -39,6 +40,7 @@ export class GatewayResources<Store extends ConnectStore = ClusterStore> {
   readonly bodies: BodyReader;
   readonly responses: PendingResponses;
   readonly #reads: Semaphore;
+  readonly #requestsPerToken: TokenLimit;
   readonly #watches: Semaphore;
   readonly #options: ResourceOptions<Store>;
 
@@ -50,6 +52,7 @@ export class GatewayResources<Store extends ConnectStore = ClusterStore> {
     this.#reads = new Semaphore(READ_POOL_FRACTION * pools.httpRequestBytes / REQUEST_BYTES, {
       reservePerHolder: 1,
     });
+    this.#requestsPerToken = new TokenLimit(this.#reads.capacity, limits.tokenPercent);
     this.#watches = new Semaphore(WATCH_POOL_FACTOR * pools.httpResponseBytes / WATCH_BYTES, {
       reservePerHolder: RESERVED_WATCHES_PER_TOKEN,
     });
@@ -78,8 +81,15 @@ export class GatewayResources<Store extends ConnectStore = ClusterStore> {
     ];
   }
 
-  get maxReads(): number {
-    return this.#reads.capacity;
+  /** @throws {HttpError} if the token has too many pending requests */
+  acquireRequestPermit({ name, role }: Identity): Disposable {
+    const release = this.#requestsPerToken.tryAcquire(1, { name, isAdmin: role === "admin" });
+    if (release !== undefined) return { [Symbol.dispose]: release };
+    throw new HttpError(
+      "overloaded",
+      `too many pending requests for token ${name} on this node (max ${this.#requestsPerToken.limit}); ` +
+        "send fewer, or raise limits.token_percent or limits.memory_bytes",
+    );
   }
 
   /**
@@ -89,12 +99,12 @@ export class GatewayResources<Store extends ConnectStore = ClusterStore> {
   async limitRead(
     request: HttpRequest,
     build: (isRetry: boolean) => Promise<Uint8Array<ArrayBuffer>>,
-  ): Promise<Uint8Array> {
+  ): Promise<Uint8Array<ArrayBuffer>> {
     const releasePermit = this.#reads.tryAcquire(1, request.connection);
     if (releasePermit === undefined) {
       throw new HttpError(
         "overloaded",
-        `too many pending reads on this node: the limit is ${this.maxReads} (limits.memory_bytes)`,
+        `too many pending reads on this node: the limit is ${this.#reads.capacity} (limits.memory_bytes)`,
       );
     }
     try {

@@ -116,12 +116,19 @@ export class Watches {
    */
   reserve(request: HttpRequest, end?: () => void): void {
     if (this.#isClosed) throw new HttpError("overloaded", "this node is not accepting new watches");
-    request.onClose(this.#acquirePermit());
+    request.onClose(this.acquirePermit());
+    this.track(request, end);
+  }
+
+  /** Like {@linkcode reserve}, for a stream that acquires its own permits. */
+  track(request: HttpRequest, end?: () => void): void {
+    if (this.#isClosed) return end?.();
     this.#requests.set(request, end);
     request.onClose(() => this.#requests.delete(request));
   }
 
-  #acquirePermit(): () => void {
+  /** Charges `WATCH_BYTES` and returns a function that releases them. Throws an `HttpError` at a limit. */
+  acquirePermit(): () => void {
     const { permits, permitsPerToken } = this.#limits;
     const { name, role } = this.#identity;
     const releaseForToken = permitsPerToken.tryAcquire(1, { name, isAdmin: role === "admin" });

@@ -53,6 +53,7 @@ export class BodyReader {
   async withBody<Result>(
     request: HttpRequest,
     handle: (body: Uint8Array, chargeBytes: ChargeBytes) => Promise<Result>,
+    maxBytes = MAX_BODY_BYTES,
   ): Promise<Result> {
     let chargedBytes = 0;
     let isReleased = false;
@@ -62,7 +63,7 @@ export class BodyReader {
       chargedBytes += byteCount;
     };
     try {
-      const body = await this.#withTimeout(readBody(request, MAX_BODY_BYTES, (bodyBytes) => {
+      const body = await this.#withTimeout(readBody(request, maxBytes, (bodyBytes) => {
         charge(REQUEST_BYTES + bodyBytes - chargedBytes, bodyBytes > SMALL_BODY_BYTES);
       }));
       // Doubled so that a small set still counts as small with its copy and its one mutation.

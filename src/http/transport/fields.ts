@@ -17,6 +17,8 @@ const VALUE = /^(?![ \t])[\t -~\x80-\xff]*(?<![ \t])$/;
 const AUTHORITY = /^[\w.~%!$&'()*+,;=:[\]-]*$/;
 /** Allows raw UTF-8, which curl sends. */
 const ORIGIN_FORM = /^\/[!-~\x80-\xff]*$/;
+/** etcd's Go client 3.5.0 sends its list of endpoints as the authority. The first stands for all. */
+const ETCD_ENDPOINTS = /^#initially=\[(?:https?:\/\/)?([^;]*)[;\]]/;
 const LENGTH = /^\d{1,15}$/;
 
 export function isValidField(name: string, value: string): boolean {
@@ -42,6 +44,7 @@ export function parseHead(
   authority: string | undefined,
   headers: ReadonlyMap<string, string>,
 ): RequestHead | undefined {
+  authority &&= ETCD_ENDPOINTS.exec(authority)?.[1] ?? authority;
   const host = headers.get("host") ?? "";
   const length = headers.get("content-length");
   const isValid = METHOD.test(method) && AUTHORITY.test(host) && AUTHORITY.test(authority ?? "") &&

@@ -37,6 +37,7 @@ export interface MetricsProvider {
   /** The last ten minutes. */
   readonly recent: Pick<RecentMetrics, "intervals" | "gaps">;
   /** Collects the current values. */
+  report(): Report;
   families(): readonly Family[];
   /** The node's own listeners; gateways add theirs. */
   listeners(): ListenerStats;

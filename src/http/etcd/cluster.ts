@@ -1,0 +1,130 @@
+/**
+ * The Cluster and Maintenance services, `/version` and `/health`.
+ *
+ * @module
+ */
+import { formatServerAddress } from "../../client/mod.ts";
+import { explainNotReady, type NodeReport } from "../../diagnostics/mod.ts";
+import { withHttpUrls } from "../members.ts";
+import { jsonResponse } from "../message.ts";
+import type { Route } from "../route.ts";
+import { etcdError, GrpcError } from "./errors.ts";
+import * as pb from "./etcd_pb.ts";
+import type { LocalMember } from "./local_member.ts";
+import { defineMethod } from "./method.ts";
+
+/** Clients select features by version. Kubernetes relies on progress requests from 3.5.13 on. */
+const VERSIONS = { etcdserver: "3.5.21", etcdcluster: "3.5.0" };
+/** Usage stays just below the quota, because a write that would exceed it is rejected. */
+const ALARM_QUOTA_FRACTION = 0.99;
+
+/** Matched against gRPC and JSON paths. */
+const ALTERNATIVES: readonly [RegExp, string][] = [
+  [/member\/?add/i, "use drafty member add"],
+  [/member\/?remove/i, "use drafty member remove"],
+  [/member\/?update/i, "use drafty member update"],
+  [/member\/?promote/i, "learners are promoted automatically; see drafty member list"],
+  [/MoveLeader|transfer-leadership/, "use drafty leader transfer"],
+  [/snapshot/i, "use drafty backup"],
+  [/defragment/i, "space is reclaimed automatically, or now by drafty snapshot"],
+  [/hash/i, "nodes compare their state automatically; see /v1/explain"],
+  [/auth/i, "use drafty token"],
+  [/lock/i, "use your etcd client's own locks, or drafty lock"],
+  [/election/i, "use your etcd client's own elections, or drafty elect"],
+];
+
+export const MEMBER_LIST = defineMethod({
+  name: "Cluster/MemberList",
+  paths: ["cluster/member/list"],
+  input: pb.MemberListRequestSchema,
+  output: pb.MemberListResponseSchema,
+  async handle({ linearizable }, { principal, options, member }) {
+    const { members } = linearizable
+      ? await principal.store.calls.client.members(options)
+      : member.report.configuration;
+    return {
+      header: member.createHeader(),
+      members: withHttpUrls(members, member.config).map(({ id, role, host, peerPort, httpUrl }) => ({
+        ID: BigInt(id),
+        name: `node-${id}`,
+        peerURLs: [`packraft://${formatServerAddress({ host, port: peerPort })}`],
+        clientURLs: httpUrl === undefined ? [] : [httpUrl],
+        isLearner: role !== "voter",
+      })),
+    };
+  },
+});
+
+export const MAINTENANCE_METHODS = [
+  defineMethod({
+    name: "Maintenance/Status",
+    paths: ["maintenance/status"],
+    input: pb.EmptyRequestSchema,
+    output: pb.StatusResponseSchema,
+    async handle(_, { history, member }) {
+      const header = member.createHeader((await history.status({ stale: true }))?.revision);
+      const { report } = member;
+      const dbSize = BigInt(report.usedBytes || 1); // clients divide by it
+      return {
+        header,
+        version: VERSIONS.etcdserver,
+        dbSize,
+        dbSizeInUse: dbSize,
+        leader: BigInt(report.leader),
+        raftIndex: BigInt(report.commitIndex),
+        raftTerm: BigInt(report.term),
+        raftAppliedIndex: BigInt(report.lastApplied),
+        errors: [
+          ...report.leader === 0 ? [etcdError("noLeader").message] : [],
+          ...isOutOfSpace(report) ? [`memberID:${report.node} alarm:NOSPACE`] : [],
+        ],
+        isLearner: report.configuration.members.some(({ id, role }) =>
+          id === report.node && role !== "voter"
+        ),
+      };
+    },
+  }),
+  defineMethod({
+    name: "Maintenance/Alarm",
+    paths: ["maintenance/alarm"],
+    input: pb.AlarmRequestSchema,
+    output: pb.AlarmResponseSchema,
+    async handle({ action, alarm }, { history, member }) {
+      if (action === pb.AlarmRequest_Action.ACTIVATE) {
+        throw new GrpcError(
+          "Unimplemented",
+          "alarms are raised and cleared automatically; see /v1/explain",
+        );
+      }
+      const header = member.createHeader((await history.status({ stale: true }))?.revision);
+      const isListed = action === pb.AlarmRequest_Action.GET && alarm !== pb.Alarm_Type.CORRUPT &&
+        isOutOfSpace(member.report);
+      return {
+        header,
+        alarms: isListed ? [{ memberID: header.memberId, alarm: pb.Alarm_Type.NOSPACE }] : [],
+      };
+    },
+  }),
+];
+
+function isOutOfSpace({ writeBlock, usedBytes = 0, quotaBytes = Infinity }: NodeReport): boolean {
+  return writeBlock === "noSpace" || usedBytes >= quotaBytes * ALARM_QUOTA_FRACTION;
+}
+
+export function createProbes(member: LocalMember): Route[] {
+  return [{ path: "/version", method: "GET", role: "none", handle: () => jsonResponse(VERSIONS) }, {
+    path: "/health",
+    method: "GET",
+    role: "none",
+    handle({ query }) {
+      const isLiveness = new URLSearchParams(query).get("serializable") === "true";
+      const reason = isLiveness ? "" : explainNotReady(member.report) ?? "";
+      return { ...jsonResponse({ health: `${reason === ""}`, reason }), status: reason === "" ? 200 : 503 };
+    },
+  }];
+}
+
+export function unimplemented(path: string): GrpcError {
+  const advice = ALTERNATIVES.find(([pattern]) => pattern.test(path))?.[1] ?? "see docs/guides/etcd.md";
+  return new GrpcError("Unimplemented", `this etcd method is not supported; ${advice}`);
+}

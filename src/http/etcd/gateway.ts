@@ -1,0 +1,276 @@
+/**
+ * Routes and authenticates etcd calls, and runs them under the gateways' shared limits.
+ *
+ * @module
+ */
+import { ETCD_DATABASE } from "../../../packraft/mod.ts";
+import { type CallOptions, HistoryClient, NoLeaderError } from "../../client/mod.ts";
+import type { MemoryPools } from "../../node/mod.ts";
+import type { DatabaseMetrics } from "../admin/metrics.ts";
+import type { HttpAudit } from "../audit.ts";
+import { getCredentials, type HttpAuthenticator, mayBeForged } from "../authenticator.ts";
+import type { Principal } from "../gateway/principals.ts";
+import { type GatewayResources, SMALL_RESPONSE_BYTES } from "../gateway/resources.ts";
+import { HttpError } from "../http_error.ts";
+import { REQUEST_TIMEOUT_MS } from "../kv_connect/store.ts";
+import { readBody } from "../limits/bodies.ts";
+import { getHttpScheme } from "../members.ts";
+import { type HttpRequest, type HttpResponse, textResponse } from "../message.ts";
+import type { Route } from "../route.ts";
+import type { Gateway } from "../router.ts";
+import { createProbes, MAINTENANCE_METHODS, MEMBER_LIST, unimplemented } from "./cluster.ts";
+import { etcdError, GrpcError, toGrpcError } from "./errors.ts";
+import * as pb from "./etcd_pb.ts";
+import { GRPC, parseTimeoutMs } from "./grpc.ts";
+import { JSON_GATEWAY } from "./json.ts";
+import { KV_METHODS } from "./kv.ts";
+import { LEASE_METHODS } from "./lease.ts";
+import { LocalMember, type MemberOptions } from "./local_member.ts";
+import type { Call, Method, StreamMethod, UnaryMethod } from "./method.ts";
+import { decodeRequest, encodeResponse, type Protocol } from "./protocol.ts";
+import { type Bytes, runInBudget } from "./slices.ts";
+import { MessageStream } from "./stream.ts";
+import { WATCH } from "./watch.ts";
+
+/** The gateway serves it itself, since it has no principal. */
+const AUTHENTICATE = { name: "Auth/Authenticate", paths: ["auth/authenticate"] };
+const METHODS = new Map(
+  [...KV_METHODS, WATCH, ...LEASE_METHODS, ...MAINTENANCE_METHODS, MEMBER_LIST, AUTHENTICATE].flatMap(
+    (method) => {
+      const jsonPaths = method.paths.flatMap((path) => [`/v3/${path}`, `/v3beta/${path}`]);
+      return [`/etcdserverpb.${method.name}`, ...jsonPaths].map((
+        path,
+      ): [string, Method | typeof AUTHENTICATE] => [path, method]);
+    },
+  ),
+);
+const GRPC_PATH = /^\/(etcdserverpb|v3lockpb|v3electionpb|grpc)\./;
+const JSON_PATH = /^\/v3(beta)?\//;
+
+/** Unauthenticated bodies are not charged to the request pool. */
+const MAX_AUTHENTICATE_BYTES = 2_048;
+/** The largest response, as a multiple of the response pool. */
+const MAX_RESPONSE_RATIO = 4;
+/** Callers share a client, which would take a shorter timeout as a sign that its node is unresponsive. */
+const MIN_TIMEOUT_MS = 1_000;
+const LEADER_CHECK_MS = 1_000;
+
+export interface EtcdGatewayOptions extends MemberOptions {
+  readonly resources: GatewayResources;
+  readonly pools: Pick<MemoryPools, "httpResponseBytes">;
+  readonly authenticator: HttpAuthenticator;
+  readonly audit: HttpAudit;
+  readonly metrics: DatabaseMetrics;
+  readonly onOverload: (reason: string) => void;
+}
+
+export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
+  /** `/version` and `/health`. */
+  readonly probes: readonly Route[];
+  readonly #options: EtcdGatewayOptions;
+  readonly #member: LocalMember;
+  readonly #clients = new WeakMap<Principal, HistoryClient>();
+
+  constructor(options: EtcdGatewayOptions) {
+    this.#options = options;
+    this.#member = new LocalMember(options);
+    this.probes = createProbes(this.#member);
+  }
+
+  hasPath(path: string): boolean {
+    return GRPC_PATH.test(path) || JSON_PATH.test(path);
+  }
+
+  async handle(request: HttpRequest): Promise<HttpResponse> {
+    if (request.method !== "POST") {
+      return textResponse(405, "etcd's API accepts only POST", { allow: "POST" });
+    }
+    const { clock, metrics } = this.#options;
+    const protocol = JSON_PATH.test(request.path) ? JSON_GATEWAY : GRPC;
+    const startMs = clock.nowMs();
+    try {
+      const response = await this.#dispatch(request, protocol);
+      metrics.record(clock.nowMs() - startMs, response.status);
+      return response;
+    } catch (error) {
+      const failure = this.#report(request, error);
+      metrics.record(clock.nowMs() - startMs, failure.httpStatus);
+      return protocol.reject(failure);
+    }
+  }
+
+  #dispatch(request: HttpRequest, protocol: Protocol): HttpResponse | Promise<HttpResponse> {
+    const method = METHODS.get(request.path);
+    if (method === undefined) throw unimplemented(request.path);
+    if (mayBeForged((name) => request.headers.get(name))) {
+      throw new GrpcError(
+        "PermissionDenied",
+        'possible cross-site request; add the header "X-Requested-With: drafty"',
+      );
+    }
+    if (!("input" in method)) return this.#authenticate(request, protocol);
+    const principal = this.#options.resources.principals.find(request);
+    if (principal === undefined) return this.#handleUnauthenticated(request, protocol, method);
+    if (requiresLeader(request) && !this.#member.hasLeader) throw etcdError("noLeader");
+    return "serve" in method
+      ? this.#openStream(request, protocol, method, principal)
+      : this.#callUnary(request, protocol, method, principal);
+  }
+
+  /** The token is the secret itself, so it works on every node and ends with its grant. */
+  async #authenticate(request: HttpRequest, protocol: Protocol): Promise<HttpResponse> {
+    const { authenticator: { access }, audit } = this.#options;
+    const { connection, authority } = request;
+    const body = await readBody(request, MAX_AUTHENTICATE_BYTES);
+    if (access.isOpen) throw etcdError("authenticationOff");
+    return await runInBudget(connection, () => {
+      const { name, password: token } = decodeRequest(protocol, pb.AuthenticateRequestSchema, body);
+      if (access.identify({ token })?.name !== name) {
+        audit.onResponse(
+          { connection, authority, headers: new Map([["token", token]]) },
+          formatAction(request),
+          401,
+        );
+        throw etcdError("wrongPassword");
+      }
+      const header = this.#member.createHeader();
+      return toResponse(protocol, protocol.encode(pb.AuthenticateResponseSchema, { header, token }, false));
+    });
+  }
+
+  #handleUnauthenticated(request: HttpRequest, protocol: Protocol, method: Method): HttpResponse {
+    const { authenticator, audit, config } = this.#options;
+    if (authenticator.access.isOpen) {
+      throw new GrpcError(
+        "PermissionDenied",
+        "remote access is disabled because this cluster has no tokens; use localhost",
+      );
+    }
+    if (getCredentials(request).token !== undefined) throw etcdError("unauthenticated");
+    if (method === MEMBER_LIST && protocol === JSON_GATEWAY) {
+      // Patroni lists the members before it authenticates. It gets only the URL that it already knows.
+      const members = [{ clientURLs: [`${getHttpScheme(config)}://${request.authority}`] }];
+      return toResponse(protocol, protocol.encode(method.output, { members }, false));
+    }
+    audit.onResponse(request, formatAction(request), 401);
+    throw etcdError("noCredentials");
+  }
+
+  async #callUnary(
+    request: HttpRequest,
+    protocol: Protocol,
+    method: UnaryMethod,
+    principal: Principal,
+  ): Promise<HttpResponse> {
+    const { resources } = this.#options;
+    const wantedMs = parseTimeoutMs(request.headers.get("grpc-timeout"));
+    const timeoutMs = Math.min(Math.max(wantedMs, MIN_TIMEOUT_MS), REQUEST_TIMEOUT_MS);
+    using _permit = resources.acquireRequestPermit(principal.identity);
+    const body = await resources.bodies.withBody(request, (bytes, chargeBytes) => {
+      chargeBytes(bytes.length); // the command is a copy
+      const message = decodeRequest(protocol, method.input, bytes);
+      const run = async () => {
+        using scan = new ScanPermit(principal, request);
+        const call = this.#createCall(request, principal, { timeoutMs }, scan);
+        const result = await method.handle(message, call);
+        const response = await encodeResponse(protocol, request.connection, method.output, result);
+        if (method.readOnly || response.length <= SMALL_RESPONSE_BYTES) return response;
+        // A write cannot run again, so its response waits for the pool. Its error must not suggest that it had no effect.
+        return await resources.limitRead(request, () => Promise.resolve(response))
+          .catch(() => Promise.reject(etcdError("timeout")));
+      };
+      return method.readOnly ? resources.limitRead(request, run) : run();
+    }, protocol.maxBodyBytes);
+    return toResponse(protocol, body);
+  }
+
+  #openStream(
+    request: HttpRequest,
+    protocol: Protocol,
+    method: StreamMethod,
+    principal: Principal,
+  ): Promise<HttpResponse> {
+    const { clock } = this.#options;
+    const { watches } = principal;
+    const report = (error: unknown) => this.#report(request, error);
+    const stream = new MessageStream({ ...method, request, protocol, watches, report });
+    watches.track(request, () => stream.end(etcdError("clientClosed")));
+    if (requiresLeader(request)) {
+      const check = () => {
+        if (this.#member.hasLeader) cancelCheck = clock.after(LEADER_CHECK_MS, check);
+        else stream.end(etcdError("noLeader"));
+      };
+      let cancelCheck = clock.after(LEADER_CHECK_MS, check);
+      request.onClose(() => cancelCheck());
+    }
+    method.serve(stream, this.#createCall(request, principal, { signal: stream.signal })).catch((error) => {
+      // Go clients close all their watches after "no leader", and reconnect after a timeout.
+      const shouldRetry = error instanceof NoLeaderError && !requiresLeader(request);
+      stream.end(shouldRetry ? etcdError("timeout") : error);
+    });
+    return stream.respond();
+  }
+
+  #createCall(
+    { connection }: HttpRequest,
+    principal: Principal,
+    options: CallOptions,
+    scan?: ScanPermit,
+  ): Call {
+    let history = this.#clients.get(principal);
+    if (history === undefined) {
+      const maxResponseBytes = MAX_RESPONSE_RATIO * this.#options.pools.httpResponseBytes;
+      history = new HistoryClient(principal.store.calls, ETCD_DATABASE, maxResponseBytes);
+      this.#clients.set(principal, history);
+    }
+    return { principal, history, options, beforeLargeRead: scan?.acquire, member: this.#member, connection };
+  }
+
+  #report(request: HttpRequest, error: unknown): GrpcError {
+    const { audit, onOverload } = this.#options;
+    if (error instanceof HttpError && error.code === "overloaded") onOverload(error.message);
+    const failure = toGrpcError(error);
+    audit.onResponse(request, formatAction(request), failure.httpStatus);
+    return failure;
+  }
+}
+
+/** Takes one of the principal's scan slots on demand, which limits how many large responses are being built. */
+class ScanPermit implements Disposable {
+  readonly #principal: Principal;
+  readonly #request: HttpRequest;
+  #acquired: Promise<void> | undefined;
+  #release: (() => void) | undefined;
+  #isDisposed = false;
+
+  constructor(principal: Principal, request: HttpRequest) {
+    this.#principal = principal;
+    this.#request = request;
+  }
+
+  readonly acquire = (): Promise<void> =>
+    this.#acquired ??= new Promise((resolve, reject) => {
+      this.#principal.store.runScan(() => {
+        if (this.#isDisposed || this.#request.isClosed) throw etcdError("timeout");
+        resolve();
+        return new Promise<void>((release) => this.#release = release);
+      }).catch(reject);
+    });
+
+  [Symbol.dispose](): void {
+    this.#isDisposed = true;
+    this.#release?.();
+  }
+}
+
+function requiresLeader({ headers }: HttpRequest): boolean {
+  return (headers.get("hasleader") ?? headers.get("grpc-metadata-hasleader")) === "true";
+}
+
+function formatAction({ path }: HttpRequest): string {
+  return `etcd ${METHODS.get(path)?.name}`;
+}
+
+function toResponse({ headers, trailers }: Protocol, body: Bytes): HttpResponse {
+  return { status: 200, headers, body, trailers };
+}

@@ -1,0 +1,58 @@
+/**
+ * This node as an etcd member.
+ *
+ * @module
+ */
+import { create } from "@bufbuild/protobuf";
+import { crc32 } from "../../../packraft/mod.ts";
+import type { ClusterConfig } from "../../config/mod.ts";
+import type { NodeReport } from "../../diagnostics/mod.ts";
+import type { Clock } from "../kv_connect/clock.ts";
+import { type ResponseHeader, ResponseHeaderSchema } from "./etcd_pb.ts";
+
+/** Every response needs the term, and a report costs more than a small request. */
+const REPORT_CACHE_MS = 20;
+
+export interface MemberOptions {
+  readonly config: ClusterConfig;
+  readonly clock: Clock;
+  readonly getReport: () => NodeReport;
+}
+
+export class LocalMember {
+  readonly config: ClusterConfig;
+  readonly #options: MemberOptions;
+  #cache: { report: NodeReport; header: ResponseHeader; expiresAtMs: number } | undefined;
+
+  constructor(options: MemberOptions) {
+    this.config = options.config;
+    this.#options = options;
+  }
+
+  get report(): NodeReport {
+    return this.#options.getReport();
+  }
+
+  /** Stays true during an ordinary election, which clients need not notice. */
+  get hasLeader(): boolean {
+    return !this.#getCached().report.isOutOfSync;
+  }
+
+  createHeader(revision = 0): ResponseHeader {
+    return { ...this.#getCached().header, revision: BigInt(revision) };
+  }
+
+  #getCached() {
+    const nowMs = this.#options.clock.nowMs();
+    if (this.#cache !== undefined && nowMs < this.#cache.expiresAtMs) return this.#cache;
+    const { report } = this;
+    const header = create(ResponseHeaderSchema, {
+      clusterId: BigInt(
+        crc32(new TextEncoder().encode(this.config.clusterId + report.configuration.clusterUid)),
+      ),
+      memberId: BigInt(report.node),
+      raftTerm: BigInt(report.term),
+    });
+    return this.#cache = { report, header, expiresAtMs: nowMs + REPORT_CACHE_MS };
+  }
+}
