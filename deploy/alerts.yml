@@ -65,7 +65,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} uses more than 80% of the storage quota."
-          action: "Delete unneeded keys, or raise storage.quota_bytes on every voter, before writes are rejected."
+          action: "Delete unneeded keys, compact history (drafty history status), or raise storage.quota_bytes on every voter, before writes are rejected."
 
       - alert: DraftySlowDisk
         expr: histogram_quantile(0.9, rate(drafty_wal_fsync_duration_seconds_bucket[5m])) > 0.1

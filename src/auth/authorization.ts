@@ -17,6 +17,7 @@ import {
   DATABASE_NAME,
   decodeQueueMessage,
   KEY,
+  LOCK_DATABASE,
   type Mutation,
   PackraftError,
   QUEUE_DATABASE,
@@ -59,7 +60,7 @@ export type MissingPermission =
 
 /** Every request that requires `admin` is recorded in the audit log. */
 export function getRequiredRole(request: ClientRequest, isKeyValueStore: boolean): Role {
-  return isKeyValueStore && (advancesVersion(request) || listsLeases(request) || dropsQueues(request))
+  return isKeyValueStore && (advancesVersion(request) || listsLeases(request) || dropsInternalData(request))
     ? "admin"
     : REQUIRED_ROLES[request.type];
 }
@@ -150,17 +151,18 @@ function advancesVersion(request: ClientRequest): boolean {
     request.command[1] === STORE_COMMANDS.advanceVersion.number;
 }
 
-/** A writer may delete only the queues of a single database, which is part of dropping that database. */
-function dropsQueues(request: ClientRequest): boolean {
+/** Drops or empties the locks or queues. A writer may delete the queues of one database, as part of dropping it. */
+function dropsInternalData(request: ClientRequest): boolean {
   if (request.type !== "SubmitRequest" || request.command[0] !== 0) return false;
   const { command } = request;
   const { dropDatabase, deleteSome } = STORE_COMMANDS;
   if (command[1] === dropDatabase.number) {
-    return tryRead(new ByteReader(command, 2), dropDatabase.schema)?.database === QUEUE_DATABASE;
+    const database = tryRead(new ByteReader(command, 2), dropDatabase.schema)?.database;
+    return database === QUEUE_DATABASE || database === LOCK_DATABASE;
   }
   if (command[1] !== deleteSome.number) return false;
   const range = tryRead(new ByteReader(command, 2), deleteSome.schema);
-  if (range?.database !== QUEUE_DATABASE) return false;
+  if (range?.database !== QUEUE_DATABASE) return range?.database === LOCK_DATABASE;
   const [owner] = tryDecodeTupleKey(range.from) ?? [];
   return typeof owner !== "string" ||
     compareBytes(range.before, tuplePrefixRange(queueKeyPrefix(owner)).before) !== 0;

@@ -14,6 +14,7 @@ export type Run = (args: Arguments, io: CliIo) => Promise<number>;
 export const GROUPS = {
   cluster: "Run and inspect a cluster",
   keys: "Read and write keys",
+  history: "History and revisions",
   locks: "Locks and elections",
   members: "Membership and leadership",
   security: "Security",
@@ -96,6 +97,7 @@ export function nextWords(
 const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
   ...["agent", "node", "run", "server", "start"].map((name) => [name, "drafty serve --node N"] as const),
   ...["auth", "role", "user"].map((name) => [name, "drafty token"] as const),
+  ...["compact", "compaction"].map((name) => [name, "drafty help history"] as const),
   ["decr", 'drafty atomic with a line "sum K N"'],
   ["endpoint", "drafty status"],
   ["expire", "drafty put K V --ttl 10s"],

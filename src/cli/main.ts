@@ -118,7 +118,7 @@ const EQUIVALENT_OPTIONS: ReadonlyMap<string, string> = new Map([
   ["cacert", "use --ca FILE"],
   ["endpoints", "use --server HOST:PORT"],
   ["keys-only", "use drafty list --keys"],
-  ["rev", "only watch can start in the past: drafty watch --after VERSION"],
+  ["rev", "use --revision with get and list, or --after-revision with watch"],
   ["write-out", "use --json"],
 ]);
 

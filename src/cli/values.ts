@@ -115,9 +115,20 @@ export function isNodeId(text: string): boolean {
   return /^[1-9]\d{0,4}$/.test(text);
 }
 
+export function parseRevision(text: string, min = 1): number {
+  if (/^\d{1,15}$/.test(text) && Number(text) >= min) return Number(text);
+  const problem = /^[0-9a-f]{20}$/.test(text)
+    ? "this is a version"
+    : `expected an integer of at least ${min}`;
+  throw new UsageError(
+    `invalid revision ${text}: ${problem}; drafty history show K prints a key's revisions`,
+  );
+}
+
 export function validateVersion(option: string, text: string): string {
   if (/^[0-9a-f]{20}$/.test(text)) return text;
+  const hint = option === "--after" ? "; for a revision, use --after-revision" : "";
   throw new UsageError(
-    `${option}: invalid version ${text}; expected 20 hex digits, as printed by get --print-version`,
+    `${option}: invalid version ${text}; expected 20 hex digits, as printed by get --print-version${hint}`,
   );
 }

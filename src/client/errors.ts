@@ -240,7 +240,7 @@ export class ProtocolError extends ClientError {
   override readonly mayHaveTakenEffect = true;
 }
 
-/** The store rejected a write, which had no effect. `reason` is, for example, "notU64" or "noSuchLease". */
+/** The store rejected a request, which had no effect. `reason` is, for example, "notU64" or "noSuchLease". */
 export class RejectedError extends ClientError {
   /** The class name. */
   override readonly name = "RejectedError";
@@ -270,7 +270,7 @@ export class LeaseLostError extends ClientError {
   override readonly fault = "cluster";
 }
 
-/** The history that a watch needs has been compacted. Re-read the keys and watch from that read's version. */
+/** The history that a watch or read needs has been compacted. Re-read the keys and watch from there. */
 export class CompactedError extends ClientError {
   /** The class name. */
   override readonly name = "CompactedError";
@@ -278,16 +278,23 @@ export class CompactedError extends ClientError {
   override readonly code = "compacted";
   /** Who is responsible for the error. */
   override readonly fault = "caller";
-  /** The newest compacted version. */
-  readonly version: string;
+  /** From an ordinary watch: the newest compacted version. */
+  readonly version: string | undefined;
+  /** From `client.history`: the oldest readable revision. */
+  readonly revision: number | undefined;
 
-  /** Pass `currentVersion` if the watch is ahead of the cluster. */
-  constructor(version: string, currentVersion?: string) {
+  /** `point` is a version or a revision. Pass `currentVersion` if the watch is ahead of the cluster. */
+  constructor(point: string | number, currentVersion?: string) {
     const problem = currentVersion === undefined
-      ? `watch history up to version ${version} has been compacted`
-      : `watch version ${version} is ahead of the cluster's version ${currentVersion} (was a backup restored?)`;
-    super(`${problem}; re-read the keys and watch from the version of that read`);
-    this.version = version;
+      ? `watch history up to version ${point} has been compacted`
+      : `watch version ${point} is ahead of the cluster's version ${currentVersion} (was a backup restored?)`;
+    super(
+      typeof point === "number"
+        ? `the history before revision ${point} has been compacted; read that revision or a later one`
+        : `${problem}; re-read the keys and watch from the version of that read`,
+    );
+    if (typeof point === "number") this.revision = point;
+    else this.version = point;
   }
 }
 

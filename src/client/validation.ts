@@ -19,12 +19,12 @@ const SYNONYMS: readonly (readonly [pattern: RegExp, options: readonly string[]]
   [/^(ttl|expir|[ep]x$|maxage|lease)/, ["ttlMs", "expireIn"]],
   [/^(start|from|gte)/, ["start", "after"]],
   [/^(before|to|lt)$/, ["end"]],
-  [/^(since|version|revision)/, ["after", "ifVersion"]],
+  [/^(since|version)/, ["after", "ifVersion"]],
   [/^(nx|ifnotexists)$/, ["ifAbsent"]],
   [/^(deadline|wait)/, ["timeoutMs"]],
   [/^(ssl|secure|ca)$/, ["tls"]],
 ];
-const CONDITION = /^(if|prev|version|revision|(cas|nx|xx)$)/;
+const CONDITION = /^(if|prev|version|(cas|nx|xx)$)/;
 
 /** Throws a `RequestError` unless `options` is undefined or matches the schema. `call` prefixes the message. */
 export function validateOptions(call: string, options: unknown, schema: OptionSchema): void {
@@ -54,6 +54,9 @@ export function validateOptions(call: string, options: unknown, schema: OptionSc
 /** Returns advice for an unknown option, or undefined if it resembles nothing. */
 export function suggestOption(name: string, known: readonly string[]): string | undefined {
   const given = name.toLowerCase().replaceAll(/[-_]/g, "");
+  if (/revision|^rev$/.test(given) && !known.some((option) => /revision/i.test(option))) {
+    return "revisions are only for get(), list() and watch() of client.history";
+  }
   const synonyms = SYNONYMS.flatMap(([pattern, options]) => pattern.test(given) ? options : []);
   // A guess must never advise turning off a safeguard.
   const candidates = known.filter((option) => option !== "insecure");

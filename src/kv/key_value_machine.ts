@@ -169,6 +169,11 @@ export class KeyValueMachine implements StateMachine {
     return reportQueues(this.#state);
   }
 
+  /** For metrics and diagnostics. */
+  get histories(): Pick<KeyValueState["histories"], "inUse" | "compactableBytes"> {
+    return this.#state.histories;
+  }
+
   get digest(): number {
     return this.#state.digest;
   }
@@ -288,7 +293,12 @@ export class KeyValueMachine implements StateMachine {
   /** Returns the command's result if it does not fit. */
   #checkQuota(growthBytes: number): Uint8Array | undefined {
     if (this.#fits(growthBytes)) return undefined;
-    return encodeQuotaResult(this.usedBytes, growthBytes, this.quota.effectiveBytes);
+    return encodeQuotaResult(
+      this.usedBytes,
+      growthBytes,
+      this.quota.effectiveBytes,
+      this.histories.compactableBytes,
+    );
   }
 
   /** Looks up the old value only when the store is nearly full. */

@@ -6,7 +6,7 @@
  * The result of a command that exceeds the quota is cached for retries, but is never sent as is:
  *
  * ```
- * 0xff, varint used bytes, varint additional bytes, varint quota
+ * 0xff, varint used bytes, varint additional bytes, varint quota, varint bytes that compaction can free
  * ```
  *
  * @module
@@ -35,10 +35,15 @@ export function estimateHistoryBytes(keyLength: number): number {
   return 3 * (KEY_OVERHEAD_BYTES + keyLength);
 }
 
-export function encodeQuotaResult(usedBytes: number, growthBytes: number, quotaBytes: number): Uint8Array {
+export function encodeQuotaResult(
+  usedBytes: number,
+  growthBytes: number,
+  quotaBytes: number,
+  compactableBytes: number,
+): Uint8Array {
   const writer = new ByteWriter(32);
   writer.u8(QUOTA_MARKER);
-  for (const bytes of [usedBytes, growthBytes, quotaBytes]) writer.varint(bytes);
+  for (const bytes of [usedBytes, growthBytes, quotaBytes, compactableBytes]) writer.varint(bytes);
   return writer.finish();
 }
 
@@ -47,8 +52,12 @@ export function checkQuotaResult(result: Uint8Array): ClientResponse | undefined
   if (result.length === 0 || result[0] !== QUOTA_MARKER) return undefined;
   const reader = new ByteReader(result, 1);
   const [usedBytes, growthBytes, quotaBytes] = [reader.varint(), reader.varint(), reader.varint()];
+  const compactableBytes = reader.varint();
+  const fix = compactableBytes >= growthBytes
+    ? `old revisions use ${compactableBytes} B, so compact history that you no longer need (docs/guides/history.md)`
+    : "delete keys that you no longer need";
   const message = `storage quota exceeded: ${usedBytes} B of ${quotaBytes} B are used and the write needs ` +
-    `${growthBytes} B more; delete keys that you no longer need, or raise storage.quota_bytes on every voter`;
+    `${growthBytes} B more; ${fix}, or raise storage.quota_bytes on every voter`;
   return {
     type: "ErrorResponse",
     code: "quotaExceeded",

@@ -8,6 +8,7 @@ import {
   ByteArena,
   ByteWriter,
   DATABASE_REPORT,
+  type DatabaseReport,
   isSingleKey,
   KEY_VALUE_PAIR,
   LEASE_REPORT,
@@ -24,6 +25,7 @@ import { ELAPSED, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { keyLengthAt, keyPrefixBytes } from "./engine/entry_records.ts";
 import type { EntryStore, EntryView, ScanRange } from "./engine/entry_store.ts";
 import { quickCount, slowCount, withPauses } from "./engine/live_entries.ts";
+import { encodeRecord } from "./results.ts";
 import type { KeyValueState } from "./state.ts";
 
 /** Target size of one result page. */
@@ -278,16 +280,24 @@ function writeEntry(
  * work.
  */
 export function* listDatabases(getState: () => KeyValueState): Generator<Uint8Array> {
-  yield* getState().databases.inUse().map(({ name, entries }) => {
-    const writer = new ByteWriter(64);
-    DATABASE_REPORT.write(writer, {
-      database: name,
-      keyCount: entries.size,
-      sizeBytes: entries.contentBytes,
-      hasHistory: getState().histories.get(name) !== undefined,
-    });
-    return writer.finish();
-  });
+  yield* createDatabaseReports(getState()).map((report) => encodeRecord(DATABASE_REPORT, report));
+}
+
+/** A database without keys comes last if its history still uses space, so that an operator can find it. */
+function createDatabaseReports({ databases, histories }: KeyValueState): DatabaseReport[] {
+  const reports = databases.inUse().map(({ name, entries }) => ({
+    database: name,
+    keyCount: entries.size,
+    sizeBytes: entries.contentBytes,
+    hasHistory: histories.get(name) !== undefined,
+  }));
+  const emptied = histories.inUse.filter(({ name, usedBytes }) =>
+    usedBytes > 0 && !reports.some(({ database }) => database === name)
+  );
+  return [
+    ...reports,
+    ...emptied.map(({ name }) => ({ database: name, keyCount: 0, sizeBytes: 0, hasHistory: true })),
+  ];
 }
 
 /** Lists the active leases as of the time the first is pulled. */

@@ -23,6 +23,10 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     return this.machine.usedBytes;
   }
 
+  override get compactableBytes(): number {
+    return this.machine.histories.compactableBytes;
+  }
+
   override get programName(): string {
     return "drafty";
   }

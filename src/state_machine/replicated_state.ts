@@ -149,6 +149,11 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     return 0;
   }
 
+  /** The part of `usedBytes` that compacting the databases with history can free. */
+  get compactableBytes(): number {
+    return 0;
+  }
+
   /** @throws StateMachineError if the state machine's deadline is invalid */
   get nextDeadline(): LoggedTime | undefined {
     try {

@@ -288,12 +288,15 @@ Deno.test("the rejection message stays short for a token with many scopes", () =
   golden("many-scopes", String(rejection?.message));
 });
 
-Deno.test("only an admin can drop or empty the queue database", () => {
+Deno.test("only an admin can drop or empty the lock and queue databases", () => {
   const allowedRoles = (request: ClientRequest) =>
     (["write", "admin"] as const).filter((role) =>
       new AccessPolicy().authorize({ name: "app", role, scopes: "everywhere" }, request, KEY_VALUE_STORE) ===
         undefined
     );
+  const locks = { database: LOCK_DATABASE, from: bytes(""), before: bytes("") };
+  assertEquals(allowedRoles(commandRequest("dropDatabase", locks)), ["admin"]);
+  assertEquals(allowedRoles(commandRequest("deleteSome", locks)), ["admin"]);
   const database = QUEUE_DATABASE;
   assertEquals(allowedRoles(commandRequest("dropDatabase", { database })), ["admin"]);
   assertEquals(allowedRoles(commandRequest("dropDatabase", { database: "db" })), ["write", "admin"]);

@@ -2,11 +2,13 @@
 import { assertEquals } from "@std/assert";
 import {
   type ClientRequest,
+  DEFAULT_RETENTION,
   LOCK_DATABASE,
   MUTATION_DEFAULTS,
   type StoreCommands,
   type StoreQueries,
 } from "../../packraft/mod.ts";
+import { toHistoryRead } from "../../src/client/history/range.ts";
 import { AccessPolicy, type Identity } from "../../src/auth/mod.ts";
 import fc from "../../tools/fast_check.ts";
 import { MUTATION_KINDS } from "../kv/sample_commands.ts";
@@ -77,6 +79,7 @@ const query = (bytes: Uint8Array): ClientRequest => ({
 /** Draws the fields of one request, and records whether all are in scope. */
 class Fields {
   isInScope = true;
+  needsAdmin = false;
   #database = "";
   readonly #draw: fc.GeneratorValue;
   readonly #scopes: typeof SCOPES;
@@ -96,6 +99,13 @@ class Fields {
 
   database(): string {
     return this.#database = this.pick([...DATABASES, ...this.#scopes.map(({ database }) => database)]);
+  }
+
+  /** Any scope in a database gives access to its revision. */
+  knownDatabase(): string {
+    const name = this.database();
+    this.isInScope &&= this.#scopes.some(({ database }) => database === name);
+    return name;
   }
 
   key(): Uint8Array {
@@ -123,6 +133,33 @@ class Fields {
     this.isInScope &&= covers(field.reaches);
     return field;
   }
+}
+
+function drawTransaction(fields: Fields): StoreCommands["transaction"] {
+  return {
+    database: fields.knownDatabase(),
+    comparisons: fields.list(() => ({
+      ...fields.range(),
+      parent: fields.pick([0, 1]),
+      target: "value",
+      operator: "equal",
+      operand: 0n,
+      value,
+    })),
+    operations: fields.list(() => {
+      const kind = fields.pick(["put", "delete", "read", "nested"] as const);
+      const keys = kind === "nested" ? {} : kind === "put" ? { from: fields.key() } : fields.range();
+      const unused = { from: value, before: value, value, lease: 0n, keepValue: false, keepLease: false };
+      return {
+        ...unused,
+        ...keys,
+        kind,
+        parent: fields.pick([0, 1]),
+        onSuccess: fields.pick([false, true]),
+        revision: 0,
+      };
+    }),
+  };
 }
 
 type Builders<Name extends string> = Record<Name, (fields: Fields) => ClientRequest>;
@@ -158,16 +195,42 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
     });
     return submit(atomic(mutations, { database, checks }));
   },
-  deleteSome: (fields) =>
-    submit(encodeStoreCommand("deleteSome", { database: fields.database(), ...fields.range() })),
+  deleteSome(fields) {
+    const database = fields.database();
+    fields.needsAdmin = database === LOCK_DATABASE;
+    return submit(encodeStoreCommand("deleteSome", { database, ...fields.range() }));
+  },
   dropDatabase(fields) {
     const database = fields.database();
     fields.wholeDatabase();
+    fields.needsAdmin = database === LOCK_DATABASE;
     return submit(encodeStoreCommand("dropDatabase", { database }));
   },
   consume: (fields) =>
     submit(
       encodeStoreCommand("consume", consumeFields({ database: fields.database(), queue: fields.key() })),
+    ),
+  setHistory(fields) {
+    const database = fields.database();
+    fields.wholeDatabase();
+    return submit(
+      encodeStoreCommand("setHistory", { database, enabled: true, retention: DEFAULT_RETENTION }),
+    );
+  },
+  compact(fields) {
+    const database = fields.database();
+    fields.wholeDatabase();
+    return submit(encodeStoreCommand("compact", { database, revision: 1 }));
+  },
+  transaction: (fields) => submit(encodeStoreCommand("transaction", drawTransaction(fields))),
+  aliasedLease: (fields) =>
+    submit(
+      encodeStoreCommand("aliasedLease", {
+        database: fields.knownDatabase(),
+        action: "renew",
+        alias: 1n,
+        ttlMs: 0,
+      }),
     ),
   advanceVersion: () => submit(encodeStoreCommand("advanceVersion", { version: 1 })),
   // ownership_test.ts covers the lease fields.
@@ -203,6 +266,40 @@ const READS: Builders<keyof StoreQueries | "GetRequest" | "DataRequest"> = {
         })
       ),
     })),
+  transaction: (fields) => query(encodeStoreQuery("transaction", drawTransaction(fields))),
+  historyStatus: (fields) => query(encodeStoreQuery("historyStatus", { database: fields.knownDatabase() })),
+  readHistory: (fields) =>
+    query(
+      encodeStoreQuery("readHistory", {
+        ...toHistoryRead(fields.database(), { key: hex("00") }, 0, 0),
+        ...fields.range(),
+      }),
+    ),
+  keyHistory: (fields) =>
+    query(
+      encodeStoreQuery("keyHistory", {
+        database: fields.database(),
+        key: fields.key(),
+        upToRevision: 0,
+        limit: 0,
+      }),
+    ),
+  watchHistory: (fields) => ({
+    type: "SubscribeRequest",
+    query: encodeStoreQuery("watchHistory", {
+      database: fields.database(),
+      ...fields.range(),
+      afterRevision: 0,
+      includePrevious: true,
+    }),
+  }),
+  aliasedLeases(fields) {
+    const [database, alias] = [fields.knownDatabase(), fields.pick([0n, 1n])];
+    if (alias === 0n) fields.wholeDatabase();
+    return query(
+      encodeStoreQuery("aliasedLeases", { database, alias, ranges: fields.list(() => fields.range()) }),
+    );
+  },
   watch(fields) {
     const database = fields.database();
     const keys = fields.list(() => fields.key());
@@ -215,15 +312,17 @@ const READS: Builders<keyof StoreQueries | "GetRequest" | "DataRequest"> = {
   },
 };
 
-for (const [name, build] of Object.entries({ ...WRITES, ...READS })) {
-  Deno.test(`${name} is authorized exactly if the role suffices and every field is in scope`, () => {
+for (const [name, build] of [...Object.entries(WRITES), ...Object.entries(READS)]) {
+  const isRead = Object.values(READS).includes(build);
+  Deno.test(`the ${isRead ? "read" : "write"} ${name} is authorized exactly if the role suffices and every field is in scope`, () => {
     const property = fc.property(fc.gen(), fc.shuffledSubarray(SCOPES, { maxLength: 3 }), (draw, scopes) => {
       const fields = new Fields(draw, scopes);
       const request = build(fields);
       for (const role of ["read", "write"] as const) {
         const isAllowed = (scopes: Identity["scopes"]) =>
           new AccessPolicy().authorize({ name: "app", role, scopes }, request, true) === undefined;
-        const hasRole = (name in READS || role === "write") && !["advanceVersion", "leases"].includes(name);
+        const hasRole = (isRead || role === "write") && !["advanceVersion", "leases"].includes(name) &&
+          !fields.needsAdmin;
         assertEquals(isAllowed("everywhere"), hasRole);
         assertEquals(
           isAllowed(scopes.map(({ database, prefix }) => ({ database, prefix: hex(prefix) }))),

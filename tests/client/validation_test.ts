@@ -65,6 +65,16 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     close: null,
   }],
   [store.queue("q"), { enqueue: [1], listen: [() => {}], stats: [] }],
+  [store.history, {
+    enable: [],
+    disable: [],
+    status: [],
+    compact: [1],
+    get: ["k"],
+    list: [{}],
+    changes: ["k"],
+    watch: [{}],
+  }],
   [store.cluster, {
     status: [],
     members: [],

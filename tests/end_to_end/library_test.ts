@@ -283,8 +283,8 @@ testOnProcesses("all value types round-trip between Node, Bun and Deno", async (
   });
 }, bunSkipReason);
 
-testOnProcesses("the examples in docs/guides/client.md produce the documented output", async () => {
-  const text = await Deno.readTextFile(new URL("docs/guides/client.md", ROOT));
+async function runGuide(path: string): Promise<void> {
+  const text = await Deno.readTextFile(new URL(path, ROOT));
   const [first = "", ...others] = [...text.matchAll(/```js\n([\s\S]*?)```/g)].map(([, program = ""]) =>
     program
   );
@@ -304,7 +304,15 @@ testOnProcesses("the examples in docs/guides/client.md produce the documented ou
       assertEquals(result, { code: 0, out: expectedLines.join(""), err: "" }, runtime);
     });
   }
-}, bunSkipReason);
+}
+
+for (const path of ["docs/guides/client.md", "docs/guides/history.md"]) {
+  testOnProcesses(
+    `the examples in ${path} produce the documented output`,
+    () => runGuide(path),
+    bunSkipReason,
+  );
+}
 
 testOnProcesses("Deno imports the source from another project, with only --allow-net", async () => {
   const folder = temporaryFolder();

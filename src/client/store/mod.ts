@@ -6,6 +6,15 @@
 export { AtomicOperation, type CommitResult, type ExpiryOptions } from "./atomic_operation.ts";
 export { connect } from "./connect.ts";
 export { Entry } from "./entry.ts";
+export {
+  DatabaseHistory,
+  type HistoryRetention,
+  type HistoryStatus,
+  type RevisionChange,
+  type RevisionEntry,
+  type RevisionListOptions,
+  type RevisionOptions,
+} from "./history.ts";
 export type { EncodedValue, Key, Selector, Value } from "./keys.ts";
 export { Lease, type LeaseOptions } from "./lease.ts";
 export { EntryList, type ListOptions } from "./list.ts";

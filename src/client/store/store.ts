@@ -31,6 +31,7 @@ import {
 } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
 import { Entry } from "./entry.ts";
+import { DatabaseHistory } from "./history.ts";
 import {
   boundsToDelete,
   checkedDatabase,
@@ -148,6 +149,7 @@ export class Client implements AsyncDisposable {
   /** Calls to a cluster that runs a custom state machine instead of the key-value store. */
   readonly stateMachine: StateMachineClient;
   readonly #calls: StoreCalls;
+  #history: DatabaseHistory | undefined;
 
   /** Use `connect()`. */
   constructor(calls: StoreCalls, databaseName = "") {
@@ -161,6 +163,11 @@ export class Client implements AsyncDisposable {
       queryStream: (query, options) => rpc.queryStream(query, options),
       subscribe: (query, options) => rpc.subscribe(query, options),
     };
+  }
+
+  /** The past states of this handle's keys, by revision. */
+  get history(): DatabaseHistory {
+    return this.#history ??= new DatabaseHistory(this.#calls, this.databaseName);
   }
 
   /**

@@ -77,7 +77,7 @@ export function metricsRoutes(
           ...processFamilies(),
         ];
         // A scoped token must not learn which other databases and queues exist.
-        const text = isUnscoped(request) ? all : all.replaceAll(/\ndrafty_queue_[^\n]*/g, "");
+        const text = isUnscoped(request) ? all : all.replaceAll(/\ndrafty_(queue|history)_[^\n]*/g, "");
         return {
           status: 200,
           body: text + formatMetrics(families),

@@ -34,6 +34,11 @@ export class Histories {
     return bytes;
   }
 
+  /** The part of `usedBytes` that compaction can free. */
+  get compactableBytes(): number {
+    return this.inUse.reduce((sum, { log }) => sum + log.store.usedBytes, 0);
+  }
+
   /** The elapsed time at which `trim` has work to do. */
   get dueMs(): number {
     let dueMs = Infinity;

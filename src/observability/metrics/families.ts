@@ -88,6 +88,7 @@ export function collectMetrics(internals: NodeInternals, metrics: NodeMetrics): 
     ...nodeFamilies(internals, report),
     ...usageFamilies(internals),
     ...queueFamilies(internals, metrics.wallNow()),
+    ...historyFamilies(internals),
     ...logFamilies(internals, report),
     ...requestFamilies(internals, report, metrics),
     ...eventFamilies(internals, metrics),
@@ -182,6 +183,30 @@ function queueFamilies({ replica: { store: { machine } } }: NodeInternals, wallM
         value: Math.max(0, wallMs - queue.readySinceMs) / 1_000,
       })),
     },
+  ];
+}
+
+function historyFamilies({ replica: { store: { machine } } }: NodeInternals): Family[] {
+  if (!(machine instanceof KeyValueMachine)) return [];
+  const perDatabase = (
+    name: string,
+    help: string,
+    field: "revision" | "compactedRevision" | "usedBytes",
+  ) => ({
+    ...gauge(name, help, 0),
+    samples: machine.histories.inUse.map((history) => ({
+      labels: { database: history.name },
+      value: history[field],
+    })),
+  });
+  return [
+    perDatabase("drafty_history_revision", "Current revision of each database with history.", "revision"),
+    perDatabase(
+      "drafty_history_compacted_revision",
+      "Oldest readable revision, or 0 before any compaction.",
+      "compactedRevision",
+    ),
+    perDatabase("drafty_history_bytes", "Storage quota used by history.", "usedBytes"),
   ];
 }
 

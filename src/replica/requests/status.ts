@@ -99,10 +99,10 @@ export function buildStatus(
   };
 }
 
-/** Warnings that only the leader can report: followers that diverged, and members that block an upgrade. */
+/** Warnings that only the leader reports: diverged followers, members that block an upgrade, and oversized history. */
 export function leaderWarnings(
   raft: RaftServer,
-  { programName, levels }: Pick<ReplicatedState, "programName" | "levels">,
+  { programName, levels, usedBytes, compactableBytes, quotas }: ReplicatedState,
 ): string[] {
   const view = raft.view();
   if (view.progress === undefined) return [];
@@ -118,6 +118,13 @@ export function leaderWarnings(
   if (older.length > 0) {
     const version = `${programName} ${levels[level]}`;
     warnings.push(`commands added in ${version} are rejected until that version runs on ${nodeList(older)}`);
+  }
+  if (compactableBytes > Math.max(0, quotas.effectiveBytes - usedBytes)) {
+    const percent = Math.ceil(100 * compactableBytes / quotas.effectiveBytes);
+    warnings.push(
+      `old revisions use ${percent}% of the storage quota, which deleting keys does not free: ` +
+        "compact history that you no longer need, or shorten its retention (docs/guides/history.md)",
+    );
   }
   return warnings;
 }

@@ -8,6 +8,7 @@ import { type CommandText, CONFIG_OPTION } from "../../command.ts";
 import { LEASE_COMMANDS } from "../lock/lease_commands.ts";
 import type { ClientCommand } from "./client_context.ts";
 import { CA_OPTION, INSECURE_OPTION, TOKEN_FILE_OPTION } from "./credentials.ts";
+import { HISTORY_COMMANDS } from "./history_commands.ts";
 import { GUID, LONG_TIMEOUT_MS, STALE, STORE_COMMANDS } from "./store_commands.ts";
 
 /** The options of every request. */
@@ -44,6 +45,7 @@ const members = () => import("../cluster/member_actions.ts");
 
 export const CLIENT_COMMANDS: readonly ClientCommand[] = [
   ...STORE_COMMANDS,
+  ...HISTORY_COMMANDS,
   ...LEASE_COMMANDS,
   {
     name: "queues",

@@ -9,6 +9,7 @@ import { AYE } from "../../../observability/log/courtesy.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
+import { parseRevisionOption, revisionsToJson } from "./history_actions.ts";
 import { noSuchKey } from "./missing_key.ts";
 import { formatSize } from "../../formats/render.ts";
 import { createStore } from "./store_access.ts";
@@ -70,7 +71,12 @@ export async function deletePrefix(context: ActionContext, word: string): Promis
 
 export async function getEntry(context: ActionContext, key: ParsedKey): Promise<number> {
   const stale = context.args.flags.has("stale");
-  return printEntry(context, key, await createStore(context, key.database).get(key.bytes, { stale }));
+  const revision = parseRevisionOption(context.args);
+  const store = createStore(context, key.database);
+  const entry = revision === undefined
+    ? await store.get(key.bytes, { stale })
+    : await store.history.get(key.bytes, { revision });
+  return printEntry(context, key, entry);
 }
 
 export async function increment(
@@ -104,7 +110,8 @@ export function printEntry(
       ? { value: entry === undefined ? null : valueToJson(entry) }
       : { file: entry === undefined ? null : path };
     const version = entry?.version ?? null;
-    io.out(jsonLine({ key: keyToJson(database, key), ...content, found: entry !== undefined, version }));
+    const metadata = { found: entry !== undefined, version, ...revisionsToJson(entry) };
+    io.out(jsonLine({ key: keyToJson(database, key), ...content, ...metadata }));
   } else if (entry !== undefined) {
     if (isVersion) io.out(`${entry.version}\n`);
     else if (path !== undefined) io.out(`${path}: ${formatSize(outputBytes(entry).length)}\n`);

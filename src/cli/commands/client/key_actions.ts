@@ -72,7 +72,7 @@ export async function get(context: ActionContext, words: readonly string[]): Pro
   if (args.flags.has("raw") && (isJson || out !== undefined)) {
     throw new UsageError(`--raw and --${isJson ? "json" : "out"} are mutually exclusive`);
   }
-  if (database !== "" || args.flags.has("print-version")) {
+  if (database !== "" || args.flags.has("print-version") || args.values.has("revision")) {
     return await (await import("./entry_actions.ts")).getEntry(context, { database, bytes: key });
   }
   // "-" means standard output.

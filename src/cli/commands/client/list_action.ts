@@ -9,6 +9,7 @@ import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { JsonArray, jsonLine } from "../../formats/json.ts";
 import { printable } from "../../formats/render.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";
+import { parseRevisionOption, revisionsToJson } from "./history_actions.ts";
 import { noSuchKey } from "./missing_key.ts";
 import { createStore, ignoreForbidden } from "./store_access.ts";
 import { keyToJson } from "../../../formats/mod.ts";
@@ -24,6 +25,7 @@ export async function list(context: ActionContext, words: readonly string[]): Pr
   const { io, isJson, args: { flags, values } } = context;
   const { database, selector } = parseRange(context.args, words[0]);
   const limit = values.get("limit");
+  const revision = parseRevisionOption(context.args);
   if (flags.has("count")) {
     const other = ["keys", "reverse"].find((name) => flags.has(name)) ??
       (limit === undefined ? undefined : "limit");
@@ -32,13 +34,15 @@ export async function list(context: ActionContext, words: readonly string[]): Pr
     io.out(isJson ? jsonLine({ count }) : `${count}\n`);
     return EXIT_CODES.success;
   }
-  const entries = createStore(context, database).list(selector, {
-    pageSize: PAGE_SIZE,
-    stale: flags.has("stale"),
+  const store = createStore(context, database);
+  const options = {
     reverse: flags.has("reverse"),
     keysOnly: flags.has("keys"),
     ...(limit === undefined ? {} : { limit: parseInteger("limit", limit, 1, Number.MAX_SAFE_INTEGER) }),
-  });
+  };
+  const entries = revision === undefined
+    ? store.list(selector, { ...options, pageSize: PAGE_SIZE, stale: flags.has("stale") })
+    : store.history.list(selector, { ...options, revision });
   return await print(context, entries, database, flags.has("keys"));
 }
 
@@ -115,6 +119,7 @@ function entryJson(database: string, entry: Entry, isKeysOnly: boolean): Record<
     key: keyToJson(database, entry.key),
     ...(isKeysOnly ? {} : { value: valueToJson(entry) }),
     version,
+    ...revisionsToJson(entry),
     ...(expiresAt === undefined ? {} : { expires_at: expiresAt.toISOString() }),
     ...(ttlMs === undefined ? {} : { ttl_ms: ttlMs }),
   };

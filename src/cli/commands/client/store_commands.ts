@@ -11,7 +11,7 @@ export const GUID: Option = {
   value: "HEX",
   summary: "idempotency key (32 hex digits): a retry with the same one is not applied again",
 };
-const ESCAPED: Option = {
+export const ESCAPED: Option = {
   name: "escaped",
   summary: "in keys, interpret \\xNN as a byte and \\\\ as a backslash",
 };
@@ -21,12 +21,20 @@ export const STALE: Option = {
 };
 const LOCAL_READ: Option = { name: "stale", summary: "read the node's local state without a quorum check" };
 
-const DB: Option = {
+export const DB: Option = {
   name: "db",
   value: "NAME",
   summary: 'database for tuple keys (default: "default")',
 };
-const NATIVE: Option = { name: "native", summary: "treat the key as a plain key even if it starts with [" };
+export const NATIVE: Option = {
+  name: "native",
+  summary: "treat the key as a plain key even if it starts with [",
+};
+const REVISION: Option = {
+  name: "revision",
+  value: "REVISION",
+  summary: "read a past state (see drafty help history)",
+};
 const AS: Option = {
   name: "as",
   value: "KIND",
@@ -128,6 +136,7 @@ ${TUPLES}`,
         name: "print-version",
         summary: "print the key's version (20 hex digits) instead of its value; with --json, print both",
       },
+      REVISION,
       DB,
       NATIVE,
       ESCAPED,
@@ -142,6 +151,7 @@ ${TUPLES}`,
       "drafty get colour",
       "drafty get photo --out photo.jpg",
       "drafty get colour --stale",
+      "drafty get colour --revision 42",
       "drafty get colour --print-version",
       "drafty get '[\"users\",1]'",
     ],
@@ -242,6 +252,7 @@ bytes; list decodes them.`,
       { name: "reverse", summary: "list in descending order" },
       { name: "keys", summary: "print keys only" },
       { name: "count", summary: "print only the number of keys" },
+      REVISION,
       LOCAL_READ,
       DB,
       NATIVE,
@@ -301,6 +312,11 @@ ${TUPLES}`,
         value: "VERSION",
         summary: "resume after this version (default: the current version)",
       },
+      {
+        name: "after-revision",
+        value: "REVISION",
+        summary: "replay history after this revision, with previous values (one key, --prefix or --all)",
+      },
       { name: "limit", value: "N", summary: "exit after this many events" },
       DB,
       NATIVE,
@@ -319,6 +335,7 @@ ${TUPLES}`,
       "drafty watch colour",
       "drafty watch --prefix config/ --json",
       "drafty watch --all --after 00000000000000070000",
+      "drafty watch --prefix config/ --after-revision 42",
     ],
     loadAction: async () => (await import("./watch_action.ts")).watch,
   },

@@ -4,21 +4,52 @@
  * @module
  */
 import { formatVersionstamp } from "../../../../packraft/mod.ts";
-import { type WatchEvent, type WatchSelector, type WatchStatus } from "../../../client/mod.ts";
+import { type WatchSelector, type WatchStatus } from "../../../client/mod.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { printable } from "../../formats/render.ts";
 import { createStore, createStoreCalls } from "./store_access.ts";
-import { keyToJson } from "../../../formats/mod.ts";
-import { formatKey, parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
-import { formatValue, valueToJson } from "../../formats/value_syntax.ts";
+import { parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
+import { type Change, changeToJson, formatChange, parseRevisionOption } from "./history_actions.ts";
 import { parseInteger, validateVersion } from "../../values.ts";
 
 export async function watch(context: ActionContext, words: readonly string[]): Promise<number> {
-  const { io, isJson, args: { values } } = context;
+  const { io, isJson } = context;
   const { database, selector } = parseSelector(context.args, words);
   let remaining = parseLimit(context.args);
+  const afterRevision = parseRevisionOption(context.args, "after-revision", 0);
+  const changes = afterRevision === undefined
+    ? await watchByVersion(context, database, selector)
+    : watchByRevision(context, database, selector, afterRevision);
+  for await (const change of changes) {
+    await io.print(isJson ? jsonLine(changeToJson(database, change)) : formatChange(database, change));
+    if (--remaining === 0) break;
+  }
+  return EXIT_CODES.success;
+}
+
+async function* watchByRevision(
+  context: ActionContext,
+  database: string,
+  { keys = [], prefix }: WatchSelector,
+  afterRevision: number,
+): AsyncIterable<Change> {
+  if (keys.length > (prefix === undefined ? 1 : 0)) {
+    throw new UsageError("--after-revision takes a single key, --prefix or --all");
+  }
+  const watched = keys[0] === undefined ? { prefix } : { key: keys[0] };
+  for await (const { changes } of createStore(context, database).history.watch(watched, { afterRevision })) {
+    yield* changes;
+  }
+}
+
+async function watchByVersion(
+  context: ActionContext,
+  database: string,
+  selector: WatchSelector,
+): Promise<AsyncIterable<Change>> {
+  const { io, args: { values } } = context;
   const initial = context.args.flags.has("initial");
   const afterOption = values.get("after");
   if (initial && afterOption !== undefined) {
@@ -36,11 +67,7 @@ export async function watch(context: ActionContext, words: readonly string[]): P
     wasDisconnected = !connected;
   };
   const options = initial ? { initial, onStatus } : { after, onStatus };
-  for await (const event of createStore(context, database).watch(selector, options)) {
-    await io.print(isJson ? jsonLine(eventToJson(database, event)) : `${formatEvent(database, event)}\n`);
-    if (--remaining === 0) break;
-  }
-  return EXIT_CODES.success;
+  return createStore(context, database).watch(selector, options);
 }
 
 export async function observe(context: ActionContext, [name = ""]: readonly string[]): Promise<number> {
@@ -74,19 +101,4 @@ function parseSelector(
   const { database, keys } = parseKeys(args, [...words, ...(prefix === undefined ? [] : [prefix])]);
   if (prefix === undefined) return { database, selector: { keys } };
   return { database, selector: { keys: keys.slice(0, -1), prefix: keys.at(-1) ?? "" } };
-}
-
-function formatEvent(database: string, event: WatchEvent): string {
-  const { kind, key, version } = event;
-  return `${version} ${kind} ${formatKey(database, key)}${kind === "set" ? ` = ${formatValue(event)}` : ""}`;
-}
-
-function eventToJson(database: string, event: WatchEvent): Record<string, unknown> {
-  const { kind, key, version } = event;
-  return {
-    version,
-    kind,
-    key: keyToJson(database, key),
-    ...(kind === "set" ? { value: valueToJson(event) } : {}),
-  };
 }
