@@ -11,6 +11,7 @@ export { validateOptions } from "./validation.ts";
 export { readAge } from "./read_results.ts";
 export {
   decodeResult,
+  encodeQuery,
   type RangePage,
   type ReadResult,
   StoreCalls,
@@ -73,4 +74,6 @@ export { DELETE, PUT, submitTo, Write, type WriteKind, Writer } from "./session/
 export { HistoryClient } from "./history/client.ts";
 export { historyError, type HistoryReason } from "./history/errors.ts";
 export type * as history from "./history/requests.ts";
+export { toHistoryRead } from "./history/range.ts";
+export { FlatTransaction } from "./history/transaction.ts";
 export type { RevisionWatch } from "./history/watch.ts";

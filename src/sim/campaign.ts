@@ -10,10 +10,10 @@ import type { Failure, RunResult } from "./run.ts";
 const RUNS_PER_REPEAT = 50;
 
 /** Runs one seed: as a random run, in a scenario, or through the client's promise API. */
-export type Runner<Result = RunResult | Promise<RunResult>> = (
+export type Runner = (
   seed: number,
   options: { readonly recordTrace: boolean },
-) => Result;
+) => RunResult | Promise<RunResult>;
 
 export interface FailedSeed {
   readonly seed: number;
@@ -74,9 +74,9 @@ export interface MutantResult {
 }
 
 /** Runs seeds 1 to `maxSeeds` until one kills the mutant. */
-export function runUntilKilled(mutant: Mutant, maxSeeds: number, run: Runner<RunResult>): MutantResult {
+export async function runUntilKilled(mutant: Mutant, maxSeeds: number, run: Runner): Promise<MutantResult> {
   for (let seed = 1; seed <= maxSeeds; seed++) {
-    const { failure } = run(seed, { recordTrace: false });
+    const { failure } = await run(seed, { recordTrace: false });
     if (failure !== undefined) return { mutant, killed: { seed, failure }, seeds: seed };
   }
   return { mutant, killed: undefined, seeds: maxSeeds };

@@ -15,11 +15,21 @@ import { Random } from "../platform/virtual/mod.ts";
 import { generateSettings, type Settings, type SettingsOverride } from "./settings.ts";
 import type { TraceLine } from "./report/trace.ts";
 import { Violation } from "./checkers/violation.ts";
+import { EtcdClient } from "./etcd/client.ts";
+import type { VirtualClientPlatform } from "./workload/library_platform.ts";
 import { World, type WorldOptions } from "./world.ts";
 
 /** Time allowed for a healed majority to serve a write and converge. */
 const LIVENESS_LIMIT_MS = 60_000;
 const LIVENESS_STEP_MS = 200;
+/** Lower ids belong to the other workloads. */
+const FIRST_ETCD_CLIENT = 201;
+
+/** A client that uses promises. It makes progress only in `advanceAsync`. */
+interface AsyncClient {
+  readonly platform: VirtualClientPlatform;
+  readonly counts: { readonly ok: number; readonly unknown: number; readonly retries?: number };
+}
 
 export interface RunOptions extends Pick<WorldOptions, "onCreate"> {
   readonly seed: number;
@@ -54,27 +64,64 @@ export interface RunResult {
 }
 
 /** Runs one seed deterministically. */
-export function runSeed(options: RunOptions): RunResult {
+export async function runSeed(options: RunOptions): Promise<RunResult> {
+  const { seed } = options;
   const { world, plan } = prepareRun(options);
-  const failure = catchFailure(world, () => {
-    safetyPhase(world);
-    livenessPhase(world, new Random(options.seed, "liveness"));
+  const etcdClients = Array.from(
+    { length: world.settings.etcdClients },
+    (_, i) => new EtcdClient(FIRST_ETCD_CLIENT + i, seed, world),
+  );
+  let failure: Failure | undefined;
+  try {
+    await safetyPhase(world, etcdClients);
+    livenessPhase(world, new Random(seed, "liveness"));
+    if (
+      !await advanceAsync(
+        world,
+        etcdClients,
+        LIVENESS_LIMIT_MS,
+        () => etcdClients.every(({ isDone }) => isDone),
+      )
+    ) {
+      throw new Violation("availability", `an etcd client did not catch up within ${LIVENESS_LIMIT_MS} ms`);
+    }
     checkHistory(world);
-  });
-  return buildResult(world, options.seed, plan, failure);
+  } catch (error) {
+    failure = toFailure(error, world);
+  }
+  return buildResult(world, seed, plan, failure, etcdClients);
+}
+
+/** Like `World.advanceUntil`, but drains microtasks after each event that reaches one of `clients`. */
+export async function advanceAsync(
+  world: World,
+  clients: readonly AsyncClient[],
+  forMs: number,
+  isReached = () => false,
+): Promise<boolean> {
+  const untilMs = world.queue.nowMs + forMs;
+  do {
+    for (const { platform } of clients) if (platform.hasPendingEvents) await platform.settle();
+  } while (!isReached() && world.step(untilMs));
+  return isReached();
 }
 
 /** Creates the world for a seed and schedules its faults. */
 export function prepareRun(options: RunOptions): { world: World; plan: readonly Action[] } {
   const { seed, mutant } = options;
-  const settings = generateSettings(seed, { ...mutant?.settings, ...options.override });
+  // The etcd workload would only slow down the search for a bug that does not need it.
+  const mutantSettings = mutant && { etcdClients: 0, ...mutant.settings };
+  const settings = generateSettings(seed, { ...mutantSettings, ...options.override });
   const plan = options.plan ?? generatePlan(seed, settings);
   const world = new World({
     seed,
     settings,
     ...(mutant === undefined ? {} : { mutant }),
     recordTrace: options.recordTrace ?? false,
-    onCreate: options.onCreate,
+    onCreate(world) {
+      world.checker.etcd.isEnabled = settings.etcdClients > 0;
+      options.onCreate?.(world);
+    },
   });
   for (const { atMs, fault } of plan) {
     // Faults that outlast the safety phase are cleared when the core is healed.
@@ -88,6 +135,7 @@ export function buildResult(
   seed: number,
   plan: readonly Action[],
   failure: Failure | undefined,
+  asyncClients: readonly AsyncClient[],
 ): RunResult {
   return {
     seed,
@@ -100,7 +148,7 @@ export function buildResult(
     simulatedMs: world.queue.nowMs,
     events: world.events,
     faults: countFaults(world),
-    operations: countOperations(world),
+    operations: countOperations(world, asyncClients),
   };
 }
 
@@ -120,10 +168,12 @@ export function toFailure(error: unknown, world: World): Failure {
   return { invariant: error.invariant, detail: error.message, atMs: world.queue.nowMs };
 }
 
-function safetyPhase(world: World): void {
+async function safetyPhase(world: World, etcdClients: readonly EtcdClient[]): Promise<void> {
   for (let i = 0; i < world.settings.clients; i++) world.addClient({ hasTcp: i % 2 === 1 }).start();
   for (let i = 0; i < world.settings.storeClients; i++) world.addStoreClient().start();
-  world.advance(world.settings.safetyMs);
+  for (const client of etcdClients) client.start();
+  await advanceAsync(world, etcdClients, world.settings.safetyMs);
+  for (const client of etcdClients) client.isStopping = true;
   for (const client of [...world.clients, ...world.storeClients]) client.stop();
 }
 
@@ -258,12 +308,15 @@ export function countFaults(world: World): Record<string, number> {
   return counts;
 }
 
-export function countOperations(world: World): RunResult["operations"] {
+export function countOperations(
+  world: World,
+  asyncClients: readonly AsyncClient[] = [],
+): RunResult["operations"] {
   const sum = { ok: 0, unknown: 0, retries: 0 };
-  for (const { counts } of world.clients) {
+  for (const { counts } of [...world.clients, ...asyncClients]) {
     sum.ok += counts.ok;
     sum.unknown += counts.unknown;
-    sum.retries += counts.retries;
+    sum.retries += counts.retries ?? 0;
   }
   return sum;
 }

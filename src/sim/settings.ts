@@ -58,6 +58,8 @@ export interface Settings {
   readonly clients: number;
   /** Number of clients that use transactions, ranges, leases and watches. */
   readonly storeClients: number;
+  /** Number of clients that run the etcd workload. Its model does not support `quotaBytes`. */
+  readonly etcdClients: number;
   readonly keys: number;
   /** Mean pause between a client's operations. */
   readonly thinkMs: number;
@@ -171,6 +173,7 @@ export function generateSettings(seed: number, override: SettingsOverride = {}):
     },
     fileLossRatio: 0.5,
     // Separate random streams, so the seed's other settings are unaffected.
+    etcdClients: new Random(seed, "etcd").pick([0, 0, 0, 2]),
     hasTls: new Random(seed, "tls").chance(0.3),
     leaderIsolation: new Random(seed, "ambushes").pick([0, 0, 0, 0, 0, 0, 0.5, 0.9]),
     loadedLogBytes: new Random(seed, "loaded").pick([0, 1_000, 1_000_000]),

@@ -5,7 +5,7 @@ import { type RunResult, runSeed } from "../../src/sim/run.ts";
 import { slowTest } from "../../tools/slow.ts";
 
 const SHORT = { safetyMs: 2_000, nodes: 3 } as const;
-const template = runSeed({ seed: 1, override: SHORT });
+const template = await runSeed({ seed: 1, override: SHORT });
 
 function createResult(seed: number, parts: Partial<RunResult> = {}): RunResult {
   return { ...template, seed, ...parts };
@@ -64,21 +64,31 @@ Deno.test("CampaignTotals.add() records failed seeds and sums the counters", () 
   assertEquals(totals.failed, [{ seed: 2, failure }]);
 });
 
-Deno.test("runUntilKilled() stops at the first failing seed or reports a survivor", () => {
+Deno.test("runUntilKilled() stops at the first failing seed or reports a survivor", async () => {
   const mutant = { name: "none", summary: "nothing is wrong", origin: "a test" };
   const failure = { invariant: "no-crash", detail: "injected", atMs: 5 } as const;
-  const killed = runUntilKilled(mutant, 10, (seed) => createResult(seed, seed === 4 ? { failure } : {}));
+  const killed = await runUntilKilled(
+    mutant,
+    10,
+    (seed) => createResult(seed, seed === 4 ? { failure } : {}),
+  );
   assertEquals([killed.killed?.seed, killed.seeds], [4, 4]);
-  const survivor = runUntilKilled(mutant, 10, (seed) => createResult(seed));
+  const survivor = await runUntilKilled(mutant, 10, (seed) => createResult(seed));
   assertEquals([survivor.killed, survivor.seeds], [undefined, 10]);
 });
 
-slowTest("runSeed() passes on seeds that once failed", () => {
+slowTest("runSeed() passes on seeds that once failed", async () => {
   const seeds = [
     790, // a delayed write was applied just before the final check and reported as lost
     5010300, // a learner lost power before learning of its admission; a peer it needed was not healed
     5002726, // a learner was promoted after the healed nodes were chosen, so they lacked a quorum
     3003540, // after a power cut, a moved voter advertised the old address from its snapshot
   ];
-  for (const seed of seeds) assertEquals(runSeed({ seed }).failure, undefined, `drafty sim --seed ${seed}`);
+  for (const seed of seeds) {
+    assertEquals(
+      (await runSeed({ seed, override: { etcdClients: 0 } })).failure,
+      undefined,
+      `drafty sim --seed ${seed}`,
+    );
+  }
 });

@@ -8,37 +8,40 @@ import { slowTest } from "../../tools/slow.ts";
 
 const { isAllowed, named } = await permitted("run", "read", "write");
 
-slowTest("runSeed() is deterministic", () => {
+slowTest("runSeed() is deterministic", async () => {
   for (let seed = 1; seed <= 12; seed++) {
-    const [first, second] = [runSeed({ seed }), runSeed({ seed })];
+    const [first, second] = [await runSeed({ seed }), await runSeed({ seed })];
     assertEquals(second.traceHash, first.traceHash, `drafty sim --seed ${seed}`);
     assertEquals(second, first);
   }
 });
 
-slowTest("recording a trace does not change the run, and the trace text is deterministic", () => {
-  const silent = runSeed({ seed: 3 });
-  const [first, second] = [runSeed({ seed: 3, recordTrace: true }), runSeed({ seed: 3, recordTrace: true })];
+slowTest("recording a trace does not change the run, and the trace text is deterministic", async () => {
+  const silent = await runSeed({ seed: 3 });
+  const [first, second] = [
+    await runSeed({ seed: 3, recordTrace: true }),
+    await runSeed({ seed: 3, recordTrace: true }),
+  ];
   assertEquals(first.traceHash, silent.traceHash);
   assertEquals(second.lines, first.lines);
 });
 
-slowTest("different seeds produce different traces", () => {
-  const hashes = Array.from(
+slowTest("different seeds produce different traces", async () => {
+  const hashes = await Array.fromAsync(
     { length: 12 },
-    (_, seed) => runSeed({ seed, override: { safetyMs: 3_000 } }).traceHash,
+    async (_, seed) => (await runSeed({ seed, override: { safetyMs: 3_000 } })).traceHash,
   );
   assertEquals(new Set(hashes).size, hashes.length);
 });
 
-slowTest("omitting one fault changes the trace", () => {
-  const whole = runSeed({ seed: 2 });
+slowTest("omitting one fault changes the trace", async () => {
+  const whole = await runSeed({ seed: 2 });
   const { settings: override, plan } = whole;
-  assertEquals(runSeed({ seed: 2, override, plan }).traceHash, whole.traceHash);
+  assertEquals((await runSeed({ seed: 2, override, plan })).traceHash, whole.traceHash);
   // Omit a power cut: an operator action might have had no effect.
   const cut = plan.findIndex(({ fault }) => fault.kind === "powerCut");
   const without = plan.filter((_, at) => at !== cut);
-  assertNotEquals(runSeed({ seed: 2, override, plan: without }).traceHash, whole.traceHash);
+  assertNotEquals((await runSeed({ seed: 2, override, plan: without })).traceHash, whole.traceHash);
 });
 
 slowTest("runScenario() is deterministic", () => {
@@ -56,7 +59,7 @@ Deno.test({
       // Processes differ in hash seeds, memory addresses and wall-clock time.
       const traces = await Promise.all([1, 2].map((i) => traceOf(8, `${directory}/${i}.txt`)));
       assertEquals(traces[1], traces[0]);
-      const { traceHash } = runSeed({ seed: 8 });
+      const { traceHash } = await runSeed({ seed: 8 });
       assertEquals(traces[0]?.trimEnd().split("\n").at(-1), `trace hash ${traceHash}`);
     } finally {
       await Deno.remove(directory, { recursive: true });

@@ -23,8 +23,8 @@ Deno.test("findMutant() finds a bug by its name", () => {
 });
 
 for (const mutant of MUTANTS) {
-  slowTest(`runSeed() detects the bug ${mutant.name}: ${mutant.summary}`, () => {
-    const { killed } = runUntilKilled(
+  slowTest(`runSeed() detects the bug ${mutant.name}: ${mutant.summary}`, async () => {
+    const { killed } = await runUntilKilled(
       mutant,
       MAX_SEEDS,
       (seed, { recordTrace }) => runMutant(mutant, seed, recordTrace),
@@ -33,12 +33,12 @@ for (const mutant of MUTANTS) {
   });
 }
 
-slowTest("runSeed() passes with each mutant's settings when the bug is not injected", () => {
+slowTest("runSeed() passes with each mutant's settings when the bug is not injected", async () => {
   // Identical settings produce identical runs.
   const distinct = new Map(MUTANTS.map((mutant) => [JSON.stringify(mutant.settings), mutant]));
   for (const { name, settings } of distinct.values()) {
     if (settings === undefined) continue;
-    const { failure } = runSeed({ seed: 1, override: settings });
+    const { failure } = await runSeed({ seed: 1, override: settings });
     assertEquals(failure, undefined, `with the settings of ${name}: drafty sim --seed 1`);
   }
 });

@@ -3,13 +3,13 @@ import { DATABASE_OVERHEAD_BYTES } from "../../src/kv/mod.ts";
 import { runSeed } from "../../src/sim/run.ts";
 import { slowTest } from "../../tools/slow.ts";
 
-slowTest("a nearly full store matches the model under random faults", () => {
+slowTest("a nearly full store matches the model under random faults", async () => {
   for (let seed = 1; seed <= 4; seed++) {
     // Every other seed has space for the named database.
     const quotaBytes = [1_500, 900, 1_200, 700, 2_000].map((bytes) =>
       bytes + (seed % 2) * DATABASE_OVERHEAD_BYTES
     );
-    const override = { quotaBytes, storeClients: 3, thinkMs: 200, safetyMs: 10_000 };
-    assertEquals(runSeed({ seed, override }).failure, undefined, `seed ${seed}`);
+    const override = { quotaBytes, storeClients: 3, etcdClients: 0, thinkMs: 200, safetyMs: 10_000 };
+    assertEquals((await runSeed({ seed, override })).failure, undefined, `seed ${seed}`);
   }
 });

@@ -12,6 +12,9 @@ import { runSeed } from "../../src/sim/run.ts";
 import { generateStorm } from "../../src/sim/faults/storm.ts";
 import { slowTest } from "../../tools/slow.ts";
 
+/** These seeds predate the etcd workload. */
+const ORIGINAL_WORKLOAD = { etcdClients: 0 };
+
 const REGRESSION_SEEDS: Readonly<Record<number, string>> = {
   511996866: "a re-registered member started before the change committed and exited as removed",
   1362204517: "the same with five nodes",
@@ -35,20 +38,20 @@ const REGRESSION_SEEDS: Readonly<Record<number, string>> = {
 };
 
 for (const [seed, cause] of Object.entries(REGRESSION_SEEDS)) {
-  slowTest(`drafty sim --seed ${seed} passes: ${cause}`, () => {
-    const { failure, faults } = runSeed({ seed: Number(seed) });
+  slowTest(`drafty sim --seed ${seed} passes: ${cause}`, async () => {
+    const { failure, faults } = await runSeed({ seed: Number(seed), override: ORIGINAL_WORKLOAD });
     assertEquals(failure, undefined);
-    const onlyFlips = { fileLossRatio: 0 };
+    const onlyFlips = { ...ORIGINAL_WORKLOAD, fileLossRatio: 0 };
     if (faults.fileLoss !== undefined) {
       assertEquals(
-        runSeed({ seed: Number(seed), override: onlyFlips }).failure,
+        (await runSeed({ seed: Number(seed), override: onlyFlips })).failure,
         undefined,
         "with bit flips instead of file losses",
       );
     }
     const override = { ...onlyFlips, faults: { slowApply: 0 } };
     assertEquals(
-      runSeed({ seed: Number(seed), override }).failure,
+      (await runSeed({ seed: Number(seed), override })).failure,
       undefined,
       "with the original fault kinds",
     );
@@ -62,8 +65,8 @@ const SINGLE_NODE_STORMS: Readonly<Record<number, string>> = {
 };
 
 for (const [seed, cause] of Object.entries(SINGLE_NODE_STORMS)) {
-  slowTest(`drafty sim --seed ${seed} --nodes 1 --storm passes: ${cause}`, () => {
-    const override = { ...generateStorm(Number(seed)), nodes: 1 };
-    assertEquals(runSeed({ seed: Number(seed), override }).failure, undefined);
+  slowTest(`drafty sim --seed ${seed} --nodes 1 --storm passes: ${cause}`, async () => {
+    const override = { ...generateStorm(Number(seed)), ...ORIGINAL_WORKLOAD, nodes: 1 };
+    assertEquals((await runSeed({ seed: Number(seed), override })).failure, undefined);
   });
 }

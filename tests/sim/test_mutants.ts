@@ -2,7 +2,7 @@
 import type { InvariantName } from "../../src/sim/checkers/invariants.ts";
 import type { Mutant } from "../../src/sim/mutant.ts";
 import { type RunOptions, type RunResult, runSeed } from "../../src/sim/run.ts";
-import { shrink } from "../../src/sim/report/shrink.ts";
+import { shrink, type ShrinkResult } from "../../src/sim/report/shrink.ts";
 
 interface TestMutant extends Mutant {
   /** The violation to search for. A bug can violate several invariants, depending on the history. */
@@ -38,27 +38,27 @@ interface Failing {
 const MAX_SEEDS = 300;
 // Runs are deterministic and slow, so cache them.
 const failures = new Map<Mutant, Failing>();
-const shrunk = new Map<Mutant, ReturnType<typeof shrink>>();
+const shrunk = new Map<Mutant, ShrinkResult>();
 
 /** The first run that violates `mutant.violates`. */
-export function firstFailure(mutant: TestMutant): Failing {
-  const found = failures.get(mutant) ?? findFailure(mutant);
+export async function firstFailure(mutant: TestMutant): Promise<Failing> {
+  const found = failures.get(mutant) ?? await findFailure(mutant);
   failures.set(mutant, found);
   return found;
 }
 
 /** The result of shrinking `firstFailure(mutant)`. */
-export function shrunkFailure(mutant: TestMutant): ReturnType<typeof shrink> {
-  const { options, result } = firstFailure(mutant);
-  const small = shrunk.get(mutant) ?? shrink(options, result);
+export async function shrunkFailure(mutant: TestMutant): Promise<ShrinkResult> {
+  const { options, result } = await firstFailure(mutant);
+  const small = shrunk.get(mutant) ?? await shrink(options, result);
   shrunk.set(mutant, small);
   return small;
 }
 
-function findFailure(mutant: TestMutant): Failing {
+async function findFailure(mutant: TestMutant): Promise<Failing> {
   for (let seed = 1; seed <= MAX_SEEDS; seed++) {
     const options = { seed, mutant };
-    const result = runSeed(options);
+    const result = await runSeed(options);
     if (result.failure?.invariant === mutant.violates) return { options, result };
   }
   throw new Error(`${mutant.name} did not violate ${mutant.violates} within ${MAX_SEEDS} seeds`);

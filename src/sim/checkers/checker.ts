@@ -19,6 +19,7 @@ import type {
   Recovered,
 } from "../../raft/mod.ts";
 import { LoggedCommand, type WriteResult } from "../../state_machine/mod.ts";
+import { EtcdChecker } from "../etcd/checker.ts";
 import { CorruptedStates } from "../faults/corrupted_states.ts";
 import { CommittedMembers, votersIn } from "./committed_members.ts";
 import { checkSyncBeforeSend, type DiskRecord } from "./durability_checker.ts";
@@ -70,6 +71,7 @@ export class Checker {
   readonly #applied: Applied[] = [];
   readonly #executedAt = new Map<string, number>();
   readonly store = new StoreChecker();
+  readonly etcd = new EtcdChecker();
   readonly reads = new ReadChecker();
   readonly times = new TimeChecker();
   readonly corruptedStates = new CorruptedStates();

@@ -69,7 +69,9 @@ export class InstrumentedReplica extends Replica<ClientRequester, Store> {
       },
       applied: (entry, index, result) => {
         if (index === entry.index) singles = splitBatch(entry);
-        checker.onApplied(node, singles[index - entry.index] ?? entry, result, this.store.digest);
+        const single = singles[index - entry.index] ?? entry;
+        checker.onApplied(node, single, result, this.store.digest);
+        checker.etcd.onApplied(single, result, this.store);
         instrumentation.onApplied();
       },
       installed: (position) => checker.onInstalled(node, position, this.store.digest, this.view()),

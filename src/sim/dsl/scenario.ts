@@ -86,6 +86,7 @@ export const SETTINGS: Omit<Settings, "nodes"> = {
   electionTimeoutMs: { min: 300, max: 600 },
   clients: 0,
   storeClients: 0,
+  etcdClients: 0,
   keys: 0,
   thinkMs: 100,
   inFlight: 1,

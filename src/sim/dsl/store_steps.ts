@@ -7,7 +7,11 @@
 import {
   ByteReader,
   type ClientResponse,
+  ETCD_DATABASE,
   FEATURE_LEVELS,
+  HISTORY_EVENT,
+  HISTORY_PAGE,
+  type HistoryPage,
   type Mutation,
   MUTATION_DEFAULTS,
   READ_RESULT,
@@ -16,6 +20,7 @@ import {
   type StoreCommands,
   WATCH_EVENTS,
 } from "../../../packraft/mod.ts";
+import { encodeQuery, FlatTransaction, type history, toHistoryRead } from "../../client/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { SimClient } from "../workload/client.ts";
 import { encodeOperation } from "../workload/store_client.ts";
@@ -130,6 +135,45 @@ export class StoreSteps {
       if (response.type === "ErrorResponse") watch.endedWith = response.code;
     });
     return watch;
+  }
+
+  /** Executes a transaction in the database `etcd`. */
+  txn(description: string, success: history.RequestOp[]): void {
+    const { comparisons, operations } = new FlatTransaction({ success });
+    this.submit(description, "transaction", { database: ETCD_DATABASE, comparisons, operations });
+  }
+
+  /** Reads all keys of the database `etcd` at a revision. */
+  readRevision(revision: number): HistoryPage {
+    const range = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), revision };
+    const query = encodeQuery("readHistory", toHistoryRead(ETCD_DATABASE, range, 0, 0));
+    const { results } = this.#call(
+      `read revision ${revision}`,
+      "QueryResponse",
+      (done) => this.#client.query(query, done),
+    );
+    return HISTORY_PAGE.read(new ByteReader(results[0] as Uint8Array));
+  }
+
+  /** Watches the database `etcd` from its start until the watch has caught up. Returns each event's revision. */
+  watchRevisions({ at }: { readonly at: NodeId }): number[] {
+    const watch = { database: ETCD_DATABASE, ...ALL_KEYS, afterRevision: 0, includePrevious: false };
+    const revisions: number[] = [];
+    let hasCaughtUp = false;
+    this.#log(`watches all revisions on node ${at}`);
+    const connection = this.#world.watch(
+      this.#client.id,
+      at,
+      encodeQuery("watchHistory", watch),
+      (response) => {
+        if (response === "refused" || response.type !== "SubscribeResponse") return;
+        revisions.push(...response.events.map((event) => HISTORY_EVENT.read(new ByteReader(event)).revision));
+        hasCaughtUp = response.progressVersion > 0;
+      },
+    );
+    this.#steps.until(`the watch on node ${at} catches up`, () => hasCaughtUp);
+    connection.close();
+    return revisions;
   }
 
   /** Replicated elapsed time in a node's store. */

@@ -7,6 +7,7 @@ import type { Mutant } from "../mutant.ts";
 import { STALENESS_MUTANTS } from "./staleness.ts";
 import { CLIENT_MUTANTS } from "./clients.ts";
 import { STALE_STATE_MUTANTS } from "./stale_state.ts";
+import { HISTORY_MUTANTS } from "./history.ts";
 import { INCARNATION_MUTANTS } from "./incarnations.ts";
 import { MEMBER_MUTANTS } from "./members.ts";
 import { QUEUE_MUTANTS } from "./queues.ts";
@@ -33,6 +34,7 @@ export const MUTANT_GROUPS: Readonly<Record<string, readonly Mutant[]>> = {
   "Staleness bounds": STALENESS_MUTANTS,
   "Replicated time": TIME_MUTANTS,
   "Transactions, leases and watches": STORE_MUTANTS,
+  "Databases with history": HISTORY_MUTANTS,
   "Batches and buffers": QUEUE_MUTANTS,
   "Event loop": EVENT_LOOP_MUTANTS,
   "Graceful shutdown": SHUTDOWN_MUTANTS,

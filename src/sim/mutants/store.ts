@@ -19,7 +19,7 @@ import type { Mutant } from "../mutant.ts";
 const STORE_CLIENTS = { storeClients: 3, thinkMs: 100, safetyMs: 10_000 } as const;
 
 /** Returns a factory for stores with a patched state machine. */
-function storeWith(tamper: (machine: KeyValueMachine) => void): () => Store {
+export function storeWith(tamper: (machine: KeyValueMachine) => void): () => Store {
   return () => {
     const store = new Store();
     tamper(store.machine);
@@ -45,7 +45,8 @@ function rewriteWatches(change: (watch: Watch) => Watch): () => Store {
   });
 }
 
-function changed<T>(
+/** Rewrites a command or query if it has this opcode. */
+export function changed<T>(
   bytes: Uint8Array,
   number: number,
   schema: Schema<T>,

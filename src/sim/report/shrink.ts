@@ -37,29 +37,33 @@ export interface ShrinkStep {
 }
 
 /** Deterministically shrinks `failed`, the result of running `options`. */
-export function shrink(options: RunOptions, failed: RunResult, limits: ShrinkLimits = LIMITS): ShrinkResult {
-  const steps = shrinkSteps(options, failed, limits);
-  for (let step = steps.next();; step = steps.next()) if (step.done === true) return step.value;
-}
-
-/** Like `shrink`, but yields after each run. Pass "stop" to `next()` to get the best result so far. */
-export function* shrinkSteps(
+export async function shrink(
   options: RunOptions,
   failed: RunResult,
   limits: ShrinkLimits = LIMITS,
-): Generator<ShrinkStep, ShrinkResult, "stop" | undefined> {
+): Promise<ShrinkResult> {
+  const steps = shrinkSteps(options, failed, limits);
+  for (let step = await steps.next();; step = await steps.next()) if (step.done === true) return step.value;
+}
+
+/** Like `shrink`, but yields after each run. Pass "stop" to `next()` to get the best result so far. */
+export async function* shrinkSteps(
+  options: RunOptions,
+  failed: RunResult,
+  limits: ShrinkLimits = LIMITS,
+): AsyncGenerator<ShrinkStep, ShrinkResult, "stop" | undefined> {
   const search = new Search(options, failed, limits);
   yield* search.dropLaterFaults();
   yield* search.minimizePlan();
   // Simpler settings may need even fewer faults.
   if (yield* search.simplifySettings()) yield* search.minimizePlan();
   const small = search.options;
-  const result = runSeed({ ...small, recordTrace: true });
+  const result = await runSeed({ ...small, recordTrace: true });
   return { options: small, result, runs: search.runs + 1 };
 }
 
 /** A computation that yields after each run. */
-type Steps<Result> = Generator<ShrinkStep, Result, "stop" | undefined>;
+type Steps<Result> = AsyncGenerator<ShrinkStep, Result, "stop" | undefined>;
 
 class Search {
   runs = 0;
@@ -84,7 +88,7 @@ class Search {
   }
 
   /** Faults scheduled after the failure cannot have caused it. */
-  *dropLaterFaults(): Steps<void> {
+  async *dropLaterFaults(): Steps<void> {
     const atMs = this.#failed.failure?.atMs ?? Infinity;
     const plan = this.#plan.filter((action) => action.atMs <= atMs);
     const safetyMs = Math.min(this.#settings.safetyMs, Math.ceil(atMs) + 1);
@@ -92,7 +96,7 @@ class Search {
   }
 
   /** Removes ever smaller chunks of the plan, from halves down to single faults. */
-  *minimizePlan(): Steps<void> {
+  async *minimizePlan(): Steps<void> {
     let parts = 2;
     while (this.#plan.length > 0 && !this.#isExhausted) {
       const size = Math.ceil(this.#plan.length / parts);
@@ -108,7 +112,7 @@ class Search {
   }
 
   /** Simplifies the settings one at a time. Returns whether any changed. */
-  *simplifySettings(): Steps<boolean> {
+  async *simplifySettings(): Steps<boolean> {
     let isSimpler = false;
     for (const change of SIMPLIFICATIONS) {
       for (;;) {
@@ -127,10 +131,10 @@ class Search {
   }
 
   /** Keeps the change if the same invariant is still violated. */
-  *#try(settings: Settings, plan: readonly Action[]): Steps<boolean> {
+  async *#try(settings: Settings, plan: readonly Action[]): Steps<boolean> {
     if (this.#isExhausted) return false;
     this.runs++;
-    const result = runSeed(
+    const result = await runSeed(
       this.#optionsWith(settings, plan.filter(within(settings.nodes + settings.spares))),
     );
     this.#events += result.events;
@@ -167,6 +171,7 @@ const SIMPLIFICATIONS: readonly Simplification[] = [
   ({ shortWrite }) => shortWrite > 0 ? { shortWrite: 0 } : undefined,
   ({ lingerMs }) => lingerMs === 0 ? { lingerMs: 10_000 } : undefined,
   ({ clients }) => clients > 1 ? { clients: clients - 1 } : undefined,
+  ({ etcdClients }) => etcdClients > 0 ? { etcdClients: etcdClients - 1 } : undefined,
   ({ inFlight }) => inFlight > 1 ? { inFlight: 1 } : undefined,
   ({ keys }) => keys > 1 ? { keys: keys - 1 } : undefined,
   ({ safetyMs }) => safetyMs > 2_000 ? { safetyMs: Math.ceil(safetyMs * 0.6) } : undefined,

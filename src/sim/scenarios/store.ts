@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { Violation } from "../checkers/violation.ts";
 import { scenario } from "../dsl/scenario.ts";
 import { setMutation } from "../dsl/store_steps.ts";
 
@@ -110,6 +111,27 @@ export const STORE_SCENARIOS = [
     const upTo = set("c");
     c.settle();
     c.store.watch({ at: 2, after, upTo });
+  }),
+
+  scenario("revision-history", {
+    nodes: 3,
+    description:
+      "each transaction is one whole revision, which can be read and watched until it is compacted",
+    source: "etcd's API guarantees",
+  }, (c) => {
+    const check = (name: string, actual: unknown, expected: unknown) => {
+      if (`${actual}` === `${expected}`) return;
+      throw new Violation("strict-serializability", `${name} is ${actual}; expected ${expected}`);
+    };
+    const span = (key: string) => ({ key: new TextEncoder().encode(key) });
+    c.elect(1);
+    c.store.txn('put "x" and "y", as revision 2', [{ put: span("x") }, { put: span("y") }]);
+    c.store.txn('delete "x", as revision 3', [{ deleteRange: span("x") }]);
+    c.store.txn('put "z", as revision 4', [{ put: span("z") }]);
+    check("the number of keys at revision 2", c.store.readRevision(2).count, 2);
+    check("the list of the events' revisions", c.store.watchRevisions({ at: 1 }), [2, 2, 3, 4]);
+    c.store.submit("compact the history before revision 3", "compact", { database: "etcd", revision: 3 });
+    check("the status of a read at revision 2", c.store.readRevision(2).status, "compacted");
   }),
 
   scenario("watch-on-isolated-node", {

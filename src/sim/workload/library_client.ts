@@ -9,9 +9,6 @@ import { addressAt } from "../bootstrap.ts";
 import { VirtualClientPlatform } from "./library_platform.ts";
 import type { World } from "../world.ts";
 
-/** Upper bound on the promise chain between an event and the client's reaction. */
-const MAX_PROMISE_DEPTH = 40;
-
 export class LibraryClient {
   readonly counts = { ok: 0, unknown: 0 };
   isStopped = false;
@@ -22,14 +19,14 @@ export class LibraryClient {
   readonly #id: number;
   readonly #world: World;
   readonly #random: Random;
-  readonly #platform: VirtualClientPlatform;
+  readonly platform: VirtualClientPlatform;
   #client: RpcClient;
 
   constructor(id: number, seed: number, world: World) {
     this.#id = id;
     this.#world = world;
     this.#random = new Random(seed, `library client ${id}`);
-    this.#platform = new VirtualClientPlatform(world.process(`client ${id}`));
+    this.platform = new VirtualClientPlatform(world.process(`client ${id}`));
     this.#client = this.#connect(0);
   }
 
@@ -38,7 +35,7 @@ export class LibraryClient {
     new DataView(clientId.buffer).setUint32(0, this.#id);
     return new RpcClient({
       servers: this.#world.hosts.map(({ port }) => ({ host: "sim", port: addressAt(port).clientPort })),
-      platform: this.#platform,
+      platform: this.platform,
       attemptTimeoutMs: 400,
       clientId,
     });
@@ -48,25 +45,11 @@ export class LibraryClient {
     return this.#inFlight === 0;
   }
 
-  /** Whether an event may have resolved a promise since the last `settle`. */
-  get hasPendingEvents(): boolean {
-    return this.#platform.hasPendingEvents;
-  }
-
-  /** Drains pending microtasks, using a fixed number of ticks for determinism. */
-  async settle(): Promise<void> {
-    while (this.#platform.hasPendingEvents) {
-      this.#platform.hasPendingEvents = false;
-      for (let i = 0; i < MAX_PROMISE_DEPTH; i++) await undefined;
-      this.#platform.process.handle(() => {});
-    }
-  }
-
   /** Issues operations sequentially until stopped. */
   async work(): Promise<void> {
     const { keys, thinkMs } = this.#world.settings;
     while (!this.isStopped) {
-      await new Promise<void>((resolve) => this.#platform.after(this.#random.next() * 2 * thinkMs, resolve));
+      await new Promise<void>((resolve) => this.platform.after(this.#random.next() * 2 * thinkMs, resolve));
       const key = `k${this.#random.below(keys)}`;
       if (this.#random.chance(0.5)) await this.#get(key);
       else if (this.#random.chance(0.7)) await this.#put(key);
@@ -80,7 +63,7 @@ export class LibraryClient {
       this.#client.close();
       this.#client = this.#connect(1);
     }
-    this.#platform.hasPendingEvents = true;
+    this.platform.hasPendingEvents = true;
     while (!this.isServed && !this.#isClosed) this.isServed = await this.#put("probe");
   }
 

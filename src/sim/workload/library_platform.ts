@@ -7,6 +7,9 @@ import type { ByteStream, ClientPlatform, ServerAddress } from "../../client/mod
 import type { ByteStream as NodeStream } from "../../node/mod.ts";
 import type { Process } from "../../platform/virtual/mod.ts";
 
+/** Upper bound on the promise chain between an event and the client's reaction. */
+const MAX_PROMISE_DEPTH = 100;
+
 export class VirtualClientPlatform implements ClientPlatform {
   readonly process: Process;
   /** Set when an event may have resolved a promise. */
@@ -14,6 +17,15 @@ export class VirtualClientPlatform implements ClientPlatform {
 
   constructor(process: Process) {
     this.process = process;
+  }
+
+  /** Drains pending microtasks, using a fixed number of ticks for determinism. */
+  async settle(): Promise<void> {
+    while (this.hasPendingEvents) {
+      this.hasPendingEvents = false;
+      for (let i = 0; i < MAX_PROMISE_DEPTH; i++) await undefined;
+      this.process.handle(() => {});
+    }
   }
 
   now = () => this.process.now();

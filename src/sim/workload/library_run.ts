@@ -8,6 +8,7 @@ import { Random } from "../../platform/virtual/mod.ts";
 import { firstPort } from "../bootstrap.ts";
 import { LibraryClient } from "./library_client.ts";
 import {
+  advanceAsync,
   buildResult,
   checkHistory,
   livenessPhase,
@@ -36,31 +37,26 @@ export async function runWithLibrary(options: RunOptions): Promise<RunResult> {
     () => undefined,
     (error) => toFailure(error, world),
   );
-  const result = buildResult(world, seed, plan, failure);
-  const operations = { ...result.operations };
-  for (const client of clients) {
-    operations.ok += client.counts.ok;
-    operations.unknown += client.counts.unknown;
-    client.close();
-  }
-  return { ...result, operations };
+  const result = buildResult(world, seed, plan, failure, clients);
+  for (const client of clients) client.close();
+  return result;
 }
 
 async function runPhases(world: World, clients: readonly LibraryClient[], seed: number): Promise<void> {
-  const advance = async (forMs: number, isReached: () => boolean) => {
-    const untilMs = world.queue.nowMs + forMs;
-    do {
-      for (const client of clients) if (client.hasPendingEvents) await client.settle();
-    } while (!isReached() && world.step(untilMs));
-    return isReached();
-  };
   for (const client of clients) void client.work();
-  await advance(world.settings.safetyMs, () => false);
+  await advanceAsync(world, clients, world.settings.safetyMs);
   for (const client of clients) client.isStopped = true;
   livenessPhase(world, new Random(seed, "liveness")); // synchronous, so the clients are paused
   if (isAtKnownAddress(world)) {
     for (const client of clients) void client.probeAvailability();
-    if (!await advance(SERVICE_LIMIT_MS, () => clients.every(({ isServed, isIdle }) => isServed && isIdle))) {
+    if (
+      !await advanceAsync(
+        world,
+        clients,
+        SERVICE_LIMIT_MS,
+        () => clients.every(({ isServed, isIdle }) => isServed && isIdle),
+      )
+    ) {
       throw new Violation("availability", `a client was not served within ${SERVICE_LIMIT_MS} ms`);
     }
   }

@@ -1,144 +1,89 @@
-/** Compares a database with history against a model that keeps a full copy of every revision. */
+/** Compares a database with history against the simulator's model, without a cluster. */
 import { assertEquals } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
-import { type HistoryEntry, nextKey } from "../../../packraft/mod.ts";
+import { nextKey } from "../../../packraft/mod.ts";
 import type { history } from "../../../src/client/mod.ts";
-import { bytes } from "../commands.ts";
-import { ALL, Harness, outcome } from "./harness.ts";
+import { Random } from "../../../src/platform/virtual/mod.ts";
+import { type Call, CallGenerator, KEYS, rangeCall, runCall } from "../../../src/sim/etcd/calls.ts";
+import { HistoryModel } from "../../../src/sim/etcd/model.ts";
+import { ALL, Harness } from "./harness.ts";
 
-const KEYS = ["a", "a\0", "a\0\0", "a\x01", "b", "c"].map(bytes);
-const LEASE = -5n;
-/** By index in `KEYS`. */
-type State = (HistoryEntry | undefined)[];
-
-const key = fc.nat(KEYS.length - 1);
 const step = fc.record({
-  action: fc.constantFrom("txn", "txn", "txn", "txn", "native", "revoke", "compact", "pass", "snapshot"),
-  key,
+  action: fc.constantFrom(
+    "call",
+    "call",
+    "call",
+    "call",
+    "call",
+    "call",
+    "native",
+    "compact",
+    "pass",
+    "snapshot",
+  ),
+  key: fc.constantFrom(...KEYS),
   back: fc.nat(6),
-  writes: fc.uniqueArray(fc.record({ key, kind: fc.constantFrom("put", "lease", "delete") }), {
-    selector: (write) => write.key,
-    maxLength: 4,
-  }),
+  seed: fc.noBias(fc.nat()),
 });
 
-class Model {
-  readonly revisions: State[] = [[], []];
-  readonly events: { kind: string; revision: number; key: number; entry: HistoryEntry }[] = [];
-  compacted = 0;
-  state: State = [];
-
-  get revision(): number {
-    return this.revisions.length - 1;
-  }
-
-  write(key: number, kind: string, version: number, lease = 0n): void {
-    const [old, revision] = [this.state[key], this.revision + 1];
-    if (old !== undefined) this.events.push({ kind: "previous", revision, key, entry: old });
-    else if (kind !== "set") return;
-    const common = { key: KEYS[key]!, encoding: "bytes", version, modRevision: revision, lease } as const;
-    const entry = kind === "set"
-      ? {
-        ...common,
-        value: bytes(`${version}`),
-        createRevision: old?.createRevision ?? revision,
-        writeCount: (old?.writeCount ?? 0) + 1,
-      }
-      : { ...common, value: bytes(""), createRevision: 0, writeCount: 0 };
-    this.state[key] = kind === "set" ? entry : undefined;
-    this.events.push({ kind, revision, key, entry });
-  }
-
-  commit(): void {
-    if (this.events.at(-1)?.revision === this.revision + 1) this.revisions.push([...this.state]);
-  }
-
-  records(afterRevision: number, only?: number): unknown[] {
-    return this.events.filter(({ revision, key }) => revision > afterRevision && key === (only ?? key))
-      .map(({ kind, revision, entry }, at, all) => ({
-        kind,
-        revision,
-        entries: [entry],
-        more: all[at + 1]?.revision === revision,
-      }));
-  }
+/** The model's events in the wire format. */
+function records(model: HistoryModel, span: history.KeySpan, afterRevision: number): unknown[] {
+  return model.events({ ...span, prevKv: true }, afterRevision).flatMap(({ kind, kv, prevKv }, at, all) => [
+    ...prevKv ? [{ kind: "previous", revision: kv.modRevision, entries: [prevKv], more: true }] : [],
+    { kind, revision: kv.modRevision, entries: [kv], more: all[at + 1]?.kv.modRevision === kv.modRevision },
+  ]);
 }
-
-const live = (state: State = []) => state.filter((entry) => entry !== undefined);
 
 Deno.test("transactions, past reads, key histories and watches match the model across compactions and snapshots", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 40 }), async (steps) => {
-      const [store, model] = [new Harness(), new Model()];
-      const { etcd } = store;
+    fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 60 }), async (steps) => {
+      const [store, model] = [new Harness(), new HistoryModel()];
+      const check = async (call: Call) => assertEquals(await runCall(call, store.etcd), call.evaluate(model));
       const watchers = [store.watch(0), store.watch(0)];
-      await etcd.grantLease(LEASE, 10_000);
-      for (const { action, key, back, writes } of steps) {
-        const [before, version, name] = [model.revision, store.index + 1, KEYS[key]!];
+      for (const { action, key, back, seed } of steps) {
+        const before = model.revision;
         const past = Math.max(1, before - back);
-        if (action === "txn") {
-          const success = writes.flatMap(({ key, kind }): history.RequestOp[] => [
-            kind === "delete" ? { deleteRange: { key: KEYS[key]! } } : {
-              put: { key: KEYS[key]!, value: bytes(`${version}`), lease: kind === "lease" ? LEASE : 0n },
-            },
-            { range: ALL },
-          ]);
-          const compare = [{ key: name, target: "writeCount", operator: "less", operand: 2n }] as const;
-          const { responses: [nested] } = await etcd.txn({ success: [{ txn: { compare, success } }] });
-          const expected = ((model.state[key]?.writeCount ?? 0) < 2 ? writes : []).map(({ key, kind }) => {
-            model.write(key, kind === "delete" ? "deleted" : "set", version, kind === "lease" ? LEASE : 0n);
-            return live(model.state);
-          });
-          assertEquals(nested?.txn?.responses.flatMap(({ range }) => range ? [range.kvs] : []), expected);
+        model.advanceTime(store.index + 1, store.elapsedMs + (action === "pass" ? 2_000 * back : 0));
+        if (action === "call") {
+          const call = new CallGenerator(new Random(seed, "call"), model).next();
+          // The model does not predict when automatic compaction runs. The simulator checks its bounds.
+          if (call.name !== "configure") await check(call);
         } else if (action === "native") {
-          await store.client.database("etcd").put(name, `${version}`);
-          model.write(key, "set", version);
-        } else if (action === "revoke") {
-          await etcd.revokeLease(LEASE);
-          await etcd.grantLease(LEASE, 10_000);
-          for (const at of KEYS.keys()) {
-            if (model.state[at]?.lease === LEASE) model.write(at, "expired", version);
-          }
+          const value = Uint8Array.of(seed);
+          await store.client.database("etcd").put(key, value);
+          model.txn({ success: [{ put: { key, value } }] });
         } else if (action === "compact") {
-          assertEquals(await outcome(etcd.compact(past)), past > model.compacted ? "ok" : "compacted");
-          model.compacted = Math.max(model.compacted, past);
-        } else if (action === "pass") store.pass(3_000 * back);
+          assertEquals(await store.etcd.compact(past).catch(({ reason }) => reason), model.compact(past));
+        } else if (action === "pass") store.pass(2_000 * back);
         else store.installSnapshot();
-        model.commit();
 
-        for (const take of watchers) assertEquals<unknown>(take(), model.records(before));
-        const changes = model.events.filter((event) =>
-          event.key === key && event.kind !== "previous" && event.revision > model.compacted
+        const { compactedRevision } = model;
+        for (const take of watchers) assertEquals<unknown>(take(), records(model, ALL, before));
+        const oldest = model.range({ key, revision: compactedRevision || 1 }) as history.RangeResponse;
+        // A key's history has one state per revision, even if a transaction changed it twice.
+        const states = new Map(
+          model.events({ key }, compactedRevision).map(({ kv }) => [kv.modRevision, kv]),
         );
         assertEquals(
-          (await etcd.keyHistory({ key: name })).kvs,
-          live([model.revisions[model.compacted]?.[key], ...changes.map(({ entry }) => entry)]).reverse(),
+          (await store.etcd.keyHistory({ key })).kvs,
+          [...oldest.kvs, ...states.values()].reverse(),
         );
-        const read = etcd.range({
-          ...ALL,
-          revision: past,
-          limit: 2,
-          sortOrder: key % 2 ? "descend" : "ascend",
-        });
-        if (past < model.compacted) {
-          assertEquals(await outcome(read), "compacted");
-          assertEquals(store.watch(past - 1)().map(({ kind, revision }) => [kind, revision]), [[
-            "compacted",
-            model.compacted,
-          ]]);
-          continue;
+        await check(
+          rangeCall({ ...ALL, revision: past, limit: 2, sortOrder: seed % 2 ? "descend" : "ascend" }),
+        );
+        if (past < compactedRevision) {
+          assertEquals(store.watch(past - 1)(), [{
+            kind: "compacted",
+            revision: compactedRevision,
+            entries: [],
+            more: false,
+          }]);
+        } else {
+          assertEquals<unknown>(
+            store.watch(past, { from: key, before: nextKey(key) })(),
+            records(model, { key }, past),
+          );
         }
-        const kvs = key % 2 ? live(model.revisions[past]).reverse() : live(model.revisions[past]);
-        assertEquals(await read, {
-          revision: model.revision,
-          kvs: kvs.slice(0, 2),
-          more: kvs.length > 2,
-          count: kvs.length,
-        });
-        assertEquals<unknown>(
-          store.watch(past, { from: name, before: nextKey(name) })(),
-          model.records(past, key),
-        );
       }
     }),
     { numRuns: 40 },

@@ -729,8 +729,8 @@ livenessTest("no-file-leaks", "a node stops without closing a file", (world) => 
 });
 
 seen.add("no-crash");
-Deno.test("no-crash is violated when a node throws anything but a disk error", () => {
-  const { failure } = runSeed({
+Deno.test("no-crash is violated when a node throws anything but a disk error", async () => {
+  const { failure } = await runSeed({
     seed: 1,
     override: { safetyMs: 5_000 },
     mutant: {
@@ -748,8 +748,8 @@ Deno.test("no-crash is violated when a node throws anything but a disk error", (
 });
 
 seen.add("requests-get-responses");
-Deno.test("requests-get-responses is violated when a follower drops a request", () => {
-  const { failure } = runSeed({
+Deno.test("requests-get-responses is violated when a follower drops a request", async () => {
+  const { failure } = await runSeed({
     seed: 1,
     override: { safetyMs: 5_000 },
     mutant: {
@@ -763,8 +763,8 @@ Deno.test("requests-get-responses is violated when a follower drops a request", 
 });
 
 seen.add("bounded-staleness");
-Deno.test("bounded-staleness is violated when a follower ignores network delay", () => {
-  const { failure } = runSeed({
+Deno.test("bounded-staleness is violated when a follower ignores network delay", async () => {
+  const { failure } = await runSeed({
     seed: 1,
     override: { thinkMs: 50, safetyMs: 5_000 },
     mutant: {

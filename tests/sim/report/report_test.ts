@@ -18,15 +18,15 @@ const FAILURE: Failure = {
   atMs: 99_000,
 };
 
-Deno.test("formatReport() describes a failing run from its start to the violation", () => {
-  const { result: small } = shrunkFailure(SMALL_QUORUM);
+Deno.test("formatReport() describes a failing run from its start to the violation", async () => {
+  const { result: small } = await shrunkFailure(SMALL_QUORUM);
   assert(small.failure !== undefined);
   const report = formatReport(small, small.failure);
   golden("small-quorum", report.map((line) => line.replace(/^ +(\d+\.\d+ s +)?/, "")));
 });
 
-Deno.test("formatReport() lists every fault of the shrunk plan, in order", () => {
-  const { result: small } = shrunkFailure(LENIENT_VOTERS);
+Deno.test("formatReport() lists every fault of the shrunk plan, in order", async () => {
+  const { result: small } = await shrunkFailure(LENIENT_VOTERS);
   assert(small.failure !== undefined && small.plan.length > 0);
   const report = formatReport(small, small.failure);
   // Simultaneous identical faults on several nodes share one line.
@@ -149,7 +149,7 @@ Deno.test("formatTrace() prefixes each line with its time in seconds", () => {
   ]);
 });
 
-const template = runSeed({ seed: 1, override: { safetyMs: 500, nodes: 1, clients: 1 } });
+const template = await runSeed({ seed: 1, override: { safetyMs: 500, nodes: 1, clients: 1 } });
 
 function resultWith(lines: readonly TraceLine[]): RunResult {
   return { ...template, lines };

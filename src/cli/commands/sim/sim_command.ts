@@ -183,7 +183,7 @@ async function reportFailures(
   if (failed === undefined || first === undefined) {
     return options.mutant === undefined ? "" : `bug ${options.mutant.name} was not detected\n`;
   }
-  // Scenarios are already minimal, nondeterministic runs cannot be shrunk, and the shrinker is synchronous.
+  // Scenarios are already minimal, nondeterministic runs cannot be shrunk, and the shrinker lacks --library.
   const isShrinkable = options.scenario === undefined && !options.hasLibrary &&
     failed.failure.invariant !== "determinism";
   const { result, runs } = isShrinkable
@@ -255,7 +255,7 @@ async function runMutants(args: Arguments, io: CliIo): Promise<number> {
   const results: MutantResult[] = [];
   for (const mutant of MUTANTS) {
     results.push(
-      runUntilKilled(
+      await runUntilKilled(
         mutant,
         MUTANT_SEARCH_SEEDS,
         (seed, { recordTrace }) => runMutant(mutant, seed, recordTrace),
@@ -392,14 +392,14 @@ async function shrinkWithProgress(
   using interrupt = new InterruptListener();
   const maybeYield = createYielder();
   const steps = shrinkSteps(options, failed);
-  let step = steps.next();
+  let step = await steps.next();
   if (step.done === true) return step.value;
   using progress = new Progress(io, { total: step.value.maxRuns, quiet: isQuiet });
   while (step.done !== true) {
     const { runs, faultsLeft } = step.value;
     progress.update(runs, `shrinking: ${faultsLeft} faults left; Ctrl-C to stop and report`);
     await maybeYield();
-    step = steps.next(interrupt.received ? "stop" : undefined);
+    step = await steps.next(interrupt.received ? "stop" : undefined);
   }
   progress.stop();
   return step.value;

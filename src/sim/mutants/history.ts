@@ -1,0 +1,103 @@
+/**
+ * Bugs in databases with history. They affect all nodes equally, so only the etcd workload's model detects them.
+ *
+ * @module
+ */
+import {
+  ByteReader,
+  HISTORY_EVENT,
+  type HistoryRead,
+  STORE_COMMANDS,
+  STORE_QUERIES,
+  type Transaction,
+} from "../../../packraft/mod.ts";
+import { History } from "../../kv/history/history.ts";
+import type { KeyValueMachine } from "../../kv/mod.ts";
+import { SET } from "../../kv/watch/change_log.ts";
+import type { Mutant } from "../mutant.ts";
+import { changed, storeWith } from "./store.ts";
+
+function inject(tamper: (machine: KeyValueMachine) => void): Pick<Mutant, "hooks" | "settings"> {
+  return {
+    hooks: () => ({ createStore: storeWith(tamper) }),
+    settings: { etcdClients: 3, thinkMs: 300, safetyMs: 10_000 },
+  };
+}
+
+/** Offsets the revision counter after a deletion has advanced it. */
+function miscountDeletions(machine: KeyValueMachine, offset: number): void {
+  const apply = machine.apply.bind(machine);
+  const { beforeWrite } = History.prototype;
+  // A machine's histories are private, so the class is patched for the duration of each command.
+  machine.apply = (command, context) => {
+    History.prototype.beforeWrite = function (kind, ...rest) {
+      const { revision } = this;
+      beforeWrite.call(this, kind, ...rest);
+      if (kind !== SET && this.revision > revision) this.revision += offset;
+    };
+    try {
+      return apply(command, context);
+    } finally {
+      History.prototype.beforeWrite = beforeWrite;
+    }
+  };
+}
+
+export const HISTORY_MUTANTS: readonly Mutant[] = [
+  {
+    name: "revision-skipped",
+    summary: "a deletion advances the revision by two",
+    origin: "a counter that is incremented in two places",
+    ...inject((machine) => miscountDeletions(machine, 1)),
+  },
+  {
+    name: "revision-repeated",
+    summary: "the write after a deletion reuses its revision",
+    origin: "a counter that is derived from the remaining keys",
+    ...inject((machine) => miscountDeletions(machine, -1)),
+  },
+  {
+    name: "history-event-lost",
+    summary: "a watch delivers only the last event of each revision",
+    origin: "events that are deduplicated by revision",
+    ...inject((machine) => {
+      const subscribe = machine.subscribe.bind(machine);
+      machine.subscribe = (query, listener) => {
+        const subscription = subscribe(query, listener);
+        if (query[1] !== STORE_QUERIES.watchHistory.number) return subscription;
+        const next = subscription.next.bind(subscription);
+        subscription.next = () => {
+          const record = next();
+          const event = record?.length ? HISTORY_EVENT.read(new ByteReader(record)) : undefined;
+          return event?.more && event.kind !== "previous" ? subscription.next() : record;
+        };
+        return subscription;
+      };
+    }),
+  },
+  {
+    name: "reads-compacted-revision",
+    summary: "a read below the compaction point succeeds until its changes are trimmed",
+    origin: "confusing logical and physical compaction",
+    ...inject((machine) => {
+      const { number, schema } = STORE_QUERIES.readHistory;
+      const query = machine.query.bind(machine);
+      const exempt = (read: HistoryRead) => read.revision > 0 ? { ...read, position: 1 } : read;
+      machine.query = (bytes) => query(changed(bytes, number, schema, exempt));
+    }),
+  },
+  {
+    name: "txn-partly-applied",
+    summary: "a transaction with several puts succeeds without applying the last one",
+    origin: "a write buffer that is not flushed",
+    ...inject((machine) => {
+      const { number, schema } = STORE_COMMANDS.transaction;
+      const apply = machine.apply.bind(machine);
+      const truncate = (txn: Transaction) => {
+        const last = txn.operations.filter(({ kind }) => kind === "put").slice(1).at(-1);
+        return { ...txn, operations: txn.operations.filter((operation) => operation !== last) };
+      };
+      machine.apply = (command, context) => apply(changed(command, number, schema, truncate), context);
+    }),
+  },
+];
