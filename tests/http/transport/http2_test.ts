@@ -1,9 +1,7 @@
-/** HTTP/2 streams, flow control and errors (RFC 9113), and HPACK (RFC 7541). */
+/** HTTP/2 behavior that depends on the handler. The rest is in `http2_conformance_test.ts`. */
 import { assertEquals, assertRejects } from "@std/assert";
-import { concat } from "@std/bytes";
 import type { HttpRequest } from "../../../src/http/mod.ts";
-import { HpackDecoder } from "../../../src/http/transport/hpack.ts";
-import { MAX_STREAMS, STREAM_WINDOW_BYTES } from "../../../src/http/transport/http2.ts";
+import { STREAM_WINDOW_BYTES } from "../../../src/http/transport/http2.ts";
 import { FLAG, FRAME } from "../../../src/http/transport/http2_frames.ts";
 import {
   endlessRequest,
@@ -12,71 +10,13 @@ import {
   PING_FRAME,
   PREFACE,
   requestFrames,
-  resetFrame,
   windowFrame,
 } from "../../chaos/http2_frames.ts";
 import { hello } from "../test_listener.ts";
 import { TOKEN, VirtualServer } from "./virtual_server.ts";
 
 const OPEN = endlessRequest("/", TOKEN, 0);
-const raw = (type: number, flags: number, stream: number, hex = "") =>
-  frame(type, flags, stream, Uint8Array.fromHex(hex));
-const block = (hex: string) => raw(FRAME.headers, FLAG.endHeaders | FLAG.endStream, 1, hex);
 const data = (byteCount: number, flags = 0) => frame(FRAME.data, flags, 1, new Uint8Array(byteCount));
-
-const CASES: Readonly<Record<string, readonly [expected: string, ...input: Uint8Array[]]>> = {
-  "CONTINUATION": [
-    "1 headers 200 end",
-    raw(FRAME.headers, 1, 1, "82"),
-    raw(FRAME.continuation, 4, 1, "8684"),
-  ],
-  "padding and trailers": [
-    "1 headers 200,1 data 1 end",
-    OPEN,
-    raw(FRAME.data, 8, 1, "017800"),
-    block("0001610162"),
-  ],
-  "an unknown frame type": ["ping", raw(99, 0, 0), PING_FRAME],
-  "DATA on stream 0": ["goaway protocolError", raw(FRAME.data, 0, 0)],
-  "DATA on an idle stream": ["goaway protocolError", data(1)],
-  "DATA after a reset": ["1 reset streamClosed", OPEN, resetFrame(0), data(1), data(1)],
-  "an oversized frame": ["goaway frameSizeError", OPEN, data(16_385).subarray(0, 9)],
-  "an interrupted block": ["goaway protocolError", raw(FRAME.headers, 0, 1), PING_FRAME],
-  "a window overflow": ["goaway flowControlError", windowFrame(2 ** 31 - 1)],
-  "a missing :path": ["1 reset protocolError", block("8286")],
-  "a line break in a value": ["1 reset protocolError", requestFrames(0, "/", { a: "b\r\nc: d" })],
-  "Transfer-Encoding": ["1 reset protocolError", requestFrames(0, "/", { "transfer-encoding": "chunked" })],
-  "a short body": ["1 reset protocolError", endlessRequest("/", { "content-length": "2" }, 0), data(1, 1)],
-  "an unknown index": ["goaway compressionError", block("be")],
-  "an oversized table": ["goaway compressionError", block("3fe21f")],
-  "invalid Huffman padding": ["goaway compressionError", block("048100")],
-  "an HPACK bomb": ["1 headers 431 end", block(`8286844001617e${"78".repeat(126)}${"be".repeat(500)}`)],
-};
-
-for (const [name, [expected, ...input]] of Object.entries(CASES)) {
-  Deno.test(`HTTP/2 responds to ${name} with ${expected}`, async () => {
-    const bytes = concat([PREFACE, ...input]);
-    for (const parts of [[bytes], Array.from(bytes, (byte) => Uint8Array.of(byte))]) {
-      const server = new VirtualServer();
-      const client = await server.connect().send(...parts);
-      assertEquals(client.takeFrames().join(), expected);
-      await client.halfClose();
-      assertEquals([server.usedBytes, server.listener.counts.open], [0, 0]);
-    }
-  });
-}
-
-Deno.test("HPACK decodes the Huffman-coded requests of RFC 7541, C.4", () => {
-  const decoder = new HpackDecoder();
-  const decode = (hex: string) =>
-    decoder.decode(Uint8Array.fromHex(hex)).fields.map(({ value }) => value).join(" ");
-  assertEquals(decode("828684418cf1e3c2e5f23a6ba0ab90f4ff"), "GET http / www.example.com");
-  assertEquals(decode("828684be5886a8eb10649cbf"), "GET http / www.example.com no-cache");
-  assertEquals(
-    decode("828785bf408825a849e95ba97d7f8925a849e95bb8e8b4bf"),
-    "GET https /index.html www.example.com custom-value",
-  );
-});
 
 function createStreamingEcho(): VirtualServer {
   return new VirtualServer((request) => {
@@ -118,14 +58,6 @@ Deno.test("the stream window opens only as the handler reads, and exceeding it c
     true,
   ]);
   await assertRejects(() => request.read());
-});
-
-Deno.test("a stream beyond the limit is refused", async () => {
-  const server = new VirtualServer(() => new Promise(() => {}));
-  const requests = Array.from({ length: MAX_STREAMS + 1 }, (_, number) => requestFrames(number, "/", TOKEN));
-  const client = await server.connect().send(PREFACE, concat(requests));
-  await server.run(1_000);
-  assertEquals(client.takeFrames(), [`${2 * MAX_STREAMS + 1} reset refusedStream`]);
 });
 
 Deno.test("shutdown completes open streams and ignores later ones", async () => {

@@ -34,6 +34,8 @@ import {
 export const TOKEN = { authorization: "x" };
 export const HEAD = "HTTP/1.1\r\nHost: localhost\r\nAuthorization: x\r\n";
 
+const RESET = new Error("connection reset");
+
 export const echo: HttpHandler = async (request) => ({
   status: 200,
   body: await readBody(request, Infinity),
@@ -43,6 +45,8 @@ export class VirtualServer {
   readonly warnings: string[] = [];
   readonly listener: HttpListener;
   readonly process: Process;
+  /** The timers that have neither fired nor been cancelled. */
+  readonly timers = new Set<unknown>();
   failAccept = (_failure: AcceptFailure) => {};
   /** Counts scheduled callbacks, to detect when there is nothing left to do. */
   #activity = 0;
@@ -64,6 +68,12 @@ export class VirtualServer {
     });
     const soon = this.process.soon.bind(this.process);
     this.process.soon = (run) => (this.#activity++, soon(run));
+    const after = this.process.after.bind(this.process);
+    this.process.after = (delayMs, run) => {
+      const cancel: () => void = after(delayMs, () => (this.timers.delete(cancel), run()));
+      this.timers.add(cancel);
+      return () => (this.timers.delete(cancel), cancel());
+    };
     this.listener = new HttpListener({ handle, close() {} }, {
       port: { start: (...callbacks) => [this.#serve, this.failAccept] = callbacks, close: (done) => done() },
       timers: this.process,
@@ -132,13 +142,27 @@ export class RawClient {
 
   /** Each part arrives separately. */
   async send(...parts: readonly (string | Uint8Array)[]): Promise<this> {
-    for (const part of parts) {
-      this.isWriting = true;
-      const bytes = typeof part === "string" ? new TextEncoder().encode(part) : part;
-      this.#server.process.handle(() => this.#stream.write(bytes));
-    }
+    for (const part of parts) this.write(part);
     await this.#server.run();
     return this;
+  }
+
+  /** Sends one byte per read. Time passes, or the server would run out of budget and then read the rest together. */
+  async trickle(input: string | Uint8Array): Promise<void> {
+    for (const [i, byte] of toBytes(input).entries()) {
+      this.write(Uint8Array.of(byte));
+      if (i % 500 === 499) await this.#server.run(25);
+    }
+  }
+
+  write(part: string | Uint8Array): void {
+    this.isWriting = true;
+    this.#server.process.handle(() => this.#stream.write(toBytes(part)));
+  }
+
+  /** Resets the TCP connection. */
+  abort(): void {
+    this.#server.process.handle(() => this.#stream.remote?.fail(RESET));
   }
 
   halfClose(): Promise<void> {
@@ -155,18 +179,22 @@ export class RawClient {
     return [...this.text.matchAll(/HTTP\/1\.1 (\d{3}) /g)].map(([, status]) => Number(status));
   }
 
-  /** Describes and forgets the HTTP/2 frames received, except SETTINGS and updates of the connection window. */
-  takeFrames(): string[] {
-    const frames: (string | undefined)[] = [];
+  /** Describes and forgets the HTTP/2 frames received, by default except SETTINGS and connection window updates. */
+  takeFrames({ all = false } = {}): string[] {
+    const frames: string[] = [];
     const reader = new FrameReader((frame) => frames.push(describeFrame(frame)));
     for (const bytes of [PREFACE, this.#received.take()]) {
       for (let at = 0; at < bytes.length;) at = reader.read(bytes, at, bytes.length);
     }
-    return frames.filter((text) => text !== undefined);
+    return frames.filter((text) => all || !text.startsWith("0 "));
   }
 }
 
-function describeFrame({ type, flags, streamId, payload }: Frame): string | undefined {
+function toBytes(input: string | Uint8Array): Uint8Array {
+  return typeof input === "string" ? new TextEncoder().encode(input) : input;
+}
+
+function describeFrame({ type, flags, streamId, payload }: Frame): string {
   const errorAt = (at: number) =>
     Object.entries(ERROR).find(([, code]) => code === readU32(payload, at))?.[0];
   const end = flags & FLAG.endStream ? " end" : "";
@@ -178,10 +206,14 @@ function describeFrame({ type, flags, streamId, payload }: Frame): string | unde
     case FRAME.rstStream:
       return `${streamId} reset ${errorAt(0)}`;
     case FRAME.windowUpdate:
-      return streamId === 0 ? undefined : `${streamId} window ${readU32(payload, 0)}`;
+      return `${streamId} window ${readU32(payload, 0)}`;
     case FRAME.ping:
-      return "ping";
+      return payload.some(Boolean) ? `ping ${payload.toHex()}` : "ping";
     case FRAME.goAway:
       return `goaway ${errorAt(4)}`;
+    case FRAME.settings:
+      return flags & FLAG.ack ? "0 settings ack" : "0 settings";
+    default:
+      throw new Error(`unexpected frame of type ${type}`);
   }
 }
