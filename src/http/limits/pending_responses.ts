@@ -22,9 +22,10 @@ type Bytes = Uint8Array<ArrayBuffer>;
 
 const CONNECTION_QUOTA_FRACTION = 1 / 4;
 const SWEEP_MS = 1_000;
+const CANCELLED = new HttpError("notDone", "the request was cancelled");
 
 /** The parts of a request that its response's accounting needs. */
-export type Recipient = Pick<HttpRequest, "connection" | "onProgress" | "abort">;
+export type Recipient = Pick<HttpRequest, "connection" | "isClosed" | "onProgress" | "abort">;
 
 /** A response that is charged to the budget until released. */
 export class PendingResponse {
@@ -196,9 +197,14 @@ export class PendingResponses {
   #admitWaiters(): void {
     for (const waiter of this.#waiters) {
       if (this.#isFull) return;
-      if (!this.#hasCapacity(waiter.request.connection, waiter.byteCount)) continue;
-      this.#waiters.delete(waiter);
-      waiter.resolve(this.#add(waiter.request, waiter.byteCount));
+      // Rebuilding thousands of responses for clients that have left would delay everyone behind them.
+      if (waiter.request.isClosed) {
+        this.#waiters.delete(waiter);
+        waiter.reject(CANCELLED);
+      } else if (this.#hasCapacity(waiter.request.connection, waiter.byteCount)) {
+        this.#waiters.delete(waiter);
+        waiter.resolve(this.#add(waiter.request, waiter.byteCount));
+      }
     }
   }
 

@@ -22,10 +22,16 @@ class FakeConnection implements ConnectionHandle {
   readonly peerHost = "";
   readonly certificateName = undefined;
   readonly runInBudget = () => {};
+  isClosed = false;
   abortReason: string | undefined;
 
   createRequest() {
-    return { connection: this, onProgress: undefined, abort: (reason: string) => this.abortReason = reason };
+    return {
+      connection: this,
+      isClosed: this.isClosed,
+      onProgress: undefined,
+      abort: (reason: string) => this.abortReason = reason,
+    };
   }
 }
 
@@ -81,6 +87,16 @@ async function consume(read: TrackedRead): Promise<void> {
   requirePending(read).release();
   await settled();
 }
+
+Deno.test("a waiting response is not rebuilt for a client that has left", async () => {
+  const fixture = new Fixture();
+  const [first] = await fixture.fill();
+  const left = await fixture.request(QUOTA_BYTES, Object.assign(new FakeConnection(), { isClosed: true }));
+  const next = await fixture.request(QUOTA_BYTES);
+  await consume(first);
+  assertInstanceOf(left.result, HttpError);
+  assertEquals([left.buildCount, next.buildCount], [1, 2]);
+});
 
 Deno.test("a large response is charged until released", async () => {
   const fixture = new Fixture();
