@@ -6,9 +6,10 @@
  * key, but only if it can parse the certificate, so its verdict alone is insufficient
  * (`packraft/tls/certificate_check.ts`).
  *
- * Resumed sessions are never trusted. Deno issues a session ticket even after a handshake with an invalid
- * certificate and reports every resumed session as authorized, which would let an attacker impersonate any
- * node. Tickets cannot be disabled.
+ * Deno issues a session ticket even after a handshake with an invalid certificate and reports every resumed
+ * session as authorized. Tickets cannot be disabled, and HTTP clients use them by default. A resumed session
+ * is therefore trusted only with a client certificate that has passed a full handshake. Deno can parse that
+ * certificate, so it issues no ticket for it without proof of the private key.
  *
  * @module
  */
@@ -89,9 +90,6 @@ export class TlsIdentity {
     const invalid = (problem: string) => ({ name: undefined, problem });
     const { raw, subjectaltname, valid_from: from, valid_to: to } = socket.getPeerCertificate() ?? {};
     if (to === undefined) return NO_CERTIFICATE;
-    if (socket.isSessionReused()) {
-      return invalid("certificate authentication requires a full TLS handshake, not a resumed session");
-    }
     const name = parseCertificateIdentity(subjectaltname);
     if (!(Date.now() <= Date.parse(to))) return invalid(`certificate expired on ${to}`);
     if (!(Date.parse(from) <= Date.now())) {
@@ -108,6 +106,12 @@ export class TlsIdentity {
     const caExpiresAtMs = latestExpiryMs(verified.issuers);
     if (caExpiresAtMs < Date.now()) {
       return invalid(`certificate's CA expired on ${new Date(caExpiresAtMs).toISOString()}`);
+    }
+    if (
+      socket.isSessionReused() &&
+      (name?.client === undefined || !this.connections.hasVerified(verified.certificate))
+    ) {
+      return invalid("certificate requires a full TLS handshake, not a resumed session");
     }
     if (!socket.authorized) return invalid(explainUnauthorized(name));
     if (name === undefined) {
@@ -171,16 +175,26 @@ class VerifiedConnections {
     TLSSocket,
     { readonly certificate: X509Certificate; readonly expiresAtMs: number }
   >();
+  /** The expiry time of each certificate that was added, by fingerprint. Only a trusted CA can create more. */
+  readonly #verified = new Map<string, number>();
+
+  hasVerified({ fingerprint256 }: X509Certificate): boolean {
+    return this.#verified.has(fingerprint256);
+  }
 
   add(socket: TLSSocket, certificate: X509Certificate, caExpiresAtMs: number): void {
     const expiresAtMs = Math.min(Date.parse(certificate.validTo), caExpiresAtMs);
     this.#open.set(socket, { certificate, expiresAtMs });
+    this.#verified.set(certificate.fingerprint256, expiresAtMs);
     socket.once("close", () => this.#open.delete(socket));
   }
 
   /** Closes connections whose certificate or CA has expired. */
   closeExpired(nowMs: number): void {
     for (const [socket, { expiresAtMs }] of this.#open) if (expiresAtMs < nowMs) socket.destroy();
+    for (const [fingerprint, expiresAtMs] of this.#verified) {
+      if (expiresAtMs < nowMs) this.#verified.delete(fingerprint);
+    }
   }
 
   /** Closes connections whose certificate was not issued by one of these CAs. */

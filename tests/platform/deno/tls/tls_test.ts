@@ -384,13 +384,13 @@ const RESUMING_CLIENT = `
   const visit = (session, ticketed) => {
     const socket = require("node:tls").connect({ host: "${HOST}", port, cert, key, session, rejectUnauthorized: false });
     socket.once("session", ticketed).once("secureConnect", () => console.log(socket.isSessionReused()));
-    socket.on("data", () => socket.destroy());
+    socket.on("data", () => socket.destroy()).on("error", () => {});
   };
   visit(undefined, (session) => visit(session, () => {}));
 `;
 
 testOnProcesses(
-  "session resumption does not authenticate a rejected certificate",
+  "a resumed session authenticates only a client whose certificate and key were valid",
   async () => {
     const listener = Deno.listen({ hostname: HOST, port: 0 });
     const env = { PORT: `${listener.addr.port}` };
@@ -402,16 +402,40 @@ testOnProcesses(
       stream.write(Uint8Array.of(0));
       stream.close();
     }, () => {});
-    const { cert, key } = await issueCertificate(nodeIdentity(2), { ca: FOREIGN_CA });
-    assertEquals(
+    const connectTwice = async ({ cert, key }: { cert: string; key: string }) => [
       await run("node", ["-e", RESUMING_CLIENT], { ...env, CERT: cert, KEY: key }),
-      "false\ntrue\n",
+      ...names.splice(0),
+    ];
+    const [resumed, shop] = ["false\ntrue\n", { cluster: CLUSTER, client: "shop" }];
+    const valid = await issueCertificate(shop);
+    assertEquals(await connectTwice(valid), [resumed, shop, shop]);
+    assertEquals(
+      await connectTwice({ ...valid, key: corruptPrivateKey(valid.key) }),
+      ["false\n"],
+      "no ticket",
     );
-    assertEquals(names, [undefined, undefined]);
+    assertEquals(await connectTwice(await issueCertificate(nodeIdentity(2))), [
+      resumed,
+      nodeIdentity(2),
+      undefined,
+    ]);
+    for (
+      const rejected of [
+        await issueCertificate(nodeIdentity(2), { ca: FOREIGN_CA }),
+        await issueCertificate(shop, { ca: FOREIGN_CA }),
+        await issueServerOnlyCertificate(shop),
+      ]
+    ) assertEquals(await connectTwice(rejected), [resumed, undefined, undefined]);
     await untilCalled((done) => port.close(done));
   },
   nodeProblem,
 );
+
+/** Changes the secret of a PKCS #8 P-256 key but not its copy of the public key, which is all that OpenSSL checks. */
+function corruptPrivateKey(pem: string): string {
+  const at = pem.indexOf("\n") + 56;
+  return pem.slice(0, at) + (pem[at] === "A" ? "B" : "A") + pem.slice(at + 1);
+}
 
 /**
  * A Node TLS server, since Deno would not load this certificate. Prints its port and exits when stdin closes.
