@@ -34,7 +34,7 @@ export interface AccessRejection {
 
 /** The identity of every client when authentication is off. */
 export const ANONYMOUS: Identity = { name: "anonymous", role: "admin", scopes: "everywhere" };
-/** In-process clients, which already have access to the node's data and private keys. */
+/** The node's requests to itself, such as for its readiness check. */
 export const IN_PROCESS: Identity = { name: "the node's own process", role: "admin", scopes: "everywhere" };
 
 export type Sha256 = (text: string) => Uint8Array;

@@ -24,15 +24,16 @@ export type Delegate = (
 ) => { readonly platform: ClientPlatform; readonly token?: string };
 
 /**
- * Connects to the local node in-process and to other nodes over the network. Without a token, such a client is an admin
- * of the local node, so work on behalf of a request must use a {@linkcode Delegate}.
+ * Connects to the local node in-process and to other nodes over the network.
+ *
+ * @param as "admin" needs no credentials on the local node. Work on behalf of a request must use a {@linkcode Delegate}.
  */
-export function createLocalPlatform(node: LocalNode, options: LocalOptions): ClientPlatform {
+export function createLocalPlatform(node: LocalNode, options: LocalOptions, as?: "admin"): ClientPlatform {
   const platform = createNetworkPlatform(node, options.config);
   return {
     ...platform,
     connect: async (address, signal) =>
-      hasAddress(options, address) ? requireOpen(node.connect()) : await platform.connect(address, signal),
+      hasAddress(options, address) ? requireOpen(node.connect(as)) : await platform.connect(address, signal),
   };
 }
 
@@ -43,17 +44,17 @@ export function createLocalPlatform(node: LocalNode, options: LocalOptions): Cli
 export function createDelegate(node: LocalNode, options: LocalOptions & { readonly node: number }): Delegate {
   const { config, host, clientPort } = options;
   const platform = createLocalPlatform(node, options);
+  const adminPlatform = createLocalPlatform(node, options, "admin");
   const own = { node: options.node, address: { host, port: clientPort } };
   const findNodeId = async (address: ServerAddress) => {
-    const { report } = await fetchReport(own, { timeoutMs: MAX_WAIT_MS, platform });
+    const { report } = await fetchReport(own, { timeoutMs: MAX_WAIT_MS, platform: adminPlatform });
     const member = report?.configuration.members.find((member) => hasAddress(member, address));
     if (member === undefined) throw new Error("no member has this address");
     return member.id;
   };
   return ({ token, certificateName: client }) => {
-    if (token !== undefined) return { platform, token };
-    if (config.tokensFile === undefined) return { platform };
-    const name = client === undefined ? undefined : { cluster: config.clusterId, client };
+    if (token !== undefined || client === undefined) return { platform, token };
+    const name = { cluster: config.clusterId, client };
     const connect: ClientPlatform["connect"] = async (address, signal) => {
       const target = hasAddress(options, address) ? undefined : await findNodeId(address);
       const connection = requireOpen(node.connect({ name, problem: "" }));

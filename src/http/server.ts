@@ -55,7 +55,7 @@ export async function startHttpServer(
 ): Promise<HttpServer> {
   const { host, httpPort, config: { clusterId, insecure, limits, tls } } = options;
   const own = { node: options.node, address: { host, port: options.clientPort } };
-  const platform = createLocalPlatform(node, options);
+  const platform = createLocalPlatform(node, options, "admin");
   const delegate = createDelegate(node, options);
   const authenticator = new HttpAuthenticator(node.access, insecure);
   const auditLog = new AuditLog(node.log, platform);

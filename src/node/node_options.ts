@@ -124,7 +124,7 @@ export interface RunningNode {
   readonly isConsoleAttached: boolean;
   /** Turns debug-level logging of every message on or off. */
   logMessages(enabled: boolean): void;
-  /** Opens an in-process connection to the client port. Returns undefined once the port has closed. */
+  /** Connects to the client port in-process, without any privileges. Returns undefined once the port has closed. */
   connect(): LocalConnection | undefined;
   /**
    * Shuts down gracefully: transfers leadership (waiting up to 1 s), responds to pending requests, seals the
@@ -141,8 +141,8 @@ export interface BareNode extends RunningNode {
   readonly certificate?: NodeCertificate | undefined;
   readonly metrics: MetricsProvider;
   readonly platform: Platform;
-  /** @param verification makes the connection act as a TLS client with this certificate */
-  connect(verification?: CertificateVerification): LocalConnection | undefined;
+  /** @param as the certificate of the TLS client to act as, or "admin" to need no credentials */
+  connect(as?: CertificateVerification | "admin"): LocalConnection | undefined;
   /** Binds a port on the node's addresses, with the node's TLS credentials. */
   openHttpPort(port: number): Promise<Port>;
 }

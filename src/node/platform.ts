@@ -48,6 +48,8 @@ export interface ByteStream {
   readonly remoteHost: string;
   readonly localHost: string;
   readonly isInProcess?: boolean;
+  /** True for an in-process connection that the node opened for its own use. It needs no credentials. */
+  readonly isAdmin?: boolean;
   /** Sets the event handler. Must be called first. */
   start(handler: StreamHandler): void;
   /**

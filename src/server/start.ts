@@ -131,7 +131,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
       certificate: tls,
       exited: exit.promise,
       metrics: metricsSource,
-      connect: (verification) => client.connect(verification),
+      connect: (as) => client.connect(as),
       openHttpPort: (port) => openHttpPort(host, port, nodeLog, tls?.createHttpsPort(options.config.limits)),
     });
   } catch (error) {

@@ -50,6 +50,10 @@ export class HttpCluster implements AsyncDisposable {
     this.#running.set(node, running);
   }
 
+  connectInProcess(node: number) {
+    return this.#running.get(node)?.connect();
+  }
+
   async stop(node: number): Promise<void> {
     await this.#running.get(node)?.stop();
     this.#running.delete(node);

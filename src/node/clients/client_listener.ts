@@ -379,7 +379,7 @@ export class ClientListener {
     );
     client.rejection = rejectIfPlaintext(stream, this.#options.trust);
     client.credentials = { certificateName: getClientCertificateName(stream, this.#options.trust) };
-    client.identity = stream.isInProcess === true ? IN_PROCESS : access.identify(client.credentials);
+    client.identity = stream.isAdmin === true ? IN_PROCESS : access.identify(client.credentials);
     new RequestReader(client, this.#readResources, limits.frameBytes, {
       handle: (message, transactionId) => this.#handle(client, message, transactionId),
       // Deferred to avoid reentering the caller that released the capacity.

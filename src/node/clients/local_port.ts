@@ -54,11 +54,11 @@ export class LocalPort implements Port {
   /**
    * Opens an in-process connection. Returns undefined if the port is not listening.
    *
-   * @param verification makes it an ordinary TLS client with this certificate, without in-process privileges
+   * @param as a certificate makes it an ordinary TLS client. By default, it must authenticate like any other client.
    */
-  connect(verification?: CertificateVerification): LocalConnection | undefined {
+  connect(as?: CertificateVerification | "admin"): LocalConnection | undefined {
     if (this.#serve === undefined) return undefined;
-    const pipe = new LocalPipe(this.#timers, verification);
+    const pipe = new LocalPipe(this.#timers, as);
     this.#serve(pipe);
     return pipe.clientEnd;
   }
@@ -67,6 +67,7 @@ export class LocalPort implements Port {
 /** An unbuffered duplex pipe: a write waits until the other side reads. */
 class LocalPipe implements ByteStream {
   readonly isInProcess: boolean;
+  readonly isAdmin: boolean;
   readonly verification: CertificateVerification | undefined;
   readonly remoteHost = LOCAL_HOST;
   readonly localHost = LOCAL_HOST;
@@ -80,9 +81,10 @@ class LocalPipe implements ByteStream {
   #clientRead: PendingIo<number | null> | undefined;
   #clientWrite: PendingIo<number> | undefined;
 
-  constructor(timers: Pick<Timers, "soon">, verification: CertificateVerification | undefined) {
-    this.isInProcess = verification === undefined;
-    this.verification = verification;
+  constructor(timers: Pick<Timers, "soon">, as: CertificateVerification | "admin" | undefined) {
+    this.isAdmin = as === "admin";
+    this.verification = as === "admin" ? undefined : as;
+    this.isInProcess = this.verification === undefined;
     this.#timers = timers;
   }
 
