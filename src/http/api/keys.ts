@@ -121,7 +121,7 @@ async function getKey(request: ApiRequest): Promise<Reply> {
   const format = request.choice("format");
   const range = { ...keyBounds(parseKey(request)), limit: 1, reverse: false, select: "entries" } as const;
   const found = request.integer("revision") === undefined
-    ? (await store.read({ database, ranges: [range] }))[0]
+    ? (await store.readLarge({ database, ranges: [range] }, request.isCancelled))[0]
     : await store.runScan((signal) => readRange(request, range, signal));
   const entry = found?.entries[0];
   if (entry === undefined) throw new HttpError("notFound", "key not found");

@@ -31,6 +31,7 @@ export interface RequestParts {
   readonly body: Uint8Array;
   /** Accounts for memory that the request holds in addition to its body. Throws if there is none left. */
   readonly chargeBytes: (byteCount: number) => void;
+  readonly isCancelled: () => boolean;
 }
 
 /** Every method throws a `UsageError` for invalid input. */
@@ -39,17 +40,19 @@ export class ApiRequest {
   readonly header: RequestParts["header"];
   readonly body: Uint8Array;
   readonly chargeBytes: RequestParts["chargeBytes"];
+  readonly isCancelled: RequestParts["isCancelled"];
   readonly #values = new Map<Name, string>();
 
   /** Rejects other parameters than `accepted`: ignoring a misspelled `ttl` or `db` would write the wrong thing. */
   constructor(
-    { principal, pathParameter, query, header, body, chargeBytes }: RequestParts,
+    { principal, pathParameter, query, header, body, chargeBytes, isCancelled }: RequestParts,
     accepted: readonly Name[],
   ) {
     this.principal = principal;
     this.header = header;
     this.body = body;
     this.chargeBytes = chargeBytes;
+    this.isCancelled = isCancelled;
     const inPath = accepted.find((name) => PARAMETERS[name].in === "path");
     if (inPath !== undefined) this.#values.set(inPath, pathParameter);
     const inQuery = accepted.filter((name) => PARAMETERS[name].in === "query");

@@ -103,6 +103,7 @@ export class JsonApi implements Gateway {
           header,
           body,
           chargeBytes,
+          isCancelled: () => request.isClosed,
         };
         return this.#run(operation, new ApiRequest(parts, operation.parameters ?? []), request);
       });

@@ -51,6 +51,8 @@ const MAX_BATCH_WAIT_MS = 20;
  */
 const SHORT_READ_ENTRIES = 500;
 const LIST_ENTRIES = 1_000;
+/** The same limit for entries that may have the store's maximum size, 1.5 MiB. */
+const LARGE_READ_ENTRIES = 32;
 /** Each scan can hold a connection and a few megabytes. */
 const MAX_SCANS = 2;
 /**
@@ -77,6 +79,7 @@ export class ClusterStore implements ConnectStore {
   readonly #maxExtraConnections: number;
   readonly #shortReads = new Semaphore(SHORT_READ_ENTRIES);
   readonly #lists = new Semaphore(LIST_ENTRIES);
+  readonly #largeReads = new Semaphore(LARGE_READ_ENTRIES);
   readonly #scans = new Semaphore(MAX_SCANS);
   readonly #reads: RequestBatcher;
   readonly #writes: RequestBatcher;
@@ -123,6 +126,15 @@ export class ClusterStore implements ConnectStore {
   read(read: Read, isRetry = false) {
     if (countEntries(read) > MAX_RANGES) return this.#readQueued(this.#lists, read, isRetry);
     return this.#reads.run(() => this.#coalescer.read(read));
+  }
+
+  /** A short read whose values may exceed Deno KV's limit. It is skipped if it is cancelled while queued. */
+  readLarge(read: Read, isCancelled: () => boolean) {
+    const deadlineMs = this.#platform.now() + MAX_QUEUE_MS;
+    return this.#largeReads.run(countEntries(read), () => {
+      if (this.#platform.now() < deadlineMs && !isCancelled()) return this.read(read);
+      throw new NotDoneError(`read cancelled, or timed out after ${MAX_QUEUE_MS / 1_000} s in the queue`);
+    });
   }
 
   write(atomic: Atomic) {

@@ -76,7 +76,7 @@ class Target {
       case "/early":
         return { status: this.#random.pick([204, 401]), body: "early" };
       case "/large": {
-        const body = this.#random.chance(0.02) ? HUGE_BODY : LARGE_BODY;
+        const body = this.#random.chance(0.1) ? HUGE_BODY : LARGE_BODY;
         return { status, body: await resources.limitRead(request, () => Promise.resolve(body)) };
       }
       case "/watch": {

@@ -47,6 +47,7 @@ const HPACK = [
   "ffffffff7f",
   "90".repeat(1_200),
 ];
+const WIDE_BYTES = 2 ** 24;
 const encoder = new TextEncoder();
 
 export interface Conversation {
@@ -76,8 +77,11 @@ export function generateConversation(random: Random): Conversation {
     units.splice(to, 0, ...inserted);
   }
   if (isHttp2) {
-    units.unshift(PREFACE, setting(SETTING.initialWindowSize, random.pick([0, 10, 65_535])));
-    units.push(setting(SETTING.initialWindowSize, 2 ** 24), windowUpdate(0, 2 ** 24), PING_FRAME);
+    const windowBytes = random.pick([0, 10, WIDE_BYTES]);
+    units.unshift(PREFACE, setting(SETTING.initialWindowSize, windowBytes));
+    // SETTINGS wakes every stream, which would hide a WINDOW_UPDATE that fails to.
+    if (windowBytes < WIDE_BYTES) units.push(setting(SETTING.initialWindowSize, WIDE_BYTES));
+    units.push(windowUpdate(0, WIDE_BYTES), PING_FRAME);
   }
   for (let edits = corruption === "bytes" ? 1 + random.below(3) : 0; edits > 0; edits--) {
     const index = random.below(units.length);
