@@ -41,6 +41,23 @@ Deno.test("queued reads time out after 20 s, like those in flight", async () => 
   store.close();
 });
 
+Deno.test("large reads are queued, and dropped if they are cancelled or time out there", async () => {
+  const time = new FakeTime();
+  const store = new ClusterStore({ host: "node", port: 1 }, time);
+  const get = { ...LIST, ranges: [{ ...LIST.ranges[0], limit: 1 }] };
+  const slow = Promise.withResolvers<never[]>();
+  let startedCount = 0;
+  store.read = () => (startedCount++, slow.promise);
+  const send = (length: number, isCancelled: boolean) =>
+    Array.from({ length }, () => store.readLarge(get, () => isCancelled));
+  const early = send(40, false);
+  await time.pass(16_000);
+  const results = Promise.allSettled([...early, ...send(5, true), ...send(1, false)]);
+  slow.resolve([]);
+  assertEquals([(await results).at(-1)?.status, startedCount], ["fulfilled", 32 + 1]);
+  store.close();
+});
+
 Deno.test("a retried list takes priority, and a list dequeued close to its deadline is not started", async () => {
   const time = new FakeTime();
   const store = new ClusterStore({ host: "node", port: 1 }, time);
