@@ -78,6 +78,7 @@ const NOT_ONE_SHOT = [
   "classroom_demo_test.ts",
   "classroom_test.ts",
   "counter_test.ts",
+  "http_clients_test.ts",
   "http_memory_test.ts",
   "kv_connect_test.ts",
   "library_test.ts",

@@ -92,7 +92,10 @@ export class HttpRouter implements HttpService {
   }
 
   #paths(): string[] {
-    return [...new Set(this.#routes.map(({ path }) => path)), ...this.#api ? ["/v1/*"] : []];
+    const paths = [...new Set(this.#routes.map(({ path }) => path))];
+    if (this.#api !== undefined) paths.push("/v1/*");
+    if (this.#databases !== undefined) paths.push("/db/NAME (Deno KV)");
+    return paths;
   }
 }
 

@@ -11,10 +11,17 @@ const REQUIRED_PERMISSIONS = ["run", "net", "read", "write"] as const;
 /** Why process tests must be skipped, or undefined if they can run. */
 export const processProblem: string | undefined = await missingPermissions();
 
+/** Why a test that runs `program` must be skipped, or undefined if it can run. */
+export function programProblem(program: string): string | undefined {
+  if (processProblem !== undefined) return processProblem;
+  const { success } = new Deno.Command("sh", { args: ["-c", 'command -v "$0"', program] }).outputSync();
+  return success ? undefined : `needs ${program} on the PATH`;
+}
+
 /** `Deno.test` for a test that spawns processes. It is skipped if `problem` is set. */
 export function testOnProcesses(
   name: string,
-  run: () => Promise<void>,
+  run: (context: Deno.TestContext) => Promise<void>,
   problem: string | undefined = processProblem,
 ): void {
   if (problem !== undefined) console.warn(`ignored: ${name}: ${problem}`);

@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { assertEquals, assertRejects } from "@std/assert";
 import { environmentVariable } from "../../src/cli/environment.ts";
 import { RpcClient } from "../../src/client/mod.ts";
-import { processProblem, testOnProcesses } from "../chaos/registration.ts";
+import { programProblem, testOnProcesses } from "../chaos/registration.ts";
 import { eventually, transferLeadership, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { HttpCluster } from "../http/http_node.ts";
 import { EVAL_TIME, INTERVAL, type Scrape, toInputSeries } from "./scrapes.ts";
@@ -19,16 +19,7 @@ const PROMTOOL = environmentVariable("PROMTOOL") ?? "promtool";
 const SLOW_SYNC_MS = 700;
 const MAX_LOCK_RECORD_BYTES = 64;
 
-const problem = processProblem ?? await promtoolProblem();
-
-async function promtoolProblem(): Promise<string | undefined> {
-  try {
-    await new Deno.Command(PROMTOOL, { args: ["--version"] }).output();
-    return undefined;
-  } catch {
-    return "promtool not found; install Debian's prometheus package or set PROMTOOL to its path";
-  }
-}
+const problem = programProblem(PROMTOOL);
 
 /** A cluster that records scrapes of its metrics. */
 class ScrapedCluster extends HttpCluster {

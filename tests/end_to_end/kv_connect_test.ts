@@ -8,9 +8,16 @@
 import { assertEquals, assertGreater } from "@std/assert";
 import GUIDE from "../../docs/guides/deno-kv.md" with { type: "text" };
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
-import { countFromEnvironment, processProblem, testOnProcesses } from "../chaos/registration.ts";
+import { countFromEnvironment, programProblem, testOnProcesses } from "../chaos/registration.ts";
 import { eventually, sleep, transferLeadership, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
-import { resolveScript, run, runInDeno, runSuiteInDeno, runSuiteInNode } from "../http/kv_clients.ts";
+import {
+  installNpmClient,
+  resolveScript,
+  run,
+  runInDeno,
+  runSuiteInDeno,
+  runSuiteInNode,
+} from "../http/kv_clients.ts";
 import { openKv } from "../../src/client/mod.ts";
 
 const KILLS = 3;
@@ -21,9 +28,9 @@ const PAUSE_MS = 1_000;
 
 let installed: Promise<string> | undefined;
 
-/** Installs the npm client, unstorage and Hono once, omitting the optional local database backend. */
+/** Installs the npm client, unstorage and Hono once. */
 function npmFolder(): Promise<string> {
-  return installed ??= install("@deno/kv@0.14.0", "unstorage@1.17.6", "hono@5.0.6");
+  return installed ??= installNpmClient(temporaryFolder(), "unstorage@1.17.6", "hono@5.0.6");
 }
 
 function temporaryFolder(): string {
@@ -32,15 +39,7 @@ function temporaryFolder(): string {
   return folder;
 }
 
-async function install(...packages: string[]): Promise<string> {
-  const folder = temporaryFolder();
-  const flags = ["--omit=optional", "--no-audit", "--no-fund", "--no-package-lock"];
-  await run("npm", ["install", "--prefix", folder, ...flags, ...packages]);
-  return folder;
-}
-
-const nodeProblem = processProblem ??
-  await run("npm", ["--version"]).then(() => undefined, () => "npm not found");
+const nodeProblem = programProblem("npm");
 
 function databaseUrl(cluster: TestCluster, node: number, database = ""): string {
   return `http://127.0.0.1:${cluster.node(node).address.httpPort}/${database}`;

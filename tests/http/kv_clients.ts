@@ -7,13 +7,20 @@
 import { fileURLToPath } from "node:url";
 import { assertEquals } from "@std/assert";
 
-const ACCESS_TOKEN = "any-token-will-do";
+export const ACCESS_TOKEN = "any-token-will-do";
 const SUITE = resolveScript("kv_suite.js");
 const TIMEOUT_MS = 120_000;
 
 /** Returns one line per step of `kv_suite.js`. */
 export async function runSuiteInDeno(path: string): Promise<string[]> {
   return splitLines(await runInDeno(SUITE, path));
+}
+
+/** Installs the npm client without its optional local database backend, and returns `folder`. */
+export async function installNpmClient(folder: string, ...otherPackages: string[]): Promise<string> {
+  const flags = ["--omit=optional", "--no-audit", "--no-fund", "--no-package-lock", "--prefer-offline"];
+  await run("npm", ["install", "--prefix", folder, ...flags, "@deno/kv@0.14.0", ...otherPackages]);
+  return folder;
 }
 
 /** Runs the suite with the npm client installed in `folder`. */

@@ -130,9 +130,11 @@ function formatAddresses(config: ClusterConfig, data: string, { flags, values }:
 
   Client     ${servers.join()}
   Deno KV    ${urls[0]}
+  JSON API   ${urls[0]}/v1/
   Dashboard  ${urls[0]}/
   Data       ${data}${values.has("data") ? "" : " (deleted on exit; use --data DIR to keep it)"}
 
 Try: drafty put colour green --server ${servers[0]}
+     curl ${urls[0]}/v1/kv/colour
 `;
 }

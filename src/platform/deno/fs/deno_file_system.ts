@@ -386,7 +386,7 @@ function isDenied(error: unknown): boolean {
  * Keeps a file and its directory open across a rename, until the current task ends.
  *
  * Storage renames a file, fsyncs the directory and reopens the file. Running out of descriptors after the
- * rename would be fatal, and the HTTP thread can take the last one at any time. Both are therefore opened
+ * rename would be fatal, and another thread can take the last one at any time. Both are therefore opened
  * beforehand, when a failure only delays the write.
  */
 class RenamedFile {
