@@ -54,6 +54,8 @@ export async function build(output: string): Promise<void> {
     }
   }
   await Deno.rename(tempPath, output);
+  // Fills Deno's caches for this path. The process that does so keeps about 65 MB, so it should not be a node.
+  await new Deno.Command(await Deno.realPath(output), { args: ["help"] }).output();
   console.log(`${output}: ${kind}; smoke test passed`);
 }
 
@@ -113,7 +115,7 @@ export async function createBundle(entry = PROGRAM, ...flags: string[]): Promise
       entry,
     ]);
     if (!ok) throw new Error(`deno bundle failed: ${stderr}`);
-    return await embedWorker(withLazyRequire(await Deno.readTextFile(bundle)));
+    return await embedWorker(toAscii(withLazyRequire(await Deno.readTextFile(bundle))));
   } finally {
     await Deno.remove(bundle);
   }
@@ -175,6 +177,14 @@ function withLazyRequire(bundle: string): string {
   return bundle
     .replace(/^import \{ createRequire as __deno_internal_createRequire \} from "node:module";\n/m, "")
     .replace("__deno_internal_createRequire(import.meta.url)", "(name) => process.getBuiltinModule(name)");
+}
+
+/** The bundler escapes strings, but not comments or regular expressions. One such character costs each node 2.5 MB. */
+function toAscii(bundle: string): string {
+  return bundle.replaceAll(
+    /[\x80-\uffff]/g,
+    (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
 }
 
 async function run(args: string[]): Promise<{ ok: boolean; stderr: string }> {

@@ -233,6 +233,9 @@ export class Http2Session implements Session {
       this.#sendWindowBytes = checkWindow(this.#sendWindowBytes + increment);
       if (this.#sendWindowBytes >= WIDE_WINDOW_BYTES) this.#reserveBytes = RESERVE_BYTES;
       this.#hasWindowGrown = true;
+      // Deno's KV client uses Nagle's algorithm, so its next request waits for the TCP ACK of this frame. With
+      // nothing to send, the kernel would delay that ACK by 40 ms.
+      this.#replenishConnectionWindow();
       return this.#host.wake();
     }
     const stream = this.#findStream(streamId);
@@ -312,10 +315,7 @@ export class Http2Session implements Session {
     const endsStream = (flags & FLAG.endStream) !== 0;
     if (data.length === 0 && !endsStream) this.#countOverhead();
     this.#unacknowledgedBytes += payload.length;
-    if (this.#unacknowledgedBytes >= CONNECTION_WINDOW_BYTES / 2) {
-      this.#sendWindowUpdate(0, this.#unacknowledgedBytes);
-      this.#unacknowledgedBytes = 0;
-    }
+    if (this.#unacknowledgedBytes >= CONNECTION_WINDOW_BYTES / 2) this.#replenishConnectionWindow();
     // Not overhead: a client whose requests are rejected early may have more in flight than are remembered.
     if (stream === undefined) return this.#sendReset(streamId, "streamClosed");
     if (stream.isRequestComplete) return this.#failStream(streamId, "streamClosed");
@@ -342,6 +342,11 @@ export class Http2Session implements Session {
     }
     stream.expectsContinue = false;
     this.#replenishWindow(stream);
+  }
+
+  #replenishConnectionWindow(): void {
+    if (this.#unacknowledgedBytes > 0) this.#sendWindowUpdate(0, this.#unacknowledgedBytes);
+    this.#unacknowledgedBytes = 0;
   }
 
   #replenishWindow(stream: Stream): void {

@@ -18,6 +18,13 @@ import { TOKEN, VirtualServer } from "./virtual_server.ts";
 const OPEN = endlessRequest("/", TOKEN, 0);
 const data = (byteCount: number, flags = 0) => frame(FRAME.data, flags, 1, new Uint8Array(byteCount));
 
+Deno.test("a connection window update gets an immediate reply, at most once per DATA frame", async () => {
+  const client = await new VirtualServer().connect().send(PREFACE, OPEN, data(7, FLAG.endStream));
+  client.takeFrames();
+  await client.send(windowFrame(100), windowFrame(100));
+  assertEquals(client.text, String.fromCharCode(...windowFrame(7)));
+});
+
 function createStreamingEcho(): VirtualServer {
   return new VirtualServer((request) => {
     const trailers = { status: "unset" };
