@@ -89,6 +89,7 @@ export class LessonContext extends ScenarioContext {
     const [verb, ...words] = command.split(" ");
     const [name, key = "", ...value] = words;
     const host = (position = 0) => this.#world.host(Number(words[position]));
+    if ((verb === "put" || verb === "get") && key === "") throw new RangeError(`"${command}" has no key`);
     switch (verb) {
       case "put":
         this.#client.prefer(host().id);
@@ -99,8 +100,7 @@ export class LessonContext extends ScenarioContext {
       case "crash":
         return this.crash(host().id);
       case "wipe":
-        this.wipe(host().id);
-        return this.perform(`restart ${name}`);
+        return this.#wipeAndRestart(host().id);
       case "restart":
         host().allowStart();
         return this.restart(host().id);
@@ -133,6 +133,20 @@ export class LessonContext extends ScenarioContext {
       default:
         throw new RangeError(`unknown command "${command}"`);
     }
+  }
+
+  /** Once all initial members are empty, they bootstrap a new cluster, to which the invariants do not extend. */
+  #wipeAndRestart(node: number): void {
+    const { settings, checker } = this.#world;
+    const withLog = this.nodes.filter((id) => id <= settings.nodes && checker.diskOf(id).durable.length > 0);
+    if (withLog.length === 1 && withLog[0] === node) {
+      return this.#recorder.addEvent(
+        "fault",
+        `node ${node} is not wiped: Raft cannot survive the loss of every log`,
+      );
+    }
+    this.wipe(node);
+    this.perform(`restart ${node}`);
   }
 
   #changeLink(change: "cut" | "slow" | "restore", a: number, b: number): void {

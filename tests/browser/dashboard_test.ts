@@ -292,3 +292,47 @@ browserTest(
     }
   },
 );
+
+browserTest("the editor neither rounds numbers nor loses writes unnoticed", async (browser) => {
+  await using cluster = await ApiCluster.start();
+  await using client = await connect({ servers: cluster.servers, token: "admin-token" });
+  const tuples = client.database("default");
+  const key = ["<img src=x>&#%"];
+  await tuples.put(key, 1, { ttlMs: 3_600_000 });
+  const page = await openDashboard(browser, cluster);
+  const dialog = page.getByRole("dialog");
+  await signIn(page, "admin-token");
+  for (const link of ["Keys", "default", ...key]) await follow(page, link);
+  await waitForText(page, "Selected key", "Within");
+  await page.clock.setFixedTime(Date.now() + 1_800_000);
+  await press(page, "Edit");
+  assert(Number(await dialog.getByLabel("TTL").inputValue()) <= 1_800);
+  for (const number of ["9007199254740993", "1e999"]) {
+    await dialog.locator("textarea").fill(`{"id": ${number}}`);
+    await press(dialog, "Save");
+    await dialog.getByRole("alert").getByText(number).waitFor();
+  }
+
+  // A conflict is reported even if the dialog was closed in the meantime.
+  await tuples.put(key, "expiring", { expiresAt: new Date(Date.now() + 3_600_000) });
+  const closed = Promise.withResolvers<void>();
+  await page.route(/v1\/txn/, (route) => closed.promise.then(() => route.continue()));
+  await dialog.locator("textarea").fill("2");
+  await press(dialog, "Save");
+  await confirm(page, "Close");
+  closed.resolve();
+  await page.getByRole("status").getByText("Conflict").waitFor();
+
+  // The views also work when the node has no capacity for watches.
+  await page.route(/v1\/watch/, (route) => route.fulfill({ status: 503 }));
+  await page.reload();
+  await press(page, "Edit");
+  await tuples.delete(key);
+  await page.locator(".details").getByText("does not exist").waitFor();
+  await press(dialog, "Save");
+  await dialog.getByRole("button", { name: "Overwrite" }).dispatchEvent("click", { detail: 2 });
+  await dialog.locator("textarea").fill("3");
+  await confirm(page, "Overwrite");
+  const saved = await tuples.get(key);
+  assertEquals([saved?.data, saved?.expiresAt, saved?.ttlMs !== undefined], [3, undefined, true]);
+});

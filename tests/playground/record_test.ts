@@ -96,6 +96,16 @@ Deno.test("crashed, paused, wiped and added nodes all catch up", () => {
   assertEquals(findViolated(run), []);
 });
 
+Deno.test("the last log is not wiped, so no invariant is violated without a bug", () => {
+  const run = play(
+    "1000 put 1 x 1",
+    ...[1, 2, 3, 4, 5].map((id) => `${2_000 + id} wipe ${id}`),
+    "4000 get 1 x",
+  );
+  assertEquals(frameAt(run, 6_000).nodes.map(({ log }) => log.length), [0, 0, 0, 0, 3]);
+  assertEquals(findViolated(run), []);
+});
+
 Deno.test("a slow link delays messages, and a cut one lets the election timer expire when shown", () => {
   const run = play("1000 slow 1 2", "1000 cut 1 3", "3000 restore 1 3");
   assertEquals(frameAt(run, 3_000).links, { "1-2": "slow", "2-1": "slow" });
@@ -148,6 +158,7 @@ Deno.test("invalid links are rejected", async () => {
       "seed=1&bug=x",
       "seed=1&nodes=99",
       "do=1+x",
+      "do=1+put+1",
       "do=1+crash+9",
       "do=9999999+heal",
     ]

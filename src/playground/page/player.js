@@ -110,7 +110,10 @@ export class Player {
 
   async stepForward() {
     const findNext = () => this.recording?.frames.find((frame) => frame.atMs > this.nowMs && isStep(frame));
-    if (findNext() === undefined && this.recording?.isFinal === false) await this.#extend();
+    if (findNext() === undefined && this.recording?.isFinal === false) {
+      if (this.#isLoading) return; // a held key would request replays faster than the worker runs them
+      await this.#extend();
+    }
     this.seek(findNext()?.atMs ?? Infinity);
   }
 

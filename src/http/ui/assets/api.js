@@ -110,8 +110,9 @@ async function follow({ load, watch, pollMs }, stopped, publish) {
     const round = new AbortController();
     const signal = AbortSignal.any([stopped, round.signal]);
     try {
-      // The watch starts before the read, so that no change is missed.
-      const changed = watch && waitForChange(await send(watch, { signal })).catch(() => {});
+      // The watch starts before the read, so that no change is missed. If it is rejected, the loop polls.
+      const stream = watch && await send(watch, { signal }).catch(() => undefined);
+      const changed = stream && waitForChange(stream).catch(() => {});
       const startMs = performance.now();
       publish({ data: await load(signal), error: undefined, loadedMs: Date.now() });
       if (!watch && !pollMs) return;
@@ -121,7 +122,7 @@ async function follow({ load, watch, pollMs }, stopped, publish) {
       if (!(error instanceof ApiError)) throw error;
       round.abort();
       publish({ error });
-      if (error.status >= 400 && error.status < 500) return;
+      if (!pollMs && error.status >= 400 && error.status < 500) return;
       await delay(RETRY_MS);
     }
   }

@@ -15,7 +15,7 @@ import {
   startsWith,
   tryParseJson,
 } from "./key_format.js";
-import { computeTtlMs, readEntry, toEditable, Value, VALUE_TYPES } from "./values.js";
+import { computeTtlMs, parseExactJson, readEntry, toEditable, Value, VALUE_TYPES } from "./values.js";
 import { ActionDialog, field } from "./widgets.js";
 /** @import { Entry, Key } from "../api_types.ts" */
 /** @import { Route } from "./key_format.js" */
@@ -24,9 +24,10 @@ import { ActionDialog, field } from "./widgets.js";
 /** After a conflict, shows the current value and makes the next attempt conditional on that. @param {Entry | undefined} entry */
 function useConditionalWrite(entry) {
   const [conflict, setConflict] = useState(/** @type {{ current: Entry | null } | null} */ (null));
+  const current = conflict ? conflict.current : entry;
   /** @param {string} db @param {Key} key @param {object} write @returns {Promise<boolean>} false on a conflict */
   const commit = async (db, key, write) => {
-    const checks = [{ key, version: (conflict ? conflict.current : entry)?.version ?? null }];
+    const checks = [{ key, version: current?.version ?? null }];
     try {
       await request(withQuery("txn", { db }), { method: "POST", json: { checks, writes: [write] } });
       return true;
@@ -45,7 +46,7 @@ function useConditionalWrite(entry) {
     h("p", null, h("b", null, "Conflict: nothing was written."), ` This key ${problem}`),
     conflict.current && h(Value, { entry: conflict.current }),
   );
-  return { commit, notice, clearConflict: () => setConflict(null) };
+  return { commit, notice, current, clearConflict: () => setConflict(null) };
 }
 
 /** @param {{ app: App, db: string, entry: Entry }} props */
@@ -67,13 +68,13 @@ export function DeleteDialog({ app, db, entry }) {
   );
 }
 
-/** Edits `entry`, or creates a key if there is none. @param {{ app: App, route: Route, entry?: Entry }} props */
-export function Editor({ app, route, entry }) {
-  const { commit, notice, clearConflict } = useConditionalWrite(entry);
+/** Edits `entry`, or creates a key if there is none. @param {{ app: App, route: Route, entry?: Entry, loadedMs?: number }} props */
+export function Editor({ app, route, entry, loadedMs }) {
+  const { commit, notice, current, clearConflict } = useConditionalWrite(entry);
   const [db, setDb] = useState(route.db);
   const [initial] = useState(() => {
-    const ttlMs = entry && !entry.lease ? computeTtlMs(entry) : Infinity;
-    return { ...entry && toEditable(entry), ttl: ttlMs < Infinity ? `${Math.ceil(ttlMs / 1_000)}` : "" };
+    const ttlMs = entry && !entry.lease ? computeTtlMs(entry, loadedMs) : Infinity;
+    return { ...entry && toEditable(entry), ttl: ttlMs < Infinity ? `${Math.ceil(ttlMs / 1_000) || 1}` : "" };
   });
   const [chosenType, setType] = useState(initial.type);
   const type = chosenType ?? (hasPlainKeys(db) ? "Text (UTF-8 bytes)" : "Deno KV value (JSON)");
@@ -82,8 +83,10 @@ export function Editor({ app, route, entry }) {
     if (!hasPlainKeys(db) && name.startsWith("[") && !tryParseJson(name)) {
       throw new Error(`the key ${name} is not valid JSON; use the form ["users", 1]`);
     }
+    if (Array.isArray(tryParseJson(name)) && !hasPlainKeys(db)) parseExactJson(name);
     const key = entry?.key ?? parseKey(db, name);
-    const expiry = ttl === initial.ttl && entry?.expires_at
+    // After a conflict, the original expiry time may have passed, and saving it would delete the key.
+    const expiry = ttl === initial.ttl && entry?.expires_at && entry.expires_at === current?.expires_at
       ? { expires_at: entry.expires_at }
       : ttl && { ttl_ms: Number(ttl) * 1_000 };
     if (!await commit(db, key, { set: key, ...VALUE_TYPES[type](text), ...expiry })) return undefined;
@@ -134,7 +137,7 @@ export function Editor({ app, route, entry }) {
         placeholder: "Never expires",
       }),
     ),
-    entry?.lease && h("p", { class: "notice" }, `Saving detaches this key from lease ${entry.lease}.`),
+    current?.lease && h("p", { class: "notice" }, `Saving detaches this key from lease ${current.lease}.`),
     notice,
   );
 }

@@ -45,7 +45,7 @@ export function KeyDetails({ app, route, canWrite }) {
       canWrite && entry && h(
         "div",
         { class: "buttons" },
-        button("Edit", () => app.showDialog(h(Editor, { app, route, entry }))),
+        button("Edit", () => app.showDialog(h(Editor, { app, route, entry, loadedMs: result.loadedMs }))),
         button("Delete", () => app.showDialog(h(DeleteDialog, { app, db, entry })), true),
       ),
     ),

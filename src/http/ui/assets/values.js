@@ -23,10 +23,22 @@ const removeSpaces = (/** @type {string} */ text) => text.replaceAll(/\s/g, "");
 export const VALUE_TYPES = {
   "Text (UTF-8 bytes)": (value) => ({ value }),
   "Binary (hex)": (text) => ({ value: { hex: removeSpaces(text) } }),
-  "Deno KV value (JSON)": (text) => ({ json: JSON.parse(text) }),
+  "Deno KV value (JSON)": (text) => ({ json: parseExactJson(text) }),
   "64-bit counter": (text) => ({ u64: text.trim() }),
   "Deno KV value (V8, hex)": (text) => ({ v8: removeSpaces(text) }),
 };
+
+/** Rejects the numbers that would be stored as another integer, or as null. @param {string} text */
+export function parseExactJson(text) {
+  const json = JSON.parse(text);
+  const inexact = text.match(JSON_TOKEN)?.find((token) => {
+    const number = Number(token);
+    return Math.abs(number) === Infinity ||
+      /^-?\d+$/.test(token) && `${number}` !== token && BigInt(number) !== BigInt(token);
+  });
+  if (inexact === undefined) return json;
+  throw new Error(`the number ${inexact} would be rounded to ${Number(inexact)}; put it in quotes`);
+}
 
 /** @param {Entry} entry @returns {{ type: keyof typeof VALUE_TYPES, text: string }} */
 export function toEditable({ value, json, u64, v8 }) {

@@ -23,7 +23,7 @@ import { ApiError } from "./api.js";
  * @property {string} label of the submit button
  * @property {boolean} [destructive]
  * @property {(fields: Record<string, string>) => Promise<string | undefined>} run resolves to a success message, or to
- *   undefined to keep the dialog open
+ *   undefined after a conflict, which keeps the dialog open
  */
 
 /** @param {string} name @param {string} title @param {ComponentChildren[]} children */
@@ -117,6 +117,8 @@ export function ActionDialog({ app, title, label, destructive, run, children }) 
   useLayoutEffect(() => {
     if (destructive) ref.current?.querySelector("button")?.focus();
   }, [label]);
+  // Nor must the second half of a double click.
+  const onClick = (/** @type {MouseEvent} */ event) => event.detail > 1 && event.preventDefault();
   const close = () => ref.current?.close();
   /** @param {SubmitEvent} event */
   const onSubmit = async (event) => {
@@ -125,9 +127,9 @@ export function ActionDialog({ app, title, label, destructive, run, children }) 
     setState({ isBusy: true, failure: "" });
     try {
       const message = await run(fields);
-      if (message === undefined) return setState({ isBusy: false, failure: "" });
+      if (message === undefined && ref.current?.open) return setState({ isBusy: false, failure: "" });
       close();
-      app.notify(message);
+      app.notify(message ?? "Conflict: nothing was written.");
     } catch (error) {
       const failure = formatFailure(/** @type {Error} */ (error));
       if (ref.current?.open) setState({ isBusy: false, failure });
@@ -149,7 +151,7 @@ export function ActionDialog({ app, title, label, destructive, run, children }) 
         h("button", { type: "button", class: "quiet", onClick: close }, isBusy ? "Close" : "Cancel"),
         h(
           "button",
-          { class: destructive ? "danger" : "", "aria-disabled": isBusy },
+          { class: destructive ? "danger" : "", "aria-disabled": isBusy, onClick },
           isBusy ? "Working…" : label,
         ),
       ),
