@@ -206,6 +206,10 @@ browserTest(
     await page.locator("pre").getByText("first").waitFor();
     assertEquals(await page.getByRole("button", { name: /Edit|Delete|New/ }).count(), 0);
 
+    await client.put(`${"/".repeat(2_000)}deep`, "x");
+    await page.evaluate(`location.hash = "#/keys?prefix=${"/".repeat(2_000)}"`);
+    await waitForText(page, "Keys", "deep");
+
     // More keys than one search request examines.
     await Promise.all(Array.from({ length: 10_500 }, (_, i) => client.put(`users/${10_000 + i}`, "x")));
     await follow(page, "Plain keys");

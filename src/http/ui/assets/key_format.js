@@ -8,6 +8,9 @@ import { withQuery } from "./api.js";
 
 /** @typedef {{ db: string, prefix: Key, key?: Key, search?: string, cursor?: string, revision?: number }} Route */
 
+/** A key can be 2,000 folders deep, and listing them all would freeze the page. */
+const MAX_PREFIXES = 16;
+
 /** @param {string} db */
 export function hasPlainKeys(db) {
   return db === "" || db === "etcd";
@@ -25,7 +28,7 @@ export function parseKey(db, text) {
   if (hasPlainKeys(db)) {
     return typeof json === "string" ? json.toWellFormed() : isHex(json?.hex) ? json : text;
   }
-  if (Array.isArray(json) || isHex(json?.tuple ?? json?.invalid_tuple)) return json;
+  if (Array.isArray(json) || isHex(json?.hex ?? json?.tuple ?? json?.invalid_tuple)) return json;
   return text === "" ? [] : text.split("/");
 }
 
@@ -53,12 +56,14 @@ function fromHex(hex) {
   }
 }
 
-/** The prefixes of a key that end a folder, followed by the key itself. @param {Key} key @returns {Key[]} */
+/** The longest prefixes of a key that end a folder, followed by the key itself. @param {Key} key @returns {Key[]} */
 export function listPrefixes(key) {
-  if (Array.isArray(key)) return key.map((_, at) => key.slice(0, at + 1));
+  const list = (/** @type {unknown[]} */ parts) =>
+    [...parts.keys()].slice(-MAX_PREFIXES).map((at) => parts.slice(0, at + 1));
+  if (Array.isArray(key)) return list(key);
   if (typeof key !== "string" && !key.hex) return [key];
   const parts = toHex(key).match(/(..)*?2f|(..)+/g) ?? []; // 2f is the slash
-  return parts.map((_, at) => fromHex(parts.slice(0, at + 1).join("")));
+  return list(parts).map((prefix) => fromHex(prefix.join("")));
 }
 
 /** @param {Key} key @param {Key} prefix */
@@ -94,6 +99,6 @@ export function formatKeyPath(resource, key, parameters) {
 
 /** @param {Route} route */
 export function formatLink({ db, prefix, key, search, cursor, revision }) {
-  const folder = listPrefixes(prefix).length > 0 && formatKey(prefix);
+  const folder = !(Array.isArray(prefix) && prefix.length === 0) && formatKey(prefix);
   return withQuery("#/keys", { db, prefix: folder, key: key && formatKey(key), search, cursor, revision });
 }
