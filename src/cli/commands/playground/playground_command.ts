@@ -43,7 +43,7 @@ function listen(site: Site, hostname: string, port: number | undefined): Deno.Ht
     return Deno.serve(
       { hostname, port: port ?? DEFAULT_PORT, onListen() {} },
       ({ url }) => {
-        const { body, ...head } = serveFile(site, new URL(url).pathname.slice(1) || "index.html");
+        const { body, ...head } = serveFile(site, URL.parse(url)?.pathname.slice(1) || "index.html");
         return new Response(body, head);
       },
     );
