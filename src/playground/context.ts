@@ -164,7 +164,8 @@ export class LessonContext extends ScenarioContext {
 
   #separate(group: readonly number[]): void {
     this.#world.network.partition(this.nodes, [group, this.nodes.filter((node) => !group.includes(node))]);
-    this.#recorder.addEvent("fault", `a partition separates {${group.join(", ")}} from the other nodes`);
+    const noun = group.length === 1 ? "node" : "nodes";
+    this.#recorder.addEvent("fault", `a partition separates ${noun} ${group.join(", ")} from the others`);
   }
 
   #addMember(): void {

@@ -117,10 +117,12 @@ export function formatBytes(bytes: Uint8Array): string {
   return previewBytes(bytes).replace(/^"(.*)"/, "$1");
 }
 
-export function describeOperation(operation: Operation): Frame["operations"][number] {
+export function describeOperation(operation: Operation, hasFailed: boolean): Frame["operations"][number] {
   const result = operation.kind === "get" ? operation.output ?? "not found" : "OK";
+  const failure = operation.kind === "get" ? "failed" : "outcome unknown";
   return {
     text: `${operation.kind} ${operation.key}${operation.kind === "put" ? `=${operation.input}` : ""}`,
-    result: operation.returnedAt === undefined ? undefined : result,
+    result: operation.returnedAt !== undefined ? result : hasFailed ? failure : "pending",
+    hasSucceeded: operation.returnedAt !== undefined,
   };
 }

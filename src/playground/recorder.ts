@@ -72,7 +72,7 @@ export class Recorder {
       const actual = Reflect.apply(this.bug?.rules?.[name] ?? RAFT_RULES[name], undefined, args);
       if (actual !== correct) {
         const difference = typeof actual === "object" ? "a wrong result" : `${actual} instead of ${correct}`;
-        this.addEvent("bug", `the rule ${name} returned ${difference}: ${this.bug?.summary}`);
+        this.addEvent("bug", `${this.bug?.summary} (${name} returned ${difference})`);
       }
       return actual;
     };
@@ -109,7 +109,17 @@ export class Recorder {
   }
 
   #takeTrace(): void {
-    for (const { kind, text } of this.#world.trace.lines.splice(0)) this.#events.push({ kind, text });
+    for (const { kind, text } of this.#world.trace.lines.splice(0)) {
+      // Use the diagram's names, and omit details that the message inspector has.
+      const short = text.replace(/ \((request: .*|sequence \d+)\)$/, "").replace(
+        "preCandidate",
+        "pre-candidate",
+      );
+      this.#events.push({
+        kind,
+        text: this.#isInteractive ? short.replace(/client \d+/, "the client") : short,
+      });
+    }
   }
 
   #onTransit({ from, to, bytes, arriveMs }: Transit): void {
@@ -171,10 +181,11 @@ export class Recorder {
 
   #captureOperations(): void {
     const { history, checker } = this.#world;
-    if (history.eventCount === this.#historyEventCount) return;
-    this.#historyEventCount = history.eventCount;
+    const eventCount = history.eventCount + history.failedIds.size;
+    if (eventCount === this.#historyEventCount) return;
+    this.#historyEventCount = eventCount;
     const operations = history.operations().slice(-MAX_OPERATIONS);
-    this.#operations = operations.map(describeOperation);
+    this.#operations = operations.map((each) => describeOperation(each, history.failedIds.has(each.id)));
     this.#keys = [...new Set(operations.map(({ key }) => key))].sort();
     if (this.#isInteractive) checker.guard(() => checkHistory(this.#world));
   }

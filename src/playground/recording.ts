@@ -45,8 +45,12 @@ export interface Frame {
   readonly messages: readonly Message[];
   /** The faulty links, keyed by "from-to". */
   readonly links: Readonly<Record<string, "cut" | "slow">>;
-  /** The latest client operations. `result` is undefined until one succeeds. */
-  readonly operations: readonly { readonly text: string; readonly result: string | undefined }[];
+  /** The latest client operations. */
+  readonly operations: readonly {
+    readonly text: string;
+    readonly result: string;
+    readonly hasSucceeded: boolean;
+  }[];
   /** The name of the mutant that is switched on. */
   readonly bug: string | undefined;
 }

@@ -14,7 +14,7 @@ export const SANDBOX: Lesson = {
     c.clear();
     c.advance(400);
     c.explain(
-      "These are real drafty nodes on a simulated network. Once there is a leader, press Partition and then Put: the old leader appends the entry but cannot commit it. New to Raft? Start with the tour.",
+      "These are real drafty nodes on a simulated network. Once they have elected a leader, press “Isolate the leader” to split the cluster. New to Raft? Start with the tour.",
       () => c.nodes.some((node) => c.isUp(node)),
     );
   },

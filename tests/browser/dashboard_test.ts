@@ -93,6 +93,9 @@ browserTest("the dashboard follows a cluster through failures and runs admin act
   await waitForText(page, "Fault tolerance", "None");
   await waitForText(page, "Events", election);
   await checkScreens(page, "node-down");
+  await press(row(follower), "Remove");
+  await page.getByRole("dialog").getByText(/1 of 2 voters.*no quorum/).waitFor();
+  await confirm(page, "Cancel");
   await cluster.stop(follower);
   await waitForText(page, "Fault tolerance", "No quorum");
   await waitForText(page, "Leader", "None");

@@ -45,11 +45,13 @@ browserTest(
 
     await page.goto(`${origin}/#t=1000`);
     await see("h1", "Sandbox");
-    await press("Partition");
+    await press("Isolate the leader");
+    await see(".caption", "Node 1 is cut off");
     await press("Put");
-    await see(".operations", "put x=1 → no result");
+    await see(".operations", "put x=1 → pending");
     await page.getByLabel("Timeline").fill("1300");
     await see("tr.leader .uncommitted", "x=1");
+    await see(".caption", "cannot commit");
 
     await page.keyboard.press("ArrowRight");
     const before = await read();
@@ -88,12 +90,12 @@ browserTest(
         ["Heal", ".events", "all links are restored"],
         ["Slow", ".link.slow", ""],
         ["Cut", ".link.cut", ""],
-        ["Pause node", ".node.paused", "1"],
-        ["Resume node", ".events", "node 1 resumes"],
+        ["Pause", ".node.paused", "1"],
+        ["Resume", ".events", "node 1 resumes"],
         ["Crash", ".node.down", "1"],
         ["Restart", ".node.follower:has(.selected)", "1"],
-        ["Add a member", ".events", "registers node 6"],
-        ["Time out", ".events", "forced to expire"],
+        ["Add node", ".events", "registers node 6"],
+        ["Force timeout", ".events", "forced to expire"],
         ["Wipe disk", ".node.rejoining", "1"],
         ["Get", ".operations", "get x"],
       ] as const

@@ -66,9 +66,20 @@ Deno.test("a partitioned leader cannot commit, and the client retries at the new
     term: 1,
     label: "x=a b",
   }, 2]);
-  assertEquals(frameAt(run, 1_300).operations, [{ text: "put x=a b", result: undefined }]);
+  assertEquals(frameAt(run, 1_300).operations, [{
+    text: "put x=a b",
+    result: "pending",
+    hasSucceeded: false,
+  }]);
   assertEquals(frameAt(run, 6_000).operations.map(({ result }) => result), ["OK", "a b"]);
   assertEquals(findViolated(run), []);
+});
+
+Deno.test("requests that ended in an error are no longer pending", async () => {
+  const results = ({ frames }: Run) => frames.at(-1)?.operations.map(({ result }) => result);
+  const noQuorum = "do=1000+crash+2&do=1000+crash+3&do=1000+crash+4&do=1001+put+1+x+1&do=1002+get+1+x";
+  assertEquals(results(await record(noQuorum, 10_000)), ["outcome unknown", "failed"]);
+  assertEquals(results(await record("lesson=reads-without-quorum&fixed"))?.at(-1), "failed");
 });
 
 Deno.test("a bug acts only while it is switched on", () => {

@@ -5,8 +5,8 @@
  */
 import { h } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { button, card, dropdown, formatTime, termClass } from "./widgets.js";
-/** @import { Frame, NodeState, Recording } from "../recording.ts" */
+import { button, card, dropdown, findLeader, formatTime, termClass } from "./widgets.js";
+/** @import { NodeState, Recording } from "../recording.ts" */
 /** @import { View } from "./widgets.js" */
 
 const SPEEDS =
@@ -18,13 +18,8 @@ const MAX_NODES = 7;
 const COPIED_MS = 2_000;
 
 /** @param {readonly NodeState[]} nodes */
-function nodeOptions(nodes) {
-  return nodes.map(({ id }) => /** @type {const} */ ([id, `node ${id}`]));
-}
-
-/** The leader with the highest term. @param {Frame} frame */
-function findLeader({ nodes }) {
-  return nodes.filter(({ role }) => role === "leader").sort((a, b) => b.currentTerm - a.currentTerm)[0];
+function nodeOptions(nodes, prefix = "") {
+  return nodes.map(({ id }) => /** @type {const} */ ([id, prefix + id]));
 }
 
 /** @param {View} view */
@@ -35,14 +30,19 @@ function hasEnded({ recording, player }) {
 /** @param {View} view */
 export function Faults(view) {
   const { player, recording, frame, selection, select } = view;
-  const [chosen, choose] = useState(/** @type {number[] | undefined} */ (undefined));
+  const [chosen, choose] = useState(/** @type {number[]} */ ([]));
   const { nodes, links } = frame;
   const node = nodes.find(({ id }) => id === selection.node) ?? nodes[0];
   if (node === undefined) return null;
   const { id, role, isPaused } = node;
   const others = nodes.filter((other) => other !== node);
   const peer = (others.find((other) => other.id === selection.peer) ?? others[0])?.id ?? id;
-  const group = chosen ?? [findLeader(frame)?.id ?? id];
+  const group = chosen.join(" ") || findLeader(frame)?.id;
+  const isolate = () => {
+    player.seek(player.nowMs); // or the leader steps down before the user can send it a write
+    choose([]);
+    return player.perform(`partition ${group}`);
+  };
   /** @param {string} label @param {string} command */
   const action = (label, command, disabled = false) =>
     button(label, () => player.perform(command), { disabled });
@@ -57,52 +57,64 @@ export function Faults(view) {
   const bugs = recording.lessons.filter(({ rule }) => rule).map((
     { name, title },
   ) => /** @type {const} */ ([name, title]));
+  /** @param {string} label @param {import("preact").ComponentChildren[]} controls */
+  const row = (label, ...controls) =>
+    h(
+      "div",
+      { class: "row", role: "group", "aria-label": `${label} controls` },
+      h("b", null, label),
+      ...controls,
+    );
+  /** @param {NodeState} node */
+  const groupToggle = ({ id }) => {
+    const isOn = chosen.includes(id);
+    const toggled = isOn ? chosen.filter((other) => other !== id) : [...chosen, id].sort();
+    const title = `Choose node ${id} to isolate`;
+    return button(id, () => choose(toggled), { "aria-pressed": isOn, "aria-label": title, title });
+  };
   return h(
     "fieldset",
     { class: "card faults", disabled: hasEnded(view), "aria-label": "Faults" },
-    h(
-      "div",
-      { class: "row" },
+    row(
+      "Partition",
+      h("div", { class: "row" }, nodes.map(groupToggle)),
+      button(`Isolate ${chosen.join(", ") || "the leader"}`, isolate, {
+        disabled: !group || chosen.length === nodes.length,
+      }),
+      action("Heal", "heal"),
+    ),
+    row(
+      "Node",
       dropdown("Selected node", id, nodeOptions(nodes), (node) => select({ node })),
       isDown ? action("Restart", `restart ${id}`) : action("Crash", `crash ${id}`),
-      isPaused ? action("Resume node", `resume ${id}`) : action("Pause node", `pause ${id}`, isDown),
+      isPaused ? action("Resume", `resume ${id}`) : action("Pause", `pause ${id}`, isDown),
       action("Wipe disk", `wipe ${id}`),
-      action("Time out", `timeout ${id}`, isDown || role === "leader"),
+      action("Force timeout", `timeout ${id}`, isDown || role === "leader"),
     ),
-    h(
-      "div",
-      { class: "row" },
-      h("span", null, "Its link to"),
+    row(
+      "Link",
+      dropdown("One end of the link", id, nodeOptions(nodes), (node) => select({ node })),
+      "to",
       dropdown("Other end of the link", peer, nodeOptions(others), (peer) => select({ peer })),
       linkToggle("Cut", "cut"),
       linkToggle("Slow", "slow"),
     ),
-    h(
-      "div",
-      { class: "row" },
-      h("span", null, "Separate"),
-      nodes.map(({ id }) =>
-        button(id, () =>
-          choose(
-            group.includes(id) ? group.filter((other) => other !== id) : [...group, id],
-          ), { "aria-pressed": group.includes(id), "aria-label": `Separate node ${id}` })
-      ),
-      action("Partition", `partition ${group.join(" ")}`, group.length === 0),
-      action("Heal", "heal"),
-    ),
-    h(
-      "div",
-      { class: "row" },
-      h("span", null, "Bug"),
+    row(
+      "Bug",
       dropdown(
         "Bug",
         frame.bug ?? "off",
         [["off", "none"], ...bugs],
         (name) => player.perform(`bug ${name}`),
       ),
-      action("Add a member", "add", nodes.length >= MAX_NODES),
     ),
   );
+}
+
+/** @param {View} view */
+export function AddMember(view) {
+  const disabled = hasEnded(view) || view.frame.nodes.length >= MAX_NODES;
+  return button("Add node", () => view.player.perform("add"), { disabled });
 }
 
 /** @param {View} view */
@@ -140,20 +152,15 @@ export function Client(view) {
         h(
           "label",
           null,
-          "Try first ",
-          dropdown("Try first", target, [[0, "the leader"], ...nodeOptions(frame.nodes)], setTarget),
+          "Send to ",
+          dropdown("Send to", target, [[0, "the leader"], ...nodeOptions(frame.nodes, "node ")], setTarget),
         ),
       ),
     h(
       "ol",
       { class: "row operations" },
-      frame.operations.map(({ text, result }) =>
-        h(
-          "li",
-          { class: result === undefined ? "pending" : "" },
-          `${text} → `,
-          h("b", null, result ?? "no result"),
-        )
+      frame.operations.map(({ text, result, hasSucceeded }) =>
+        h("li", { class: hasSucceeded ? "" : "unconfirmed" }, `${text} → `, h("b", null, result))
       ),
     ),
   );

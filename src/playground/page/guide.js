@@ -5,7 +5,7 @@
  */
 import { h } from "preact";
 import { findViolations } from "./player.js";
-import { button, card } from "./widgets.js";
+import { button, card, findLeader } from "./widgets.js";
 /** @import { LessonInfo, Recording } from "../recording.ts" */
 /** @import { View } from "./widgets.js" */
 
@@ -30,7 +30,8 @@ export function Guide(view) {
   const hasIntervened = isLesson && player.link.has("do");
   const text = hasIntervened && count === captions.length
     ? "You have taken over from the script. Play on, or step back and try something else."
-    : captions[isLesson ? count - 1 : 0]?.text ?? "The cluster is being set up for the lesson.";
+    : suggestNextStep(view) ?? captions[isLesson ? count - 1 : 0]?.text ??
+      "The cluster is being set up for the lesson.";
   const { rule, section } = lessons.find(({ name }) => name === frame.bug) ?? lesson ?? {};
   const [previous, next] = [captions[count - 2], captions[count]];
   const nextLesson = lessons[lessons.findIndex(({ name }) => name === lesson?.name) + 1] ?? lessons[0];
@@ -46,10 +47,12 @@ export function Guide(view) {
       "div",
       { class: "row" },
       isLesson && button("Previous", () => player.seek(previous?.atMs ?? 0), { disabled: !previous }),
-      hasIntervened
-        ? button("Restart the lesson", open(lesson.name))
-        : !isLesson
-        ? button("Start the tour", open(`${nextLesson?.name}`), primary)
+      hasIntervened ? button("Restart the lesson", open(lesson.name)) : !isLesson
+        ? [
+          button(player.isPlaying ? "Pause" : "Continue", () => player.toggle(), primary),
+          button("Start the tour", open(`${nextLesson?.name}`)),
+          player.link.has("do") && button("Reset", open(lesson.name)),
+        ]
         : !next
         ? button(`Next: ${nextLesson?.title}`, open(`${nextLesson?.name}`), primary)
         : player.isPlaying
@@ -65,6 +68,45 @@ export function Guide(view) {
       h("p", { class: "rule" }, h("b", null, `${frame.bug ? "Broken rule" : "Rule"} (${section}): `), rule),
     alarm(view),
   );
+}
+
+/**
+ * Narrates a partition in the sandbox, and leads on from there to a bug.
+ *
+ * @param {View} view
+ */
+function suggestNextStep({ recording, frame }) {
+  if (recording.lesson?.name !== "sandbox") return undefined;
+  if (findViolations(recording).some(({ atMs }) => atMs <= frame.atMs)) {
+    return "An invariant is violated. Continue to see what follows from it, or step back to see how it happened.";
+  }
+  const { nodes, links, bug, operations } = frame;
+  const leader = findLeader(frame);
+  const isolated = nodes.filter(({ id, role }) =>
+    role !== "down" && 2 * nodes.filter((peer) => links[`${id}-${peer.id}`] === "cut").length >= nodes.length
+  );
+  const node = isolated.find((node) => node === leader) ?? isolated[0];
+  if (node === undefined) return undefined;
+  if (leader === undefined) {
+    return `Node ${node.id} is cut off, and there is no leader. Only a majority can elect one.`;
+  }
+  if (node !== leader) {
+    return `Node ${leader.id} is the leader, and node ${node.id} is cut off. Press “Heal” to let it catch up. ` +
+      `Or ${bug ? "" : "set Bug to “Minority commit”, then "}isolate the leader and put another value.`;
+  }
+  const lastIndex = node.log.at(-1)?.index ?? 0;
+  if (lastIndex > node.commitIndex && operations.length > 0) {
+    return `Node ${node.id} has appended entry ${lastIndex}, but cannot commit it without a majority, so the cell stays dashed. Watch the election timers: the rings around the other nodes.`;
+  }
+  return `Node ${node.id} is cut off from the majority, but still acts as leader. ` +
+    (operations.at(-1)?.result === "pending"
+      ? "Continue to see what becomes of the pending request."
+      : "Press “Put” to send it a write.");
+}
+
+/** @param {Element | null} element */
+function reveal(element) {
+  element?.scrollIntoView({ block: "nearest" });
 }
 
 /**
@@ -84,8 +126,9 @@ function alarm({ player, recording, frame }) {
   return (latest || decision) &&
     h(
       "div",
-      { class: "alarm", role: "alert" },
-      decision && h("p", null, h("b", null, "In this step, "), decision.text, "."),
+      // Playback stops at a violation, and the reason may be scrolled out of view.
+      { class: "alarm", role: "alert", ref: latest?.atMs === player.nowMs ? reveal : null },
+      decision && h("p", null, h("b", null, "The bug acts in this step: "), decision.text, "."),
       latest && h("p", null, h("b", null, `${latest.title} is violated: `), latest.text.split("\n")[0], "."),
       cause && cause !== frame && button("Go back to the cause", () => player.seek(cause.atMs)),
     );

@@ -5,7 +5,7 @@
  */
 import { Fragment, h, render } from "preact";
 import { useMemo } from "preact/hooks";
-import { Client, Faults, Playback } from "./controls.js";
+import { AddMember, Client, Faults, Playback } from "./controls.js";
 import { Diagram } from "./diagram.js";
 import { Guide, Lessons } from "./guide.js";
 import { Events, Headline, Inspector, Invariants, Logs, Step } from "./panels.js";
@@ -40,6 +40,7 @@ function Panels(view) {
     { class: "legend" },
     kinds.map((kind) => h("span", null, h("i", { class: `message is-${kind}` }), kind)),
     h("span", null, h("i", { class: "message reply" }), "reply"),
+    h("span", null, h("i", { class: "message reply rejected" }), "rejection"),
   );
   return h(
     "main",
@@ -49,7 +50,14 @@ function Panels(view) {
     h(
       "div",
       { class: "column left" },
-      card("cluster", "Cluster", h(Diagram, view), headline, legend),
+      card(
+        "cluster",
+        "Cluster",
+        view.recording.lesson && h(AddMember, view),
+        h(Diagram, view),
+        headline,
+        legend,
+      ),
       view.recording.lesson && faults,
       events,
     ),

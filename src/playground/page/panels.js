@@ -55,7 +55,7 @@ export function Logs({ frame: { nodes } }) {
     h(
       "p",
       { class: "legend" },
-      h("span", null, "Cells show the term:"),
+      h("span", null, "Each entry shows its term."),
       ["uncommitted", "committed", "applied"].map((state) =>
         h("span", null, h("i", { class: `cell term-1 ${state}` }), state)
       ),
@@ -102,7 +102,7 @@ function logRow(node, indexes) {
         " ",
         values && h("code", { title: `State machine: ${values}` }, values),
       ),
-      h("small", null, `term ${currentTerm} · vote ${votedFor || "–"}`),
+      h("small", null, `term ${currentTerm} · ${votedFor ? `voted for ${votedFor}` : "no vote"}`),
       h("small", null, role === "down" ? "on disk" : `commit ${commitIndex} · applied ${lastApplied}`),
     ),
     cells,

@@ -53,12 +53,12 @@ export class Player {
     this.link = new URLSearchParams(fragment);
     const atMs = this.link.has("t") ? Number(this.link.get("t")) || 0 : undefined;
     this.link.delete("t");
-    const recording = await this.#load(atMs ?? 0);
+    const isSandbox = !this.link.has("seed") && (this.link.get("lesson") ?? "sandbox") === "sandbox";
+    const recording = await this.#load((atMs ?? 0) + (isSandbox ? LOOKAHEAD_MS : 0));
     this.openCount++;
     const failureMs = recording.lesson === undefined ? findViolations(recording)[0]?.atMs : undefined;
     this.#moveTo(atMs ?? failureMs ?? recording.captions[0]?.atMs ?? 0);
-    const isNewSandbox = atMs === undefined && recording.lesson?.name === "sandbox";
-    if (isNewSandbox && !matchMedia("(prefers-reduced-motion)").matches) this.toggle();
+    if (isSandbox && atMs === undefined && !matchMedia("(prefers-reduced-motion)").matches) this.toggle();
   }
 
   /**

@@ -47,6 +47,11 @@ export function dropdown(label, value, options, onChange) {
   );
 }
 
+/** The leader with the highest term. @param {Frame} frame */
+export function findLeader({ nodes }) {
+  return nodes.filter(({ role }) => role === "leader").sort((a, b) => b.currentTerm - a.currentTerm)[0];
+}
+
 /** @param {number} term */
 export function termClass(term) {
   return term === 0 ? "" : `term-${term % TERM_COLOURS}`;

@@ -51,6 +51,8 @@ export type Invocation =
 
 /** Records invocations and responses. */
 export class HistoryRecorder {
+  /** The operations that ended in an error, for display. To the checker, their outcome is still unknown. */
+  readonly failedIds = new Set<number>();
   readonly #operations = new Map<number, Operation>();
   #nextEvent = 1;
 

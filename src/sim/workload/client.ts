@@ -250,6 +250,7 @@ export class SimClient {
     if (historyId === undefined) return;
     const { history, queue, trace } = this.#world;
     const { kind, key } = history.pending(historyId);
+    history.failedIds.add(historyId);
     const outcome = isNotApplied ? "not applied" : "outcome unknown";
     trace.log(
       queue.nowMs,

@@ -92,6 +92,8 @@ export class SingleRequests {
         this.#finish(single, undefined);
       } else if (response.type === "DeleteResponse") {
         this.#finish(single, response.found);
+      } else {
+        this.#world.history.failedIds.add(single.historyId);
       }
     });
   }

@@ -50,9 +50,15 @@ function nodeActions(app, { node, report, member }) {
   const { leader, voters } = app.overview;
   const post = (/** @type {string} */ path) => request(path, { method: "POST", json: { node } });
   const remaining = voters.total - (member === "voter" ? 1 : 0);
-  const tolerated = pluralize(Math.floor((remaining - 1) / 2), "failure", "failures");
-  const removal = `The node shuts down. With ${pluralize(remaining, "voter", "voters")} left, ` +
-    `the cluster can tolerate ${tolerated}.`;
+  const isAvailable = report?.write_block === "none" && report.role !== "rejoining";
+  const available = Math.min(remaining, voters.available - (member === "voter" && isAvailable ? 1 : 0));
+  const spare = available - (Math.floor(remaining / 2) + 1);
+  const outlook = spare < 0
+    ? "have no quorum"
+    : `tolerate ${spare === 0 ? "no further failure" : pluralize(spare, "more failure", "more failures")}`;
+  const removal =
+    `A removed node shuts down. With ${available} of ${pluralize(remaining, "voter", "voters")} ` +
+    `available, the cluster would ${outlook}.`;
   return h(
     "div",
     { class: "buttons" },
