@@ -117,7 +117,9 @@ function reveal(element) {
  */
 function alarm({ player, recording, frame }) {
   const violations = findViolations(recording).filter(({ atMs }) => atMs <= player.nowMs);
-  const [first, latest] = [violations[0], violations.at(-1)];
+  const [first] = violations;
+  // Of simultaneous violations, the one listed first usually leads to the others.
+  const latest = violations.find(({ atMs }) => atMs === violations.at(-1)?.atMs);
   const decision = player.isPlaying ? undefined : frame.events.find(({ kind }) => kind === "bug");
   const cause = first &&
     recording.frames.findLast(({ atMs, events }) =>
