@@ -11,11 +11,13 @@ const REQUIRED_PERMISSIONS = ["run", "net", "read", "write"] as const;
 /** Why process tests must be skipped, or undefined if they can run. */
 export const processProblem: string | undefined = await missingPermissions();
 
-/** Why a test that runs `program` must be skipped, or undefined if it can run. */
-export function programProblem(program: string): string | undefined {
+/** Why a test that needs these programs must be skipped. */
+export function programProblem(...programs: string[]): string | undefined {
   if (processProblem !== undefined) return processProblem;
-  const { success } = new Deno.Command("sh", { args: ["-c", 'command -v "$0"', program] }).outputSync();
-  return success ? undefined : `needs ${program} on the PATH`;
+  const missing = programs.find((name) =>
+    !new Deno.Command("sh", { args: ["-c", `command -v ${name}`] }).outputSync().success
+  );
+  return missing && `needs ${missing} on the PATH`;
 }
 
 /** `Deno.test` for a test that spawns processes. It is skipped if `problem` is set. */

@@ -6,27 +6,32 @@
 import { assert } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { shellLine } from "../chaos/program.ts";
-import { processProblem } from "../chaos/registration.ts";
+import { programProblem } from "../chaos/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 
 export const CHECKOUT = fileURLToPath(new URL("../../", import.meta.url));
 
 /** The shell blocks in a section of an operating guide. */
 export function readShellBlocks(guide: string, heading: string): string[] {
-  const sections = Deno.readTextFileSync(`${CHECKOUT}docs/operating/${guide}.md`).split(/^#+ /m);
+  return readCodeBlocks(`operating/${guide}`, heading, "sh");
+}
+
+/** @param languages separated by `|` */
+export function readCodeBlocks(guide: string, heading: string, languages: string): string[] {
+  const sections = Deno.readTextFileSync(`${CHECKOUT}docs/${guide}.md`).split(/^#+ /m);
   const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? "";
-  const blocks = [...section.matchAll(/```sh\n(.*?)```/gs)].map(([, script = ""]) => script);
+  const blocks = [...section.matchAll(new RegExp("```(?:" + languages + ")\n(.*?)```", "gs"))].map((
+    [, script = ""],
+  ) => script);
   assert(blocks.length > 0, `${guide}.md has no commands under "${heading}"`);
   return blocks;
 }
 
 /** Why a test that needs a sandbox and these programs must be skipped. */
 export function sandboxProblem(...programs: string[]): string | undefined {
-  if (processProblem !== undefined) return processProblem;
-  const fails = (script: string) => !new Deno.Command("sh", { args: ["-c", script] }).outputSync().success;
-  const missing = [...programs, "ip", "nsenter", "curl"].find((program) => fails(`command -v ${program}`));
-  if (missing !== undefined) return `needs ${missing} on the PATH`;
-  return fails("unshare -mn ip link add br0 type bridge") ? "needs root, for namespaces" : undefined;
+  const args = ["-c", "unshare -mn ip link add br0 type bridge"];
+  return programProblem(...programs, "ip", "nsenter", "curl") ??
+    (new Deno.Command("sh", { args }).outputSync().success ? undefined : "needs root, for namespaces");
 }
 
 export interface Container {

@@ -339,8 +339,15 @@ const COMMANDS =
   /\bdrafty (client|console|log|check|recover|adopt|explain|db|help|-)|\bclient (move|register|data|get)\b/;
 const OPTIONS = /--(?!allow-)[a-z]{3}/;
 const CLI_LAYERS = ["src/cli", "src/sim"];
-/** The default configuration file is written for CLI users, and test clusters pass options to Deno. */
-const CLI_FACING_FILES = ["src/config/default_cluster.ts", "src/testing/node_process.ts"];
+/**
+ * The default configuration file is written for CLI users, test clusters pass options to Deno, and the etcd
+ * gateway names the commands that replace unsupported methods.
+ */
+const CLI_FACING_FILES = [
+  "src/config/default_cluster.ts",
+  "src/testing/node_process.ts",
+  "src/http/etcd/cluster.ts",
+];
 
 tidyTest("layers below the CLI do not mention its commands or options", () => {
   const below = Object.keys(ALLOWED_IMPORTS).filter((layer) => !CLI_LAYERS.includes(layer));

@@ -27,7 +27,7 @@ const ALTERNATIVES: readonly [RegExp, string][] = [
   [/MoveLeader|transfer-leadership/, "use drafty leader transfer"],
   [/snapshot/i, "use drafty backup"],
   [/defragment/i, "space is reclaimed automatically, or now by drafty snapshot"],
-  [/hash/i, "nodes compare their state automatically; see /v1/explain"],
+  [/hash/i, "nodes compare their state automatically; see drafty explain"],
   [/auth/i, "use drafty token"],
   [/lock/i, "use your etcd client's own locks, or drafty lock"],
   [/election/i, "use your etcd client's own elections, or drafty elect"],
@@ -93,7 +93,7 @@ export const MAINTENANCE_METHODS = [
       if (action === pb.AlarmRequest_Action.ACTIVATE) {
         throw new GrpcError(
           "Unimplemented",
-          "alarms are raised and cleared automatically; see /v1/explain",
+          "alarms are raised and cleared automatically; see drafty explain",
         );
       }
       const header = member.createHeader((await history.status({ stale: true }))?.revision);

@@ -24,19 +24,20 @@ export const KV_METHODS = [
     input: pb.RangeRequestSchema,
     output: pb.RangeResponseSchema,
     readOnly: true,
-    handle: async (request, call) =>
-      toRangeResponse(
-        await call.history.range(parseRange(request), call.options, call.beforeLargeRead),
-        call,
-      ),
+    async handle(request, call) {
+      const read = () => call.history.range(parseRange(request), call.options, call.beforeLargeRead);
+      return toRangeResponse(await call.principal.store.batch("read", read), call);
+    },
   }),
   defineMethod({
     name: "KV/Put",
     paths: ["kv/put"],
     input: pb.PutRequestSchema,
     output: pb.PutResponseSchema,
-    handle: async (request, call) =>
-      toPutResponse(await call.history.put(request, call.options, call.beforeLargeRead), call),
+    async handle(request, call) {
+      const write = () => call.history.put(request, call.options, call.beforeLargeRead);
+      return toPutResponse(await call.principal.store.batch("write", write), call);
+    },
   }),
   defineMethod({
     name: "KV/DeleteRange",

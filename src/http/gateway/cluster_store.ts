@@ -141,6 +141,11 @@ export class ClusterStore implements ConnectStore {
     return this.#writes.run(() => mapErrors(this.calls.write(atomic)));
   }
 
+  /** Starts a call together with others of its kind, so that they share a round of Raft messages. */
+  batch<Result>(kind: "read" | "write", call: () => Promise<Result>): Promise<Result> {
+    return (kind === "read" ? this.#reads : this.#writes).run(call);
+  }
+
   /** Queues a task that streams or makes many reads. Its signal is aborted when the request times out. */
   runScan<Result>(scan: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
     const controller = new AbortController();

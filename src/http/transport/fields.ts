@@ -17,8 +17,9 @@ const VALUE = /^(?![ \t])[\t -~\x80-\xff]*(?<![ \t])$/;
 const AUTHORITY = /^[\w.~%!$&'()*+,;=:[\]-]*$/;
 /** Allows raw UTF-8, which curl sends. */
 const ORIGIN_FORM = /^\/[!-~\x80-\xff]*$/;
-/** etcd's Go client 3.5.0 sends its list of endpoints as the authority. The first stands for all. */
-const ETCD_ENDPOINTS = /^#initially=\[(?:https?:\/\/)?([^;]*)[;\]]/;
+/** As the authority, etcd's Go client 3.4 can send a URL, and 3.5.0 a list of them. The first stands for all. */
+const ETCD_ENDPOINTS = /^#initially=\[([^;]*)[;\]]/;
+const URL_SCHEME = /^https?:\/\//;
 const LENGTH = /^\d{1,15}$/;
 
 export function isValidField(name: string, value: string): boolean {
@@ -44,7 +45,7 @@ export function parseHead(
   authority: string | undefined,
   headers: ReadonlyMap<string, string>,
 ): RequestHead | undefined {
-  authority &&= ETCD_ENDPOINTS.exec(authority)?.[1] ?? authority;
+  authority &&= (ETCD_ENDPOINTS.exec(authority)?.[1] ?? authority).replace(URL_SCHEME, "");
   const host = headers.get("host") ?? "";
   const length = headers.get("content-length");
   const isValid = METHOD.test(method) && AUTHORITY.test(host) && AUTHORITY.test(authority ?? "") &&

@@ -91,7 +91,7 @@ export class CallGenerator {
       ...this.#span(),
       startRevision: this.#random.pick([0, this.#revision(), this.#revision()]),
       prevKv: this.#random.chance(0.7),
-      ...this.#random.pick([{}, {}, {}, { noPut: true }, { noDelete: true }, { requireLeader: true }]),
+      ...this.#random.pick([{}, {}, {}, { noPut: true }, { noDelete: true }, {}]),
     };
   }
 

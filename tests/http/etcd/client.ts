@@ -1,0 +1,79 @@
+/**
+ * A client for etcd's API, over gRPC or the JSON gateway. Messages are in JSON form either way.
+ *
+ * @module
+ */
+import { fromBinary, fromJson, type JsonObject, toJson } from "@bufbuild/protobuf";
+import { concat } from "@std/bytes";
+import { connect } from "node:http2";
+import { MAINTENANCE_METHODS, MEMBER_LIST } from "../../../src/http/etcd/cluster.ts";
+import { GRPC } from "../../../src/http/etcd/grpc.ts";
+import { KV_METHODS } from "../../../src/http/etcd/kv.ts";
+import { LEASE_METHODS } from "../../../src/http/etcd/lease.ts";
+import { WATCH } from "../../../src/http/etcd/watch.ts";
+
+/** A response, or an error's `code` and `message`. */
+// deno-lint-ignore no-explicit-any
+export type Json = any;
+
+const METHODS = [...KV_METHODS, ...LEASE_METHODS, ...MAINTENANCE_METHODS, MEMBER_LIST, WATCH];
+export const ALL_KEYS = { key: btoa("\0"), range_end: btoa("\0") };
+
+export class EtcdClient implements Disposable {
+  #session: ReturnType<typeof connect> | undefined;
+
+  constructor(readonly url: string) {}
+
+  async json(path: string, request: object = {}, headers = {}): Promise<Json> {
+    const response = await fetch(`${this.url}/v3/${path}`, {
+      method: "POST",
+      body: JSON.stringify(request),
+      headers,
+    });
+    const body = await response.json();
+    return response.ok ? body.result ?? body : { code: body.code, message: body.message };
+  }
+
+  async grpc(path: string, request: object = {}, headers = {}): Promise<Json> {
+    const stream = this.open(path, headers);
+    stream.send(request);
+    stream.end();
+    return (await Array.fromAsync(stream.responses))[0];
+  }
+
+  /** Opens a gRPC stream. */
+  open(path: string, headers = {}) {
+    const { name, input, output } = METHODS.find(({ paths }) => paths.includes(path))!;
+    this.#session ??= connect(this.url).on("error", () => {});
+    const stream = this.#session.request(
+      { ":method": "POST", ":path": `/etcdserverpb.${name}`, te: "trailers", ...GRPC.headers, ...headers },
+    ).on("error", () => {});
+    const fields: Record<string, string> = {};
+    for (const event of ["response", "trailers"]) {
+      stream.on(event, (more: object) => Object.assign(fields, more));
+    }
+    const responses = (async function* (): AsyncGenerator<Json> {
+      let unread: Uint8Array = new Uint8Array();
+      for await (const chunk of stream) {
+        unread = concat([unread, chunk]);
+        for (let end; (end = GRPC.findEnd(unread)) !== undefined; unread = unread.subarray(end)) {
+          yield toJson(output, fromBinary(output, unread.subarray(5, end)), { useProtoFieldName: true });
+        }
+      }
+      const code = Number(fields["grpc-status"]);
+      if (code !== 0) yield { code, message: decodeURIComponent(fields["grpc-message"] ?? "") };
+    })();
+    const send = (request: object) =>
+      stream.write(GRPC.encode(input, fromJson(input, request as JsonObject), true));
+    const next = async (): Promise<Json> => (await responses.next()).value;
+    const call = (request: object) => {
+      send(request);
+      return next();
+    };
+    return { responses, send, next, call, end: () => stream.end(), cancel: () => stream.destroy() };
+  }
+
+  [Symbol.dispose](): void {
+    this.#session?.destroy();
+  }
+}

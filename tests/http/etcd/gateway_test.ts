@@ -1,0 +1,178 @@
+/** What the comparison with etcd does not cover: authentication, limits, backpressure and failures. */
+import { assert, assertEquals, assertGreaterOrEqual, assertLess, assertMatch } from "@std/assert";
+import { etcdError } from "../../../src/http/etcd/errors.ts";
+import { testOnProcesses } from "../../chaos/registration.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../../chaos/waiting.ts";
+import { HttpCluster } from "../http_node.ts";
+import { writeTokens } from "../token_files.ts";
+import { ALL_KEYS, EtcdClient, type Json } from "./client.ts";
+
+const key = btoa("app/key");
+
+async function start(stack: AsyncDisposableStack, nodeCount: number, settings = "") {
+  const cluster = stack.use(new HttpCluster(nodeCount, settings));
+  for (const { id } of cluster.config.nodes) await cluster.start(id);
+  const clients = cluster.config.nodes.map(({ httpPort }) =>
+    stack.use(new EtcdClient(`http://127.0.0.1:${httpPort}`))
+  );
+  return { cluster, clients, client: clients[0]! };
+}
+
+function assertFails(response: Json, reason: Parameters<typeof etcdError>[0]): void {
+  const { code, message } = etcdError(reason);
+  assertEquals(response, { code, message });
+}
+
+testOnProcesses(
+  "a token from Authenticate works on every node, within its scope, until it is removed",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const path = stack.adopt(Deno.makeTempFileSync(), Deno.removeSync);
+    const admin = { name: "root", role: "admin", token: "root-secret" } as const;
+    await writeTokens(path, [admin, {
+      name: "app",
+      role: "write",
+      token: "secret",
+      database: "etcd",
+      prefix: "app/",
+    }]);
+    const { cluster, client, clients } = await start(stack, 2, `[access]\ntokens = "${path}"`);
+    for (const [name, password] of [["root", "secret"], ["app", "wrong"], ["", ""]]) {
+      assertFails(await client.json("auth/authenticate", { name, password }), "wrongPassword");
+    }
+    assertFails(await client.grpc("kv/range", { key }), "noCredentials");
+    assertFails(await client.grpc("kv/range", { key }, { token: "wrong" }), "unauthenticated");
+    assertEquals(await client.json("cluster/member/list"), { members: [{ clientURLs: [client.url] }] });
+    const { token } = await client.json("auth/authenticate", { name: "app", password: "secret" });
+    const { ID } = await client.grpc("lease/grant", { TTL: 999 }, { token });
+    const outside = [{ request_put: { key: btoa("other") } }, { request_range: ALL_KEYS }, {
+      request_delete_range: ALL_KEYS,
+    }];
+    for (const client of clients) {
+      await client.json("kv/put", { key, lease: ID }, { authorization: token });
+      assertEquals((await client.grpc("lease/timetolive", { ID, keys: true }, { token })).keys, [key]);
+      for (
+        const request_txn of [
+          { compare: [ALL_KEYS] },
+          ...outside.map((operation) => ({ failure: [operation] })),
+        ]
+      ) {
+        assertFails(await client.grpc("kv/txn", { failure: [{ request_txn }] }, { token }), "forbidden");
+      }
+      assertFails(await client.grpc("kv/compaction", { revision: 1 }, { token }), "forbidden");
+    }
+    const watch = client.open("watch", { token });
+    assertMatch((await watch.call({ create_request: ALL_KEYS })).cancel_reason, /PermissionDenied/);
+    assertEquals((await watch.call({ create_request: { key } })).canceled, undefined);
+    await writeTokens(path, [admin]);
+    assertFails(await watch.next(), "clientClosed");
+    assertFails(await client.grpc("kv/range", { key }, { token }), "unauthenticated");
+    for (const action of ["etcd Auth/Authenticate", "etcd KV/Txn", "etcd Watch/Watch"]) {
+      assert(cluster.log.count({ action }) > 0, `${action} is audited`);
+    }
+  },
+);
+
+testOnProcesses(
+  "a cluster without tokens rejects web pages, and names alternatives to other methods",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { cluster, client } = await start(stack, 1);
+    assertEquals((await client.json("kv/put", { key }, { origin: "https://evil.example" })).code, 7);
+    assertEquals((await client.grpc("kv/put", { key }, { ":authority": "evil.example" })).code, 7);
+    assertEquals((await client.grpc("kv/range", { key })).kvs, undefined);
+    assertFails(await client.json("auth/authenticate"), "authenticationOff");
+    const snapshot = await client.grpc("kv/put", {}, { ":path": "/etcdserverpb.Maintenance/Snapshot" });
+    assertEquals(snapshot.code, 12);
+    assertMatch(snapshot.message, /drafty backup/);
+    assertEquals(await client.json("maintenance/snapshot"), snapshot);
+    assertEquals(Object.keys(await client.grpc("maintenance/alarm")), ["header"]);
+    assertEquals(JSON.parse((await cluster.get(1, "/health")).text).health, "true");
+    assertMatch((await cluster.get(1, "/metrics")).text, /drafty_http_responses_total\{code="501"\} 2/);
+  },
+);
+
+testOnProcesses("1.5 MiB values are written, read and watched in fragments", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { client } = await start(stack, 1);
+  const value = btoa("x".repeat(1536 * 1024));
+  for (const protocol of ["json", "grpc"] as const) {
+    const key = btoa(protocol);
+    await client[protocol]("kv/put", { key, value });
+    assert((await client[protocol]("kv/range", { key })).kvs[0].value === value);
+    assert((await client[protocol]("kv/put", { key, value, prev_kv: true })).prev_kv.value === value);
+    assertFails(await client[protocol]("kv/put", { key, value: `${value}AAAA` }), "requestTooLarge");
+  }
+  const watch = client.open("watch");
+  const create_request = { ...ALL_KEYS, prev_kv: true, fragment: true, watch_id: 7 };
+  await watch.call({ create_request });
+  await client.json("kv/deleterange", ALL_KEYS);
+  for (const expected of [true, undefined]) {
+    const { fragment, events, watch_id } = await watch.next();
+    assertEquals([fragment, events.length, watch_id], [expected, 1, "7"]);
+  }
+  assertEquals((await watch.call({ create_request })).watch_id, "-1", "the id is in use");
+  assertEquals((await watch.call({ cancel_request: { watch_id: 7 } })).canceled, true);
+});
+
+testOnProcesses(
+  "a slow watcher costs bounded memory, and progress matches exactly what it has received",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { cluster, client } = await start(stack, 1);
+    const readPoolBytes = async () =>
+      Number(/used_bytes\{pool="http_watches"\} (\d+)/.exec((await cluster.get(1, "/metrics")).text)![1]);
+    const watch = client.open("watch");
+    for (const each of [key, key, btoa("idle")]) await watch.call({ create_request: { key: each } });
+    for (let i = 0; i < 25; i++) await client.json("kv/put", { key, value: "A".repeat(80_000) });
+    assertLess(await readPoolBytes(), 1_000_000);
+    let [acknowledged, progressCount] = [26, 0];
+    const writers = Array.from({ length: 4 }, async () => {
+      while (progressCount < 30) {
+        acknowledged = Number((await client.json("kv/put", { key })).header.revision);
+      }
+    });
+    for (const received = [1, 1]; progressCount < 30; progressCount++) {
+      const minRevision = acknowledged;
+      let response = await watch.call({ progress_request: {} });
+      for (; response.watch_id !== "-1"; response = await watch.next()) {
+        for (const { kv } of response.events) {
+          assertEquals(
+            Number(kv.mod_revision),
+            ++received[response.watch_id ?? 0]!,
+          );
+        }
+      }
+      const revision = Number(response.header.revision);
+      assertEquals(received, [revision, revision]);
+      assertGreaterOrEqual(revision, minRevision);
+    }
+    await Promise.all(writers);
+    client[Symbol.dispose]();
+    await eventually("the pool to be empty", WAIT_TIMEOUT_MS, async () => await readPoolBytes() === 0);
+  },
+);
+
+testOnProcesses(
+  "without a leader, only watches that require one end, and serializable reads work",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { cluster, client } = await start(stack, 2);
+    await client.grpc("kv/put", { key });
+    const [strict, patient] = [client.open("watch", { hasleader: "true" }), client.open("watch")];
+    await strict.call({ create_request: { key } });
+    await patient.call({ create_request: { key, progress_notify: true } });
+    await cluster.stop(2);
+    assertEquals((await client.grpc("kv/range", { key }, { "grpc-timeout": "1S" })).code, 14);
+    assertFails(await strict.next(), "noLeader");
+    assertFails(await client.grpc("kv/put", { key }, { hasleader: "true" }), "noLeader");
+    assertEquals((await client.grpc("kv/range", { key, serializable: true })).count, "1");
+    assertEquals((await cluster.get(1, "/health")).status, 503);
+    await cluster.start(2, { newCluster: false });
+    let response = await patient.next();
+    assertEquals([response.header.revision, response.events], ["2", undefined]);
+    await client.grpc("kv/put", { key });
+    while (response.events === undefined) response = await patient.next();
+    assertEquals(response.events[0].kv.mod_revision, "3");
+  },
+);
