@@ -346,7 +346,7 @@ for (const hasTls of [false, true]) {
   testOnProcesses(`real clients work ${mode}`, async (context) => {
     await using cluster = await Deployment.create(hasTls, 3);
     for (const [name, programs, check] of CLIENTS) {
-      const problem = programs.map(programProblem).find((problem) => problem !== undefined);
+      const problem = programProblem(...programs);
       await cluster.startAll();
       const hasPassed = await context.step({
         name: problem === undefined ? name : `${name} (skipped: ${problem})`,

@@ -92,6 +92,7 @@ Deno.test("a token runs two lists at a time, and a failed list lets the next one
     header: () => undefined,
     body: new Uint8Array(),
     chargeBytes() {},
+    isCancelled: () => false,
   }, []);
   const lists = Promise.allSettled(
     [1, 2, 3, 4].map(() => "handle" in LIST_OPERATION && LIST_OPERATION.handle(request)),
