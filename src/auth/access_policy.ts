@@ -80,7 +80,8 @@ export class AccessPolicy {
     const expired = this.#grants?.filter(({ isExpired }) => isExpired) ?? [];
     const grant = expired.length === 0 ? undefined : this.#findGrant(credentials, expired);
     if (grant !== undefined) return { reason: "expired token", identity: grant.name };
-    return { reason: credentials.token ? "unknown token" : "no token" };
+    if (credentials.token) return { reason: "unknown token" };
+    return { reason: credentials.certificateName ? "unknown certificate name" : "no token" };
   }
 
   #findGrant({ token, certificateName }: Credentials, grants: readonly Grant[]): Identity | undefined {

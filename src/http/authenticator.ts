@@ -29,7 +29,8 @@ export interface AuthRequest extends Pick<HttpRequest, "headers" | "authority"> 
 export function getCredentials({ headers, path, connection: { certificateName } }: AuthRequest): Credentials {
   const authorization = headers.get("authorization");
   // etcd's clients send a token without a scheme: in Authorization to the JSON gateway, and in `token` over gRPC.
-  const bare = path?.startsWith("/v3") ? authorization : headers.get("token");
+  // Over TLS, python-etcd3 sends that field twice. Like etcd, use the first.
+  const bare = path?.startsWith("/v3") ? authorization : headers.get("token")?.split(", ", 1)[0];
   const token = parseBearerToken(authorization) ?? parseBearerToken(`Bearer ${bare ?? ""}`);
   return token === undefined ? { certificateName } : { token };
 }

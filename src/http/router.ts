@@ -94,6 +94,7 @@ export class HttpRouter implements HttpService {
   #paths(): string[] {
     const paths = [...new Set(this.#routes.map(({ path }) => path))];
     if (this.#api !== undefined) paths.push("/v1/*");
+    if (this.#etcd !== undefined) paths.push("/v3/* (etcd)");
     if (this.#databases !== undefined) paths.push("/db/NAME (Deno KV)");
     return paths;
   }

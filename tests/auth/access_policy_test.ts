@@ -306,3 +306,9 @@ Deno.test("only an admin can drop or empty the lock and queue databases", () => 
     assertEquals(allowedRoles(commandRequest("deleteSome", { ...oneDatabase, ...wider })), ["admin"]);
   }
 });
+
+Deno.test("a certificate without a grant is not reported as missing credentials", () => {
+  const policy = policyWith(SHOP);
+  assertEquals(policy.explainFailure({ certificateName: "other" }), { reason: "unknown certificate name" });
+  assertEquals(policy.explainFailure({}), { reason: "no token" });
+});

@@ -26,7 +26,10 @@ const ALTERNATIVES: readonly [RegExp, string][] = [
   [/member\/?promote/i, "learners are promoted automatically; see drafty member list"],
   [/MoveLeader|transfer-leadership/, "use drafty leader transfer"],
   [/snapshot/i, "use drafty backup"],
-  [/defragment/i, "space is reclaimed automatically, or now by drafty snapshot"],
+  [
+    /defragment/i,
+    "compaction alone frees quota, and disk space is reclaimed automatically or by drafty snapshot",
+  ],
   [/hash/i, "nodes compare their state automatically; see drafty explain"],
   [/auth/i, "use drafty token"],
   [/lock/i, "use your etcd client's own locks, or drafty lock"],

@@ -83,6 +83,11 @@ function revive(name: string, value: unknown, context?: { source?: string }): un
   if (names && [value].flat().some((item) => typeof item === "string" && !names.includes(item))) {
     throw new Error(`${name} must be one of ${names.join(", ")}`);
   }
+  // Unlike etcd, the library accepts missing padding, so it would decode most unencoded words to garbage.
+  if (field?.scalar === ScalarType.BYTES && typeof value === "string") {
+    const isWrapped = value.includes("\n"); // as base64(1) does
+    if (!isWrapped && value.length % 4 !== 0) throw new Error(`${name} must be base64 with padding`);
+  }
   if (field?.scalar !== ScalarType.INT64 && field?.scalar !== ScalarType.UINT64) return value;
   const source = context?.source ?? "";
   if (source.length > MAX_NUMBER_LENGTH) throw new Error(`${name} must be a 64-bit integer`);

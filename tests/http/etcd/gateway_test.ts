@@ -45,6 +45,8 @@ testOnProcesses(
     assertEquals(await client.json("cluster/member/list"), { members: [{ clientURLs: [client.url] }] });
     const { token } = await client.json("auth/authenticate", { name: "app", password: "secret" });
     const { ID } = await client.grpc("lease/grant", { TTL: 999 }, { token });
+    const repeated = { token: [token, token] }; // as from python-etcd3
+    assertEquals((await client.grpc("lease/timetolive", { ID }, repeated)).ID, ID);
     const outside = [{ request_put: { key: btoa("other") } }, { request_range: ALL_KEYS }, {
       request_delete_range: ALL_KEYS,
     }];

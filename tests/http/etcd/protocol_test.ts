@@ -31,6 +31,7 @@ Deno.test("malformed requests are invalid arguments", () => {
     reject(GRPC, frame("1000".repeat(1_000))), // a varint that the library would read as a message
     reject(GRPC, frame("7b".repeat(1e6))), // nested groups
     reject(GRPC, frame("1200").subarray(0, 6)),
+    reject(JSON_GATEWAY, encode('{"compare":[{"key":"colour"}]}')), // not encoded as base64
     ...["{", '{"compare":[{"target":"mod"}]}', `{"compare":[{"lease":"${"9".repeat(1e6)}"}]}`]
       .map((text) => reject(JSON_GATEWAY, encode(text))),
   ];

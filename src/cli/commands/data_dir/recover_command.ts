@@ -115,7 +115,7 @@ function formatNextSteps({ node, clusterId }: Survivor, { clusterUid, index, bac
 the old directory is kept as ${backupPath}
 
 Start node ${node}. For each other node, move its data directory aside, then run:
-  drafty member add N HOST:PEER:CLIENT
+  drafty member add N HOST:PEER:CLIENT[:HTTP]
   drafty serve --node N --join HOST:CLIENT      # the client address of node ${node}
 `;
 }

@@ -62,7 +62,7 @@ function restore(file: string, path: string, io: CliIo): number {
 resuming after index ${index}, so that versions and fencing tokens are not reused
 
 ${renameHint}Start node ${node} with cluster.id = "${backup.cluster}". For each other node, use an empty directory and run:
-  drafty member add N HOST:PEER:CLIENT
+  drafty member add N HOST:PEER:CLIENT[:HTTP]
   drafty serve --node N --join HOST:CLIENT      # the client address of node ${node}
 `,
   );

@@ -47,7 +47,8 @@ To force-release a lock, pass its holder's lease to drafty lease revoke.`,
       `The next waiter acquires a released lock immediately, but the old holder only notices at its next renewal,
 or later if it is partitioned or paused. Only the fencing token protects a resource during that time.
 
---owner and the leases of other tokens need the admin role. The exit code is 1 if lease ID does not exist.`,
+--owner and the leases of other tokens need the admin role. The exit code is 1 if lease ID does not exist.
+IDs are those of drafty lease list, which differ from the ones that etcd clients see.`,
     examples: ["drafty lease revoke 42", "drafty lease revoke --owner shop"],
     loadAction: async () => (await actions()).revokeLeases,
   },

@@ -131,6 +131,7 @@ function formatAddresses(config: ClusterConfig, data: string, { flags, values }:
   Client     ${servers.join()}
   Deno KV    ${urls[0]}
   JSON API   ${urls[0]}/v1/
+  etcd API   ${urls.join()}
   Dashboard  ${urls[0]}/
   Data       ${data}${values.has("data") ? "" : " (deleted on exit; use --data DIR to keep it)"}
 
