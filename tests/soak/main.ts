@@ -1,0 +1,157 @@
+/**
+ * Soak test: mixed traffic on all APIs, with snapshots and leader kills. See `deno task soak --help`.
+ *
+ * A kill resets a process's memory and would hide a leak, so one node, the survivor, is never killed.
+ *
+ * @module
+ */
+import { assert } from "@std/assert";
+import { parseArgs } from "@std/cli/parse-args";
+import { QUEUE_DATABASE } from "../../packraft/mod.ts";
+import { connect } from "../../src/client/public.ts";
+import { TestCluster } from "../chaos/cluster.ts";
+import { stopAndVerify } from "../chaos/round.ts";
+import { exitOnSignals } from "../chaos/settings.ts";
+import { eventually, sleep, transferLeadership, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { Connections } from "./connections.ts";
+import { Traffic } from "./traffic.ts";
+import { CRITERION, findGrowth, PERIOD_COUNT, UsageSampler } from "./usage.ts";
+
+const SURVIVOR = 1;
+const STORAGE = { segmentBytes: 64 * 1024, snapshotAfterBytes: 128 * 1024 };
+const MAX_CYCLE_MS = 60_000;
+const SAMPLE_MS = 1_000;
+const PROGRESS_SAMPLES = 30;
+const HELD_RESOURCES =
+  /^drafty_(watches|leases|locks|lock_waiters|queue_messages|pending_writes|pending_reads)\b.* [1-9]\d*$/gm;
+
+const USAGE = `usage: deno task soak [--minutes 30] [--rate 1]
+
+Runs mixed traffic on all APIs against three nodes, with snapshots and leader kills.
+Node ${SURVIVOR} is never killed, and its memory and descriptors must stay flat.
+${CRITERION}
+A run of a few minutes may fail because it is still warming up.
+
+--rate multiplies the traffic: deno task soak --minutes 10 --rate 5
+Exit codes: 0 success, 1 failure, 2 usage error.`;
+
+async function soak(cluster: TestCluster, minutes: number, rate: number): Promise<void> {
+  const { address } = cluster.node(SURVIVOR);
+  const usage = new UsageSampler(cluster.node(SURVIVOR));
+  console.log(
+    `soak: ${minutes} min at rate ${rate}; node ${SURVIVOR} has an inspector at ${usage.inspectorAddress}`,
+  );
+  console.log(CRITERION);
+  await cluster.startAll();
+  await cluster.waitForLeader();
+  const survivor = new Connections(address);
+  const client = await connect(cluster.servers.map(({ host, port }) => `${host}:${port}`).join());
+  const traffic = new Traffic(cluster, survivor, client);
+  await traffic.start(rate);
+
+  // Every period has the same number of cycles, so that the survivor leads for the same part of each.
+  const periodMs = minutes * 60_000 / PERIOD_COUNT;
+  const cycleCount = Math.ceil(periodMs / MAX_CYCLE_MS);
+  const startMs = performance.now();
+  let kills = 0;
+  const runPeriods = async () => {
+    for (let period = 1; period <= PERIOD_COUNT; period++) {
+      for (let cycle = 0; cycle < cycleCount; cycle++, kills++) {
+        await runCycle(cluster, 2 + kills % 2, periodMs / cycleCount);
+      }
+      await usage.endPeriod();
+      console.log(`period ${period} of ${PERIOD_COUNT}:`, usage.periods.at(-1));
+      printWorkloads(traffic);
+    }
+  };
+  const monitor = async () => {
+    for (let count = 1; usage.periods.length < PERIOD_COUNT; count++) {
+      assert(cluster.unexpectedExits.length === 0, "a node exited");
+      for (const workload of traffic.workloads) workload.check();
+      const sample = usage.sample();
+      const elapsedMinutes = ((performance.now() - startMs) / 60_000).toFixed(1);
+      if (count % PROGRESS_SAMPLES === 0) {
+        console.log(`${elapsedMinutes} min: ${sample}, ${kills} leader kills`);
+      }
+      await sleep(SAMPLE_MS);
+    }
+  };
+  await Promise.all([runPeriods(), monitor()]);
+  console.table(Object.fromEntries(usage.periods.map((period, i) => [`period ${i + 1}`, period])));
+
+  await traffic.stop();
+  for (const counter of traffic.counters) console.log(await counter.check());
+  await eventually(
+    "the queue to drain",
+    WAIT_TIMEOUT_MS,
+    async () => await client.database(QUEUE_DATABASE).count() === 0,
+  );
+  await client.close();
+  await checkReleased(survivor);
+  await survivor[Symbol.asyncDispose]();
+  const problems = [
+    ...findGrowth(usage.periods).map((name) => `${name} is not flat`),
+    ...await stopAndVerify(cluster, []),
+    ...cluster.unexpectedExits.splice(0),
+  ];
+  assert(problems.length === 0, problems.join("; "));
+  console.log(`passed: ${kills} leader kills, flat memory and descriptors, identical replicas`);
+}
+
+/** Makes `victim` the leader, kills and restarts it, and lets the survivor lead for the second half. */
+async function runCycle(cluster: TestCluster, victim: number, cycleMs: number): Promise<void> {
+  const startMs = performance.now();
+  const sleepUntil = (fraction: number) =>
+    sleep(Math.max(0, startMs + fraction * cycleMs - performance.now()));
+  using client = cluster.client();
+  await transferLeadership(client, victim);
+  await sleepUntil(0.2);
+  await transferLeadership(client, victim); // a busy host may have caused an election
+  await cluster.node(victim).kill();
+  await sleepUntil(0.5);
+  await transferLeadership(client, SURVIVOR);
+  await cluster.node(victim).start();
+  await cluster.waitUntilFollows(victim);
+  await sleepUntil(1);
+}
+
+/** The connections are still open, so this also finds what only a disconnect would release. */
+async function checkReleased(survivor: Connections): Promise<void> {
+  let metrics = "";
+  await eventually("idle metrics", WAIT_TIMEOUT_MS, async () => {
+    metrics = await survivor.text("/metrics");
+    return metrics.match(HELD_RESOURCES) === null;
+  }).catch((cause) => {
+    throw new Error(`not released after the traffic stopped: ${metrics.match(HELD_RESOURCES)}`, { cause });
+  });
+  console.log(
+    metrics.match(/^drafty_(snapshot_events|leader_changes|connections_accepted)_total.*/gm)?.join("\n"),
+  );
+}
+
+function printWorkloads({ workloads }: Traffic): void {
+  for (const { name, operations, errors, lastError } of workloads) {
+    const counts = `${`${operations}`.padStart(7)} operations ${`${errors}`.padStart(4)} errors`;
+    console.log(`  ${name.padEnd(28)} ${counts}  ${lastError.slice(0, 100)}`.trimEnd());
+  }
+}
+
+const { minutes = 30, rate = 1, help, _: positional, ...unknown } = parseArgs(Deno.args, {});
+if (
+  help || positional.length + Object.keys(unknown).length > 0 ||
+  ![minutes, rate].every((value) => typeof value === "number" && value > 0)
+) {
+  console.log(USAGE);
+  Deno.exit(help ? 0 : 2);
+}
+exitOnSignals();
+Deno.env.set("DENO_KV_ACCESS_TOKEN", "unused");
+// Its unload handler kills the nodes and removes their data.
+const cluster = new TestCluster({ hasHttp: true, storage: STORAGE });
+try {
+  await soak(cluster, Number(minutes), Number(rate));
+  Deno.exit(0);
+} catch (error) {
+  console.error([cluster.lastLines(), ...cluster.unexpectedExits, "FAILED:"].join("\n"), error);
+  Deno.exit(1);
+}
