@@ -18,7 +18,7 @@ export interface NodeAddress {
   readonly peerPort: number;
   /** The port for clients. */
   readonly clientPort: number;
-  /** The port for Deno KV, health checks, metrics and the dashboard. Without it, HTTP is off. */
+  /** The port for the JSON, Deno KV and etcd APIs, health checks, metrics and the dashboard. Without it, HTTP is off. */
   readonly httpPort?: number;
 }
 

@@ -70,8 +70,8 @@ snapshot_after_bytes = 67108864
 
 # One [[nodes]] table per node, at most 7. Use an odd number: 3 nodes tolerate 1 failure, and 5 tolerate 2.
 # \`host\` is the advertised address. \`peer_port\` carries Raft traffic and \`client_port\` serves clients. The optional
-# \`http_port\` serves Deno KV, health checks, metrics and the dashboard. To bind to an address other than \`host\`,
-# as in a container, add: listen = "0.0.0.0"
+# \`http_port\` serves the JSON, Deno KV and etcd APIs, health checks, metrics and the dashboard. To bind to an
+# address other than \`host\`, as in a container, add: listen = "0.0.0.0"
 
 [[nodes]]
 id = 1

@@ -69,6 +69,7 @@ export const SETTINGS = {
     listen: 'Address to bind to, such as `"0.0.0.0"`. Defaults to `host`.',
     peer_port: "Port for Raft traffic. Required.",
     client_port: "Port for clients. Required.",
-    http_port: "Port for Deno KV, health checks, metrics and the dashboard. Without it, HTTP is off.",
+    http_port:
+      "Port for the JSON, Deno KV and etcd APIs, health checks, metrics and the dashboard. Without it, HTTP is off.",
   },
 } as const;

@@ -52,6 +52,14 @@ async function runOpenKvExample(folder: string, url: string): Promise<string> {
   return decoder.decode(stdout) + decoder.decode(stderr);
 }
 
+async function runClientExample(server: string): Promise<void> {
+  const script = /```js\n(.*?)```/s.exec(Deno.readTextFileSync(new URL("README.md", ROOT)))![1]!
+    .replace("@drafty/drafty/client", new URL("src/client/public.ts", ROOT).href)
+    .replace("127.0.0.1:9001", server);
+  const { success, stderr } = await new Deno.Command(Deno.execPath(), { args: ["eval", script] }).output();
+  assert(success, new TextDecoder().decode(stderr));
+}
+
 /** Launcher failures must not use Deno's exit code 1, which drafty uses for "key not found". */
 async function assertLauncherFailures(folder: string): Promise<void> {
   const inDeletedDirectory = `mkdir gone && cd gone && rmdir ../gone && ../drafty client get k`;
@@ -99,6 +107,8 @@ testOnProcesses(
         const status = await run(`${statusLine} --server ${servers}`, folder);
         assertEquals(status.code, 0);
         assertMatch(status.out, /leader/);
+        await runClientExample(servers[0]);
+        assertEquals(await run(`./drafty get release --server ${servers}`, folder), { code: 0, out: "v2\n" });
         assertEquals(await runOpenKvExample(folder, url), '{ name: "green" }\n');
       } finally {
         dev.kill("SIGTERM");
