@@ -13,8 +13,7 @@ export {
   IN_PROCESS,
   parseBearerToken,
   serializeGrant,
-  type Sha256,
 } from "./access_policy.ts";
 export { getRequiredRole } from "./authorization.ts";
-export { findScopeEnd, hasRole, type Identity, type Role, ROLES, type Scope } from "./identity.ts";
+export { findScopeEnd, hasRole, type Identity, type Role, ROLES } from "./identity.ts";
 export { formatExpiry, formatTokenTable, parseTokenFile, type ScopeConfig } from "./token_file.ts";

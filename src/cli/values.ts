@@ -18,6 +18,17 @@ export function parseInteger(option: string, text: string, min: number, max: num
   throw new UsageError(`invalid --${option} ${text}: expected an integer from ${min} to ${max}`);
 }
 
+/** Returns undefined if the option is absent. */
+export function parseIntegerOption(
+  args: Pick<Arguments, "values">,
+  option: string,
+  min: number,
+  max = Number.MAX_SAFE_INTEGER,
+): number | undefined {
+  const text = args.values.get(option);
+  return text === undefined ? undefined : parseInteger(option, text, min, max);
+}
+
 /** Parses a duration such as `500ms`, `1.5s` or `2m`. */
 export function parseDurationMs(option: string, text: string, minMs = 1): number {
   const ms = durationToMs(text);

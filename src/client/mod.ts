@@ -12,8 +12,6 @@ export { readAge } from "./read_results.ts";
 export {
   decodeResult,
   encodeQuery,
-  type RangePage,
-  type ReadResult,
   StoreCalls,
   type WatchResponse,
   type WriteResult,
@@ -21,45 +19,9 @@ export {
 export { formatServerAddress } from "./transport/platform.ts";
 export { denoPlatform, nodePlatform, runtimePlatform } from "./transport/runtimes.ts";
 export { tlsPlatform } from "./transport/tls.ts";
-export type {
-  AgeFields,
-  Atomic,
-  AtomicResult,
-  Check,
-  ClusterFields,
-  Configuration,
-  ConsoleResponse,
-  Consume,
-  DatabaseReport,
-  Endpoint,
-  EventReport,
-  ExpiryFields,
-  FollowerReport,
-  KeyValue,
-  LeaseReport,
-  Member,
-  MemberAddress,
-  Membership,
-  MembersResponse,
-  Mutation,
-  PingResponse,
-  Range,
-  RateReport,
-  Read,
-  RoleName,
-  SnapshotResponse,
-  StatusResponse,
-  StoreCommands,
-  StoredEntry,
-  TrafficReport,
-  VoteRejection,
-  VoteReport,
-  Watch,
-  WatchEvents,
-  WriteBlock,
-} from "../../packraft/mod.ts";
+export type { Member, MemberAddress, MembersResponse, StatusResponse } from "../../packraft/mod.ts";
 export { MAX_DATE_MS } from "./store/entry.ts";
-export { checkedDatabase, encodedValue, keyBounds, keyBytes, nextKey, selectorBounds } from "./store/keys.ts";
+export { checkedDatabase, encodedValue, keyBounds, keyBytes, selectorBounds } from "./store/keys.ts";
 export { toRejectedError } from "./store/rejections.ts";
 export { encodeValue as encodeKvValue } from "./deno_kv/entries.ts";
 export { MAX_VALUE_BYTES } from "./deno_kv/limits.ts";

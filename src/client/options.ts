@@ -120,9 +120,7 @@ export function pickReadOptions({ timeoutMs, signal, stale }: ReadOptions): Read
   return { timeoutMs, signal, stale };
 }
 
-/** Validated options with defaults applied. */
-export type CheckedOptions = ReturnType<typeof checkedOptions>;
-
+/** Validates the options and applies defaults. */
 export function checkedOptions(options: ClientOptions) {
   if (typeof options !== "object" || options === null) {
     throw new RequestError(

@@ -3,13 +3,7 @@
  *
  * @module
  */
-export {
-  type Command,
-  decodeCommand,
-  encodeCommand,
-  isSingleWrite,
-  type KeyValueCommand,
-} from "./command.ts";
+export { type Command, decodeCommand, encodeCommand, isSingleWrite } from "./command.ts";
 export { formatStoreCommand } from "./command_text.ts";
 export { KeyValueMachine } from "./key_value_machine.ts";
 export type { QueueReport } from "./queues.ts";

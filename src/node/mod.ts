@@ -11,13 +11,7 @@ export {
   readClusterUid,
   requireSameCluster,
 } from "./lifecycle/bootstrap.ts";
-export {
-  ConnectionClosedError,
-  InternalError,
-  type NodeErrorCode,
-  RemovedError,
-  UnknownNodeError,
-} from "./errors.ts";
+export { type NodeErrorCode, RemovedError, UnknownNodeError } from "./errors.ts";
 export type { TlsConfig } from "../config/mod.ts";
 export type {
   AddressMismatchNotice,

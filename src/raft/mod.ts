@@ -41,7 +41,7 @@ export { ENTRY_OVERHEAD_BYTES } from "./log/entry_list.ts";
 export { lastIndexAfter, lastIndexOf } from "./log/entry_span.ts";
 export { hasConflictingLevels } from "./membership/feature_levels.ts";
 export type { RaftOptions } from "./options.ts";
-export { type Conflict, type LogEnd, RAFT_RULES, type Rules } from "./rules.ts";
+export { RAFT_RULES, type Rules } from "./rules.ts";
 export { MAX_COMMITTED, RaftServer } from "./server.ts";
 export { preferKeptUp } from "./transfer.ts";
 export type { RaftView } from "./view.ts";

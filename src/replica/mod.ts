@@ -17,7 +17,6 @@ export {
   senderMachineName,
 } from "./foreign_nodes.ts";
 export type { WatchStream } from "./requests/watch_stream.ts";
-export type { PendingRequestInfo } from "./requests/pending_writes.ts";
 export { type HostInfo, invalidCommand, NO_HOST, nodeList, notLocal } from "./requests/responses.ts";
 export {
   type ClusterSource,

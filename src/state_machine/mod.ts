@@ -15,7 +15,6 @@ export { finalizeHash, hashBytes, mixNumber, mixText } from "./digests.ts";
 export {
   describeType,
   formatThrown,
-  LevelMismatchError,
   StateMachineError,
   type StateMachineErrorCode,
   UpgradeRequiredError,

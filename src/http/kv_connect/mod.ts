@@ -5,6 +5,6 @@
  */
 export { type Clock, systemClock } from "./clock.ts";
 export { Failover } from "./failover.ts";
-export { KvConnectGateway, type KvConnectOptions } from "./gateway.ts";
+export { KvConnectGateway } from "./gateway.ts";
 export { deriveDatabaseId } from "./metadata.ts";
 export { type ConnectStore, NotDoneError, UnknownOutcomeError } from "./store.ts";

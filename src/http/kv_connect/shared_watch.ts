@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Range } from "../../../packraft/mod.ts";
+import { nextKey, type Range } from "../../../packraft/mod.ts";
 import { encodeWatchFrame, FRAME_LENGTH_BYTES } from "./messages.ts";
 import type { ConnectStore } from "./store.ts";
 
@@ -108,7 +108,5 @@ export class SharedWatch {
 }
 
 function singleKeyRange(key: Uint8Array): Range {
-  const before = new Uint8Array(key.length + 1);
-  before.set(key);
-  return { from: key, before, limit: 1, reverse: false, select: "entries" };
+  return { from: key, before: nextKey(key), limit: 1, reverse: false, select: "entries" };
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-export { CONSOLE_COMMANDS, type ConsoleNode, type LinkReport } from "./commands.ts";
+export { CONSOLE_COMMANDS, type ConsoleNode } from "./commands.ts";
 export { Consoles, findConsoleCommand } from "./consoles.ts";
 export { formatMembership } from "./entries.ts";
 export {

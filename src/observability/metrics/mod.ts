@@ -22,7 +22,6 @@ export { Histogram } from "./histogram.ts";
 export { MeasuredReplica, type RequestTiming } from "./measured_replica.ts";
 export { NodeMetrics } from "./node_metrics.ts";
 export { toRateReports } from "./rate_reports.ts";
-export type { Interval, LeaderGap, RecentMetrics } from "./recent.ts";
 export { LabeledCounter } from "./labeled_counter.ts";
 export { formatMetrics, METRICS_CONTENT_TYPE } from "./text_format.ts";
 export { type Outgoing, type Span, TracedReplica, type Tracer } from "./tracing.ts";

@@ -11,7 +11,7 @@ export {
   type LogRecord,
   parseLogLine,
 } from "./log_formats.ts";
-export { readPrivateText, replacePrivateText, resolveSymlinks, watchFiles } from "./fs/private_files.ts";
+export { readPrivateText, replacePrivateText, resolveSymlinks } from "./fs/private_files.ts";
 export { watchAccessPolicy } from "./token_access.ts";
 export { type DenoVersionError, requireDenoVersion, untestedDenoWarning } from "./deno_version.ts";
 export { createHostInfoProvider, getHostMemoryBytes } from "./host_info.ts";

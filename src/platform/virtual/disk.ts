@@ -30,7 +30,7 @@ import {
 import { SimFile } from "./disk_file.ts";
 import { applyChange, type NameChange, newDirectory, type SimDirectory } from "./disk_names.ts";
 
-export { CRASH_FAULTS, type DiskFaultCounts, type DiskFaultName, type DiskFaults } from "./disk_faults.ts";
+export { CRASH_FAULTS, type DiskFaults } from "./disk_faults.ts";
 
 export interface SimDiskOptions {
   /** Returns uniform random numbers in [0, 1). */

@@ -73,14 +73,6 @@ export class CommittedMembers {
     this.#committed.push(next);
   }
 
-  /** The newest configuration of a log. */
-  latestIn(log: readonly Entry[]): Configuration {
-    const entry = log.findLast(({ kind }) => kind === "configuration");
-    return entry === undefined || entry.index <= (this.#committed[0]?.index ?? 0)
-      ? this.#committed[0] ?? this.newest
-      : decodeConfiguration(entry);
-  }
-
   /** Configurations that some node may be using: the latest committed one and any later ones in `logs`. */
   active(logs: Iterable<readonly Entry[]>): Configuration[] {
     const { newest } = this;

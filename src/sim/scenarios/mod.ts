@@ -28,7 +28,7 @@ import { TRANSFER_SCENARIOS } from "./transfers.ts";
 import { UNLOADED_SCENARIOS } from "./unloaded.ts";
 import { VOTE_SCENARIOS } from "./votes.ts";
 
-export { runScenario, type Scenario, type ScenarioResult, type ScenarioRunOptions } from "../dsl/scenario.ts";
+export { runScenario } from "../dsl/scenario.ts";
 
 export const SCENARIOS: readonly Scenario[] = [
   ...VOTE_SCENARIOS,

@@ -17,7 +17,7 @@ import type { Arguments } from "../../arguments.ts";
 import { addressPlatform } from "../client/client_tls.ts";
 import { type Credentials, loadCredentials } from "../client/credentials.ts";
 import { UsageError } from "../../errors.ts";
-import { parseInteger, parseServerAddress } from "../../values.ts";
+import { parseInteger, parseIntegerOption, parseServerAddress } from "../../values.ts";
 
 const DEFAULT_OPERATIONS: readonly LoadOperation[] = ["put", "get"];
 const DEFAULT_INFLIGHT: readonly number[] = [1, 16, 64, 256];
@@ -71,7 +71,7 @@ export function parseBenchOptions(args: Arguments): BenchOptions {
   const requested = LOAD_OPERATIONS.filter((operation) => args.flags.has(operation));
   const operations = requested.length === 0 ? DEFAULT_OPERATIONS : requested;
   const inflights = parseInflight(args.values.get("inflight"));
-  const connections = integerOption(args, "connections", 1, MAX_CONNECTIONS);
+  const connections = parseIntegerOption(args, "connections", 1, MAX_CONNECTIONS);
   const workloads = operations.flatMap((operation) =>
     inflights.map((inflight) => ({
       operation,
@@ -81,8 +81,8 @@ export function parseBenchOptions(args: Arguments): BenchOptions {
   );
   return {
     workloads,
-    valueBytes: integerOption(args, "value-bytes", 0, maxValueBytes) ?? DEFAULT_VALUE_BYTES,
-    keys: integerOption(args, "keys", 1, MAX_KEYS) ?? DEFAULT_KEYS,
+    valueBytes: parseIntegerOption(args, "value-bytes", 0, maxValueBytes) ?? DEFAULT_VALUE_BYTES,
+    keys: parseIntegerOption(args, "keys", 1, MAX_KEYS) ?? DEFAULT_KEYS,
     seconds: parseSeconds(args.values.get("seconds")),
     oneShot: args.flags.has("one-shot"),
     servers: args.values.get("server")?.split(",").map((text) => parseServerAddress("server", text)),
@@ -122,9 +122,4 @@ function parseSeconds(text: string | undefined): number {
   throw new UsageError(
     `invalid --seconds ${text}: expected a number from ${MIN_SECONDS} to ${MAX_SECONDS}`,
   );
-}
-
-function integerOption(args: Arguments, option: string, min: number, max: number): number | undefined {
-  const text = args.values.get(option);
-  return text === undefined ? undefined : parseInteger(option, text, min, max);
 }

@@ -11,7 +11,7 @@ import { formatKey, parseKey, selectedDatabase } from "../../formats/key_syntax.
 import { formatSize, printable } from "../../formats/render.ts";
 import { formatValue, valueToJson } from "../../formats/value_syntax.ts";
 import { table } from "../../terminal/table.ts";
-import { parseInteger, parseRevision, parseTtlMs } from "../../values.ts";
+import { parseIntegerOption, parseRevision, parseTtlMs } from "../../values.ts";
 import type { ActionContext } from "./client_context.ts";
 import { noSuchKey } from "./missing_key.ts";
 import { createStore, createStoreCalls, ignoreForbidden } from "./store_access.ts";
@@ -24,8 +24,8 @@ export async function enable(context: ActionContext): Promise<number> {
   const age = args.values.get("max-age");
   const status = await createStore(context, database).history.enable({
     maxAgeMs: age === undefined ? undefined : /^0(ms|[smhd])?$/.test(age) ? 0 : parseTtlMs("max-age", age),
-    maxRevisions: parseCount(args, "max-revisions", 0),
-    maxQuotaPercent: parseCount(args, "max-quota-percent", 0, 100),
+    maxRevisions: parseIntegerOption(args, "max-revisions", 0),
+    maxQuotaPercent: parseIntegerOption(args, "max-quota-percent", 0, 100),
   });
   io.out(isJson ? jsonLine(statusToJson([database, status])) : formatStatuses([[database, status]], io));
   return EXIT_CODES.success;
@@ -52,7 +52,7 @@ export async function show(context: ActionContext, [word = ""]: readonly string[
   const { io, isJson, args } = context;
   const { database, bytes: key } = parseKey(args, word);
   const changes = createStore(context, database).history.changes(key, {
-    limit: parseCount(args, "limit", 1),
+    limit: parseIntegerOption(args, "limit", 1),
   });
   const array = new JsonArray();
   let isEmpty = true;
@@ -76,16 +76,6 @@ export async function disable(context: ActionContext): Promise<number> {
   await createStore(context, selectedDatabase(context.args)).history.disable();
   context.io.out(context.isJson ? jsonLine({ ok: true }) : "history disabled\n");
   return EXIT_CODES.success;
-}
-
-function parseCount(
-  { values }: ActionContext["args"],
-  option: string,
-  min: number,
-  max = Number.MAX_SAFE_INTEGER,
-) {
-  const text = values.get(option);
-  return text === undefined ? undefined : parseInteger(option, text, min, max);
 }
 
 /** The value of `--revision` or `--after-revision`, if present. */

@@ -12,12 +12,12 @@ import { printable } from "../../formats/render.ts";
 import { createStore, createStoreCalls } from "./store_access.ts";
 import { parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
 import { type Change, changeToJson, formatChange, parseRevisionOption } from "./history_actions.ts";
-import { parseInteger, validateVersion } from "../../values.ts";
+import { parseIntegerOption, validateVersion } from "../../values.ts";
 
 export async function watch(context: ActionContext, words: readonly string[]): Promise<number> {
   const { io, isJson } = context;
   const { database, selector } = parseSelector(context.args, words);
-  let remaining = parseLimit(context.args);
+  let remaining = parseIntegerOption(context.args, "limit", 1) ?? Infinity;
   const afterRevision = parseRevisionOption(context.args, "after-revision", 0);
   const changes = afterRevision === undefined
     ? await watchByVersion(context, database, selector)
@@ -71,7 +71,7 @@ async function watchByVersion(
 }
 
 export async function observe(context: ActionContext, [name = ""]: readonly string[]): Promise<number> {
-  let remaining = parseLimit(context.args);
+  let remaining = parseIntegerOption(context.args, "limit", 1) ?? Infinity;
   const store = createStore(context);
   await store.lockHolder(name); // observe() would retry a wrong address indefinitely
   for await (const leader of store.observe(name)) {
@@ -81,11 +81,6 @@ export async function observe(context: ActionContext, [name = ""]: readonly stri
     if (--remaining === 0) break;
   }
   return EXIT_CODES.success;
-}
-
-function parseLimit({ values }: ActionContext["args"]): number {
-  const limit = values.get("limit");
-  return limit === undefined ? Infinity : parseInteger("limit", limit, 1, Number.MAX_SAFE_INTEGER);
 }
 
 function parseSelector(

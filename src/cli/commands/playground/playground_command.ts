@@ -8,7 +8,7 @@ import { serveFile, type Site } from "../../../web/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
-import { parseInteger } from "../../values.ts";
+import { parseIntegerOption } from "../../values.ts";
 import { loadWorker } from "./worker_bundle.ts";
 
 const DEFAULT_PORT = 9300;
@@ -19,8 +19,7 @@ export async function runPlayground(args: Arguments, io: CliIo): Promise<number>
   if (extra !== undefined) {
     throw new UsageError(`unexpected argument "${extra}"; playground takes only options`);
   }
-  const portText = args.values.get("port");
-  const port = portText === undefined ? undefined : parseInteger("port", portText, 0, 65_535);
+  const port = parseIntegerOption(args, "port", 0, 65_535);
   const fragment = await createFragment(args);
   const site = createPlaygroundSite(await loadWorker());
   const folder = args.values.get("out");

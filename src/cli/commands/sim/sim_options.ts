@@ -8,7 +8,7 @@ import { MUTANTS } from "../../../sim/mutants/mod.ts";
 import { findScenario, SCENARIOS } from "../../../sim/scenarios/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { suggestion, UsageError } from "../../errors.ts";
-import { parseInteger } from "../../values.ts";
+import { parseIntegerOption } from "../../values.ts";
 
 const DEFAULT_SEEDS = 100;
 /** Seeds to try before a mutant counts as a survivor. */
@@ -35,7 +35,7 @@ export interface SimOptions extends Variant {
 export async function parseSimOptions(args: Arguments, drawSeed: () => number): Promise<SimOptions> {
   const bug = args.values.get("bug");
   const name = args.values.get("scenario");
-  const nodes = integerOption(args, "nodes", 1, MAX_NODES);
+  const nodes = parseIntegerOption(args, "nodes", 1, MAX_NODES);
   if (name !== undefined && nodes !== undefined) {
     throw new UsageError("--nodes cannot be used with --scenario, which sets the cluster size");
   }
@@ -60,8 +60,8 @@ export async function parseSimOptions(args: Arguments, drawSeed: () => number): 
   if (printEach && conflict !== undefined) {
     throw new UsageError(`--${conflict} cannot be used with --each`);
   }
-  const requestedSeeds = integerOption(args, "seeds", 1, MAX_SEEDS);
-  const seed = integerOption(args, "seed", 0, Number.MAX_SAFE_INTEGER - (requestedSeeds ?? 1));
+  const requestedSeeds = parseIntegerOption(args, "seeds", 1, MAX_SEEDS);
+  const seed = parseIntegerOption(args, "seed", 0, Number.MAX_SAFE_INTEGER - (requestedSeeds ?? 1));
   const seeds = requestedSeeds ??
     (mutant !== undefined && name === undefined && seed === undefined
       ? MUTANT_SEARCH_SEEDS
@@ -84,7 +84,7 @@ export async function parseSimOptions(args: Arguments, drawSeed: () => number): 
       "--trace - and --json both write to standard output; omit --json or trace to a file",
     );
   }
-  const jobs = integerOption(args, "jobs", 1, MAX_JOBS);
+  const jobs = parseIntegerOption(args, "jobs", 1, MAX_JOBS);
   if (jobs !== undefined && mutant !== undefined) {
     throw new UsageError(
       "--jobs cannot be used with --bug, which stops at the first failing seed",
@@ -139,9 +139,4 @@ async function requireScenario(name: string): Promise<Scenario> {
     throw new UsageError(`unknown scenario ${name}${match || "; --scenario list shows all"}`);
   }
   return scenario;
-}
-
-function integerOption(args: Arguments, option: string, min: number, max: number): number | undefined {
-  const text = args.values.get(option);
-  return text === undefined ? undefined : parseInteger(option, text, min, max);
 }

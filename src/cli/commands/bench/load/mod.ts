@@ -3,14 +3,7 @@
  *
  * @module
  */
-export {
-  fillKv,
-  KV_OPERATIONS,
-  type KvLoad,
-  type KvLoadResult,
-  type KvOperation,
-  runKvLoad,
-} from "./kv_load.ts";
+export { fillKv, KV_OPERATIONS, type KvLoadResult, type KvOperation, runKvLoad } from "./kv_load.ts";
 export { LatencyHistogram, lowerMedian } from "./latencies.ts";
 export { type HostLimits, measureLimits, minWriteLatencyMs } from "./limits.ts";
 export {
@@ -20,7 +13,6 @@ export {
   LOAD_OPERATIONS,
   LoadClients,
   type LoadOperation,
-  type LoadOptions,
   type LoadResult,
   MAX_KEYS,
   minConnections,
