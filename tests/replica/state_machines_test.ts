@@ -100,7 +100,7 @@ Deno.test("queries support linearizable and stale reads", () => {
 Deno.test("an invalid query returns badRequest with the state machine's message", () => {
   const fixture = new Fixture([1]);
   fixture.wait(500);
-  const response = fixture.sendRequest("a", queryRequest(Uint8Array.of(0, 7)));
+  const response = fixture.sendRequest("a", queryRequest(Uint8Array.of(0, 255)));
   assert(response?.type === "ErrorResponse");
   assertEquals([response.code, response.outcome], ["badRequest", "notDone"]);
   golden("invalid-query", response.message);
