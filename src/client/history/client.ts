@@ -23,7 +23,7 @@ import { ClientError, OutcomeUnknownError } from "../errors.ts";
 import type { CallOptions, ReadOptions } from "../options.ts";
 import { decodeResult, type StoreCalls } from "../store/calls.ts";
 import { historyError, isRejection, MAX_TTL_SECONDS } from "./errors.ts";
-import { decodePages, sortRange, toHistoryRead } from "./range.ts";
+import { decodePages, isTooLarge, sortRange, toHistoryRead } from "./range.ts";
 import {
   checkKey,
   type DeleteRangeRequest,
@@ -108,6 +108,7 @@ export class HistoryClient {
     if (result.status !== "done") throw historyError(result.rejection);
   }
 
+  /** A range in key order that has a limit ends early, with `more` set, if its response would be too large. */
   async range(
     request: RangeRequest,
     options?: CallOptions,
@@ -115,9 +116,11 @@ export class HistoryClient {
   ): Promise<RangeResponse> {
     const readOptions = request.serializable ? { ...options, stale: true } : options;
     const read = toHistoryRead(this.#database, request, 0, this.#getFirstLimit(beforeLargeRead));
+    const mayEndEarly = !beforeLargeRead && read.limit > 0 && (request.sortTarget ?? "key") === "key";
     for (let attempt = 1;; attempt++) {
       try {
         const { results } = await this.#calls.query("readHistory", read, readOptions);
+        if (mayEndEarly && isTooLarge(results)) return await this.#endEarly(request, results, options);
         return sortRange(request, await decodePages(results, this.#calls.platform));
       } catch (error) {
         if (beforeLargeRead && isRejection(error, "responseTooLarge")) {
@@ -129,6 +132,19 @@ export class HistoryClient {
         }
       }
     }
+  }
+
+  /** Kubernetes asks for 10,000 objects per page, whatever their size, and cannot be configured to ask for fewer. */
+  async #endEarly(
+    request: RangeRequest,
+    pages: readonly Uint8Array[],
+    options?: CallOptions,
+  ): Promise<RangeResponse> {
+    const start = pages.length > 1 ? await decodePages(pages.slice(0, -1), this.#calls.platform) : undefined;
+    if (!start?.kvs.length) throw historyError("responseTooLarge");
+    const revision = toUnsigned(request.revision) || start.revision;
+    const { count } = await this.range({ ...request, revision, countOnly: true }, options);
+    return { ...start, count, more: true };
   }
 
   #getFirstLimit(beforeLargeRead: LargeReadHook | undefined): number {
@@ -321,7 +337,10 @@ export class HistoryClient {
     options?: CallOptions,
   ): Promise<TimeToLiveResponse> {
     const ranges = keys === true ? [{ from: EMPTY, before: EMPTY }] : keys || [];
-    const { revision, reports } = await this.#queryLeases(id, ranges, options);
+    // The id of a key without a lease would select all leases.
+    const { revision, reports } = id === 0n
+      ? { revision: (await this.status(options))?.revision ?? 0, reports: [] }
+      : await this.#queryLeases(id, ranges, options);
     const [lease] = reports;
     if (lease?.alias !== id) return { revision, id, ttlSeconds: -1, grantedTtlSeconds: 0, keys: [] };
     return {

@@ -68,6 +68,10 @@ export async function decodePages(
   return { revision, kvs, more: hasMore, count };
 }
 
+export function isTooLarge(pages: readonly Uint8Array[]): boolean {
+  return decodeResult(HISTORY_PAGE, pages.at(-1) ?? EMPTY).status === "responseTooLarge";
+}
+
 /** Ties stay in key order. */
 export function sortRange(request: RangeRequest, response: RangeResponse): RangeResponse {
   const { sortTarget = "key", sortOrder, keysOnly } = request;

@@ -117,6 +117,8 @@ export interface WatchRequest extends KeySpan {
   readonly prevKv?: boolean;
   readonly noPut?: boolean;
   readonly noDelete?: boolean;
+  /** Throws a `FailedPreconditionError` instead of waiting, if a subscription limit keeps the watch from starting. */
+  readonly failAtLimit?: boolean;
   /** Called with the size of the events that wait for the rest of their revision. Throwing ends the iteration. */
   readonly onPartialRevision?: (sizeBytes: number) => void;
 }

@@ -70,6 +70,7 @@ export class RevisionWatch implements AsyncIterable<RevisionBatch> {
   #minProgress: number;
   #attempt = new AbortController();
   #failedAttempts = 0;
+  #hasStarted = false;
   #hasCaughtUp = false;
   #isClosed = false;
 
@@ -95,7 +96,7 @@ export class RevisionWatch implements AsyncIterable<RevisionBatch> {
 
   /** Creates a watch that continues this one, whose iteration must have ended. */
   resumeAfter(revision: number): RevisionWatch {
-    const request = { ...this.#request, startRevision: revision + 1 };
+    const request = { ...this.#request, startRevision: revision + 1, failAtLimit: false };
     return new RevisionWatch(this.#connections, this.#database, request, this.#minProgress, this.#signal);
   }
 
@@ -133,7 +134,9 @@ export class RevisionWatch implements AsyncIterable<RevisionBatch> {
     } catch (error) {
       if (signal.aborted) return;
       if (!isRetryable(error)) throw error;
-      report?.(error instanceof FailedPreconditionError ? "responded" : "unavailable");
+      const isAtLimit = error instanceof FailedPreconditionError;
+      report?.(isAtLimit ? "responded" : "unavailable");
+      if (isAtLimit && this.#request.failAtLimit && !this.#hasStarted) throw error;
     } finally {
       report?.("cancelled");
     }
@@ -165,6 +168,7 @@ export class RevisionWatch implements AsyncIterable<RevisionBatch> {
     let partialBytes = 0;
     for await (const { events: records, progressIndex } of responses) {
       onResponse();
+      this.#hasStarted = true;
       let completeCount = 0;
       let compactRevision: number | undefined;
       for (const record of records) {

@@ -170,7 +170,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
       chargeBytes(bytes.length); // the command is a copy
       const message = decodeRequest(protocol, method.input, bytes);
       const run = async () => {
-        using scan = new ScanPermit(principal, request);
+        using scan = new ScanPermit(principal, request, method.readOnly ? "read" : "write");
         const call = this.#createCall(request, principal, { timeoutMs }, scan);
         const result = await method.handle(message, call);
         const response = await encodeResponse(protocol, request.connection, method.output, result);
@@ -239,13 +239,15 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
 class ScanPermit implements Disposable {
   readonly #principal: Principal;
   readonly #request: HttpRequest;
+  readonly #kind: "read" | "write";
   #acquired: Promise<void> | undefined;
   #release: (() => void) | undefined;
   #isDisposed = false;
 
-  constructor(principal: Principal, request: HttpRequest) {
+  constructor(principal: Principal, request: HttpRequest, kind: "read" | "write") {
     this.#principal = principal;
     this.#request = request;
+    this.#kind = kind;
   }
 
   readonly acquire = (): Promise<void> =>
@@ -254,7 +256,7 @@ class ScanPermit implements Disposable {
         if (this.#isDisposed || this.#request.isClosed) throw etcdError("timeout");
         resolve();
         return new Promise<void>((release) => this.#release = release);
-      }).catch(reject);
+      }, this.#kind).catch(reject);
     });
 
   [Symbol.dispose](): void {

@@ -8,7 +8,13 @@
  */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
-import { type history, pause, RejectedError, type RevisionWatch } from "../../client/mod.ts";
+import {
+  FailedPreconditionError,
+  type history,
+  pause,
+  RejectedError,
+  type RevisionWatch,
+} from "../../client/mod.ts";
 import { HttpError } from "../http_error.ts";
 import * as pb from "./etcd_pb.ts";
 import { toKeyValue } from "./kv.ts";
@@ -92,6 +98,7 @@ class WatchSession {
         prevKv,
         noPut: filters.includes(pb.WatchCreateRequest_Filter.NOPUT),
         noDelete: filters.includes(pb.WatchCreateRequest_Filter.NODELETE),
+        failAtLimit: true,
         onPartialRevision: (sizeBytes) => this.#chargePartial(watch, sizeBytes),
       }, this.#call.options);
       this.#stream.charge(0, 1);
@@ -122,11 +129,11 @@ class WatchSession {
     });
   }
 
-  async #cancel(watchId: bigint): Promise<void> {
+  async #cancel(watchId: bigint, cancelReason = ""): Promise<void> {
     const watch = this.#watches.get(watchId);
     if (watch === undefined) return;
     this.#remove(watch);
-    this.#reply(await this.#readLocalRevision(), { watchId, canceled: true });
+    this.#reply(await this.#readLocalRevision(), { watchId, canceled: true, cancelReason });
   }
 
   async #readLocalRevision(): Promise<number> {
@@ -164,6 +171,12 @@ class WatchSession {
       try {
         await this.#forward(watch);
       } catch (error) {
+        if (error instanceof FailedPreconditionError) {
+          return await this.#cancel(
+            watch.id,
+            stream.report(new HttpError("overloaded", error.message)).message,
+          );
+        }
         if (!(error instanceof HttpError)) throw error;
         stream.report(error);
         await pause(this.#platform, MEMORY_RETRY_MS * (1 + this.#platform.random()), stream.signal);

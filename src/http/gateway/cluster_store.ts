@@ -80,7 +80,7 @@ export class ClusterStore implements ConnectStore {
   readonly #shortReads = new Semaphore(SHORT_READ_ENTRIES);
   readonly #lists = new Semaphore(LIST_ENTRIES);
   readonly #largeReads = new Semaphore(LARGE_READ_ENTRIES);
-  readonly #scans = new Semaphore(MAX_SCANS);
+  readonly #scans = { read: new Semaphore(MAX_SCANS), write: new Semaphore(1) };
   readonly #reads: RequestBatcher;
   readonly #writes: RequestBatcher;
   readonly #coalescer: ReadCoalescer;
@@ -146,13 +146,21 @@ export class ClusterStore implements ConnectStore {
     return (kind === "read" ? this.#reads : this.#writes).run(call);
   }
 
-  /** Queues a task that streams or makes many reads. Its signal is aborted when the request times out. */
-  runScan<Result>(scan: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+  /**
+   * Queues a task that streams or makes many reads. Its signal is aborted when the request times out.
+   *
+   * @param kind a write keeps its slot while it waits for the response pool, and a read keeps its part of that pool
+   * while it waits for a slot. With shared slots they would deadlock.
+   */
+  runScan<Result>(
+    scan: (signal: AbortSignal) => Promise<Result>,
+    kind: "read" | "write" = "read",
+  ): Promise<Result> {
     const controller = new AbortController();
     const cancelTimer = this.#platform.after(REQUEST_TIMEOUT_MS, () => {
       controller.abort(new NotDoneError(`read timed out after ${REQUEST_TIMEOUT_MS / 1_000} s`));
     });
-    return this.#scans.run(1, () => {
+    return this.#scans[kind].run(1, () => {
       controller.signal.throwIfAborted();
       return scan(controller.signal);
     }).finally(cancelTimer);

@@ -9,6 +9,7 @@ import {
   ByteReader,
   ByteWriter,
   DEFAULT_RETENTION,
+  ETCD_DATABASE,
   type HistoryEntry,
   MAX_REVISION_BYTES,
   MAX_REVISION_KEYS,
@@ -224,6 +225,8 @@ export class History implements WriteObserver {
       (maxRevisions > 0 && oldest.revision <= this.revision - maxRevisions) ||
       (maxQuotaPercent > 0 && (isSpaceLow || store.usedBytes > quotaBytes * maxQuotaPercent / 100));
     if (isObsolete) return oldest.elapsedMs + GRACE_MS;
+    // etcd's clients expect that a watch can start at the current revision, however old it is.
+    if (this.name === ETCD_DATABASE && oldest.revision === this.revision) return Infinity;
     return maxAgeMs === 0 ? Infinity : roundedDeadline(oldest.elapsedMs, Math.max(maxAgeMs, GRACE_MS));
   }
 
@@ -245,8 +248,9 @@ export class History implements WriteObserver {
     const { end, store } = this.log;
     store.discard();
     this.log = new UndoLog(this.#host.createStore(), end + 1);
+    // Only the first skipped revision stands for lost changes, so a watch can start at the last of several.
+    this.trimmed = { revision: this.revision + Math.max(1, count - 1), version };
     this.compactedRevision = this.revision += count;
-    this.trimmed = { revision: this.revision, version };
     this.#holds = [];
     this.#host.findWatchers(this.name)?.notifyAll(end);
   }

@@ -72,7 +72,13 @@ class RangeRead {
     const entries: HistoryEntry[] = [];
     const status = history === undefined ? "noHistory" : this.#step(history, entries);
     if (status !== "ok") this.done = true;
-    return { status, revision: this.#revision, entries, count: this.#count, hasMore: this.#hasMore };
+    return {
+      status,
+      revision: this.#revision,
+      entries: status === "ok" ? entries : [],
+      count: this.#count,
+      hasMore: this.#hasMore,
+    };
   }
 
   #step(history: History, page: HistoryEntry[]): HistoryPage["status"] {

@@ -1,5 +1,6 @@
 /** What the comparison with etcd does not cover: authentication, limits, backpressure and failures. */
 import { assert, assertEquals, assertGreaterOrEqual, assertLess, assertMatch } from "@std/assert";
+import { MIN_MEMORY_BYTES } from "../../../src/config/limits.ts";
 import { etcdError } from "../../../src/http/etcd/errors.ts";
 import { testOnProcesses } from "../../chaos/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../chaos/waiting.ts";
@@ -53,6 +54,7 @@ testOnProcesses(
     for (const client of clients) {
       await client.json("kv/put", { key, lease: ID }, { authorization: token });
       assertEquals((await client.grpc("lease/timetolive", { ID, keys: true }, { token })).keys, [key]);
+      assertEquals((await client.grpc("lease/timetolive", { ID: 0 }, { token })).TTL, "-1");
       for (
         const request_txn of [
           { compare: [ALL_KEYS] },
@@ -117,6 +119,29 @@ testOnProcesses("1.5 MiB values are written, read and watched in fragments", asy
   assertEquals((await watch.call({ cancel_request: { watch_id: 7 } })).canceled, true);
 });
 
+testOnProcesses("reads and transactions with large responses do not deadlock", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { client } = await start(stack, 1, `[limits]\nmemory_bytes = ${MIN_MEMORY_BYTES}`);
+  await client.json("kv/put", { key, value: "A".repeat(2_000_000) });
+  const reads = Array.from({ length: 8 }, () => client.grpc("kv/range", { key }));
+  const transactions = Array.from(
+    { length: 3 },
+    () => client.grpc("kv/txn", { success: [{ request_range: { key } }] }),
+  );
+  for (const { message } of await Promise.all([...reads, ...transactions])) assertEquals(message, undefined);
+});
+
+testOnProcesses("a watch beyond the node's subscription limits is cancelled", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { client } = await start(stack, 1, "[limits]\nsubscriptions = 1");
+  const watch = client.open("watch");
+  for (const watch_id of [1, 2]) await watch.call({ create_request: { key, watch_id } });
+  const { watch_id, canceled, cancel_reason } = await watch.next();
+  assertEquals([watch_id, canceled, cancel_reason], ["2", true, etcdError("overloaded").message]);
+  await client.json("kv/put", { key });
+  assertEquals((await watch.next()).watch_id, "1");
+});
+
 testOnProcesses(
   "a slow watcher costs bounded memory, and progress matches exactly what it has received",
   async () => {
@@ -134,6 +159,7 @@ testOnProcesses(
         acknowledged = Number((await client.json("kv/put", { key })).header.revision);
       }
     });
+    void Promise.allSettled(writers); // their connection errors must not hide a failed assertion
     for (const received = [1, 1]; progressCount < 30; progressCount++) {
       const minRevision = acknowledged;
       let response = await watch.call({ progress_request: {} });

@@ -139,7 +139,8 @@ Deno.test("history is compacted automatically by size, count and age", async () 
   store.pass(1_000);
   assertEquals((await store.etcd.status())?.compactedRevision, 491);
   store.pass(DEFAULT_RETENTION.maxAgeMs);
-  assertEquals((await store.etcd.status())?.compactedRevision, 501);
+  assertEquals((await store.etcd.status())?.compactedRevision, 500);
+  assertEquals(store.watch(500)().at(-1)?.kind, "set", "a watch can start at the current revision");
   assertEquals((await store.etcd.range({ key })).kvs[0]?.writeCount, 500);
 });
 
@@ -228,6 +229,20 @@ Deno.test("a recovered cluster skips revisions and compacts its history", async 
   assertEquals([revision, kvs[0]?.modRevision], [2 + RESTORE_VERSION_MARGIN, 2]);
   assertEquals(await outcome(store.etcd.range({ key, revision: 1_000 })), "compacted");
   assertEquals(store.watch(1_000)()[0]?.kind, "compacted");
+  assertEquals(store.watch(revision - 1)(), [], "a watch can start at the current revision");
+});
+
+Deno.test("a page that would be too large ends early, with the count at its revision", async () => {
+  const store = new Harness();
+  await fill(store, 1_500);
+  const { kvs, revision } = await store.etcd.range(ALL);
+  const etcd = new HistoryClient(store.calls, database, 100_000);
+  const request = { ...ALL, limit: 10_000 };
+  const expected = { revision, kvs: kvs.slice(0, 1_024), more: true, count: 1_500 };
+  assertEquals(await etcd.range(request, {}, () => Promise.resolve()), expected);
+  await etcd.put({ key });
+  assertEquals((await etcd.range({ ...request, revision })).count, 1_500);
+  assertEquals(await outcome(etcd.range({ ...request, sortTarget: "modRevision" })), "responseTooLarge");
 });
 
 Deno.test("scopes apply to every key and range, in every branch", async () => {
