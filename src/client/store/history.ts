@@ -74,7 +74,7 @@ export interface RevisionEntry<T = unknown> extends Entry<T> {
 
 /** A write or deletion of a key. The value is empty unless `kind` is "set". */
 export interface RevisionChange<T = unknown> extends RevisionEntry<T> {
-  /** Only `watch()` distinguishes "expired" from "deleted". */
+  /** Only `watch()` reports "expired"; elsewhere an expiry counts as "deleted". */
   readonly kind: "set" | "deleted" | "expired";
   /** Only from `watch()`: the key as of the preceding revision, if it existed. */
   readonly previous?: RevisionEntry<T> | undefined;
