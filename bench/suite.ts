@@ -112,7 +112,7 @@ async function* runPart(name: string, settings: Settings, folder: string): Async
   const exited = child.status.finally(killGroup);
   // Capturing listeners run first, so the nodes are killed before their folder is removed.
   addEventListener("unload", killGroup, { capture: true });
-  const limitSeconds = (PARTS[name]?.optIn ? 600 : 90) + 10 * settings.timing.seconds;
+  const limitSeconds = (PARTS[name]?.optIn ? 600 : 90) + 30 * settings.timing.seconds;
   let timer = setTimeout(killGroup, limitSeconds * 1_000);
   try {
     for await (const line of readLines(child.stdout)) {

@@ -136,7 +136,13 @@ async function measureEtcdApi(settings: Settings): Promise<void> {
   await using drafty = await start(new DraftyCluster(settings));
   await using etcd = await start(new EtcdCluster(settings));
   const sides = { drafty: new GoClient(settings, drafty), etcd: new GoClient(settings, etcd) };
-  for (const side of Object.values(sides)) await prepare(side, settings);
+  for (const side of Object.values(sides)) {
+    await prepare(side, settings);
+    // Concurrent requests take code paths that `prepare` leaves cold.
+    for (const [operation, inflight, connections] of ETCD_API_LOADS) {
+      if (inflight > 1) await side.load({ operation, inflight, connections, ...settings.timing });
+    }
+  }
   for (let round = 0; round < settings.rounds; round++) {
     for (const load of ETCD_API_LOADS) await compareRequests(round, sides, load, settings);
   }
@@ -235,16 +241,19 @@ async function measureDenoKv(settings: Settings): Promise<void> {
   Deno.env.set("DENO_KV_ACCESS_TOKEN", "any");
   using drafty = await Deno.openKv(`http://${(await cluster.findLeader()).httpAddress}`);
   using file = await Deno.openKv(`${cluster.directory}/kv.sqlite`);
-  const data = { keys: settings.keys, value: VALUE };
+  const data = { keys: settings.keys, value: VALUE, seconds: settings.timing.seconds };
   for (const kv of [drafty, file]) await fillKv(kv, data);
   const loads = [
     ["set", 64, loadMetrics("Set, 64 in flight", "perSecond", { ratio: 2.5 })],
     ["get", 64, loadMetrics("Get, 64 in flight", "perSecond", { ratio: 0.6 })],
     ["list", 1, loadMetrics("List of 100, 1 in flight", "p99Ms", { value: 10 })],
   ] as const;
+  for (const [operation, inflight] of loads) {
+    for (const kv of [file, drafty]) await runKvLoad(kv, { operation, inflight, ...data }); // warm-up
+  }
   for (let round = 0; round < settings.rounds; round++) {
     for (const [operation, inflight, metrics] of loads) {
-      const load = { operation, inflight, seconds: settings.timing.seconds, ...data };
+      const load = { operation, inflight, ...data };
       await compare(round, { drafty, file }, metrics, (kv) => runKvLoad(kv, load).then(summarize));
     }
   }
@@ -292,6 +301,7 @@ async function measureLarge(settings: Settings): Promise<void> {
   await drafty.waitForEqualApplied(TIMEOUT_MS);
   await Promise.all(drafty.servers.map(async (server) => {
     using client = drafty.client({ servers: [server], timeoutMs: TIMEOUT_MS });
+    await client.snapshot(); // may join a snapshot that began during the preload
     await client.snapshot();
   }));
   await drafty.preload(0.8 * keys, value); // a long log that does not trigger the next snapshot

@@ -54,8 +54,8 @@ import { LoopBudget } from "../loop/loop_budget.ts";
 /**
  * About 1-2 ms of work. The pause that follows is at least as long, which leaves a leader time to replicate.
  */
-const STREAMING_BYTES_PER_ITERATION = 256 * 1024;
-export const STREAMING_PAUSE_MS = 4;
+const STREAMING_BYTES_PER_ITERATION = 1024 * 1024;
+export const STREAMING_PAUSE_MS = 2;
 /** Thousands of reads can wait on one read round. Copying and writing all their values takes tens of ms. */
 const RESPONSE_BYTES_PER_ITERATION = 512 * 1024;
 
