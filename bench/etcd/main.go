@@ -40,6 +40,8 @@ var (
 
 func main() {
 	flag.Parse()
+	// Before Go 1.20, every run would otherwise use the same sequence of keys.
+	rand.Seed(time.Now().UnixNano())
 	// The client would wait for an unreachable server indefinitely.
 	time.AfterFunc(duration(*warmUpSeconds+*seconds+30), func() { log.Fatal("timed out") })
 	value = strings.Repeat("x", *valueBytes)
@@ -67,8 +69,8 @@ func request(worker int) time.Duration {
 	start := time.Now()
 	if *operation == "put" {
 		must(client.Put(ctx, key, value))
-	} else {
-		must(client.Get(ctx, key))
+	} else if len(must(client.Get(ctx, key)).Kvs) != 1 {
+		log.Fatalf("key %s is missing; run -operation preload first", key)
 	}
 	return time.Since(start)
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { findRow, formatValue, median, type Results } from "./results.ts";
+import { findRow, formatComparison, formatValue, median, type Results } from "./results.ts";
 
 interface Panel {
   readonly title: string;
@@ -12,25 +12,20 @@ interface Panel {
 }
 
 const CLIENTS = ["1 client", "16 clients", "64 clients", "256 clients", "pipelined"];
-const PANELS: readonly Panel[] = [
-  ...["Put", "Get"].map((operation): Panel => ({
-    title: `${operation}s, each system's own client`,
-    note: "Higher is better",
-    rows: CLIENTS.map((clients) => [clients, "native", `${operation}, ${clients}`]),
-  })),
+const LOWER_IS_BETTER = "Lower is better; each pair has its own scale";
+const LEFT_PANELS: readonly Panel[] = [
   {
-    title: "etcd API, the same Go client",
-    note: "Higher is better",
+    title: "etcd API: puts and gets",
+    note: "Higher is better; the same Go client on both sides",
     rows: ["Put", "Get"]
       .flatMap((operation) => ["1 client", "256 clients", "pipelined"].map((load) => `${operation}, ${load}`))
       .map((name) => [name, "etcd-api", name]),
   },
+  coordinationPanel("etcd API", "etcd-api"),
   {
-    title: "Latency and memory",
-    note: "Lower is better; each pair has its own scale",
+    title: "Recovery and memory",
+    note: LOWER_IS_BETTER,
     rows: [
-      ["Watch fan-out", "coordination", "Watch fan-out, p50"],
-      ["Lock hand-over", "coordination", "Lock hand-over, p50"],
       ["Failover*", "recovery", "Failover", "tuned etcd"],
       ["Restart*", "recovery", "Restart", "tuned etcd"],
       ["Idle RSS", "native", "Idle RSS"],
@@ -38,9 +33,25 @@ const PANELS: readonly Panel[] = [
     ],
   },
 ];
+const RIGHT_PANELS: readonly Panel[] = [
+  ...["Put", "Get"].map((operation): Panel => ({
+    title: `Native protocol: ${operation.toLowerCase()}s`,
+    note: "Higher is better; needs drafty's client, and keeps no history",
+    rows: CLIENTS.map((clients) => [clients, "native", `${operation}, ${clients}`]),
+  })),
+  coordinationPanel("Native protocol", "coordination"),
+];
 
-const [WIDTH, HEIGHT, MARGIN] = [880, 690, 28];
-const [PANEL_WIDTH, PANEL_HEIGHT, ROW_HEIGHT] = [424, 256, 38];
+function coordinationPanel(api: string, part: string): Panel {
+  return {
+    title: `${api}: watches and locks`,
+    note: LOWER_IS_BETTER,
+    rows: ["Watch fan-out", "Lock hand-over"].map((name) => [name, part, `${name}, p50`]),
+  };
+}
+
+const [WIDTH, HEIGHT, MARGIN] = [880, 786, 28];
+const [PANEL_WIDTH, HEADING_HEIGHT, ROW_HEIGHT] = [424, 62, 38];
 const [LABEL_WIDTH, BAR_WIDTH, BAR_HEIGHT] = [112, 220, 13];
 
 /** The background is opaque, because a page's theme can differ from the color scheme that an image sees. */
@@ -58,7 +69,7 @@ export function drawChart(results: Results): string {
   const { etcdVersion, host, date } = results.native ?? {};
   const notes = [
     "Three nodes each, fsync on a quorum, linearizable reads, 256-byte values. A client is one connection with one request in flight.",
-    "Pipelined: 256 requests in flight on 16 connections. *With etcd's election timeout lowered to match drafty's.",
+    "Pipelined: 256 requests in flight on 16 connections. *etcd's minimum election timeout is lowered to drafty's; its range is wider.",
     `Nodes and clients share one host: ${host}. ${date}.`,
   ];
   return [
@@ -68,24 +79,34 @@ export function drawChart(results: Results): string {
     drawText("title", MARGIN, 44, "drafty compared with etcd"),
     drawBar("drafty", WIDTH - 200, 31, BAR_HEIGHT, "drafty"),
     drawBar("etcd", WIDTH - 120, 31, BAR_HEIGHT, `etcd ${etcdVersion}`),
-    ...PANELS.flatMap((panel, i) =>
-      drawPanel(results, panel, MARGIN + i % 2 * PANEL_WIDTH, 88 + Math.floor(i / 2) * PANEL_HEIGHT)
-    ),
+    ...drawColumn(results, LEFT_PANELS, MARGIN),
+    ...drawColumn(results, RIGHT_PANELS, MARGIN + PANEL_WIDTH),
     ...notes.map((note, i) => drawText("note", MARGIN, HEIGHT - 58 + i * 18, note)),
     "</svg>\n",
   ].join("\n");
 }
 
+function drawColumn(results: Results, panels: readonly Panel[], x: number): string[] {
+  let y = 88;
+  return panels.flatMap((panel) => {
+    const elements = drawPanel(results, panel, x, y);
+    y += HEADING_HEIGHT + panel.rows.length * ROW_HEIGHT;
+    return elements;
+  });
+}
+
 function drawPanel(results: Results, { title, note, rows }: Panel, x: number, y: number): string[] {
   const pairs = rows.flatMap(([label, part, name, peer = "etcd"]) => {
     const row = findRow(results, part, name);
-    return row ? [{ label, unit: row.unit, values: [median(row, "drafty"), median(row, peer)] }] : [];
+    if (row === undefined) return [];
+    const values = [median(row, "drafty"), median(row, peer)];
+    return [{ label, unit: row.unit, values, comparison: formatComparison(row, peer) }];
   }).filter(({ values }) => values.every(Number.isFinite));
   const panelMax = Math.max(...pairs.flatMap(({ values }) => values));
   return [
     drawText("heading", x, y, title),
     drawText("note", x, y + 18, pairs.length === 0 ? "Not measured" : note),
-    ...pairs.flatMap(({ label, unit, values }, row) => {
+    ...pairs.flatMap(({ label, unit, values, comparison }, row) => {
       const top = y + 34 + row * ROW_HEIGHT;
       const scale = BAR_WIDTH / (unit === "/s" ? panelMax : Math.max(...values));
       const bars = values.map((value, i) => {
@@ -98,7 +119,7 @@ function drawPanel(results: Results, { title, note, rows }: Panel, x: number, y:
           formatValue(value, unit),
         );
       });
-      return [drawText("label", x, top + 18, label), ...bars];
+      return [drawText("label", x, top + 11, label), drawText("note", x, top + 26, comparison), ...bars];
     }),
   ];
 }

@@ -36,9 +36,13 @@ interface Part {
 }
 
 export const PARTS: Readonly<Record<string, Part>> = {
-  "native": { title: "Puts, gets and memory", measure: measureNative, needsEtcd: true },
+  "native": { title: "Native protocol: puts, gets and memory", measure: measureNative, needsEtcd: true },
   "etcd-api": { title: "The etcd API", measure: measureEtcdApi, needsEtcd: true },
-  "coordination": { title: "Watches and locks", measure: measureCoordination, needsEtcd: true },
+  "coordination": {
+    title: "Native protocol: watches and locks",
+    measure: measureCoordination,
+    needsEtcd: true,
+  },
   "recovery": { title: "Failover and restart", measure: measureRecovery, needsEtcd: true },
   "partition": { title: "A lock on a partitioned leader", measure: measurePartition },
   "deno-kv": { title: "Deno KV", measure: measureDenoKv },
@@ -146,21 +150,29 @@ async function measureEtcdApi(settings: Settings): Promise<void> {
   for (let round = 0; round < settings.rounds; round++) {
     for (const load of ETCD_API_LOADS) await compareRequests(round, sides, load, settings);
   }
+  await compareCoordination(sides, settings);
 }
 
 async function measureCoordination(settings: Settings): Promise<void> {
   await using drafty = await start(new DraftyCluster(settings));
   await using etcd = await start(new EtcdCluster(settings));
+  await compareCoordination({ drafty, etcd }, settings);
+}
+
+async function compareCoordination(
+  sides: Record<string, Pick<Cluster, "load">>,
+  settings: Settings,
+): Promise<void> {
   const loads: Record<string, Load> = {
     "Watch fan-out": { operation: "watch", inflight: 1_000, connections: 100, ...settings.timing },
     "Lock hand-over": { operation: "lock", inflight: 8, connections: 8, ...settings.timing },
   };
   for (const load of Object.values(loads)) {
-    for (const cluster of [etcd, drafty]) await cluster.load(load); // warm-up
+    for (const side of Object.values(sides)) await side.load(load); // warm-up
   }
   for (let round = 0; round < settings.rounds; round++) {
     for (const [name, load] of Object.entries(loads)) {
-      await compare(round, { drafty, etcd }, loadMetrics(name, "p50Ms"), (cluster) => cluster.load(load));
+      await compare(round, sides, loadMetrics(name, "p50Ms"), (side) => side.load(load));
     }
   }
 }

@@ -44,6 +44,18 @@ export function median(row: Row, side: string): number {
   return lowerMedian(row.runs[side] ?? []);
 }
 
+/** Says in words how drafty compares, because a high ratio is good for throughput and bad for the rest. */
+export function formatComparison(row: Row | undefined, peer = "etcd"): string {
+  if (row === undefined) return "–";
+  const ratio = median(row, "drafty") / median(row, peer);
+  if (!Number.isFinite(ratio)) return "–";
+  const factor = Math.max(ratio, 1 / ratio).toFixed(1);
+  if (factor === "1.0") return "level";
+  if (row.unit === "MB") return `${factor}× ${ratio > 1 ? "larger" : "smaller"}`;
+  const isFaster = row.unit === "/s" ? ratio > 1 : ratio < 1;
+  return `${factor}× ${isFaster ? "faster" : "slower"}`;
+}
+
 /** Three significant digits, since noise exceeds the fourth. */
 export function formatValue(value: number, unit: Metric["unit"]): string {
   if (!Number.isFinite(value)) return "–";

@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import published from "../../bench/results/latest.json" with { type: "text" };
 import type { Metric } from "../../bench/suite/measurement.ts";
 import { renderFiles } from "../../bench/suite/report.ts";
-import { addSample, type PartResult } from "../../bench/suite/results.ts";
+import { addSample, formatComparison, type PartResult } from "../../bench/suite/results.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/report.golden" with { type: "text" };
 
@@ -29,11 +29,28 @@ Deno.test("the report shows medians, ratios, targets and failed measurements", (
   add({ name: "Get, 256 clients", unit: "/s", target: { ratio: 2 } }, { drafty: [30], floor: [10] });
   add({ name: "Idle RSS", unit: "MB", target: { value: 80 } }, { drafty: [80], etcd: [20] });
   addSample(native, { error: "etcd timed out" });
-  const template = ["summary", "native", "large"].map((name) => `<!-- bench:${name} -->old<!-- /bench -->`);
-  const files = renderFiles({ native }, () => template.join("\nkept\n"));
+  const template = ["summary", "chart", "native", "large"].map((name) =>
+    `<!-- bench:${name} -->old<!-- /bench -->`
+  );
+  const etcdApi: PartResult = {
+    ...native,
+    errors: [],
+    rows: [{ name: "Put, 256 clients", unit: "/s", runs: { drafty: [7], etcd: [10] } }],
+  };
+  const files = renderFiles({ native, "etcd-api": etcdApi }, () => template.join("\nkept\n"));
   golden("blocks", files["README.md"]!);
   golden("full results", files["bench/results/latest.md"]!);
   assertEquals(files["docs/images/benchmarks.svg"]!.includes("NaN"), false);
+});
+
+Deno.test("the direction of a comparison depends on the unit", () => {
+  const compare = (unit: Metric["unit"]) =>
+    [50, 102, 200].map((value) =>
+      formatComparison({ name: "", unit, runs: { drafty: [value], etcd: [100] } })
+    );
+  assertEquals(compare("/s"), ["2.0× slower", "level", "2.0× faster"]);
+  assertEquals(compare("ms"), ["2.0× faster", "level", "2.0× slower"]);
+  assertEquals(compare("MB"), ["2.0× smaller", "level", "2.0× larger"]);
 });
 
 Deno.test({

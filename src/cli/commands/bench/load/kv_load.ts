@@ -62,7 +62,7 @@ export async function runKvLoad(
     for (let startedMs = performance.now(); startedMs < endMs;) {
       await call(Math.floor(Math.random() * keys));
       const nowMs = performance.now();
-      if (startedMs >= fromMs && nowMs <= endMs) latencies.add(nowMs - startedMs);
+      if (nowMs >= fromMs && nowMs <= endMs) latencies.add(nowMs - startedMs);
       startedMs = nowMs;
     }
   };
