@@ -52,7 +52,7 @@ function coordinationPanel(api: string, part: string): Panel {
 
 const [WIDTH, HEIGHT, MARGIN] = [880, 786, 28];
 const [PANEL_WIDTH, HEADING_HEIGHT, ROW_HEIGHT] = [424, 62, 38];
-const [LABEL_WIDTH, BAR_WIDTH, BAR_HEIGHT] = [112, 220, 13];
+const [LABEL_WIDTH, BAR_WIDTH, BAR_HEIGHT] = [128, 204, 13];
 
 /** The background is opaque, because a page's theme can differ from the color scheme that an image sees. */
 const STYLE = `
@@ -119,7 +119,11 @@ function drawPanel(results: Results, { title, note, rows }: Panel, x: number, y:
           formatValue(value, unit),
         );
       });
-      return [drawText("label", x, top + 11, label), drawText("note", x, top + 26, comparison), ...bars];
+      return [
+        drawText("label", x, top + 11, label),
+        drawText("note", x, top + 26, `drafty ${comparison}`),
+        ...bars,
+      ];
     }),
   ];
 }
