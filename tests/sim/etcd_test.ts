@@ -37,6 +37,10 @@ slowTest("the etcd workload covers rejections, expiry, compaction and snapshot i
   assertEquals([...missing], []);
 });
 
+slowTest("no compaction is due while a transaction holds revision 1", async () => {
+  assertEquals((await runSeed({ seed: 3885810840 })).failure, undefined);
+});
+
 Deno.test("a run with the etcd workload is deterministic", async () => {
   const options = { seed: 1, override: { ...BUSY, safetyMs: 5_000 } };
   assertEquals(await runSeed(options), await runSeed(options));

@@ -71,7 +71,9 @@ export class EtcdChecker {
     }
     const { compactableRevision, heldRevision } = model;
     this.#followCompaction(compactedRevision, Math.max(compactableBefore, compactableRevision));
-    this.#states[index] = { view: model.view(), dueRevision: Math.min(compactableRevision, heldRevision) };
+    // Revision 1 is the empty database, so a hold on it leaves no change to compact.
+    const dueRevision = heldRevision === 1 ? 0 : Math.min(compactableRevision, heldRevision);
+    this.#states[index] = { view: model.view(), dueRevision };
   }
 
   /** The store chooses when to compact automatically, but must be neither early nor much too late. */

@@ -44,7 +44,8 @@ export class HistoryModel {
     const { maxAgeMs, maxRevisions } = this.retention;
     const cutoffMs = this.now.elapsedMs - (maxAgeMs || Infinity);
     const byAge = this.#revisions.findLastIndex(({ elapsedMs }) => elapsedMs <= cutoffMs);
-    const revision = Math.max(byAge, this.revision - (maxRevisions || Infinity));
+    // The age limit spares the current revision, where clients start their watches.
+    const revision = Math.max(Math.min(byAge, this.revision - 1), this.revision - (maxRevisions || Infinity));
     return revision > 1 ? revision : 0;
   }
 
