@@ -22,7 +22,7 @@
  */
 export { BatchCursor, BatchWriter, splitBatch, splitBatches } from "./messages/batches.ts";
 export { ByteArena } from "./bytes/byte_arena.ts";
-export { compareBytes, isBetween, isSingleKey, nextKey, prefixEnd } from "./bytes/byte_order.ts";
+export { compareBytes, isBeforeEnd, isBetween, isSingleKey, nextKey, prefixEnd } from "./bytes/byte_order.ts";
 export { ByteReader } from "./bytes/byte_reader.ts";
 export { ByteWriter } from "./bytes/byte_writer.ts";
 export {

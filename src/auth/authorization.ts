@@ -136,7 +136,7 @@ function coversCommand(identity: Identity, command: Uint8Array): boolean {
       return decodeAndCheck(reader, DATABASE_NAME, (database) => coversRange(identity, database, ALL_KEYS));
     case STORE_COMMANDS.aliasedLease.number:
       return decodeAndCheck(reader, DATABASE_NAME, (database) => hasScopeIn(identity, database));
-      // The store checks lease ownership when it applies the command. Here its state may lag behind the log.
+    // The store checks lease ownership when it applies the command. Here its state may lag behind the log.
     case STORE_COMMANDS.grantLease.number:
     case STORE_COMMANDS.renewLease.number:
     case STORE_COMMANDS.revokeLease.number:

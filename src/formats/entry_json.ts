@@ -38,7 +38,7 @@ export function entryToJson(database: string, entry: Entry, isLeased = false): J
   return {
     ...(database === "" ? {} : { db: database }),
     key: keyToLosslessJson(database, key),
-    ...storedJson(entry),
+    ...valueToLosslessJson(entry),
     ...(expiresAt === undefined ? {} : { expires_at: expiresAt.toISOString() }),
     ...(ttlMs === undefined ? {} : { ttl_ms: ttlMs }),
     ...(isLeased ? { leased: true } : {}),
@@ -54,7 +54,7 @@ export function keyToLosslessJson(database: string, key: Uint8Array): unknown {
   return compareBytes(encodeTupleKey(tuple), key) === 0 ? tuple.map(keyPartToJson) : { tuple: key.toHex() };
 }
 
-export function storedJson(entry: Entry): JsonObject {
+function valueToLosslessJson(entry: Entry): JsonObject {
   if (entry.encoding === "bytes") return { value: bytesToJson(entry.value) };
   if (entry.encoding === "u64") return { u64: `${entry.data}` };
   // Never decoded: that is unsafe for untrusted values, and encoding them again could change their bytes and size.
@@ -200,7 +200,7 @@ export function keyPartFromJson(part: unknown, location: string): KeyPart {
   const [[name, value] = [], ...others] = Object.entries(part ?? {});
   if (typeof value === "string" && others.length === 0) {
     if (name === "bigint" && /^-?\d{1,10000}$/.test(value)) return BigInt(value);
-    if (name === "hex" && /^([0-9a-f]{2})*$/i.test(value)) return Uint8Array.fromHex(value);
+    if (name === "hex" && HEX.test(value)) return Uint8Array.fromHex(value);
     if (name === "number" && /^(-0|NaN|-?Infinity)$/.test(value)) return Number(value);
   }
   throw new UsageError(

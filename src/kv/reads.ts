@@ -302,11 +302,7 @@ function createDatabaseReports({ databases, histories }: KeyValueState): Databas
 
 /** Lists the active leases as of the time the first is pulled. */
 export function* listLeases(getState: () => KeyValueState): Generator<Uint8Array> {
-  for (const report of createLeaseReports(getState())) {
-    shared.reset();
-    LEASE_REPORT.write(shared, report);
-    yield arena.copy(shared.view());
-  }
+  for (const report of createLeaseReports(getState())) yield encodeRecord(LEASE_REPORT, report);
 }
 
 function createLeaseReports({ leases, now }: KeyValueState): LeaseReport[] {

@@ -107,13 +107,13 @@ function formatEntry({ kind, data }: Entry): string {
   if (kind !== "command") return kind === "noop" ? "no-op" : "config";
   try {
     const { kind, key, value } = decodeCommand(data);
-    return kind === "put" ? `${formatBytes(key)}=${formatBytes(value)}` : `del ${formatBytes(key)}`;
+    return kind === "put" ? `${previewText(key)}=${previewText(value)}` : `del ${previewText(key)}`;
   } catch {
     return "command"; // a transaction or lease, or an entry that a mutant has corrupted
   }
 }
 
-export function formatBytes(bytes: Uint8Array): string {
+export function previewText(bytes: Uint8Array): string {
   return previewBytes(bytes).replace(/^"(.*)"/, "$1");
 }
 

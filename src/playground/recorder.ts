@@ -14,7 +14,7 @@ import {
   type Mutant,
   type World,
 } from "../sim/mod.ts";
-import { describeEntry, describeOperation, describePacket, formatBytes } from "./describe.ts";
+import { describeEntry, describeOperation, describePacket, previewText } from "./describe.ts";
 import type { Caption, Frame, LogCell, Message, NodeState, Recording, RunEvent } from "./recording.ts";
 
 const MAX_LOG_CELLS = 40;
@@ -227,7 +227,7 @@ export class Recorder {
       log: before !== undefined && hasSameItems(before.state.log, log) ? before.state.log : log,
       values: this.#keys.flatMap((key) => {
         const value = host.replica?.store.get(new TextEncoder().encode(key));
-        return value === undefined ? [] : `${key}=${formatBytes(value)}`;
+        return value === undefined ? [] : `${key}=${previewText(value)}`;
       }).join(" "),
     };
     this.#nodes.set(host, { view, state });

@@ -75,14 +75,8 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   try {
     await safetyPhase(world, etcdClients);
     livenessPhase(world, new Random(seed, "liveness"));
-    if (
-      !await advanceAsync(
-        world,
-        etcdClients,
-        LIVENESS_LIMIT_MS,
-        () => etcdClients.every(({ isDone }) => isDone),
-      )
-    ) {
+    const areClientsDone = () => etcdClients.every(({ isDone }) => isDone);
+    if (!await advanceAsync(world, etcdClients, LIVENESS_LIMIT_MS, areClientsDone)) {
       throw new Violation("availability", `an etcd client did not catch up within ${LIVENESS_LIMIT_MS} ms`);
     }
     checkHistory(world);

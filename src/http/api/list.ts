@@ -5,10 +5,11 @@
  */
 import { indexOfNeedle } from "@std/bytes";
 import {
-  compareBytes,
   formatVersionstamp,
   hasPlainKeys,
   type HistoryEntry,
+  isBeforeEnd,
+  isBetween,
   type Range,
   type StoredEntry,
 } from "../../../packraft/mod.ts";
@@ -186,18 +187,13 @@ class Page {
   #skip(listed: Bounds): void {
     if (this.#rest === undefined) return;
     let { from, before } = this.#rest;
-    if (this.#reverse) before = isBelow(listed.from, before) ? listed.from : before;
+    if (this.#reverse) before = isBeforeEnd(listed.from, before) ? listed.from : before;
     else if (listed.before.length === 0) return this.#rest = undefined;
-    else from = isBelow(from, listed.before) ? listed.before : from;
-    this.#rest = isBelow(from, before) ? { from, before } : undefined;
+    else from = isBeforeEnd(from, listed.before) ? listed.before : from;
+    this.#rest = isBeforeEnd(from, before) ? { from, before } : undefined;
   }
 }
 
 function contains(bounds: Bounds | undefined, key: Uint8Array): boolean {
-  return bounds !== undefined && compareBytes(key, bounds.from) >= 0 && isBelow(key, bounds.before);
-}
-
-/** An empty upper bound is unbounded. */
-function isBelow(key: Uint8Array, before: Uint8Array): boolean {
-  return before.length === 0 || compareBytes(key, before) < 0;
+  return bounds !== undefined && isBetween(key, bounds.from, bounds.before);
 }

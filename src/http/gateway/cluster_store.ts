@@ -200,7 +200,8 @@ export class ClusterStore implements ConnectStore {
   }
 
   close(): void {
-    for (const { calls } of [{ calls: this.calls }, ...this.#watchConnections]) calls.close();
+    this.calls.close();
+    for (const { calls } of this.#watchConnections) calls.close();
   }
 
   /**

@@ -36,8 +36,8 @@ export interface Traffic {
 export interface MetricsProvider {
   /** The last ten minutes. */
   readonly recent: Pick<RecentMetrics, "intervals" | "gaps">;
-  /** Collects the current values. */
   report(): Report;
+  /** Collects the current values. */
   families(): readonly Family[];
   /** The node's own listeners; gateways add theirs. */
   listeners(): ListenerStats;

@@ -49,14 +49,8 @@ async function runPhases(world: World, clients: readonly LibraryClient[], seed: 
   livenessPhase(world, new Random(seed, "liveness")); // synchronous, so the clients are paused
   if (isAtKnownAddress(world)) {
     for (const client of clients) void client.probeAvailability();
-    if (
-      !await advanceAsync(
-        world,
-        clients,
-        SERVICE_LIMIT_MS,
-        () => clients.every(({ isServed, isIdle }) => isServed && isIdle),
-      )
-    ) {
+    const areClientsDone = () => clients.every(({ isServed, isIdle }) => isServed && isIdle);
+    if (!await advanceAsync(world, clients, SERVICE_LIMIT_MS, areClientsDone)) {
       throw new Violation("availability", `a client was not served within ${SERVICE_LIMIT_MS} ms`);
     }
   }

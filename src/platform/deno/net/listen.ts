@@ -217,7 +217,7 @@ export function listenOn(host: string, port: number, purpose: Purpose): Deno.Tcp
   }
 }
 
-export function toListenError(error: unknown, host: string, port: number, purpose: Purpose): ListenError {
+function toListenError(error: unknown, host: string, port: number, purpose: Purpose): ListenError {
   if (error instanceof ListenError) return error;
   const address = `${purpose}_port ${port} on ${host}`;
   if (error instanceof Deno.errors.AddrInUse) {
