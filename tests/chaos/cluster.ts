@@ -67,13 +67,18 @@ export class TestCluster implements AsyncDisposable {
     addEventListener("unload", this.#killAllNow);
   }
 
-  /** Creates a cluster and starts all its nodes. */
+  /**
+   * Creates a cluster, starts its nodes and waits until all have joined. A node that is still bootstrapping cannot
+   * vote, so stopping another one any earlier could cost the quorum.
+   */
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
     const cluster = new TestCluster(options);
     try {
       await cluster.startAll();
+      await cluster.waitForEqualApplied();
       return cluster;
     } catch (error) {
+      console.error(cluster.lastLines());
       await cluster[Symbol.asyncDispose]();
       throw error;
     }

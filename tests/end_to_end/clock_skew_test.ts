@@ -46,6 +46,7 @@ testOnProcesses(
           if (lateMs.size === 3 * ROUNDS) return;
         }
       })();
+      watching.catch(() => {}); // awaited below; an unhandled rejection would hide an earlier failure
       for (let round = 0; round < ROUNDS; round++) {
         // Rotate leadership through all the clocks, and kill the leader once.
         if (round === 3) await cluster.node(await cluster.waitForLeader()).kill();
