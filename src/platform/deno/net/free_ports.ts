@@ -11,6 +11,9 @@ const DEFAULT_RANGE = "10000-30000";
 /** The highest port that `fetch` and browsers block. An HTTP port here would be unreachable. */
 const BLOCKED_PORT = 10_080;
 
+/** Where the previous search ended. The ports it returned may not be bound yet, so they still look free. */
+let nextPort: number | undefined;
+
 /**
  * Finds `count` distinct free ports.
  *
@@ -28,7 +31,10 @@ export function freePorts(host: string, count: number): number[] {
     );
   }
   const listeners: Deno.TcpListener[] = [];
-  let port = lowest + Math.floor(Math.random() * (highest - lowest) / 2);
+  // Starting in the lower half leaves the upper half for the search.
+  const middle = (lowest + highest) / 2;
+  let port = nextPort ?? lowest + Math.floor(Math.random() * (middle - lowest));
+  if (port < lowest || port > middle) port = lowest;
   while (listeners.length < count) {
     if (port === BLOCKED_PORT) port++;
     if (port > highest) {
@@ -42,6 +48,7 @@ export function freePorts(host: string, count: number): number[] {
       if (!(error instanceof Deno.errors.AddrInUse)) throw error;
     }
   }
+  nextPort = port;
   const ports = listeners.map((listener) => listener.addr.port);
   for (const listener of listeners) listener.close();
   return ports;

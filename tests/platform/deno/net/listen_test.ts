@@ -126,6 +126,12 @@ testOnLoopback("freePorts() returns distinct bindable ports below the ephemeral 
   return Promise.resolve();
 });
 
+testOnLoopback("freePorts() does not repeat ports that an earlier caller has yet to bind", () => {
+  const ports = Array.from({ length: 50 }, () => freePorts(HOST, 4)).flat();
+  assertEquals(new Set(ports).size, ports.length);
+  return Promise.resolve();
+});
+
 Deno.test("LuidSource.next() numbers each kind separately from 1", () => {
   const luids = new LuidSource();
   assertEquals(
