@@ -110,6 +110,8 @@ class Demo {
   }
 
   async #killLeader(client: RpcClient, leader: Leader): Promise<void> {
+    // A node that missed the bootstrap cannot vote until this leader has admitted it.
+    await this.#waitUntil("all nodes to join", () => this.#allCaughtUp());
     this.#printHeading(`Killing the leader, node ${leader.node}, with kill -9`);
     await this.#cluster.kill(leader.node, "SIGKILL");
     const { ms } = await timed(() => this.#put(client, "after", "the leader was killed"));
@@ -225,11 +227,11 @@ class Demo {
     return leader;
   }
 
-  /** Whether every node has applied all committed entries. */
+  /** Whether every node has joined and applied all committed entries. */
   async #allCaughtUp(): Promise<boolean> {
     const statuses = await this.#statuses();
     const committed = Math.max(...statuses.map(({ commitIndex }) => commitIndex ?? 0));
-    return statuses.every(({ lastApplied }) => lastApplied === committed);
+    return statuses.every(({ role, lastApplied }) => role !== "rejoining" && lastApplied === committed);
   }
 
   #statuses(): Promise<NodeStatus[]> {
