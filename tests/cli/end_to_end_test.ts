@@ -7,6 +7,7 @@ import { failureText, permitted } from "./capture.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/end_to_end.golden" with { type: "text" };
 import { readAll } from "../client/raw_reads.ts";
+import { eventually } from "../chaos/waiting.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -49,8 +50,10 @@ function startAll(cluster: LocalCluster): void {
   for (const { address } of cluster.nodes) cluster.start(address.id);
 }
 
-/** Polls `client --json ping` until it reports a leader. */
+/** Waits until all nodes have joined, so that any two form a quorum, and returns the leader. */
 async function waitForLeader(folder: string): Promise<number> {
+  const { exitCode, err } = await run(folder, "client", "status", "--wait", "healthy", "--timeout", "60s");
+  assertEquals(exitCode, 0, err);
   for (const deadlineMs = performance.now() + TIMEOUT_MS; performance.now() < deadlineMs;) {
     const { out } = await run(folder, "client", "--json", "ping");
     const { leader } = JSON.parse(out || "{}");
@@ -128,6 +131,7 @@ clusterTest(
       }
     });
     await new Promise((resolve) => setTimeout(resolve, 300));
+    await eventually("acknowledged writes", TIMEOUT_MS, () => acknowledged.size > 16);
     await Promise.all(cluster.nodes.map(({ address }) => cluster.kill(address.id, "SIGKILL")));
     stopped = true;
     startAll(cluster);

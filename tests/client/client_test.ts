@@ -31,6 +31,9 @@ import { getStale, readAll } from "./raw_reads.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/client.golden" with { type: "text" };
 import { redact } from "../node/redact.ts";
+import { TickingTime } from "./fake_time.ts";
+import { until } from "../node/loopback.ts";
+import { withConnect } from "../../src/client/transport/platform.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -59,7 +62,7 @@ function netTest(name: string, run: (serve: (handler: Handler) => FakeServer) =>
 }
 
 function createClient(servers: readonly FakeServer[], options: Partial<ClientOptions> = {}): RpcClient {
-  return new RpcClient({ servers: servers.map(({ address }) => address), timeoutMs: 2_000, ...options });
+  return new RpcClient({ servers: servers.map(({ address }) => address), timeoutMs: 20_000, ...options });
 }
 
 netTest("200,000 concurrent puts each get their own response", async (serve) => {
@@ -269,7 +272,7 @@ netTest(
   async (serve) => {
     const a = serve((): ClientResponse => b.redirectTo(2));
     const b = serve((): ClientResponse => a.redirectTo(1));
-    using client = createClient([a, b], { timeoutMs: 400 });
+    using client = createClient([a, b], { timeoutMs: 400, platform: new TickingTime() });
     const error = await assertRejects(() => client.put("k", "v"), NoLeaderError, "0.4 s");
     assertMatch(error.message, new RegExp(`${formatServerAddress(a.address)}\\D+node 2`));
     // One round per backoff, and the backoffs last at least 5, 10, 10… ms.
@@ -298,7 +301,7 @@ netTest("put() retries with the same client id and sequence after every kind of 
   const more = [errorResponse("leadershipLost", lost), errorResponse("shuttingDown", lost)];
   const replies = [...failures, { bytes: new Uint8Array([1, 2, 3, 4]) }, ...more, PUT_DONE];
   const server = serve(() => replies.shift() ?? "silence");
-  using client = createClient([server], { attemptTimeoutMs: 100 });
+  using client = createClient([server], { attemptTimeoutMs: 100, platform: new TickingTime() });
   assertEquals(await client.put("k", "v"), { index: 5 });
   const sessions = extractSessions(server.requests);
   assertEquals(sessions.length, 8);
@@ -309,7 +312,11 @@ netTest("put() retries with the same client id and sequence after every kind of 
 netTest("put() fails over from a node that accepts connections but never responds", async (serve) => {
   const stalled = serve(() => "silence");
   const leader = serve(() => PUT_DONE);
-  using client = createClient([stalled, leader], { attemptTimeoutMs: 100, timeoutMs: 20_000 });
+  using client = createClient([stalled, leader], {
+    attemptTimeoutMs: 100,
+    timeoutMs: 20_000,
+    platform: new TickingTime(),
+  });
   const startMs = performance.now();
   await client.put("k", "v");
   const tookMs = performance.now() - startMs;
@@ -321,7 +328,11 @@ netTest("in-flight requests fail over together when the leader stalls", async (s
   let isStalled = false;
   const stalling = serve(() => isStalled ? "silence" : PUT_DONE);
   const next = serve(() => PUT_DONE);
-  using client = createClient([stalling, next], { attemptTimeoutMs: 500, timeoutMs: 60_000 });
+  using client = createClient([stalling, next], {
+    attemptTimeoutMs: 500,
+    timeoutMs: 60_000,
+    platform: new TickingTime(),
+  });
   await client.put("k", "v");
   isStalled = true;
   const startMs = performance.now();
@@ -333,12 +344,13 @@ netTest("in-flight requests fail over together when the leader stalls", async (s
 netTest("without a leader, one request probes while the others wait", async (serve) => {
   let hasLeader = true;
   const server = serve(() => hasLeader ? PUT_DONE : errorResponse("noLeader"));
-  using client = createClient([server]);
+  const platform = new TickingTime();
+  using client = createClient([server], { platform });
   await client.put("k", "v");
   hasLeader = false;
   const before = server.requests.length;
   const puts = Array.from({ length: 200 }, () => client.put("k", "v"));
-  await new Promise((resolve) => setTimeout(resolve, 300));
+  await new Promise<void>((resolve) => platform.after(300, resolve));
   const during = server.requests.length - before;
   hasLeader = true;
   await Promise.all(puts);
@@ -348,7 +360,11 @@ netTest("without a leader, one request probes while the others wait", async (ser
 
 netTest("put() times out with OutcomeUnknownError if a node may have received it", async (serve) => {
   const server = serve(() => "silence");
-  using client = createClient([server], { timeoutMs: 300, attemptTimeoutMs: 100 });
+  using client = createClient([server], {
+    timeoutMs: 300,
+    attemptTimeoutMs: 100,
+    platform: new TickingTime(),
+  });
   const error = await assertRejects(() => client.put("k", "v"), OutcomeUnknownError);
   golden("write-timeout", redact(error.message, { elapsed: /\d+ ms/g }));
   assertEquals([error.code, error.mayHaveTakenEffect], ["outcomeUnknown", true]);
@@ -356,14 +372,18 @@ netTest("put() times out with OutcomeUnknownError if a node may have received it
 
 netTest("get() times out with TimeoutError, since a read has no side effects", async (serve) => {
   const server = serve(() => "silence");
-  using client = createClient([server], { timeoutMs: 200, attemptTimeoutMs: 100 });
+  using client = createClient([server], {
+    timeoutMs: 200,
+    attemptTimeoutMs: 100,
+    platform: new TickingTime(),
+  });
   const error = await assertRejects(() => client.get("k"), TimeoutError);
   golden("read-timeout", redact(error.message, { attempts: /\(.*\)/g }));
 });
 
 netTest("put() fails with an UnreachableError that lists every address", async () => {
   const servers = [refusingAddress(), refusingAddress()];
-  const client = new RpcClient({ servers, timeoutMs: 200 });
+  const client = new RpcClient({ servers, timeoutMs: 200, platform: new TickingTime() });
   const error = await assertRejects(() => client.put("k", "v"), UnreachableError);
   golden("unreachable", redact(error.message));
   for (const server of servers) assertStringIncludes(error.message, formatServerAddress(server));
@@ -372,7 +392,11 @@ netTest("put() fails with an UnreachableError that lists every address", async (
 
 netTest("put() fails with NoLeaderError when nodes report no leader", async (serve) => {
   const server = serve(() => errorResponse("noLeader"));
-  const client = new RpcClient({ servers: [server.address, refusingAddress()], timeoutMs: 200 });
+  const client = new RpcClient({
+    servers: [server.address, refusingAddress()],
+    timeoutMs: 200,
+    platform: new TickingTime(),
+  });
   const error = await assertRejects(() => client.put("k", "v"), NoLeaderError);
   assertMatch(error.message, new RegExp(`${formatServerAddress(server.address)}\\D+leader`));
   assertStringIncludes(error.message, "connection refused");
@@ -473,7 +497,11 @@ netTest("a client with an explicit id keeps it and throws SessionLostError", asy
 
 netTest("aborting rejects a call immediately with the signal's reason and stops retries", async (serve) => {
   const server = serve(() => "silence");
-  using client = createClient([server], { attemptTimeoutMs: 200, timeoutMs: 60_000 });
+  using client = createClient([server], {
+    attemptTimeoutMs: 200,
+    timeoutMs: 60_000,
+    platform: new TickingTime(),
+  });
   const reason = new Error("cancelled by the user");
   const calls: ((options: CallOptions) => Promise<unknown>)[] = [
     (options) => client.put("k", "v", options),
@@ -514,7 +542,7 @@ netTest("a completed call removes its abort listener", async (serve) => {
 
 netTest("a per-call timeoutMs applies only to that call", async (serve) => {
   const server = serve((request) => request.type === "GetRequest" ? "silence" : PUT_DONE);
-  using client = createClient([server]);
+  using client = createClient([server], { platform: new TickingTime() });
   await assertRejects(() => client.get("k", { timeoutMs: 100 }), TimeoutError, "0.1 s");
   await client.put("k", "v");
 });
@@ -548,7 +576,11 @@ netTest("the Node platform has the same behaviour and errors", async (serve) => 
   const values = await Promise.all(Array.from({ length: 5 }, () => client.get("k")));
   assert(values.every((value) => value !== undefined && indexOfDifference(value, long) === -1));
   const refusing = refusingAddress();
-  using lost = new RpcClient({ servers: [refusing], timeoutMs: 200, platform });
+  using lost = new RpcClient({
+    servers: [refusing],
+    timeoutMs: 200,
+    platform: withConnect(new TickingTime(), platform.connect),
+  });
   golden("connection-refused", redact((await assertRejects(() => lost.get("k"), UnreachableError)).message));
 });
 
@@ -594,7 +626,7 @@ netTest("close() fails in-flight and subsequent calls", async (serve) => {
   const [put, get] = [client.put("k", "v"), client.get("k")].map((promise) =>
     promise.catch((error: unknown) => error)
   );
-  await new Promise((resolve) => setTimeout(resolve, 50));
+  await until(() => server.requests.some(({ type }) => type === "PutRequest"), "the put to arrive");
   client.close();
   assertInstanceOf(await put, OutcomeUnknownError);
   assertInstanceOf(await get, ClientClosedError);
@@ -665,7 +697,7 @@ Deno.test("an invalid argument causes a RequestError that identifies it, and not
 });
 
 netTest("a connection closed without a response suggests that the address is a peer port", async (serve) => {
-  using client = createClient([serve(() => "close")], { timeoutMs: 200 });
+  using client = createClient([serve(() => "close")], { timeoutMs: 200, platform: new TickingTime() });
   golden("wrong-port", redact((await assertRejects(() => client.get("k"), TimeoutError)).message));
 });
 

@@ -7,6 +7,7 @@ import {
   PacketReader,
 } from "../../packraft/mod.ts";
 import type { ServerAddress } from "../../src/client/mod.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 
 /**
  * How to handle a request: send one or more responses, ignore it, close the connection, or write raw bytes.
@@ -175,9 +176,8 @@ export function errorResponse(
 
 /** Returns an unused address, which refuses connections. */
 export function refusingAddress(): ServerAddress {
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr;
-  listener.close();
+  // Not an ephemeral port, which the next server to start could be given.
+  const [port = 0] = freePorts("127.0.0.1", 1);
   return { host: "127.0.0.1", port };
 }
 

@@ -14,6 +14,10 @@ export class FakeTime implements ClientPlatform {
   now = () => this.#nowMs;
   random = () => 0;
 
+  protected get hasTimers(): boolean {
+    return this.#timers.size > 0;
+  }
+
   /** Fails unless a subclass provides a network. */
   connect(_address: ServerAddress, _signal: AbortSignal): Promise<ByteStream> {
     return Promise.reject(new Error("no network"));
@@ -43,6 +47,31 @@ export class FakeTime implements ClientPlatform {
 /** A fake clock with real sockets, so a busy host cannot cause spurious timeouts. */
 export class SocketTime extends FakeTime {
   override connect = denoPlatform().connect;
+}
+
+const TICK_MS = 5;
+
+/**
+ * Real sockets with a clock that advances in small steps while a timer is pending. A process stall counts as
+ * one step, so a short timeout cannot expire before a server in this process has had a chance to respond.
+ */
+export class TickingTime extends SocketTime {
+  #isTicking = false;
+
+  override after(delayMs: number, run: () => void): () => void {
+    const cancel = super.after(delayMs, run);
+    if (!this.#isTicking) void this.#tick();
+    return cancel;
+  }
+
+  async #tick(): Promise<void> {
+    this.#isTicking = true;
+    while (this.hasTimers) {
+      await new Promise((resolve) => setTimeout(resolve, TICK_MS));
+      await this.pass(TICK_MS);
+    }
+    this.#isTicking = false;
+  }
 }
 
 /**

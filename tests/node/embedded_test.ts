@@ -12,6 +12,7 @@ import {
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { RpcClient } from "../../src/client/mod.ts";
 
 const NODE = { id: 1, host: "127.0.0.1", peerPort: 1, clientPort: 2 };
 
@@ -65,11 +66,14 @@ testOnProcesses("embedded nodes report leadership changes, and their clients fol
     return { node, client, changes };
   }));
   const findLeader = () => members.find(({ changes }) => changes.at(-1)?.isLeader);
-  await eventually(
-    "all nodes to know the leader",
-    WAIT_TIMEOUT_MS,
-    () => members.every(({ node }) => node.leadership.leader),
-  );
+  // A node that missed the bootstrap cannot vote until the leader has admitted it.
+  for (const { node } of members) {
+    using client = new RpcClient({ servers: [{ host: NODE.host, port: node.address.clientPort }] });
+    await eventually("all nodes to join", WAIT_TIMEOUT_MS, async () => {
+      const { role } = await client.status();
+      return role !== "rejoining" && node.leadership.leader;
+    });
+  }
   const first = await eventually("a leader", WAIT_TIMEOUT_MS, findLeader);
   const { term } = first.node.leadership;
   await first.node.stop();

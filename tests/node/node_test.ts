@@ -4,11 +4,12 @@ import { type ClusterConfig, parseClusterConfig } from "../../src/config/mod.ts"
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { startNode } from "../../src/server/start.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
-import { HOST, pause, readToEnd, testOnLoopback, until, untilLeader } from "./loopback.ts";
+import { HOST, pause, readToEnd, testOnLoopback, until, untilLeader, writeAll } from "./loopback.ts";
 import { redact } from "./redact.ts";
 import { RecordedLog } from "./recorded_log.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/node.golden" with { type: "text" };
+import { concat } from "@std/bytes";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -59,9 +60,10 @@ class Fixture implements AsyncDisposable {
   /** Sends requests on one connection, half-closes it and reads all responses. */
   async send(...requests: ClientRequest[]): Promise<ClientResponse[]> {
     using connection = await Deno.connect({ hostname: HOST, port: this.clientPort });
-    for (const message of requests) {
-      await connection.write(encodePacket({ family: "request", envelope: { transactionId: "t" }, message }));
-    }
+    // Written together, so that the node handles them in one iteration.
+    const envelope = { transactionId: "t" };
+    const frames = requests.map((message) => encodePacket({ family: "request", envelope, message }));
+    await writeAll(connection, concat(frames));
     await connection.closeWrite();
     const reader = new PacketReader({ families: ["response"] });
     reader.push(await readToEnd(connection));

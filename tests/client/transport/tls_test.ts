@@ -38,6 +38,7 @@ import { redact } from "../../node/redact.ts";
 import { RecordedLog } from "../../node/recorded_log.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/tls.golden" with { type: "text" };
+import { transferLeadership } from "../../chaos/waiting.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -110,7 +111,7 @@ testOnLoopback(
       using client = new RpcClient(options);
       return (await assertRejects(() => client.ping(), Error)).message;
     };
-    const brief = { timeoutMs: 700 };
+    const brief = { timeoutMs: 2_000 };
     golden("plaintext", redact(await pingError(cluster.options(undefined, brief))));
     assertMatch(
       await pingError(cluster.options({ ca: FOREIGN_CA.cert }, brief)),
@@ -267,7 +268,7 @@ testOnLoopback("a follower forwards connections to the leader under the caller's
   };
   await using web = await connect(tunnel(webTls));
   await using shop = await connect({ ...tunnel(noCertificate), token: () => token });
-  await using operator = await connect(tunnel(operatorTls));
+  using operator = new RpcClient(tunnel(operatorTls));
 
   // Larger than the relay's buffers.
   const value = "x".repeat(60_000);
@@ -282,13 +283,14 @@ testOnLoopback("a follower forwards connections to the leader under the caller's
   // The second holder waits on a watch, across a change of leader.
   const lock = await web.lock("job");
   const waiting = shop.lock("job");
-  assertEquals(await operator.cluster.transferLeadership(other), { leader: other });
+  waiting.catch(() => {}); // awaited below; must not hide an earlier failure
+  assertEquals((await transferLeadership(operator, other)).leader, other);
   await lock[Symbol.asyncDispose]();
   await (await waiting)[Symbol.asyncDispose]();
 
   const { reports } = await fetchClusterReports([{ node: undefined, address }], {
     platform: tunnel(webTls).platform,
-    timeoutMs: 2_000,
+    timeoutMs: 5_000,
   });
   assertEquals(reports.map(({ node }) => node), [1, 2, 3]);
 

@@ -222,9 +222,11 @@ testOnLoopback(
     };
     for (let i = 0; i < 40; i++) await client.write(ping(`${i}`));
     for (const requester of await fixture.untilRequests(40)) fixture.respond(requester, [page]);
-    await pause(50);
-    fixture.nowMs = 60_001;
-    await until(() => fixture.warnings.length > 0, "the next sweep closes the connection", 15_000);
+    await until(() => {
+      // Each write restarts the timeout until the socket buffers are full.
+      fixture.nowMs += 60_001;
+      return fixture.warnings.length > 0;
+    }, "a sweep closes the connection");
     golden("stalled-reader", fixture.warnings.join());
   },
 );

@@ -3,6 +3,8 @@ import { PeerLink, type PeerLinkOptions } from "../../../src/node/peers/peer_lin
 import { HOST, pause, PLATFORM, testOnLoopback, until } from "../loopback.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/peer_link.golden" with { type: "text" };
+import { FakeTime } from "../../client/fake_time.ts";
+import { refusingAddress } from "../../client/fake_server.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -31,7 +33,7 @@ class Peer implements AsyncDisposable {
       port: this.port,
       platform: PLATFORM,
       lingerMs: 0,
-      stallMs: 1_000,
+      stallMs: 60_000,
       maxQueuedBytes: 64 * 1024 * 1024,
       onLoss: (reason, count) => this.losses.push({ reason, count }),
       ...options,
@@ -89,9 +91,13 @@ class Peer implements AsyncDisposable {
   }
 }
 
-function closedPort(): number {
-  using listener = Deno.listen({ hostname: HOST, port: 0 });
-  return listener.addr.port;
+function withClock(time: FakeTime): PeerLinkOptions["platform"] {
+  return { now: time.now, after: time.after.bind(time), connect: PLATFORM.connect.bind(PLATFORM) };
+}
+
+function sendAndFlush(link: PeerLink, value: number): Promise<void> {
+  link.send(frame(value));
+  return until(() => link.report().messageCount === 0, "the write completes");
 }
 
 function frame(value: number): Uint8Array {
@@ -113,11 +119,13 @@ testOnLoopback(
   "PeerLink reuses a lingering connection and closes it when idle",
   async () => {
     await using peer = new Peer();
-    const link = peer.link({ lingerMs: 100 });
+    const time = new FakeTime();
+    const link = peer.link({ lingerMs: 100, platform: withClock(time) });
     for (let i = 1; i <= 4; i++) {
-      link.send(frame(i));
-      await pause(10);
+      await sendAndFlush(link, i);
+      await time.pass(99);
     }
+    await time.pass(1);
     await until(() => peer.connections[0]?.isClosed === true, "the linger expires");
     assertEquals(peer.connections.map(({ bytes }) => bytes), [[1, 2, 3, 4]]);
   },
@@ -142,7 +150,7 @@ testOnLoopback(
   "PeerLink drops and reports undeliverable messages, and recovers when the peer is up",
   async () => {
     await using peer = new Peer();
-    const port = closedPort();
+    const { port } = refusingAddress();
     const link = peer.link({ port });
     link.send(frame(1));
     link.send(frame(2));
@@ -197,7 +205,7 @@ testOnLoopback(
     link.send(frame(1));
     await until(() => peer.received === 1, "the first message arrives");
     peer.closeConnections();
-    await pause(20);
+    await until(() => !link.report().isOpen, "the link sees the close");
     link.send(frame(2));
     await until(() => peer.received === 2, "the second message arrives");
     assertEquals([peer.connections.length, peer.losses], [2, []]);
@@ -208,12 +216,13 @@ testOnLoopback(
   "PeerLink reconnects after a period without contact from the peer",
   async () => {
     await using peer = new Peer();
-    const link = peer.link({ lingerMs: 60_000, stallMs: 600 });
-    link.send(frame(1));
-    await pause(900);
+    const time = new FakeTime();
+    const link = peer.link({ lingerMs: 60_000, stallMs: 600, platform: withClock(time) });
+    await sendAndFlush(link, 1);
+    await time.pass(900);
     link.recordContact();
-    link.send(frame(2));
-    await pause(900);
+    await sendAndFlush(link, 2);
+    await time.pass(900);
     link.send(frame(3));
     await until(() => peer.received === 3, "all messages arrive");
     assertEquals(peer.connections.map(({ bytes }) => bytes), [[1, 2], [3]]);
@@ -223,11 +232,12 @@ testOnLoopback(
 
 testOnLoopback("PeerLink recycles an old connection when it is briefly idle", async () => {
   await using peer = new Peer();
-  const link = peer.link({ lingerMs: 60_000, stallMs: 600 });
+  const time = new FakeTime();
+  const link = peer.link({ lingerMs: 60_000, stallMs: 600, platform: withClock(time) });
   for (let i = 1; i <= 15; i++) {
     link.recordContact();
-    link.send(frame(i));
-    await pause(300);
+    await sendAndFlush(link, i);
+    await time.pass(300);
   }
   await until(() => peer.received === 15, "all messages arrive");
   assertEquals(
@@ -243,6 +253,7 @@ testOnLoopback("PeerLink recycles TLS connections twelve times less often", asyn
   let nowMs = 0;
   const link = peer.link({
     lingerMs: 1e9,
+    stallMs: 1_000,
     platform: {
       now: () => nowMs,
       after: () => () => {},

@@ -58,6 +58,10 @@ class Fixture implements AsyncDisposable {
     this.#listener.listen(new AcceptingPort([listener]));
   }
 
+  get openCount(): number {
+    return this.#listener.counts.open;
+  }
+
   async connect(): Promise<Deno.TcpConn> {
     const client = await Deno.connect({ hostname: HOST, port: this.#port });
     this.#clients.push(client);
@@ -151,7 +155,7 @@ testOnLoopback(
 testOnLoopback("PeerListener closes a silent connection after five seconds", async () => {
   await using fixture = new Fixture();
   const client = await fixture.connect();
-  await pause(20);
+  await until(() => fixture.openCount === 1, "the connection is accepted");
   fixture.nowMs = 5_001;
   assertEquals(await countToEnd(client), 0);
   golden("idle", fixture.warnings);

@@ -78,7 +78,7 @@ Deno.test({
   ignore: !isAllowed,
   async fn() {
     await inTempDirectory(async (folder) => {
-      const args = ["--mixed", "--inflight", "1,32", "--keys", "50", "--seconds", "0.3", "--json"];
+      const args = ["--mixed", "--inflight", "1,32", "--keys", "50", "--seconds", "2", "--json"];
       const child = bench(folder, args);
       const { code, stdout, stderr } = await child.output();
       assertEquals([code, new TextDecoder().decode(stderr)], [0, ""]);

@@ -19,6 +19,7 @@ import {
 } from "../../capture.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/client_command.golden" with { type: "text" };
+import { TickingTime } from "../../../client/fake_time.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -268,7 +269,8 @@ netTest(
   "client distinguishes noLeader, unreachable and outcomeUnknown, all with exit code 8",
   async (server) => {
     const put = async (address: string) => {
-      const result = await run("client", "--json", "--timeout", "1s", "--server", address, "put", "k", "v");
+      const options = ["--json", "--timeout", "1s", "--server", address];
+      const result = await runWith({ platform: new TickingTime() }, "client", ...options, "put", "k", "v");
       return JSON.parse(failureText(result, 8)).code;
     };
     assertEquals(await put(formatServerAddress(server.address)), "noLeader");

@@ -162,7 +162,7 @@ netTest("runLoad() reports progress periodically", async () => {
   await using node = new FakeNode();
   using clients = new LoadClients(node.servers, 1);
   const ticks: [completed: number, elapsedMs: number][] = [];
-  await runLoad(clients, { ...LOAD, seconds: 0.5, operation: "put", onTick: (...tick) => ticks.push(tick) });
+  await runLoad(clients, { ...LOAD, seconds: 2, operation: "put", onTick: (...tick) => ticks.push(tick) });
   assert(ticks.length > 0);
   assert(ticks.every(([completed, elapsedMs]) => completed >= 0 && elapsedMs > 0));
 });
