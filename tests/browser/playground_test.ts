@@ -119,7 +119,11 @@ browserTest(
     await press("Replay without the bug");
     await see(".guide", "Replay with the bug");
 
-    await page.goto(`${origin}/#lesson=missing`);
+    // On a busy page, a step's delayed address update can run between a navigation and its hashchange event.
+    await page.evaluate(`
+      setTimeout(() => location.hash = "lesson=missing", 100);
+      document.querySelector("[aria-label='Step back']").click();
+      for (const startMs = performance.now(); performance.now() < startMs + 300;);`);
     await see("[role=alert]", "unknown lesson");
     assertEquals(problems, []);
   },

@@ -167,7 +167,11 @@ export class Player {
 
   #updateAddress() {
     clearTimeout(this.#addressTimer);
-    this.#addressTimer = setTimeout(() => history.replaceState(null, "", this.url), ADDRESS_DELAY_MS);
+    const { hash } = location;
+    this.#addressTimer = setTimeout(() => {
+      // The user may have followed a link whose hashchange event is still pending.
+      if (location.hash === hash) history.replaceState(null, "", this.url);
+    }, ADDRESS_DELAY_MS);
   }
 }
 
