@@ -60,10 +60,13 @@ class Demo {
   async run(): Promise<number> {
     using client = new RpcClient({ servers: this.#cluster.servers, timeoutMs: STEP_TIMEOUT_MS });
     try {
-      const first = await this.#election();
+      await this.#election();
       await this.#writesAndReads(client);
-      await this.#killLeader(client, first);
-      await this.#restartNode(client, first.node);
+      // A node that missed the bootstrap cannot vote until the leader has admitted it.
+      await this.#waitUntil("all nodes to catch up", () => this.#allCaughtUp());
+      const leader = await this.#waitForLeader();
+      await this.#killLeader(client, leader);
+      await this.#restartNode(client, leader.node);
       await this.#openKv();
       await this.#stop();
       const seconds = ((performance.now() - this.#startMs) / 1_000).toFixed(1);
@@ -86,7 +89,7 @@ class Demo {
     this.#print(`${drafty} help`);
   }
 
-  async #election(): Promise<Leader> {
+  async #election(): Promise<void> {
     this.#printHeading(`Starting three node processes with data in ${this.#directory}`);
     for (const { address, server } of this.#cluster.nodes) {
       this.#cluster.start(address.id);
@@ -94,7 +97,6 @@ class Demo {
     }
     const { result: leader, ms } = await timed(() => this.#waitForLeader());
     this.#print(`node ${leader.node} was elected leader for term ${leader.term} after ${formatMs(ms)}`);
-    return leader;
   }
 
   async #writesAndReads(client: RpcClient): Promise<void> {
