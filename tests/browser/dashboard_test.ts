@@ -108,12 +108,14 @@ browserTest("the dashboard follows a cluster through failures and runs admin act
   await follow(page, "Overview");
   await waitForText(page, "Events", `Node ${leader} came back`);
 
-  await cluster.stop(1);
-  await page.getByRole("link", { name: "Open node 2" }).waitFor();
-  await checkScreens(page, "disconnected");
+  // Open the dialog first: a poll that overlaps the shutdown can report node 1 as down, which removes the button.
   await press(row(1), "Snapshot");
+  await cluster.stop(1);
   await press(page.getByRole("dialog"), "Snapshot");
   await page.getByText("Outcome unknown").waitFor();
+  await confirm(page, "Cancel");
+  await page.getByRole("link", { name: "Open node 2" }).waitFor();
+  await checkScreens(page, "disconnected");
 });
 
 browserTest(
@@ -239,6 +241,7 @@ browserTest(
     await client.queue("mail").enqueue("hello");
     await client.lock("nightly-report", { ttlMs: 600_000 });
     const waiter = client.lock("nightly-report", { ttlMs: 600_000, timeoutMs: 300_000 });
+    waiter.catch(() => {}); // if a step fails, closing the client must not hide that error
 
     const page = await openDashboard(browser, cluster);
     await signIn(page, "admin-token");

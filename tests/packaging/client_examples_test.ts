@@ -14,6 +14,7 @@ import { testOnProcesses } from "../chaos/registration.ts";
 
 const CLIENT = new URL("../../src/client/", import.meta.url);
 const IMPORT = /^import .*$/gm;
+const PORT = /Port: \d+/g;
 
 function findExamples(): { location: string; code: string }[] {
   const paths = readdirSync(CLIENT, { recursive: true, encoding: "utf8" }).filter((path) =>
@@ -43,7 +44,9 @@ async function startCluster(cleanup: AsyncDisposableStack, size: number, createM
   const tables = clientPorts.map((port, i) =>
     `[[nodes]]\nid = ${i + 1}\nhost = "127.0.0.1"\npeer_port = ${peerPorts[i]}\nclient_port = ${port}\n`
   );
-  const config = parseClusterConfig(tables.join(""), "examples");
+  // The examples do not retry, and a transfer fails unless it finishes, with its fsyncs, within an election timeout.
+  const settings = size > 1 ? "[cluster]\nelection_timeout_ms = [2000, 3000]\n" : "";
+  const config = parseClusterConfig(settings + tables.join(""), "examples");
   await Promise.all(clientPorts.map(async (_, i) => {
     const options = { config, node: i + 1, dataDirectory: `${directory}/${i}`, log: () => {} };
     const node = await startNode({ ...options, ...createMachine && { machine: createMachine() } });
@@ -55,10 +58,11 @@ async function startCluster(cleanup: AsyncDisposableStack, size: number, createM
 async function runExample(code: string, addresses: readonly string[]): Promise<void> {
   const imports = code.match(IMPORT)?.join("\n").replaceAll("@drafty/drafty/client", `${CLIENT}public.ts`) ??
     "";
+  const ports = freePorts("127.0.0.1", code.match(PORT)?.length ?? 0);
   const body = code.replace(IMPORT, "")
     .replace(/127\.0\.0\.1:900([1-3])/g, (_, id) => String(addresses[id - 1]))
     // Keep the cluster away from a real node that may be running on the ports of the added member.
-    .replace(/Port: \d+/g, () => `Port: ${freePorts("127.0.0.1", 1)[0]}`);
+    .replace(PORT, () => `Port: ${ports.pop()}`);
   // The inner block lets an example declare its own `client` or `kv`.
   const source = `${imports}\nexport default async (client, kv, console) => {{\n${body}}};`;
   const { default: run } = await import(`data:application/typescript,${encodeURIComponent(source)}`);

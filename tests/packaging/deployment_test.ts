@@ -233,11 +233,13 @@ testOnProcesses(
     const asAdmin = (script: string) =>
       `unshare -m sh -ec ${shellLine([`mount --bind hosts /etc/hosts; cd admin\n${script}`])}`;
 
-    const nodes = [];
+    // The hosts share /usr/local, so an installation would replace the bundle while another node is loading it.
+    const units = [];
     for (const host of [1, 2, 3]) {
       await runOnHost(host, readGuide("systemd")[0]!.replace("node-1", `node-${host}`));
-      nodes.push(sandbox.start(await prepareUnit("drafty", host)));
+      units.push(await prepareUnit("drafty", host));
     }
+    const nodes = units.map((unit) => sandbox.start(unit));
     await sandbox.until("grep awaiting_address log");
     sandbox.setHostNames(["host1", "host2", "host3", "host4"]);
     await sandbox.run(asAdmin("drafty status --wait healthy --timeout 1m --token-file admin.token"));

@@ -36,7 +36,7 @@ testOnProcesses("the operating guides set up, restore, resize and rotate a secur
   async function follow(guide: string, heading: string, edit = (block: string) => block): Promise<void> {
     console.log(`${guide}.md: ${heading}`);
     const script = readShellBlocks(guide, heading).map(edit).join("\n").replaceAll("\\\n", "")
-      .replaceAll(/drafty (member|leader) \w+/g, "$& --timeout 1m"); // for busy machines
+      .replaceAll(/drafty member \w+/g, "$& --timeout 1m"); // for busy machines
     for (const part of script.split(/^(.*# on host\d)$/m).filter((part) => part.trim() !== "")) {
       const host = Number(/# on host(\d)$/.exec(part)?.[1] ?? 0);
       const container = {
@@ -127,7 +127,8 @@ testOnProcesses("the operating guides set up, restore, resize and rotate a secur
   await sandbox.until("grep authentication_failed log");
   // At least one transfer makes `elect` reconnect, which needs the new CA.
   await until("drafty leader transfer 1");
-  await follow("membership", "Transfer leadership");
+  // The leader aborts a transfer after one election timeout, regardless of --timeout.
+  await until(readShellBlocks("membership", "Transfer leadership").join(""));
 
   await kill(nodes.get(3)!);
   await run("mv ~/host3/node-3 ~/host7");
