@@ -48,7 +48,8 @@ export async function runDrafty(args: readonly string[], timeoutMs = 30_000): Pr
 
 interface Running {
   readonly child: Deno.ChildProcess;
-  readonly outputs: Promise<void>[];
+  /** Resolves to the exit code once all output has been read, so that the log is complete. */
+  readonly exited: Promise<number>;
   readonly isReady: PromiseWithResolvers<void>;
 }
 
@@ -119,16 +120,14 @@ export class NodeProcess {
     if (this.#running !== undefined) throw new Error(`node ${this.id} is already running`);
     const child = draftyCommand([...this.#args, "--log", "json"], this.program, this.permissions).spawn();
     const isReady = Promise.withResolvers<void>();
-    const running: Running = {
-      child,
-      isReady,
-      // A node prints its first line on stdout once it is listening.
-      outputs: [this.#collectLog(child.stdout, isReady.resolve), this.#collectLog(child.stderr)],
-    };
+    // A node prints its first line on stdout once it is listening.
+    const outputs = [this.#collectLog(child.stdout, isReady.resolve), this.#collectLog(child.stderr)];
+    const exited = Promise.all([child.status, ...outputs]).then(([{ code }]) => code);
+    const running: Running = { child, isReady, exited };
     this.#running = running;
     this.#isExitExpected = false;
     this.#isPaused = false;
-    void child.status.then(({ code }) => this.#onExit(running, code));
+    void exited.then((code) => this.#onExit(running, code));
     const timer = setTimeout(() => {
       isReady.reject(new Error(`node ${this.id} did not listen within ${START_TIMEOUT_MS} ms`));
     }, START_TIMEOUT_MS);
@@ -142,11 +141,7 @@ export class NodeProcess {
   /** Marks the next exit as expected, waits for it and returns the exit code. */
   async waitForExit(): Promise<number> {
     this.#isExitExpected = true;
-    const running = this.#running;
-    if (running === undefined) return 0;
-    const { code } = await running.child.status;
-    await Promise.all(running.outputs);
-    return code;
+    return await this.#running?.exited ?? 0;
   }
 
   /** SIGKILL. No-op if not running. */

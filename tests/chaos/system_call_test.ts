@@ -97,11 +97,13 @@ await testWithStrace("a silently lost disk write is detected on restart", async 
     await follower.kill();
     const path = `${cluster.dataDirectory}/${follower.id}/${segmentName(1)}`;
     const damaged = Deno.readFileSync(path);
+    const admitted = { event: "rejoined", term: /^[1-9]/ };
+    const admittedBefore = follower.countLogged(admitted); // 1 if it missed the bootstrap
     await follower.start();
     await cluster.waitForEqualApplied();
     assertEquals(Deno.readFileSync(path), damaged, "a damaged log must not be modified");
     assertEquals(follower.countLogged({ event: "disk_damaged", text: /byte \d+/ }), 1);
-    assertEquals(follower.countLogged({ event: "rejoined", term: /^[1-9]/ }), 1);
+    assertEquals(follower.countLogged(admitted), admittedBefore + 1);
     assertEquals(new TextDecoder().decode(await client.get("key")), "after");
   });
 });
@@ -138,6 +140,7 @@ testOnProcesses("a node with a full disk resumes automatically once space is ava
   await using cluster = new TestCluster();
   await using full = await mountTmpfs(`${cluster.dataDirectory}/3`);
   await cluster.startAll();
+  await cluster.waitForEqualApplied();
   using client = cluster.client();
   const acknowledged: Acknowledged[] = [];
   const node = cluster.node(3);

@@ -18,6 +18,7 @@ const PROMTOOL = environmentVariable("PROMTOOL") ?? "promtool";
 /** Slow enough to trigger every latency alert. */
 const SLOW_SYNC_MS = 700;
 const MAX_LOCK_RECORD_BYTES = 64;
+const HAS_LEADER = /^drafty_leader_id [1-9]/m;
 
 const problem = programProblem(PROMTOOL);
 
@@ -25,12 +26,15 @@ const problem = programProblem(PROMTOOL);
 class ScrapedCluster extends HttpCluster {
   readonly scrapes: Scrape[] = [];
   readonly client = new RpcClient({ servers: this.servers, timeoutMs: 20_000 });
+  readonly #realSync = Deno.FsFile.prototype.syncDataSync;
 
   static async create(nodeCount: number): Promise<ScrapedCluster> {
     const cluster = new ScrapedCluster(nodeCount);
+    // There are so few samples that one slow fsync on the host's disk would fire DraftySlowDisk.
+    Deno.FsFile.prototype.syncDataSync = () => {};
     await Promise.all(cluster.config.nodes.map(({ id }) => cluster.start(id)));
     await cluster.client.put("colour", "green");
-    await cluster.scrape();
+    await cluster.scrapeWhen(HAS_LEADER, "every");
     return cluster;
   }
 
@@ -42,17 +46,18 @@ class ScrapedCluster extends HttpCluster {
     this.scrapes.push(new Map(await Promise.all(responses)));
   }
 
-  /** Polls until a node's metrics match `pattern`, and records only that scrape. */
-  async scrapeWhen(pattern: RegExp): Promise<void> {
+  /** Polls until some or every node's metrics match `pattern`, and records only that scrape. */
+  async scrapeWhen(pattern: RegExp, nodes: "some" | "every" = "some"): Promise<void> {
     await eventually(`metrics matching ${pattern}`, WAIT_TIMEOUT_MS, async () => {
       await this.scrape();
       const texts = [...this.scrapes.at(-1)?.values() ?? []];
-      if (texts.some((text) => text !== undefined && pattern.test(text))) return true;
+      if (texts[nodes]((text) => text !== undefined && pattern.test(text))) return true;
       this.scrapes.pop();
     });
   }
 
   override async [Symbol.asyncDispose](): Promise<void> {
+    Deno.FsFile.prototype.syncDataSync = this.#realSync;
     this.client.close();
     await super[Symbol.asyncDispose]();
   }
@@ -150,7 +155,7 @@ testOnProcesses("alerts on frequent leader changes", async () => {
   for (let i = 0; i < 5; i++) {
     await transferLeadership(cluster.client);
     await cluster.client.put("colour", `${i}`);
-    await cluster.scrape();
+    await cluster.scrapeWhen(HAS_LEADER, "every");
   }
   await assertAlerts(cluster.scrapes, "DraftyFrequentElections");
 }, problem);

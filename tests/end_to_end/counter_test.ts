@@ -129,6 +129,11 @@ testOnProcesses(
     using client = example.client(...IDS);
     const submit = async (amount: string) => decoder.decode((await client.submit(amount)).result);
     assertEquals(await submit("0"), "0"); // wait for a leader before running the guide's commands
+    // A node that missed the bootstrap cannot vote until the leader has admitted it.
+    for (const id of IDS) {
+      using node = example.client(id);
+      await eventually(`node ${id} to join`, TIMEOUT_MS, async () => (await node.status()).lastApplied > 0);
+    }
 
     const counts = readCommands().filter(({ args }) => args.includes("count.ts"));
     assertEquals(counts.length, 3);

@@ -95,8 +95,9 @@ testOnProcesses(
       await cluster.killAll();
       for (const id of [1, 2]) Deno.removeSync(`${cluster.dataDirectory}/${id}`, { recursive: true });
       const wiped = [1, 2].map((id) => cluster.node(id));
-      await cluster.startAll();
+      const started = cluster.startAll();
       const codes = wiped.map((node) => node.waitForExit());
+      await started;
       // Only one may exit: the other then keeps waiting for it.
       await eventually("a wiped node to exit", TIMEOUT_MS, () => wiped.some((node) => !node.isRunning));
       const at = wiped.findIndex((node) => !node.isRunning);

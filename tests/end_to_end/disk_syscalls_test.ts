@@ -7,9 +7,9 @@ import { type ProcessFault, SystemCallTrace } from "../chaos/strace.ts";
 import { TestCluster } from "../chaos/cluster.ts";
 import { countFromEnvironment, testWithStrace } from "../chaos/registration.ts";
 import { type Acknowledged, checkLogs, readStoredLogs } from "../chaos/stored_logs.ts";
+import { WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 
 const EXIT_IO = 6;
-const MAX_WRITES = 400;
 const KEYS = 20;
 /** Segments of a few dozen writes, and a snapshot every hundred or so. */
 const STORAGE = { segmentBytes: 4_096, snapshotAfterBytes: 16_384 };
@@ -25,10 +25,16 @@ async function writeUntilExit(
   const acknowledged: Acknowledged[] = [];
   using client = cluster.client({ timeoutMs: cluster.nodes.length === 1 ? 1_000 : 10_000 });
   let code: number | undefined;
-  const trace = await SystemCallTrace.attachToProcess(cluster, id, fault);
   const exited = node.waitForExit().then((exitCode) => code = exitCode);
+  const trace = await SystemCallTrace.attachToProcess(cluster, id, fault);
+  // Not a write count: the other nodes can commit any number of writes while the traced one lags.
+  const deadlineMs = performance.now() + WAIT_TIMEOUT_MS;
   for (let i = 0; code === undefined; i++) {
-    assertLess(i, MAX_WRITES, `node ${id} should have exited at ${fault.call} call ${fault.when}`);
+    assertLess(
+      performance.now(),
+      deadlineMs,
+      `node ${id} should have exited at ${fault.call} call ${fault.when}`,
+    );
     const [key, value] = [`k${i % KEYS}`, `${i}`.padEnd(200, ".")];
     await client.put(key, value).then(
       ({ index }) => acknowledged.push({ kind: "put", key, value, index }),

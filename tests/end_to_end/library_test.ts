@@ -335,7 +335,7 @@ testOnProcesses("the embedded node example runs in another project", async () =>
   await Deno.writeTextFile(`${folder}/deno.json`, JSON.stringify({ imports }));
   const [peerPort, clientPort] = freePorts("127.0.0.1", 2);
   const program = await Deno.readTextFile(new URL("examples/embedded/node.ts", ROOT));
-  const source = program.replaceAll("8001", `${peerPort}`).replaceAll("9001", `${clientPort}`);
+  const source = program.replaceAll("8001", `${peerPort}`).replaceAll(/\b9001\b/g, `${clientPort}`);
   await Deno.writeTextFile(`${folder}/node.ts`, source);
   const flags = ["--quiet", "--no-prompt", "--allow-net", "--allow-read", "--allow-write"];
   const { code, out, err } = await run(folder, Deno.execPath(), "run", ...flags, "node.ts");

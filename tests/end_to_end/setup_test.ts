@@ -86,7 +86,10 @@ testOnProcesses("the commands in running.md bootstrap a secure cluster without w
     await run("drafty member remove 3 --timeout 1m");
     await run("wait $host3; [ $? = 7 ]");
     const log = readLog("host3");
-    const bootstrap = log.slice(0, log.findIndex(({ event }) => event === "bootstrapping") + 1);
+    // One node may miss the bootstrap and be admitted by the leader instead.
+    const bootstrap = [readLog("host2"), log].flatMap((records) =>
+      records.slice(0, records.findIndex(({ event }) => event === "bootstrapping") + 1)
+    );
     assert(bootstrap.length > 0);
     // A busy host may cause other warnings, such as a stalled event loop.
     const alarming = bootstrap.filter((record) =>
