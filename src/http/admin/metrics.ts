@@ -68,19 +68,19 @@ export function metricsRoutes(
       method: "GET",
       role: "read",
       handle(request) {
-        const all = formatMetrics(node.families());
         const own = http();
         const families = [
+          ...node.families(),
           ...listenerFamilies({ ...node.listeners(), ...(own && { http: own }) }),
           ...memoryFamilies([...node.memory(), ...memory()]),
           ...databases.families(),
           ...processFamilies(),
         ];
         // A scoped token must not learn which other databases and queues exist.
-        const text = isUnscoped(request) ? all : all.replaceAll(/\ndrafty_(queue|history)_[^\n]*/g, "");
+        const visible = isUnscoped(request) ? families : families.filter((family) => !namesDatabase(family));
         return {
           status: 200,
-          body: text + formatMetrics(families),
+          body: formatMetrics(visible),
           headers: { "content-type": METRICS_CONTENT_TYPE, "cache-control": "no-store" },
         };
       },
@@ -92,6 +92,10 @@ export function metricsRoutes(
       handle: () => jsonResponse(toJsonValue({ intervals: node.recent.intervals, gaps: node.recent.gaps })),
     },
   ];
+}
+
+function namesDatabase({ samples }: Family): boolean {
+  return samples.some(({ labels }) => labels?.database !== undefined);
 }
 
 /** The standard Prometheus process metrics. */
