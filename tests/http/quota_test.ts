@@ -1,6 +1,7 @@
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { connect, QuotaExceededError } from "../../src/client/mod.ts";
 import { goldenFile } from "../../tools/golden.ts";
+import { WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { permitted, run } from "../cli/capture.ts";
 import { HttpCluster } from "./http_node.ts";
 import expected from "./testdata/quota.golden" with { type: "text" };
@@ -13,7 +14,7 @@ Deno.test(named("a full store reports its quota, and accepts writes again after 
 }, async () => {
   await using cluster = new HttpCluster(1, "[storage]\nquota_bytes = 3500");
   await cluster.start(1);
-  await using client = await connect({ servers: cluster.servers });
+  await using client = await connect({ servers: cluster.servers, timeoutMs: WAIT_TIMEOUT_MS });
   const value = "x".repeat(1_000);
   await client.put("a", value);
   // These share one frame, and only some of them fit.
@@ -33,8 +34,9 @@ Deno.test(named("a full store reports its quota, and accepts writes again after 
     /^drafty_quota_used_bytes 3243$[^]*^drafty_quota_bytes 3500$/m,
   );
   const servers = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
-  for (const command of ["status", "explain"]) {
-    const { out } = await run(command, "--server", servers);
+  // By default, both commands give a node only one second to respond.
+  for (const [command, ...flags] of [["status", "--wait", "healthy"], ["explain"]] as const) {
+    const { out } = await run(command, ...flags, "--server", servers, "--timeout", "1m");
     golden(command, out.split("\n").filter((line) => line.includes("quota")));
   }
 

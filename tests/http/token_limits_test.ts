@@ -34,9 +34,11 @@ async function startNode(limits = "") {
   const cluster = stack.use(new HttpCluster(1, `[access]\ntokens = "${tokensFile}"\n[limits]\n${limits}`));
   await cluster.start(1);
   const { servers } = cluster;
+  // An attempt that times out during a stall closes its connection, and with it the watches that a test counts.
+  const timeouts = { timeoutMs: WAIT_TIMEOUT_MS, attemptTimeoutMs: WAIT_TIMEOUT_MS };
   const connect = ({ token }: Token) =>
     stack.adopt(
-      new StoreCalls(new RpcClient({ servers, token, timeoutMs: WAIT_TIMEOUT_MS }), runtimePlatform()),
+      new StoreCalls(new RpcClient({ servers, token, ...timeouts }), runtimePlatform()),
       (calls) => calls.close(),
     );
   const first = connect(ADMIN);
