@@ -14,7 +14,6 @@ import { testOnProcesses } from "../chaos/registration.ts";
 
 const CLIENT = new URL("../../src/client/", import.meta.url);
 const IMPORT = /^import .*$/gm;
-const PORT = /Port: \d+/g;
 
 function findExamples(): { location: string; code: string }[] {
   const paths = readdirSync(CLIENT, { recursive: true, encoding: "utf8" }).filter((path) =>
@@ -58,11 +57,10 @@ async function startCluster(cleanup: AsyncDisposableStack, size: number, createM
 async function runExample(code: string, addresses: readonly string[]): Promise<void> {
   const imports = code.match(IMPORT)?.join("\n").replaceAll("@drafty/drafty/client", `${CLIENT}public.ts`) ??
     "";
-  const ports = freePorts("127.0.0.1", code.match(PORT)?.length ?? 0);
   const body = code.replace(IMPORT, "")
     .replace(/127\.0\.0\.1:900([1-3])/g, (_, id) => String(addresses[id - 1]))
     // Keep the cluster away from a real node that may be running on the ports of the added member.
-    .replace(PORT, () => `Port: ${ports.pop()}`);
+    .replace(/Port: \d+/g, () => `Port: ${freePorts("127.0.0.1", 1)[0]}`);
   // The inner block lets an example declare its own `client` or `kv`.
   const source = `${imports}\nexport default async (client, kv, console) => {{\n${body}}};`;
   const { default: run } = await import(`data:application/typescript,${encodeURIComponent(source)}`);

@@ -112,8 +112,6 @@ class Demo {
   }
 
   async #killLeader(client: RpcClient, leader: Leader): Promise<void> {
-    // A node that missed the bootstrap cannot vote until this leader has admitted it.
-    await this.#waitUntil("all nodes to join", () => this.#allCaughtUp());
     this.#printHeading(`Killing the leader, node ${leader.node}, with kill -9`);
     await this.#cluster.kill(leader.node, "SIGKILL");
     const { ms } = await timed(() => this.#put(client, "after", "the leader was killed"));
