@@ -314,7 +314,6 @@ netTest("put() fails over from a node that accepts connections but never respond
   const leader = serve(() => PUT_DONE);
   using client = createClient([stalled, leader], {
     attemptTimeoutMs: 100,
-    timeoutMs: 20_000,
     platform: new TickingTime(),
   });
   const startMs = performance.now();

@@ -260,7 +260,6 @@ testOnProcesses(
 testOnProcesses("failover: the npm client uses only the node in its URL, on Node and on Deno", async () => {
   const program = `${await npmFolder()}/pinned.mjs`;
   await withCluster({ hasHttp: true }, async (cluster) => {
-    await cluster.waitForEqualApplied();
     await Deno.writeTextFile(
       program,
       `import { openKv } from "@deno/kv";

@@ -116,7 +116,6 @@ testOnProcesses(
   "an interactive REPL survives a failover, reports the new leader and saves its history",
   async () => {
     await withCluster({}, async (cluster) => {
-      await cluster.waitForEqualApplied();
       await using repl = new ReplProcess(cluster, SCRIPT);
       await repl.until(/1, 2\b.*3.*lead/);
       await repl.type("set motto slow is smooth\r");

@@ -77,7 +77,9 @@ export function metricsRoutes(
           ...processFamilies(),
         ];
         // A scoped token must not learn which other databases and queues exist.
-        const visible = isUnscoped(request) ? families : families.filter((family) => !namesDatabase(family));
+        const visible = isUnscoped(request)
+          ? families
+          : families.filter((family) => !hasDatabaseLabel(family));
         return {
           status: 200,
           body: formatMetrics(visible),
@@ -94,7 +96,7 @@ export function metricsRoutes(
   ];
 }
 
-function namesDatabase({ samples }: Family): boolean {
+function hasDatabaseLabel({ samples }: Family): boolean {
   return samples.some(({ labels }) => labels?.database !== undefined);
 }
 

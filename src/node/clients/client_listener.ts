@@ -51,9 +51,7 @@ import {
 } from "../net/certificate_policy.ts";
 import { LoopBudget } from "../loop/loop_budget.ts";
 
-/**
- * About 1-2 ms of work. The pause that follows is at least as long, which leaves a leader time to replicate.
- */
+/** The pause after each budget leaves a leader time to replicate. */
 const STREAMING_BYTES_PER_ITERATION = 1024 * 1024;
 export const STREAMING_PAUSE_MS = 2;
 /** Thousands of reads can wait on one read round. Copying and writing all their values takes tens of ms. */

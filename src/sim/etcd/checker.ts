@@ -71,7 +71,7 @@ export class EtcdChecker {
     }
     const { compactableRevision, heldRevision } = model;
     this.#followCompaction(compactedRevision, Math.max(compactableBefore, compactableRevision));
-    // Revision 1 is the empty database, so a hold on it leaves no change to compact.
+    // Revision 1 is the empty database, so nothing can be compacted while a transaction holds it.
     const dueRevision = heldRevision === 1 ? 0 : Math.min(compactableRevision, heldRevision);
     this.#states[index] = { view: model.view(), dueRevision };
   }

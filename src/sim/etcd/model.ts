@@ -44,7 +44,7 @@ export class HistoryModel {
     const { maxAgeMs, maxRevisions } = this.retention;
     const cutoffMs = this.now.elapsedMs - (maxAgeMs || Infinity);
     const byAge = this.#revisions.findLastIndex(({ elapsedMs }) => elapsedMs <= cutoffMs);
-    // The age limit spares the current revision, where clients start their watches.
+    // The age limit never compacts the current revision, where clients start their watches.
     const revision = Math.max(Math.min(byAge, this.revision - 1), this.revision - (maxRevisions || Infinity));
     return revision > 1 ? revision : 0;
   }
