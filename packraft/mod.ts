@@ -44,7 +44,7 @@ export { DraftyError, type Fault } from "./drafty_error.ts";
 export * from "./errors.ts";
 export { Fifo } from "./bytes/fifo.ts";
 export { appendPacket, encodePacket, FRAME_HEADER_BYTES, PROTOCOL_VERSION } from "./frame.ts";
-export { FEATURE_LEVELS } from "./messages/feature_levels.ts";
+export { FEATURE_LEVELS, KEEP_ALIVE_FEATURE } from "./messages/feature_levels.ts";
 export {
   concatHeaders,
   decodeLevelChecksums,

@@ -265,6 +265,9 @@ export type SubscribeResponse = {
 /** The subscription was cancelled or did not exist. */
 export type UnsubscribeResponse = { readonly type: "UnsubscribeResponse" };
 
+/** The node is still receiving or processing a request. Carries the transaction id of the HelloRequest. */
+export type KeepAliveResponse = { readonly type: "KeepAliveResponse" };
+
 /** Any client response, discriminated by `type`. */
 export type ClientResponse =
   | PingResponse
@@ -284,6 +287,7 @@ export type ClientResponse =
   | QueryResponse
   | SubscribeResponse
   | UnsubscribeResponse
+  | KeepAliveResponse
   | ErrorResponse;
 
 /** The type number and schema of each client response. */
@@ -410,5 +414,6 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
   },
   UnsubscribeResponse: { number: 0x91, schema: record({}) },
   PutManyResponse: { number: 0x93, schema: record({ indexes: list(varint, { max: MAX_PUTS_PER_MESSAGE }) }) },
+  KeepAliveResponse: { number: 0x94, schema: record({}) },
   ErrorResponse: { number: 0x87, schema: ERROR_RESPONSE },
 };

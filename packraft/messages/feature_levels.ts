@@ -10,3 +10,6 @@
  * adds a command or changes its semantics (`docs/operating/upgrading.md`).
  */
 export const FEATURE_LEVELS: readonly string[] = [];
+
+/** A client that can decode KeepAliveResponse appends this to the levels in its HelloRequest. */
+export const KEEP_ALIVE_FEATURE = "keepalive";

@@ -38,13 +38,15 @@ type HintedError =
   | IdentityError
   | ListenError
   | FailedPreconditionError
-  | { readonly code: "outcomeUnknown" }
+  | { readonly code: "outcomeUnknown" | "noLeader" | "unreachable" | "timeout" | "noSpace" }
   | RejectedError
   | RemovedError
   | RequestError
   | StorageIoError
   | UnauthenticatedError
   | UnknownNodeError;
+
+export const EXPLAIN_HINT = "run drafty explain for details";
 
 /** The hint to append to an error's message, if any. */
 export function errorHint(error: DraftyError): string | undefined {
@@ -98,7 +100,12 @@ export function errorHint(error: DraftyError): string | undefined {
       if (hinted.reason === "noHistory") return "see drafty help history enable";
       return hinted.reason === "notU64" ? "u64 values are written with drafty put K N --as u64" : undefined;
     case "outcomeUnknown":
-      return "if the write had a --guid, it is safe to retry with the same one";
+      return `if the write had a --guid, it is safe to retry with the same one; ${EXPLAIN_HINT}`;
+    case "noLeader":
+    case "unreachable":
+    case "timeout":
+    case "noSpace":
+      return EXPLAIN_HINT;
     case "badRequest":
     case "failedPrecondition":
       return rejectionHint(hinted.reason);

@@ -37,7 +37,7 @@ import {
 } from "./options.ts";
 import { type EventBatch, type QueryResult, readAge } from "./read_results.ts";
 import { unlessAborted } from "./routing/call_limits.ts";
-import { Caller } from "./routing/caller.ts";
+import { Caller, type CallerOptions } from "./routing/caller.ts";
 import { expectResponse } from "./routing/response_types.ts";
 import { DELETE, PUT, submitTo, Write, Writer } from "./session/writes.ts";
 import { toEventPlatform } from "./transport/event_platform.ts";
@@ -70,13 +70,13 @@ export class RpcClient {
   readonly readFrom: "leader" | "any";
 
   /** Connects lazily, on the first request. Throws a `RequestError` if an option is invalid. */
-  constructor(options: ClientOptions) {
+  constructor(options: ClientOptions, onWaiting?: CallerOptions["onWaiting"]) {
     const checked = checkedOptions(options);
     // `checked.cluster` is updated when the client learns the cluster's uid.
     this.#options = { ...options, servers: checked.servers, cluster: checked.cluster };
     this.serverCount = checked.servers.length;
     const platform = toEventPlatform(checked.platform);
-    this.#caller = new Caller({ ...checked, platform });
+    this.#caller = new Caller({ ...checked, platform, onWaiting });
     this.readFrom = checked.readFrom;
     this.#writer = new Writer(this.#caller, options.clientId, platform);
   }
@@ -144,7 +144,7 @@ export class RpcClient {
   /**
    * Submits a state machine command. Resolves to its result and log index once it is applied.
    *
-   * At most 1,024 writes or 16 MiB are in flight; the rest are queued. `urgent` skips the queue, for
+   * At most 1,024 writes or 4 to 16 MiB are in flight; the rest are queued. `urgent` skips the queue, for
    * keepalives. It makes sequence numbers depend on timing, so avoid it in a program that may be rerun with
    * the same `clientId`.
    *
@@ -369,14 +369,18 @@ export class RpcClient {
       queue.end({ error: limits.signal?.reason });
       queue.cancel?.(); // the consumer may never pull again, and the node would keep sending
     });
+    let endWait = this.#caller.waits?.start();
     try {
       this.#caller.stream(request, limits, queue, serverIndex);
       for await (const page of queue.iterate()) {
         // Even a fully buffered response can take the consumer many seconds.
         this.#caller.throwIfCancelled(limits);
+        endWait?.(true);
         yield page;
+        if (request.type !== "SubscribeRequest") endWait = this.#caller.waits?.start();
       }
     } finally {
+      endWait?.(false);
       removeListener();
     }
   }

@@ -16,7 +16,7 @@ export {
   type WatchResponse,
   type WriteResult,
 } from "./store/calls.ts";
-export { formatServerAddress } from "./transport/platform.ts";
+export { formatServerAddress, withConnect } from "./transport/platform.ts";
 export { denoPlatform, nodePlatform, runtimePlatform } from "./transport/runtimes.ts";
 export { tlsPlatform } from "./transport/tls.ts";
 export type { Member, MemberAddress, MembersResponse, StatusResponse } from "../../packraft/mod.ts";
@@ -39,3 +39,4 @@ export type * as history from "./history/requests.ts";
 export { toHistoryRead } from "./history/range.ts";
 export { FlatTransaction } from "./history/transaction.ts";
 export type { RevisionWatch } from "./history/watch.ts";
+export { WaitMonitor } from "./routing/wait_monitor.ts";

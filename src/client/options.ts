@@ -43,11 +43,11 @@ export interface ClientOptions {
   readonly cluster?: { readonly id?: string; readonly uid?: string } | undefined;
   /** The access token. It is sent only to `servers` and to the members that they report. */
   readonly token?: string | CredentialProvider<string> | undefined;
-  /** The timeout per request, including retries. Default: 5,000. */
+  /** The timeout per request, including retries. A write's restarts when an earlier one succeeds. Default: 5,000. */
   readonly timeoutMs?: number | undefined;
   /**
-   * The timeout per attempt, after which another node is tried. Excludes time queued behind earlier
-   * responses. Default: 1,000.
+   * How long a node may be silent before another is tried. A node that is merely slow sends keepalives every 150 to 300 ms.
+   * Default: 1,000.
    */
   readonly attemptTimeoutMs?: number | undefined;
   /**

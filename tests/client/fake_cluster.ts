@@ -23,6 +23,11 @@ export const GET = { type: "GetRequest", key: KEY, mode: "leader" } as const;
 export const GET_ANY = { ...GET, mode: "any" } as const;
 export const GET_STALE = { ...GET, mode: "stale" } as const;
 export const SHORT_TIMEOUT = { timeoutMs: 500 };
+const KEEP_ALIVE = encodePacket({
+  family: "response",
+  envelope: { transactionId: "0" },
+  message: { type: "KeepAliveResponse" },
+});
 const AGE = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
 
 /** Three nodes on ports 1 to 3. Paged responses stall after the first page. */
@@ -38,16 +43,25 @@ export class FakeCluster implements EventPlatform {
   /** 0 for none. */
   leader = 3;
   responseDelayMs = 1;
+  connectMs = 0;
+  /** How long a node takes to process a request. */
+  workMs?: (node: number, request: ClientRequest) => number;
+  sendsKeepAlives = false;
+  /** If set, a response arrives byte by byte over this time. */
+  transferMs = 0;
   /** Overrides a node's default response unless it returns undefined. */
   override?: (node: number, request: ClientRequest) => ClientResponse | "silence" | "close" | undefined;
   #lossCount = 0;
 
-  constructor({ oneShot = false } = {}) {
+  constructor(
+    { oneShot = false, onWaiting }: { oneShot?: boolean; onWaiting?: (reason: string) => void } = {},
+  ) {
     this.caller = new Caller({
       servers: [1, 2, 3].map((port) => ({ host: "a", port })),
       timeoutMs: 5_000,
       attemptTimeoutMs: 1_000,
       oneShot,
+      onWaiting,
       cluster: { id: "", uid: "" },
       onRedirect: undefined,
       platform: this,
@@ -69,6 +83,12 @@ export class FakeCluster implements EventPlatform {
     let events: StreamEvents | undefined;
     let buffer: Uint8Array;
     const lossCount = this.full.includes(node) ? -1 : this.#lossCount;
+    const deliver = (delayMs: number, bytes: Uint8Array) =>
+      this.#queue.after(this.responseDelayMs + delayMs, () => {
+        if (delayMs > 0 && this.frozen.includes(node)) return;
+        buffer.set(bytes);
+        events?.onRead(bytes.length);
+      });
     const write = (bytes: Uint8Array) => {
       this.soon(() => events?.onWritten(0));
       for (const packet of decodePackets(bytes)) {
@@ -79,15 +99,17 @@ export class FakeCluster implements EventPlatform {
         if (message === "silence") continue;
         if (message === "close") return this.#queue.after(this.responseDelayMs, () => events?.onRead(null));
         const frame = encodePacket({ family: "response", envelope: packet.envelope, message });
-        this.#queue.after(this.responseDelayMs, () => {
-          buffer.set(frame);
-          events?.onRead(frame.length);
-        });
+        const workMs = this.workMs?.(node, packet.message) ?? 0;
+        for (let ms = 150; this.sendsKeepAlives && ms < workMs; ms += 150) deliver(ms, KEEP_ALIVE);
+        if (this.transferMs === 0) deliver(workMs, frame);
+        else {frame.forEach((byte, i) =>
+            deliver(workMs + this.transferMs * i / frame.length, Uint8Array.of(byte))
+          );}
       }
     };
     const close = () => events = undefined;
     return this.after(
-      0,
+      this.connectMs,
       () => onConnect({ start: (to) => events = to, read: (into) => buffer = into, write, close }),
     );
   }

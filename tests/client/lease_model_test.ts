@@ -90,3 +90,14 @@ Deno.test("the holder learns of a revocation at its next renewal", async () => {
   await store.run(TTL_MS / 2, () => {});
   assert(lease.signal.aborted && !lease.isAlive);
 });
+
+Deno.test("a lease survives renewals that each take almost half of its TTL", async () => {
+  const store = new VirtualStore();
+  const host = new VirtualHost(store);
+  const granted = host.client.lease({ ttlMs: 1_000 });
+  await store.run(10, () => {});
+  const lease = await granted;
+  host.responseDelayMs = 460;
+  await store.run(5_000, () => assert(lease.isAlive));
+  await host.client.close();
+});

@@ -13,9 +13,10 @@ import type { CliIo } from "../terminal/io.ts";
 import { readLines } from "../terminal/lines.ts";
 import { onExitSignal } from "../commands/serve/stop_signals.ts";
 import { parseNodeId } from "../values.ts";
+import { createWaitNotice } from "../wait_notice.ts";
 
-/** Long enough for a busy node. Refused connections are retried until this timeout. */
-const TIMEOUT_MS = 1_000;
+/** Long enough for a busy or distant node. Refused connections are retried until this timeout. */
+const TIMEOUT_MS = 3_000;
 const SWITCHES = ["server-msgs", "client-msgs"] as const;
 
 export async function runConsole(args: Arguments, io: CliIo): Promise<number> {
@@ -31,7 +32,7 @@ export async function runConsole(args: Arguments, io: CliIo): Promise<number> {
     insecure,
     servers: [target.address],
     timeoutMs: TIMEOUT_MS,
-  });
+  }, io.terminal === undefined || args.positionals.length > 0 ? createWaitNotice(io) : undefined);
   const switches = SWITCHES.filter((name) => args.flags.has(name)).map((name) => `${name} on`);
   const session = new ConsoleSession(client, switches, io);
   const words = args.positionals;

@@ -13,7 +13,7 @@ import { isNodeId } from "../values.ts";
 import { quoted, tokenize } from "./tokenizer.ts";
 
 /** Keeps Tab responsive. */
-const TIMEOUT_MS = 300;
+const TIMEOUT_MS = 1_000;
 const MAX_KEYS = 100;
 
 export interface CompletionSource {

@@ -19,6 +19,7 @@ import { CommandError, UsageError } from "../errors.ts";
 import type { CliIo } from "../terminal/io.ts";
 import { LeaderWatch } from "./leader_watch.ts";
 import { nodeList } from "../../diagnostics/explain/phrases.ts";
+import { createWaitNotice } from "../wait_notice.ts";
 
 /** Time for an interrupted request to report its outcome, which it normally does immediately. */
 const INTERRUPTION_MS = 100;
@@ -32,6 +33,7 @@ const OPTIONS = collectOptions({ options: REQUEST_OPTIONS, commands: CLIENT_COMM
 interface Running {
   readonly client: RpcClient;
   readonly interruption: PromiseWithResolvers<never>;
+  readonly onWaiting: (reason: string) => void;
   timer?: ReturnType<typeof setTimeout>;
 }
 
@@ -44,6 +46,8 @@ export class PromptSession implements Disposable {
   #addresses: ReadonlySet<string> = new Set();
   #running: Running | undefined;
   #watch: LeaderWatch | undefined;
+  /** Background requests wait silently. */
+  readonly #onWaiting = (reason: string): void => this.#running?.onWaiting(reason);
 
   /** `node` is contacted first. */
   constructor(args: Arguments, node: number | undefined) {
@@ -85,7 +89,11 @@ export class PromptSession implements Disposable {
     const setup = isDedicated
       ? await this.#createDedicatedClient(request, args, isOtherCluster)
       : this.#current();
-    const running: Running = { client: setup.client, interruption: Promise.withResolvers<never>() };
+    const running: Running = {
+      client: setup.client,
+      interruption: Promise.withResolvers<never>(),
+      onWaiting: createWaitNotice(io, args),
+    };
     this.#running = running;
     try {
       const action = await request.command.loadAction();
@@ -128,6 +136,7 @@ export class PromptSession implements Disposable {
     const setup = setUpClient(this.#args, this.#node, {
       oneShot: false,
       others,
+      onWaiting: this.#onWaiting,
       onRedirect: () => void this.#watch?.poll(),
     });
     this.#addresses = new Set(
@@ -170,7 +179,7 @@ export class PromptSession implements Disposable {
     args: Arguments,
     isOtherCluster: boolean,
   ): Promise<ClientSetup> {
-    const options = { timeoutMs: request.command.timeoutMs, oneShot: true };
+    const options = { timeoutMs: request.command.timeoutMs, oneShot: true, onWaiting: this.#onWaiting };
     if (isOtherCluster) return setUpClient(args, request.node, options);
     const node = request.node ?? this.#node;
     if (node === undefined) {

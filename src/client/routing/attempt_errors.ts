@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Attempt } from "./retry_policy.ts";
+import { type Attempt, isSlow } from "./retry_policy.ts";
 import {
   type ClientError,
   NoLeaderError,
@@ -14,11 +14,15 @@ import {
   UnreachableError,
 } from "../errors.ts";
 
+/** An attempt that has been pending this long says more about a delay than the failures before it. */
+export const SIGNIFICANT_WAIT_MS = 500;
+
 interface AttemptError {
   readonly kind:
     | "unreachable"
     | "fatal"
     | "noResponse"
+    | "slow"
     | "tooManyConnections"
     | "redirected"
     | "noLeader"
@@ -50,6 +54,13 @@ export class AttemptErrors {
     this.#byServer.clear();
   }
 
+  /** Describes the failures at or after `sinceMs`, one per server. */
+  describe(sinceMs: number): string[] {
+    return [...this.#byServer].filter(([, { atMs }]) => atMs >= sinceMs).map(([server, { text }]) =>
+      server + text
+    );
+  }
+
   /** Builds the timeout error for a request that started at `sinceMs`. */
   timedOut(timeoutMs: number, sinceMs: number, mayHaveTakenEffect: boolean): ClientError {
     const attemptErrors = [...this.#byServer].filter(([, { atMs }]) => atMs >= sinceMs);
@@ -76,7 +87,14 @@ export class AttemptErrors {
         "tooManyConnections",
       );
     }
-    if (kinds.has("noLeader") || kinds.has("redirected")) {
+    // A node that accepted the request in the end disproves earlier reports that there is no leader.
+    const isAccepted = attemptErrors.at(-1)?.[1].kind === "slow";
+    if (!isAccepted && (kinds.has("noLeader") || kinds.has("redirected"))) {
+      if (!kinds.has("noLeader")) {
+        return new NoLeaderError(
+          `no leader served the request ${after}: the node named as leader is down, overloaded or unreachable from here`,
+        );
+      }
       const responses = attemptErrors.filter(([, { kind }]) => kind === "noLeader" || kind === "redirected");
       if (responses.every(([, { reason }]) => reason === "bootstrapping")) {
         return new NoLeaderError(
@@ -110,7 +128,9 @@ function toAttemptError(attempt: Attempt, atMs: number): AttemptError | undefine
   if (attempt.kind === "unreachable" && attempt.atConnectionLimit) {
     return { kind: "tooManyConnections", text: `: ${attempt.reason}`, atMs };
   }
-  if (attempt.kind !== "responded") return { kind: attempt.kind, text: `: ${attempt.reason}`, atMs };
+  if (attempt.kind !== "responded") {
+    return { kind: isSlow(attempt) ? "slow" : attempt.kind, text: `: ${attempt.reason}`, atMs };
+  }
   const { response } = attempt;
   if (response.type === "RedirectResponse") {
     return { kind: "redirected", text: `: redirected to node ${response.leader}`, atMs };

@@ -12,6 +12,8 @@ export interface CallLimits {
   readonly deadlineMs: number;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
+  /** Whether the call has its own timeout rather than the client's. */
+  readonly hasOwnTimeout?: boolean;
 }
 
 /**
@@ -26,8 +28,10 @@ export class BurstLimits implements CallLimits {
   readonly start: BurstTime;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
+  readonly hasOwnTimeout: boolean;
 
-  constructor(start: BurstTime, timeoutMs: number, signal?: AbortSignal) {
+  constructor(start: BurstTime, timeoutMs: number, signal?: AbortSignal, hasOwnTimeout = false) {
+    this.hasOwnTimeout = hasOwnTimeout;
     this.start = start;
     this.timeoutMs = timeoutMs;
     this.signal = signal;
@@ -43,7 +47,7 @@ export function createCallLimits(start: BurstTime, timeoutMs: number, options: C
   const { signal } = options;
   signal?.throwIfAborted();
   const ms = options.timeoutMs === undefined ? timeoutMs : checkedTimeout("timeoutMs", options.timeoutMs);
-  return new BurstLimits(start, ms, signal);
+  return new BurstLimits(start, ms, signal, options.timeoutMs !== undefined);
 }
 
 export function callStartMs({ deadlineMs, timeoutMs }: CallLimits): number {

@@ -20,18 +20,22 @@ import { PutBatch } from "../session/put_batch.ts";
 import { ServerProbe } from "./server_probe.ts";
 import { ServerOrder } from "./server_order.ts";
 import { Servers, type ServersOptions } from "./servers.ts";
-import { AttemptErrors } from "./attempt_errors.ts";
+import { WaitMonitor } from "./wait_monitor.ts";
+import { AttemptErrors, SIGNIFICANT_WAIT_MS } from "./attempt_errors.ts";
 import { PendingReads } from "./pending_reads.ts";
 
 export interface CallerOptions extends ServersOptions {
   readonly timeoutMs: number;
   readonly onRedirect: RoutingState["onRedirect"];
   readonly onRetry?: RoutingState["onRetry"];
+  /** Called with the reason when calls are pending and none has succeeded for 2 s, and then every 10 s. */
+  readonly onWaiting?: ((reason: string) => void) | undefined;
   /** Lets the simulator inject a mutant. */
   readonly Policy?: typeof RetryPolicy;
 }
 
 export class Caller {
+  readonly waits: WaitMonitor | undefined;
   readonly #options: CallerOptions;
   readonly #shared: RoutingState;
   readonly #probe: ServerProbe;
@@ -41,7 +45,7 @@ export class Caller {
   #batch: PutBatch<CallHandler> | undefined;
 
   constructor(options: CallerOptions) {
-    const { platform, onRedirect, onRetry } = options;
+    const { platform, onRedirect, onRetry, onWaiting } = options;
     if (options.servers.length === 0) throw new RequestError("servers is empty; give at least one address");
     this.#options = options;
     const servers = new Servers(options);
@@ -58,6 +62,13 @@ export class Caller {
       onRetry,
     };
     this.#probe = new ServerProbe(options, this.#shared.order);
+    this.waits = onWaiting && new WaitMonitor(platform, (sinceMs) => onWaiting(this.#describeWait(sinceMs)));
+  }
+
+  #describeWait(sinceMs: number): string {
+    const { servers, attemptErrors } = this.#shared;
+    return servers.describeWaits(this.nowMs - SIGNIFICANT_WAIT_MS).join(", ") ||
+      attemptErrors.describe(sinceMs).join(", ") || "no response yet";
   }
 
   /** Returns the limits for a call that starts now. */
@@ -76,6 +87,7 @@ export class Caller {
 
   /** Sends a request, retrying as needed, and reports the result to `handler`. */
   call(request: ClientRequest, limits: CallLimits, handler: CallHandler): void {
+    if (this.waits !== undefined) handler = endingWait(handler, this.waits.start());
     if (request.type === "PutRequest" && this.#batch?.add(request, limits, handler) === true) return;
     this.#flushBatch(); // preserves call order
     if (request.type !== "PutRequest") return this.#send(request, limits, handler);
@@ -165,7 +177,7 @@ export class Caller {
     const remainingMs = limits.deadlineMs - servers.cachedNowMs;
     if (remainingMs <= 0 || servers.isClosed || limits.signal?.aborted === true) return false;
     try {
-      servers.attempt(leader, request, remainingMs, (outcome) => onDone(leader, outcome));
+      servers.attempt(leader, request, limits, (outcome) => onDone(leader, outcome));
       return true;
     } catch {
       return false; // encoding failed
@@ -208,4 +220,18 @@ export class Caller {
       new Policy(isWrite(call.request), servers, () => platform.random(), needsLeader(call.request)),
     );
   }
+}
+
+function endingWait(handler: CallHandler, endWait: (isProgress: boolean) => void): CallHandler {
+  return {
+    onResponse(responses) {
+      // A node serves these by itself, and the REPL polls in the background.
+      endWait(responses[0]?.type !== "StatusResponse" && responses[0]?.type !== "PingResponse");
+      handler.onResponse(responses);
+    },
+    onError(error) {
+      endWait(false);
+      handler.onError(error);
+    },
+  };
 }

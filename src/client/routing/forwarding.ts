@@ -8,7 +8,7 @@ import type { ClientResponseOf } from "../../../packraft/mod.ts";
 import { formatServerAddress, isSameServer, type ServerAddress } from "../transport/platform.ts";
 import type { LeaderSearch } from "./leader_search.ts";
 import type { Attempt } from "./retry_policy.ts";
-import type { Servers } from "./servers.ts";
+import { NO_DEADLINE, type Servers } from "./servers.ts";
 
 /**
  * A known address that fails has usually crashed, and forwarding to it would only add load during the election.
@@ -67,7 +67,7 @@ export class Forwarding {
     const servers = this.#servers;
     if (servers.cachedNowMs < this.#probeAtMs || servers.isClosed || !servers.isTrusted(address)) return;
     this.#probeAtMs = Infinity;
-    servers.attempt(address, { type: "PingRequest" }, Infinity, (outcome) => {
+    servers.attempt(address, { type: "PingRequest" }, NO_DEADLINE, (outcome) => {
       this.#probeAtMs = servers.cachedNowMs + PROBE_INTERVAL_MS;
       const response = outcome.kind === "responded" ? outcome.responses[0] : undefined;
       if (response?.type !== "PingResponse" || response.node !== node) return;

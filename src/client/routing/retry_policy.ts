@@ -61,6 +61,11 @@ export function isUnresponsive(
   return attempt.isUnresponsive === true;
 }
 
+/** Whether the attempt timed out at a server that is alive. */
+export function isSlow(attempt: Attempt): boolean {
+  return attempt.kind === "noResponse" && attempt.isLate === true && !isUnresponsive(attempt);
+}
+
 /** Whether the attempt shows that the server is not currently a usable leader. */
 export function isNotLeader(attempt: Attempt): boolean {
   if (attempt.kind !== "responded") return true;

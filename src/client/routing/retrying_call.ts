@@ -8,7 +8,7 @@ import type { ClientRequest, ClientResponse } from "../../../packraft/mod.ts";
 import { getReadMode, isFinal, isWrite, needsLeader, toAttempt } from "./response_types.ts";
 import { type CallLimits, callStartMs } from "./call_limits.ts";
 import type { Outcome } from "../transport/connection.ts";
-import { type Attempt, isNotLeader, isUnresponsive, type RetryPolicy } from "./retry_policy.ts";
+import { type Attempt, isNotLeader, isSlow, isUnresponsive, type RetryPolicy } from "./retry_policy.ts";
 import { clientClosed, OutcomeUnknownError, RequestError, TimeoutError } from "../errors.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
 import type { Forwarding } from "./forwarding.ts";
@@ -17,7 +17,7 @@ import type { PageQueue } from "../transport/page_queue.ts";
 import { formatServerAddress, type ServerAddress } from "../transport/platform.ts";
 import type { ServerOrder } from "./server_order.ts";
 import type { Servers } from "./servers.ts";
-import type { AttemptErrors } from "./attempt_errors.ts";
+import { type AttemptErrors, SIGNIFICANT_WAIT_MS } from "./attempt_errors.ts";
 import type { PendingReads } from "./pending_reads.ts";
 
 /**
@@ -64,6 +64,8 @@ export class RetryingCall {
   readonly #allowFollower: boolean;
   /** Servers that received the request since the last pause and did not deny being the leader. */
   readonly #possibleLeaders: ServerAddress[] = [];
+  #timeoutCount = 0;
+  #attemptStartMs = -Infinity;
 
   constructor(shared: RoutingState, call: Call, policy: RetryPolicy) {
     this.#shared = shared;
@@ -119,15 +121,17 @@ export class RetryingCall {
     // Deferred to avoid reentering the connection.
     const onDone = (outcome: Outcome) => platform.soon(() => this.resume(server, outcome));
     const { request, limits, pages } = this.#call;
+    const remainingMs = this.#remainingMs();
+    this.#attemptStartMs = servers.cachedNowMs;
     if (request.type === "SnapshotRequest") {
-      return servers.attemptSnapshot(server, this.#remainingMs(), limits.signal, onDone);
+      return servers.attemptSnapshot(server, remainingMs, limits.signal, onDone);
     }
     // Unblock other calls on the first page: the last one may be slow, or never consumed.
     if (pages !== undefined) {
       pages.onFirstPage = (response) =>
         this.#updateRouting(server, { kind: "responded", response }, this.#isForLeader);
     }
-    servers.attempt(server, request, this.#remainingMs(), onDone, pages);
+    servers.attempt(server, request, limits, onDone, pages, this.#timeoutCount);
   }
 
   #decide(server: ServerAddress, outcome: Outcome): void {
@@ -137,6 +141,7 @@ export class RetryingCall {
       if (isUnresponsive(attempt)) this.#updateRouting(server, attempt, false); // so that a watch resumes elsewhere
       throw this.#shared.servers.isClosed ? clientClosed() : interruptedError(server, request, outcome);
     }
+    if (isUnresponsive(attempt) || isSlow(attempt)) this.#timeoutCount++;
     const decision = this.#policy.after(server, attempt);
     // Exclude broken connections: each ping would cut the backoff short, only for the retry to fail again.
     const mayLead = attempt.kind === "noResponse" ? attempt.isLate === true : !isNotLeader(attempt);
@@ -171,8 +176,12 @@ export class RetryingCall {
       onRedirect?.(leader, address);
       this.#attempt(route);
     };
-    if (servers.isTrusted(address)) follow();
-    else servers.learnMembers(source, this.#remainingMs(), () => platform.soon(() => this.#step(follow)));
+    if (servers.isTrusted(address)) return follow();
+    servers.learnMembers(
+      source,
+      { deadlineMs: servers.cachedNowMs + this.#remainingMs() },
+      () => platform.soon(() => this.#step(follow)),
+    );
   }
 
   /** Backs off. If that leaves too little time for an attempt, waits out the deadline. */
@@ -233,12 +242,13 @@ export class RetryingCall {
     return remainingMs;
   }
 
-  /** An attempt interrupted by the deadline does not overwrite an earlier, more informative error. */
+  /** A brief attempt interrupted by the deadline does not overwrite an earlier, more informative error. */
   #recordError(server: ServerAddress, attempt: Attempt): void {
     const { platform, attemptErrors } = this.#shared;
     const { limits } = this.#call;
     const [name, nowMs] = [formatServerAddress(server), platform.now()];
-    const isCutShort = attempt.kind === "noResponse" && nowMs >= limits.deadlineMs;
+    const isCutShort = attempt.kind === "noResponse" && nowMs >= limits.deadlineMs &&
+      nowMs - this.#attemptStartMs < SIGNIFICANT_WAIT_MS;
     if (!isCutShort || !attemptErrors.hasFailedSince(callStartMs(limits), name)) {
       attemptErrors.record(name, attempt, nowMs);
     }
@@ -246,7 +256,8 @@ export class RetryingCall {
 
   #updateRouting(server: ServerAddress, attempt: Attempt, isFromLeader: boolean): void {
     const { search, attemptErrors, order, pendingReads } = this.#shared;
-    order.record(server, attempt);
+    if (this.#allowFollower && isSlow(attempt)) order.markLagging(server);
+    else order.record(server, attempt);
     if (this.#allowFollower && !isNotLeader(attempt)) pendingReads.releaseAll();
     if (isFromLeader) {
       search.found(server);

@@ -14,10 +14,12 @@ import type { Outcome } from "../transport/connection.ts";
 import { type Attempt, isUnresponsive } from "./retry_policy.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
 import { formatServerAddress, isSameServer, type ServerAddress } from "../transport/platform.ts";
-import type { Servers } from "./servers.ts";
+import { NO_DEADLINE, type Servers } from "./servers.ts";
 
 /** The delay before an unresponsive server is probed again. */
 const PING_AFTER_MS = 1_000;
+/** Longer for a follower that delays reads, because it responds to the ping whether or not it has caught up. */
+const LAGGING_PING_AFTER_MS = 10_000;
 
 interface UnresponsiveServer {
   readonly server: ServerAddress;
@@ -77,18 +79,22 @@ export class ServerOrder {
     }
   }
 
-  markUnresponsive(server: ServerAddress): void {
+  markLagging(server: ServerAddress): void {
+    this.markUnresponsive(server, LAGGING_PING_AFTER_MS);
+  }
+
+  markUnresponsive(server: ServerAddress, pingAfterMs = PING_AFTER_MS): void {
     if (!this.#configured.some((one) => isSameServer(one, server))) return;
     const name = formatServerAddress(server);
     this.#unresponsive.delete(name);
-    this.#unresponsive.set(name, { server, pingAtMs: this.#platform.now() + PING_AFTER_MS });
+    this.#unresponsive.set(name, { server, pingAtMs: this.#platform.now() + pingAfterMs });
     this.#updateResponsive();
   }
 
   /** Pings a server and records the outcome. */
   ping(server: ServerAddress, onDone?: (response: ClientResponse | undefined) => void): void {
     if (this.#servers.isClosed) return onDone?.(undefined);
-    this.#servers.attempt(server, { type: "PingRequest" }, Infinity, (outcome) => {
+    this.#servers.attempt(server, { type: "PingRequest" }, NO_DEADLINE, (outcome) => {
       this.record(server, outcome);
       onDone?.(outcome.kind === "responded" ? outcome.responses[0] : undefined);
     });

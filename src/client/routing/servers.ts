@@ -5,8 +5,9 @@
  */
 import type { ClientRequest } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
+import { needsLeader } from "./response_types.ts";
 import type { BurstTime } from "./call_limits.ts";
-import { Connection, type Outcome } from "../transport/connection.ts";
+import { Connection, type Deadline, type Outcome } from "../transport/connection.ts";
 import type { ExpectedCluster, TokenSource } from "../transport/handshake.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
 import type { Page, PageQueue } from "../transport/page_queue.ts";
@@ -14,6 +15,8 @@ import { formatServerAddress, type ServerAddress } from "../transport/platform.t
 
 /** New calls refresh a cached time older than this. A call can lose this much of its timeout. */
 const MAX_CACHED_TIME_AGE_MS = 10;
+
+export const NO_DEADLINE: Deadline = { deadlineMs: Infinity };
 
 export interface ServersOptions {
   readonly servers: readonly ServerAddress[];
@@ -69,25 +72,34 @@ export class Servers {
   /**
    * Sends a request once and calls `onDone` once. All pages but the last go to `pages`. Throws a
    * `PackraftError` if the request cannot be encoded.
+   *
+   * @param timeoutCount how many of the call's earlier attempts timed out
    */
   attempt(
     server: ServerAddress,
     request: ClientRequest,
-    remainingMs: number,
+    deadline: Deadline,
     onDone: (outcome: Outcome) => void,
     pages?: PageQueue,
+    timeoutCount = 0,
   ): void {
-    const limitMs = Math.min(remainingMs, this.#options.attemptTimeoutMs);
+    const { attemptTimeoutMs, servers } = this.#options;
+    const limitMs = Math.min(deadline.deadlineMs - this.cachedNowMs, attemptTimeoutMs);
+    // Leaving a live node helps only if another one can serve the request, and that one may be just as slow.
+    const hasAlternative = servers.length > 1 && !needsLeader(request);
+    const patienceMs = hasAlternative ? attemptTimeoutMs * 2 ** timeoutCount : Infinity;
+    // Once every server has timed out, a slow link is likelier than dead hosts.
+    const connectMs = attemptTimeoutMs * (timeoutCount < servers.length ? 1 : 2);
     const onPage = pages && ((page: Page) => pages.push(page));
     // A streamed response gets a dedicated connection, to avoid head-of-line blocking and allow cancellation.
     // Subscriptions don't need one: their pages are small, and they can unsubscribe.
     const isSubscription = request.type === "SubscribeRequest";
     const oneShot = this.#options.oneShot || (pages !== undefined && !isSubscription);
-    const connection = oneShot ? this.#connect(server) : this.#connectionTo(server);
+    const connection = oneShot ? this.#connect(server, connectMs) : this.#connectionTo(server, connectMs);
     if (oneShot) this.#oneShots.add(connection);
     try {
       const settle = oneShot ? this.#closingFirst(connection, onDone) : onDone;
-      const id = connection.send(request, limitMs, this.cachedNowMs, settle, onPage, remainingMs);
+      const id = connection.send(request, limitMs, this.cachedNowMs, settle, onPage, deadline, patienceMs);
       if (pages !== undefined) {
         pages.cancel = () => isSubscription ? connection.unsubscribe(id) : connection.close();
       }
@@ -128,7 +140,7 @@ export class Servers {
       outcome.kind === "responded" && outcome.responses[0]?.type === "PingResponse"
         ? send()
         : settle(outcome);
-    connection.send({ type: "PingRequest" }, limitMs, this.cachedNowMs, onPing, undefined, remainingMs);
+    connection.send({ type: "PingRequest" }, limitMs, this.cachedNowMs, onPing, undefined, { deadlineMs });
   }
 
   /** The token may be sent only to configured servers and to members reported by a trusted server. */
@@ -137,8 +149,8 @@ export class Servers {
   }
 
   /** Fetches the membership from `server` after it redirected to an unknown address. */
-  learnMembers(server: ServerAddress, remainingMs: number, onDone: () => void): void {
-    this.attempt(server, { type: "StatusRequest", includeActivity: false }, remainingMs, (outcome) => {
+  learnMembers(server: ServerAddress, deadline: Deadline, onDone: () => void): void {
+    this.attempt(server, { type: "StatusRequest", includeActivity: false }, deadline, (outcome) => {
       const response = outcome.kind === "responded" ? outcome.responses.at(-1) : undefined;
       const members = response?.type === "StatusResponse" ? response.configuration.members : [];
       for (const { host, clientPort } of members) {
@@ -146,6 +158,14 @@ export class Servers {
       }
       onDone();
     });
+  }
+
+  /** Describes each server that has had a request pending since `sinceMs` or earlier. */
+  describeWaits(sinceMs: number): string[] {
+    const waits = [...this.#connections.values(), ...this.#oneShots]
+      .filter(({ waitingSinceMs }) => waitingSinceMs <= sinceMs)
+      .map((connection) => `${formatServerAddress(connection.address)}: ${connection.describeWait()}`);
+    return [...new Set(waits)];
   }
 
   /** Closes the pooled connection unless it has pending requests. Returns whether it did. */
@@ -164,21 +184,21 @@ export class Servers {
     this.#last = undefined;
   }
 
-  #connectionTo(server: ServerAddress): Connection {
+  #connectionTo(server: ServerAddress, connectTimeoutMs: number): Connection {
     if (this.#last?.server === server && !this.#last.connection.isClosed) return this.#last.connection;
     const name = formatServerAddress(server);
     let connection = this.#connections.get(name);
     if (connection === undefined || connection.isClosed) {
-      connection = this.#connect(server);
+      connection = this.#connect(server, connectTimeoutMs);
       this.#connections.set(name, connection);
     }
     this.#last = { server, connection };
     return connection;
   }
 
-  #connect(server: ServerAddress): Connection {
+  #connect(server: ServerAddress, connectTimeoutMs?: number): Connection {
     const { platform, attemptTimeoutMs, cluster, token } = this.#options;
-    return new Connection(server, platform, attemptTimeoutMs, cluster, token);
+    return new Connection(server, platform, attemptTimeoutMs, cluster, token, connectTimeoutMs);
   }
 
   #closingFirst(connection: Connection, onDone: (outcome: Outcome) => void): (outcome: Outcome) => void {

@@ -12,9 +12,10 @@ import { type QueueClock, type QueuedWrite, WriteQueue } from "./write_queue.ts"
 /** The maximum distance between the newest sequence number and the contiguous finished prefix. */
 const MAX_SPAN = 1_024;
 /**
- * With this much in flight, only urgent writes start. Behind 1,000 large values, a lease renewal would be too
- * late.
+ * The bytes in flight are limited to about one second of throughput, within these bounds. Beyond that, only urgent writes
+ * start. Reads and lease renewals share the connection, and would time out behind a longer backlog.
  */
+const MIN_BYTES = 4 * 1024 * 1024;
 const MAX_BYTES = 16 * 1024 * 1024;
 
 /** The request fields that deduplicate retries. */
@@ -37,6 +38,10 @@ export class WriteWindow {
   readonly #finishedOutOfOrder = new Set<number>();
   #nextSequence = 1;
   #bytesInFlight = 0;
+  #maxBytes = MIN_BYTES;
+  /** The bytes acknowledged since the throughput was last measured. */
+  #sample: { readonly sinceMs: number; bytes: number };
+  readonly #clock: QueueClock;
   #isStarting = false;
   #finishedUpTo = 0;
   #isKnownToCluster = false;
@@ -44,6 +49,8 @@ export class WriteWindow {
   /** @param maxSpan the number of results that the cluster retains per client */
   constructor(clientId: Uint8Array, clock: QueueClock, maxSpan = MAX_SPAN) {
     this.#queue = new WriteQueue(clock);
+    this.#clock = clock;
+    this.#sample = { sinceMs: clock.now(), bytes: 0 };
     this.#clientId = clientId;
     this.#maxSpan = maxSpan;
   }
@@ -63,6 +70,7 @@ export class WriteWindow {
    */
   finish(sequence: number, isAcknowledged: boolean, sizeBytes = 0): void {
     this.#bytesInFlight -= sizeBytes;
+    if (isAcknowledged) this.#measureThroughput(sizeBytes);
     this.#isKnownToCluster ||= isAcknowledged;
     if (sequence === this.#finishedUpTo + 1) this.#finishedUpTo = sequence;
     else this.#finishedOutOfOrder.add(sequence);
@@ -70,6 +78,18 @@ export class WriteWindow {
       this.#finishedUpTo++;
     }
     this.#startQueued();
+  }
+
+  isOldest(sequence: number): boolean {
+    return sequence === this.#finishedUpTo + 1;
+  }
+
+  #measureThroughput(sizeBytes: number): void {
+    const bytes = this.#sample.bytes += sizeBytes;
+    if (bytes < this.#maxBytes) return;
+    const nowMs = this.#clock.now();
+    this.#maxBytes = Math.min(Math.max(bytes * 1_000 / (nowMs - this.#sample.sinceMs), MIN_BYTES), MAX_BYTES);
+    this.#sample = { sinceMs: nowMs, bytes: 0 };
   }
 
   #startQueued(): void {
@@ -86,7 +106,7 @@ export class WriteWindow {
 
   #hasCapacityFor(write: SessionWrite): boolean {
     return this.#nextSequence - this.#finishedUpTo <= this.#maxSpan &&
-      (this.#bytesInFlight < MAX_BYTES || write.urgent);
+      (this.#bytesInFlight < this.#maxBytes || write.urgent);
   }
 
   #reserve({ sizeBytes }: SessionWrite): WriteSession {

@@ -85,6 +85,25 @@ const NO_VALUE = new Uint8Array();
 
 type WriterPlatform = QueueClock & Pick<EventPlatform, "randomBytes">;
 
+/** A deadline that advances while the writes ahead are being acknowledged. */
+class ProgressLimits implements CallLimits {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+  readonly #base: CallLimits;
+  readonly #writer: Writer;
+
+  constructor(base: CallLimits, writer: Writer) {
+    this.timeoutMs = base.timeoutMs;
+    this.signal = base.signal;
+    this.#base = base;
+    this.#writer = writer;
+  }
+
+  get deadlineMs(): number {
+    return Math.max(this.#base.deadlineMs, this.#writer.progressMs + this.timeoutMs);
+  }
+}
+
 /** State shared by a client's writes. */
 export class Writer {
   readonly caller: Caller;
@@ -92,6 +111,11 @@ export class Writer {
   readonly barriers = new WriteBarriers();
   window: WriteWindow;
   /** When a write was last acknowledged. The timeouts of queued writes run from then. */
+  acknowledgedMs = -Infinity;
+  /**
+   * When the oldest pending write was last acknowledged. The timeouts of sent writes run from then. Later writes do not
+   * count, or they would keep a stuck one from ever timing out.
+   */
   progressMs = -Infinity;
   #extendedLimits: CallLimits | undefined;
   readonly #platform: WriterPlatform;
@@ -122,13 +146,12 @@ export class Writer {
   /** The limits of a write that leaves the queue. Equal limits share an object, which lets puts be batched. */
   extendLimits(limits: CallLimits): CallLimits {
     const { timeoutMs, signal } = limits;
-    const deadlineMs = this.progressMs + timeoutMs;
-    if (deadlineMs <= limits.deadlineMs) return limits;
+    const deadlineMs = Math.max(limits.deadlineMs, this.acknowledgedMs + timeoutMs);
+    const base = deadlineMs === limits.deadlineMs ? limits : { deadlineMs, timeoutMs, signal };
+    if (limits.hasOwnTimeout) return base;
     const last = this.#extendedLimits;
-    if (last?.deadlineMs === deadlineMs && last.timeoutMs === timeoutMs && last.signal === signal) {
-      return last;
-    }
-    return this.#extendedLimits = { deadlineMs, timeoutMs, signal };
+    if (last?.deadlineMs === deadlineMs && last.signal === signal) return last;
+    return this.#extendedLimits = new ProgressLimits(base, this);
   }
 
   /** A separate session on the same connections. */
@@ -173,7 +196,7 @@ export class Write<Result> implements SessionWrite, CallHandler {
   }
 
   get deadlineMs(): number {
-    return Math.max(this.#limits.deadlineMs, this.#writer.progressMs + this.#limits.timeoutMs);
+    return Math.max(this.#limits.deadlineMs, this.#writer.acknowledgedMs + this.#limits.timeoutMs);
   }
 
   get urgent(): boolean {
@@ -213,7 +236,10 @@ export class Write<Result> implements SessionWrite, CallHandler {
 
   onResponse(responses: readonly ClientResponse[]): void {
     // Urgent writes skip the queue, so they do not show that it is moving.
-    if (!this.urgent) this.#writer.progressMs = this.#writer.caller.nowMs;
+    if (!this.urgent) {
+      this.#writer.acknowledgedMs = this.#writer.caller.nowMs;
+      if (this.#window.isOldest(this.#sequence)) this.#writer.progressMs = this.#writer.acknowledgedMs;
+    }
     this.#window.finish(this.#sequence, true, this.sizeBytes);
     this.#resolve(this.#kind.parseResponse(responses[0]));
   }

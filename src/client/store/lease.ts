@@ -143,13 +143,13 @@ export class Lease implements AsyncDisposable {
       );
       if (signal.aborted) return;
       requestedAtMs = platform.now();
-      const remainingMs = Math.max(1, this.#validUntilMs - requestedAtMs);
-      try {
-        await this.#renewOnce({ signal, ...(this.#isStrict && { timeoutMs: remainingMs }) });
-      } catch (error) {
+      const timeoutMs = this.#isStrict ? this.ttlMs * SAFE_TTL_FRACTION : undefined;
+      const renewal = this.#renewOnce({ signal, timeoutMs }).catch((error) => {
         // Other errors may be transient. If they persist, the expiry timer fires.
         if (error instanceof RejectedError) this.#markLost("it expired or was revoked");
-      }
+      });
+      // A holder's renewals overlap. Otherwise two slow ones in a row would have to fit into one TTL.
+      if (!this.#isStrict) await renewal;
     }
   }
 

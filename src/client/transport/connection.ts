@@ -6,6 +6,8 @@
  * in flight. One timer checks all timeouts. Responses are delivered before the next read, so the read buffer
  * can be reused.
  *
+ * A node sends keepalives while it has a pending request, so only silence counts as a failure of the connection.
+ *
  * @module
  */
 import {
@@ -57,6 +59,8 @@ const SUBSCRIPTION_PROBE_MS = 2_000;
 const SUBSCRIPTION_TIMEOUT_MS = 12_000;
 /** A backup cannot fail over once it has started, so giving up early on a slow link gains nothing. */
 const BACKUP_PAGE_TIMEOUT_MS = 60_000;
+/** The same goes for any paged response, as long as the node shows that it is alive. */
+const PAGE_PATIENCE_MS = 60_000;
 /** This is how the peer port behaves, and the two ports are easily confused. */
 const CLOSED_WITHOUT_RESPONSE = "connection closed without a response; is this the client port?";
 
@@ -68,17 +72,25 @@ export type Outcome =
 /** The failure details that affect retries. A `ClientError` is permanent. */
 type Cause = "unresponsive" | "slow" | "tooManyConnections" | ClientError;
 
+/** On the platform's monotonic clock. A write's deadline can advance while the write is pending. */
+export interface Deadline {
+  readonly deadlineMs: number;
+}
+
 interface PendingRequest {
   /** Sequential per connection, starting at 1. */
   readonly number: number;
   /** `number` in base 36. */
   readonly transactionId: string;
   readonly type: ClientRequest["type"];
-  readonly sinceMs: number;
+  /** When the request was issued, or its latest page arrived. */
+  sinceMs: number;
   expiresMs: number;
   /** The upper bound for extensions of `expiresMs`. */
-  readonly deadlineMs: number;
-  /** The timeout for the next response or page. */
+  deadline: Deadline;
+  /** How long to wait for a node that is alive. */
+  patienceMs: number;
+  /** How long to wait for a node that is silent. */
   limitMs: number;
   /** The pages received so far. */
   pages: ClientResponse[] | undefined;
@@ -88,13 +100,16 @@ interface PendingRequest {
 }
 
 export class Connection implements StreamEvents {
+  readonly address: ServerAddress;
   readonly #platform: EventPlatform;
   readonly #stallMs: number;
   readonly #handshake: Handshake;
   readonly #pending = new RequestTable<PendingRequest>();
   readonly #ids = new TransactionIds();
   readonly #cancelConnecting: () => void;
-  readonly #startMs: number;
+  /** The deadline for connecting, then for forwarding. Infinity once requests can be sent. */
+  #readyByMs: number;
+  #readySinceMs = -Infinity;
   readonly #unsent = new ByteWriter(INITIAL_WRITE_BYTES);
   readonly #values = new ByteArena(VALUE_ARENA_BYTES);
   readonly #reader = new PacketReader({ families: ["response"] });
@@ -126,7 +141,7 @@ export class Connection implements StreamEvents {
   #graceUntilMs = -Infinity;
 
   /**
-   * @param stallMs the connect timeout, and how long the node may send nothing while a response is pending
+   * @param stallMs how long the node may send nothing while a response is pending
    * @param cluster the expected cluster; the handshake fills in a missing uid
    */
   constructor(
@@ -135,11 +150,13 @@ export class Connection implements StreamEvents {
     stallMs: number,
     cluster: ExpectedCluster,
     token?: TokenSource,
+    connectTimeoutMs = stallMs,
   ) {
+    this.address = address;
     this.#platform = platform;
     this.#stallMs = stallMs;
-    this.#startMs = platform.now();
-    this.#lastContactMs = this.#startMs;
+    this.#lastContactMs = platform.now();
+    this.#readyByMs = this.#lastContactMs + connectTimeoutMs;
     this.#handshake = new Handshake(cluster, token);
     this.#pendingForward = address.forward?.node;
     // Requests are pipelined behind the handshake. That is safe, because a node of another cluster rejects
@@ -151,8 +168,21 @@ export class Connection implements StreamEvents {
     });
   }
 
+  /** When the oldest request that is not an established subscription started waiting. */
+  get waitingSinceMs(): number {
+    return this.#pending.all().find(({ limitMs }) => limitMs !== SUBSCRIPTION_TIMEOUT_MS)?.sinceMs ??
+      Infinity;
+  }
+
   get isIdle(): boolean {
     return this.#pending.size === 0;
+  }
+
+  /** What the pending requests are waiting for. */
+  describeWait(): string {
+    if (this.#readyByMs < Infinity) return "connecting";
+    const isAlive = this.#hasReceived && this.#platform.now() - this.#lastContactMs < this.#stallMs;
+    return isAlive ? "running, but no result yet" : "no response yet";
   }
 
   get isClosed(): boolean {
@@ -160,8 +190,8 @@ export class Connection implements StreamEvents {
   }
 
   /**
-   * Sends a request, returns its transaction id, and later calls `settle` once. The timeout is `limitMs` from
-   * `nowMs`, including connecting, and extends up to `remainingMs` while queued behind earlier requests.
+   * Sends a request, returns its transaction id, and later calls `settle` once. It times out after `limitMs`
+   * of silence, after `patienceMs` unless it is queued behind other responses, or at the deadline.
    * Throws a `PackraftError` if the request cannot be encoded.
    */
   send(
@@ -170,7 +200,8 @@ export class Connection implements StreamEvents {
     nowMs: number,
     settle: (outcome: Outcome) => void,
     onPage?: (page: Page) => void,
-    remainingMs = limitMs,
+    deadline: Deadline = { deadlineMs: nowMs + limitMs },
+    patienceMs = limitMs,
   ): string {
     if (this.#isClosed) {
       settle({ kind: "unreachable", reason: "the connection is closed" });
@@ -188,7 +219,8 @@ export class Connection implements StreamEvents {
       type: request.type,
       sinceMs: nowMs,
       expiresMs: nowMs + limitMs,
-      deadlineMs: nowMs + remainingMs,
+      deadline,
+      patienceMs,
       limitMs,
       pages: undefined,
       settle,
@@ -223,10 +255,18 @@ export class Connection implements StreamEvents {
     this.#handshake.onConnect(this.#unsent);
     stream.start(this);
     if (this.#pendingForward !== undefined) {
+      // The node must connect to the target, and then wait for its response.
+      this.#readyByMs = this.#lastContactMs + 2 * this.#stallMs;
       this.#isWriting = true;
       stream.write(this.#handshake.encodeForward(this.#pendingForward));
-    } else if (this.#lastNumber > 0) this.#scheduleWrite();
+    } else this.#onReady();
     stream.read(this.#buffer = new Uint8Array(INITIAL_READ_BYTES));
+  }
+
+  #onReady(): void {
+    this.#readyByMs = Infinity;
+    this.#readySinceMs = this.#lastContactMs;
+    if (this.#lastNumber > 0) this.#scheduleWrite();
   }
 
   /** Defers the write, to coalesce all requests of this iteration. */
@@ -263,6 +303,11 @@ export class Connection implements StreamEvents {
       this.#handle(packet);
     }
     if (this.#isClosed) return;
+    if (this.#reader.pendingBytes > byteCount) {
+      // A large response is arriving slowly, and all others are queued behind it.
+      this.#lastResponseMs = this.#lastContactMs;
+      this.#firstResponded = 0;
+    }
     // Complete responses have been delivered and the reader has copied any partial frame.
     const isFilled = byteCount === length && length < MAX_READ_BYTES;
     if (isFilled || this.#isBufferShared) this.#buffer = new Uint8Array(length * (isFilled ? 2 : 1));
@@ -287,6 +332,7 @@ export class Connection implements StreamEvents {
   #handle({ envelope, message }: Packet): void {
     if (!("transactionId" in envelope)) return; // the reader only accepts responses
     let response = message as ClientResponse;
+    if (response.type === "KeepAliveResponse") return;
     const { transactionId } = envelope;
     if (transactionId === "") {
       // A connection-level error, not tied to any request. The node will close the connection.
@@ -327,7 +373,10 @@ export class Connection implements StreamEvents {
       if (pending.type === "BackupRequest") pending.limitMs = BACKUP_PAGE_TIMEOUT_MS;
       if (pending.onPage === undefined) (pending.pages ??= []).push(response);
       else pending.onPage(response);
-      pending.expiresMs = this.#lastContactMs + pending.limitMs;
+      pending.sinceMs = this.#lastContactMs;
+      pending.expiresMs = pending.sinceMs + pending.limitMs;
+      pending.patienceMs = response.type === "SubscribeResponse" ? pending.limitMs : PAGE_PATIENCE_MS;
+      pending.deadline = { deadlineMs: pending.sinceMs + pending.patienceMs };
       return;
     }
     this.#pending.delete(pending);
@@ -346,13 +395,11 @@ export class Connection implements StreamEvents {
       return this.#fail(error?.message ?? `unexpected ${response.type}`, cause);
     }
     this.#pendingForward = undefined;
-    this.#scheduleWrite();
+    this.#onReady();
   }
 
   get #connectedByMs(): number {
-    return this.#stream === undefined
-      ? Math.max(this.#startMs + this.#stallMs, this.#graceUntilMs)
-      : Infinity;
+    return Math.max(this.#readyByMs, this.#graceUntilMs);
   }
 
   #scheduleSweep(dueMs: number): void {
@@ -391,9 +438,10 @@ export class Connection implements StreamEvents {
   #sweep(nowMs: number): void {
     this.#compensateForPause(nowMs);
     if (nowMs >= this.#connectedByMs) {
-      return this.#fail(`connect timed out after ${this.#stallMs} ms`, "unresponsive");
+      const timeoutMs = Math.round(this.#readyByMs - this.#lastContactMs);
+      return this.#fail(`connect timed out after ${timeoutMs} ms`, "unresponsive");
     }
-    this.#extendQueuedTimeouts();
+    this.#extendTimeouts();
     // A stall cannot be detected before at least one request has expired.
     if (this.#pending.every(({ expiresMs }) => expiresMs > nowMs)) return;
     const expired: PendingRequest[] = [];
@@ -402,7 +450,9 @@ export class Connection implements StreamEvents {
       // timeout. A request with a longer timeout may still use all of it.
       const timeoutMs = Math.max(this.#stallMs, pending.limitMs);
       const idleSinceMs = Math.max(this.#lastContactMs, pending.sinceMs);
-      const stalledMs = Math.max(idleSinceMs + timeoutMs, this.#graceUntilMs);
+      const stalledMs = this.#readyByMs < Infinity
+        ? this.#connectedByMs
+        : Math.max(idleSinceMs + timeoutMs, this.#graceUntilMs);
       if (nowMs >= stalledMs) {
         return this.#fail(`no response within ${Math.round(timeoutMs)} ms`, "unresponsive");
       }
@@ -415,7 +465,10 @@ export class Connection implements StreamEvents {
     for (const pending of expired) {
       // A node that has sent other data meanwhile is merely slow.
       const isResponsive = this.#hasReceived && this.#lastContactMs + pending.limitMs > pending.expiresMs;
-      const reason = `no response within ${Math.round(pending.limitMs)} ms`;
+      const waitedMs = Math.round(pending.expiresMs - pending.sinceMs);
+      const reason = isResponsive
+        ? `running, but no result within ${waitedMs} ms`
+        : `no response within ${waitedMs} ms`;
       pending.settle(this.#failureOutcome(pending, reason, isResponsive ? "slow" : "unresponsive"));
       if (pending.onPage !== undefined) this.#sendUnsubscribe(pending.transactionId); // the node may still start it
       // Requests with short timeouts never wait long enough to detect a dead connection.
@@ -430,10 +483,10 @@ export class Connection implements StreamEvents {
   #compensateForPause(nowMs: number): void {
     const lateMs = nowMs - this.#sweepMs;
     if (lateMs < CLIENT_PAUSE_MS || this.#graceUntilMs !== -Infinity) return;
-    const alive = this.#pending.all().filter(({ deadlineMs }) => deadlineMs > nowMs);
+    const alive = this.#pending.all().filter(({ deadline }) => deadline.deadlineMs > nowMs);
     // The node may really be frozen, so leave each request most of its time for failover.
     const remainingMs = alive.reduce(
-      (least, { deadlineMs }) => Math.min(least, deadlineMs - nowMs),
+      (least, { deadline }) => Math.min(least, deadline.deadlineMs - nowMs),
       Infinity,
     );
     this.#graceUntilMs = nowMs + Math.min(lateMs, this.#stallMs, remainingMs / 4);
@@ -441,12 +494,14 @@ export class Connection implements StreamEvents {
   }
 
   /**
-   * Extends timeouts while responses to earlier requests keep arriving. Retrying would duplicate work and
-   * lengthen the queue until every request timed out.
+   * Extends timeouts while the node is alive, and while responses to earlier requests keep arriving. Retrying would
+   * duplicate work and lengthen the queue until every request timed out.
    */
-  #extendQueuedTimeouts(): void {
-    if (this.#firstResponded === Infinity) return;
+  #extendTimeouts(): void {
     for (const pending of this.#pending.all()) {
+      if (this.#readyByMs < Infinity) extend(pending, this.#readyByMs);
+      const patientUntilMs = Math.max(pending.sinceMs, this.#readySinceMs) + pending.patienceMs;
+      extend(pending, Math.min(this.#lastContactMs + pending.limitMs, patientUntilMs));
       if (pending.number > this.#firstResponded) extend(pending, this.#lastResponseMs + pending.limitMs);
     }
     this.#firstResponded = Infinity;
@@ -480,7 +535,7 @@ export class Connection implements StreamEvents {
 }
 
 function extend(pending: PendingRequest, untilMs: number): void {
-  pending.expiresMs = Math.max(pending.expiresMs, Math.min(untilMs, pending.deadlineMs));
+  pending.expiresMs = Math.max(pending.expiresMs, Math.min(untilMs, pending.deadline.deadlineMs));
 }
 
 const END_OF_SUBSCRIPTION = {

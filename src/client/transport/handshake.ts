@@ -13,6 +13,7 @@ import {
   type ClientResponse,
   encodePacket,
   FEATURE_LEVELS,
+  KEEP_ALIVE_FEATURE,
 } from "../../../packraft/mod.ts";
 
 /** The handshake's transaction id. Requests start at 1. */
@@ -79,7 +80,7 @@ export class Handshake {
         type: "HelloRequest",
         clusterId: id,
         clusterUid: uid,
-        levels: FEATURE_LEVELS,
+        levels: [...FEATURE_LEVELS, KEEP_ALIVE_FEATURE],
         ...(this.#token === undefined ? {} : { token: this.#token }),
       },
     });

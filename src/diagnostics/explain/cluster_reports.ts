@@ -43,8 +43,8 @@ export interface ClusterReports {
 
 /** A healthy follower replicates its leader's entries within this time. */
 export const CATCH_UP_MS = 200;
-/** The timeout per node. An unresponsive node is not worth a full request timeout. */
-export const MAX_WAIT_MS = 1_000;
+/** The timeout per node. It covers three slow round trips (TCP, TLS and the request) and a pause. */
+export const MAX_WAIT_MS = 2_000;
 
 /** Collects the status reports of a cluster, discovering its members from the reports. */
 export class ClusterPoller implements Disposable {

@@ -11,6 +11,8 @@ import {
   RpcClient,
   runtimePlatform,
   type ServerAddress,
+  UnreachableError,
+  withConnect,
 } from "../../client/mod.ts";
 import { diagnoseUnreachable, findRejection, type UnreachableReason } from "./unreachable_reason.ts";
 
@@ -40,6 +42,8 @@ export interface NodeResult {
 
 /** One slow node must not delay a live display of all the others. */
 const LIVE_WAIT_MS = 300;
+/** A node that is starting gets this long to accept connections. The rest of the timeout is for slow nodes. */
+const RECONNECT_MS = 1_000;
 
 export class PolledNode implements Disposable {
   readonly #address: ServerAddress;
@@ -49,6 +53,7 @@ export class PolledNode implements Disposable {
   readonly #timeoutMs: number;
   #inFlight: Promise<void> | undefined;
   #latest: NodeResult = {};
+  #fetchStartMs = 0;
   #latestMs = -Infinity;
   #probed: UnreachableReason = "timeout";
 
@@ -58,13 +63,26 @@ export class PolledNode implements Disposable {
   ) {
     this.#address = address;
     this.#platform = platform;
-    this.#client = new RpcClient({ ...options, platform, servers: [address], oneShot: !live });
+    // Forwarding adds a second connection.
+    const timeoutMs = options.timeoutMs * (address.forward === undefined ? 1 : 1.5);
+    this.#client = new RpcClient({
+      ...options,
+      timeoutMs,
+      attemptTimeoutMs: timeoutMs, // there is no other node to try
+      platform: {
+        ...withConnect(platform, (...args) => this.#connect(...args)),
+        encrypted: platform.encrypted === true,
+      },
+      servers: [address],
+      oneShot: !live,
+    });
     this.#isLive = live;
     this.#timeoutMs = options.timeoutMs;
   }
 
   /** Sends one status request, without diagnosing a failure. */
   async fetch(): Promise<NodeResult> {
+    this.#fetchStartMs = this.#platform.now();
     try {
       return { report: await this.#client.status({ includeActivity: this.#isLive }) };
     } catch (error) {
@@ -84,13 +102,31 @@ export class PolledNode implements Disposable {
     this.#client.close();
   }
 
+  /** A `ClientError` ends the client's retries. */
+  async #connect(...args: Parameters<ClientPlatform["connect"]>) {
+    try {
+      return await this.#platform.connect(...args);
+    } catch (error) {
+      if (error instanceof ClientError || this.#platform.now() - this.#fetchStartMs < RECONNECT_MS) {
+        throw error;
+      }
+      throw new UnreachableError(String(error));
+    }
+  }
+
   /** Falls back on a recent result if the node is slow. The request continues, for the next poll. */
   async #fetchOrReuse(): Promise<NodeResult> {
     this.#inFlight ??= this.#update().finally(() => this.#inFlight = undefined);
-    const timeout = Promise.withResolvers<void>();
-    const cancel = this.#platform.after(LIVE_WAIT_MS, timeout.resolve);
-    await Promise.race([this.#inFlight, timeout.promise]).finally(cancel);
+    await this.#awaitUpdate(LIVE_WAIT_MS);
+    // The first request includes connecting, and there is no earlier result to show instead of "down".
+    if (this.#latestMs === -Infinity && this.#probed !== "refused") await this.#inFlight;
     return this.#recent;
+  }
+
+  async #awaitUpdate(maxMs: number): Promise<void> {
+    const timeout = Promise.withResolvers<void>();
+    const cancel = this.#platform.after(maxMs, timeout.resolve);
+    await Promise.race([this.#inFlight, timeout.promise]).finally(cancel);
   }
 
   async #update(): Promise<void> {

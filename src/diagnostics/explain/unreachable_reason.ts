@@ -60,8 +60,8 @@ export function adviseUnreachable(causes: readonly UnreachableReason[]): string 
     : "start the nodes, or check the addresses";
 }
 
-/** Exceeds an intercontinental round trip. */
-const PROBE_TIMEOUT_MS = 400;
+/** Exceeds the TCP and TLS handshakes of an intercontinental connection. */
+const PROBE_TIMEOUT_MS = 800;
 
 export async function diagnoseUnreachable(
   address: ServerAddress,

@@ -81,6 +81,12 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   readonly identities = new Set<Identity>();
   /** The identity whose connection limits this connection counts against. */
   admittedAs: Identity | undefined;
+  /** The transaction id for keepalives, if the client accepts them. */
+  keepAliveId: string | undefined;
+  /** Whether backpressure has paused reading. */
+  isPaused = false;
+  /** Number of socket writes started. */
+  writeCount = 0;
   #inFlight = 0;
   /** Number of responses whose last packet is in `#nextWrite`. */
   #bufferedResponses = 0;
@@ -134,6 +140,18 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
 
   override isAccepted(): boolean {
     return this.rejection === undefined && this.#identity !== undefined;
+  }
+
+  /** Whether the client is waiting for more than subscription events. */
+  get isWaiting(): boolean {
+    return !this.#isClosed && (this.isPaused || this.#inFlight > this.#subscriptions.size);
+  }
+
+  /** Does nothing during a write, so keepalives cannot pile up for a client that does not read. */
+  sendKeepAlive(): void {
+    if (this.keepAliveId === undefined || this.#currentWrite !== undefined || !this.isAccepted()) return;
+    this.startRequest();
+    if (this.enqueue(this.keepAliveId, [{ type: "KeepAliveResponse" }])) this.write();
   }
 
   startRequest(): void {
@@ -285,6 +303,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     this.#currentWrite = writer;
     this.#markResponsesSent();
     this.recordWriteStart();
+    this.writeCount++;
     this.stream.write(writer.view());
   }
 

@@ -9,6 +9,7 @@ import {
   type ClientRequestOf,
   type ClientResponse,
   countPutBytes,
+  KEEP_ALIVE_FEATURE,
 } from "../../../packraft/mod.ts";
 import { type AccessPolicy, IN_PROCESS } from "../../auth/mod.ts";
 import type { Limits } from "../../config/mod.ts";
@@ -35,6 +36,7 @@ import { type ConnectionCounts, ConnectionTable, getConnectionLimits } from "../
 import { Relay, type RelayOptions } from "./relay.ts";
 import { RequestReader } from "./request_reader.ts";
 import type { ThrottledLog } from "../throttled_log.ts";
+import { KeepAlives } from "./keep_alives.ts";
 import { SlowReaders, type SlowReadersOptions } from "./slow_readers.ts";
 import { formatLuid, type LuidSource } from "../luids.ts";
 import type { MemoryPools } from "../net/memory_pools.ts";
@@ -164,6 +166,7 @@ export class ClientListener {
   readonly #writeResources: WriteResources;
   readonly #readResources: ReadResources;
   readonly #responseBudget: LoopBudget;
+  readonly #keepAlives: KeepAlives;
   /** Size of the last read response, used to predict the next ones. */
   #lastReadBytes = 0;
   /** Connections to flush at the end of this iteration. */
@@ -200,6 +203,7 @@ export class ClientListener {
     this.#readResources = new ReadResources(new LoopBudget(READ_BYTES_PER_ITERATION, budgetTimers));
     this.#readResources.exemptBudget = new LoopBudget(EXEMPT_BYTES_PER_ITERATION, budgetTimers);
     this.#responseBudget = new LoopBudget(RESPONSE_BYTES_PER_ITERATION, budgetTimers);
+    this.#keepAlives = new KeepAlives(timers);
     this.#table = new ConnectionTable({
       ...getConnectionLimits(limits, "client_connections"),
       maxIncompleteBytes: pools.clientFrameBytes,
@@ -385,7 +389,11 @@ export class ClientListener {
       reject: (transactionId, rejection) => this.#reject(client, transactionId, rejection),
       onProtocolError: ({ code, message }) =>
         warnings.warn(`client ${code}`, `${client.luid}: closed, ${message}`),
+      onInput: () => {
+        if (client.keepAliveId !== undefined) this.#keepAlives.add(client);
+      },
       onClose: () => {
+        this.#keepAlives.delete(client);
         this.#table.delete(client);
         this.#rejected.get(client)?.();
         this.#rejected.delete(client);
@@ -408,7 +416,7 @@ export class ClientListener {
     const bytes = estimateRequestBytes(message);
     const number = this.#options.luids.nextNumber("client-request");
     const { access, isKeyValueStore } = this.#options;
-    if (message.type === "HelloRequest") this.#handleHello(client, message);
+    if (message.type === "HelloRequest") this.#handleHello(client, message, transactionId);
     if (message.type === "ForwardRequest") this.#identifyForwarded(client, message);
     if (!this.#admit(client)) return true;
     client.startRequest();
@@ -502,7 +510,12 @@ export class ClientListener {
   }
 
   /** Checks the cluster that the client expects and authenticates its token. */
-  #handleHello(client: ClientConnection, hello: ClientRequestOf<"HelloRequest">): void {
+  #handleHello(
+    client: ClientConnection,
+    hello: ClientRequestOf<"HelloRequest">,
+    transactionId: string,
+  ): void {
+    client.keepAliveId = hello.levels?.includes(KEEP_ALIVE_FEATURE) ? transactionId : undefined;
     const own = this.#options.cluster();
     client.rejection = rejectIfPlaintext(client.stream, this.#options.trust) ??
       checkExpectedCluster(hello, own);

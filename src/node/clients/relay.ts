@@ -16,7 +16,8 @@ import { cannotForward } from "./client_rejections.ts";
 
 /** Per direction. A side is not read again until its last chunk has been written. */
 const BUFFER_BYTES = 16 * 1024;
-const CONNECT_TIMEOUT_MS = 1_000;
+/** Covers the TCP and TLS handshakes on a slow link, and expires before the client gives up on the forwarding. */
+const CONNECT_TIMEOUT_MS = 1_500;
 
 export interface RelayOptions {
   readonly platform: Pick<Platform, "connect" | "after">;

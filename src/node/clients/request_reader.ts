@@ -22,6 +22,8 @@ interface RequestReaderHandler {
   /** Sends an error response for a malformed or oversized frame. */
   reject(transactionId: string, rejection: ClientResponse): void;
   onProtocolError(error: PackraftError): void;
+  /** Called after input was processed. */
+  onInput?(): void;
   onClose(): void;
 }
 
@@ -75,9 +77,17 @@ export class RequestReader implements StreamHandler, PacketHandler {
     if (family !== "request") return true; // unreachable: the reader filters by family
     this.#client.requestCount++;
     if (this.#handler.handle(message, envelope.transactionId)) return true;
-    if (this.#client.relay === undefined) this.#handler.whenCanRead(this.#receiver.resume);
+    if (this.#client.relay === undefined) this.#pause();
     else this.#yieldToRelay();
     return false;
+  }
+
+  #pause(): void {
+    this.#client.isPaused = true;
+    this.#handler.whenCanRead(() => {
+      this.#client.isPaused = false;
+      this.#receiver.resume();
+    });
   }
 
   #yieldToRelay(): void {
@@ -90,12 +100,13 @@ export class RequestReader implements StreamHandler, PacketHandler {
   /** Skipped frames need backpressure too, or unread rejections would pile up. */
   onFrameSkipped(): boolean {
     if (this.#client.canRead) return true;
-    this.#handler.whenCanRead(this.#receiver.resume);
+    this.#pause();
     return false;
   }
 
   recordRead(completedFrame: boolean, pendingBytes: number): void {
     this.#client.recordRead(completedFrame, pendingBytes);
+    if (!this.#client.isClosed) this.#handler.onInput?.();
   }
 
   onEnd(error: PackraftError | undefined): void {

@@ -97,6 +97,8 @@ const SHORTAGE_MS = 60_000;
 const SHED_COOLDOWN_MS = 40;
 /** A sweep that is later than this indicates that the process stalled. */
 const STALL_THRESHOLD_MS = 100;
+/** Each of these that arrives gives a frame another second, so a slow link is not mistaken for slowloris. */
+const MIN_BYTES_PER_SECOND = 64 * 1024;
 /** What all non-admin tokens together may hold. The rest is reserved for admins and health checks. */
 const NON_ADMIN_FRACTION = 15 / 16;
 /** What one token may hold of the per-address limit. Behind a proxy, all tokens have the same address. */
@@ -398,8 +400,10 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     }
     if (connection.hasPendingResponses()) return undefined;
     if (incomplete !== undefined) {
-      const remainingMs = incomplete.sinceMs + frameTimeoutMs - nowMs;
-      const detail = `incomplete frame: ${incomplete.bytes} B after ${frameTimeoutMs / 1000} s ` +
+      const { sinceMs, progressMs, bytes } = incomplete;
+      const creditMs = Math.min(Math.floor(bytes / MIN_BYTES_PER_SECOND) * 1_000, progressMs - sinceMs);
+      const remainingMs = sinceMs + creditMs + frameTimeoutMs - nowMs;
+      const detail = `incomplete frame: ${bytes} B after ${frameTimeoutMs / 1000} s ` +
         "(limits.frame_timeout_ms)";
       return { kind: "incomplete", remainingMs, detail };
     }

@@ -13,8 +13,8 @@ export class TrackedConnection<Stream extends ClosableStream = ClosableStream> {
   readonly #now: () => number;
   /** Time of the last read or completed write. Initially the time of connecting. */
   lastContactMs: number;
-  /** Start time and received size of the current incomplete frame. */
-  incomplete: { readonly sinceMs: number; bytes: number } | undefined;
+  /** Start time, time of the latest read and received size of the current incomplete frame. */
+  incomplete: { readonly sinceMs: number; progressMs: number; bytes: number } | undefined;
   #isEstablished = false;
   /** When the write in flight last made progress. Undefined if there is none. */
   writeProgressMs: number | undefined;
@@ -58,9 +58,10 @@ export class TrackedConnection<Stream extends ClosableStream = ClosableStream> {
       }
     }
     if (pendingBytes === 0) this.incomplete = undefined;
-    else if (this.incomplete === undefined) {
-      this.incomplete = { sinceMs: this.lastContactMs, bytes: pendingBytes };
-    } else this.incomplete.bytes = pendingBytes;
+    else {
+      const progressMs = this.lastContactMs;
+      this.incomplete = { sinceMs: this.incomplete?.sinceMs ?? progressMs, progressMs, bytes: pendingBytes };
+    }
     if (pendingBytes !== before) this.onIncompleteBytes(pendingBytes - before);
   }
 

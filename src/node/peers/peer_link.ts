@@ -25,6 +25,15 @@ const MAX_AGE_FACTOR = 5;
 /** Longer with TLS: handshakes are expensive, and the certificate already identifies the peer. */
 const MAX_TLS_AGE_FACTOR = 60;
 const QUIET_MS = 20;
+/** A completed write may still be in the socket buffer. It is assumed to drain at least this fast. */
+const MIN_BYTES_PER_MS = 1_000;
+/**
+ * The connect timeout, in multiples of `stallMs`: TLS takes two round trips, and either host may pause. This does not
+ * delay recovery from a partition, because TCP repeats its SYN after a second.
+ */
+const CONNECT_FACTOR = 2;
+/** The write timeout while the peer keeps responding. A full socket buffer reports progress only every megabyte or so. */
+const SLOW_WRITE_FACTOR = 5;
 /** A rejection is the only thing that a peer ever sends on this connection. */
 const MAX_REJECTION_BYTES = 1024;
 /** A buffer that grew beyond this during a burst is not reused. */
@@ -36,7 +45,7 @@ export interface PeerLinkOptions {
   readonly platform: Pick<Platform, "now" | "after" | "connect">;
   /** How long an idle connection stays open. 0 makes the link strictly one-shot. */
   readonly lingerMs: number;
-  /** Timeout for connecting, for a write that makes no progress, and for lack of contact from the peer. */
+  /** Timeout for lack of contact from the peer. The other timeouts are multiples of it. */
   readonly stallMs: number;
   readonly maxQueuedBytes: number;
   /** Returns an error message if the remote side is not the intended node. */
@@ -64,7 +73,11 @@ export class PeerLink implements StreamHandler {
   #lastWriteMs = 0;
   /** When the peer last sent a message on any connection, or when this connection opened. */
   #lastContactMs = 0;
+  /** When the last connection attempt ended, and how long the last successful one took. */
   #openedMs = 0;
+  #connectMs = 0;
+  /** When the bytes written so far have presumably left the socket buffer. */
+  #drainedMs = 0;
   #cancelTimer: (() => void) | undefined;
   readonly #rejection: Uint8Array;
 
@@ -83,18 +96,23 @@ export class PeerLink implements StreamHandler {
     this.#queue.raw(frame);
     this.#queuedCount++;
     if (this.#inFlightCount > 0) return;
-    if (this.#stream !== undefined && this.#shouldReconnect()) this.#disconnect();
+    const nowMs = this.#options.platform.now();
+    if (this.#stream !== undefined && this.#isPeerSilent(nowMs)) this.#disconnect();
+    // An old connection stays in use until its replacement is open. On a slow link, the gap would cause an election.
+    const needsConnection = this.#stream === undefined || this.#isDueForReplacement(nowMs);
+    if (needsConnection && this.#cancelConnect === undefined) this.#connect();
     if (this.#stream !== undefined) this.#write(this.#stream);
-    else if (this.#cancelConnect === undefined) this.#connect();
   }
 
-  #shouldReconnect(): boolean {
-    const nowMs = this.#options.platform.now();
-    const { stallMs } = this.#options;
-    if (nowMs - this.#lastContactMs > stallMs) return true;
-    // Wait for a lull: reconnecting could reorder messages, and the peer rejects out-of-order appends.
+  /** Allows for the round trip, and for the connection that the peer must open to respond. */
+  #isPeerSilent(nowMs: number): boolean {
+    return nowMs - this.#lastContactMs > this.#options.stallMs + 2 * this.#connectMs;
+  }
+
+  /** Waits for a lull: switching connections could reorder messages, and the peer rejects out-of-order appends. */
+  #isDueForReplacement(nowMs: number): boolean {
     const ageFactor = this.#stream?.verification === undefined ? MAX_AGE_FACTOR : MAX_TLS_AGE_FACTOR;
-    return nowMs - this.#openedMs > stallMs * ageFactor && nowMs - this.#lastWriteMs > QUIET_MS;
+    return nowMs - this.#openedMs > this.#options.stallMs * ageFactor && nowMs - this.#drainedMs > QUIET_MS;
   }
 
   /** Records that the peer is alive and reachable. */
@@ -120,17 +138,20 @@ export class PeerLink implements StreamHandler {
 
   #connect(): void {
     const { platform, host, port, stallMs } = this.#options;
+    const [startMs, timeoutMs] = [platform.now(), stallMs * CONNECT_FACTOR];
     const cleanUp = () => {
+      this.#openedMs = platform.now();
       cancelTimeout();
       this.#cancelConnect = undefined;
     };
-    const cancelTimeout = platform.after(stallMs, () => {
+    const cancelTimeout = platform.after(timeoutMs, () => {
       this.#cancelConnect?.();
-      this.#fail(`connect timed out after ${stallMs} ms`);
+      this.#fail(`connect timed out after ${timeoutMs} ms`);
     });
     const cancel = platform.connect(host, port, {
       onConnect: (stream) => {
         cleanUp();
+        this.#connectMs = this.#openedMs - startMs;
         this.#onConnect(stream);
       },
       onError: (reason) => {
@@ -145,14 +166,19 @@ export class PeerLink implements StreamHandler {
   }
 
   #onConnect(stream: ByteStream): void {
+    // The lull ended while connecting, so keep the old connection for another period.
+    const isBusy = this.#inFlightCount > 0 || this.#drainedMs > this.#openedMs + QUIET_MS;
+    if (this.#stream !== undefined && isBusy) return stream.close();
+    this.#disconnect();
     this.#stream = stream;
-    this.#lastContactMs = this.#openedMs = this.#options.platform.now();
+    this.#lastContactMs = this.#openedMs;
     stream.start(this);
     const problem = this.#options.verifyPeer?.(stream);
     if (problem !== undefined) return this.#fail(`peer verification failed: ${problem}`);
     // Keep a read pending to detect a remote close. Otherwise the next write would be lost.
     if (this.#options.lingerMs > 0) stream.read(this.#rejection);
     this.#write(stream);
+    this.#armTimer();
   }
 
   #write(stream: ByteStream): void {
@@ -161,6 +187,10 @@ export class PeerLink implements StreamHandler {
     this.#queue = this.#currentWrite;
     this.#currentWrite = frames;
     this.#lastWriteMs = this.#options.platform.now();
+    this.#drainedMs = Math.min(
+      Math.max(this.#drainedMs, this.#lastWriteMs) + frames.length / MIN_BYTES_PER_MS,
+      this.#lastWriteMs + this.#options.stallMs * SLOW_WRITE_FACTOR,
+    );
     this.#inFlightCount = this.#queuedCount;
     this.#queuedCount = 0;
     this.#armTimer();
@@ -210,20 +240,31 @@ export class PeerLink implements StreamHandler {
    * much as sending it.
    */
   #armTimer(): void {
-    if (this.#cancelTimer !== undefined) return;
-    const { lingerMs, stallMs, platform } = this.#options;
+    if (this.#cancelTimer !== undefined || this.#stream === undefined) return;
+    const { lingerMs, platform } = this.#options;
     const idleMs = platform.now() - this.#lastWriteMs;
-    const remainingMs = this.#inFlightCount > 0 || lingerMs === 0 ? stallMs - idleMs : lingerMs - idleMs;
+    const remainingMs = this.#inFlightCount > 0 || lingerMs === 0
+      ? this.#writeTimeoutMs - idleMs
+      : lingerMs - idleMs;
     // The write in flight may finish at any moment and start the linger, so never sleep longer than that.
     const delayMs = lingerMs === 0 ? remainingMs : Math.min(remainingMs, lingerMs);
     this.#cancelTimer = platform.after(Math.max(1, delayMs), () => {
       this.#cancelTimer = undefined;
       if (this.#stream === undefined) return;
       const currentIdleMs = platform.now() - this.#lastWriteMs;
-      if (this.#inFlightCount > 0 && currentIdleMs >= stallMs) this.#fail(`write stalled for ${stallMs} ms`);
-      else if (this.#inFlightCount === 0 && currentIdleMs >= lingerMs) this.#disconnect();
+      if (this.#inFlightCount > 0 && currentIdleMs >= this.#writeTimeoutMs) {
+        this.#fail(`write stalled for ${Math.round(this.#writeTimeoutMs)} ms`);
+      } else if (this.#inFlightCount === 0 && currentIdleMs >= lingerMs) this.#disconnect();
       else this.#armTimer();
     });
+  }
+
+  get #writeTimeoutMs(): number {
+    const { stallMs } = this.#options;
+    return Math.min(
+      Math.max(0, this.#lastContactMs - this.#lastWriteMs) + stallMs,
+      stallMs * SLOW_WRITE_FACTOR,
+    );
   }
 
   #dropQueue(): void {

@@ -53,8 +53,8 @@ export interface PeerLinksOptions
 /** Bounds the address cache, since senders can claim any node id. */
 const MAX_CACHED_ADDRESSES = 32;
 /**
- * Rate limit for one-shot connections: any sender can trigger one, and each holds a descriptor for up to
- * `stallMs`.
+ * Rate limit for one-shot connections: any sender can trigger one, and each holds a descriptor until its
+ * connect timeout.
  */
 const ONE_SHOT_RATE_LIMIT = { count: 16, perMs: 100 };
 

@@ -146,6 +146,7 @@ export function politeResponse(response: ClientResponse): string {
     case "StatusResponse":
     case "SubscribeResponse":
     case "UnsubscribeResponse":
+    case "KeepAliveResponse":
     case "DataResponse":
     case "QueryResponse":
     case "MembersResponse":

@@ -186,6 +186,8 @@ export function formatClientResponse(response: ClientResponse): string {
       return `${response.results.length} results${response.more ? ", more to come" : ""}`;
     case "SubscribeResponse":
       return `${response.events.length} events${response.done ? ", end of stream" : ""}`;
+    case "KeepAliveResponse":
+      return "keepalive";
     case "UnsubscribeResponse":
       return "unsubscribed";
     case "SnapshotResponse":

@@ -240,11 +240,11 @@ Deno.test("a queued query still times out at its deadline", async () => {
   for (const { atMs = Infinity } of outcomes) assert(atMs <= 2_250, `a query finished at ${atMs} ms`);
 });
 
-Deno.test("responses to later queries do not delay the retry of a lost one", async () => {
+Deno.test("responses to later queries do not delay the retry of one that another node can serve", async () => {
   const network = new SlowNetwork();
   let requestCount = 0;
   network.respond = () => ++requestCount === 1 ? undefined : QUERY_RESPONSE;
-  using client = new RpcClient({ servers: servers(1), platform: network });
+  using client = new RpcClient({ servers: servers(1, 2), platform: network, readFrom: "any" });
   const lost = network.track(client.query(Uint8Array.of(1)));
   for (let round = 0; round < 13; round++) {
     await network.pass(100);
@@ -349,7 +349,7 @@ Deno.test("a subscription whose first response times out is cancelled, so the no
     if (type === "UnsubscribeRequest") unsubscribeCount++;
     return type === "SubscribeRequest" ? undefined : NOT_FOUND;
   };
-  using client = new RpcClient({ servers: servers(1), platform: network });
+  using client = new RpcClient({ servers: servers(1, 2), platform: network });
   network.track(client.get("a"));
   await network.pass(1_100);
   network.track(Array.fromAsync(client.subscribe("query")));

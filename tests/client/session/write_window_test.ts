@@ -135,9 +135,9 @@ Deno.test("WriteWindow does not overflow the stack when many writes finish synch
   assertEquals(count, 100_000);
 });
 
-Deno.test("WriteWindow starts only urgent writes while 16 MiB are in flight", () => {
+Deno.test("WriteWindow starts only urgent writes while 4 MiB are in flight", () => {
   const window = new WriteWindow(CLIENT_ID, new FakeTime());
-  const sizeBytes = 8 * 1024 * 1024;
+  const sizeBytes = 2 * 1024 * 1024;
   const order: string[] = [];
   for (const name of ["a", "b", "c", "urgent"]) {
     const start = () => order.push(name);
@@ -148,4 +148,22 @@ Deno.test("WriteWindow starts only urgent writes while 16 MiB are in flight", ()
   assertEquals(order.length, 3);
   window.finish(2, false, sizeBytes);
   assertEquals(order.at(-1), "c");
+});
+
+Deno.test("WriteWindow keeps about a second of throughput in flight, from 4 to 16 MiB", () => {
+  const time = new FakeTime();
+  const window = new WriteWindow(CLIENT_ID, time);
+  const sizeBytes = 1024 * 1024;
+  let [startedCount, finishedCount] = [0, 0];
+  for (let i = 0; i < 200; i++) {
+    window.add({ deadlineMs: 1e9, urgent: false, sizeBytes, start: () => startedCount++, expire: fail });
+  }
+  const inFlight = [1, 125, 500].map((msPerWrite) => {
+    for (let i = 0; i < 50; i++) {
+      time.stall(msPerWrite);
+      window.finish(++finishedCount, true, sizeBytes);
+    }
+    return startedCount - finishedCount;
+  });
+  assertEquals(inFlight, [16, 8, 4]);
 });

@@ -4,6 +4,7 @@ import {
   type ClientRequest,
   type ClientResponse,
   encodePacket,
+  KEEP_ALIVE_FEATURE,
   PacketReader,
 } from "../../../packraft/mod.ts";
 import { AccessPolicy, type Grant } from "../../../src/auth/mod.ts";
@@ -599,3 +600,26 @@ testOnLoopback(
     await until(() => chargedBytes() === 0, "the memory is released");
   },
 );
+
+testOnLoopback("only a client that asked for keepalives gets them while its request is pending", async () => {
+  await using fixture = new Fixture();
+  const [plain, optedIn] = [await fixture.connect(), await fixture.connect()];
+  const message = { type: "HelloRequest", ...CLUSTER, levels: [KEEP_ALIVE_FEATURE] } as const;
+  await writeAll(plain, hello("", ""));
+  const [requester] = await fixture.untilRequests(1);
+  await writeAll(optedIn, encodePacket({ family: "request", envelope: { transactionId: "0" }, message }));
+  const readType = async (client: Deno.TcpConn) => {
+    const [buffer, reader] = [new Uint8Array(1_024), new PacketReader()];
+    let count: number | null | undefined;
+    client.read(buffer).then((result) => count = result, () => {});
+    await until(() => count !== undefined, "a response arrives");
+    reader.push(buffer.subarray(0, count ?? 0));
+    return reader.next()?.message.type;
+  };
+  assertEquals([await readType(optedIn), await readType(optedIn)], [
+    "KeepAliveResponse",
+    "KeepAliveResponse",
+  ]);
+  fixture.respond(requester, [PONG]);
+  assertEquals(await readType(plain), "PingResponse");
+});

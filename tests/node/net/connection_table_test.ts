@@ -35,7 +35,10 @@ class Fixture implements Disposable {
   nowMs = 0;
   hasMemoryPressure = false;
 
-  constructor(maxConnections = 100, limits: { maxPerAddress?: number; maxNew?: number } = {}) {
+  constructor(
+    maxConnections = 100,
+    limits: { maxPerAddress?: number; maxNew?: number; maxIncompleteBytes?: number } = {},
+  ) {
     this.table = new ConnectionTable({
       ...LIMITS,
       maxConnections,
@@ -396,3 +399,23 @@ Deno.test("after a process stall, the sweep is deferred once so that sockets are
   fireTimer();
   assertEquals([closed, delaysMs.slice(0, 2)], [["silent"], [5_001, 999]]);
 });
+
+testOnLoopback(
+  "a large frame may exceed the frame timeout while it arrives at a reasonable rate",
+  async () => {
+    using fixture = new Fixture(100, { maxIncompleteBytes: Infinity });
+    const [slow, trickling, stopped] = [
+      await fixture.add("slow"),
+      await fixture.add("trickling"),
+      await fixture.add("stopped"),
+    ];
+    stopped.recordRead(false, 2_000_000);
+    for (let second = 1; second <= 10; second++) {
+      slow.recordRead(false, second * 100_000);
+      trickling.recordRead(false, second * 100);
+      fixture.nowMs += 1_000;
+      fixture.table.sweep();
+    }
+    assertEquals(fixture.closed, ["trickling incomplete", "stopped incomplete"]);
+  },
+);

@@ -273,7 +273,11 @@ testOnLoopback("PeerLink recycles TLS connections twelve times less often", asyn
     await until(() => peer.received > count, "the message arrives");
     await pause(5); // let the sender's write complete
   }
-  assertEquals(peer.connections.map(({ count }) => count), [3, 1]);
+  await until(
+    () => peer.connections.length > 1 && peer.connections[0]!.isClosed,
+    "the connection is replaced",
+  );
+  assertEquals(peer.connections.map(({ count }) => count), [4, 0]);
 });
 
 testOnLoopback("PeerLink drops and reports messages that overflow its queue", async () => {

@@ -59,8 +59,6 @@ const MAX_LINE_LENGTH = 6 * MAX_COMMAND_BYTES;
 /** Entry bytes per write, with headroom for the rest of the command. */
 const BATCH_BYTES = MAX_COMMAND_BYTES / 2;
 const ENTRY_OVERHEAD_BYTES = 64;
-/** An import can wait minutes for a leader or for disk space. A notice is printed after this long. */
-const SLOW_WRITE_MS = 5_000;
 
 export async function importEntries(
   context: ActionContext,
@@ -284,7 +282,7 @@ class Batch {
         `the file's version exceeds the limit of ${limit}; check whether the file is corrupt`;
       return;
     }
-    const response = await this.#reportIfSlow(calls.command("advanceVersion", { version })).catch(
+    const response = await calls.command("advanceVersion", { version }).catch(
       ignoreForbidden,
     );
     if (response === undefined && await calls.version() < version) {
@@ -374,7 +372,7 @@ class Batch {
         checks: [],
         mutations: entries.map(({ mutation }) => mutation),
       };
-      const { result } = await this.#reportIfSlow(createStoreCalls(this.#context).write(atomic));
+      const { result } = await createStoreCalls(this.#context).write(atomic);
       if (result.status !== "done") throw toRejectedError(result);
     } catch (error) {
       if (!(error instanceof RequestError && error.reason === "frameTooLong")) throw error;
@@ -394,20 +392,6 @@ class Batch {
     this.count += keyCount;
     this.messageCount += entries.length - keyCount;
     this.#progress.update(this.#progress.done + keyCount, "keys imported");
-  }
-
-  async #reportIfSlow<Result>(write: Promise<Result>): Promise<Result> {
-    const { io, isJson } = this.#context;
-    const timer = setTimeout(() => {
-      if (!isJson) {
-        io.err(
-          `still waiting: no write has completed for ${
-            SLOW_WRITE_MS / 1_000
-          } s; run drafty explain for details\n`,
-        );
-      }
-    }, SLOW_WRITE_MS);
-    return await write.finally(() => clearTimeout(timer));
   }
 
   #skip(label: string): void {

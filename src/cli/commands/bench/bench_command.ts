@@ -24,6 +24,7 @@ import type { CliIo } from "../../terminal/io.ts";
 import { JsonArray } from "../../formats/json.ts";
 import { withLocalCluster } from "../demo/local_cluster.ts";
 import { Progress } from "../../terminal/progress.ts";
+import { createWaitNotice } from "../../wait_notice.ts";
 
 const NODE_COUNT = 3;
 /** JIT warm-up time for clients and nodes. Capped at the duration of the measurement. */
@@ -117,7 +118,10 @@ class Bench {
 
   async #waitForLeader(): Promise<void> {
     const { servers, connectTimeoutMs, credentials } = this.#target;
-    using client = new RpcClient({ ...credentials, servers, timeoutMs: connectTimeoutMs });
+    using client = new RpcClient(
+      { ...credentials, servers, timeoutMs: connectTimeoutMs },
+      this.#options.isJson ? undefined : createWaitNotice(this.#io),
+    );
     await client.get(benchKey(0));
   }
 

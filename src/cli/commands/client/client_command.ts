@@ -14,6 +14,7 @@ import type { CliIo } from "../../terminal/io.ts";
 import { BufferedStderr } from "../lock/buffered_stderr.ts";
 import { showWaiting } from "../../terminal/progress.ts";
 import { isNodeId } from "../../values.ts";
+import { createWaitNotice } from "../../wait_notice.ts";
 
 export async function runClient(args: Arguments, io: CliIo): Promise<number> {
   const [first] = args.positionals;
@@ -23,7 +24,7 @@ export async function runClient(args: Arguments, io: CliIo): Promise<number> {
 
   const { command, words, node } = await parseRequest(args);
   const isJson = args.flags.has("json");
-  const nodeAddress = node === undefined ? undefined : await lookUpMemberAddress(args, node);
+  const nodeAddress = node === undefined ? undefined : await lookUpMemberAddress(args, node, io);
   // Long-running commands show their own progress, or hand the terminal to another program.
   using spinner = command.longRunning === true ? undefined : showWaiting(io);
   // Only `lock` and `elect` handle signals, and they must never block on standard error.
@@ -32,6 +33,7 @@ export async function runClient(args: Arguments, io: CliIo): Promise<number> {
   let reportedLeader: number | undefined;
   const setup: ClientSetup = setUpClient(args, node, {
     nodeAddress,
+    onWaiting: createWaitNotice(commandIo, args),
     platform: io.platform,
     timeoutMs: command.timeoutMs,
     oneShot: command.longRunning !== true,
@@ -50,9 +52,10 @@ export async function runClient(args: Arguments, io: CliIo): Promise<number> {
 }
 
 /** Looks up a member that the configuration does not list, or any member if DRAFTY_SERVER is set. */
-async function lookUpMemberAddress(args: Arguments, node: number): Promise<string | undefined> {
+async function lookUpMemberAddress(args: Arguments, node: number, io: CliIo): Promise<string | undefined> {
+  const options = { oneShot: true, onWaiting: createWaitNotice(io, args) };
   if (args.variables?.has("server")) {
-    using client = setUpClient(args, undefined, { oneShot: true }).client;
+    using client = setUpClient(args, undefined, options).client;
     const member = (await client.status()).configuration.members.find(({ id }) => id === node);
     if (member === undefined) throw new UsageError(`unknown node ${node}; see drafty member list`);
     return formatServerAddress({ host: member.host, port: member.clientPort });
@@ -60,7 +63,7 @@ async function lookUpMemberAddress(args: Arguments, node: number): Promise<strin
   if (args.values.has("server")) return undefined;
   const { nodes } = loadConfig(args);
   if (nodes.some(({ id }) => id === node)) return undefined;
-  const { client } = setUpClient(args, undefined, { oneShot: true });
+  const { client } = setUpClient(args, undefined, options);
   using _client = client;
   try {
     const { members } = await client.members({ timeoutMs: MEMBERS_TIMEOUT_MS });

@@ -22,8 +22,8 @@ import { UsageError } from "../../errors.ts";
 import { parseDurationMs, parseGuid, parseServerAddress } from "../../values.ts";
 
 export const DEFAULT_TIMEOUT_MS = 5_000;
-/** Timeout for looking up a member's address. */
-export const MEMBERS_TIMEOUT_MS = 1_000;
+/** Timeout for looking up a member's address. It covers a redirect on a slow link with TLS. */
+export const MEMBERS_TIMEOUT_MS = 3_000;
 
 /** A client and the settings it was created with. */
 export type ClientSetup = Pick<
@@ -42,6 +42,7 @@ export function setUpClient(
   node: number | undefined,
   options: Pick<ClientOptions, "oneShot" | "onRedirect"> & {
     readonly timeoutMs?: number | undefined;
+    readonly onWaiting?: (reason: string) => void;
     /** Overrides the platform derived from the arguments. */
     readonly platform?: ClientPlatform | undefined;
     /** Fallback addresses, tried if the selected nodes do not respond. */
@@ -79,7 +80,7 @@ export function setUpClient(
     readFrom,
     cluster,
     ...(clientId === undefined ? {} : { clientId }),
-  });
+  }, options.onWaiting);
   return {
     client,
     credentials,

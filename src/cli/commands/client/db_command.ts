@@ -11,6 +11,7 @@ import { jsonLine } from "../../formats/json.ts";
 import { formatSize, printable } from "../../formats/render.ts";
 import { createStore } from "./store_access.ts";
 import { table } from "../../terminal/table.ts";
+import { createWaitNotice } from "../../wait_notice.ts";
 
 export async function runDb(args: Arguments, io: CliIo): Promise<number> {
   const [action, name, ...more] = args.positionals;
@@ -20,7 +21,7 @@ export async function runDb(args: Arguments, io: CliIo): Promise<number> {
     const input = args.positionals.join(" ");
     throw new UsageError(`invalid arguments "${input}"; usage: drafty db list, or drafty db drop NAME`);
   }
-  const setup = setUpClient(args, undefined, { oneShot: true });
+  const setup = setUpClient(args, undefined, { oneShot: true, onWaiting: createWaitNotice(io, args) });
   using _client = setup.client;
   const isJson = args.flags.has("json");
   const store = createStore(setup);

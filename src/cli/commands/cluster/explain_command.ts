@@ -24,6 +24,7 @@ import type { CliIo } from "../../terminal/io.ts";
 import { jsonLine, toJsonValue } from "../../formats/json.ts";
 import { requireExpectedCluster } from "./expected_cluster.ts";
 import { parseDurationMs, parseNodeId } from "../../values.ts";
+import { whileWaiting } from "../../wait_notice.ts";
 
 /**
  * @param credentials pass these if already loaded: the token file may be a pipe that can be read only once
@@ -40,6 +41,9 @@ export async function runExplain(args: Arguments, io: CliIo, credentials?: Crede
     ...credentials ?? { ...loadCredentials(args), platform: io.platform ?? platform, insecure },
     timeoutMs,
   };
+  using _waiting = args.flags.has("json")
+    ? undefined
+    : whileWaiting(() => io.err("waiting for the cluster: not all nodes have reported their status\n"));
   const cluster = await fetchClusterReports(targets, options);
   // Check first: advice about another cluster's members could damage this one.
   if (expected.id !== undefined) requireExpectedCluster(toNodeStatuses(cluster), expected);

@@ -24,6 +24,8 @@ import { jsonLine, toJsonValue } from "../../formats/json.ts";
 import { type ExpectedCluster, isForeignNode, requireExpectedCluster } from "./expected_cluster.ts";
 import { formatSize } from "../../formats/render.ts";
 import { type Cell, table } from "../../terminal/table.ts";
+import { EXPLAIN_HINT } from "../../hints.ts";
+import { createWaitNotice, whileWaiting } from "../../wait_notice.ts";
 
 const WAIT_CONDITIONS = ["healthy", "leader"];
 /** The initial polling interval for `--wait`. It backs off to a tenth of the elapsed time. */
@@ -39,7 +41,14 @@ export async function status(context: ActionContext): Promise<number> {
   }
   const startedMs = performance.now();
   const deadlineMs = startedMs + timeoutMs;
-  let statuses = await fetchStatuses(context, timeoutMs);
+  let statuses: NodeStatus[] = [];
+  using waiting = whileWaiting(() => {
+    const hasReport = statuses.some(({ role }) => role !== null);
+    createWaitNotice(io, args)(
+      (hasReport ? currentProblem() : undefined) ?? "not all nodes have reported their status",
+    );
+  });
+  statuses = await fetchStatuses(context, timeoutMs);
   // Under load, followers always trail the latest commit index, so compare with the previous poll's.
   let committed = maxCommitIndex(statuses);
   const currentProblem = () =>
@@ -61,6 +70,7 @@ export async function status(context: ActionContext): Promise<number> {
     // The last polls have short timeouts. Don't report a slow or distant node as down because of them.
     if (remainingMs >= MAX_WAIT_MS || responseScore(latest) >= responseScore(statuses)) statuses = latest;
   }
+  waiting[Symbol.dispose]();
   io.out(
     isJson
       ? jsonLine(toJsonValue(statuses))
@@ -82,7 +92,7 @@ export async function status(context: ActionContext): Promise<number> {
   const problem = currentProblem();
   if (problem === undefined) return EXIT_CODES.success;
   const after = condition === undefined ? "" : ` after ${formatDuration(timeoutMs)}`;
-  throw new CommandError("notReady", `${problem}${after}; run drafty explain for details`);
+  throw new CommandError("notReady", `${problem}${after}; ${EXPLAIN_HINT}`);
 }
 
 async function fetchStatuses(
