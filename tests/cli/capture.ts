@@ -45,7 +45,12 @@ export async function runWith(
     ...overrides,
   };
   const exitCode = await main(args, io);
-  return { exitCode, out, err };
+  return { exitCode, out, err: withoutWaitNotices(err) };
+}
+
+/** Any command prints these on a busy host. `wait_notice_test.ts` checks them. */
+export function withoutWaitNotices(stderr: string): string {
+  return stderr.replaceAll(/^waiting for the cluster: .*\n/gm, "");
 }
 
 /** Asserts that the command exited with `expectedCode` and left stdout empty. Returns stderr. */

@@ -3,7 +3,7 @@ import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/as
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient } from "../../src/client/mod.ts";
 import { PROGRAM_PATH, programCommand } from "../chaos/program.ts";
-import { failureText, permitted } from "./capture.ts";
+import { failureText, permitted, withoutWaitNotices } from "./capture.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/end_to_end.golden" with { type: "text" };
 import { readAll } from "../client/raw_reads.ts";
@@ -25,7 +25,11 @@ async function run(directory: string, ...args: string[]): Promise<RunResult> {
   const { program, args: all } = programCommand(args);
   const output = await new Deno.Command(program, { args: [...all], cwd: directory, stdin: "null" }).output();
   const decoder = new TextDecoder();
-  return { exitCode: output.code, out: decoder.decode(output.stdout), err: decoder.decode(output.stderr) };
+  return {
+    exitCode: output.code,
+    out: decoder.decode(output.stdout),
+    err: withoutWaitNotices(decoder.decode(output.stderr)),
+  };
 }
 
 /** Runs a test with three nodes, configured in a temporary directory but not started. */

@@ -73,7 +73,7 @@ Deno.test("no destructive step is suggested when it is unknown which replica div
 Deno.test("the JSON error of a failed request includes its outcome", () => {
   const shown = (error: Error) => JSON.parse(formatErrorReport(toErrorReport(error), true));
   assertEquals(shown(new NoLeaderError("no leader after 5 s")), {
-    error: "no leader after 5 s",
+    error: "no leader after 5 s; run drafty explain for details",
     code: "noLeader",
     exit_code: 8,
     outcome: "not_done",

@@ -5,6 +5,7 @@
  */
 import { PERMISSIONS } from "../../tools/permissions.ts";
 import { PROGRAM_PATH, shellLine } from "../chaos/program.ts";
+import { withoutWaitNotices } from "../cli/capture.ts";
 
 const END_MARKER = "end of command output";
 
@@ -48,7 +49,7 @@ export class DraftyFolder implements AsyncDisposable {
         if (done) throw new Error(`the shell exited after ${line}: ${output}`);
         output += value;
       }
-      return output.slice(0, -END_MARKER.length - 1);
+      return withoutWaitNotices(output.slice(0, -END_MARKER.length - 1));
     };
     const end = async () => {
       await writer.write(new TextEncoder().encode("kill -9 $! 2> /dev/null\n")).catch(() => {});

@@ -4,6 +4,7 @@ import { VERSION } from "../../src/version.ts";
 import { build } from "../../tools/build.ts";
 import { readLines } from "../../src/cli/terminal/lines.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
+import { withoutWaitNotices } from "../cli/capture.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const SHUTDOWN_TIMEOUT_MS = 30_000;
@@ -49,7 +50,7 @@ async function runOpenKvExample(folder: string, url: string): Promise<string> {
     env: { NO_COLOR: "1" },
   }).output();
   const decoder = new TextDecoder();
-  return decoder.decode(stdout) + decoder.decode(stderr);
+  return withoutWaitNotices(decoder.decode(stdout) + decoder.decode(stderr));
 }
 
 async function runClientExample(server: string): Promise<void> {

@@ -17,6 +17,8 @@ import { createWaitNotice } from "../wait_notice.ts";
 
 /** Long enough for a busy or distant node. Refused connections are retried until this timeout. */
 const TIMEOUT_MS = 3_000;
+/** An attached console is local, and holds the terminal for this long after its node has died. */
+const ATTACHED_TIMEOUT_MS = 1_000;
 const SWITCHES = ["server-msgs", "client-msgs"] as const;
 
 export async function runConsole(args: Arguments, io: CliIo): Promise<number> {
@@ -26,12 +28,13 @@ export async function runConsole(args: Arguments, io: CliIo): Promise<number> {
   if (target === undefined || other !== undefined) {
     throw new UsageError("console requires a node: drafty console --node 1");
   }
+  const isAttached = args.flags.has("attached");
   using client = new RpcClient({
     ...loadCredentials(args),
     platform,
     insecure,
     servers: [target.address],
-    timeoutMs: TIMEOUT_MS,
+    timeoutMs: isAttached ? ATTACHED_TIMEOUT_MS : TIMEOUT_MS,
   }, io.terminal === undefined || args.positionals.length > 0 ? createWaitNotice(io) : undefined);
   const switches = SWITCHES.filter((name) => args.flags.has(name)).map((name) => `${name} on`);
   const session = new ConsoleSession(client, switches, io);
@@ -40,7 +43,6 @@ export async function runConsole(args: Arguments, io: CliIo): Promise<number> {
   if (io.terminal === undefined) return await runLines(session, readLines(io.stream()), io);
   const { runInteractiveConsole } = await import("./console_prompt.ts");
   const { terminal } = io;
-  const isAttached = args.flags.has("attached");
   // A shell restores the terminal when its child is killed, but here its child is the node, not the console.
   using _signals = isAttached ? onExitSignal(() => terminal.setRaw(false)) : undefined;
   return await runInteractiveConsole(session, terminal, isAttached);

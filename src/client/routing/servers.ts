@@ -87,7 +87,7 @@ export class Servers {
     const limitMs = Math.min(deadline.deadlineMs - this.cachedNowMs, attemptTimeoutMs);
     // Leaving a live node helps only if another one can serve the request, and that one may be just as slow.
     const hasAlternative = servers.length > 1 && !needsLeader(request);
-    const patienceMs = hasAlternative ? attemptTimeoutMs * 2 ** timeoutCount : Infinity;
+    const maxWaitMs = hasAlternative ? attemptTimeoutMs * 2 ** timeoutCount : Infinity;
     // Once every server has timed out, a slow link is likelier than dead hosts.
     const connectMs = attemptTimeoutMs * (timeoutCount < servers.length ? 1 : 2);
     const onPage = pages && ((page: Page) => pages.push(page));
@@ -99,7 +99,7 @@ export class Servers {
     if (oneShot) this.#oneShots.add(connection);
     try {
       const settle = oneShot ? this.#closingFirst(connection, onDone) : onDone;
-      const id = connection.send(request, limitMs, this.cachedNowMs, settle, onPage, deadline, patienceMs);
+      const id = connection.send(request, limitMs, this.cachedNowMs, settle, onPage, deadline, maxWaitMs);
       if (pages !== undefined) {
         pages.cancel = () => isSubscription ? connection.unsubscribe(id) : connection.close();
       }

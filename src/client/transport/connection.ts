@@ -60,7 +60,7 @@ const SUBSCRIPTION_TIMEOUT_MS = 12_000;
 /** A backup cannot fail over once it has started, so giving up early on a slow link gains nothing. */
 const BACKUP_PAGE_TIMEOUT_MS = 60_000;
 /** The same goes for any paged response, as long as the node shows that it is alive. */
-const PAGE_PATIENCE_MS = 60_000;
+const MAX_PAGE_WAIT_MS = 60_000;
 /** This is how the peer port behaves, and the two ports are easily confused. */
 const CLOSED_WITHOUT_RESPONSE = "connection closed without a response; is this the client port?";
 
@@ -89,7 +89,7 @@ interface PendingRequest {
   /** The upper bound for extensions of `expiresMs`. */
   deadline: Deadline;
   /** How long to wait for a node that is alive. */
-  patienceMs: number;
+  maxWaitMs: number;
   /** How long to wait for a node that is silent. */
   limitMs: number;
   /** The pages received so far. */
@@ -191,7 +191,7 @@ export class Connection implements StreamEvents {
 
   /**
    * Sends a request, returns its transaction id, and later calls `settle` once. It times out after `limitMs`
-   * of silence, after `patienceMs` unless it is queued behind other responses, or at the deadline.
+   * of silence, after `maxWaitMs` unless it is queued behind other responses, or at the deadline.
    * Throws a `PackraftError` if the request cannot be encoded.
    */
   send(
@@ -201,7 +201,7 @@ export class Connection implements StreamEvents {
     settle: (outcome: Outcome) => void,
     onPage?: (page: Page) => void,
     deadline: Deadline = { deadlineMs: nowMs + limitMs },
-    patienceMs = limitMs,
+    maxWaitMs = limitMs,
   ): string {
     if (this.#isClosed) {
       settle({ kind: "unreachable", reason: "the connection is closed" });
@@ -220,7 +220,7 @@ export class Connection implements StreamEvents {
       sinceMs: nowMs,
       expiresMs: nowMs + limitMs,
       deadline,
-      patienceMs,
+      maxWaitMs,
       limitMs,
       pages: undefined,
       settle,
@@ -375,8 +375,8 @@ export class Connection implements StreamEvents {
       else pending.onPage(response);
       pending.sinceMs = this.#lastContactMs;
       pending.expiresMs = pending.sinceMs + pending.limitMs;
-      pending.patienceMs = response.type === "SubscribeResponse" ? pending.limitMs : PAGE_PATIENCE_MS;
-      pending.deadline = { deadlineMs: pending.sinceMs + pending.patienceMs };
+      pending.maxWaitMs = response.type === "SubscribeResponse" ? pending.limitMs : MAX_PAGE_WAIT_MS;
+      pending.deadline = { deadlineMs: pending.sinceMs + pending.maxWaitMs };
       return;
     }
     this.#pending.delete(pending);
@@ -500,8 +500,8 @@ export class Connection implements StreamEvents {
   #extendTimeouts(): void {
     for (const pending of this.#pending.all()) {
       if (this.#readyByMs < Infinity) extend(pending, this.#readyByMs);
-      const patientUntilMs = Math.max(pending.sinceMs, this.#readySinceMs) + pending.patienceMs;
-      extend(pending, Math.min(this.#lastContactMs + pending.limitMs, patientUntilMs));
+      const waitUntilMs = Math.max(pending.sinceMs, this.#readySinceMs) + pending.maxWaitMs;
+      extend(pending, Math.min(this.#lastContactMs + pending.limitMs, waitUntilMs));
       if (pending.number > this.#firstResponded) extend(pending, this.#lastResponseMs + pending.limitMs);
     }
     this.#firstResponded = Infinity;

@@ -14,7 +14,7 @@ import {
 import { formatConnectTable } from "../../../../src/cli/commands/bench/connect_bench.ts";
 import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
 import { PROGRAM_PATH, programCommand } from "../../../chaos/program.ts";
-import { failureText, permitted, run, SILENT_IO } from "../../capture.ts";
+import { failureText, permitted, run, SILENT_IO, withoutWaitNotices } from "../../capture.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/bench_command.golden" with { type: "text" };
 
@@ -81,7 +81,7 @@ Deno.test({
       const args = ["--mixed", "--inflight", "1,32", "--keys", "50", "--seconds", "2", "--json"];
       const child = bench(folder, args);
       const { code, stdout, stderr } = await child.output();
-      assertEquals([code, new TextDecoder().decode(stderr)], [0, ""]);
+      assertEquals([code, withoutWaitNotices(new TextDecoder().decode(stderr))], [0, ""]);
       const loads = JSON.parse(new TextDecoder().decode(stdout));
       assertEquals(
         loads.map(({ workload, inflight, errors }: Record<string, unknown>) => [workload, inflight, errors]),

@@ -9,7 +9,7 @@ import { encodeV8, RpcClient, runtimePlatform, StoreCalls } from "../../../../sr
 import { encodeTupleKey, tuplePrefixRange } from "../../../../src/encodings/mod.ts";
 import { programCommand } from "../../../chaos/program.ts";
 import { eventually } from "../../../chaos/waiting.ts";
-import { permitted, run } from "../../capture.ts";
+import { permitted, run, withoutWaitNotices } from "../../capture.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/store_commands.golden" with { type: "text" };
 
@@ -51,7 +51,10 @@ class Fixture implements AsyncDisposable {
       code,
       out: decoder.decode(stdout),
       // Whether the client is redirected depends on which node is the leader.
-      err: decoder.decode(stderr).replaceAll(/redirect.*\n/gi, "").replaceAll(this.folder, "DIR"),
+      err: withoutWaitNotices(decoder.decode(stderr)).replaceAll(/redirect.*\n/gi, "").replaceAll(
+        this.folder,
+        "DIR",
+      ),
     };
   }
 
