@@ -212,7 +212,8 @@ export class Node {
       transferLeadership: (onDone) =>
         this.#loop.handle("shutdown", () => this.#replica.transferLeadership(onDone)),
       stopReplica: () => this.#replica.stop(),
-      abortSnapshots: () => this.#replica.abortSnapshots(),
+      abortReplica: () => this.#replica.abort(),
+      drainDisk: (onIdle) => this.#replica.drainDisk(onIdle),
       disconnect: (graceMs, onClosed) => this.#disconnect(graceMs, onClosed),
       closeDirectory: () => this.#directory.close(),
     });
@@ -503,13 +504,13 @@ export class Node {
           );
         },
         subscribed: (requester, events) => this.#clientListener.subscribe(requester, events),
-        flushResponses: () => this.#clientListener.flush(),
         emit: (event) => this.#onEvent(event),
         principal: (requester) => requester.principal,
         hasResponseBudget: () => this.#clientListener.hasResponseBudget,
         isIterationLong: () => this.#stallDetector.shouldYield,
         now: () => platform.now(),
-        waitForDisk: (sync) => this.#stallDetector.waitForDisk(sync),
+        callDisk: platform.callDisk,
+        wake: () => this.#loop.wake("a disk operation"),
       },
       platform.now(),
       platform.monotonicNow(),

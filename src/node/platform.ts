@@ -8,7 +8,7 @@
  * @module
  */
 import type { CertificateIdentity } from "../../packraft/mod.ts";
-import type { FileSystem } from "../storage/mod.ts";
+import type { CallDisk, FileSystem } from "../storage/mod.ts";
 
 export interface Timers {
   /** Milliseconds since an arbitrary origin. Never decreases, but may stop while the host is suspended. */
@@ -91,6 +91,8 @@ export interface ConnectCallbacks {
 
 export interface Platform extends Timers {
   readonly files: FileSystem;
+  /** Calls a method of `files`, or of a file or lock that it opened, without blocking. One call at a time per file. */
+  readonly callDisk: CallDisk;
   /** Like `now`, but keeps advancing while the host is suspended (as `CLOCK_BOOTTIME` does). */
   monotonicNow(): number;
   /** Wall-clock time in whole Unix milliseconds. It can be wrong and can jump. */

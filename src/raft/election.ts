@@ -16,7 +16,7 @@ import { isRemoved, maybeAcceptRemoval, maybeEmitRemoved, maybeProbeRemoval } fr
 import { maybeRejoinIfSuperseded } from "./rejoin/incarnations.ts";
 import { maybeRestartRejoin } from "./rejoin/moved_cluster.ts";
 import type { ServerState } from "./state.ts";
-import type { Candidate, PreCandidate } from "./role.ts";
+import { type Candidate, openElection, type PreCandidate } from "./role.ts";
 import { failTransfers } from "./transfer.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./transitions.ts";
 import type { LogEnd } from "./rules.ts";
@@ -26,7 +26,15 @@ import type { NodeId, VoteRejection } from "./types.ts";
 export function maybeStartElection(state: ServerState): void {
   if (state.nowMs < state.electionDeadlineMs) return;
   if (!mayCampaign(state)) return clearLeader(state);
-  if (hasBacklog(state)) return deferElection(state);
+  // A new leader cannot serve clients until it has applied its backlog. This defers only once, because this may be the
+  // only server that can win.
+  if (hasBacklog(state)) return deferElection(state, "to apply a backlog");
+  // The current election has not failed while this server's part in it is still being written.
+  const isSoleFollower = state.voters.length === 1 && state.role.name === "follower";
+  if (!state.outbox.isHardStateDurable && !isSoleFollower) {
+    return deferElection(state, "until its term is durable");
+  }
+  if (state.role.name === "candidate") state.electionTimeout.lengthen(state.monotonicMs);
   campaign(state, formatRoleReason("electionTimeout"));
 }
 
@@ -35,17 +43,15 @@ function hasBacklog({ role, applyingIndex, commitIndex }: ServerState): boolean 
   return role.name === "follower" && role.leader !== 0 && applyingIndex < commitIndex;
 }
 
-/**
- * A new leader cannot serve clients until it has applied its backlog. Defer only once: this may be the only
- * server that can win.
- */
-function deferElection(state: ServerState): void {
-  becomeFollower(
-    state,
-    state.currentTerm,
-    0,
-    "lost contact with the leader; deferring the election to apply a backlog",
-  );
+function deferElection(state: ServerState, why: string): void {
+  if (state.role.name === "follower") {
+    becomeFollower(
+      state,
+      state.currentTerm,
+      0,
+      `lost contact with the leader; deferring the election ${why}`,
+    );
+  }
   state.resetElectionTimer();
 }
 
@@ -53,7 +59,7 @@ function deferElection(state: ServerState): void {
 export function campaign(state: ServerState, reason: string): void {
   if (state.rules.usesPreVote()) becomePreCandidate(state, reason);
   else becomeCandidate(state, reason);
-  maybeWin(state);
+  if (state.role.name === "preCandidate") maybeWin(state, state.role);
 }
 
 /**
@@ -100,7 +106,10 @@ function clearLeader(state: ServerState): void {
   state.resetElectionTimer();
 }
 
-/** Whether this server is the leader or has had recent contact with it. */
+/**
+ * Whether this server is the leader or has had recent contact with it. This uses the configured timeout, so that one
+ * voter with a lengthened timeout does not delay a failover.
+ */
 export function isLeaderAlive(state: ServerState): boolean {
   switch (state.role.name) {
     case "leader":
@@ -195,9 +204,9 @@ export function handleRequestVoteResponse(
   from: NodeId,
   response: RequestVoteResponse,
 ): void {
-  if (state.role.name !== "candidate") return;
-  if (state.rules.countsForTerm(response.requestTerm, state.currentTerm)) {
-    countVote(state, state.role, from, response);
+  const election = openElection(state.role);
+  if (election !== undefined && state.rules.countsForTerm(response.requestTerm, state.currentTerm)) {
+    countVote(state, election, from, response);
   }
 }
 
@@ -209,19 +218,18 @@ function countVote(
 ): void {
   if (response.voteGranted) {
     role.granted.push(from);
-    return maybeWin(state);
+    return maybeWin(state, role);
   }
   role.rejected.set(from, response.rejection);
   maybeAcceptRemoval(state, from, response);
 }
 
 /** Becomes candidate or leader once a quorum has granted its vote. */
-function maybeWin(state: ServerState): void {
-  if (state.role.name !== "preCandidate" && state.role.name !== "candidate") return;
-  const votes = state.rules.countVotes(state.role.granted.filter((node) => state.isCounted(node)));
+function maybeWin(state: ServerState, role: PreCandidate | Candidate): void {
+  const votes = state.rules.countVotes(role.granted.filter((node) => state.isCounted(node)));
   if (votes < state.quorum) return;
   const tally = [votes, state.voters.length];
-  if (state.role.name === "preCandidate") becomeCandidate(state, formatRoleReason("preVoteWon", ...tally));
+  if (role.name === "preCandidate") becomeCandidate(state, formatRoleReason("preVoteWon", ...tally));
   else becomeLeader(state, formatRoleReason("elected", ...tally));
 }
 

@@ -37,7 +37,7 @@
  */
 export * from "./types.ts";
 export { findMember, isNewer, withAddresses } from "./membership/configurations.ts";
-export { ENTRY_OVERHEAD_BYTES } from "./log/entry_list.ts";
+export { ENTRY_OVERHEAD_BYTES, entryBytes } from "./log/entry_list.ts";
 export { lastIndexAfter, lastIndexOf } from "./log/entry_span.ts";
 export { hasConflictingLevels } from "./membership/feature_levels.ts";
 export type { RaftOptions } from "./options.ts";
@@ -48,3 +48,4 @@ export type { RaftView } from "./view.ts";
 export type { DiskState, Entry, Member, MemberAddress } from "./types.ts";
 export { formatRoleReason, parseRoleReason } from "./role_reasons.ts";
 export { RaftLog } from "./log/log.ts";
+export { ackLatencyMs } from "./replication/progress.ts";

@@ -25,6 +25,9 @@ import type {
   Transferred,
 } from "./types.ts";
 
+/** Further responses are dropped, like any lost message, so that a hung disk costs bounded memory. */
+const MAX_DEFERRED = 32_768;
+
 interface DeferredMessage {
   readonly outgoing: Outgoing;
   /** The persist that must be durable first. */
@@ -75,6 +78,15 @@ export class Outbox {
       this.#deferred.some(({ outgoing }) => outgoing.message.type !== "AppendEntriesResponse");
   }
 
+  get isHardStateDurable(): boolean {
+    return this.#hardState === undefined && this.#hardStateSequence <= this.#durableSequence;
+  }
+
+  /** Drops the messages that wait for the disk, which could otherwise leave in the name of a later incarnation. */
+  dropDeferred(): void {
+    this.#deferred = [];
+  }
+
   /** Sends a message that does not depend on durable state. */
   send(outgoing: Outgoing): void {
     this.#messages.push(outgoing);
@@ -98,7 +110,7 @@ export class Outbox {
 
   #sendWhenDurable(outgoing: Outgoing, sequence: number): void {
     if (sequence <= this.#durableSequence) this.#messages.push(outgoing);
-    else this.#deferred.push({ outgoing, sequence });
+    else if (this.#deferred.length < MAX_DEFERRED) this.#deferred.push({ outgoing, sequence });
   }
 
   persistHardState(hardState: HardState): void {
@@ -166,8 +178,10 @@ export class Outbox {
     const messages: Outgoing[] = [];
     const waiting: DeferredMessage[] = [];
     for (const deferred of this.#deferred) {
-      if (deferred.sequence <= this.#durableSequence) messages.push(deferred.outgoing);
-      else waiting.push(deferred);
+      if (deferred.sequence > this.#durableSequence) waiting.push(deferred);
+      else if (supersedes(deferred.outgoing, messages.at(-1))) {
+        messages[messages.length - 1] = deferred.outgoing;
+      } else messages.push(deferred.outgoing);
     }
     this.#deferred = waiting;
     let durableIndex = 0;
@@ -231,6 +245,14 @@ export class Outbox {
     this.#entries = [];
     return persist;
   }
+}
+
+/** Whether an acknowledgement covers the previous one. A slow fsync can release thousands together. */
+function supersedes({ to, message }: Outgoing, previous: Outgoing | undefined): boolean {
+  if (message.type !== "AppendEntriesResponse" || previous?.message.type !== message.type) return false;
+  const { success, requestTerm, matchIndex, readRound } = previous.message;
+  return to === previous.to && success && message.success && message.requestTerm === requestTerm &&
+    message.matchIndex >= matchIndex && message.readRound >= readRound;
 }
 
 /**

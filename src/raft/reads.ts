@@ -8,7 +8,8 @@
  *
  * A follower requests the read index from the leader, which handles it like a local read, and then waits
  * until it has applied that index. One request covers all reads pending when it is sent. Its random nonce
- * rules out responses to earlier requests, including those from before a restart or a leader change.
+ * rules out responses to earlier requests, including those from before a restart or a leader change. A retry
+ * does not cancel the requests before it, whose responses may just be slow.
  *
  * @module
  */
@@ -104,33 +105,39 @@ function respond(
 // ------------------------------------------------------------------------------------- the follower
 
 function maybeRequestReadIndex(state: ServerState, { leader, reads }: Follower): void {
-  if (leader === 0 || (reads.waiting.length === 0 && reads.inFlight.length === 0)) return;
-  if (reads.inFlight.length > 0) {
-    // After a timeout, assume that a message was lost and retry, including any newer reads.
-    if (state.nowMs - reads.requestedMs < state.options.electionTimeoutMs.min) return;
-    reads.waiting = [...reads.inFlight, ...reads.waiting];
+  if (leader === 0) return;
+  if (reads.inFlight.length > 0 && state.nowMs - reads.requestedMs < state.options.electionTimeoutMs.min) {
+    return;
   }
-  reads.inFlight = reads.waiting;
-  reads.waiting = [];
+  // Newer reads need a new nonce: the leader may have answered the old one before they arrived.
+  if (reads.waiting.length > 0) {
+    reads.inFlight.push({
+      round: 1 + Math.floor(state.options.random() * (2 ** 48 - 1)),
+      tokens: reads.waiting,
+    });
+    reads.waiting = [];
+  }
+  const round = reads.inFlight.at(-1)?.round;
+  if (round === undefined) return;
   reads.requestedMs = state.nowMs;
-  reads.round = 1 + Math.floor(state.options.random() * (2 ** 48 - 1));
-  const { round } = reads;
   state.outbox.send({ to: leader, message: { type: "ReadIndexRequest", term: state.currentTerm, round } });
 }
 
 export function handleReadIndexResponse(state: ServerState, from: NodeId, response: ReadIndexResponse): void {
   const { role } = state;
-  if (role.name !== "follower" || !state.rules.matchesRound(response.round, role.reads.round)) return;
+  if (role.name !== "follower") return;
   const { reads } = role;
-  if (reads.inFlight.length === 0) return;
+  const position = reads.inFlight.findIndex(({ round }) => state.rules.matchesRound(response.round, round));
+  if (position < 0) return;
+  const covered = reads.inFlight.splice(0, state.rules.readRequestsCovered(position, reads.inFlight.length));
+  const tokens = covered.flatMap((request) => request.tokens);
   if (response.confirmed) {
-    for (const token of reads.inFlight) reads.confirmed.push({ token, readIndex: response.readIndex });
+    for (const token of tokens) reads.confirmed.push({ token, readIndex: response.readIndex });
   } else {
     const reason = `node ${from} could not confirm a read index`;
     state.outbox.emitIgnored(from, response.type, reason);
-    for (const token of reads.inFlight) state.outbox.reject({ token, reason: "notLeader" });
+    for (const token of tokens) state.outbox.reject({ token, reason: "notLeader" });
   }
-  reads.inFlight = [];
 }
 
 // --------------------------------------------------------------------------------------------- both

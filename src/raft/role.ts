@@ -29,9 +29,8 @@ export interface Follower {
 export interface FollowerReads {
   /** Reads not yet covered by a ReadIndexRequest. */
   waiting: number[];
-  /** The nonce of the latest request, or 0. */
-  round: number;
-  inFlight: readonly number[];
+  /** The unanswered requests, oldest first: each nonce, with the reads that no earlier request covers. */
+  readonly inFlight: { readonly round: number; readonly tokens: readonly number[] }[];
   requestedMs: number;
   /** Released once `readIndex` is applied. */
   confirmed: ConfirmedRead[];
@@ -44,6 +43,8 @@ export interface ConfirmedRead {
 
 export interface PreCandidate {
   readonly name: "preCandidate";
+  /** The election in currentTerm that timed out, if any. Late votes can still win it. */
+  readonly election: Candidate | undefined;
   /** The nodes that granted a pre-vote, including this one. */
   readonly granted: NodeId[];
   readonly rejected: Map<NodeId, VoteRejection>;
@@ -63,6 +64,8 @@ export interface Leader {
   /** The index of this term's initial no-op. */
   readonly termStartIndex: number;
   heartbeatDueMs: number;
+  /** How long entries have been waiting since the last commit, and how long that commit took (`timestamps.ts`). */
+  readonly commitWait: { currentMs: number; previousMs: number };
   readonly reads: LeaderReads;
   /** The leader's own clock readings (`staleness.ts`). */
   readonly readings: Readings;
@@ -146,6 +149,11 @@ export interface PeerRejoinState extends
 }
 
 export type Role = Follower | PreCandidate | Candidate | Leader | Rejoining;
+
+/** Returns the election in currentTerm that this server can still win, if any. */
+export function openElection(role: Role): Candidate | undefined {
+  return role.name === "candidate" ? role : role.name === "preCandidate" ? role.election : undefined;
+}
 
 /** Returns when the role's next timer fires. */
 export function nextDeadlineMs(role: Role, electionDeadlineMs: number): number {

@@ -72,6 +72,7 @@ export interface Rules {
   mayBootstrap(isForced: boolean, hasSeenHistory: boolean): boolean;
   usesPreVote(): boolean;
   matchesRound(round: number, requestRound: number): boolean;
+  readRequestsCovered(position: number, inFlightCount: number): number;
   requiredRejoinResponses(voterCount: number): number;
   rejoinTerm(newestTerm: number): number;
   countsForIncarnation(incarnation: number, knownIncarnation: number): boolean;
@@ -252,6 +253,9 @@ export const RAFT_RULES: Rules = {
 
   /** A response to an earlier ReadIndexRequest is not valid for later reads (thesis, 6.4). */
   matchesRound: (round, requestRound) => round === requestRound,
+
+  /** However late, a response is valid for the reads of its own request and of earlier ones, and for no others. */
+  readRequestsCovered: (position) => position + 1,
 
   /**
    * Rejoining without a leader needs all other voters, since any one may hold the lost data (`rejoin.ts`).

@@ -6,7 +6,7 @@
  * do the following, in order, until `ready()` is empty:
  *
  * 1. send `messages`, loading any unloaded entries from disk;
- * 2. write and fsync `persist`, then `step({ kind: "persisted", sequence })`;
+ * 2. start writing `persist`; once it is fsynced, `step({ kind: "persisted", sequence })`;
  * 3. apply `committed`, then `step({ kind: "applied", upTo })`;
  * 4. serve `reads` from the state machine, and fail the requests in `rejected`;
  * 5. send and store snapshot chunks, and report the stored ones;
@@ -69,7 +69,7 @@ import { nextDeadlineMs } from "./role.ts";
 import { formatRoleReason } from "./role_reasons.ts";
 import { ServerState } from "./state.ts";
 import { maybeFreshen, readOwnClock } from "./time/staleness.ts";
-import { currentTimestamp } from "./time/timestamps.ts";
+import { advanceElapsedTime, currentTimestamp } from "./time/timestamps.ts";
 import {
   flushTransfer,
   handleLeadershipRequest,
@@ -160,6 +160,7 @@ export class RaftServer {
         if (input.wallMs !== undefined) state.clocks.recordWallClock(state.id, input.wallMs);
         break;
       case "persisted":
+        state.diskLatencyMs = input.latencyMs ?? 0;
         this.#stepPersisted(input.sequence);
         break;
       case "applied":
@@ -332,10 +333,15 @@ export class RaftServer {
     this.#monotonicMs = monotonicMs;
     state.nowMs += runningMs;
     state.monotonicMs += passedMs;
-    state.clocks.runningMs += Math.min(runningMs, passedMs);
+    // The cluster rides out a stall below the election timeout, so a busy host must not slow down replicated time.
+    const toleratedMs = stalledMs < state.electionTimeout.minMs ? stalledMs : 0;
+    advanceElapsedTime(state, Math.min(runningMs + toleratedMs, passedMs));
     state.log.unload(state.options.loadedLogBytes ?? Infinity, state.lastApplied);
     if (stalledMs > 0) maybeWaitForLeader(state);
     if (state.role.name === "leader") {
+      if (stalledMs > 0) {
+        state.electionTimeout.recordDelay(stalledMs + state.options.heartbeatMs, state.monotonicMs);
+      }
       readOwnClock(state, state.role);
       return this.#heartbeat();
     }
@@ -347,6 +353,8 @@ export class RaftServer {
   #heartbeat(): void {
     const state = this.#state;
     if (state.role.name !== "leader" || state.nowMs < state.role.heartbeatDueMs) return;
+    // Rounds for reads do not postpone this, or a steady stream of reads would suspend the checks below.
+    state.role.heartbeatDueMs = state.nowMs + state.options.heartbeatMs;
     checkQuorum(state, state.role);
     if (state.role.name !== "leader") return;
     maybeAbortTransfer(state, state.role);
@@ -366,7 +374,10 @@ export class RaftServer {
 
   #stepPersisted(sequence: number): void {
     const state = this.#state;
+    const wasVoting = !state.outbox.isHardStateDurable && state.votedFor !== 0;
     const { messages, durableIndex } = state.outbox.release(sequence);
+    // The vote leaves only now, so the election gets a full timeout from here.
+    if (wasVoting && state.outbox.isHardStateDurable) state.resetElectionTimer();
     state.log.markDurable(durableIndex);
     for (const outgoing of messages) {
       if (outgoing.to === state.id) this.#dispatch(state.id, outgoing.message);
@@ -403,6 +414,9 @@ export class RaftServer {
     const ignoreReason = checkIncarnation(state, from, incarnation, message) ??
       checkSender(state, from, message);
     if (ignoreReason !== undefined) return state.outbox.emitIgnored(from, type, ignoreReason);
+    if (type === "AppendEntriesRequest") {
+      state.electionTimeout.recordLeaderMessage(message.term, state.monotonicMs);
+    }
     this.#gateTerm(from, message);
     this.#dispatch(from, message);
   }

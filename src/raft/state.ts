@@ -24,6 +24,7 @@ import type {
   Recovered,
   Suspicion,
 } from "./types.ts";
+import { ElectionTimeout } from "./time/election_timeout.ts";
 
 /** How long an idle server waits before persisting the commit index on its own. */
 const RECORD_COMMIT_AFTER_MS = 1_000;
@@ -93,7 +94,10 @@ export class ServerState {
     ids: [],
   };
   nowMs: number;
+  readonly electionTimeout: ElectionTimeout;
   electionDeadlineMs = 0;
+  /** How long the local disk currently takes to persist a batch. */
+  diskLatencyMs = 0;
 
   constructor(options: RaftOptions, recovered: Recovered, nowMs: number) {
     this.options = options;
@@ -117,6 +121,7 @@ export class ServerState {
     this.applyingIndex = this.snapshot.index;
     this.lastApplied = this.snapshot.index;
     this.nowMs = nowMs;
+    this.electionTimeout = new ElectionTimeout(options.electionTimeoutMs);
     this.duplicateIds = new DuplicateIdDetector(options.electionTimeoutMs.max);
   }
 
@@ -332,14 +337,14 @@ export class ServerState {
 
   /** Randomizes the election timeout, so that split votes are rare and resolve quickly (section 5.2). */
   resetElectionTimer(): void {
-    const { min, max } = this.options.electionTimeoutMs;
-    this.electionDeadlineMs = this.nowMs + min + this.options.random() * (max - min);
+    const { minMs, maxMs } = this.electionTimeout;
+    this.electionDeadlineMs = this.nowMs + minMs + this.options.random() * (maxMs - minMs);
   }
 }
 
 /** Returns a follower role with no known leader. */
 export function newFollower(): Role & { name: "follower" } {
-  const reads = { waiting: [], round: 0, inFlight: [], requestedMs: 0, confirmed: [] };
+  const reads = { waiting: [], inFlight: [], requestedMs: 0, confirmed: [] };
   return {
     name: "follower",
     leader: 0,

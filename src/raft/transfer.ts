@@ -3,7 +3,7 @@
  *
  * The leader stops accepting proposals, waits for the target to catch up and sends it a TimeoutNowRequest.
  * The target skips PreVote and sets `isTransfer`, so that voters don't reject it with `leaderAlive`. If it is
- * not elected within an election timeout, the old leader resumes.
+ * not elected within an election timeout, plus an allowance for its latency, the old leader resumes.
  *
  * @module
  */
@@ -18,6 +18,9 @@ import type { Leader, LeaderTransfer } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import { becomeCandidate, becomeFollower } from "./transitions.ts";
 import type { NodeId, RejectionCode, RejectionDetail } from "./types.ts";
+
+/** Bounds how long a slow target can hold up writes. */
+const MAX_STEP_MS = 1_000;
 
 /** Starts a transfer to node `to`, or to the best successor if `to` is 0. */
 export function handleTransfer(state: ServerState, token: number, to: NodeId): void {
@@ -74,9 +77,12 @@ function checkTransferTarget(
 }
 
 function startTransfer(state: ServerState, role: Leader, to: NodeId): LeaderTransfer {
+  const progress = role.progress.get(to);
+  // Catching up and the target's own vote each take a round trip and up to two fsyncs.
+  const latencyMs = Math.min(progress?.ackMs ?? 0, MAX_STEP_MS);
   role.transfer ??= {
     to,
-    deadlineMs: state.nowMs + state.options.electionTimeoutMs.max,
+    deadlineMs: state.nowMs + state.electionTimeout.maxMs + 4 * latencyMs,
     tokens: [],
     sentMs: -Infinity,
   };
@@ -166,8 +172,8 @@ function bestSuccessor(state: ServerState, leader: Leader): NodeId {
   const eligible = [...leader.progress].filter(([node]) =>
     state.isCounted(node) && isRecentlyActive(state, leader, node)
   );
-  const [best] = preferKeptUp(eligible, state.nowMs - state.options.electionTimeoutMs.max)
-    .toSorted(([, a], [, b]) => b.matchIndex - a.matchIndex);
+  const [best] = preferKeptUp(eligible, state.nowMs - state.electionTimeout.maxMs)
+    .toSorted(([, a], [, b]) => b.matchIndex - a.matchIndex || a.ackMs - b.ackMs);
   return best?.[0] ?? 0;
 }
 

@@ -5,9 +5,9 @@
  */
 import { newReadings } from "./time/clock_readings.ts";
 import { newProgress } from "./replication/progress.ts";
-import type { Role } from "./role.ts";
+import { openElection, type Role } from "./role.ts";
 import { newFollower, type ServerState } from "./state.ts";
-import { recordLeadershipEnd, takeFirstTimestamp } from "./time/timestamps.ts";
+import { recordLeadershipEnd, recordWorkingLeader, takeFirstTimestamp } from "./time/timestamps.ts";
 import type { NodeId } from "./types.ts";
 
 /** `term` must be at least currentTerm. `leader` is 0 if unknown. */
@@ -29,14 +29,19 @@ export function recordLeaderContact(state: ServerState, leader: NodeId): void {
   state.hasYielded = false;
   completeTransfers(state, leader);
   state.role.lastContactMs = state.nowMs;
-  state.clocks.ledUpToMs = state.clocks.runningMs;
+  recordWorkingLeader(state);
   state.role.hasWaited = false;
   state.resetElectionTimer();
 }
 
 /** Starts a pre-vote without incrementing the term (thesis, 9.6). */
 export function becomePreCandidate(state: ServerState, reason: string): void {
-  setRole(state, { name: "preCandidate", granted: [state.id], rejected: new Map() }, reason);
+  setRole(state, {
+    name: "preCandidate",
+    election: openElection(state.role),
+    granted: [state.id],
+    rejected: new Map(),
+  }, reason);
   state.resetElectionTimer();
   for (const to of state.voters) {
     if (to === state.id) continue;
@@ -83,6 +88,7 @@ export function becomeLeader(state: ServerState, reason: string): void {
     termStartIndex: lastIndex + 1,
     heartbeatDueMs: state.nowMs + state.options.heartbeatMs,
     reads: { waiting: [], round: 0, inRound: [], awaitedRound: 0, roundReadIndex: 0, confirmed: [] },
+    commitWait: { currentMs: 0, previousMs: 0 },
     readings: newReadings(),
     transfer: undefined,
     hashIndex: 0,
@@ -127,7 +133,13 @@ function rejectReads(state: ServerState, next: Role["name"]): void {
   const { role } = state;
   if (role.name === "follower") {
     const { waiting, inFlight, confirmed } = role.reads;
-    for (const token of [...waiting, ...inFlight, ...confirmed.map((read) => read.token)]) {
+    for (
+      const token of [
+        ...waiting,
+        ...inFlight.flatMap(({ tokens }) => tokens),
+        ...confirmed.map((read) => read.token),
+      ]
+    ) {
       state.outbox.reject({ token, reason: "notLeader" });
     }
   }

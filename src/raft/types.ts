@@ -178,8 +178,8 @@ export type Input =
     readonly stalledMs?: number;
     readonly wallMs?: number | undefined;
   }
-  /** All `Ready.persist` up to this sequence are durable. */
-  | { readonly kind: "persisted"; readonly sequence: number }
+  /** All `Ready.persist` up to this sequence are durable. `latencyMs` is how long a write currently takes. */
+  | { readonly kind: "persisted"; readonly sequence: number; readonly latencyMs?: number }
   /** Entries up to `upTo` are applied. `stateHashes` has one hash per index, ending at `upTo`. */
   | { readonly kind: "applied"; readonly upTo: number; readonly stateHashes?: readonly number[] }
   /** A snapshot at this applied index is durable, so the log can be compacted. */

@@ -38,7 +38,9 @@ export interface RaftView {
   readonly ageMs: number | undefined;
   /** Whether the state is so stale that this server may be partitioned from the cluster. */
   readonly isOutOfSync: boolean;
-  /** The maximum election timeout. */
+  /** Whether the term and vote are durable. Until then, the server responds to no peer. */
+  readonly isHardStateDurable: boolean;
+  /** The upper end of the effective election timeout (`election_timeout.ts`). */
   readonly electionTimeoutMs: number;
   /** When the election timer expires. Meaningless on a leader. */
   readonly electionDeadlineMs: number;
@@ -66,7 +68,8 @@ export function createView(state: ServerState): RaftView {
     roleState: role,
     ageMs: stalenessMs(state),
     isOutOfSync: isOutOfSync(state),
-    electionTimeoutMs: state.options.electionTimeoutMs.max,
+    electionTimeoutMs: state.electionTimeout.maxMs,
+    isHardStateDurable: state.outbox.isHardStateDurable,
     electionDeadlineMs: state.electionDeadlineMs,
     nowMs: state.nowMs,
   };

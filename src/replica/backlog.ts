@@ -14,7 +14,7 @@
  */
 import type { Entry, PeerMessage } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
-import { ENTRY_OVERHEAD_BYTES, type NodeId, type RaftView } from "../raft/mod.ts";
+import { entryBytes, type NodeId, type RaftView } from "../raft/mod.ts";
 
 /** A backlog that drains within this time delays no disk write, unless it exceeds the memory limit. */
 const BURST_MS = 250;
@@ -54,7 +54,7 @@ export class Backlog {
   }
 
   onReceived(entries: readonly Entry[]): void {
-    const bytes = totalBytes(entries);
+    const bytes = entryBytes(entries);
     this.#grownBytes += bytes;
     this.#unwrittenBytes += bytes;
   }
@@ -67,7 +67,7 @@ export class Backlog {
   }
 
   onApplied(entries: readonly Entry[], durationMs: number): void {
-    const bytes = totalBytes(entries);
+    const bytes = entryBytes(entries);
     this.#grownBytes = Math.max(0, this.#grownBytes - bytes);
     this.#dueBytes -= bytes;
     this.#workedMs += durationMs;
@@ -83,8 +83,4 @@ export class Backlog {
     if (index > this.#leaderCommit && isLarge) this.#delayedMs = 0;
     this.#leaderCommit = index;
   }
-}
-
-function totalBytes(entries: readonly Entry[]): number {
-  return entries.reduce((sum, { data }) => sum + data.length + ENTRY_OVERHEAD_BYTES, 0);
 }

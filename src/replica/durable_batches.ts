@@ -1,5 +1,6 @@
 /**
- * Persists Raft's output in order.
+ * Persists Raft's output in order, in the background. The batches that arrive during one fsync share the next
+ * (group commit).
  *
  * A batch that hits a recoverable error, such as a full disk, stays queued and is retried. The Raft core is
  * not notified until the batch is durable, so no message that depends on it is sent. A blocked node thus
@@ -8,24 +9,52 @@
  * @module
  */
 import type { WriteBlock } from "../../packraft/mod.ts";
-import type { Persist } from "../raft/mod.ts";
-import { type DurableStorage, StorageBlockedError } from "../storage/mod.ts";
-import type { ReplicaOutput } from "./options.ts";
-
-type DiskOutput = Pick<ReplicaOutput<unknown>, "emit" | "waitForDisk">;
+import { type Entry, entryBytes, type HardState, type Persist } from "../raft/mod.ts";
+import { type DiskTask, type DurableStorage, StorageBlockedError } from "../storage/mod.ts";
+import type { DiskQueue } from "./disk_tasks.ts";
+import type { ReplicaEvent } from "./events.ts";
 
 const RETRY_MS = 200;
+/** Batches are merged up to this size, which takes about a millisecond to encode. */
+const MAX_MERGED_BYTES = 1024 * 1024;
+/**
+ * A leader proposes nothing more while this much is unwritten. A follower is limited by the leader's replication
+ * window.
+ */
+export const MAX_UNWRITTEN_BYTES = 32 * 1024 * 1024;
+/** A disk counts as slow only if this many writes in a row were. */
+const LATENCY_SAMPLES = 3;
+
+export interface DurableBatchesOptions {
+  readonly storage: DurableStorage;
+  readonly run: DiskQueue;
+  readonly now: () => number;
+  readonly emit: (event: ReplicaEvent) => void;
+  readonly onDurable: (sequence: number) => void;
+}
+
+interface WriteResult {
+  /** The last durable batch, if any was written. */
+  readonly sequence: number | undefined;
+  readonly blocked: StorageBlockedError | undefined;
+  readonly durationMs: number;
+}
 
 export class DurableBatches {
-  readonly #storage: DurableStorage;
-  readonly #output: DiskOutput;
+  readonly #options: DurableBatchesOptions;
   #queue: Persist[] = [];
+  #unwrittenBytes = 0;
+  /** Whether a write is waiting to start. It will take every batch that is queued by then. */
+  #isScheduled = false;
+  #pendingWrites = 0;
+  #progressMs = 0;
+  readonly #durationsMs: number[] = [0];
+  #latencyMs = 0;
   #retryMs = -Infinity;
   #writeBlock: WriteBlock = "none";
 
-  constructor(storage: DurableStorage, output: DiskOutput) {
-    this.#storage = storage;
-    this.#output = output;
+  constructor(options: DurableBatchesOptions) {
+    this.#options = options;
   }
 
   /** Why the last write was blocked, or "none". */
@@ -37,65 +66,121 @@ export class DurableBatches {
     return this.#writeBlock !== "none";
   }
 
+  get isFull(): boolean {
+    return this.#unwrittenBytes >= MAX_UNWRITTEN_BYTES;
+  }
+
   /** The time of the next attempt. */
   get retryMs(): number {
     return this.isBlocked ? this.#retryMs : Infinity;
   }
 
+  /** How long the fastest of the last few writes took, including its fsync. */
+  get latencyMs(): number {
+    return this.#latencyMs;
+  }
+
+  /** How long the current write has been waiting for the disk, or 0. */
+  get waitingMs(): number {
+    return this.#pendingWrites === 0 ? 0 : this.#options.now() - this.#progressMs;
+  }
+
   push(persist: Persist): void {
     this.#queue.push(persist);
+    this.#unwrittenBytes += entryBytes(persist.entries);
   }
 
   /** Records the commit index at shutdown. The entries up to it must be durable. */
   recordCommit(commitIndex: number): void {
     if (this.isBlocked || commitIndex === 0) return;
-    try {
-      this.#storage.append({ sequence: 0, hardState: undefined, entries: [], commitIndex });
-    } catch (error) {
-      if (!(error instanceof StorageBlockedError)) throw error;
-    }
+    this.push({ sequence: 0, hardState: undefined, entries: [], commitIndex });
+    this.write();
   }
 
-  /** Discards queued entries after a snapshot has replaced the whole log. */
+  /** Discards queued entries after a snapshot has replaced the whole log. No write may be running. */
   dropEntries(): void {
     this.#queue = this.#queue.map((persist) => ({ ...persist, entries: [] }));
+    this.#unwrittenBytes = 0;
   }
 
-  /**
-   * Writes all queued batches with one fsync. Returns the last durable sequence, or undefined if nothing was
-   * written. Propagates storage errors other than `StorageBlockedError`.
-   */
-  write(nowMs: number): number | undefined {
-    if (this.#queue.length === 0 || (this.isBlocked && nowMs < this.#retryMs)) return undefined;
-    const sequence = this.#append(nowMs);
-    if (sequence === undefined) return undefined;
-    if (this.#output.waitForDisk === undefined) this.#sync();
-    else this.#output.waitForDisk(this.#sync);
-    return sequence;
+  /** Writes nothing more, because a fatal error may have corrupted it. */
+  discard(): void {
+    this.#queue = [];
   }
 
-  readonly #sync = (): void => this.#storage.sync();
+  /** Schedules a write of the queued batches, ahead of any exclusive task that is added later. */
+  write(): void {
+    if (this.#queue.length === 0 || this.#isScheduled) return;
+    const nowMs = this.#options.now();
+    if (this.isBlocked && nowMs < this.#retryMs) return;
+    this.#isScheduled = true;
+    this.#retryMs = Infinity;
+    if (this.#pendingWrites++ === 0) this.#progressMs = nowMs;
+    this.#options.run(this.#writeQueued(), this.#onWritten);
+  }
 
-  #append(nowMs: number): number | undefined {
+  *#writeQueued(): DiskTask<WriteResult> {
+    const { storage, now } = this.#options;
+    const startMs = now();
+    const batches = mergeBatches(this.#queue);
+    this.#queue = [];
+    this.#isScheduled = false;
     let count = 0;
+    let blocked: StorageBlockedError | undefined;
     try {
-      for (const persist of this.#queue) {
-        this.#storage.append(persist);
+      for (const batch of batches) {
+        yield* storage.append(batch);
         count++;
       }
-      this.#setBlocked(undefined);
     } catch (error) {
       if (!(error instanceof StorageBlockedError)) throw error;
-      this.#retryMs = nowMs + RETRY_MS;
-      this.#setBlocked(error);
+      blocked = error;
+      this.#queue = [...batches.splice(count), ...this.#queue];
     }
-    return this.#queue.splice(0, count).at(-1)?.sequence;
+    if (count > 0) yield* storage.sync();
+    for (const { entries } of batches) this.#unwrittenBytes -= entryBytes(entries);
+    return { sequence: batches.at(-1)?.sequence, blocked, durationMs: now() - startMs };
   }
 
-  #setBlocked(blocked: StorageBlockedError | undefined): void {
+  readonly #onWritten = ({ sequence, blocked, durationMs }: WriteResult): void => {
+    const { now, emit, onDurable } = this.#options;
+    this.#pendingWrites--;
+    this.#progressMs = now();
+    this.#retryMs = this.#pendingWrites === 0 ? this.#progressMs + RETRY_MS : Infinity;
     const writeBlock = blocked?.writeBlock ?? "none";
-    if (writeBlock === this.#writeBlock) return;
-    this.#writeBlock = writeBlock;
-    this.#output.emit({ kind: "writeBlock", writeBlock, detail: blocked?.message ?? "" });
+    if (writeBlock !== this.#writeBlock) {
+      this.#writeBlock = writeBlock;
+      emit({ kind: "writeBlock", writeBlock, detail: blocked?.message ?? "" });
+    }
+    if (sequence === undefined) return;
+    if (this.#durationsMs.push(durationMs) > LATENCY_SAMPLES) this.#durationsMs.shift();
+    this.#latencyMs = Math.min(...this.#durationsMs);
+    onDurable(sequence);
+  };
+}
+
+/** Merges consecutive batches, because each write costs two trips to another thread. */
+function mergeBatches(batches: Persist[]): Persist[] {
+  if (batches.length <= 1) return batches;
+  const merged: Persist[] = [];
+  let hardState: HardState | undefined;
+  let entries: Entry[] = [];
+  let [bytes, firstIndex, commitIndex] = [0, Infinity, 0];
+  for (const batch of batches) {
+    hardState = batch.hardState ?? hardState;
+    for (const entry of batch.entries) entries.push(entry);
+    bytes += entryBytes(batch.entries);
+    firstIndex = Math.min(firstIndex, batch.entries[0]?.index ?? Infinity);
+    commitIndex = Math.max(commitIndex, batch.commitIndex ?? 0);
+    const isLast = batch === batches.at(-1);
+    if (bytes < MAX_MERGED_BYTES && !isLast) continue;
+    // A batch's commit index must not cover its own entries (`Persist`), so it may need a write of its own.
+    const { sequence } = batch;
+    merged.push({ sequence, hardState, entries, commitIndex: Math.min(commitIndex, firstIndex - 1) });
+    if (isLast && commitIndex >= firstIndex) {
+      merged.push({ sequence, hardState: undefined, entries: [], commitIndex });
+    }
+    [hardState, entries, bytes, firstIndex] = [undefined, [], 0, Infinity];
   }
+  return merged;
 }

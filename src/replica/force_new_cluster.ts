@@ -25,6 +25,7 @@ import {
   LOCK_FILE_NAME,
   NO_POSITION,
   recoverLog,
+  runSync,
   scanDirectory,
 } from "../storage/mod.ts";
 
@@ -103,21 +104,22 @@ export function writeNewCluster(
   const directory = DataDirectory.open(fileSystem, path, { clusterId, node }, { generateId }, emptyState);
   try {
     directory.setClusterUid(clusterUid);
-    directory.append({
+    runSync(directory.append({
       sequence: 1,
       hardState: { currentTerm: term, votedFor: 0, incarnation: index },
       entries: [],
-    });
-    directory.sync();
-    const writer = directory.beginSnapshot({ index, term });
+    }));
+    runSync(directory.sync());
+    const writer = runSync(directory.beginSnapshot({ index, term }));
     try {
       for (const page of store.snapshotPages()) {
         writer.write(page);
+        runSync(writer.flush());
         onPage?.(writer.writtenBytes);
       }
-      writer.finish();
+      runSync(writer.finish());
     } finally {
-      writer.abort(); // closes the file if the state machine or the disk failed
+      runSync(writer.abort()); // closes the file if the state machine or the disk failed
     }
   } finally {
     directory.close();

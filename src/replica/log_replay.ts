@@ -1,11 +1,11 @@
 /**
  * Streams the committed entries that recovery left on disk. The log can be as large as the state, so loading all of it
- * would double the memory that a restart needs.
+ * would double the memory that a restart needs. As the last part of startup, replay reads synchronously.
  *
  * @module
  */
 import type { Entry, RaftServer } from "../raft/mod.ts";
-import { type DurableStorage, FileSystemError, StorageIoError } from "../storage/mod.ts";
+import { type DurableStorage, FileSystemError, runSync, StorageIoError } from "../storage/mod.ts";
 
 const READ_BYTES = 256 * 1024;
 const READ_ENTRIES = 1_024;
@@ -36,7 +36,7 @@ export class LogReplay {
 
   #read(from: number): readonly Entry[] {
     const { upTo } = this.#raft.view().log.spanOfBytes(from, READ_BYTES, READ_ENTRIES);
-    const read = this.#storage.readEntries(from - 1, upTo);
+    const read = runSync(this.#storage.readEntries(from - 1, upTo));
     if ("entries" in read) return read.entries;
     if (!read.retryable) {
       throw new StorageIoError(new FileSystemError("io", "replay", "the log", read.problem));

@@ -10,6 +10,7 @@ import type { DurableStorage } from "../storage/mod.ts";
 import type { ReplicaEvent } from "./events.ts";
 import type { WatchStream } from "./requests/watch_stream.ts";
 import type { HostInfo } from "./requests/responses.ts";
+import type { DiskOutput } from "./disk_tasks.ts";
 
 export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState> {
   /** `configuration` is the initial one, or a later one that is known to be committed. */
@@ -36,7 +37,7 @@ export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState>
 }
 
 /** The replica calls these synchronously, so they must not re-enter it. */
-export interface ReplicaOutput<Requester> {
+export interface ReplicaOutput<Requester> extends DiskOutput {
   send(to: NodeId, message: PeerMessage): void;
   /**
    * Delivers the result of a request: an array with one response, or a lazy iterable of pages. Encode or copy each
@@ -52,16 +53,12 @@ export interface ReplicaOutput<Requester> {
    */
   subscribed?(requester: Requester, stream: WatchStream): void;
   emit(event: ReplicaEvent): void;
-  /** Called before a leader blocks on fsync, so that buffered responses are not delayed by it. */
-  flushResponses?(): void;
   /**
    * Whether the event loop has been blocked long enough that deferrable work should wait for the next call.
    */
   isIterationLong?(): boolean;
   /** The current time in milliseconds, which keeps advancing within an iteration. */
   now?(): number;
-  /** Wraps the blocking fsync. Must call `sync`. */
-  waitForDisk?(sync: () => void): void;
   /** The authenticated identity behind a request, which is logged with its commands. */
   principal?(requester: Requester): Principal | undefined;
   /** Whether this iteration may respond to more reads. If not, `nextWakeMs` schedules another. */

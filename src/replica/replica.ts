@@ -6,8 +6,9 @@
  * The path of a `put` through the leader:
  *
  * 1. {@linkcode Replica.request} queues the command.
- * 2. {@linkcode Replica.flush} proposes it, sends it to the followers and persists it.
- * 3. {@linkcode Replica.receive} handles a follower's acknowledgement, which commits the entry.
+ * 2. {@linkcode Replica.flush} proposes it, sends it to the followers and starts persisting it.
+ * 3. {@linkcode Replica.receive} handles a follower's acknowledgement, and the disk reports
+ *    the local fsync. Any quorum of those commits the entry.
  * 4. `flush` applies it, and `WriteRequests.applied` passes the result to {@linkcode ReplicaOutput.respond}.
  *
  * {@linkcode Replica.work} runs background work (snapshots) in time slices.
@@ -24,14 +25,10 @@ import {
   type Timestamp,
 } from "../../packraft/mod.ts";
 import {
-  type ChunkToStore,
   type Configuration,
-  findMember,
   type LogPosition,
   type MemberAddress,
   type NodeId,
-  type Outgoing,
-  preferKeptUp,
   type RaftEvent,
   RaftServer,
   type RaftView,
@@ -41,7 +38,7 @@ import {
   withAddresses,
 } from "../raft/mod.ts";
 import { type ReplicatedState, UpgradeRequiredError } from "../state_machine/mod.ts";
-import type { DurableStorage, EntriesRead } from "../storage/mod.ts";
+import { type EntriesRead, runSync } from "../storage/mod.ts";
 import { ApplyThrottle } from "./apply_throttle.ts";
 import { Backlog } from "./backlog.ts";
 import { ClockJumpDetector } from "./clock_jumps.ts";
@@ -56,11 +53,10 @@ import { Requests } from "./requests/requests.ts";
 import { NO_HOST, shuttingDown } from "./requests/responses.ts";
 import { SnapshotScheduler } from "./snapshots/snapshot_scheduler.ts";
 import { SnapshotInstaller, SnapshotSender } from "./snapshots/snapshot_transfer.ts";
-
-/** A brief disk shortage is not worth an election. */
-const INITIAL_STEP_DOWN_DELAY_MS = 1_000;
-/** Caps the backoff, which matters when all disks are full. */
-const MAX_STEP_DOWN_DELAY_MS = 60_000;
+import { AppendLoader } from "./append_loader.ts";
+import { DiskTasks } from "./disk_tasks.ts";
+import { isLeaderDiskSlow, StepDownPolicy } from "./step_down.ts";
+import type { ReplicaEvent } from "./events.ts";
 
 /** `Requester` is an opaque handle that the caller passes with a request and gets back with the response. */
 export class Replica<Requester = string, State extends ReplicatedState = ReplicatedState> {
@@ -71,6 +67,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   readonly #raft: RaftServer;
   readonly #store: State;
   readonly #replay: LogReplay;
+  readonly #disk: DiskTasks;
+  readonly #loader: AppendLoader;
   readonly #batches: DurableBatches;
   readonly #snapshots: SnapshotScheduler<Requester>;
   readonly #sender: SnapshotSender;
@@ -120,18 +118,42 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#expiryTicker = new ExpiryTicker(this.#raft, store);
     this.#clockJumps = new ClockJumpDetector(store.time);
     this.#replay = new LogReplay(this.#raft, storage);
-    this.#batches = new DurableBatches(storage, output);
+    const disk = this.#disk = new DiskTasks(output);
+    const raft = this.#raft;
+    const emit = (event: ReplicaEvent) => output.emit(event);
+    const send = (to: NodeId, message: PeerMessage) => output.send(to, message);
+    const now = () => this.#nowMs + Math.max(0, (output.now?.() ?? -Infinity) - this.#clockMs);
+    this.#batches = new DurableBatches({
+      storage,
+      run: disk.exclusive,
+      now,
+      emit,
+      onDurable: this.#onDurable,
+    });
+    this.#loader = new AppendLoader({
+      raft,
+      storage,
+      run: disk.createQueue(),
+      send,
+      needsSnapshot: this.#onLogUnreadable,
+    });
     this.#snapshots = new SnapshotScheduler({
       node: options.raft.id,
       storage,
       store,
       afterBytes: options.snapshotAfterBytes,
       termAt: (index) => this.#raft.view().log.termAt(index),
-      emit: (event) => output.emit(event),
+      // On a full disk, retain no log for followers: this snapshot may be the only way to free space.
+      retainAfter: () => this.isBlocked ? Infinity : raft.retainAfter,
+      onTaken: (index) => raft.step({ kind: "snapshotTaken", index }),
+      disk,
+      now,
+      emit,
       respond: output.respond,
     });
-    this.#sender = new SnapshotSender(storage, options.snapshotChunkBytes, this.#snapshots);
-    this.#installer = new SnapshotInstaller(storage);
+    const transfers = { raft, storage, disk, local: this.#snapshots };
+    this.#sender = new SnapshotSender({ ...transfers, chunkBytes: options.snapshotChunkBytes, send });
+    this.#installer = new SnapshotInstaller({ ...transfers, emit, onInstalled: this.#onInstalled });
     this.#requests = new Requests({
       raft: this.#raft,
       store,
@@ -149,7 +171,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
         ...this.#installer.warningsAt(store.lastApplied),
         ...this.#clockJumps.warnings(this.#nowMs),
       ],
-      requestSnapshot: (requester) => this.#snapshots.request(requester, this.#nowMs),
+      requestSnapshot: (requester) => this.#snapshots.request(requester),
       respond: output.respond,
       subscribed: (requester, stream) => {
         if (output.subscribed === undefined) output.respond(requester, [stream.close()]);
@@ -166,10 +188,10 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     return this.#raft.view();
   }
 
-  /** Returns the entries in (`after`, `upTo`], reading from disk those that are not in memory. */
+  /** Returns the entries in (`after`, `upTo`], reading from disk those that are not in memory. Blocks: for the console only. */
   readEntries(after: number, upTo: number): EntriesRead {
     const { log } = this.#raft.view();
-    const read = this.#options.storage.readEntries(after, Math.min(upTo, log.loadedAfter));
+    const read = runSync(this.#options.storage.readEntries(after, Math.min(upTo, log.loadedAfter)));
     return "problem" in read ? read : { entries: [...read.entries, ...log.slice(after, upTo)] };
   }
 
@@ -202,7 +224,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
 
   /** The deadline for the next call to {@linkcode Replica.advance}. */
   nextWakeMs(): number {
-    if (this.#requests.reads.hasReadable) return this.#clockMs;
+    if (this.#requests.reads.hasReadable || this.#disk.hasResults) return this.#clockMs;
     const dueMs = Math.min(this.#batches.retryMs, this.#expiryTicker.dueMs(this.#nowMs));
     return Math.min(this.#raft.nextWakeMs(), this.#clockMs + (dueMs - this.#nowMs));
   }
@@ -210,6 +232,11 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   /** Whether disk writes are blocked, for example by a full disk. */
   get isBlocked(): boolean {
     return this.#batches.isBlocked;
+  }
+
+  /** Whether no disk task is queued or running. */
+  get isDiskIdle(): boolean {
+    return this.#disk.isIdle;
   }
 
   /**
@@ -221,19 +248,15 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
 
   /** Whether there is something for {@linkcode Replica.work} to do. */
   get hasWork(): boolean {
-    return this.#snapshots.isInProgress;
+    return this.#snapshots.hasWork;
   }
 
   /**
    * Runs about a millisecond of background work. Call it when idle while `hasWork` is true, then call
-   * `flush`. Propagates storage errors.
+   * `flush`.
    */
   work(): void {
-    if (!this.#snapshots.isInProgress) return;
-    // On a full disk, retain no log for followers: this snapshot may be the only way to free space.
-    const retainAfter = this.isBlocked ? Infinity : this.#raft.retainAfter;
-    const taken = this.#snapshots.slice(this.#nowMs, retainAfter, this.#isIterationLong);
-    if (taken !== undefined) this.#raft.step({ kind: "snapshotTaken", index: taken.index });
+    this.#snapshots.slice(this.#isIterationLong);
   }
 
   /**
@@ -307,29 +330,41 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#batches.recordCommit(this.#raft.durableCommitIndex);
     this.#requests.stop();
     this.#snapshots.respondToAll(shuttingDown("notDone"));
-    this.abortSnapshots();
+    this.#abortSnapshots();
+  }
+
+  /** Replaces `stop` after a fatal error: responds to nothing and starts no further write. */
+  abort(): void {
+    this.#batches.discard();
+    this.#abortSnapshots();
+  }
+
+  /** Call after `stop` or `abort`. Once `onIdle` is called, with any storage error, the storage can be closed. */
+  drainDisk(onIdle: (error: unknown) => void): void {
+    this.#disk.drain(onIdle);
   }
 
   /**
    * Closes snapshot files and releases the state machine's snapshot, because another node in this process may
    * reuse the state machine.
    */
-  abortSnapshots(): void {
+  #abortSnapshots(): void {
     this.#sender.closeUnused(undefined);
     this.#installer.abort();
     this.#snapshots.abort(); // last, because the state machine may throw
   }
 
   /**
-   * Processes all input since the last call, persisting it with one fsync. Entries beyond the apply budget
+   * Processes all input since the last call, and starts persisting it. Entries beyond the apply budget
    * are left for the next call, which `nextWakeMs` schedules.
    *
    * Storage errors propagate and are fatal. Nothing has been acknowledged that is not durable.
    */
   flush(): void {
     if (this.#raft.isReplaying) this.#output.replaying?.();
-    this.#stepDownIfDiskFull();
-    this.#requests.writes.propose();
+    this.#disk.deliverResults();
+    this.#maybeStepDown();
+    if (!this.#batches.isFull || !this.#raft.isLeader) this.#requests.writes.propose();
     this.#requests.reads.beginFlush();
     this.#expiryTicker.maybeLog(this.#nowMs, this.#quotas);
     this.#throttle.beginFlush(this.#store.lastApplied, this.#raft.commitIndex);
@@ -341,7 +376,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#requests.handOverWatchersIfIsolated();
     // A snapshot taken during replay would retain every value that the rest of the log overwrites.
     if (this.#raft.isReplaying) this.#snapshots.recordSize();
-    else if (!this.#isStopping) this.#snapshots.maybeStart(this.#nowMs);
+    else if (!this.#isStopping) this.#snapshots.maybeStart();
     this.#dueMs = Math.max(this.nextWakeMs(), this.#busyUntilMs());
   }
 
@@ -360,78 +395,41 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
       this.#throttle.mayContinue(lastApplied, this.#isIterationLong);
   }
 
-  #stepDownIfDiskFull(): void {
-    const isFull = this.#batches.isBlocked || this.#snapshots.isStuck;
-    const successor = this.#stepDown.next(isFull, this.#raft, this.#nowMs);
+  #maybeStepDown(): void {
+    const hasDiskProblem = this.isBlocked || this.#snapshots.isStuck ||
+      isLeaderDiskSlow(this.#raft, this.#batches);
+    const successor = this.#stepDown.next(hasDiskProblem, this.#raft, this.#nowMs);
     if (successor !== undefined) this.#requests.cluster.transferLeadership(() => {}, successor);
   }
 
   /** Carries out one round of the Raft core's output. Returns whether it applied entries, so that more may follow. */
-  #processReady(): boolean {
-    const first = this.#takeReadyAndSend();
-    const readies = this.#raft.isLeader ? this.#applyThenPersist(first) : this.#persistThenApply(first);
-    if (!readies.some(hasSnapshotChunks)) return readies.some(hasCommittedEntries);
-    // Chunks come last: a snapshot must not overtake committed entries that were taken but not yet applied.
-    for (const { chunksToStore } of readies) for (const chunk of chunksToStore) this.#storeChunk(chunk);
-    // Acknowledge them even if this flush is out of time, because the transfer stalls until then.
-    return this.#processReady();
-  }
-
-  /** A leader responds first: committed entries are already durable on a quorum, so clients need not wait for fsync. */
-  #applyThenPersist(first: Ready): Ready[] {
-    let ready = first;
-    this.#applyAndRespond(ready);
-    // Batches that were committed together must not wait for one fsync each.
-    while (
-      hasCommittedEntries(ready) && this.#store.lastApplied < this.#raft.commitIndex && this.#mayContinue()
-    ) {
-      ready = this.#takeReadyAndSend();
-      this.#applyAndRespond(ready);
-    }
-    this.#output.flushResponses?.();
-    const readies = this.#persist(first);
-    for (const ready of readies) if (ready !== first) this.#applyAndRespond(ready);
-    return readies;
-  }
-
-  /** A follower persists first: its acknowledgement is on the commit path, and applying is not. */
-  #persistThenApply(first: Ready): Ready[] {
-    const drainsBacklog = this.#backlog?.shouldDelayWrite && this.#raft.mayDeferWrite &&
-      !hasSnapshotChunks(first);
-    const readies = drainsBacklog ? [first] : this.#persist(first);
-    for (const ready of readies) this.#applyAndRespond(ready);
-    return readies;
-  }
-
-  /** Fsyncs the queued writes and sends the messages that waited for them. Returns `first` and each later `Ready`. */
-  #persist(first: Ready): Ready[] {
-    const readies = [first];
-    // `flush` must check its time budget before a second batch is applied.
-    const mayApply = !hasCommittedEntries(first);
-    for (;;) {
-      const sequence = this.#batches.write(this.#nowMs);
-      if (sequence === undefined) return readies;
-      this.#raft.step({ kind: "persisted", sequence });
-      this.#backlog?.onWritten();
-      readies.push(this.#takeReadyAndSend(mayApply));
-    }
-  }
-
-  /** Takes the core's next output, sends its messages and queues its disk writes. */
-  #takeReadyAndSend(mayApply = true): Ready {
+  #processReady(mayApply = !this.isApplyPaused): boolean {
     // One batch at a time: each may take milliseconds.
-    const ready = mayApply && !this.isApplyPaused
-      ? this.#raft.ready(1, this.#replay.next())
-      : this.#raft.ready(0);
+    const ready = mayApply ? this.#raft.ready(1, this.#replay.next()) : this.#raft.ready(0);
     throwOnFatalEvent(ready.events, this.#options.raft.id, this.#store.programName);
-    for (const outgoing of ready.messages) {
-      const message = loadMessageEntries(outgoing, this.#raft, this.#options.storage, this.#onLogUnreadable);
-      if (message !== undefined) this.#output.send(outgoing.to, message);
-    }
-    if (ready.persist !== undefined) this.#batches.push(ready.persist);
-    this.#backlog?.onReceived(ready.persist?.entries ?? []);
-    return ready;
+    for (const outgoing of ready.messages) this.#loader.send(outgoing);
+    this.#persist(ready);
+    this.#applyAndRespond(ready);
+    for (const chunk of ready.chunksToStore) this.#installer.handle(chunk);
+    const hasApplied = ready.committed.length > 0;
+    // A task that made no disk call has already ended. `flush` must check its time budget before applying more.
+    return (this.#disk.deliverResults() && this.#processReady(mayApply && !hasApplied)) || hasApplied;
   }
+
+  #persist({ persist, chunksToStore }: Ready): void {
+    if (persist !== undefined) {
+      this.#batches.push(persist);
+      this.#backlog?.onReceived(persist.entries);
+    }
+    const drainsBacklog = this.#backlog?.shouldDelayWrite && this.#raft.mayDeferWrite &&
+      chunksToStore.length === 0;
+    if (!drainsBacklog) this.#batches.write();
+  }
+
+  readonly #onDurable = (sequence: number): void => {
+    this.#raft.step({ kind: "persisted", sequence, latencyMs: this.#batches.latencyMs });
+    this.#backlog?.onWritten();
+  };
 
   #applyAndRespond(ready: Ready): void {
     for (const accepted of ready.accepted) this.#requests.accepted(accepted);
@@ -439,7 +437,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     for (const token of ready.reads) this.#requests.readable(token);
     for (const rejected of ready.rejected) this.#requests.rejected(rejected);
     for (const transferred of ready.transferred) this.#requests.cluster.transferred(transferred);
-    this.#sender.send(ready.chunksToSend, this.#raft, this.#output);
+    this.#sender.send(ready.chunksToSend);
     for (const event of ready.events) {
       this.#output.emit(event);
       if (event.kind === "role") this.#quotas.reset();
@@ -476,24 +474,18 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#snapshots.requireUpTo(upTo);
   };
 
-  #storeChunk(chunk: ChunkToStore): void {
-    const installed = this.#installer.handle(chunk, this.#raft, this.#snapshots, this.#output);
-    if (installed !== undefined) this.#install(chunk.from, installed.position, installed.keepsLog);
-  }
-
-  #install(from: NodeId, position: LogPosition, keepsLog: boolean): void {
+  readonly #onInstalled = (from: NodeId, position: LogPosition, keepsLog: boolean): void => {
     const { configuration } = this.#store;
     if (configuration === undefined) throw new Error("snapshot has no configuration");
     checkInitialMembers(configuration, this.#options.raft.configuration);
     this.#updateClusterUid();
     if (!keepsLog) this.#batches.dropEntries();
-    this.#snapshots.onInstalled();
     this.#raft.step({ kind: "snapshotInstalled", from, position, configuration });
     this.#reportRestoredHash();
     this.#output.installed?.(position);
     // A former leader may have pending writes in this range, and a snapshot yields no results for them.
     this.#requests.writes.failUpTo(position.index);
-  }
+  };
 
   /** Reports the restored state's hash; otherwise a learner in an idle cluster would have none to compare. */
   #reportRestoredHash(): void {
@@ -504,14 +496,6 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   #updateClusterUid(): void {
     this.#options.storage.setClusterUid(this.#store.configuration?.clusterUid ?? "");
   }
-}
-
-function hasCommittedEntries(ready: Ready): boolean {
-  return ready.committed.length > 0;
-}
-
-function hasSnapshotChunks(ready: Ready): boolean {
-  return ready.chunksToStore.length > 0;
 }
 
 /**
@@ -546,65 +530,4 @@ function checkInitialMembers(stored: Configuration, given: Configuration): void 
   if (stored.index > 0 || given.index > 0) return;
   const ids = ({ members }: Configuration) => members.map(({ id }) => id);
   if (ids(stored).join() !== ids(given).join()) throw new MembersError(ids(stored), ids(given));
-}
-
-/**
- * Schedules leadership transfers away from a leader whose disk is full, since it can only reject writes. A
- * target whose disk is also full cannot win, because it cannot persist its vote.
- */
-class StepDownPolicy {
-  #dueMs: number | undefined;
-  #backoffMs = INITIAL_STEP_DOWN_DELAY_MS;
-  #attempts = 0;
-
-  /**
-   * Returns the transfer target if an attempt is due. Call it regularly. The backoff resets once the disk has
-   * space.
-   */
-  next(isFull: boolean, raft: RaftServer, nowMs: number): NodeId | undefined {
-    if (!isFull) this.#backoffMs = INITIAL_STEP_DOWN_DELAY_MS;
-    if (!isFull || !raft.isLeader) this.#dueMs = undefined;
-    else this.#dueMs ??= nowMs + this.#backoffMs;
-    if (this.#dueMs === undefined || nowMs < this.#dueMs) return undefined;
-    this.#backoffMs = Math.min(this.#backoffMs * 2, MAX_STEP_DOWN_DELAY_MS);
-    this.#dueMs = nowMs + this.#backoffMs;
-    return pickSuccessor(raft.view(), this.#attempts++);
-  }
-}
-
-/** Rotates through the responsive voters, because their disks may be full too. */
-function pickSuccessor(view: RaftView, attempt: number): NodeId | undefined {
-  const sinceMs = view.nowMs - view.electionTimeoutMs;
-  const responsive = [...view.progress ?? []].filter(([node, { lastContactMs }]) =>
-    findMember(view.configuration, node)?.role === "voter" && lastContactMs >= sinceMs
-  );
-  const candidates = preferKeptUp(responsive, sinceMs);
-  return candidates[attempt % candidates.length]?.[0];
-}
-
-/**
- * Fills a message with the entries that were evicted from memory (`src/raft/log/entry_list.ts`).
- *
- * Returns undefined if they were compacted or are damaged on disk. Dropping the message is safe: evicted
- * entries are committed, so the follower can get a snapshot instead.
- *
- * @param needsSnapshot called if no existing snapshot covers the unreadable entries
- */
-function loadMessageEntries(
-  { message, unloadedUpTo: upTo }: Outgoing,
-  raft: RaftServer,
-  storage: DurableStorage,
-  needsSnapshot: (upTo: number, reason: string) => void,
-): PeerMessage | undefined {
-  if (upTo === undefined || message.type !== "AppendEntriesRequest") return message;
-  const { log, snapshot } = raft.view();
-  const read = storage.readEntries(message.prevLogIndex, upTo);
-  // A snapshot can make entries durable while their log write is blocked, so the disk may still hold the
-  // entries that they replaced.
-  if ("entries" in read && read.entries.every(({ index, term }) => log.termAt(index) === term)) {
-    return { ...message, entries: read.entries };
-  }
-  raft.step({ kind: "entriesUnreadable", upTo });
-  if ("problem" in read && message.prevLogIndex >= snapshot.index) needsSnapshot(upTo, read.problem);
-  return undefined;
 }

@@ -105,7 +105,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
       residentBytes: () => Deno.memoryUsage().rss,
       onExit: (exited) => {
         tls?.close();
-        void platform.files.whenRemoved().then(() => exit.resolve(exited));
+        exit.resolve(exited);
       },
     });
     ports ??= await open(node.address);

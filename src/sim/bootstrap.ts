@@ -5,7 +5,7 @@
  */
 import { decodeMembership, encodeMembership } from "../../packraft/mod.ts";
 import type { Store } from "../kv/mod.ts";
-import { DataDirectory, type DurableStorage } from "../storage/mod.ts";
+import { DataDirectory, type DurableStorage, runSync } from "../storage/mod.ts";
 import type { Configuration, Member, MemberAddress, MembershipCodec, NodeId } from "../raft/mod.ts";
 import type { SimDisk } from "../platform/virtual/mod.ts";
 
@@ -49,6 +49,6 @@ export function openDirectory(
 
 /** Initializes a directory as if the node had run before, so that it skips the bootstrap protocol. */
 export function initializeDirectory(directory: DurableStorage & { close(): void }): void {
-  directory.append({ sequence: 0, hardState: { currentTerm: 0, votedFor: 0 }, entries: [] });
+  runSync(directory.append({ sequence: 0, hardState: { currentTerm: 0, votedFor: 0 }, entries: [] }));
   directory.close();
 }

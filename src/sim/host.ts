@@ -31,7 +31,14 @@ import {
   type RequestedRole,
 } from "../raft/mod.ts";
 import { DivergedError, NO_HOST, type ReplicaEvent, type ReplicaOptions } from "../replica/mod.ts";
-import { DataDirectory, type DurableStorage, FileSystemError, StorageError } from "../storage/mod.ts";
+import {
+  DataDirectory,
+  type DiskCall,
+  type DurableStorage,
+  FileSystemError,
+  runSync,
+  StorageError,
+} from "../storage/mod.ts";
 import {
   addressAt,
   firstPort,
@@ -63,6 +70,10 @@ const CLUSTER = "sim";
 /** Path of the data directory on each host's disk. */
 export const DATA_PATH = "/data";
 const SYNC_MS = 0.3;
+/** The duration of any other disk call. */
+const CALL_MS = 0.01;
+/** The fraction of disk calls that a stall delays. */
+const STALL_RATIOS = { sync: 0.3, other: 0.02 };
 
 export class Host {
   readonly id: NodeId;
@@ -118,10 +129,9 @@ export class Host {
       random: diskRandom.next,
       nowMs: () => Math.floor(this.#process?.trueMs ?? world.queue.nowMs),
       faults: { loseSector: 0.3, loseTail: 0.5, loseNameChange: 0.5, shortWrite: world.settings.shortWrite },
-      onStall: (ms) => this.#process?.wait(ms),
       beforeOperation: (operation, path) => this.#beforeOperation(operation, path),
     });
-    this.diskFaults = new DiskFaultInjector(this.disk);
+    this.diskFaults = new DiskFaultInjector(this.disk, diskRandom);
     if (world.mutant?.lyingSync) this.disk.faults.lyingSync = 1;
     this.#hooks.disk?.(this.disk);
   }
@@ -165,6 +175,7 @@ export class Host {
       hostId: this.id,
       name: `node ${this.id}`,
       files: this.disk,
+      diskLatencyMs: (call) => this.diskFaults.latencyMs(call),
       queue,
       clock: this.#clock,
       random: this.#random,
@@ -469,16 +480,31 @@ class DiskFaultInjector {
   /** Power is cut at the n-th operation from now; 0 for never. */
   cutAfter = 0;
 
-  readonly #disk: SimDisk;
+  /** How long every fsync takes; `Infinity` while the disk hangs. */
+  syncMs = SYNC_MS;
 
-  constructor(disk: SimDisk) {
+  readonly #disk: SimDisk;
+  readonly #random: Random;
+  #stallUpToMs = 0;
+
+  constructor(disk: SimDisk, random: Random) {
     this.#disk = disk;
+    this.#random = random;
   }
 
-  /** Delays some fsyncs by up to `upToMs`. */
+  /** Delays some calls, mostly fsyncs, by up to `upToMs`. */
   stall(upToMs: number): void {
-    this.#disk.faults.stall = upToMs > 0 ? 0.3 : 0;
-    this.#disk.faults.stallUpToMs = upToMs;
+    this.#stallUpToMs = upToMs;
+  }
+
+  latencyMs({ method }: DiskCall): number {
+    const isSync = method === "sync" || method === "syncDirectory";
+    const latencyMs = isSync ? this.syncMs : CALL_MS;
+    if (this.#stallUpToMs === 0 || this.#random.next() >= STALL_RATIOS[isSync ? "sync" : "other"]) {
+      return latencyMs;
+    }
+    this.#disk.counts.stall++;
+    return latencyMs + this.#random.next() * this.#stallUpToMs;
   }
 
   fill(isFull: boolean): void {
@@ -487,13 +513,14 @@ class DiskFaultInjector {
 
   clear(): void {
     Object.assign(this.#disk.faults, {
-      stall: 0,
       shortWrite: 0,
       syncError: 0,
       appendError: 0,
       renameError: 0,
     });
     this.fill(false);
+    this.stall(0);
+    this.syncMs = SYNC_MS;
     this.failNext = undefined;
     this.failAfter = 0;
     this.cutAfter = 0;
@@ -575,7 +602,7 @@ function replicaOptions(
 /** The checker and the mutants need the entries that recovery left on disk too. */
 function loadAllEntries({ partlyLoaded, ...recovered }: Recovered, storage: DurableStorage): Recovered {
   if (partlyLoaded === undefined) return recovered;
-  const read = storage.readEntries(recovered.base.index, partlyLoaded.log.loadedAfter);
+  const read = runSync(storage.readEntries(recovered.base.index, partlyLoaded.log.loadedAfter));
   if ("problem" in read) throw new Error(`cannot read the recovered log: ${read.problem}`);
   return { ...recovered, entries: [...read.entries, ...recovered.entries] };
 }

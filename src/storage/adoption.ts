@@ -8,6 +8,7 @@
  */
 import { DataDirectory, type DirectoryIdentity } from "./data_directory.ts";
 import type { FileSystem } from "./file_system.ts";
+import { runSync } from "./disk_task.ts";
 
 /**
  * Durably binds the files to their current location, so that they no longer count as a copy.
@@ -26,8 +27,8 @@ export function adoptDirectory(fileSystem: FileSystem, path: string, identity: D
     // The first batch starts a new segment, whose header records the current lock file. The rollback suspicion
     // stays: the operator asserts that these files are the newest, not that the node never had others.
     const { requiredLogEnd: _, ...trusted } = hardState;
-    directory.append({ sequence: 1, hardState: trusted, entries: [] });
-    directory.sync();
+    runSync(directory.append({ sequence: 1, hardState: trusted, entries: [] }));
+    runSync(directory.sync());
   } finally {
     directory.close();
   }

@@ -8,6 +8,12 @@ import { appendAll, type DiskGuard } from "./disk_guard.ts";
 import { displacedError, StorageBlockedError } from "./errors.ts";
 import { type AppendFile, type DirectoryLock, type FileSystem, FileSystemError } from "./file_system.ts";
 import { requireOwnLock } from "./file_watch.ts";
+import { type DiskTask, io } from "./disk_task.ts";
+
+/**
+ * Fsync after this many bytes. On a journaling file system, the log's fsync can wait for other files' dirty pages.
+ */
+const SYNC_BYTES = 4 * 1024 * 1024;
 
 export interface DirectoryContext {
   readonly fileSystem: FileSystem;
@@ -26,65 +32,70 @@ export class AtomicFile {
   readonly #file: AppendFile;
   readonly path: string;
   #isOpen = true;
+  #unsyncedBytes = 0;
   #blockedError: StorageBlockedError | undefined;
 
-  /** @param suffix appended to `name` to form the temporary name */
-  constructor(context: DirectoryContext, name: string, suffix = ".tmp") {
-    const { fileSystem, directory } = context;
-    requireOwnLock(context);
+  private constructor(context: DirectoryContext, finalPath: string, file: AppendFile) {
     this.#context = context;
-    this.#finalPath = `${directory}/${name}`;
-    this.path = this.#finalPath + suffix;
-    this.#file = this.#attempt(() => {
+    this.#finalPath = finalPath;
+    this.#file = file;
+    this.path = file.path;
+  }
+
+  /** @param suffix appended to `name` to form the temporary name */
+  static *create(context: DirectoryContext, name: string, suffix = ".tmp"): DiskTask<AtomicFile> {
+    const { fileSystem, directory } = context;
+    const finalPath = `${directory}/${name}`;
+    const path = finalPath + suffix;
+    yield* requireOwnLock(context);
+    try {
       // On a full disk, removing an earlier attempt's file may have failed.
-      if (fileSystem.kindOf(this.path) === "file") fileSystem.remove(this.path);
-      return fileSystem.openAppend(this.path, { create: true });
-    });
+      if ((yield* io(fileSystem, "kindOf", path)) === "file") yield* io(fileSystem, "remove", path);
+      return new AtomicFile(context, finalPath, yield* io(fileSystem, "openAppend", path, { create: true }));
+    } catch (cause) {
+      throw toStorageError(context, cause);
+    }
   }
 
-  append(bytes: Uint8Array): void {
-    this.#attempt(() => appendAll(this.#file, bytes));
+  *append(bytes: Uint8Array): DiskTask {
+    yield* this.#attempt(appendAll(this.#file, bytes));
+    this.#unsyncedBytes += bytes.length;
+    if (this.#unsyncedBytes >= SYNC_BYTES) yield* this.sync();
   }
 
-  sync(): void {
-    this.#attempt(() => this.#file.sync());
+  *sync(): DiskTask {
+    yield* this.#attempt(io(this.#file, "sync"));
+    this.#unsyncedBytes = 0;
   }
 
   /** Fsyncs the file, renames it, and fsyncs the directory. Returns the final path. */
-  publish(): string {
-    this.sync();
+  *publish(): DiskTask<string> {
+    const { fileSystem, guard, directory } = this.#context;
+    yield* this.sync();
     // If a backup has replaced the directory, publishing would overwrite its files or get them
     // garbage-collected.
-    requireOwnLock(this.#context);
-    this.#attempt(() => {
-      this.#close();
-      this.#context.fileSystem.rename(this.path, this.#finalPath);
-    });
-    this.#context.guard.attempt(() => this.#context.fileSystem.syncDirectory(this.#context.directory));
+    yield* requireOwnLock(this.#context);
+    this.#close();
+    yield* this.#attempt(io(fileSystem, "rename", this.path, this.#finalPath));
+    yield* guard.attempt(io(fileSystem, "syncDirectory", directory));
     return this.#finalPath;
   }
 
   /** Removes the file unless it was published. After a disk failure, leaves it for the next startup. */
-  discard(): void {
+  *discard(): DiskTask {
+    const { fileSystem, guard } = this.#context;
     this.#close();
-    if (!this.#context.guard.hasFailed) {
-      this.#context.guard.removeIfPossible(() =>
-        this.#context.fileSystem.remove(this.path, { isUnfinished: true })
-      );
-    }
+    if (!guard.hasFailed) yield* guard.removeIfPossible(fileSystem, this.path);
   }
 
   /** A blocked write needs no rollback, because the whole file is discarded. */
-  #attempt<Result>(run: () => Result): Result {
+  *#attempt(task: DiskTask): DiskTask {
     if (this.#blockedError !== undefined) throw this.#blockedError;
     this.#context.guard.requireUsable();
     try {
-      return run();
+      yield* task;
     } catch (cause) {
-      // A removed file or directory is not a disk failure.
-      const error = cause instanceof FileSystemError && cause.code === "notFound"
-        ? displacedError(this.#context.directory, "removed, moved or changed")
-        : this.#context.guard.failUnlessUndone(cause, () => {});
+      const error = toStorageError(this.#context, cause);
       if (error instanceof StorageBlockedError) this.#blockedError = error;
       throw error;
     }
@@ -94,4 +105,11 @@ export class AtomicFile {
     if (this.#isOpen) this.#file.close();
     this.#isOpen = false;
   }
+}
+
+/** A removed file or directory is not a disk failure. */
+function toStorageError({ directory, guard }: DirectoryContext, cause: unknown): Error {
+  return cause instanceof FileSystemError && cause.code === "notFound"
+    ? displacedError(directory, "removed, moved or changed")
+    : guard.failUnlessShortage(cause);
 }

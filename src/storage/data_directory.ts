@@ -29,6 +29,7 @@ import { type DirectoryLock, type FileSystem, FileSystemError, isShortage } from
 import { LOCK_FILE_NAME } from "./lock_file.ts";
 import { SnapshotFiles } from "./snapshot/snapshot_files.ts";
 import { WriteAheadLog } from "./wal/write_ahead_log.ts";
+import type { DiskTask } from "./disk_task.ts";
 
 export type { OpenOptions, RecoveryReport };
 
@@ -111,19 +112,19 @@ export class DataDirectory implements DurableStorage {
     }
   }
 
-  append(persist: Persist): void {
-    this.#log.append(persist);
+  append(persist: Persist): DiskTask {
+    return this.#log.append(persist);
   }
 
-  sync(): void {
-    this.#log.sync();
+  sync(): DiskTask {
+    return this.#log.sync();
   }
 
-  readEntries(after: number, upTo: number): EntriesRead {
+  readEntries(after: number, upTo: number): DiskTask<EntriesRead> {
     return this.#log.readEntries(after, upTo);
   }
 
-  rotateLog(): number {
+  rotateLog(): DiskTask<number> {
     return this.#log.rotate();
   }
 
@@ -139,15 +140,15 @@ export class DataDirectory implements DurableStorage {
     return this.#snapshots.newest;
   }
 
-  beginSnapshot(position: LogPosition): SnapshotWriter {
+  beginSnapshot(position: LogPosition): DiskTask<SnapshotWriter> {
     return this.#snapshots.beginWriting(position);
   }
 
-  openSnapshot(): SnapshotReader | undefined {
+  openSnapshot(): DiskTask<SnapshotReader | undefined> {
     return this.#snapshots.openNewest();
   }
 
-  beginReceiving(info: SnapshotInfo): SnapshotReceiver {
+  beginReceiving(info: SnapshotInfo): DiskTask<SnapshotReceiver> {
     return this.#snapshots.beginReceiving(info);
   }
 

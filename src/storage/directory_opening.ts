@@ -30,6 +30,7 @@ import { encodeSegmentHeader, segmentName } from "./wal/segment_format.ts";
 import { restoreFrom, SnapshotFiles } from "./snapshot/snapshot_files.ts";
 import { SnapshotDamage } from "./snapshot/snapshot_reader.ts";
 import { type LogSettings, type OpenSegment, publishSegment, WriteAheadLog } from "./wal/write_ahead_log.ts";
+import { runSync } from "./disk_task.ts";
 
 export const DEFAULT_SEGMENT_BYTES = 64 * 1024 * 1024;
 
@@ -117,7 +118,7 @@ export function openDirectory(
   const recordTails = (pending?: number) => lock.recordTails({ synced: tail, written: tail, pending }, true);
   const exposed = mustRotate ? [] : findExposedFiles(fileSystem, scan);
   // Both chmod and truncating a torn tail change the ctime without writing a mark.
-  if (exposed.length > 0 || (!mustRotate && log.tornTail !== undefined)) recordTails(tail);
+  if (exposed.length > 0 || (!mustRotate && log.tornTail !== undefined)) runSync(recordTails(tail));
   for (const file of exposed) fileSystem.makePrivate(file);
   const lastIndex = log.end?.position.index ?? log.base.index;
   const commitIndex = Math.min(log.mark.commitIndex, lastIndex);
@@ -136,14 +137,14 @@ export function openDirectory(
     obsolete: mustRotate ? garbage : [],
   });
   try {
-    if (lock.tails?.pending !== undefined) guard.attempt(recordTails);
+    if (lock.tails?.pending !== undefined) runSync(guard.attempt(recordTails()));
     if (!mustRotate) {
-      for (const file of garbage) guard.removeIfPossible(() => fileSystem.remove(file));
+      for (const file of garbage) runSync(guard.removeIfPossible(fileSystem, file));
       // The log records only the segments that it creates, and may have crashed before doing so.
       const last = log.end?.segment.sequence;
-      if (last !== undefined && last !== lock.lastSegment) guard.attempt(() => lock.recordSegment(last));
+      if (last !== undefined && last !== lock.lastSegment) runSync(guard.attempt(lock.recordSegment(last)));
       // The mark's timestamp accounts for the ctime change caused by the truncation.
-      if (log.tornTail !== undefined) writeAheadLog.tryWriteMark();
+      if (log.tornTail !== undefined) runSync(writeAheadLog.tryWriteMark());
     }
   } catch (error) {
     writeAheadLog.close(); // the disk has failed, so this writes nothing
@@ -210,7 +211,7 @@ function prepareDirectory(
   const created = scan.segments.length === 0 && scan.snapshots.length === 0;
   // Skip this if segments were lost: a new directory id would not match the files if they were restored.
   if (created && lock.lastSegment === undefined) {
-    publishSegment(settings, 1, firstHeader(owner));
+    runSync(publishSegment(settings, 1, firstHeader(owner)));
     scan = scanDirectory(fileSystem, path);
   }
   return { scan, settings, owner, created };

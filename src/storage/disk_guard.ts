@@ -6,7 +6,14 @@
  * @module
  */
 import { StorageBlockedError, StorageIoError } from "./errors.ts";
-import { type AppendFile, FileSystemError, isShortage } from "./file_system.ts";
+import {
+  type AppendFile,
+  type FileSystem,
+  FileSystemError,
+  isShortage,
+  type RemoveOptions,
+} from "./file_system.ts";
+import { type DiskTask, io } from "./disk_task.ts";
 
 export class DiskGuard {
   #failure: Error | undefined;
@@ -21,46 +28,30 @@ export class DiskGuard {
   }
 
   /** Runs file operations. @throws StorageIoError if this or an earlier operation failed */
-  attempt<Result>(run: () => Result): Result {
+  *attempt<Result>(task: DiskTask<Result>): DiskTask<Result> {
     this.requireUsable();
     try {
-      return run();
+      return yield* task;
     } catch (error) {
       throw this.fail(error);
     }
   }
 
-  /**
-   * Runs file operations, and rolls them back with `undo` on a resource shortage.
-   *
-   * @throws StorageBlockedError after a rollback; StorageIoError for any other failure, including one in
-   * `undo`
-   */
-  attemptOrUndo<Result>(run: () => Result, undo: () => void): Result {
-    this.requireUsable();
-    try {
-      return run();
-    } catch (error) {
-      throw this.failUnlessUndone(error, undo);
-    }
-  }
-
-  /** Rolls back after a resource shortage, or else records the failure. Returns the error to throw. */
-  failUnlessUndone(error: unknown, undo: () => void): Error {
-    if (!(error instanceof FileSystemError) || !isShortage(error.code)) return this.fail(error);
-    this.attempt(undo);
-    return new StorageBlockedError(error);
+  /** Returns the error to throw: StorageBlockedError for a resource shortage, or else the recorded failure. */
+  failUnlessShortage(error: unknown): Error {
+    return error instanceof FileSystemError && isShortage(error.code)
+      ? new StorageBlockedError(error)
+      : this.fail(error);
   }
 
   /** Removes an obsolete file. Only an I/O error is fatal; otherwise the file is left for a later cleanup. */
-  removeIfPossible(remove: () => void): void {
-    this.attempt(() => {
-      try {
-        remove();
-      } catch (error) {
-        if (!(error instanceof FileSystemError) || error.code === "io") throw error;
-      }
-    });
+  *removeIfPossible(fileSystem: FileSystem, path: string, options?: RemoveOptions): DiskTask {
+    this.requireUsable();
+    try {
+      yield* io(fileSystem, "remove", path, options);
+    } catch (error) {
+      if (!(error instanceof FileSystemError) || error.code === "io") throw this.fail(error);
+    }
   }
 
   /** Records the first failure and returns it. */
@@ -75,10 +66,10 @@ export class DiskGuard {
 }
 
 /** Appends all of `bytes`, continuing after short writes. */
-export function appendAll(file: AppendFile, bytes: Uint8Array): void {
+export function* appendAll(file: AppendFile, bytes: Uint8Array): DiskTask {
   let done = 0;
   while (done < bytes.length) {
-    const count = file.append(done === 0 ? bytes : bytes.subarray(done));
+    const count = yield* io(file, "append", done === 0 ? bytes : bytes.subarray(done));
     // Avoid looping forever on a write that makes no progress.
     if (count < 1) throw new FileSystemError("io", "append", file.path, "write returned 0 bytes");
     done += count;

@@ -5,10 +5,14 @@
  * A snapshot is stored and sent as a sequence of *pages* of at most {@linkcode MAX_PAGE_BYTES}. The state
  * machine produces them; storage checksums them and treats them as opaque.
  *
+ * Tasks marked *exclusive* change the log or the set of published files, and must run one at a time. Others may
+ * run concurrently with them, but only one at a time per writer, reader or receiver.
+ *
  * @module
  */
 import { MAX_PAGE_BYTES } from "../../packraft/mod.ts";
 import type { Entry, LogPosition, Persist, Recovered } from "../raft/mod.ts";
+import type { DiskTask } from "./disk_task.ts";
 
 export { MAX_PAGE_BYTES };
 
@@ -35,24 +39,27 @@ export interface RestorableState {
 export interface SnapshotWriter {
   readonly position: LogPosition;
   readonly writtenBytes: number;
+  /** Copies a page to the write buffer. */
   write(page: Uint8Array): void;
-  /** Fsyncs the pages written so far, to keep the final fsync short. */
-  sync(): void;
+  /** Writes the buffered pages. */
+  flush(): DiskTask;
+  /** Flushes and fsyncs the pages so far, so that `finish` does not delay the log for long. */
+  sync(): DiskTask;
   /**
    * Durably publishes the snapshot and removes the log segments that it covers. Segments with entries after
-   * `retainAfter` are kept until the next snapshot.
+   * `retainAfter` are kept until the next snapshot. Exclusive.
    */
-  finish(retainAfter?: number): SnapshotInfo;
+  finish(retainAfter?: number): DiskTask<SnapshotInfo>;
   /** Removes the partial file. */
-  abort(): void;
+  abort(): DiskTask;
 }
 
 /** Reads a snapshot's body, even after a newer snapshot has replaced it. */
 export interface SnapshotReader {
   readonly info: SnapshotInfo;
   /** Returns fewer than `maxBytes` only at the end of the body. May throw SnapshotDamage. */
-  read(offset: number, maxBytes: number): Uint8Array;
-  close(): void;
+  read(offset: number, maxBytes: number): DiskTask<Uint8Array>;
+  close(): DiskTask;
 }
 
 /** Receives a peer's snapshot as in-order chunks of any size. */
@@ -61,16 +68,23 @@ export interface SnapshotReceiver {
   /** The offset of the next chunk. */
   readonly receivedBytes: number;
   /** Appends the next chunk. Throws BadSnapshotError if it is invalid. */
-  write(data: Uint8Array): void;
+  write(data: Uint8Array): DiskTask;
   /**
-   * Verifies the snapshot, durably publishes it, and restores `state` from it.
+   * Verifies the snapshot and durably publishes it. Exclusive; the next exclusive task must be `compactLog`.
    *
-   * @param keepsLog whether the log contains the snapshot's last entry; if not, the whole log is discarded
    * @throws BadSnapshotError if verification fails; nothing has changed
    */
-  finish(state: RestorableState, keepsLog: boolean): void;
+  publish(): DiskTask;
+  /** Restores `state` from the published snapshot. Blocks, because a state machine restores synchronously. */
+  restore(state: RestorableState): void;
+  /**
+   * Removes the entries that the published snapshot replaces. Exclusive.
+   *
+   * @param keepsLog whether the log contains the snapshot's last entry; if not, the whole log is discarded
+   */
+  compactLog(keepsLog: boolean): DiskTask;
   /** Removes the partial file. */
-  abort(): void;
+  abort(): DiskTask;
 }
 
 export type EntriesRead = { readonly entries: readonly Entry[] } | {
@@ -85,18 +99,18 @@ export interface DurableStorage {
    */
   takeRecovered(): Recovered;
   /**
-   * Writes a batch, which becomes durable on `sync`.
+   * Writes a batch, which becomes durable on `sync`. Exclusive.
    *
    * @throws StorageBlockedError if nothing was appended, for example on a full disk; retryable
    * @throws StorageIoError if the disk failed; fatal
    */
-  append(persist: Persist): void;
-  /** Makes all appended batches durable. @throws StorageIoError */
-  sync(): void;
+  append(persist: Persist): DiskTask;
+  /** Makes all appended batches durable. Exclusive. @throws StorageIoError */
+  sync(): DiskTask;
   /** Reads the durable entries in (`after`, `upTo`]. */
-  readEntries(after: number, upTo: number): EntriesRead;
-  /** Starts a new segment if possible. Returns the index that a snapshot must cover to replace all earlier segments. */
-  rotateLog(): number;
+  readEntries(after: number, upTo: number): DiskTask<EntriesRead>;
+  /** Starts a new segment if possible. Exclusive. Returns the index that a snapshot must cover to replace all earlier segments. */
+  rotateLog(): DiskTask<number>;
   /** Sets the committed cluster uid for the headers of files created from now on. */
   setClusterUid(clusterUid: string): void;
   /** The size of the log that a restart would replay. */
@@ -104,12 +118,12 @@ export interface DurableStorage {
   /** The newest durable snapshot. */
   readonly snapshot: SnapshotInfo | undefined;
   /** Starts writing a snapshot whose last entry is `position`. Only one may be in progress. */
-  beginSnapshot(position: LogPosition): SnapshotWriter;
+  beginSnapshot(position: LogPosition): DiskTask<SnapshotWriter>;
   /**
    * Opens the newest snapshot. Throws StorageBlockedError at the open file limit, and SnapshotDamage if the
    * file was removed.
    */
-  openSnapshot(): SnapshotReader | undefined;
+  openSnapshot(): DiskTask<SnapshotReader | undefined>;
   /** Starts receiving a snapshot. Only one may be in progress. */
-  beginReceiving(info: SnapshotInfo): SnapshotReceiver;
+  beginReceiving(info: SnapshotInfo): DiskTask<SnapshotReceiver>;
 }

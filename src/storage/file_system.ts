@@ -2,12 +2,13 @@
  * The file system interface that storage depends on. The platform implements it with `Deno`, and the
  * simulator in memory with fault injection.
  *
- * All calls are synchronous: a node must wait for the disk before acknowledging anyway, and a blocking call
- * is faster than a trip through the event loop. Calls throw only {@linkcode FileSystemError}.
+ * The methods block. A serving node therefore calls them only through a `DiskTask` (`disk_task.ts`), which the
+ * platform runs off the event loop. Calls throw only {@linkcode FileSystemError}.
  *
  * @module
  */
 import { DraftyError } from "../../packraft/drafty_error.ts";
+import type { DiskTask } from "./disk_task.ts";
 
 /** Recoverable resource shortages and their fixes. */
 export const SHORTAGE_REMEDIES = {
@@ -93,27 +94,23 @@ export interface DirectoryLock {
   /** The state of the log at `recordedMs`. */
   readonly tails: LogTails | undefined;
   /** Records the time and the state of the log (`lock_file.ts`). A full disk is not an error. */
-  recordTails(tails: LogTails, durable: boolean): void;
+  recordTails(tails: LogTails, durable: boolean): DiskTask;
   /** The last segment sequence recorded by any holder. */
   readonly lastSegment: number | undefined;
   /**
    * Durably records that this segment exists. A full disk is not an error: the log is valid without the
    * record.
    */
-  recordSegment(sequence: number): void;
+  recordSegment(sequence: number): DiskTask;
   /** Whether the lock file was replaced, in which case the lock no longer excludes other processes. */
   isReplaced(): boolean;
   close(): void;
 }
 
-/** Hints that allow a large file to be removed without blocking the event loop. */
+/** A hint that allows a large file to be removed without delaying the log. */
 export interface RemoveOptions {
   /** The name is never reused, so the removal may be asynchronous and may fail silently. */
   readonly isGarbage?: boolean;
-  /**
-   * Not even open handles need the content. The file is unlinked immediately; its space may be freed later.
-   */
-  readonly isUnfinished?: boolean;
 }
 
 export interface FileSystem {

@@ -8,6 +8,7 @@ import type { DiskGuard } from "./disk_guard.ts";
 import { displacedError } from "./errors.ts";
 import { type AppendFile, type DirectoryLock, type FileSystem, FileSystemError } from "./file_system.ts";
 import { LOCK_FILE_NAME } from "./lock_file.ts";
+import { type DiskTask, io } from "./disk_task.ts";
 
 /** Checking before every batch made a single put 10% more expensive, and no check can save earlier writes. */
 export const CHECK_INTERVAL_MS = 20;
@@ -29,24 +30,24 @@ export class FileWatch {
   }
 
   /** @throws StorageBlockedError if the segment was moved or the lock file was replaced */
-  requireInPlace(segment: AppendFile): void {
+  *requireInPlace(segment: AppendFile): DiskTask {
     const { fileSystem, guard } = this.#watched;
     const nowMs = fileSystem.nowMs();
     // This clock can step backward.
     if (Math.abs(nowMs - this.#checkedMs) < CHECK_INTERVAL_MS) return;
     this.#checkedMs = -Infinity;
-    if (checkUnlessDenied(guard, () => !segment.isInPlace())) {
+    if ((yield* checkUnlessDenied(guard, io(segment, "isInPlace"))) === false) {
       throw displacedError(segment.path, "removed, moved or changed");
     }
     // Another process may have started a segment, which would invalidate further appends to this one.
-    requireOwnLock(this.#watched);
+    yield* requireOwnLock(this.#watched);
     this.#checkedMs = nowMs;
   }
 }
 
 /** @throws StorageBlockedError if the lock file was replaced */
-export function requireOwnLock({ guard, lock, directory }: Omit<WatchedDirectory, "fileSystem">): void {
-  if (checkUnlessDenied(guard, () => lock.isReplaced())) {
+export function* requireOwnLock({ guard, lock, directory }: Omit<WatchedDirectory, "fileSystem">): DiskTask {
+  if (yield* checkUnlessDenied(guard, io(lock, "isReplaced"))) {
     throw displacedError(`${directory}/${LOCK_FILE_NAME}`, "replaced");
   }
 }
@@ -55,13 +56,12 @@ export function requireOwnLock({ guard, lock, directory }: Omit<WatchedDirectory
  * A permission error is inconclusive, and open files still work. It must not be fatal, because a bad chmod of
  * a parent directory often hits all nodes simultaneously.
  */
-function checkUnlessDenied(guard: DiskGuard, check: () => boolean): boolean {
-  return guard.attempt(() => {
-    try {
-      return check();
-    } catch (error) {
-      if (error instanceof FileSystemError && error.code === "denied") return false;
-      throw error;
-    }
-  });
+function* checkUnlessDenied(guard: DiskGuard, check: DiskTask<boolean>): DiskTask<boolean | undefined> {
+  guard.requireUsable();
+  try {
+    return yield* check;
+  } catch (error) {
+    if (error instanceof FileSystemError && error.code === "denied") return undefined;
+    throw guard.fail(error);
+  }
 }

@@ -12,6 +12,7 @@ import type {
   SnapshotReceiver,
   SnapshotWriter,
 } from "./durable_storage.ts";
+import type { DiskTask } from "./disk_task.ts";
 
 /**
  * A class because V8 puts object literals with getters in slow dictionary mode, and these getters are hot.
@@ -35,7 +36,7 @@ export class ForwardingStorage implements DurableStorage {
     return this.#storage.takeRecovered();
   }
 
-  rotateLog(): number {
+  rotateLog(): DiskTask<number> {
     return this.#storage.rotateLog();
   }
 
@@ -43,27 +44,27 @@ export class ForwardingStorage implements DurableStorage {
     this.#storage.setClusterUid(clusterUid);
   }
 
-  append(persist: Persist): void {
-    this.#storage.append(persist);
+  append(persist: Persist): DiskTask {
+    return this.#storage.append(persist);
   }
 
-  sync(): void {
-    this.#storage.sync();
+  sync(): DiskTask {
+    return this.#storage.sync();
   }
 
-  readEntries(after: number, upTo: number): EntriesRead {
+  readEntries(after: number, upTo: number): DiskTask<EntriesRead> {
     return this.#storage.readEntries(after, upTo);
   }
 
-  beginSnapshot(position: LogPosition): SnapshotWriter {
+  beginSnapshot(position: LogPosition): DiskTask<SnapshotWriter> {
     return this.#storage.beginSnapshot(position);
   }
 
-  openSnapshot(): SnapshotReader | undefined {
+  openSnapshot(): DiskTask<SnapshotReader | undefined> {
     return this.#storage.openSnapshot();
   }
 
-  beginReceiving(info: SnapshotInfo): SnapshotReceiver {
+  beginReceiving(info: SnapshotInfo): DiskTask<SnapshotReceiver> {
     return this.#storage.beginReceiving(info);
   }
 }

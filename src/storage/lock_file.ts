@@ -20,6 +20,7 @@
  */
 import { crc32 } from "../../packraft/mod.ts";
 import { FileSystemError, isShortage, type LogTails } from "./file_system.ts";
+import { type DiskTask, io, runSync } from "./disk_task.ts";
 
 export const LOCK_FILE_NAME = "lock";
 
@@ -95,25 +96,29 @@ export class LockFileWriter {
     this.#writePid();
   }
 
-  recordTails(tails: LogTails, durable: boolean): void {
+  *recordTails(tails: LogTails, durable: boolean): DiskTask {
     this.tails = tails;
-    ignoreShortage(() => {
+    try {
       // A stall between reading the clock and writing makes this file look restored, so write it again.
       for (let attempt = 0; attempt < MAX_WRITE_ATTEMPTS; attempt++) {
         this.recordedMs = this.#nowMs();
-        this.#write();
+        yield* this.#write();
         if (this.#nowMs() - this.recordedMs <= CTIME_TOLERANCE_MS / 2) break;
       }
-      if (durable) this.#file.sync();
-    });
+      if (durable) yield* io(this.#file, "sync");
+    } catch (error) {
+      ignoreShortage(error);
+    }
   }
 
-  recordSegment(sequence: number): void {
+  *recordSegment(sequence: number): DiskTask {
     this.lastSegment = sequence;
-    ignoreShortage(() => {
-      this.#write();
-      this.#file.sync();
-    });
+    try {
+      yield* this.#write();
+      yield* io(this.#file, "sync");
+    } catch (error) {
+      ignoreShortage(error);
+    }
   }
 
   /** Clears the pid. */
@@ -130,29 +135,25 @@ export class LockFileWriter {
    * While a change is pending, recovery needs this file's ctime as evidence. The next update writes the pid.
    */
   #writePid(): void {
-    if (this.tails?.pending === undefined) this.#write();
+    if (this.tails?.pending === undefined) runSync(this.#write());
   }
 
-  #write(): void {
+  *#write(): DiskTask {
     const { recordedMs, lastSegment, tails } = this;
     const text = encodeLockText({ pid: this.#pid, recordedMs, lastSegment, tails });
     const resize = text.length !== this.#sizeBytes;
-    this.#file.write(text, resize);
+    yield* io(this.#file, "write", text, resize);
     this.#sizeBytes = text.length;
     // Overwriting one sector is atomic, but a power failure after a resize could leave an unreadable text.
-    if (resize && (recordedMs > 0 || lastSegment !== undefined)) this.#file.sync();
+    if (resize && (recordedMs > 0 || lastSegment !== undefined)) yield* io(this.#file, "sync");
   }
 }
 
 /**
  * A full disk must not fail the node: the log is valid without the record, and the next update replaces it.
  */
-function ignoreShortage(write: () => void): void {
-  try {
-    write();
-  } catch (error) {
-    if (!(error instanceof FileSystemError && isShortage(error.code))) throw error;
-  }
+function ignoreShortage(error: unknown): void {
+  if (!(error instanceof FileSystemError && isShortage(error.code))) throw error;
 }
 
 function formatCrc(crc: number | undefined): string {

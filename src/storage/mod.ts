@@ -42,6 +42,15 @@ export type {
   SnapshotReceiver,
   SnapshotWriter,
 } from "./durable_storage.ts";
+export {
+  type CallDisk,
+  type DiskCall,
+  type DiskTask,
+  invoke,
+  io,
+  runInBackground,
+  runSync,
+} from "./disk_task.ts";
 export { ForwardingStorage } from "./forwarding_storage.ts";
 export { decodeLockText, LOCK_FILE_NAME, LockFileWriter } from "./lock_file.ts";
 export { SECTOR_BYTES } from "./file_header.ts";

@@ -23,8 +23,10 @@ export interface ShutdownSteps {
   transferLeadership(onDone: () => void): void;
   /** Responds to all pending requests. */
   stopReplica(): void;
-  /** Aborts snapshots being created, sent or received. Not needed after `stopReplica`. */
-  abortSnapshots(): void;
+  /** Aborts queued writes and snapshots. Not needed after `stopReplica`. */
+  abortReplica(): void;
+  /** Waits for the disk tasks in progress. */
+  drainDisk(onIdle: (error: unknown) => void): void;
   /** Closes all connections, allowing responses `graceMs` to drain. */
   disconnect(graceMs: number, onClosed: () => void): void;
   closeDirectory(): void;
@@ -112,24 +114,29 @@ export class Shutdown {
     } catch (error) {
       return this.#failWith(error);
     }
-    this.#steps.disconnect(STOP_GRACE_MS, () => {
-      try {
-        this.#steps.closeDirectory();
-      } catch (error) {
-        return onExit(toNodeExit(error), error);
-      }
-      onExit(exit);
-    });
+    this.#steps.disconnect(STOP_GRACE_MS, () =>
+      this.#steps.drainDisk((error) => {
+        try {
+          this.#steps.closeDirectory();
+        } catch (closeError) {
+          error ??= closeError;
+        }
+        if (error === undefined) onExit(exit);
+        else onExit(toNodeExit(error), error);
+      }));
   }
 
   #failWith(error: unknown): void {
     try {
-      this.#steps.abortSnapshots();
+      this.#steps.abortReplica();
     } catch {
       // Report the original error. The next start deletes partial files.
     }
-    this.releaseDirectory(); // a failed log is not sealed
-    this.#steps.disconnect(0, () => this.#deps.onExit(toNodeExit(error), error));
+    this.#steps.disconnect(0, () =>
+      this.#steps.drainDisk(() => {
+        this.releaseDirectory(); // a failed log is not sealed
+        this.#deps.onExit(toNodeExit(error), error);
+      }));
   }
 
   /** Returns false if a shutdown has already started. */

@@ -1,6 +1,6 @@
 /**
- * The node's event loop. Each iteration handles all available input and then flushes it with a single fsync
- * (group commit), so the busier the node, the more writes share an fsync.
+ * The node's event loop. Each iteration handles all available input and then flushes it as one batch. It never
+ * waits for the disk: a completed fsync is an input like any other.
  *
  * Iterations can run back to back without the runtime polling other sockets. After a slow batch, applying is
  * therefore paused until a fresh timer fires. In the meantime, iterations only persist, send and respond.
@@ -66,8 +66,8 @@ export class EventLoop {
     this.#cancelWork?.();
   }
 
-  wake(): void {
-    this.handle("a timer", () => {});
+  wake(label = "a timer"): void {
+    this.handle(label, () => {});
   }
 
   /**

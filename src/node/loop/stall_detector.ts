@@ -15,10 +15,6 @@ const STALL_MS = 10;
  * Well below `STALL_MS`: the last step overshoots, and a timer iteration may directly follow a socket one.
  */
 const YIELD_AFTER_MS = 4;
-/**
- * Cap on work after a slow fsync. With more, a disk stall of half an election timeout would depose a leader.
- */
-const MAX_EXTRA_MS = 30;
 /** Shorter stalls are not logged: on a busy host, any iteration can take tens of milliseconds. */
 const LOG_THRESHOLD_MS = 100;
 
@@ -28,7 +24,6 @@ export class StallDetector {
   /** Total since startup, including stalls in `measure`. */
   stallCount = 0;
   #startMs = 0;
-  #diskWaitMs = 0;
   #firstInput = "";
   #inputCount = 0;
 
@@ -40,7 +35,6 @@ export class StallDetector {
   /** Starts timing an iteration. `label` describes its first input. */
   begin(label: string, nowMs = this.#now()): void {
     this.#startMs = nowMs;
-    this.#diskWaitMs = 0;
     this.#firstInput = label;
     this.#inputCount = 0;
   }
@@ -49,19 +43,8 @@ export class StallDetector {
     this.#inputCount++;
   }
 
-  waitForDisk(sync: () => void): void {
-    const startMs = this.#now();
-    sync();
-    this.#diskWaitMs += this.#now() - startMs;
-  }
-
-  /**
-   * An iteration may work for as long as it waited for the disk, up to a cap. Otherwise slow fsyncs would use
-   * up every iteration, and the node would append entries faster than it applies them.
-   */
   get shouldYield(): boolean {
-    return this.#now() - this.#startMs >
-      Math.max(YIELD_AFTER_MS, this.#diskWaitMs + Math.min(this.#diskWaitMs, MAX_EXTRA_MS));
+    return this.#now() - this.#startMs > YIELD_AFTER_MS;
   }
 
   /** Finishes timing an iteration. `luid` is lazy because there are thousands of iterations per second. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type DurableStorage, ForwardingStorage } from "../../storage/mod.ts";
+import { type DiskTask, type DurableStorage, ForwardingStorage } from "../../storage/mod.ts";
 import type { Histogram } from "./histogram.ts";
 
 export function measuredStorage(
@@ -11,18 +11,18 @@ export function measuredStorage(
   fsyncs: Histogram,
   now: () => number,
 ): DurableStorage {
-  return new StorageWithSync(storage, () => {
+  return new StorageWithSync(storage, function* () {
     const startMs = now();
-    storage.sync();
+    yield* storage.sync();
     fsyncs.add(now() - startMs);
   });
 }
 
 /** Overrides `sync` and forwards everything else. */
 export class StorageWithSync extends ForwardingStorage {
-  override readonly sync: () => void;
+  override readonly sync: () => DiskTask;
 
-  constructor(storage: DurableStorage, sync: () => void) {
+  constructor(storage: DurableStorage, sync: () => DiskTask) {
     super(storage);
     this.sync = sync;
   }

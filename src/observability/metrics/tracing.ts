@@ -15,7 +15,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { lastIndexOf, type NodeId, type SenderInfo } from "../../raft/mod.ts";
 import type { ReplicaOptions, ReplicaOutput } from "../../replica/mod.ts";
-import type { DurableStorage } from "../../storage/mod.ts";
+import type { DiskTask, DurableStorage } from "../../storage/mod.ts";
 import { MeasuredReplica, type TimedRequester } from "./measured_replica.ts";
 import { StorageWithSync } from "./measured_storage.ts";
 import { classifyRequest, type NodeMetrics } from "./node_metrics.ts";
@@ -53,6 +53,8 @@ export class TracedReplica<Requester extends TimedRequester> extends MeasuredRep
   /** Covers a follower's work in the current iteration. */
   #followerSpan: Span | undefined;
   #lastLogIndex = 0;
+  /** The traced write that is waiting for an fsync. */
+  #unsynced: Span | undefined;
 
   constructor(
     { tracer, outgoing }: Tracing,
@@ -112,7 +114,7 @@ export class TracedReplica<Requester extends TimedRequester> extends MeasuredRep
 
   override flush(): void {
     super.flush();
-    const { role, lastLogIndex } = this.view();
+    const { role, lastLogIndex, log } = this.view();
     if (role !== "leader") {
       this.#write = undefined;
       this.#logged.length = 0;
@@ -120,11 +122,14 @@ export class TracedReplica<Requester extends TimedRequester> extends MeasuredRep
       if (this.#logged.push({ index: lastLogIndex, write: this.#write }) > MAX_RETAINED_TRACES) {
         this.#logged.shift();
       }
+      this.#unsynced ??= this.#write;
       this.#write = undefined;
     }
     this.#lastLogIndex = lastLogIndex;
-    this.#followerSpan?.end();
-    this.#followerSpan = undefined;
+    if (log.durableIndex >= lastLogIndex) {
+      this.#followerSpan?.end();
+      this.#followerSpan = this.#unsynced = undefined;
+    }
   }
 
   /** The first traced write among these entries. */
@@ -136,11 +141,14 @@ export class TracedReplica<Requester extends TimedRequester> extends MeasuredRep
     return logged?.write ?? (upTo > this.#lastLogIndex ? this.#write : undefined);
   }
 
-  #sync(storage: DurableStorage): void {
-    const parent = this.#write ?? this.#followerSpan;
+  *#sync(storage: DurableStorage): DiskTask {
+    const followerSpan = this.#followerSpan;
+    const parent = this.#unsynced ?? followerSpan;
+    this.#followerSpan = this.#unsynced = undefined;
     const span = parent && this.#startSpan("drafty fsync", parent);
-    storage.sync();
+    yield* storage.sync();
     span?.end();
+    followerSpan?.end();
   }
 
   #startSpan(name: string, parent?: TraceParent): Span {

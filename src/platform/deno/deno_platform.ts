@@ -5,7 +5,7 @@
  */
 import type { ConnectCallbacks, Platform } from "../../node/mod.ts";
 import type { Traffic } from "../../observability/metrics/mod.ts";
-import { DenoFileSystem } from "./fs/deno_file_system.ts";
+import { callDisk, DenoFileSystem } from "./fs/deno_file_system.ts";
 import { connectTo, type Dialer } from "./net/connecting.ts";
 import { HostNames, systemLookup } from "./net/host_names.ts";
 import { after } from "./timers.ts";
@@ -17,6 +17,7 @@ const SETTLED = Promise.resolve();
 
 export class DenoPlatform implements Platform {
   readonly files = new DenoFileSystem();
+  readonly callDisk = callDisk;
   /** Total over all outbound connections. */
   readonly traffic: Traffic = { receivedBytes: 0, sentBytes: 0 };
   readonly #monotonicClock = new MonotonicClock(() => performance.now(), Date.now);

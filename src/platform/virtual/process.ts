@@ -1,12 +1,12 @@
 /**
- * A simulated single-threaded process that implements {@linkcode Platform}. Disk I/O blocks it, so a message
- * sent after an fsync departs later. Inputs that arrive while it is blocked are queued and dispatched
+ * A simulated single-threaded process that implements {@linkcode Platform}. Slow work blocks it, so a message
+ * sent afterwards departs later. Inputs that arrive while it is blocked are queued and dispatched
  * together in one iteration.
  *
  * @module
  */
 import type { CertificateVerification, ConnectCallbacks, Platform } from "../../node/mod.ts";
-import type { FileSystem } from "../../storage/mod.ts";
+import { type CallDisk, type DiskCall, type FileSystem, invoke } from "../../storage/mod.ts";
 import type { EventQueue } from "./event_queue.ts";
 import type { LocalClock } from "./local_clock.ts";
 import type { HostId } from "./network.ts";
@@ -16,6 +16,7 @@ import type { Random } from "./random.ts";
 const TIMER_LATE_MS = 0.05;
 /** A 0 ms timer yields to other work, modelled as a random delay of up to this long. */
 const MAX_YIELD_MS = 20;
+const HUNG_DISK_POLL_MS = 50;
 
 export type Connect = (process: Process, port: number, callbacks: ConnectCallbacks) => () => void;
 
@@ -24,6 +25,8 @@ export interface ProcessOptions {
   /** The host name. */
   readonly name: string;
   readonly files: FileSystem;
+  /** How long a background disk call takes; `Infinity` while the disk hangs. Defaults to 0. */
+  readonly diskLatencyMs?: (call: DiskCall) => number;
   readonly queue: EventQueue;
   readonly clock: LocalClock;
   readonly random: Random;
@@ -124,7 +127,29 @@ export class Process implements Platform {
     return this.#options.connect(this, port, callbacks);
   }
 
+  /** The call takes effect only at its end, so that a crash finds an fsync in flight incomplete. */
+  readonly callDisk: CallDisk = (call, onResult, onError) => {
+    const { queue, diskLatencyMs } = this.#options;
+    const latencyMs = diskLatencyMs?.(call) ?? 0;
+    queue.at(this.trueMs + (latencyMs === Infinity ? HUNG_DISK_POLL_MS : latencyMs), () => {
+      if (!this.#isAlive) return;
+      if (latencyMs === Infinity) return this.callDisk(call, onResult, onError);
+      let result: unknown;
+      try {
+        result = invoke(call);
+      } catch (error) {
+        return this.handle(() => onError(error));
+      }
+      this.handle(() => onResult(result));
+    });
+  };
+
   // Simulator controls
+
+  /** Whether the process's own thread is running, as opposed to a background disk call. */
+  get isInIteration(): boolean {
+    return this.#isInIteration;
+  }
 
   /** Runs `input` now, or queues it if the process is busy or paused. */
   handle(input: () => void): void {
@@ -141,9 +166,9 @@ export class Process implements Platform {
     else this.#scheduleIteration();
   }
 
-  /** Charges time for disk I/O or slow work to the current iteration. */
+  /** Charges time for disk I/O or slow work to the current iteration, if any. */
   wait(durationMs: number): void {
-    this.#waitedMs += durationMs;
+    if (this.#isInIteration) this.#waitedMs += durationMs;
   }
 
   /** Pauses the process, as SIGSTOP or a GC pause would. An infinite pause lasts until `wake`. */

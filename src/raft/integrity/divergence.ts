@@ -187,7 +187,7 @@ function hasPendingWitness(state: ServerState, leader: Leader, index: number, di
 }
 
 function isWithin(state: ServerState, timeouts: number, sinceMs: number): boolean {
-  return state.nowMs - sinceMs <= timeouts * state.options.electionTimeoutMs.max;
+  return state.nowMs - sinceMs <= timeouts * state.electionTimeout.maxMs;
 }
 
 /** The notification is sent once. If it is lost, later responses trigger the same search again. */

@@ -188,3 +188,8 @@ export class ChunkedList<Item> {
     this.#length -= count;
   }
 }
+
+/** The memory that `entries` use. */
+export function entryBytes(entries: readonly Entry[]): number {
+  return entries.reduce((sum, { data }) => sum + data.length + ENTRY_OVERHEAD_BYTES, 0);
+}

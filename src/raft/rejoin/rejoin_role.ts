@@ -19,6 +19,7 @@ export function becomeRejoining(
   // A random nonce rules out responses to earlier attempts.
   const round = 1 + Math.floor(state.options.random() * (2 ** 48 - 1));
   state.duplicateIds.recordRequest(round);
+  state.outbox.dropDeferred();
   setRole(state, {
     name: "rejoining",
     diskState,

@@ -29,18 +29,22 @@ const UNLOADED_BURST = 2;
 export function flushAppends(state: ServerState): void {
   if (state.role.name !== "leader") return;
   for (const [to, progress] of state.role.progress) {
-    while (hasEntriesToSend(state, progress)) sendAppend(state, state.role, to, progress);
+    while (hasEntriesToSend(state, progress)) sendAppend(state, state.role, to, progress, true);
     if (awaitsCommit(state, progress)) sendAppend(state, state.role, to, progress);
   }
 }
 
-/** Starts a new round by sending every follower a request, empty if necessary. */
+/** Starts a new round by sending every follower an empty request, whose response waits for no fsync. */
 export function broadcastHeartbeat(state: ServerState, leader: Leader): void {
-  leader.heartbeatDueMs = state.nowMs + state.options.heartbeatMs;
   leader.reads.round++;
   moveHashIndex(state, leader);
   syncProgress(state, leader);
-  for (const [to, progress] of leader.progress) sendAppend(state, leader, to, progress);
+  for (const [to, progress] of leader.progress) {
+    if (needsResponse(state, leader, to, progress)) {
+      progress.timedRound ??= { round: leader.reads.round, sentMs: state.nowMs };
+    }
+    sendAppend(state, leader, to, progress);
+  }
 }
 
 function hasEntriesToSend({ log, options, nowMs }: ServerState, progress: Progress): boolean {
@@ -58,14 +62,20 @@ function awaitsCommit({ commitIndex }: ServerState, progress: Progress): boolean
     progress.inflight.length === 0;
 }
 
-/** Sends a request with the next entries, or an empty one if there are none to send. */
-function sendAppend(state: ServerState, leader: Leader, to: NodeId, progress: Progress): void {
+/** Sends a request, either empty or with the next entries. */
+function sendAppend(
+  state: ServerState,
+  leader: Leader,
+  to: NodeId,
+  progress: Progress,
+  withEntries = false,
+): void {
   // A follower receiving a snapshot still needs heartbeats. prevLogIndex 0 matches every log.
   const fits = progress.mode !== "snapshot" &&
     !state.rules.needsSnapshot(progress.nextIndex, state.log.base.index);
   const prevLogIndex = fits ? state.rules.prevLogIndexFor(progress.nextIndex) : 0;
   const maxEntries = progress.nextIndex > state.log.loadedAfter ? MAX_ENTRIES : MAX_UNLOADED_ENTRIES;
-  const span = fits && hasEntriesToSend(state, progress)
+  const span = fits && withEntries
     ? state.log.spanOfBytes(progress.nextIndex, state.options.maxAppendBytes, maxEntries)
     : undefined;
   const entries = span === undefined ? [] : state.log.slice(progress.nextIndex - 1, span.upTo);
@@ -90,5 +100,5 @@ function sendAppend(state: ServerState, leader: Leader, to: NodeId, progress: Pr
   if (isUnloaded) progress.unloadedSentMs = state.nowMs;
   progress.sentCommitIndex = state.commitIndex;
   recordDivergenceSent(progress.comparison);
-  if (span !== undefined) recordSent(progress, span.upTo, span.bytes);
+  if (span !== undefined) recordSent(progress, span.upTo, span.bytes, state.nowMs);
 }

@@ -23,7 +23,7 @@ export function syncProgress(state: ServerState, leader: Leader): void {
   }
   for (const [id, progress] of leader.progress) {
     if (findMember(state.configuration, id) !== undefined) continue;
-    progress.dropAtMs ??= state.nowMs + REMOVED_MEMBER_TIMEOUTS * state.options.electionTimeoutMs.max;
+    progress.dropAtMs ??= state.nowMs + REMOVED_MEMBER_TIMEOUTS * state.electionTimeout.maxMs;
     if (state.nowMs >= progress.dropAtMs) leader.progress.delete(id);
   }
 }
@@ -59,10 +59,10 @@ export function isActiveOnlyBeforeMove(state: ServerState, leader: Leader, node:
     isRecentlyActive(state, leader, node);
 }
 
-/** Whether a member has responded within the last election timeout. */
+/** Whether a member has responded within the last election timeout, allowing for a slow link. */
 export function isRecentlyActive(state: ServerState, leader: Leader, node: NodeId): boolean {
-  const lastContactMs = leader.progress.get(node)?.lastContactMs ?? -Infinity;
-  return state.nowMs - lastContactMs <= state.options.electionTimeoutMs.max;
+  const { lastContactMs = -Infinity, roundTripMs = 0 } = leader.progress.get(node) ?? {};
+  return state.nowMs - lastContactMs <= state.electionTimeout.maxMs + roundTripMs;
 }
 
 export function recordContact(state: ServerState, progress: Progress): void {

@@ -12,6 +12,9 @@
  */
 import { newReadings, type Readings } from "../time/clock_readings.ts";
 
+/** However small they are, at most this many requests wait for a follower's disk. */
+const MAX_RECEIVED_APPENDS = 16_384;
+
 /** A leader's view of one follower. */
 export interface Progress {
   /** The index of the next entry to send. */
@@ -27,6 +30,8 @@ export interface Progress {
   /** In `replicate`, the unacknowledged non-empty requests, oldest first, and their total size. */
   inflight: Inflight[];
   inflightBytes: number;
+  /** How many of them are known to have arrived. */
+  receivedCount: number;
   /** Set in `snapshot` mode. */
   transfer: SnapshotTransfer | undefined;
   /** The latest heartbeat round that the follower has acknowledged. */
@@ -46,6 +51,12 @@ export interface Progress {
    * When the first request that is awaiting a response was sent. At most `lastContactMs` if there is none.
    */
   requestedMs: number;
+  /** How long it took to answer a recent heartbeat, and the heartbeat that is being timed. */
+  roundTripMs: number;
+  timedRound: { readonly round: number; readonly sentMs: number } | undefined;
+  /** How long it took to acknowledge recent entries, which includes its fsync, and the entry that is being timed. */
+  ackMs: number;
+  timedEntry: { readonly index: number; readonly sentMs: number } | undefined;
   /** When it last returned a requested hash, which a follower with an apply backlog cannot do. */
   keptUpMs: number;
   /** When it was last sent entries from the disk. */
@@ -73,6 +84,7 @@ export interface Progress {
 interface Inflight {
   readonly lastIndex: number;
   readonly bytes: number;
+  readonly sentMs: number;
 }
 
 /** How a follower's state compares with the leader's (`divergence.ts`). */
@@ -122,12 +134,17 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     probeSent: false,
     inflight: [],
     inflightBytes: 0,
+    receivedCount: 0,
     transfer: undefined,
     readRound: 0,
     level: undefined,
     isWatched: false,
     sentCommitIndex: 0,
     lastContactMs: nowMs,
+    roundTripMs: 0,
+    timedRound: undefined,
+    ackMs: 0,
+    timedEntry: undefined,
     keptUpMs: nowMs,
     requestedMs: nowMs,
     unloadedSentMs: nowMs,
@@ -154,7 +171,9 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
 /** Records an acknowledgement up to `matchIndex`. Returns whether the match index advanced. */
 export function maybeAdvance(progress: Progress, matchIndex: number): boolean {
   if ((progress.inflight[0]?.lastIndex ?? Infinity) <= matchIndex) {
+    const inTransitCount = progress.inflight.length - progress.receivedCount;
     progress.inflight = progress.inflight.filter(({ lastIndex }) => lastIndex > matchIndex);
+    progress.receivedCount = Math.max(0, progress.inflight.length - inTransitCount);
     progress.inflightBytes = progress.inflight.reduce((sum, { bytes }) => sum + bytes, 0);
   }
   const isNew = matchIndex > progress.matchIndex;
@@ -167,13 +186,43 @@ export function maybeAdvance(progress: Progress, matchIndex: number): boolean {
   return isNew;
 }
 
+/**
+ * Records that the follower has the entries up to `index` in memory. Their requests then count only towards the byte
+ * limit, so that a follower with a slow disk keeps receiving entries and serving reads.
+ */
+export function recordReceived(progress: Progress, index: number): void {
+  while ((progress.inflight[progress.receivedCount]?.lastIndex ?? Infinity) <= index) {
+    progress.receivedCount++;
+  }
+}
+
+/** Completes the latency measurements that a response in `round` ends. */
+export function recordLatencies(progress: Progress, round: number, nowMs: number): void {
+  const { timedRound, timedEntry } = progress;
+  if (timedRound !== undefined && round >= timedRound.round) {
+    // A later round means that the timed one was lost.
+    if (round === timedRound.round) progress.roundTripMs = nowMs - timedRound.sentMs;
+    progress.timedRound = undefined;
+  }
+  if (timedEntry !== undefined && progress.matchIndex >= timedEntry.index) {
+    progress.ackMs = nowMs - timedEntry.sentMs;
+    const last = progress.inflight.at(-1);
+    progress.timedEntry = last && { index: last.lastIndex, sentMs: last.sentMs };
+  }
+}
+
+/** How long the follower currently takes to acknowledge entries. Keeps growing while it acknowledges none. */
+export function ackLatencyMs({ ackMs, timedEntry }: Readonly<Progress>, nowMs: number): number {
+  return Math.max(ackMs, nowMs - (timedEntry?.sentMs ?? nowMs));
+}
+
 /** Returns to probing from `nextIndex`, treating in-flight requests as lost. */
 export function becomeProbe(progress: Progress, nextIndex: number): void {
   progress.mode = "probe";
   progress.nextIndex = Math.max(nextIndex, progress.matchIndex + 1);
   progress.probeSent = false;
   progress.inflight = [];
-  progress.inflightBytes = 0;
+  progress.inflightBytes = progress.receivedCount = 0;
   progress.transfer = undefined;
 }
 
@@ -181,7 +230,7 @@ export function becomeProbe(progress: Progress, nextIndex: number): void {
 export function becomeSnapshot(progress: Progress, index: number, nowMs: number, waitMs: number): void {
   progress.mode = "snapshot";
   progress.inflight = [];
-  progress.inflightBytes = 0;
+  progress.inflightBytes = progress.receivedCount = 0;
   progress.transfer = { index, offset: 0, sentMs: undefined, waitMs, highestOffset: 0, progressMs: nowMs };
 }
 
@@ -194,18 +243,20 @@ export function maySendEntries(
     case "probe":
       return !progress.probeSent;
     case "replicate":
-      return progress.inflight.length < maxInflightAppends && progress.inflightBytes < maxInflightBytes;
+      return progress.inflight.length - Math.min(progress.receivedCount, MAX_RECEIVED_APPENDS) <
+          maxInflightAppends && progress.inflightBytes < maxInflightBytes;
     case "snapshot":
       return false;
   }
 }
 
 /** Records a request with `bytes` of entries up to `lastIndex`. */
-export function recordSent(progress: Progress, lastIndex: number, bytes: number): void {
+export function recordSent(progress: Progress, lastIndex: number, bytes: number, sentMs: number): void {
+  progress.timedEntry ??= { index: lastIndex, sentMs };
   if (progress.mode === "probe") {
     progress.probeSent = true;
   } else {
-    progress.inflight.push({ lastIndex, bytes });
+    progress.inflight.push({ lastIndex, bytes, sentMs });
     progress.inflightBytes += bytes;
     progress.nextIndex = lastIndex + 1;
   }

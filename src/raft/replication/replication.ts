@@ -16,12 +16,12 @@ import type { Leader } from "../role.ts";
 import { formatRoleReason } from "../role_reasons.ts";
 import type { ServerState } from "../state.ts";
 import { ownClockMs, recordFreshness, recordReading } from "../time/staleness.ts";
-import { takeTimestamp } from "../time/timestamps.ts";
+import { recordCommit, takeTimestamp } from "../time/timestamps.ts";
 import { appendNoop, becomeFollower, recordLeaderContact } from "../transitions.ts";
 import type { Entry, NodeId, Proposal, RaftEvent } from "../types.ts";
 import { maybeRecordMoves, recordContact } from "./followers.ts";
 import { NO_ROUND } from "./heartbeats.ts";
-import { becomeProbe, maybeAdvance, type Progress } from "./progress.ts";
+import { becomeProbe, maybeAdvance, type Progress, recordLatencies, recordReceived } from "./progress.ts";
 
 /**
  * How long a leader must keep conflicting with a committed entry before it is reported, in election timeouts.
@@ -86,12 +86,17 @@ export function handleLogTime(state: ServerState): void {
  * could otherwise depose it.
  */
 export function checkQuorum(state: ServerState, leader: Leader): void {
-  const since = state.nowMs - state.options.electionTimeoutMs.max;
-  let active = state.isVoter ? 1 : 0;
-  for (const [node, { lastContactMs, requestedMs }] of leader.progress) {
-    if (Math.max(lastContactMs, requestedMs) >= since && state.isCounted(node)) active++;
+  const { electionTimeout, nowMs, monotonicMs } = state;
+  const roundTripsMs = state.isVoter ? [0] : [];
+  for (const [node, { lastContactMs, requestedMs, roundTripMs }] of leader.progress) {
+    const silentMs = nowMs - Math.max(lastContactMs, requestedMs);
+    if (silentMs <= electionTimeout.maxMs && state.isCounted(node)) roundTripsMs.push(roundTripMs);
   }
-  if (active < state.quorum) {
+  const active = roundTripsMs.length;
+  const quorumRoundTripMs = roundTripsMs.sort((a, b) => a - b)[state.quorum - 1];
+  if (quorumRoundTripMs !== undefined) electionTimeout.recordDelay(quorumRoundTripMs, monotonicMs);
+  else {
+    electionTimeout.lengthen(monotonicMs); // the followers may only be slow
     becomeFollower(
       state,
       state.currentTerm,
@@ -130,11 +135,13 @@ export function handleAppendEntriesResponse(
   if (state.rules.acknowledges(response.success)) {
     if (response.readRound >= (progress.suspicion?.round ?? Infinity)) progress.suspicion = undefined;
     if (maybeAdvance(progress, response.matchIndex)) maybeCommit(state);
+    recordReceived(progress, response.prevLogIndex);
     if (state.role.name === "leader") maybePromote(state, state.role, from, progress);
   } else {
     maybeDetectLostEntries(state, state.role, from, progress, response);
     maybeBackUp(state, progress, response);
   }
+  recordLatencies(progress, response.readRound, state.nowMs);
 }
 
 /** Commits the highest index replicated on a quorum (section 5.3), if it is from this term (5.4.2). */
@@ -322,6 +329,7 @@ function advanceCommit(state: ServerState, index: number): void {
   const upTo = state.log.lastBatchEnd(Math.min(index, state.log.lastIndex));
   if (upTo <= state.commitIndex) return;
   state.commitIndex = upTo;
+  if (state.role.name === "leader") recordCommit(state.role);
   state.outbox.emit({ kind: "committed", upTo });
 }
 
@@ -339,7 +347,9 @@ function maybePromote(state: ServerState, leader: Leader, node: NodeId, progress
   const { matchIndex, catchUp: { upTo, startedMs } } = progress;
   const passMs = state.nowMs - startedMs;
   if (matchIndex >= upTo) progress.catchUp = { upTo: state.log.lastIndex, startedMs: state.nowMs };
-  if (!state.rules.isCaughtUp(matchIndex, upTo, passMs, state.options.electionTimeoutMs.min)) return;
+  // Even a learner that has caught up needs a round trip, and two fsyncs if one was in progress.
+  const limitMs = state.electionTimeout.minMs + progress.roundTripMs + 2 * state.diskLatencyMs;
+  if (!state.rules.isCaughtUp(matchIndex, upTo, passMs, limitMs)) return;
   const { agreesUpTo, differsAt, notifiedIndex } = progress.comparison;
   if (differsAt > 0 || notifiedIndex > 0 || !state.rules.trustsState(agreesUpTo, member.incarnation)) return;
   // An unverified address change may be wrong, and with this voter there might be no quorum to correct it.

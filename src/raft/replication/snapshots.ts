@@ -76,7 +76,7 @@ function oldestTransfer(state: ServerState): number {
 
 /** A stalled transfer no longer holds back compaction. */
 function isStalled(state: ServerState, transfer: SnapshotTransfer): boolean {
-  return state.nowMs - transfer.progressMs > STALLED_AFTER_TIMEOUTS * state.options.electionTimeoutMs.max;
+  return state.nowMs - transfer.progressMs > STALLED_AFTER_TIMEOUTS * state.electionTimeout.maxMs;
 }
 
 /** In election timeouts: tolerates a slow link while bounding log growth. */
@@ -107,7 +107,12 @@ function maybeStartTransfer(state: ServerState, to: NodeId, progress: Progress):
   const isUseful = transfer !== undefined && transfer.index >= state.log.base.index &&
     (transfer.index === state.snapshot.index || !isStalled(state, transfer));
   if (isUseful) return;
-  becomeSnapshot(progress, state.snapshot.index, state.nowMs, state.options.electionTimeoutMs.min);
+  becomeSnapshot(
+    progress,
+    state.snapshot.index,
+    state.nowMs,
+    state.options.electionTimeoutMs.min + progress.roundTripMs,
+  );
   state.outbox.emit({ kind: "sendingSnapshot", to, index: state.snapshot.index });
 }
 
@@ -174,7 +179,12 @@ function updateOffset(state: ServerState, transfer: SnapshotTransfer, offset: nu
     transfer.sentMs = state.nowMs;
     return;
   }
-  if (offset > transfer.offset) transfer.waitMs = state.options.electionTimeoutMs.min;
+  if (offset > transfer.offset) {
+    // Expect the next chunk to take as long as this one, or a slow link would carry each of them twice.
+    const { min, max } = state.options.electionTimeoutMs;
+    const chunkMs = state.nowMs - (transfer.sentMs ?? state.nowMs);
+    transfer.waitMs = Math.min(Math.max(min + 2 * chunkMs, transfer.waitMs / 2), LONGEST_WAIT_TIMEOUTS * max);
+  }
   if (offset > transfer.highestOffset) {
     transfer.highestOffset = offset;
     transfer.progressMs = state.nowMs;

@@ -5,13 +5,13 @@
  */
 import type { NodeId } from "../types.ts";
 
-/** Local times are measured from startup and exclude process stalls. */
+/** Local times are measured from startup and exclude process stalls of an election timeout or more. */
 export class Clocks {
   /** Advances by the smaller of the two local clocks' deltas. */
   runningMs = 0;
   /** When the log's latest timestamp was created or received (an upper bound). */
   stampedMs = 0;
-  /** The latest time at which the cluster is known to have had a leader. */
+  /** The latest time at which the cluster is known to have had a working leader. */
   ledUpToMs = 0;
   /** Each node's last reported wall clock, as an offset from `runningMs`. */
   readonly #readings = new Map<NodeId, { aheadMs: number; reportedMs: number }>();

@@ -5,7 +5,7 @@
  * reading. Otherwise a leader whose clock is set to 2100 would expire every key with a deadline. No wall time
  * is logged while too few readings are available.
  *
- * **Elapsed time** uses monotonic clocks and advances only while there is a leader, so that a lease cannot
+ * **Elapsed time** uses monotonic clocks and advances only while a leader can commit, so that a lease cannot
  * expire while its holder is unable to renew it. Each timestamp stores the delta since the previous one, so a
  * leader need not know the total. A new leader adds only the time from receiving the latest timestamp to its
  * last contact with the previous leader, which is never an overestimate.
@@ -21,8 +21,37 @@ import type { Timestamp } from "../types.ts";
  * quorum with a current wrong one. A leader gets responses from a quorum more often than this.
  */
 const READING_TIMEOUTS = 2;
+const COMMIT_WAIT_DECAY = 0.8;
 
 const NO_HEADERS: { readonly headers?: Uint8Array } = {};
+
+/**
+ * Advances the local clock. A leader stays in office while a quorum's disks hang, so it leaves out the time for which
+ * a commit is overdue. Commits that are slow but steady are not overdue.
+ */
+export function advanceElapsedTime(state: ServerState, passedMs: number): void {
+  const { clocks, role } = state;
+  clocks.runningMs += passedMs;
+  if (role.name !== "leader" || state.commitIndex === state.log.lastIndex) return;
+  const { commitWait } = role;
+  commitWait.currentMs += passedMs;
+  const overdueMs = commitWait.currentMs - state.electionTimeout.maxMs - 2 * commitWait.previousMs;
+  if (overdueMs > 0) clocks.stampedMs += Math.min(overdueMs, passedMs);
+}
+
+/** Call when the leader's commit index advances. */
+export function recordCommit({ commitWait }: Leader): void {
+  // Decays slowly, because pipelined batches commit in quick succession even on a slow disk.
+  commitWait.previousMs = Math.max(commitWait.currentMs, commitWait.previousMs * COMMIT_WAIT_DECAY);
+  commitWait.currentMs = 0;
+}
+
+/** On a follower, records contact with the leader, unless its latest entries are overdue to commit. */
+export function recordWorkingLeader({ clocks, commitIndex, log, electionTimeout }: ServerState): void {
+  const isOverdue = commitIndex < log.lastIndex &&
+    clocks.runningMs - clocks.stampedMs > electionTimeout.maxMs;
+  if (!isOverdue) clocks.ledUpToMs = clocks.runningMs;
+}
 
 /** Returns timestamp headers for the next entry, or none if less than 1 ms has passed since the last. */
 export function takeTimestamp(state: ServerState): { readonly headers?: Uint8Array } {
@@ -51,7 +80,7 @@ export function currentTimestamp(state: ServerState): Timestamp {
 
 /** Returns 0 if too few readings are available. */
 function majorityTimeMs(state: ServerState): number {
-  const maxAgeMs = READING_TIMEOUTS * state.options.electionTimeoutMs.max;
+  const maxAgeMs = READING_TIMEOUTS * state.electionTimeout.maxMs;
   const times = state.voters.map((voter) => state.clocks.estimateWallMs(voter, maxAgeMs));
   return Math.max(0, Math.floor(state.rules.reachedTime(times, state.quorum)));
 }

@@ -136,7 +136,10 @@ function countPendingReads({ roleState }: RaftView): { readsUnconfirmed: number;
   }
   if (roleState.name !== "follower") return { readsUnconfirmed: 0, readsUnapplied: 0 };
   const { waiting, inFlight, confirmed } = roleState.reads;
-  return { readsUnconfirmed: waiting.length + inFlight.length, readsUnapplied: confirmed.length };
+  return {
+    readsUnconfirmed: inFlight.reduce((sum, { tokens }) => sum + tokens.length, waiting.length),
+    readsUnapplied: confirmed.length,
+  };
 }
 
 function followerReports({ roleState, configuration, nowMs }: RaftView): FollowerReport[] {

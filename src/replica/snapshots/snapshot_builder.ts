@@ -13,13 +13,15 @@
 import { readEstimate, type ReplicatedState } from "../../state_machine/mod.ts";
 import type { LogPosition } from "../../raft/mod.ts";
 import {
+  type DiskTask,
   type DurableStorage,
   type SnapshotInfo,
   type SnapshotWriter,
   StorageBlockedError,
 } from "../../storage/mod.ts";
+import type { DiskQueue, DiskTasks } from "../disk_tasks.ts";
 
-/** Takes 1 to 2 ms to write and fsync. */
+/** Takes about a millisecond to encode. */
 const SLICE_BYTES = 256 * 1024;
 /** The delay after an attempt that was blocked, for example by a full disk. */
 const RETRY_MS = 5_000;
@@ -29,19 +31,35 @@ const MIN_SHRINK_BYTES = 4 * 1024 * 1024;
 const ITEM_OVERHEAD_BYTES = 32;
 
 interface Job {
-  readonly writer: SnapshotWriter;
   readonly pages: Iterator<Uint8Array>;
+  /** Undefined until the file is open, and again once it is being published. */
+  writer: SnapshotWriter | undefined;
+  isWaitingForDisk: boolean;
 }
 
-export type SliceResult =
-  | { readonly kind: "more" }
-  | { readonly kind: "taken"; readonly info: SnapshotInfo }
-  | { readonly kind: "failed"; readonly reason: string };
+export interface SnapshotBuilderOptions {
+  readonly storage: DurableStorage;
+  readonly store: ReplicatedState;
+  readonly disk: DiskTasks;
+  /** The minimum log growth that triggers a snapshot. */
+  readonly afterBytes: number;
+  /** The index after which compaction retains the log. */
+  readonly retainAfter: () => number;
+  readonly now: () => number;
+}
+
+/** Receives the outcome of a snapshot that was not aborted. */
+interface SnapshotCallbacks {
+  onTaken(info: SnapshotInfo): void;
+  onFailed(reason: string): void;
+}
 
 export class SnapshotBuilder {
   readonly #storage: DurableStorage;
   readonly #store: ReplicatedState;
-  readonly #afterBytes: number;
+  readonly #options: SnapshotBuilderOptions;
+  readonly #callbacks: SnapshotCallbacks;
+  readonly #queue: DiskQueue;
   #job: Job | undefined;
   /** The log's size right after the last snapshot. */
   #baselineLogBytes = 0;
@@ -55,16 +73,22 @@ export class SnapshotBuilder {
   /** The last snapshot whose file was found damaged. */
   damaged: SnapshotInfo | undefined;
 
-  /** @param afterBytes the minimum log growth that triggers a snapshot */
-  constructor(storage: DurableStorage, store: ReplicatedState, afterBytes: number) {
-    this.#storage = storage;
-    this.#store = store;
-    this.#afterBytes = afterBytes;
+  constructor(options: SnapshotBuilderOptions, callbacks: SnapshotCallbacks) {
+    this.#storage = options.storage;
+    this.#store = options.store;
+    this.#options = options;
+    this.#callbacks = callbacks;
+    this.#queue = options.disk.createQueue();
     this.recordSize();
   }
 
   get isInProgress(): boolean {
     return this.#job !== undefined;
+  }
+
+  /** Whether the next slice can be encoded. */
+  get hasWork(): boolean {
+    return this.#job?.isWaitingForDisk === false;
   }
 
   /** Whether the newest snapshot is damaged. */
@@ -80,81 +104,114 @@ export class SnapshotBuilder {
     if (this.isInProgress || this.#peakBytes - bytes <= Math.max(bytes, MIN_SHRINK_BYTES)) return;
     this.#peakBytes = bytes;
     // Only whole segments are removed, and the active one may hold most of the deleted data.
-    this.#reclaimIndex = Math.max(this.#storage.rotateLog(), lastApplied);
+    this.#options.disk.exclusive(
+      this.#storage.rotateLog(),
+      (index) => this.#reclaimIndex = Math.max(index, lastApplied),
+    );
   }
 
-  isDue(nowMs: number): boolean {
-    if (this.#job !== undefined || nowMs < this.#notBeforeMs) return false;
+  isDue(): boolean {
+    if (this.#job !== undefined) return false;
+    return this.#isNeeded() && this.#options.now() >= this.#notBeforeMs;
+  }
+
+  #isNeeded(): boolean {
     if (this.isDamaged || this.requiredUpTo > (this.#storage.snapshot?.index ?? 0)) return true;
     const isReclaimPending = this.#reclaimIndex > (this.#storage.snapshot?.index ?? 0);
     if (isReclaimPending && this.#store.lastApplied >= this.#reclaimIndex) return true;
     const grownBytes = this.#storage.logBytes - this.#baselineLogBytes;
-    return grownBytes >= this.#afterBytes && grownBytes >= this.#store.approximateBytes;
+    return grownBytes >= this.#options.afterBytes && grownBytes >= this.#store.approximateBytes;
   }
 
-  /**
-   * Starts a snapshot of the current state, whose last entry is `position`. Returns the reason on failure.
-   */
-  start(position: LogPosition, nowMs: number): string | undefined {
-    const pages = this.#store.snapshotPages(); // before opening the file, which would leak if this threw
-    try {
-      this.#job = { writer: this.#storage.beginSnapshot(position), pages };
-      return undefined;
-    } catch (error) {
-      pages.return?.(undefined);
-      return this.#abortIfBlocked(error, nowMs);
-    }
+  /** Starts a snapshot of the current state, whose last entry is `position`. */
+  start(position: LogPosition): void {
+    const job = this.#job = { pages: this.#store.snapshotPages(), writer: undefined, isWaitingForDisk: true };
+    this.#run(job, this.#queue, this.#open(job, position));
   }
 
-  /** Writes one slice. The last slice compacts the log, but retains the entries after `retainAfter`. */
-  slice(nowMs: number, retainAfter: number, isIterationLong: () => boolean): SliceResult {
+  /** Encodes one slice and starts writing it. After the last, publishes the snapshot and compacts the log. */
+  slice(isIterationLong: () => boolean): void {
     const job = this.#job;
-    if (job === undefined) return { kind: "failed", reason: "no snapshot in progress" };
-    try {
-      if (this.#writeSlice(job, isIterationLong)) return { kind: "more" };
-      const info = job.writer.finish(retainAfter);
-      this.#job = undefined;
-      this.#baselineLogBytes = this.#storage.logBytes;
-      return { kind: "taken", info };
-    } catch (error) {
-      return { kind: "failed", reason: this.#abortIfBlocked(error, nowMs) };
-    }
+    if (job?.writer === undefined || job.isWaitingForDisk) return;
+    const { writer, pages } = job;
+    if (encodeSlice(writer, pages, isIterationLong)) return this.#run(job, this.#queue, writer.flush());
+    this.#run(job, this.#queue, writer.sync(), () => {
+      this.#run(job, this.#options.disk.exclusive, this.#publish(job, writer), (info) => {
+        this.#job = undefined;
+        this.resetBaseline();
+        this.#callbacks.onTaken(info);
+      });
+    });
   }
 
   abort(): void {
     const job = this.#job;
+    if (job === undefined) return;
     this.#job = undefined;
-    try {
-      job?.writer.abort();
-    } finally {
-      job?.pages.return?.(); // releases the copy-on-write view
-    }
+    this.#queue(this.#discard(job));
+    job.pages.return?.(); // releases the copy-on-write view
   }
 
-  /** Call after installing a peer's snapshot. */
-  onInstalled(): void {
-    this.abort();
+  /** Call after compacting the log. */
+  resetBaseline(): void {
     this.#baselineLogBytes = this.#storage.logBytes;
   }
 
-  /** A blocked write only aborts the snapshot. Any other error is fatal. */
-  #abortIfBlocked(error: unknown, nowMs: number): string {
-    if (!(error instanceof StorageBlockedError)) throw error;
-    this.abort();
-    this.#notBeforeMs = nowMs + RETRY_MS;
-    return error.message;
+  /** Runs a step, unless the job is aborted first. A blocked write fails the snapshot; any other error is fatal. */
+  #run<Result>(job: Job, queue: DiskQueue, step: DiskTask<Result>, onDone?: (result: Result) => void): void {
+    job.isWaitingForDisk = true;
+    queue(this.#attempt(job, step), (outcome) => {
+      if (this.#job !== job || outcome === undefined) return;
+      job.isWaitingForDisk = false;
+      if ("result" in outcome) return onDone?.(outcome.result);
+      this.abort();
+      this.#notBeforeMs = this.#options.now() + RETRY_MS;
+      this.#callbacks.onFailed(outcome.message);
+    });
   }
 
-  /** Returns whether there is more to write. */
-  #writeSlice({ writer, pages }: Job, isIterationLong: () => boolean): boolean {
-    const untilBytes = writer.writtenBytes + SLICE_BYTES;
-    while (writer.writtenBytes < untilBytes) {
-      const { value, done } = pages.next();
-      if (done) return false;
-      writer.write(value);
-      if (isIterationLong()) break; // many small items take far longer than their size suggests
+  *#attempt<Result>(
+    job: Job,
+    step: DiskTask<Result>,
+  ): DiskTask<{ result: Result } | StorageBlockedError | undefined> {
+    try {
+      return this.#job === job ? { result: yield* step } : undefined;
+    } catch (error) {
+      if (error instanceof StorageBlockedError) return error;
+      throw error;
     }
-    writer.sync();
-    return true;
   }
+
+  *#open(job: Job, position: LogPosition): DiskTask {
+    job.writer = yield* this.#storage.beginSnapshot(position);
+  }
+
+  *#publish(job: Job, writer: SnapshotWriter): DiskTask<SnapshotInfo> {
+    job.writer = undefined; // `#discard` runs in another queue, and must not remove the file meanwhile
+    try {
+      return yield* writer.finish(this.#options.retainAfter());
+    } finally {
+      yield* writer.abort();
+    }
+  }
+
+  *#discard(job: Job): DiskTask {
+    if (job.writer !== undefined) yield* job.writer.abort();
+  }
+}
+
+/** Returns whether there is more to encode. */
+function encodeSlice(
+  writer: SnapshotWriter,
+  pages: Iterator<Uint8Array>,
+  isIterationLong: () => boolean,
+): boolean {
+  const untilBytes = writer.writtenBytes + SLICE_BYTES;
+  while (writer.writtenBytes < untilBytes) {
+    const { value, done } = pages.next();
+    if (done) return false;
+    writer.write(value);
+    if (isIterationLong()) break; // many small items take far longer than their size suggests
+  }
+  return true;
 }

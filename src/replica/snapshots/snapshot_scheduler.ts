@@ -4,24 +4,16 @@
  * @module
  */
 import type { ClientResponse } from "../../../packraft/mod.ts";
-import type { ReplicatedState } from "../../state_machine/mod.ts";
-import type { LogPosition, NodeId } from "../../raft/mod.ts";
-import {
-  type DurableStorage,
-  SnapshotDamage,
-  type SnapshotInfo,
-  StorageBlockedError,
-} from "../../storage/mod.ts";
+import type { NodeId } from "../../raft/mod.ts";
+import { type DiskTask, SnapshotDamage, type SnapshotInfo, StorageBlockedError } from "../../storage/mod.ts";
 import type { ReplicaEvent } from "../events.ts";
 import { nothingToSnapshot, snapshotFailed } from "../requests/responses.ts";
-import { SnapshotBuilder } from "./snapshot_builder.ts";
+import { SnapshotBuilder, type SnapshotBuilderOptions } from "./snapshot_builder.ts";
 
-export interface SnapshotSchedulerOptions<Requester> {
+export interface SnapshotSchedulerOptions<Requester> extends SnapshotBuilderOptions {
   readonly node: NodeId;
-  readonly storage: DurableStorage;
-  readonly store: ReplicatedState;
-  /** The minimum log growth that triggers a snapshot. */
-  readonly afterBytes: number;
+  /** Called once a snapshot is durable. */
+  readonly onTaken: (index: number) => void;
   /** The term of an applied entry. */
   readonly termAt: (index: number) => number | undefined;
   readonly emit: (event: ReplicaEvent) => void;
@@ -33,16 +25,21 @@ export class SnapshotScheduler<Requester> {
   readonly #builder: SnapshotBuilder;
   /** Clients waiting for the snapshot in progress. */
   #requesters: Requester[] = [];
+  /** Whether they wait for a check that the existing snapshot, which is up to date, is still on disk. */
+  #isChecking = false;
   /** Why the last attempt failed; cleared when new damage is found. */
   #failure: string | undefined;
 
   constructor(options: SnapshotSchedulerOptions<Requester>) {
     this.#options = options;
-    this.#builder = new SnapshotBuilder(options.storage, options.store, options.afterBytes);
+    this.#builder = new SnapshotBuilder(options, {
+      onTaken: (info) => this.#onTaken(info),
+      onFailed: (reason) => this.#fail(reason),
+    });
   }
 
-  get isInProgress(): boolean {
-    return this.#builder.isInProgress;
+  get hasWork(): boolean {
+    return this.#builder.hasWork;
   }
 
   get isDamaged(): boolean {
@@ -70,14 +67,18 @@ export class SnapshotScheduler<Requester> {
   }
 
   /** Handles a client's request for an immediate snapshot. */
-  request(requester: Requester, nowMs: number): void {
+  request(requester: Requester): void {
     const { storage: { snapshot }, store: { lastApplied }, respond } = this.#options;
     if (lastApplied === 0) return respond(requester, [nothingToSnapshot()]);
-    if (snapshot?.index === lastApplied && !this.isDamaged && !this.#detectRemoval(snapshot)) {
-      return respond(requester, [this.#toResponse(snapshot)]);
-    }
     this.#requesters.push(requester);
-    if (!this.#builder.isInProgress) this.#start(nowMs);
+    if (this.#builder.isInProgress || this.#isChecking) return;
+    if (snapshot?.index !== lastApplied || this.isDamaged) return this.#start();
+    this.#isChecking = true;
+    this.#options.disk.exclusive(this.#detectRemoval(), (problem) => {
+      this.#isChecking = false;
+      if (problem !== undefined) this.replace(snapshot, problem);
+      else if (this.#options.store.lastApplied === lastApplied) this.respondToAll(this.#toResponse(snapshot));
+    });
   }
 
   /** Schedules a snapshot that covers `index`, which must be applied. */
@@ -90,31 +91,25 @@ export class SnapshotScheduler<Requester> {
     this.#builder.recordSize();
   }
 
-  maybeStart(nowMs: number): void {
+  maybeStart(): void {
     this.recordSize();
     const { storage: { snapshot }, store: { lastApplied } } = this.#options;
-    // Happens when a restore aborted the requested snapshot and then failed.
+    // The state changed during the check, or a restore aborted the requested snapshot.
     const isRequested = this.#requesters.length > 0 && !this.#builder.isInProgress;
-    if (!isRequested && !this.#builder.isDue(nowMs)) return;
-    if (lastApplied > (snapshot?.index ?? 0) || this.isDamaged) this.#start(nowMs);
+    if (!isRequested && !this.#builder.isDue()) return;
+    if (lastApplied > (snapshot?.index ?? 0) || this.isDamaged) this.#start();
   }
 
-  /** Writes one slice. Returns the snapshot's position once it is durable. */
-  slice(nowMs: number, retainAfter: number, isIterationLong: () => boolean): LogPosition | undefined {
-    const result = this.#builder.slice(nowMs, retainAfter, isIterationLong);
-    switch (result.kind) {
-      case "more":
-        return undefined;
-      case "failed":
-        this.#fail(result.reason);
-        return undefined;
-      case "taken": {
-        const { index, totalBytes } = result.info;
-        this.#options.emit({ kind: "snapshotTaken", index, totalBytes });
-        this.respondToAll(this.#toResponse(result.info));
-        return result.info;
-      }
-    }
+  /** Encodes one slice and starts writing it. */
+  slice(isIterationLong: () => boolean): void {
+    this.#builder.slice(isIterationLong);
+  }
+
+  #onTaken(info: SnapshotInfo): void {
+    const { index, totalBytes } = info;
+    this.#options.onTaken(index);
+    this.#options.emit({ kind: "snapshotTaken", index, totalBytes });
+    this.respondToAll(this.#toResponse(info));
   }
 
   respondToAll(response: ClientResponse): void {
@@ -136,29 +131,28 @@ export class SnapshotScheduler<Requester> {
     this.#options.store.restore(pages);
   }
 
-  /** An installed snapshot supersedes the local one in progress, so it also satisfies the waiting clients. */
+  /** Call once a peer's snapshot has replaced the log. It also satisfies the waiting clients. */
   onInstalled(): void {
-    this.#builder.onInstalled();
+    this.#builder.resetBaseline();
     const { snapshot } = this.#options.storage;
-    if (snapshot !== undefined) this.respondToAll(this.#toResponse(snapshot));
+    if (snapshot?.index === this.#options.store.lastApplied) this.respondToAll(this.#toResponse(snapshot));
   }
 
-  #detectRemoval(snapshot: SnapshotInfo): boolean {
+  *#detectRemoval(): DiskTask<string | undefined> {
     try {
-      this.#options.storage.openSnapshot()?.close();
+      const reader = yield* this.#options.storage.openSnapshot();
+      if (reader !== undefined) yield* reader.close();
     } catch (error) {
-      if (error instanceof SnapshotDamage) this.replace(snapshot, error.message);
-      else if (!(error instanceof StorageBlockedError)) throw error;
+      if (error instanceof SnapshotDamage) return error.message;
+      if (!(error instanceof StorageBlockedError)) throw error;
     }
-    return this.isDamaged;
   }
 
-  #start(nowMs: number): void {
+  #start(): void {
     const index = this.#options.store.lastApplied;
     const term = this.#options.termAt(index);
     if (term === undefined) throw new Error(`applied entry ${index} is not in the log`);
-    const reason = this.#builder.start({ index, term }, nowMs);
-    if (reason !== undefined) this.#fail(reason);
+    this.#builder.start({ index, term });
   }
 
   #fail(reason: string): void {

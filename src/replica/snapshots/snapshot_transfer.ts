@@ -6,12 +6,12 @@
  */
 import { type InstallSnapshotRequest, PackraftError } from "../../../packraft/mod.ts";
 import { decodeLastApplied } from "../../state_machine/mod.ts";
-import type { ChunkToSend, ChunkToStore, LogPosition, RaftServer, RaftView } from "../../raft/mod.ts";
+import type { ChunkToSend, ChunkToStore, LogPosition, NodeId, RaftServer, RaftView } from "../../raft/mod.ts";
 import {
   BadSnapshotError,
+  type DiskTask,
   type DurableStorage,
   PAGE_HEADER_BYTES,
-  type RestorableState,
   SnapshotDamage,
   type SnapshotInfo,
   type SnapshotReader,
@@ -19,54 +19,74 @@ import {
   StorageBlockedError,
 } from "../../storage/mod.ts";
 import type { SnapshotScheduler } from "./snapshot_scheduler.ts";
-import type { ReplicaOutput } from "../options.ts";
+import type { DiskQueue, DiskTasks } from "../disk_tasks.ts";
+import type { ReplicaEvent } from "../events.ts";
 
 /** A prefix of this length contains the snapshot's last included index. */
 const PREFIX_BYTES = PAGE_HEADER_BYTES + 16;
 
-type LocalSnapshots = Pick<SnapshotScheduler<never>, "isDamaged" | "replace">;
+/** Further chunks are dropped while this many wait for the disk. Only retransmissions can pile up. */
+const MAX_QUEUED_CHUNKS = 4;
+
+interface TransferOptions {
+  readonly raft: RaftServer;
+  readonly storage: DurableStorage;
+  readonly disk: DiskTasks;
+  readonly local: Pick<SnapshotScheduler<never>, "isDamaged" | "replace" | "restore" | "onInstalled">;
+}
+
+export interface SnapshotSenderOptions extends TransferOptions {
+  readonly chunkBytes: number;
+  readonly send: (to: NodeId, message: InstallSnapshotRequest) => void;
+}
 
 /** Keeps each snapshot file open for as long as a follower is receiving it. */
 export class SnapshotSender {
-  readonly #storage: DurableStorage;
-  readonly #chunkBytes: number;
-  readonly #local: LocalSnapshots;
+  readonly #options: SnapshotSenderOptions;
+  readonly #queue: DiskQueue;
   readonly #readers = new Map<number, SnapshotReader>();
+  /** The snapshots that are open, or that a queued read will open. */
+  readonly #inUse = new Set<number>();
 
-  constructor(storage: DurableStorage, chunkBytes: number, local: LocalSnapshots) {
-    this.#storage = storage;
-    this.#chunkBytes = chunkBytes;
-    this.#local = local;
+  constructor(options: SnapshotSenderOptions) {
+    this.#options = options;
+    this.#queue = options.disk.createQueue();
   }
 
-  /** Sends the chunks, and reports unreadable ones to the Raft core. */
-  send(chunks: readonly ChunkToSend[], raft: RaftServer, output: Pick<ReplicaOutput<never>, "send">): void {
+  /** Reads and sends the chunks. Reports unreadable ones to the Raft core, which retries. */
+  send(chunks: readonly ChunkToSend[]): void {
+    const { raft, local, send } = this.#options;
     for (const chunk of chunks) {
-      const message = this.createMessage(chunk);
-      if (message !== undefined) output.send(chunk.to, message);
-      else raft.step({ kind: "chunkUnreadable", to: chunk.to });
+      this.#inUse.add(chunk.index);
+      this.#queue(this.#tryRead(chunk), (read) => {
+        if (read !== undefined && "type" in read) {
+          if (raft.isLeader && raft.view().currentTerm === read.term) send(chunk.to, read);
+          return;
+        }
+        if (read !== undefined) local.replace(read.damaged, read.reason);
+        raft.step({ kind: "chunkUnreadable", to: chunk.to });
+      });
     }
-    if (!this.isIdle) this.closeUnused(raft.view().progress);
+    if (this.#inUse.size > 0) this.closeUnused(raft.view().progress);
   }
 
-  /** Returns undefined if the snapshot was replaced or is currently unreadable. The Raft core retries. */
-  createMessage(chunk: ChunkToSend): InstallSnapshotRequest | undefined {
+  /** Returns undefined if the snapshot was replaced or is currently unreadable. */
+  *#tryRead(
+    chunk: ChunkToSend,
+  ): DiskTask<InstallSnapshotRequest | { damaged: SnapshotInfo; reason: string } | undefined> {
     try {
-      return this.#read(chunk);
+      return yield* this.#read(chunk);
     } catch (error) {
       if (error instanceof StorageBlockedError) return undefined;
-      const reader = this.#readers.get(chunk.index);
-      const info = reader?.info ?? this.#storage.snapshot;
-      if (!(error instanceof SnapshotDamage) || info === undefined) throw error;
-      reader?.close();
-      this.#readers.delete(chunk.index);
-      this.#local.replace(info, error.message);
-      return undefined;
+      const damaged = this.#readers.get(chunk.index)?.info ?? this.#options.storage.snapshot;
+      if (!(error instanceof SnapshotDamage) || damaged === undefined) throw error;
+      yield* this.#close(chunk.index);
+      return { damaged, reason: error.message };
     }
   }
 
-  #read({ term, index, offset }: ChunkToSend): InstallSnapshotRequest | undefined {
-    const reader = this.#readers.get(index) ?? this.#open(index);
+  *#read({ term, index, offset }: ChunkToSend): DiskTask<InstallSnapshotRequest | undefined> {
+    const reader = this.#readers.get(index) ?? (yield* this.#open(index));
     if (reader === undefined) return undefined;
     const { info } = reader;
     // For an out-of-range offset any chunk will do, because the follower responds with its actual offset.
@@ -79,41 +99,52 @@ export class SnapshotSender {
       totalBytes: info.totalBytes,
       checksum: info.checksum,
       offset: from,
-      data: reader.read(from, this.#chunkBytes),
+      data: yield* reader.read(from, this.#options.chunkBytes),
     };
   }
 
   /** Closes the snapshots that none of these followers is receiving. */
   closeUnused(progress: RaftView["progress"]): void {
     const wanted = [...progress?.values() ?? []].map(({ transfer }) => transfer?.index);
-    for (const [index, reader] of this.#readers) {
+    for (const index of this.#inUse) {
       if (wanted.includes(index)) continue;
-      reader.close();
-      this.#readers.delete(index);
+      this.#inUse.delete(index);
+      this.#queue(this.#close(index));
     }
   }
 
-  get isIdle(): boolean {
-    return this.#readers.size === 0;
+  *#open(index: number): DiskTask<SnapshotReader | undefined> {
+    const { storage, local } = this.#options;
+    if (storage.snapshot?.index !== index || local.isDamaged) return undefined;
+    const reader = yield* storage.openSnapshot();
+    if (reader?.info.index === index) this.#readers.set(index, reader);
+    else if (reader !== undefined) yield* reader.close(); // replaced meanwhile
+    return this.#readers.get(index);
   }
 
-  #open(index: number): SnapshotReader | undefined {
-    if (this.#storage.snapshot?.index !== index || this.#local.isDamaged) return undefined;
-    const reader = this.#storage.openSnapshot();
-    if (reader !== undefined) this.#readers.set(index, reader);
-    return reader;
+  *#close(index: number): DiskTask {
+    const reader = this.#readers.get(index);
+    this.#readers.delete(index);
+    if (reader !== undefined) yield* reader.close();
   }
 }
 
-export type ChunkResult =
-  | { readonly kind: "stored"; readonly nextOffset: number }
-  | { readonly kind: "installed"; readonly info: SnapshotInfo }
-  /** The snapshot is invalid or could not be stored, so the transfer must restart. */
-  | { readonly kind: "rejected"; readonly reason: string };
+export interface SnapshotInstallerOptions extends TransferOptions {
+  readonly emit: (event: ReplicaEvent) => void;
+  /** Called after the state was restored. `keepsLog` is whether the log contains the snapshot's last entry. */
+  readonly onInstalled: (from: NodeId, position: LogPosition, keepsLog: boolean) => void;
+}
 
-/** Receives one snapshot at a time. */
+/** The snapshot is invalid or could not be stored, so the transfer must restart. */
+type Rejection = BadSnapshotError | StorageBlockedError;
+
+/** Receives one snapshot at a time. Raft continues meanwhile, so each step checks that it is still needed. */
 export class SnapshotInstaller {
-  readonly #storage: DurableStorage;
+  readonly #options: SnapshotInstallerOptions;
+  readonly #queue: DiskQueue;
+  #queuedCount = 0;
+  /** Set from the last chunk until the log is compacted. */
+  #isInstalling = false;
   #receiver: SnapshotReceiver | undefined;
   #prefix = new Uint8Array();
   /** The term in which the transfer started. */
@@ -123,8 +154,9 @@ export class SnapshotInstaller {
   /** The last rejection, reported until the state reaches that index. */
   #rejected: { readonly index: number; readonly reason: string } | undefined;
 
-  constructor(storage: DurableStorage) {
-    this.#storage = storage;
+  constructor(options: SnapshotInstallerOptions) {
+    this.#options = options;
+    this.#queue = options.disk.createQueue();
   }
 
   /** For status reports, since the leader only sees a transfer that never finishes. */
@@ -135,77 +167,119 @@ export class SnapshotInstaller {
       : [`failed to install the leader's snapshot: ${rejected.reason}`];
   }
 
-  /**
-   * Stores a chunk and reports the next offset to the Raft core. After the last chunk, returns the new
-   * position of `state`.
-   */
-  handle(
-    { from, request }: ChunkToStore,
-    raft: RaftServer,
-    state: RestorableState,
-    output: Pick<ReplicaOutput<unknown>, "emit">,
-  ): { position: LogPosition; keepsLog: boolean } | undefined {
-    const position = { index: request.lastIncludedIndex, term: request.lastIncludedTerm };
-    const keepsLog = () => raft.view().log.termAt(position.index) === position.term;
-    // Checked here rather than on receipt, because the commit index may have advanced since.
-    const conflictsWithCommitted = position.index <= raft.commitIndex && !keepsLog();
-    // Entries or another snapshot may have superseded this one earlier in the same iteration.
-    const result: ChunkResult = position.index <= raft.view().lastApplied
-      ? { kind: "stored", nextOffset: request.totalBytes }
-      : conflictsWithCommitted
-      ? { kind: "rejected", reason: `it conflicts with committed entry ${position.index}` }
-      : this.store(request, state, keepsLog);
-    if (result.kind === "installed") return { position, keepsLog: keepsLog() };
-    if (result.kind === "stored") {
-      raft.step({
-        kind: "chunkStored",
-        from,
-        lastIncludedIndex: position.index,
-        nextOffset: result.nextOffset,
-      });
-    } else {
-      // Send no response, so that the leader retries after a timeout rather than in a tight loop.
-      output.emit({ kind: "snapshotRejected", from, reason: result.reason });
+  /** Stores a chunk and reports the next offset to the Raft core. After the last chunk, installs the snapshot. */
+  handle(chunk: ChunkToStore): void {
+    const { from, request } = chunk;
+    const { raft, emit } = this.#options;
+    const ignore = () =>
+      emit({ kind: "ignored", from, type: request.type, reason: "an earlier chunk is still being written" });
+    if (this.#queuedCount >= MAX_QUEUED_CHUNKS) return ignore();
+    this.#queuedCount++;
+    this.#queue(this.#store(request), (nextOffset) => {
+      this.#queuedCount--;
+      if (nextOffset === undefined) return ignore();
+      if (nextOffset instanceof Error) return this.#reject(chunk, nextOffset);
+      const receiver = this.#receiver;
+      if (receiver !== undefined && receiver.receivedBytes === receiver.info.totalBytes) {
+        this.#install(chunk, receiver);
+      } else {raft.step({
+          kind: "chunkStored",
+          from,
+          lastIncludedIndex: request.lastIncludedIndex,
+          nextOffset,
+        });}
+    });
+  }
+
+  /** Returns the offset that the leader should send next, or undefined during an installation. */
+  *#store(request: InstallSnapshotRequest): DiskTask<number | Rejection | undefined> {
+    if (this.#isInstalling) return undefined;
+    if (request.lastIncludedIndex <= this.#options.raft.view().lastApplied) return request.totalBytes;
+    const conflict = this.#findConflict(toSnapshotInfo(request));
+    if (conflict !== undefined) return conflict;
+    try {
+      const receiver = yield* this.#getReceiver(request);
+      // Ignore duplicate and out-of-order chunks; the response carries the expected offset.
+      if (receiver?.receivedBytes !== request.offset) return receiver?.receivedBytes ?? 0;
+      yield* receiver.write(request.data);
+      this.#isStalled = false;
+      this.#verifyIndex(receiver, request.data);
+      return receiver.receivedBytes;
+    } catch (error) {
+      yield* this.#discard();
+      return toRejection(error);
     }
   }
 
-  /**
-   * Stores a chunk. After the last one, restores `state` from the snapshot.
-   *
-   * @param keepsLog whether the log contains the snapshot's last entry
-   */
-  store(request: InstallSnapshotRequest, state: RestorableState, keepsLog: () => boolean): ChunkResult {
-    try {
-      const receiver = this.#getReceiver(request);
-      // Ignore duplicate and out-of-order chunks; the response carries the expected offset.
-      if (receiver?.receivedBytes !== request.offset) {
-        return { kind: "stored", nextOffset: receiver?.receivedBytes ?? 0 };
+  #install(chunk: ChunkToStore, receiver: SnapshotReceiver): void {
+    const { raft, disk, local, onInstalled } = this.#options;
+    const { index, term, totalBytes } = receiver.info;
+    this.#receiver = undefined;
+    this.#isInstalling = true;
+    // Both tasks are queued now, so that no entry is written between them.
+    let keepsLog: boolean | undefined;
+    disk.exclusive(this.#publish(receiver), (rejection) => {
+      if (index <= raft.view().lastApplied) {
+        if (rejection === undefined) raft.step({ kind: "snapshotTaken", index });
+        return raft.step({
+          kind: "chunkStored",
+          from: chunk.from,
+          lastIncludedIndex: index,
+          nextOffset: totalBytes,
+        });
       }
-      receiver.write(request.data);
-      this.#isStalled = false;
-      this.#verifyIndex(receiver, request.data);
-      if (receiver.receivedBytes < request.totalBytes) {
-        return { kind: "stored", nextOffset: receiver.receivedBytes };
-      }
-      receiver.finish(state, keepsLog());
-      this.#receiver = this.#rejected = undefined;
-      return { kind: "installed", info: receiver.info };
-    } catch (error) {
-      if (!(error instanceof BadSnapshotError || error instanceof StorageBlockedError)) throw error;
-      this.abort();
-      this.#rejected = { index: request.lastIncludedIndex, reason: error.message };
-      return { kind: "rejected", reason: error.message };
+      if (rejection !== undefined) return this.#reject(chunk, rejection);
+      this.#rejected = undefined;
+      receiver.restore(local);
+      keepsLog = raft.view().log.termAt(index) === term;
+      onInstalled(chunk.from, { index, term }, keepsLog);
+    });
+    function* compactLog(): DiskTask {
+      if (keepsLog !== undefined) yield* receiver.compactLog(keepsLog);
     }
+    disk.exclusive(compactLog(), () => {
+      this.#isInstalling = false;
+      local.onInstalled();
+    });
+  }
+
+  *#publish(receiver: SnapshotReceiver): DiskTask<Rejection | undefined> {
+    try {
+      const conflict = this.#findConflict(receiver.info);
+      if (conflict === undefined) yield* receiver.publish();
+      return conflict;
+    } catch (error) {
+      return toRejection(error);
+    } finally {
+      yield* receiver.abort();
+    }
+  }
+
+  #findConflict({ index, term }: LogPosition): Rejection | undefined {
+    const { commitIndex, log } = this.#options.raft.view();
+    if (index > commitIndex || log.termAt(index) === term) return undefined;
+    return new BadSnapshotError(`it conflicts with committed entry ${index}`);
+  }
+
+  /** Sends no response, so that the leader retries after a timeout rather than in a tight loop. */
+  #reject({ from, request }: ChunkToStore, { message: reason }: Rejection): void {
+    this.#rejected = { index: request.lastIncludedIndex, reason };
+    this.#options.emit({ kind: "snapshotRejected", from, reason });
   }
 
   /** Aborts the transfer if applied entries have made it obsolete. */
   abortIfObsolete(lastApplied: number): void {
-    if (this.#receiver !== undefined && this.#receiver.info.index <= lastApplied) this.abort();
+    if (this.#queuedCount === 0 && (this.#receiver?.info.index ?? Infinity) <= lastApplied) this.abort();
   }
 
   abort(): void {
-    this.#receiver?.abort();
+    this.#queue(this.#discard());
+  }
+
+  *#discard(): DiskTask {
+    const receiver = this.#receiver;
     this.#receiver = undefined;
+    if (receiver !== undefined) yield* receiver.abort();
   }
 
   /**
@@ -223,7 +297,7 @@ export class SnapshotInstaller {
   }
 
   /** Returns the receiver for this snapshot, creating one for a first chunk. */
-  #getReceiver(request: InstallSnapshotRequest): SnapshotReceiver | undefined {
+  *#getReceiver(request: InstallSnapshotRequest): DiskTask<SnapshotReceiver | undefined> {
     const info = toSnapshotInfo(request);
     const current = this.#receiver;
     if (current !== undefined && isSame(current.info, info)) return current;
@@ -236,13 +310,19 @@ export class SnapshotInstaller {
       this.#isStalled = true;
       return undefined;
     }
-    this.abort();
+    yield* this.#discard();
     this.#prefix = new Uint8Array();
     this.#isStalled = false;
     this.#term = request.term;
-    this.#receiver = this.#storage.beginReceiving(info);
+    this.#receiver = yield* this.#options.storage.beginReceiving(info);
     return this.#receiver;
   }
+}
+
+/** Rethrows a fatal error. */
+function toRejection(error: unknown): Rejection {
+  if (error instanceof BadSnapshotError || error instanceof StorageBlockedError) return error;
+  throw error;
 }
 
 function parseIndex(prefix: Uint8Array): number {

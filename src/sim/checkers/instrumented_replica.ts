@@ -49,6 +49,7 @@ export class InstrumentedReplica extends Replica<ClientRequester, Store> {
    */
   #probedIndex = -1;
   #probedSinceMs = -Infinity;
+  #wasRejoining = false;
 
   constructor(
     options: ReplicaOptions<Store>,
@@ -112,7 +113,11 @@ export class InstrumentedReplica extends Replica<ClientRequester, Store> {
     super.flush();
     const view = this.view();
     this.#maybeProbe(view);
-    if (this.isBlocked) this.#responseChecker.clear();
+    // A node that starts to rejoin withdraws the responses that were waiting for its disk.
+    if (this.isBlocked || (view.role === "rejoining" && !this.#wasRejoining)) this.#responseChecker.clear();
+    this.#wasRejoining = view.role === "rejoining";
+    this.#responseChecker.isDiskBusy = !this.isDiskIdle;
+    this.#responseChecker.isHardStateDurable = view.isHardStateDurable;
     const { durableIndex, lastIndex } = view.log;
     this.#responseChecker.isApplyingFirst = view.role === "follower" &&
       view.lastApplied < Math.min(view.commitIndex, durableIndex) &&

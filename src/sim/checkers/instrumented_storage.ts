@@ -5,6 +5,7 @@
  */
 import type { LogPosition, NodeId, Persist, Recovered } from "../../raft/mod.ts";
 import {
+  type DiskTask,
   type DurableStorage,
   type EntriesRead,
   ForwardingStorage,
@@ -40,27 +41,28 @@ export class InstrumentedStorage extends ForwardingStorage {
     return this.#recovered;
   }
 
-  override append(persist: Persist): void {
+  override *append(persist: Persist): DiskTask {
     const changed = this.#hooks.persist?.(persist) ?? persist;
-    super.append(changed);
+    yield* super.append(changed);
     this.#written.push(changed);
   }
 
-  override sync(): void {
+  override *sync(): DiskTask {
     if (this.#written.some((persist) => this.#hooks.skipsSync?.(persist) ?? false)) return;
-    super.sync();
+    yield* super.sync();
     for (const persist of this.#written) this.#checker.onDurable(this.#node, persist);
     this.#written = [];
   }
 
-  override readEntries(after: number, upTo: number): EntriesRead {
-    const read = super.readEntries(after, upTo);
+  override *readEntries(after: number, upTo: number): DiskTask<EntriesRead> {
+    const read = yield* super.readEntries(after, upTo);
     const { readBack } = this.#hooks;
     return "entries" in read && readBack !== undefined ? { entries: readBack(read.entries) } : read;
   }
 
-  override beginSnapshot(position: LogPosition): SnapshotWriter {
-    const writer = super.beginSnapshot(position);
+  override *beginSnapshot(position: LogPosition): DiskTask<SnapshotWriter> {
+    const writer = yield* super.beginSnapshot(position);
+    const onSnapshot = (index: number) => this.#checker.onSnapshot(this.#node, index);
     return {
       position,
       get writtenBytes() {
@@ -69,9 +71,10 @@ export class InstrumentedStorage extends ForwardingStorage {
       write: (key) => writer.write(key),
       sync: () => writer.sync(),
       abort: () => writer.abort(),
-      finish: (retainAfter) => {
-        const info = writer.finish(retainAfter);
-        this.#checker.onSnapshot(this.#node, info.index);
+      flush: () => writer.flush(),
+      *finish(retainAfter) {
+        const info = yield* writer.finish(retainAfter);
+        onSnapshot(info.index);
         return info;
       },
     };

@@ -16,6 +16,10 @@ export class ResponseChecker {
    * response.
    */
   isApplyingFirst = false;
+  /** Whether a disk task is in progress. That may delay any response except to a heartbeat. */
+  isDiskBusy = false;
+  /** If not, even a heartbeat must wait. */
+  isHardStateDurable = true;
 
   /** Called when the disk is full: the node cannot persist anything, so it must not respond. */
   clear(): void {
@@ -42,6 +46,8 @@ export class ResponseChecker {
   check(node: NodeId): void {
     for (const [exchange, hasEntries] of this.#pending) {
       if (this.isApplyingFirst && hasEntries) continue;
+      const isHeartbeat = EXCHANGES[exchange % 8] === "AppendEntriesRequest" && !hasEntries;
+      if (this.isDiskBusy && !(isHeartbeat && this.isHardStateDurable)) continue;
       throw new Violation(
         "requests-get-responses",
         `node ${node} did not respond to ${EXCHANGES[exchange % 8]} from node ${Math.floor(exchange / 8)}`,

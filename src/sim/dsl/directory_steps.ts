@@ -8,6 +8,7 @@ import { Store } from "../../kv/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { DATA_PATH } from "../host.ts";
 import type { World } from "../world.ts";
+import { runSync } from "../../storage/mod.ts";
 
 export class DirectorySteps {
   readonly #world: World;
@@ -142,8 +143,8 @@ export class DirectorySteps {
         { index: i + 1, term, kind: "noop", data: new Uint8Array() } as const
       ));
       const persist = { sequence: 1, hardState: { currentTerm, votedFor: 0 }, entries };
-      directory.append(persist);
-      directory.sync();
+      runSync(directory.append(persist));
+      runSync(directory.sync());
       host.disk.killProcess();
       this.#world.checker.onDurable(node, persist);
     }

@@ -15,6 +15,7 @@ import { type EventQueue, LocalClock, Random, type Streams, WallClock } from "..
 import { Host } from "../host.ts";
 import type { HostWorld } from "../host_world.ts";
 import type { Settings } from "../settings.ts";
+import { runSync } from "../../storage/mod.ts";
 
 const FOREIGN_UID = "0123456789abcdef0123456789abcdef";
 const FOREIGN_TERM = 1_000;
@@ -80,10 +81,12 @@ export class Impostor {
     });
     const directory = this.#host.open(new Store());
     const hardState = { currentTerm: FOREIGN_TERM, votedFor: node };
-    directory.append({ sequence: 1, hardState, entries });
+    runSync(directory.append({ sequence: 1, hardState, entries }));
     // A batch can only mark earlier batches as committed.
-    directory.append({ sequence: 2, hardState: undefined, entries: [], commitIndex: FOREIGN_ENTRY_COUNT });
-    directory.sync();
+    runSync(
+      directory.append({ sequence: 2, hardState: undefined, entries: [], commitIndex: FOREIGN_ENTRY_COUNT }),
+    );
+    runSync(directory.sync());
     this.#host.disk.killProcess();
   }
 }

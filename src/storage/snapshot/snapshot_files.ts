@@ -16,12 +16,13 @@ import type {
 } from "../durable_storage.ts";
 import { BadSnapshotError, DataDirectoryError } from "../errors.ts";
 import { FileSystemError, type ReadFile } from "../file_system.ts";
-import { snapshotName } from "./snapshot_format.ts";
+import { encodeSnapshotHeader, snapshotName } from "./snapshot_format.ts";
 import { type BodySummary, readPages, SnapshotDamage, SnapshotFileReader } from "./snapshot_reader.ts";
 import { SnapshotFileReceiver } from "./snapshot_receiver.ts";
 import { SnapshotFileWriter, type SnapshotSettings } from "./snapshot_writer.ts";
-import type { AtomicFile } from "../atomic_file.ts";
+import { AtomicFile } from "../atomic_file.ts";
 import type { WriteAheadLog } from "../wal/write_ahead_log.ts";
+import { type DiskTask, io } from "../disk_task.ts";
 
 export class SnapshotFiles {
   readonly #settings: SnapshotSettings;
@@ -40,106 +41,106 @@ export class SnapshotFiles {
     return this.#newest;
   }
 
-  openNewest(): SnapshotReader | undefined {
+  *openNewest(): DiskTask<SnapshotReader | undefined> {
     const { fileSystem, guard } = this.#settings;
     const newest = this.#newest;
     if (newest === undefined) return undefined;
     const path = this.#pathOf(newest);
-    // Not a fatal disk failure: the node's memory may hold the last copy of the state.
-    if (guard.attempt(() => fileSystem.kindOf(path)) === "nothing") {
-      throw new SnapshotDamage(0, `${path} was removed while the node was running`);
+    guard.requireUsable();
+    try {
+      if ((yield* io(fileSystem, "kindOf", path)) !== "nothing") {
+        return new SnapshotFileReader(guard, newest, yield* io(fileSystem, "openRead", path));
+      }
+    } catch (error) {
+      if (!(error instanceof FileSystemError && error.code === "notFound")) {
+        throw guard.failUnlessShortage(error);
+      }
     }
-    return new SnapshotFileReader(
-      guard,
-      newest,
-      guard.attemptOrUndo(() => fileSystem.openRead(path), () => {}),
-    );
+    if (newest !== this.#newest) return yield* this.openNewest();
+    // Not a fatal disk failure: the node's memory may hold the last copy of the state.
+    throw new SnapshotDamage(0, `${path} was removed while the node was running`);
   }
 
-  beginWriting(position: LogPosition): SnapshotWriter {
+  *beginWriting(position: LogPosition): DiskTask<SnapshotWriter> {
     if (this.#isWriting) throw new Error("a snapshot is already being written");
-    const writer = new SnapshotFileWriter(
-      this.#settings,
+    const file = yield* AtomicFile.create(this.#settings, snapshotName(position.index));
+    this.#isWriting = true;
+    return new SnapshotFileWriter(
+      file,
+      this.#settings.owner,
       position,
-      (...written) => this.#installWritten(...written),
+      (info, retainAfter) => this.#installWritten(info, file, retainAfter),
       () => this.#isWriting = false,
     );
-    this.#isWriting = true;
-    return writer;
   }
 
-  beginReceiving(info: SnapshotInfo): SnapshotReceiver {
+  *beginReceiving(info: SnapshotInfo): DiskTask<SnapshotReceiver> {
     if (this.#isReceiving) throw new Error("a snapshot is already being received");
-    const receiver = new SnapshotFileReceiver(
-      this.#settings,
-      info,
-      (...received) => this.#installReceived(...received),
-      () => this.#isReceiving = false,
-    );
+    const { index, term } = info;
+    // Must not collide with a local snapshot in progress at the same index.
+    const file = yield* AtomicFile.create(this.#settings, snapshotName(index), ".received.tmp");
+    try {
+      yield* file.append(encodeSnapshotHeader({ owner: this.#settings.owner, position: info }));
+    } catch (error) {
+      yield* file.discard();
+      throw error;
+    }
     this.#isReceiving = true;
-    return receiver;
+    return new SnapshotFileReceiver(file, info, {
+      publish: () => this.#publishReceived(info, file),
+      restore: (state) => this.#restore(this.#pathOf(info), state),
+      compactLog: (keepsLog) => keepsLog ? this.#log.dropUpTo(index) : this.#log.resetAfter({ index, term }),
+    }, () => this.#isReceiving = false);
   }
 
-  #installWritten(info: SnapshotInfo, file: AtomicFile, retainAfter: number): SnapshotInfo {
+  *#installWritten(info: SnapshotInfo, file: AtomicFile, retainAfter: number): DiskTask<SnapshotInfo> {
     // A newer snapshot was received meanwhile. An equal index is allowed, because that replaces a damaged
     // file.
     if (this.#newest !== undefined && this.#newest.index > info.index) {
-      file.discard();
+      yield* file.discard();
       return this.#newest;
     }
-    this.#publish(info, file);
-    this.#log.dropUpTo(Math.min(info.index, retainAfter));
+    yield* this.#publish(info, file);
+    yield* this.#log.dropUpTo(Math.min(info.index, retainAfter));
     return info;
   }
 
-  #installReceived(
-    info: SnapshotInfo,
-    file: AtomicFile,
-    state: RestorableState,
-    keepsLog: boolean,
-  ): void {
+  *#publishReceived(info: SnapshotInfo, file: AtomicFile): DiskTask {
     if (this.#newest !== undefined && this.#newest.index >= info.index) {
       throw new BadSnapshotError(
         `snapshot at entry ${info.index} is not newer than the current one at entry ${this.#newest.index}`,
       );
     }
-    const path = this.#publish(info, file);
-    this.#restore(path, state);
-    if (keepsLog) this.#log.dropUpTo(info.index);
-    else this.#log.resetAfter({ index: info.index, term: info.term });
+    yield* this.#publish(info, file);
   }
 
-  #publish(info: SnapshotInfo, file: AtomicFile): string {
+  *#publish(info: SnapshotInfo, file: AtomicFile): DiskTask {
     const { fileSystem, guard } = this.#settings;
     const older = this.#newest;
-    const path = file.publish();
+    const path = yield* file.publish();
     this.#log.keep(path);
     this.#newest = info;
     if (older !== undefined && older.index < info.index) {
-      guard.removeIfPossible(() => fileSystem.remove(this.#pathOf(older), { isGarbage: true }));
+      yield* guard.removeIfPossible(fileSystem, this.#pathOf(older), { isGarbage: true });
     }
-    return path;
   }
 
   /** Any failure here is fatal, because the snapshot is already published. */
   #restore(path: string, state: RestorableState): void {
     const { fileSystem, guard } = this.#settings;
-    guard.attempt(() => {
-      const file = fileSystem.openRead(path);
-      try {
-        restoreFrom(file, state);
-      } catch (error) {
-        if (!(error instanceof SnapshotDamage)) throw error;
-        throw new FileSystemError(
-          "io",
-          "read",
-          path,
-          `corrupt at byte ${error.offset}: ${error.message}`,
-        );
-      } finally {
-        file.close();
-      }
-    });
+    let file: ReadFile | undefined;
+    try {
+      file = fileSystem.openRead(path);
+      restoreFrom(file, state);
+    } catch (error) {
+      throw guard.fail(
+        error instanceof SnapshotDamage
+          ? new FileSystemError("io", "read", path, `corrupt at byte ${error.offset}: ${error.message}`)
+          : error,
+      );
+    } finally {
+      file?.close();
+    }
   }
 
   #pathOf({ index }: LogPosition): string {

@@ -11,6 +11,7 @@ import { FILE_HEADER_BYTES } from "../file_header.ts";
 import type { ReadFile } from "../file_system.ts";
 import { PageCheck } from "./page_check.ts";
 import { beginPageCrc, PAGE_HEADER_BYTES } from "./snapshot_format.ts";
+import { type DiskTask, io } from "../disk_task.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
 
@@ -98,10 +99,10 @@ export class SnapshotFileReader implements SnapshotReader {
    * Validates on the sender too; otherwise a follower would reject and re-request the same corrupt data
    * forever.
    */
-  read(offset: number, maxBytes: number): Uint8Array {
+  *read(offset: number, maxBytes: number): DiskTask<Uint8Array> {
     const bytes = new Uint8Array(Math.max(0, Math.min(maxBytes, this.info.totalBytes - offset)));
     const start = FILE_HEADER_BYTES + offset;
-    const count = this.#guard.attempt(() => this.#file.read(start, bytes));
+    const count = yield* this.#guard.attempt(io(this.#file, "read", start, bytes));
     if (count === bytes.length && this.#isValid(offset, bytes)) return bytes;
     const end = start + bytes.length;
     throw new SnapshotDamage(end, `${this.#file.path} is corrupt before byte ${end}`);
@@ -124,7 +125,7 @@ export class SnapshotFileReader implements SnapshotReader {
     return true;
   }
 
-  close(): void {
-    this.#file.close();
+  close(): DiskTask {
+    return io(this.#file, "close");
   }
 }

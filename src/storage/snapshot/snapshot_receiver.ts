@@ -6,51 +6,33 @@
 import type { RestorableState, SnapshotInfo, SnapshotReceiver } from "../durable_storage.ts";
 import { BadSnapshotError } from "../errors.ts";
 import { PageCheck } from "./page_check.ts";
-import { encodeSnapshotHeader, snapshotName } from "./snapshot_format.ts";
-import type { SnapshotSettings } from "./snapshot_writer.ts";
-import { AtomicFile } from "../atomic_file.ts";
+import type { AtomicFile } from "../atomic_file.ts";
+import type { DiskTask } from "../disk_task.ts";
 
-/** Fsync after this many bytes, to keep the final fsync short. */
-const SYNC_BYTES = 4 * 1024 * 1024;
-
-/** Publishes a received file as the newest snapshot. */
-export type InstallReceived = (
-  info: SnapshotInfo,
-  file: AtomicFile,
-  state: RestorableState,
-  keepsLog: boolean,
-) => void;
+/** The steps that install the received file as the newest snapshot. */
+type Installation = Pick<SnapshotReceiver, "publish" | "restore" | "compactLog">;
 
 export class SnapshotFileReceiver implements SnapshotReceiver {
   readonly info: SnapshotInfo;
   readonly #file: AtomicFile;
-  readonly #install: InstallReceived;
+  readonly #installation: Installation;
   readonly #onClose: () => void;
   readonly #check = new PageCheck();
-  #unsyncedBytes = 0;
   #isOpen = true;
 
-  constructor(settings: SnapshotSettings, info: SnapshotInfo, install: InstallReceived, onClose: () => void) {
-    const { owner } = settings;
+  /** @param file contains the header */
+  constructor(file: AtomicFile, info: SnapshotInfo, installation: Installation, onClose: () => void) {
+    this.#file = file;
     this.info = info;
-    this.#install = install;
+    this.#installation = installation;
     this.#onClose = onClose;
-    // Must not collide with a local snapshot in progress at the same index.
-    const suffix = ".received.tmp";
-    this.#file = new AtomicFile(settings, snapshotName(info.index), suffix);
-    try {
-      this.#file.append(encodeSnapshotHeader({ owner, position: info }));
-    } catch (error) {
-      this.#file.discard();
-      throw error;
-    }
   }
 
   get receivedBytes(): number {
     return this.#check.totalBytes;
   }
 
-  write(data: Uint8Array): void {
+  *write(data: Uint8Array): DiskTask {
     this.#requireOpen();
     if (this.receivedBytes + data.length > this.info.totalBytes) {
       const count = this.receivedBytes + data.length;
@@ -59,14 +41,10 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
       );
     }
     this.#check.push(data);
-    this.#file.append(data);
-    this.#unsyncedBytes += data.length;
-    if (this.#unsyncedBytes < SYNC_BYTES) return;
-    this.#file.sync();
-    this.#unsyncedBytes = 0;
+    yield* this.#file.append(data);
   }
 
-  finish(state: RestorableState, keepsLog: boolean): void {
+  *publish(): DiskTask {
     this.#requireOpen();
     const { totalBytes, checksum } = this.info;
     if (!this.#check.isComplete || this.receivedBytes !== totalBytes) {
@@ -77,14 +55,22 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
         `snapshot checksum mismatch: expected ${checksum}, got ${this.#check.checksum}`,
       );
     }
-    this.#install(this.info, this.#file, state, keepsLog);
+    yield* this.#installation.publish();
     this.#close();
   }
 
-  abort(): void {
+  restore(state: RestorableState): void {
+    this.#installation.restore(state);
+  }
+
+  compactLog(keepsLog: boolean): DiskTask {
+    return this.#installation.compactLog(keepsLog);
+  }
+
+  *abort(): DiskTask {
     if (!this.#isOpen) return;
     this.#close();
-    this.#file.discard();
+    yield* this.#file.discard();
   }
 
   #close(): void {

@@ -7,11 +7,10 @@ import { ByteWriter, crc32 } from "../../../packraft/mod.ts";
 import type { LogPosition } from "../../raft/mod.ts";
 import { MAX_PAGE_BYTES, type SnapshotInfo, type SnapshotWriter } from "../durable_storage.ts";
 import type { FileOwner } from "../file_header.ts";
-import { beginPageCrc, encodeSnapshotHeader, snapshotName } from "./snapshot_format.ts";
-import { AtomicFile, type DirectoryContext } from "../atomic_file.ts";
+import { beginPageCrc, encodeSnapshotHeader } from "./snapshot_format.ts";
+import type { AtomicFile, DirectoryContext } from "../atomic_file.ts";
+import type { DiskTask } from "../disk_task.ts";
 
-/** Small pages are buffered up to this size. */
-const FLUSH_BYTES = 256 * 1024;
 /** Enough for most snapshots of a new cluster; the buffer grows on demand. */
 const INITIAL_BUFFER_BYTES = 8 * 1024;
 
@@ -23,7 +22,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
   readonly position: LogPosition;
   readonly #file: AtomicFile;
   /** Publishes the completed file unless a newer snapshot exists. Returns whichever is newest. */
-  readonly #install: (info: SnapshotInfo, file: AtomicFile, retainAfter: number) => SnapshotInfo;
+  readonly #install: (info: SnapshotInfo, retainAfter: number) => DiskTask<SnapshotInfo>;
   readonly #onClose: () => void;
   readonly #buffer = new ByteWriter(INITIAL_BUFFER_BYTES);
   #crc = 0;
@@ -31,17 +30,17 @@ export class SnapshotFileWriter implements SnapshotWriter {
   #isOpen = true;
 
   constructor(
-    settings: SnapshotSettings,
+    file: AtomicFile,
+    owner: FileOwner,
     position: LogPosition,
-    install: (info: SnapshotInfo, file: AtomicFile, retainAfter: number) => SnapshotInfo,
+    install: (info: SnapshotInfo, retainAfter: number) => DiskTask<SnapshotInfo>,
     onClose: () => void,
   ) {
-    const { owner } = settings;
     this.position = position;
     this.#install = install;
     this.#onClose = onClose;
     this.#buffer.raw(encodeSnapshotHeader({ owner, position }));
-    this.#file = new AtomicFile(settings, snapshotName(position.index));
+    this.#file = file;
   }
 
   get writtenBytes(): number {
@@ -58,38 +57,37 @@ export class SnapshotFileWriter implements SnapshotWriter {
     this.#buffer.u32(this.#crc);
     this.#buffer.raw(page);
     this.#writtenBytes += 8 + page.length;
-    if (this.#buffer.length >= FLUSH_BYTES) this.#flush();
   }
 
-  sync(): void {
+  *sync(): DiskTask {
     this.#requireOpen();
-    this.#flush();
-    this.#file.sync();
+    yield* this.flush();
+    yield* this.#file.sync();
   }
 
-  finish(retainAfter = Infinity): SnapshotInfo {
+  *finish(retainAfter = Infinity): DiskTask<SnapshotInfo> {
     this.#requireOpen();
     this.#crc = beginPageCrc(0, this.#crc);
     this.#buffer.u32(0);
     this.#buffer.u32(this.#crc);
     this.#writtenBytes += 8;
-    this.#flush();
+    yield* this.flush();
     const info = { ...this.position, totalBytes: this.#writtenBytes, checksum: this.#crc };
-    const installed = this.#install(info, this.#file, retainAfter);
+    const installed = yield* this.#install(info, retainAfter);
     this.#close();
     return installed;
   }
 
-  abort(): void {
+  *abort(): DiskTask {
     if (!this.#isOpen) return;
     this.#close();
-    this.#file.discard();
+    yield* this.#file.discard();
   }
 
-  #flush(): void {
+  *flush(): DiskTask {
     if (this.#buffer.length === 0) return;
     // A blocked append may be partial, so the caller can only abort.
-    this.#file.append(this.#buffer.view());
+    yield* this.#file.append(this.#buffer.view());
     this.#buffer.reset();
   }
 

@@ -16,6 +16,7 @@ import { lastIndexOf } from "../../raft/mod.ts";
 import type { EntriesRead } from "../durable_storage.ts";
 import { type FileSystem, FileSystemError, isShortage } from "../file_system.ts";
 import { RECORD_TYPE, recordBytes, type RecordFormat } from "./log_format.ts";
+import { type DiskTask, io } from "../disk_task.ts";
 
 /** The size at which a new extent starts. */
 const EXTENT_BYTES = 128 * 1024;
@@ -64,14 +65,16 @@ export class EntryOffsets {
   }
 
   /** Returns all entries in (`after`, `upTo`], or the reason why they cannot be read. */
-  read(fileSystem: FileSystem, after: number, upTo: number): EntriesRead {
+  *read(fileSystem: FileSystem, after: number, upTo: number): DiskTask<EntriesRead> {
     const entries: Entry[] = [];
     let next = after + 1;
     try {
-      for (const extent of this.#extents) {
+      // Select the extents first, because appends and compaction continue during the read.
+      for (
+        const extent of this.#extents.filter((each) => each.lastIndex > after && each.firstIndex <= upTo)
+      ) {
         if (next > upTo || extent.firstIndex > next) break;
-        if (extent.lastIndex < next) continue;
-        for (const entry of readExtent(fileSystem, extent, next)) {
+        for (const entry of yield* readExtent(fileSystem, extent, next)) {
           if (lastIndexOf(entry) < next) continue;
           entries.push(entry);
           next = lastIndexOf(entry) + 1;
@@ -87,21 +90,26 @@ export class EntryOffsets {
 }
 
 /**
- * Yields an extent's entries, starting at or before index `from`.
+ * Reads an extent's entries, starting at or before index `from`.
  *
  * @throws FileSystemError on an I/O error or a checksum mismatch
  */
-function* readExtent(fileSystem: FileSystem, extent: Extent, from: number): Generator<Entry> {
-  const { path, format, end, bookmark } = extent;
+function* readExtent(fileSystem: FileSystem, extent: Extent, from: number): DiskTask<Iterable<Entry>> {
+  const { path, end, bookmark } = extent;
   const { offset } = bookmark !== undefined && bookmark.index <= from ? bookmark : extent;
   const bytes = new Uint8Array(end - offset);
-  const view = new DataView(bytes.buffer);
-  const file = fileSystem.openRead(path);
+  const file = yield* io(fileSystem, "openRead", path);
   try {
-    file.read(offset, bytes); // a short read leaves zeros, which fail validation
+    yield* io(file, "read", offset, bytes); // a short read leaves zeros, which fail validation
   } finally {
     file.close();
   }
+  return decodeEntries(extent, bytes, offset);
+}
+
+function* decodeEntries(extent: Extent, bytes: Uint8Array, offset: number): Generator<Entry> {
+  const { path, format } = extent;
+  const view = new DataView(bytes.buffer);
   for (let at = 0; at < bytes.length;) {
     const header = format.readHeader(bytes, view, at, offset);
     const next = header === undefined ? Infinity : at + recordBytes(header.bodyBytes);

@@ -20,6 +20,8 @@ import { FileWatch } from "../file_watch.ts";
 import { type Mark, RecordFormat } from "./log_format.ts";
 import { encodeSegmentHeader, segmentName, segmentSequence } from "./segment_format.ts";
 import { AtomicFile } from "../atomic_file.ts";
+import { type DiskTask, io, runSync } from "../disk_task.ts";
+import { CTIME_TOLERANCE_MS } from "../lock_file.ts";
 
 /** A write buffer that has grown beyond this size is released after use. */
 const MAX_RETAINED_BUFFER_BYTES = 4 * 1024 * 1024;
@@ -150,7 +152,7 @@ export class WriteAheadLog {
    * be retried
    * @throws StorageIoError if this or an earlier write failed
    */
-  append(persist: Persist): void {
+  *append(persist: Persist): DiskTask {
     this.#requireUsable();
     this.#requireNoGap(persist);
     if (
@@ -163,39 +165,35 @@ export class WriteAheadLog {
     if (this.#mustRotate) {
       // Publish the segment and the hard state atomically. Otherwise a crash in between would leave a log
       // that looks intact and has no trace of the data loss.
-      this.#startSegment(persist.hardState ?? this.#hardState);
-      this.#writeBatch({ ...persist, hardState: undefined });
+      yield* this.#startSegment(persist.hardState ?? this.#hardState);
+      yield* this.#writeBatch({ ...persist, hardState: undefined });
     } else {
       if (this.#syncedBytes === this.#endBytes && this.#current !== undefined) {
-        this.#watch.requireInPlace(this.#current.file);
+        yield* this.#watch.requireInPlace(this.#current.file);
       }
-      if (this.#endBytes >= this.#settings.segmentBytes) this.#startSegment(this.#hardState);
-      this.#writeBatch(persist);
+      if (this.#endBytes >= this.#settings.segmentBytes) yield* this.#startSegment(this.#hardState);
+      yield* this.#writeBatch(persist);
     }
   }
 
   /** Makes all appended batches durable; a no-op if they already are. @throws StorageIoError */
-  sync(): void {
+  *sync(): DiskTask {
     this.#requireUsable();
     if (this.#current === undefined || this.#syncedBytes === this.#endBytes) return;
-    try {
-      this.#current.file.sync();
-    } catch (error) {
-      throw this.#settings.guard.fail(error);
-    }
+    yield* this.#settings.guard.attempt(io(this.#current.file, "sync"));
     this.#syncedBytes = this.#endBytes;
     this.#syncedTail = this.#tail;
   }
 
-  readEntries(after: number, upTo: number): EntriesRead {
+  readEntries(after: number, upTo: number): DiskTask<EntriesRead> {
     return this.#offsets.read(this.#settings.fileSystem, after, upTo);
   }
 
   /** Durably writes a mark, unless writes are blocked. */
-  tryWriteMark(): void {
+  *tryWriteMark(): DiskTask {
     try {
-      this.#writeBatch({ hardState: undefined, entries: [] });
-      this.sync();
+      yield* this.#writeBatch({ hardState: undefined, entries: [] });
+      yield* this.sync();
     } catch (error) {
       if (!(error instanceof StorageBlockedError)) throw error;
     }
@@ -207,9 +205,9 @@ export class WriteAheadLog {
   }
 
   /** Discards the whole log and restarts it after a snapshot at `position`. */
-  resetAfter(position: LogPosition): void {
+  *resetAfter(position: LogPosition): DiskTask {
     // An appended hard state must survive even if the new segment cannot be created yet.
-    this.sync();
+    yield* this.sync();
     this.#obsolete.push(...this.#closed.map(({ path }) => path));
     if (this.#current !== undefined) this.#obsolete.push(this.#current.file.path);
     this.#current?.file.close();
@@ -222,13 +220,13 @@ export class WriteAheadLog {
     this.#last = position;
     this.#mustRotate = true;
     // A rejoining node must wait for its new hard state; see `append`.
-    if (!this.#mustRejoin) this.#tryStartSegment();
+    if (!this.#mustRejoin) yield* this.#tryStartSegment();
   }
 
   /** Starts a new segment, unless the active one has no entries or writes are blocked. Returns the last index. */
-  rotate(): number {
+  *rotate(): DiskTask<number> {
     const hasEntries = (this.#current?.firstIndex ?? Infinity) <= this.#last.index;
-    if (hasEntries && !this.#mustRotate) this.#tryStartSegment();
+    if (hasEntries && !this.#mustRotate) yield* this.#tryStartSegment();
     return this.#last.index;
   }
 
@@ -236,16 +234,16 @@ export class WriteAheadLog {
    * Removes the segments covered by a durable snapshot at `index`. If it covers the whole log, rotates first,
    * so that an idle node can reclaim the active segment too.
    */
-  dropUpTo(index: number): void {
+  *dropUpTo(index: number): DiskTask {
     this.#requireUsable();
     const { fileSystem, guard } = this.#settings;
-    if (this.#last.index <= index) this.rotate();
+    if (this.#last.index <= index) yield* this.rotate();
     const successors = [...this.#closed.slice(1), this.#current];
     const kept = successors.findIndex((next) => next === undefined || next.firstIndex > index + 1);
     const dropped = this.#closed.splice(0, kept < 0 ? this.#closed.length : kept);
     this.#offsets.removeSegments(new Set(dropped.map(({ path }) => path)));
     for (const { path } of dropped) {
-      guard.removeIfPossible(() => fileSystem.remove(path, { isGarbage: true }));
+      yield* guard.removeIfPossible(fileSystem, path, { isGarbage: true });
     }
   }
 
@@ -253,10 +251,10 @@ export class WriteAheadLog {
    * Fsyncs, then appends a record that proves all earlier ones durable, so that recovery can distinguish
    * damage in the last batch from a torn write.
    */
-  seal(): void {
-    this.sync();
+  *seal(): DiskTask {
+    yield* this.sync();
     if (this.#isSealed || this.#mustRotate || this.#current === undefined) return;
-    this.#recordTails(this.#crc);
+    yield* this.#recordTails(this.#crc);
     this.#writer.reset();
     const crc = this.#format.writeSealed(
       this.#writer,
@@ -264,18 +262,18 @@ export class WriteAheadLog {
       this.#last.index,
       this.#mark(),
     );
-    this.#write();
+    yield* this.#write();
     this.#crc = crc;
-    this.sync();
+    yield* this.sync();
     this.#isSealed = true;
-    this.#recordTails(undefined);
+    yield* this.#recordTails(undefined);
   }
 
-  /** Seals the log unless it has failed, and closes the file. */
+  /** Seals the log unless it has failed, and closes the file. Blocks; no task may be running. */
   close(): void {
     if (this.#isClosed) return;
     try {
-      if (!this.#settings.guard.hasFailed) this.seal();
+      if (!this.#settings.guard.hasFailed) runSync(this.seal());
     } catch (error) {
       // The log is valid without the seal.
       if (!(error instanceof StorageBlockedError)) throw error;
@@ -289,10 +287,10 @@ export class WriteAheadLog {
    * Announces a change that will leave the log with the tail `pending`, or that no change is in progress. Call it
    * before `#mark`: the mark's time then bounds the lock file's ctime, however long the process stalls.
    */
-  #recordTails(pending: number | undefined, durable = false): void {
+  #recordTails(pending: number | undefined, durable = false): DiskTask {
     const { guard, lock } = this.#settings;
-    guard.attempt(() =>
-      lock.recordTails({ synced: this.#syncedTail, written: this.#tail, pending }, durable)
+    return guard.attempt(
+      lock.recordTails({ synced: this.#syncedTail, written: this.#tail, pending }, durable),
     );
   }
 
@@ -301,11 +299,12 @@ export class WriteAheadLog {
     return { commitIndex, writtenMs: this.#settings.fileSystem.nowMs() };
   }
 
-  #writeBatch({ hardState, entries }: Omit<Persist, "sequence">): void {
-    this.#recordTails(this.#crc);
+  *#writeBatch({ hardState, entries }: Omit<Persist, "sequence">): DiskTask {
+    yield* this.#recordTails(this.#crc);
     const writer = this.#writer;
     writer.reset();
-    let crc = this.#format.writeMark(writer, this.#nextPosition(this.#crc), this.#mark());
+    const mark = this.#mark();
+    let crc = this.#format.writeMark(writer, this.#nextPosition(this.#crc), mark);
     if (hardState !== undefined) {
       crc = this.#format.writeHardState(writer, this.#nextPosition(crc), hardState);
     }
@@ -314,7 +313,7 @@ export class WriteAheadLog {
       offsets.push(this.#endBytes + writer.length);
       crc = this.#format.writeEntry(writer, this.#nextPosition(crc), entry);
     }
-    this.#write();
+    yield* this.#write();
     // Update the index only after the write, because a blocked write overwrites no entries.
     const path = this.#current?.file.path ?? "";
     entries.forEach((entry, at) => {
@@ -324,21 +323,28 @@ export class WriteAheadLog {
     this.#hardState = hardState ?? this.#hardState;
     const last = entries.at(-1);
     if (last !== undefined) this.#last = { index: lastIndexOf(last), term: last.term };
+    // After a stalled write, only the lock file accounts for the segment's ctime. If a power failure lost that record,
+    // the log would appear to have been restored.
+    if (this.#settings.fileSystem.nowMs() - mark.writtenMs > CTIME_TOLERANCE_MS) {
+      yield* this.#recordTails(undefined, true);
+    }
   }
 
   #nextPosition(previousCrc: number) {
     return { fileOffset: this.#endBytes + this.#writer.length, syncedBytes: this.#syncedBytes, previousCrc };
   }
 
-  #write(): void {
+  *#write(): DiskTask {
     const bytes = this.#writer.view();
     if (bytes.length === 0 || this.#current === undefined) return;
     const { file } = this.#current;
-    // Hot path: like `sync`, this avoids the closures that the guard's wrappers would allocate.
     try {
-      appendAll(file, bytes);
+      yield* appendAll(file, bytes);
     } catch (error) {
-      throw this.#settings.guard.failUnlessUndone(error, () => this.#undoAppend(file));
+      const { guard } = this.#settings;
+      const failure = guard.failUnlessShortage(error);
+      if (failure instanceof StorageBlockedError) yield* guard.attempt(this.#undoAppend(file));
+      throw failure;
     }
     this.#isSealed = false;
     this.#tail = this.#crc;
@@ -346,23 +352,23 @@ export class WriteAheadLog {
     if (bytes.length > MAX_RETAINED_BUFFER_BYTES) this.#writer = new ByteWriter(INITIAL_BUFFER_BYTES);
   }
 
-  #undoAppend(file: AppendFile): void {
+  *#undoAppend(file: AppendFile): DiskTask {
     // Until the truncation, the log may end with the mark of the partly written batch.
-    this.#settings.lock.recordTails(
+    yield* this.#settings.lock.recordTails(
       { synced: this.#syncedTail, written: this.#crc, pending: this.#tail },
       false,
     );
-    file.truncate(this.#endBytes);
-    this.#recordTails(undefined, true);
+    yield* io(file, "truncate", this.#endBytes);
+    yield* this.#recordTails(undefined, true);
     // The truncation must be durable before the range is rewritten, or a crash could mix old and new bytes.
-    file.sync();
+    yield* io(file, "sync");
     this.#syncedBytes = this.#endBytes;
     this.#syncedTail = this.#tail;
   }
 
-  #tryStartSegment(): void {
+  *#tryStartSegment(): DiskTask {
     try {
-      this.#startSegment(this.#hardState);
+      yield* this.#startSegment(this.#hardState);
     } catch (error) {
       if (!(error instanceof StorageBlockedError)) throw error;
     }
@@ -372,8 +378,8 @@ export class WriteAheadLog {
    * Starts a segment whose first record is `hardState`. @throws StorageBlockedError; the log is then
    * unchanged
    */
-  #startSegment(hardState: HardState): void {
-    this.sync();
+  *#startSegment(hardState: HardState): DiskTask {
+    yield* this.sync();
     const { fileSystem, guard, owner } = this.#settings;
     const previous = this.#current;
     const sequence = this.#highestSequence + 1;
@@ -392,10 +398,10 @@ export class WriteAheadLog {
     const position = { fileOffset: writer.length, syncedBytes: FILE_HEADER_BYTES, previousCrc: this.#crc };
     const hardStateCrc = format.writeHardState(writer, position, hardState);
     const markPosition = { ...position, fileOffset: writer.length, previousCrc: hardStateCrc };
-    this.#recordTails(hardStateCrc, true);
+    yield* this.#recordTails(hardStateCrc, true);
     const crc = format.writeMark(writer, markPosition, this.#mark());
-    const path = publishSegment(this.#settings, sequence, writer.view());
-    const file = guard.attempt(() => fileSystem.openAppend(path, { create: false }));
+    const path = yield* publishSegment(this.#settings, sequence, writer.view());
+    const file = yield* guard.attempt(io(fileSystem, "openAppend", path, { create: false }));
     if (previous !== undefined) {
       const { firstIndex, file: { path } } = previous;
       this.#closed.push({ path, firstIndex, bytes: this.#endBytes });
@@ -412,12 +418,12 @@ export class WriteAheadLog {
     this.#mustRotate = false;
     this.#mustRejoin = false;
     this.#tail = this.#syncedTail = hardStateCrc;
-    this.#recordTails(undefined);
-    guard.attempt(() => this.#settings.lock.recordSegment(sequence));
+    yield* this.#recordTails(undefined);
+    yield* guard.attempt(this.#settings.lock.recordSegment(sequence));
     for (const path of this.#obsolete.splice(0)) {
-      // A snapshot's name may be reused soon, so it must be removed synchronously.
+      // A snapshot's name may be reused soon, so its removal cannot be deferred.
       const isGarbage = segmentSequence(path.slice(path.lastIndexOf("/") + 1)) !== undefined;
-      guard.removeIfPossible(() => fileSystem.remove(path, { isGarbage }));
+      yield* guard.removeIfPossible(fileSystem, path, { isGarbage });
     }
   }
 
@@ -443,13 +449,17 @@ export class WriteAheadLog {
 }
 
 /** Atomically creates a segment file and returns its path. */
-export function publishSegment(settings: LogSettings, sequence: number, bytes: Uint8Array): string {
-  const file = new AtomicFile(settings, segmentName(sequence));
+export function* publishSegment(
+  settings: LogSettings,
+  sequence: number,
+  bytes: Uint8Array,
+): DiskTask<string> {
+  const file = yield* AtomicFile.create(settings, segmentName(sequence));
   try {
-    file.append(bytes);
-    return file.publish();
+    yield* file.append(bytes);
+    return yield* file.publish();
   } catch (error) {
-    file.discard();
+    yield* file.discard();
     throw error;
   }
 }

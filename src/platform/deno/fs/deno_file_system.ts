@@ -1,11 +1,15 @@
 /**
- * The storage layer's `FileSystem` on Deno's synchronous file APIs. All failures become `FileSystemError`.
+ * The storage layer's `FileSystem` on Deno's file APIs. All failures become `FileSystemError`.
+ *
+ * Each method that a serving node needs has an asynchronous counterpart in its object's `background` property, which
+ * {@linkcode callDisk} uses. Deno runs those on a thread pool that grows on demand, so a hung call delays no other.
  *
  * @module
  */
 import { crc32 } from "../../../../packraft/mod.ts";
 import {
   type AppendFile,
+  type CallDisk,
   decodeLockText,
   type DirectoryLock,
   type FileSystem,
@@ -43,9 +47,49 @@ const FILE_TOO_LARGE = / \(os error 27\)/;
 /** Deno's advice to grant all permissions would mislead, because a node drops those it does not need. */
 const SYSTEM_PATH = /^Requires all access/;
 
+/** The asynchronous counterparts of some methods of `Target`. */
+type Background<Target, Methods extends keyof Target> = {
+  readonly [Method in Methods]: Target[Method] extends (...args: infer Args) => infer Result
+    ? (...args: Args) => Promise<Result>
+    : never;
+};
+
+/** Implements `Platform.callDisk`. */
+export const callDisk: CallDisk = ({ target, method, args }, onResult, onError) => {
+  Reflect.get(target, "background")[method](...args).then(
+    onResult,
+    (error: unknown) => onError(toFileSystemError(error, method, Reflect.get(target, "path") ?? args[0])),
+  );
+};
+
 export class DenoFileSystem implements FileSystem {
   readonly #garbage = new GarbageFiles();
   readonly #renamed = new RenamedFile();
+
+  readonly background: Background<
+    FileSystem,
+    "kindOf" | "openRead" | "openAppend" | "rename" | "remove" | "syncDirectory"
+  > = {
+    kindOf: async (path) => toKind(await Deno.lstat(path).catch(ignoreMissing)),
+    openRead: async (path) => {
+      const file = await Deno.open(path);
+      return new DenoReadFile(path, file, await file.stat().catch(closeAndThrow(file)), this.#garbage);
+    },
+    openAppend: async (path, { create }) => {
+      const held = create ? undefined : this.#renamed.take(path);
+      const file = held ?? await Deno.open(path, { append: true, createNew: create, mode: FILE_MODE });
+      return new DenoAppendFile(path, file, await file.stat().catch(closeAndThrow(file)));
+    },
+    rename: (from, to) => this.#renamed.rename(from, to, dirname(to)),
+    remove: (path, { isGarbage }: RemoveOptions = {}) => {
+      this.#renamed.take(path)?.close();
+      return isGarbage ? this.#garbage.remove(path) : Deno.remove(path);
+    },
+    syncDirectory: async (path) => {
+      using directory = this.#renamed.take(path) ?? await Deno.open(path);
+      await directory.sync();
+    },
+  };
 
   makeDirectory(path: string): void {
     withFsErrors("makeDirectory", path, () => {
@@ -57,12 +101,7 @@ export class DenoFileSystem implements FileSystem {
   }
 
   kindOf(path: string): "file" | "directory" | "other" | "nothing" {
-    return withFsErrors("stat", path, () => {
-      const info = statOrUndefined(path);
-      if (info === undefined) return "nothing";
-      if (info.isSymlink) return "other";
-      return info.isFile ? "file" : info.isDirectory ? "directory" : "other";
-    });
+    return withFsErrors("stat", path, () => toKind(statOrUndefined(path)));
   }
 
   modeOf(path: string): number | undefined {
@@ -85,11 +124,10 @@ export class DenoFileSystem implements FileSystem {
   }
 
   openRead(path: string): ReadFile {
-    return withFsErrors(
-      "open",
-      path,
-      () => new DenoReadFile(path, this.#renamed.take(path) ?? Deno.openSync(path), this.#garbage),
-    );
+    return withFsErrors("open", path, () => {
+      const file = this.#renamed.take(path) ?? Deno.openSync(path);
+      return new DenoReadFile(path, file, statOrClose(file), this.#garbage);
+    });
   }
 
   identityOf(path: string): number | undefined {
@@ -118,36 +156,21 @@ export class DenoFileSystem implements FileSystem {
 
   openAppend(path: string, options: { create: boolean }): AppendFile {
     return withFsErrors("open", path, () => {
-      const held = options.create ? undefined : this.#renamed.take(path);
-      const file = held ?? Deno.openSync(path, { append: true, createNew: options.create, mode: FILE_MODE });
-      return new DenoAppendFile(path, file);
+      const file = Deno.openSync(path, { append: true, createNew: options.create, mode: FILE_MODE });
+      return new DenoAppendFile(path, file, statOrClose(file));
     });
   }
 
   rename(from: string, to: string): void {
-    withFsErrors("rename", from, () => {
-      if (Deno.lstatSync(from).isFile) return this.#renamed.rename(from, to, dirname(to));
-      this.#renamed.release();
-      Deno.renameSync(from, to);
-    });
+    withFsErrors("rename", from, () => Deno.renameSync(from, to));
   }
 
-  remove(path: string, { isGarbage, isUnfinished }: RemoveOptions = {}): void {
-    this.#renamed.take(path)?.close();
-    withFsErrors("remove", path, () => {
-      if (isGarbage) this.#garbage.remove(path);
-      else if (isUnfinished) this.#garbage.removeUnfinished(path);
-      else Deno.removeSync(path);
-    });
-  }
-
-  /** Resolves once background truncation has closed all its files. */
-  whenRemoved(): Promise<void> {
-    return this.#garbage.truncations;
+  remove(path: string): void {
+    withFsErrors("remove", path, () => Deno.removeSync(path));
   }
 
   syncDirectory(path: string): void {
-    withFsErrors("syncDirectory", path, () => syncDirectory(path, this.#renamed.take(path)));
+    withFsErrors("syncDirectory", path, () => syncDirectory(path));
   }
 
   lock(path: string): DirectoryLock {
@@ -165,25 +188,17 @@ export class DenoFileSystem implements FileSystem {
           Deno.readFileSync(lockPath),
           Deno.pid,
           Date.now,
-          {
-            write: (text, resize) =>
-              withFsErrors("note", lockPath, () => {
-                // Overwrite in place: the disk may be full, and a freed block might not be available again.
-                file.seekSync(0, Deno.SeekMode.Start);
-                writeAll(file, text);
-                if (resize) file.truncateSync(text.length);
-              }),
-            sync: () => withFsErrors("note", lockPath, () => file.syncDataSync()),
-          },
+          wrapLockFile(lockPath, file),
         );
         const { ino } = Deno.lstatSync(lockPath);
+        const isOther = (found: Deno.FileInfo | undefined) => found !== undefined && found.ino !== ino;
         return Object.assign(notes, {
-          isReplaced: () => {
-            const found = withFsErrors("stat", lockPath, () => statOrUndefined(lockPath));
-            return found !== undefined && found.ino !== ino;
-          },
+          path: lockPath,
+          isReplaced: () => isOther(withFsErrors("stat", lockPath, () => statOrUndefined(lockPath))),
+          background: { isReplaced: () => Deno.lstat(lockPath).catch(ignoreMissing).then(isOther) },
           close: () => {
             this.#garbage.finish(); // files must not vanish under the next lock holder
+            this.#renamed.release();
             notes.release();
             file.close();
           },
@@ -196,6 +211,28 @@ export class DenoFileSystem implements FileSystem {
   }
 }
 
+/** Overwrites in place: the disk may be full, and a freed block might not be available again. */
+function wrapLockFile(path: string, file: Deno.FsFile) {
+  return {
+    path,
+    write: (text: Uint8Array, resize: boolean) =>
+      withFsErrors("write", path, () => {
+        file.seekSync(0, Deno.SeekMode.Start);
+        for (let done = 0; done < text.length;) done += file.writeSync(text.subarray(done));
+        if (resize) file.truncateSync(text.length);
+      }),
+    sync: () => withFsErrors("sync", path, () => file.syncDataSync()),
+    background: {
+      async write(text: Uint8Array, resize: boolean) {
+        file.seekSync(0, Deno.SeekMode.Start); // does not touch the disk
+        for (let done = 0; done < text.length;) done += await file.write(text.subarray(done));
+        if (resize) await file.truncate(text.length);
+      },
+      sync: () => file.syncData(),
+    },
+  };
+}
+
 class DenoAppendFile implements AppendFile {
   readonly path: string;
   readonly #file: Deno.FsFile;
@@ -203,10 +240,23 @@ class DenoAppendFile implements AppendFile {
   readonly #inode: number | null;
   #sizeBytes: number;
 
-  constructor(path: string, file: Deno.FsFile) {
+  readonly background: Background<AppendFile, "append" | "sync" | "truncate" | "isInPlace"> = {
+    append: async (bytes) => {
+      const count = await this.#file.write(bytes);
+      this.#sizeBytes += count;
+      return count;
+    },
+    sync: () => this.#file.syncData(),
+    truncate: async (sizeBytes) => {
+      await this.#file.truncate(sizeBytes);
+      this.#sizeBytes = sizeBytes;
+    },
+    isInPlace: async () => this.#matches(await Deno.lstat(this.path).catch(ignoreMissing)),
+  };
+
+  constructor(path: string, file: Deno.FsFile, { ino, size }: Deno.FileInfo) {
     this.path = path;
     this.#file = file;
-    const { ino, size } = statOrClose(file);
     this.#inode = ino;
     this.#sizeBytes = size;
   }
@@ -235,7 +285,10 @@ class DenoAppendFile implements AppendFile {
   }
 
   isInPlace(): boolean {
-    const found = withFsErrors("stat", this.path, () => statOrUndefined(this.path));
+    return this.#matches(withFsErrors("stat", this.path, () => statOrUndefined(this.path)));
+  }
+
+  #matches(found: Deno.FileInfo | undefined): boolean {
     return found?.ino === this.#inode && found.size === this.#sizeBytes;
   }
 
@@ -249,57 +302,74 @@ class DenoReadFile implements ReadFile {
   readonly sizeBytes: number;
   readonly #file: Deno.FsFile;
   readonly #garbage: GarbageFiles;
-  /** The current file offset, tracked to avoid seeks. */
-  #position = 0;
 
-  constructor(path: string, file: Deno.FsFile, garbage: GarbageFiles) {
+  readonly background: Background<ReadFile, "read" | "close"> = {
+    read: async (offset, into) => {
+      this.#file.seekSync(offset, Deno.SeekMode.Start);
+      let done = 0;
+      while (done < into.length) {
+        const count = await this.#file.read(into.subarray(done));
+        if (count === null) break;
+        done += count;
+      }
+      return done;
+    },
+    close: () => {
+      this.#file.close();
+      return this.#garbage.removeReader(this.path);
+    },
+  };
+
+  constructor(path: string, file: Deno.FsFile, { size }: Deno.FileInfo, garbage: GarbageFiles) {
     this.path = path;
     this.#file = file;
     this.#garbage = garbage;
-    this.sizeBytes = statOrClose(file).size;
+    this.sizeBytes = size;
     garbage.addReader(path);
   }
 
   read(offset: number, into: Uint8Array): number {
     return withFsErrors("read", this.path, () => {
-      if (offset !== this.#position) this.#file.seekSync(offset, Deno.SeekMode.Start);
+      this.#file.seekSync(offset, Deno.SeekMode.Start);
       let done = 0;
       while (done < into.length) {
         const count = this.#file.readSync(into.subarray(done));
         if (count === null) break;
         done += count;
       }
-      this.#position = offset + done;
       return done;
     });
   }
 
   close(): void {
-    this.#file.close();
-    this.#garbage.removeReader(this.path);
+    void this.background.close();
   }
 }
 
-/** Avoids leaking the descriptor when a constructor throws. */
 function statOrClose(file: Deno.FsFile): Deno.FileInfo {
   try {
     return file.statSync();
   } catch (error) {
+    return closeAndThrow(file)(error);
+  }
+}
+
+function closeAndThrow(file: Deno.FsFile): (error: unknown) => never {
+  return (error) => {
     file.close();
     throw error;
-  }
+  };
 }
 
-function writeAll(file: Deno.FsFile, bytes: Uint8Array): void {
-  for (let done = 0; done < bytes.length;) done += file.writeSync(bytes.subarray(done));
+function toKind(info: Deno.FileInfo | undefined): ReturnType<FileSystem["kindOf"]> {
+  if (info === undefined) return "nothing";
+  if (info.isSymlink) return "other";
+  return info.isFile ? "file" : info.isDirectory ? "directory" : "other";
 }
 
-function syncDirectory(path: string, directory = Deno.openSync(path)): void {
-  try {
-    directory.syncSync();
-  } finally {
-    directory.close();
-  }
+function syncDirectory(path: string): void {
+  using directory = Deno.openSync(path);
+  directory.syncSync();
 }
 
 /**
@@ -335,10 +405,14 @@ function statOrUndefined(path: string): Deno.FileInfo | undefined {
   try {
     return Deno.lstatSync(path);
   } catch (error) {
-    // NotADirectory: a parent component is a file, so the path does not exist.
-    if (error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotADirectory) return undefined;
-    throw error;
+    return ignoreMissing(error);
   }
+}
+
+function ignoreMissing(error: unknown): undefined {
+  // NotADirectory: a parent component is a file, so the path does not exist.
+  if (error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotADirectory) return undefined;
+  throw error;
 }
 
 /** Describes the process that holds the directory's lock, if any. Writes nothing and retains no lock. */
@@ -361,21 +435,25 @@ function withFsErrors<T>(operation: string, path: string, run: () => T): T {
   try {
     return run();
   } catch (error) {
-    if (error instanceof FileSystemError) throw error;
-    const { code, message } = error instanceof Error
-      ? error as Error & { readonly code?: string }
-      : { code: undefined, message: String(error) };
-    if (SYSTEM_PATH.test(message)) {
-      throw new FileSystemError("badPath", operation, path, "Deno denies access to /dev, /proc and /sys");
-    }
-    const ourCode = isDenied(error)
-      ? "denied"
-      : FILE_TOO_LARGE.test(message)
-      ? "fileTooLarge"
-      : CODES[code ?? ""] ?? "io";
-    // Strip the operation and path that Deno appends; FileSystemError already has both.
-    throw new FileSystemError(ourCode, operation, path, message.replace(/ \(os error \d+\).*$/s, ""));
+    throw toFileSystemError(error, operation, path);
   }
+}
+
+function toFileSystemError(error: unknown, operation: string, path: string): FileSystemError {
+  if (error instanceof FileSystemError) return error;
+  const { code, message } = error instanceof Error
+    ? error as Error & { readonly code?: string }
+    : { code: undefined, message: String(error) };
+  if (SYSTEM_PATH.test(message)) {
+    return new FileSystemError("badPath", operation, path, "Deno denies access to /dev, /proc and /sys");
+  }
+  const ourCode = isDenied(error)
+    ? "denied"
+    : FILE_TOO_LARGE.test(message)
+    ? "fileTooLarge"
+    : CODES[code ?? ""] ?? "io";
+  // Strip the operation and path that Deno appends; FileSystemError already has both.
+  return new FileSystemError(ourCode, operation, path, message.replace(/ \(os error \d+\).*$/s, ""));
 }
 
 function isDenied(error: unknown): boolean {
@@ -383,7 +461,7 @@ function isDenied(error: unknown): boolean {
 }
 
 /**
- * Keeps a file and its directory open across a rename, until the current task ends.
+ * Keeps a file and its directory open across a rename, until they are taken or the next rename.
  *
  * Storage renames a file, fsyncs the directory and reopens the file. Running out of descriptors after the
  * rename would be fatal, and another thread can take the last one at any time. Both are therefore opened
@@ -393,17 +471,16 @@ class RenamedFile {
   readonly #held = new Map<string, Deno.FsFile>();
 
   /** @param directory the parent of `to` */
-  rename(from: string, to: string, directory: string): void {
+  async rename(from: string, to: string, directory: string): Promise<void> {
     this.release();
     try {
-      this.#held.set(directory, Deno.openSync(directory));
-      this.#held.set(to, Deno.openSync(from, { read: true, append: true }));
-      Deno.renameSync(from, to);
+      this.#held.set(directory, await Deno.open(directory));
+      this.#held.set(to, await Deno.open(from, { read: true, append: true }));
+      await Deno.rename(from, to);
     } catch (error) {
       this.release();
       throw error;
     }
-    queueMicrotask(() => this.release());
   }
 
   /** Transfers ownership of the handle for `path`, if one is held. The caller must close it. */

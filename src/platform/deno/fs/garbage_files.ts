@@ -1,6 +1,6 @@
 /**
- * Deletes large files off the event loop. The kernel takes about 0.5 ms per megabyte freed, so deleting a
- * snapshot of a few hundred megabytes would stall a leader beyond the election timeout.
+ * Deletes large files without holding up the log. The kernel takes about 0.5 ms per megabyte freed, so deleting a
+ * snapshot of a few hundred megabytes would delay every write behind it.
  *
  * A file is freed when its last link and last descriptor are gone. That final step must not be `close`, which
  * is always synchronous.
@@ -8,7 +8,7 @@
  * @module
  */
 
-/** Smaller files can be deleted synchronously. */
+/** Smaller files are deleted immediately. */
 const LARGE_BYTES = 4 * 1024 * 1024;
 
 export class GarbageFiles {
@@ -21,50 +21,27 @@ export class GarbageFiles {
    * inodes.
    */
   readonly #deferred = new Map<string, string | undefined>();
-  #truncations: Promise<void> = Promise.resolve();
 
-  remove(path: string): void {
-    if (this.#readers.has(path) && isLarge(path)) this.#deferred.set(path, readInodes(path));
-    else if (this.#paths.size === 0 && !isLarge(path)) Deno.removeSync(path);
+  async remove(path: string): Promise<void> {
+    const isLarge = (await Deno.lstat(path)).size >= LARGE_BYTES;
+    const inodes = isLarge ? await readInodes(path) : undefined;
+    if (this.#readers.has(path) && isLarge) this.#deferred.set(path, inodes);
+    else if (this.#paths.size === 0 && !isLarge) await Deno.remove(path);
     else this.#removeLater(path);
-  }
-
-  /** Unlinks immediately, since a retry may reuse the name, and truncates the contents in the background. */
-  removeUnfinished(path: string): void {
-    const file = isLarge(path) ? openIfPossible(path) : undefined;
-    // If truncation fails, closing the file still frees it.
-    if (file) {
-      this.#truncations = this.#truncations.then(() => file.truncate()).catch(() => {}).then(() =>
-        file.close()
-      );
-    }
-    Deno.removeSync(path);
-  }
-
-  /** Resolves once all files passed to `removeUnfinished` are closed. */
-  get truncations(): Promise<void> {
-    return this.#truncations;
   }
 
   addReader(path: string): void {
     this.#readers.set(path, (this.#readers.get(path) ?? 0) + 1);
   }
 
-  removeReader(path: string): void {
+  async removeReader(path: string): Promise<void> {
     const left = (this.#readers.get(path) ?? 0) - 1;
     if (left > 0) return void this.#readers.set(path, left);
     this.#readers.delete(path);
-    if (this.#isStillGarbage(path)) this.#removeLater(path);
-    this.#deferred.delete(path);
-  }
-
-  /**
-   * A transfer can take minutes, during which a backup whose only snapshot has this name may have been
-   * restored.
-   */
-  #isStillGarbage(path: string): boolean {
     const inodes = this.#deferred.get(path);
-    return inodes !== undefined && inodes === readInodes(path);
+    // A transfer can take minutes, during which a backup whose only snapshot has this name may have been restored.
+    const isStillGarbage = inodes !== undefined && inodes === await readInodes(path);
+    if (this.#deferred.delete(path) && isStillGarbage) this.#removeLater(path);
   }
 
   #removeLater(path: string): void {
@@ -73,10 +50,9 @@ export class GarbageFiles {
     if (isIdle) void this.#drainQueue();
   }
 
-  /** Synchronously deletes everything still queued. */
+  /** Synchronously deletes everything still queued. A file that has a reader is left for the next start. */
   finish(): void {
-    const deferred = this.#deferred.keys().filter((path) => this.#isStillGarbage(path));
-    for (const path of [...this.#paths, ...deferred]) {
+    for (const path of this.#paths) {
       try {
         Deno.removeSync(path);
       } catch {
@@ -98,22 +74,10 @@ export class GarbageFiles {
 /**
  * The inodes of a file and its directory (a backup may use hard links), or undefined if the file is missing.
  */
-function readInodes(path: string): string | undefined {
+async function readInodes(path: string): Promise<string | undefined> {
   try {
-    return `${Deno.lstatSync(path).ino} ${Deno.statSync(path.replace(/[^/]*$/, ".")).ino}`;
+    return `${(await Deno.lstat(path)).ino} ${(await Deno.stat(path.replace(/[^/]*$/, "."))).ino}`;
   } catch {
     return undefined;
   }
-}
-
-function openIfPossible(path: string): Deno.FsFile | undefined {
-  try {
-    return Deno.openSync(path, { write: true });
-  } catch {
-    return undefined; // out of descriptors; the file must be deleted anyway
-  }
-}
-
-function isLarge(path: string): boolean {
-  return Deno.lstatSync(path).size >= LARGE_BYTES;
 }

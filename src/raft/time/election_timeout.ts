@@ -1,0 +1,83 @@
+/**
+ * The election timeout, which adapts to slow disks, links and hosts. The configured range is its minimum.
+ *
+ * It doubles when there is evidence that it is too short: an election failed, or a peer that seemed dead was only
+ * late. Unanswered pre-votes are no such evidence, so a cluster recovers from an outage at full speed. After each calm
+ * period, it shrinks to what the delays in that period needed.
+ *
+ * Each server adapts on its own. Safety never depends on a timeout, so they need not agree.
+ *
+ * @module
+ */
+
+/** With the default range, the cap is 7.2 to 8.6 s: enough for an election on disks that take seconds. */
+const MAX_SCALE = 32;
+/** Limits the cap of a long configured range. */
+const MAX_TIMEOUT_MS = 10_000;
+const CALM_MS = 20_000;
+/** The margin over the longest delay when shrinking. */
+const HEADROOM = 1.5;
+
+interface Range {
+  readonly min: number;
+  readonly max: number;
+}
+
+export class ElectionTimeout {
+  readonly #configured: Range;
+  readonly #maxScale: number;
+  #scale = 1;
+  #calmSinceMs = 0;
+  #longestDelayMs = 0;
+  /** When the leaders of the two latest terms were last heard from, newest first. */
+  #contacts: { readonly term: number; monotonicMs: number }[] = [];
+
+  constructor(configured: Range) {
+    this.#configured = configured;
+    this.#maxScale = Math.max(1, Math.min(MAX_SCALE, MAX_TIMEOUT_MS / configured.max));
+  }
+
+  get minMs(): number {
+    return this.#configured.min * this.#scale;
+  }
+
+  get maxMs(): number {
+    return this.#configured.max * this.#scale;
+  }
+
+  lengthen(monotonicMs: number): void {
+    this.#rescale(Math.min(this.#scale * 2, this.#maxScale), monotonicMs);
+  }
+
+  /** Records for how long a working leader and its followers were out of contact. */
+  recordDelay(delayMs: number, monotonicMs: number): void {
+    if (delayMs > this.#configured.max * this.#maxScale) return; // an outage, which no timeout would have covered
+    if (delayMs >= this.minMs) return this.lengthen(monotonicMs);
+    this.#longestDelayMs = Math.max(this.#longestDelayMs, delayMs);
+    if (monotonicMs - this.#calmSinceMs < CALM_MS) return;
+    const needed = HEADROOM * this.#longestDelayMs / this.#configured.min;
+    this.#rescale(Math.max(1, Math.min(needed, this.#scale)), monotonicMs);
+  }
+
+  /**
+   * Records a message from the leader of `term`. One from a leader that was just replaced reveals a false alarm: a
+   * restarted node would no longer lead that term.
+   */
+  recordLeaderMessage(term: number, monotonicMs: number): void {
+    for (const contact of this.#contacts) {
+      if (contact.term !== term) continue;
+      this.recordDelay(monotonicMs - contact.monotonicMs, monotonicMs);
+      contact.monotonicMs = monotonicMs;
+      return;
+    }
+    if (term > (this.#contacts[0]?.term ?? 0)) {
+      this.#contacts = [{ term, monotonicMs }, ...this.#contacts.slice(0, 1)];
+    }
+  }
+
+  #rescale(scale: number, monotonicMs: number): void {
+    this.#scale = scale;
+    this.#calmSinceMs = monotonicMs;
+    this.#longestDelayMs = 0;
+  }
+}

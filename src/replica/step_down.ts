@@ -1,0 +1,77 @@
+/**
+ * Moves leadership away from a node whose disk is full, hung or much slower than a quorum's.
+ *
+ * @module
+ */
+import {
+  ackLatencyMs,
+  findMember,
+  type NodeId,
+  preferKeptUp,
+  RAFT_RULES,
+  type RaftServer,
+  type RaftView,
+} from "../raft/mod.ts";
+import type { DurableBatches } from "./durable_batches.ts";
+
+/** A brief problem is not worth an election. */
+const INITIAL_DELAY_MS = 1_000;
+/** Caps the backoff, which matters when all disks are full. */
+const MAX_DELAY_MS = 60_000;
+/** A faster disk is never worth an election. */
+const SLOW_DISK_MS = 50;
+/** A single write counts only once it has taken this long. */
+const HUNG_WRITE_MS = 1_000;
+/** Far beyond the variation between similar disks, so that leadership does not circle when all are slow. */
+const SLOW_DISK_RATIO = 4;
+
+/** Whether this node is the leader, and a quorum without it acknowledges entries much sooner than its own disk. */
+export function isLeaderDiskSlow(
+  raft: RaftServer,
+  { latencyMs, waitingMs }: Pick<DurableBatches, "latencyMs" | "waitingMs">,
+): boolean {
+  if (!raft.isLeader || (latencyMs < SLOW_DISK_MS && waitingMs < HUNG_WRITE_MS)) return false;
+  const view = raft.view();
+  // A write without entries has no counterpart on the followers, whose disks may be just as slow by now.
+  const ownMs = Math.max(latencyMs, view.log.durableIndex < view.lastLogIndex ? waitingMs : 0);
+  const faster = responsiveVoters(view).filter(([, progress]) =>
+    ownMs >= Math.max(SLOW_DISK_MS, SLOW_DISK_RATIO * ackLatencyMs(progress, view.nowMs))
+  );
+  return faster.length >=
+    RAFT_RULES.quorum(view.configuration.members.filter(({ role }) => role === "voter").length);
+}
+
+/** Schedules the transfers. A target whose disk is full or hung cannot win, because it cannot persist its vote. */
+export class StepDownPolicy {
+  #dueMs: number | undefined;
+  #backoffMs = INITIAL_DELAY_MS;
+  #attempts = 0;
+
+  /** Returns the transfer target if an attempt is due. Call it regularly. The backoff resets once the disk recovers. */
+  next(hasDiskProblem: boolean, raft: RaftServer, nowMs: number): NodeId | undefined {
+    if (!hasDiskProblem) {
+      this.#backoffMs = INITIAL_DELAY_MS;
+      this.#attempts = 0;
+    }
+    if (!hasDiskProblem || !raft.isLeader) this.#dueMs = undefined;
+    else this.#dueMs ??= nowMs + this.#backoffMs;
+    if (this.#dueMs === undefined || nowMs < this.#dueMs) return undefined;
+    this.#backoffMs = Math.min(this.#backoffMs * 2, MAX_DELAY_MS);
+    this.#dueMs = nowMs + this.#backoffMs;
+    return pickSuccessor(raft.view(), this.#attempts++);
+  }
+}
+
+/** Starts with the fastest voter and then rotates, because its disk may be full too. */
+function pickSuccessor(view: RaftView, attempt: number): NodeId | undefined {
+  const candidates = preferKeptUp(responsiveVoters(view), view.nowMs - view.electionTimeoutMs)
+    .toSorted(([, a], [, b]) => ackLatencyMs(a, view.nowMs) - ackLatencyMs(b, view.nowMs));
+  return candidates[attempt % candidates.length]?.[0];
+}
+
+function responsiveVoters({ progress, configuration, nowMs, electionTimeoutMs }: RaftView) {
+  return [...progress ?? []].filter(([node, { lastContactMs, roundTripMs }]) =>
+    findMember(configuration, node)?.role === "voter" &&
+    nowMs - lastContactMs <= electionTimeoutMs + roundTripMs
+  );
+}
