@@ -415,7 +415,7 @@ export class RaftServer {
       checkSender(state, from, message);
     if (ignoreReason !== undefined) return state.outbox.emitIgnored(from, type, ignoreReason);
     if (type === "AppendEntriesRequest") {
-      state.electionTimeout.recordLeaderMessage(message.term, state.monotonicMs);
+      state.electionTimeout.recordContact(message.term, state.monotonicMs);
     }
     this.#gateTerm(from, message);
     this.#dispatch(from, message);

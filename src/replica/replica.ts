@@ -423,12 +423,13 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     }
     const drainsBacklog = this.#backlog?.shouldDelayWrite && this.#raft.mayDeferWrite &&
       chunksToStore.length === 0;
-    if (!drainsBacklog) this.#batches.write();
+    if (drainsBacklog) return;
+    this.#batches.write();
+    this.#backlog?.onWritten();
   }
 
   readonly #onDurable = (sequence: number): void => {
     this.#raft.step({ kind: "persisted", sequence, latencyMs: this.#batches.latencyMs });
-    this.#backlog?.onWritten();
   };
 
   #applyAndRespond(ready: Ready): void {

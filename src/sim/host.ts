@@ -486,6 +486,7 @@ class DiskFaultInjector {
   readonly #disk: SimDisk;
   readonly #random: Random;
   #stallUpToMs = 0;
+  #stallRatios = STALL_RATIOS;
 
   constructor(disk: SimDisk, random: Random) {
     this.#disk = disk;
@@ -493,14 +494,15 @@ class DiskFaultInjector {
   }
 
   /** Delays some calls, mostly fsyncs, by up to `upToMs`. */
-  stall(upToMs: number): void {
+  stall(upToMs: number, ratios = STALL_RATIOS): void {
+    this.#stallRatios = ratios;
     this.#stallUpToMs = upToMs;
   }
 
   latencyMs({ method }: DiskCall): number {
     const isSync = method === "sync" || method === "syncDirectory";
     const latencyMs = isSync ? this.syncMs : CALL_MS;
-    if (this.#stallUpToMs === 0 || this.#random.next() >= STALL_RATIOS[isSync ? "sync" : "other"]) {
+    if (this.#stallUpToMs === 0 || this.#random.next() >= this.#stallRatios[isSync ? "sync" : "other"]) {
       return latencyMs;
     }
     this.#disk.counts.stall++;

@@ -4,6 +4,7 @@ import { encodeCommand, Store } from "../../src/kv/mod.ts";
 import type { Entry } from "../../src/raft/mod.ts";
 import { DataDirectory } from "../../src/storage/data_directory.ts";
 import { permitted } from "./capture.ts";
+import { type Blocking, blocking } from "../storage/blocking.ts";
 
 const { isAllowed, named } = await permitted("read", "write");
 const encoder = new TextEncoder();
@@ -21,9 +22,11 @@ function put(index: number, key: string, value: string): Entry {
   return { index, term: 2, kind: "command", data: encodeCommand(command) };
 }
 
-function open(path: string, store = new Store()): DataDirectory {
+function open(path: string, store = new Store()): Blocking<DataDirectory> {
   const options = { generateId: () => new Uint8Array(16).fill(7), segmentBytes: 1_000 };
-  return DataDirectory.open(new DenoFileSystem(), path, { clusterId: "shop", node: 3 }, options, store);
+  return blocking(
+    DataDirectory.open(new DenoFileSystem(), path, { clusterId: "shop", node: 3 }, options, store),
+  );
 }
 
 /** Writes a no-op and 30 puts across several segments. */

@@ -4,7 +4,7 @@ import type { SourceMutant } from "../../tools/source_mutants.ts";
 export default [{
   name: "rotation-not-announced",
   file: "src/storage/wal/write_ahead_log.ts",
-  find: "this.#recordTails(hardStateCrc, true);",
+  find: "yield* this.#recordTails(hardStateCrc, true);",
   replace: "",
   test: "tests/storage/restore_detection_test.ts",
 }, {

@@ -141,7 +141,7 @@ Deno.test("one fsync may cover several writes: completing the last completes the
   server.step({ kind: "persisted", sequence: 2 });
   assertEquals(
     findSent(server.take(), "AppendEntriesResponse").map(({ message }) => message.matchIndex),
-    [1, 2],
+    [2],
   );
   assertEquals(server.view.log.durableIndex, 2);
 });

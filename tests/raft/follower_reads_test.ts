@@ -110,7 +110,7 @@ Deno.test("a response to an earlier ReadIndex request does not confirm later rea
   assertReady(server.receive(1, readIndexResponse(second, 2)), { reads: [71] });
 });
 
-Deno.test("a ReadIndex request is retried after a timeout, and the retry covers newer reads", () => {
+Deno.test("a ReadIndex request is retried after a timeout, and a late response covers only the reads before it", () => {
   const server = follower();
   server.readAny(70);
   const first = sentRound(server.take());
@@ -120,8 +120,14 @@ Deno.test("a ReadIndex request is retried after a timeout, and the retry covers 
   assertEquals(sentRounds(server.take()), []);
   server.wait(1);
   const second = sentRound(server.take());
-  assertReady(server.receive(1, readIndexResponse(first, 2)), {});
-  assertEquals(server.receive(1, readIndexResponse(second, 2)).reads, [70, 71]);
+  server.readAny(72);
+  server.wait(ELECTION_MIN_MS - 2);
+  server.step({ kind: "message", from: 1, message: appendRequest({ term: 2 }) });
+  server.wait(2);
+  const third = sentRound(server.take());
+  assertEquals(server.receive(1, readIndexResponse(first, 2)).reads, [70]);
+  assertEquals(server.receive(1, readIndexResponse(third, 2)).reads, [71, 72]);
+  assertReady(server.receive(1, readIndexResponse(second, 2)), {});
 });
 
 Deno.test("a follower rejects reads that the leader cannot confirm", () => {

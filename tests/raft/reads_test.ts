@@ -273,16 +273,17 @@ Deno.test("thesis §6.4 a follower echoes the round on a log mismatch, but not t
   assertEquals(rounds, [[[false, 5]], [[false, 0]]]);
 });
 
-Deno.test("thesis §6.4 a concurrent read and command share one request", () => {
+Deno.test("thesis §6.4 a read's round does not wait for the fsync of a concurrent command", () => {
   const leader = settledLeader(VOTERS);
   leader.read(70);
   leader.propose(1);
   const sent = findSent(leader.take(), "AppendEntriesRequest");
-  assertEquals(sent.map(({ to, message }) => [to, message.readRound, message.entries.length]), [[2, 1, 1], [
-    3,
-    1,
-    1,
-  ]]);
+  assertEquals(sent.map(({ to, message }) => [to, message.readRound, message.entries.length]), [
+    [2, 1, 0],
+    [3, 1, 0],
+    [2, 1, 1],
+    [3, 1, 1],
+  ]);
 });
 
 Deno.test("thesis §6.4 a delayed response does not lower a follower's acknowledged round", () => {

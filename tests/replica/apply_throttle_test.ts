@@ -168,11 +168,12 @@ Deno.test("a leader responds to all batches committed together before the next f
   }
   fixture.put("w3", 3);
   fixture.effects.length = 0;
+  fixture.isDiskPaused = true;
   fixture.acknowledge(3);
-  assertEquals(fixture.effects.filter((effect) => /^(respond|flush responses|sync)/.test(effect)), [
+  fixture.completeWrite();
+  assertEquals(fixture.effects.filter((effect) => /^(respond|sync)/.test(effect)), [
     "respond w1",
     "respond w2",
-    "flush responses",
     "sync",
   ]);
 });

@@ -85,25 +85,28 @@ Deno.test("a leader sends new entries, then responds to committed writes, then w
   putEach(fixture, 1, 2);
   fixture.put("r3", 3);
   fixture.effects.length = 0;
+  fixture.isDiskPaused = true;
   fixture.acknowledge(2);
+  fixture.completeWrite();
   assertEquals(steps(fixture), [
     "send AppendEntriesRequest to 2",
     "apply 2",
     "respond r1",
-    "flush responses",
     "append 4",
     "sync",
   ]);
 });
 
-Deno.test("a follower acknowledges new entries before applying committed ones", () => {
+Deno.test("a follower applies committed entries while it writes new ones", () => {
   const fixture = new Fixture([1, 2, 3]);
   const data = new Uint8Array();
   fixture.receive(2, appendRequest({ term: 1, entries: [{ index: 1, term: 1, kind: "noop", data }] }));
   fixture.effects.length = 0;
+  fixture.isDiskPaused = true;
   const entries = [{ index: 2, term: 1, kind: "noop" as const, data }];
   fixture.receive(2, appendRequest({ term: 1, prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 1, entries }));
-  assertEquals(steps(fixture), ["append 2", "sync", "send AppendEntriesResponse to 2", "apply 1"]);
+  fixture.completeWrite();
+  assertEquals(steps(fixture), ["apply 1", "append 2", "sync", "send AppendEntriesResponse to 2"]);
 });
 
 Deno.test("reads in one iteration share a round, but each gets its own result", () => {

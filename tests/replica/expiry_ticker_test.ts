@@ -10,6 +10,7 @@ import { Replica } from "../../src/replica/mod.ts";
 import { type ClockJump, ClockJumpDetector, formatClockJump } from "../../src/replica/clock_jumps.ts";
 import { createStubStorage } from "./stub_storage.ts";
 import { createRaftOptions } from "./options.ts";
+import { INSTANT_DISK } from "../storage/blocking.ts";
 
 const NOON_MS = Date.UTC(2026, 0, 1, 12);
 const DAY_MS = 86_400_000;
@@ -59,7 +60,12 @@ function clusterOfOne() {
   };
   const replica = new Replica<string, ReplicatedState<DeadlineMachine>>(
     options,
-    { send: () => {}, respond: () => {}, emit: (event) => event.kind === "clockJump" && jumps.push(event) },
+    {
+      ...INSTANT_DISK,
+      send: () => {},
+      respond: () => {},
+      emit: (event) => event.kind === "clockJump" && jumps.push(event),
+    },
     0,
   );
   let nowMs = 0;

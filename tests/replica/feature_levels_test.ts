@@ -7,6 +7,7 @@ import { appendRequest } from "../raft/messages.ts";
 import { createStubStorage } from "./stub_storage.ts";
 import { acknowledgement, advanceTime, createRaftOptions, votesFor } from "./options.ts";
 import { goldenFile } from "../../tools/golden.ts";
+import { INSTANT_DISK } from "../storage/blocking.ts";
 import expected from "./testdata/feature_levels.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -39,7 +40,12 @@ function levelledReplica(voters = [1, 2]) {
       snapshotAfterBytes: 1_000_000,
       snapshotChunkBytes: 1_000,
     },
-    { send: () => {}, respond: (_requester, sent) => responses.push(...sent), emit: () => {} },
+    {
+      ...INSTANT_DISK,
+      send: () => {},
+      respond: (_requester, sent) => responses.push(...sent),
+      emit: () => {},
+    },
     0,
   );
   let sequence = 0;

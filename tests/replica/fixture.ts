@@ -16,6 +16,7 @@ import { displacedError, StorageBlockedError } from "../../src/storage/errors.ts
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { createStubStorage } from "./stub_storage.ts";
 import { acknowledgement, advanceTime, createRaftOptions, votesFor } from "./options.ts";
+import { INSTANT_DISK } from "../storage/blocking.ts";
 
 const encoder = new TextEncoder();
 
@@ -26,6 +27,9 @@ export class Fixture {
   readonly responses = new Map<string, ClientResponse[]>();
   readonly events: ReplicaEvent[] = [];
   readonly replica: Replica<string, Store>;
+  /** Disk calls wait for `completeWrite`. */
+  isDiskPaused = false;
+  readonly #diskCalls: Parameters<typeof INSTANT_DISK.callDisk>[] = [];
   diskFails = false;
   diskIsFull = false;
   filesAreMissing = false;
@@ -65,6 +69,9 @@ export class Fixture {
         snapshotChunkBytes: 1_000,
       },
       {
+        wake: () => {},
+        callDisk: (...call) =>
+          this.isDiskPaused ? this.#diskCalls.push(call) : INSTANT_DISK.callDisk(...call),
         send: (to, message) => {
           this.sent.push({ to, message });
           this.effects.push(`send ${message.type} to ${to}`);
@@ -75,9 +82,6 @@ export class Fixture {
           this.effects.push(`respond ${luid}`);
         },
         subscribed: (_luid, stream) => this.subscriptions.push(stream),
-        flushResponses: () => {
-          if (this.effects.at(-1)?.startsWith("respond ")) this.effects.push("flush responses");
-        },
         applied: (_entry, index) => {
           this.effects.push(`apply ${index}`);
           this.nowMs += this.msPerCommand;
@@ -102,6 +106,12 @@ export class Fixture {
     this.lead();
     this.acknowledge(1);
     this.effects.length = 0;
+  }
+
+  /** Lets the paused write run up to its fsync, and flushes. */
+  completeWrite(): void {
+    for (let call; (call = this.#diskCalls.shift()) !== undefined;) INSTANT_DISK.callDisk(...call);
+    this.replica.flush();
   }
 
   wait(ms: number): void {

@@ -4,6 +4,7 @@ import { Store } from "../../src/kv/mod.ts";
 import { Replica } from "../../src/replica/mod.ts";
 import { createStubStorage } from "./stub_storage.ts";
 import { acknowledgement, advanceTime, appendRequest, createRaftOptions, votesFor } from "./options.ts";
+import { INSTANT_DISK } from "../storage/blocking.ts";
 
 const key = new TextEncoder().encode("k");
 const MAX_PENDING = 8;
@@ -17,6 +18,7 @@ class LeaderFixture {
 
   constructor() {
     const output = {
+      ...INSTANT_DISK,
       send: () => {},
       respond: (luid: string, responses: Iterable<ClientResponse>) => {
         assertEquals(this.responses.has(luid), false, `${luid} got two responses`);

@@ -5,6 +5,7 @@ import { Replica } from "../../src/replica/mod.ts";
 import { initializeDirectory } from "../../src/sim/bootstrap.ts";
 import { DataDirectory, FileSystemError, StorageIoError } from "../../src/storage/mod.ts";
 import { advanceTime, createRaftOptions } from "./options.ts";
+import { INSTANT_DISK } from "../storage/blocking.ts";
 
 function open(disk: SimDisk, store: Store): DataDirectory {
   const options = { generateId: () => new Uint8Array(16).fill(7), loadedLogBytes: 0 };
@@ -26,7 +27,7 @@ function start(disk: SimDisk, snapshotAfterBytes = Infinity) {
       ...limits,
       maxBatchCommands: 1,
     },
-    { send() {}, respond() {}, emit() {}, isIterationLong: () => true },
+    { ...INSTANT_DISK, send() {}, respond() {}, emit() {}, isIterationLong: () => true },
     0,
   );
   let [nowMs, sequence] = [0, 0];
@@ -94,7 +95,10 @@ Deno.test("deleting most of the data shrinks the disk, even if writes continue d
     replica.request("delete", { type: "DeleteRequest", ...keyed(key) });
     wait(1);
   }
-  while (replica.hasWork) replica.work();
+  while (replica.hasWork) {
+    replica.work();
+    replica.flush();
+  }
   wait(10);
   assert(storage.logBytes + (storage.snapshot?.totalBytes ?? Infinity) < 1_100_000);
   assert(!replica.hasWork);

@@ -5,6 +5,7 @@
  */
 import { NOTHING_RECOVERED, type Persist } from "../../src/raft/mod.ts";
 import type { DurableStorage } from "../../src/storage/durable_storage.ts";
+import { type DiskTask, io } from "../../src/storage/disk_task.ts";
 
 /** Hooks to observe or fail writes and fsyncs. */
 export interface StorageHooks {
@@ -19,15 +20,20 @@ export function createStubStorage(hooks: StorageHooks = {}): DurableStorage {
   };
   return {
     takeRecovered: () => NOTHING_RECOVERED,
-    append: (persist) => hooks.append?.(persist),
-    sync: () => hooks.sync?.(),
-    readEntries: () => ({ problem: "stub storage has no entries" }),
-    rotateLog: () => 0,
+    append: (persist) => task(() => hooks.append?.(persist)),
+    sync: () => task(() => hooks.sync?.()),
+    readEntries: () => task(() => ({ problem: "stub storage has no entries" })),
+    rotateLog: () => task(() => 0),
     setClusterUid: () => {},
     logBytes: 0,
     snapshot: undefined,
     beginSnapshot: unsupported,
-    openSnapshot: () => undefined,
+    openSnapshot: () => task(() => undefined),
     beginReceiving: unsupported,
   };
+}
+
+/** A task with a single disk call. */
+export function task<Result>(run: () => Result): DiskTask<Result> {
+  return io({ run }, "run");
 }

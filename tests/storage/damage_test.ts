@@ -16,6 +16,7 @@ import {
   describeOpened,
   EMPTY_STATE,
   entry,
+  install,
   open,
   persist,
   type PersistentState,
@@ -265,7 +266,7 @@ Deno.test("a missing received snapshot is detected from the log that restarted a
   const { info, body } = buildSnapshotBody(others, 32);
   const receiver = storage.beginReceiving(info);
   receiver.write(body);
-  receiver.finish(state, false);
+  install(receiver, state, false);
   storage.close();
   disk.remove(`d/${snapshotName(32)}`);
   const { lastIndex } = checkDamage(

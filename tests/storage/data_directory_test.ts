@@ -26,6 +26,7 @@ import {
   takeSnapshot,
 } from "./log_fixture.ts";
 import { goldenFile } from "../../tools/golden.ts";
+import { type Blocking, blocking } from "./blocking.ts";
 import expected from "./testdata/data_directory.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -48,14 +49,18 @@ function diskWith(name: string, bytes: Uint8Array): SimDisk {
   return disk;
 }
 
-function openAs(disk: SimDisk, identity = IDENTITY, options: Partial<OpenOptions> = {}): DataDirectory {
-  return DataDirectory.open(
+function openAs(
+  disk: SimDisk,
+  identity = IDENTITY,
+  options: Partial<OpenOptions> = {},
+): Blocking<DataDirectory> {
+  return blocking(DataDirectory.open(
     disk,
     "d",
     identity,
     { generateId: () => DIRECTORY_ID, ...options },
     new PagesState(),
-  );
+  ));
 }
 
 /** The error of opening "d", which must be one line with a cause or a fix. */

@@ -3,6 +3,7 @@ import { DiskGuard } from "../../src/storage/disk_guard.ts";
 import { StorageIoError } from "../../src/storage/errors.ts";
 import { type AppendFile, FileSystemError, type FileSystemErrorCode } from "../../src/storage/file_system.ts";
 import { FileWatch } from "../../src/storage/file_watch.ts";
+import { runSync } from "../../src/storage/disk_task.ts";
 
 /** Runs the file check with `stat` failing with `code`, then requires the disk to be usable. */
 function checkFiles(code: FileSystemErrorCode): void {
@@ -16,7 +17,7 @@ function checkFiles(code: FileSystemErrorCode): void {
     directory: "d",
     lock: { isReplaced: fail },
   });
-  watch.requireInPlace({ path: "d/file", isInPlace: fail } as unknown as AppendFile);
+  runSync(watch.requireInPlace({ path: "d/file", isInPlace: fail } as unknown as AppendFile));
   guard.requireUsable();
 }
 

@@ -12,6 +12,7 @@ import {
   describeOpened,
   EMPTY_STATE,
   entry,
+  install,
   open,
   pagesOf,
   persist,
@@ -175,7 +176,7 @@ function runHistory(seed: number, steps: readonly Step[]): void {
         const isDone = orCrash(step.crashAfter, () => {
           const receiver = opened.storage.beginReceiving(info);
           for (let at = 0; at < body.length; at += 100) receiver.write(body.subarray(at, at + 100));
-          receiver.finish(opened.state, isKept);
+          install(receiver, opened.state, isKept);
         });
         if (!isDone) break;
         assertEquals(opened.state.pages.length, index);

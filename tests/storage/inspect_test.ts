@@ -19,6 +19,7 @@ import {
   takeSnapshot,
 } from "./log_fixture.ts";
 import { goldenFile } from "../../tools/golden.ts";
+import { blocking } from "./blocking.ts";
 import expected from "./testdata/inspect.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -183,7 +184,7 @@ Deno.test("inspectDirectory() rejects a missing directory", () => {
 /** Puts the snapshot of entry 20 of another directory into "d". */
 function addStraySnapshot(disk: SimDisk, identity = IDENTITY): string {
   const options = { generateId: () => new Uint8Array(16).fill(0xee) };
-  const other = DataDirectory.open(disk, "other", identity, options, new PagesState());
+  const other = blocking(DataDirectory.open(disk, "other", identity, options, new PagesState()));
   const batch = persist(
     { currentTerm: 1, votedFor: 1 },
     ...Array.from({ length: 20 }, (_, at) => entry(at + 1, 1, 10)),

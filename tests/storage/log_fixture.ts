@@ -8,11 +8,12 @@ import { ByteWriter } from "../../packraft/bytes/byte_writer.ts";
 import type { Entry, HardState, LogPosition, Persist } from "../../src/raft/types.ts";
 import { SimDisk, type SimDiskOptions } from "../../src/platform/virtual/disk.ts";
 import { DataDirectory, type OpenOptions } from "../../src/storage/data_directory.ts";
-import type { RestorableState, SnapshotInfo } from "../../src/storage/durable_storage.ts";
+import type { RestorableState, SnapshotInfo, SnapshotReceiver } from "../../src/storage/durable_storage.ts";
 import type { FileOwner } from "../../src/storage/file_header.ts";
 import type { FileSystem } from "../../src/storage/file_system.ts";
 import { RecordFormat } from "../../src/storage/wal/log_format.ts";
 import { encodeSegmentHeader, type SegmentHeader } from "../../src/storage/wal/segment_format.ts";
+import { type Blocking, blocking } from "./blocking.ts";
 
 export const DIRECTORY_ID = Uint8Array.from({ length: 16 }, (_, i) => 0x91 + 7 * i);
 export const IDENTITY = { clusterId: "test-cluster", node: 2 };
@@ -117,7 +118,9 @@ export class PagesState implements RestorableState {
 }
 
 export interface Opened {
-  readonly storage: DataDirectory;
+  readonly storage: Blocking<DataDirectory>;
+  /** The same directory, whose tasks the caller runs. */
+  readonly directory: DataDirectory;
   readonly state: PagesState;
 }
 
@@ -125,10 +128,11 @@ export interface Opened {
 export function open(fileSystem: FileSystem, options: Partial<OpenOptions> = {}, path = "d"): Opened {
   const state = new PagesState();
   const all = { generateId: () => DIRECTORY_ID.slice(), segmentBytes: 4096, ...options };
-  return { storage: DataDirectory.open(fileSystem, path, IDENTITY, all, state), state };
+  const directory = DataDirectory.open(fileSystem, path, IDENTITY, all, state);
+  return { storage: blocking(directory), directory, state };
 }
 
-export function appendAndSync(storage: DataDirectory, batch: Persist): void {
+export function appendAndSync(storage: Blocking<DataDirectory>, batch: Persist): void {
   storage.append(batch);
   storage.sync();
 }
@@ -197,7 +201,11 @@ export function statesAfterEachRecord(from: PersistentState, batches: readonly P
 }
 
 /** Takes a snapshot of `log` up to `index`. */
-export function takeSnapshot(storage: DataDirectory, { log }: PersistentState, index: number): SnapshotInfo {
+export function takeSnapshot(
+  storage: Blocking<DataDirectory>,
+  { log }: PersistentState,
+  index: number,
+): SnapshotInfo {
   const writer = storage.beginSnapshot(positionOf(log, index));
   try {
     for (const page of pagesOf(log, index)) writer.write(page);
@@ -206,6 +214,17 @@ export function takeSnapshot(storage: DataDirectory, { log }: PersistentState, i
     writer.abort();
     throw error;
   }
+}
+
+/** Installs a completely received snapshot. */
+export function install(
+  receiver: Blocking<SnapshotReceiver>,
+  state: RestorableState,
+  keepsLog: boolean,
+): void {
+  receiver.publish();
+  receiver.restore(state);
+  receiver.compactLog(keepsLog);
 }
 
 export function positionOf(log: readonly Entry[], index: number): LogPosition {

@@ -7,9 +7,18 @@ import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { LockFileWriter } from "../../src/storage/lock_file.ts";
 import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import { snapshotName } from "../../src/storage/snapshot/snapshot_format.ts";
-import { appendAndSync, buildSnapshotBody, createDisk, entry, open, persist } from "./log_fixture.ts";
+import {
+  appendAndSync,
+  buildSnapshotBody,
+  createDisk,
+  entry,
+  install,
+  open,
+  persist,
+} from "./log_fixture.ts";
 import { checkLostSegment } from "./lost_segment.ts";
 import { goldenFile } from "../../tools/golden.ts";
+import { runSync } from "../../src/storage/disk_task.ts";
 import expected from "./testdata/lost_segment.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -49,7 +58,7 @@ Deno.test("a copy without its last segment reports the missing segment", () => {
   disk.makeDirectory("copy");
   for (const name of disk.list("d").filter((name) => name !== segmentName(3))) {
     const file = disk.openAppend(`copy/${name}`, { create: true });
-    appendAll(file, disk.read(`d/${name}`));
+    runSync(appendAll(file, disk.read(`d/${name}`)));
     file.close();
   }
   golden("missing-last-segment", String(inspectDirectory(disk, "copy").copied));
@@ -81,7 +90,7 @@ Deno.test("a snapshot that arrives before the first batch does not hide that the
   const { info, body } = buildSnapshotBody([1, 2, 3, 4].map((index) => entry(index, 1)), 4);
   const receiver = storage.beginReceiving(info);
   receiver.write(body);
-  receiver.finish(state, false);
+  install(receiver, state, false);
   disk.killProcess();
   const next = open(disk, {}, "d").storage;
   assertEquals(next.recovered.diskState, "damaged");
@@ -167,7 +176,7 @@ Deno.test("losing a received snapshot is damage only once something was written 
     const receiver = storage.beginReceiving(info);
     receiver.write(body);
     disk.capacityBytes = 0;
-    receiver.finish(state, false);
+    install(receiver, state, false);
     if (batch !== undefined) {
       assertThrows(() => storage.append(batch), StorageBlockedError);
       disk.capacityBytes = Infinity;

@@ -17,6 +17,7 @@ import {
   describeOpened,
   EMPTY_STATE,
   entry,
+  install,
   open,
   type Opened,
   pagesOf,
@@ -93,7 +94,7 @@ Deno.test("a snapshot that finishes after a newer one was received is discarded"
   const { info, body } = buildSnapshotBody(createState(12).log, 12);
   const receiver = storage.beginReceiving(info);
   receiver.write(body);
-  receiver.finish(state, false);
+  install(receiver, state, false);
   assertEquals(writer.finish(), info);
   assertEquals(listFiles(disk, "snapshot-"), [snapshotName(12)]);
   golden("writer-closed", assertThrows(() => writer.write(new Uint8Array(1)), Error).message);
@@ -128,7 +129,7 @@ Deno.test("abort() leaves nothing behind and keeps the older snapshot", () => {
   const receiver = storage.beginReceiving(info);
   receiver.write(body.subarray(0, 100));
   receiver.abort();
-  golden("receiver-closed", assertThrows(() => receiver.finish(state, false), Error).message);
+  golden("receiver-closed", assertThrows(() => install(receiver, state, false), Error).message);
   assertEquals([disk.list("d"), storage.snapshot], [before, older]);
 });
 
@@ -207,7 +208,7 @@ Deno.test("a received snapshot replaces either the whole log or a prefix", () =>
       assertEquals(receiver.receivedBytes, at);
       receiver.write(body.subarray(at, at + 33));
     }
-    receiver.finish(opened.state, keepsLog);
+    install(receiver, opened.state, keepsLog);
     assertEquals(opened.state.pages.length, index);
     assertEquals(opened.storage.snapshot, info);
     const expected = { hardState: persisted.hardState, log };
@@ -242,7 +243,7 @@ Deno.test("a corrupt, mismatched or stale received snapshot is rejected without 
     const receiver = storage.beginReceiving(announced);
     const error = assertThrows(() => {
       receiver.write(sent);
-      receiver.finish(state, false);
+      install(receiver, state, false);
     }, BadSnapshotError);
     golden(name, error.message);
     receiver.abort();
@@ -275,7 +276,7 @@ Deno.test("snapshot-log-gap, torn-snapshot: a crash at any step leaves the old s
           else {
             const receiver = storage.beginReceiving(info);
             for (let at = 0; at < body.length; at += 120) receiver.write(body.subarray(at, at + 120));
-            receiver.finish(opened.state, kind === "kept");
+            install(receiver, opened.state, kind === "kept");
           }
           isDone = true;
         } catch (error) {
@@ -324,7 +325,7 @@ Deno.test("disk-full: a snapshot that does not fit is rejected and removed, and 
         const receiver = storage.beginReceiving(info);
         try {
           receiver.write(body);
-          receiver.finish(state, false);
+          install(receiver, state, false);
         } catch (error) {
           receiver.abort();
           throw error;
@@ -381,7 +382,7 @@ Deno.test("disk-full: the hard state survives if the segment after a received sn
     const hardState = { currentTerm: 8, votedFor: 3 };
     storage.append(persist(hardState));
     disk.capacityBytes = disk.paths().reduce((sum, path) => sum + disk.read(path).length, 0) + freeBytes;
-    receiver.finish(state, false);
+    install(receiver, state, false);
     storage.sync();
     disk.crash();
     disk.capacityBytes = Infinity;

@@ -1,5 +1,5 @@
 /**
- * An in-memory disk with fault injection: failed, stalled or silently ineffective fsyncs, short writes, a
+ * An in-memory disk with fault injection: failed or silently ineffective fsyncs, short writes, a
  * full disk, bit flips and crashes.
  *
  * A crash preserves the first `durableBytes` of each file. Each unsynced sector survives at random, the file
@@ -40,8 +40,6 @@ export interface SimDiskOptions {
   readonly nowMs?: () => number;
   /** Writes beyond this fail with `noSpace`. Defaults to unlimited. */
   readonly capacityBytes?: number;
-  /** Called during a stalled fsync, so that the simulator can advance time. */
-  readonly onStall?: (ms: number) => void;
   /** Called before each operation. If it throws, the operation does not happen and the caller gets the error. */
   readonly beforeOperation?: (operation: DiskOperation, path: string) => void;
 }
@@ -62,7 +60,6 @@ export class SimDisk implements FileSystem {
   readonly counts: DiskFaultCounts = { ...ZERO_COUNTS };
   /** The capacity can be changed at any time. */
   capacityBytes: number;
-  onStall: ((ms: number) => void) | undefined;
   beforeOperation: ((operation: DiskOperation, path: string) => void) | undefined;
   readonly nowMs: () => number;
   readonly #random: () => number;
@@ -79,7 +76,6 @@ export class SimDisk implements FileSystem {
     this.#random = options.random;
     this.nowMs = options.nowMs ?? (() => 0);
     this.capacityBytes = options.capacityBytes ?? Infinity;
-    this.onStall = options.onStall;
     this.beforeOperation = options.beforeOperation;
     this.faults = { ...NO_FAULTS, ...options.faults };
   }
@@ -402,9 +398,6 @@ export class SimDisk implements FileSystem {
   }
 
   #sync(path: string, file: SimFile): void {
-    if (this.faults.stall > 0 && this.#shouldInject("stall")) {
-      this.onStall?.(this.#random() * this.faults.stallUpToMs);
-    }
     if (this.#shouldInject("syncError")) throw ioError("sync", path);
     if (!this.#shouldInject("lyingSync")) file.sync();
   }

@@ -13,9 +13,6 @@ export interface DiskFaults {
   renameError: number;
   /** An fsync reports success without making anything durable. */
   lyingSync: number;
-  /** An fsync stalls for a uniform random time up to `stallUpToMs`, which is passed to `onStall`. */
-  stall: number;
-  stallUpToMs: number;
   /** On a crash, per unsynced sector: the sector is lost. */
   loseSector: number;
   /** On a crash, per file: the file is cut off within its unsynced bytes. */
@@ -29,9 +26,10 @@ export interface DiskFaults {
 /** How often each fault was injected. */
 export type DiskFaultCounts = { [Name in DiskFaultName]: number };
 /** The faults that have a probability. */
-export type DiskProbability = Exclude<keyof DiskFaults, "stallUpToMs">;
+export type DiskProbability = keyof DiskFaults;
 export type DiskFaultName =
   | DiskProbability
+  | "stall"
   | "noSpace"
   | "bitFlip"
   | "crash"
@@ -43,12 +41,10 @@ export const NO_FAULTS: Readonly<DiskFaults> = {
   syncError: 0,
   renameError: 0,
   lyingSync: 0,
-  stall: 0,
   loseSector: 0,
   loseTail: 0,
   tearInsideSector: 0,
   loseNameChange: 0,
-  stallUpToMs: 0,
 };
 
 export const ZERO_COUNTS: Readonly<DiskFaultCounts> = {

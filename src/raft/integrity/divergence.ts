@@ -43,7 +43,8 @@ export function hashIndexFor(leader: Leader, compared: StateComparison): number 
   if (differsAt === 0) {
     // Alternate: a lagging follower never has the latest hash, and one restored from a later snapshot never
     // has the disputed one.
-    return (compared.missingHashCount % 2 === 1 && disputedAfter(leader, agreesUpTo)) || leader.hashIndex;
+    const asksForDisputed = compared.missingHashCount > 0 && leader.reads.round % 2 === 1;
+    return (asksForDisputed && disputedAfter(leader, agreesUpTo)) || leader.hashIndex;
   }
   if (isAgreementOld) return agreesUpTo;
   return differsAt - agreesUpTo > 1 ? Math.floor((agreesUpTo + differsAt) / 2) : differsAt;

@@ -96,7 +96,8 @@ export function checkQuorum(state: ServerState, leader: Leader): void {
   const quorumRoundTripMs = roundTripsMs.sort((a, b) => a - b)[state.quorum - 1];
   if (quorumRoundTripMs !== undefined) electionTimeout.recordDelay(quorumRoundTripMs, monotonicMs);
   else {
-    electionTimeout.lengthen(monotonicMs); // the followers may only be slow
+    // If a response arrives after all, the gap will show that this was a false alarm.
+    electionTimeout.recordContact(state.currentTerm, monotonicMs - electionTimeout.maxMs);
     becomeFollower(
       state,
       state.currentTerm,
@@ -111,9 +112,10 @@ export function handleAppendEntriesResponse(
   from: NodeId,
   response: AppendEntriesResponse,
 ): void {
-  if (state.role.name !== "leader" || !state.rules.countsForTerm(response.requestTerm, state.currentTerm)) {
-    return;
+  if (state.role.name !== "leader") {
+    return state.electionTimeout.recordContact(response.requestTerm, state.monotonicMs);
   }
+  if (!state.rules.countsForTerm(response.requestTerm, state.currentTerm)) return;
   const progress = state.role.progress.get(from);
   if (progress === undefined) return;
   if (Math.max(response.matchIndex, response.prevLogIndex) > state.log.lastIndex) {

@@ -29,7 +29,7 @@ export class ElectionTimeout {
   #scale = 1;
   #calmSinceMs = 0;
   #longestDelayMs = 0;
-  /** When the leaders of the two latest terms were last heard from, newest first. */
+  /** The last contact in each of the two latest terms, newest first. */
   #contacts: { readonly term: number; monotonicMs: number }[] = [];
 
   constructor(configured: Range) {
@@ -60,10 +60,10 @@ export class ElectionTimeout {
   }
 
   /**
-   * Records a message from the leader of `term`. One from a leader that was just replaced reveals a false alarm: a
-   * restarted node would no longer lead that term.
+   * Records a message between the leader of `term` and a follower. Even after a new election, a late one reveals a
+   * false alarm, because a restarted node would no longer lead that term.
    */
-  recordLeaderMessage(term: number, monotonicMs: number): void {
+  recordContact(term: number, monotonicMs: number): void {
     for (const contact of this.#contacts) {
       if (contact.term !== term) continue;
       this.recordDelay(monotonicMs - contact.monotonicMs, monotonicMs);

@@ -195,7 +195,7 @@ export class ScenarioContext {
   /** Delays each fsync by a random time up to `upToMs`; 0 clears the fault. */
   stall(node: NodeId, upToMs: number): void {
     this.#world.apply({ kind: "diskStall", node, upToMs });
-    if (upToMs > 0) this.disk(node, { stall: 1 });
+    this.#world.host(node).diskFaults.stall(upToMs, { sync: 1, other: 0 });
   }
 
   /** Makes the disk full. */

@@ -20,7 +20,8 @@ function stopsAfter(event: ReplicaEvent): boolean {
     {
       transferLeadership: noop,
       stopReplica: noop,
-      abortSnapshots: noop,
+      abortReplica: noop,
+      drainDisk: (onIdle) => onIdle(undefined),
       disconnect: noop,
       closeDirectory: noop,
     },

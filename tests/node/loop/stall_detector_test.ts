@@ -22,20 +22,6 @@ Deno.test("StallDetector yields in long iterations, and logs a stall with its fi
   golden("iteration", lines);
 });
 
-Deno.test("StallDetector extends an iteration by its fsync time, up to a limit", () => {
-  let nowMs = 0;
-  const now = () => nowMs;
-  const detector = new StallDetector(new ThrottledLog(() => {}, now), now);
-  const workedMs = [20, 1, 120].map((syncMs) => {
-    detector.begin("AppendEntriesRequest");
-    detector.waitForDisk(() => nowMs += syncMs);
-    const syncedMs = nowMs;
-    while (!detector.shouldYield) nowMs++;
-    return nowMs - syncedMs;
-  });
-  assertEquals(workedMs, [21, 4, 31]);
-});
-
 Deno.test("StallDetector measures work outside iterations", () => {
   const lines: string[] = [];
   let nowMs = 0;

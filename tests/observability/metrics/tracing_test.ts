@@ -5,6 +5,7 @@ import { Store } from "../../../src/kv/mod.ts";
 import { NodeMetrics, type Outgoing, TracedReplica } from "../../../src/observability/metrics/mod.ts";
 import { createStubStorage } from "../../replica/stub_storage.ts";
 import { acknowledgement, advanceTime, createRaftOptions, votesFor } from "../../replica/options.ts";
+import { INSTANT_DISK } from "../../storage/blocking.ts";
 
 Deno.test("a lagging follower receives the trace context along with the write", () => {
   const outgoing: Outgoing = { headers: undefined };
@@ -26,6 +27,7 @@ Deno.test("a lagging follower receives the trace context along with the write", 
       snapshotChunkBytes: 1_000,
     },
     {
+      ...INSTANT_DISK,
       send: (to) => {
         const parent = outgoing.headers && decodeTraceParent(outgoing.headers);
         if (parent !== undefined) traced.push([to, parent.traceId]);

@@ -9,6 +9,7 @@ import {
 import { type AppendFile, FileSystemError } from "../../../src/storage/file_system.ts";
 import { seededRandom } from "../../storage/log_fixture.ts";
 import { goldenFile } from "../../../tools/golden.ts";
+import { blocking } from "../../storage/blocking.ts";
 import expected from "./testdata/disk.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -165,19 +166,15 @@ Deno.test("a full SimDisk does a short write, then fails with noSpace", () => {
   assertEquals(disk.counts.noSpace, 4);
 });
 
-Deno.test("SimDisk injects and counts errors, lying fsyncs, stalls and short writes", () => {
-  const stalls: number[] = [];
-  const disk = createDisk({ lyingSync: 1, stall: 1, stallUpToMs: 500 }, 1, {
-    onStall: (ms) => stalls.push(ms),
-  });
+Deno.test("SimDisk injects and counts errors, lying fsyncs and short writes", () => {
+  const disk = createDisk({ lyingSync: 1 });
   const file = create(disk);
   disk.faults.loseNameChange = 0;
   file.append(ones(10));
   file.sync();
   assertEquals(disk.counts.lyingSync, 2, "one file, one directory");
   assertEquals(disk.durableBytes("d/f"), undefined);
-  assert(stalls.length === 1 && (stalls[0] ?? -1) >= 0 && (stalls[0] ?? 501) < 500);
-  Object.assign(disk.faults, { lyingSync: 0, stall: 0, syncError: 1 });
+  Object.assign(disk.faults, { lyingSync: 0, syncError: 1 });
   assertEquals(assertThrows(() => file.sync(), FileSystemError).code, "io");
   assertThrows(() => disk.syncDirectory("d"), FileSystemError);
   Object.assign(disk.faults, { syncError: 0, appendError: 1, renameError: 1 });
@@ -186,13 +183,12 @@ Deno.test("SimDisk injects and counts errors, lying fsyncs, stalls and short wri
   Object.assign(disk.faults, { appendError: 0, shortWrite: 1 });
   const accepted = file.append(ones(100));
   assert(accepted >= 1 && accepted < 100);
-  const { syncError, appendError, renameError, shortWrite, stall } = disk.counts;
-  assertEquals({ syncError, appendError, renameError, shortWrite, stall }, {
+  const { syncError, appendError, renameError, shortWrite } = disk.counts;
+  assertEquals({ syncError, appendError, renameError, shortWrite }, {
     syncError: 2,
     appendError: 1,
     renameError: 1,
     shortWrite: 1,
-    stall: 1,
   });
 });
 
@@ -284,7 +280,7 @@ Deno.test("the time recorded in the lock file survives relocking and a power fai
   disk.makeDirectory("d");
   const lock = disk.lock("d");
   disk.syncDirectory("d");
-  lock.recordTails({}, true);
+  blocking(lock).recordTails({}, true);
   lock.close();
   disk.lock("d");
   disk.crash();

@@ -402,7 +402,7 @@ Deno.test("a re-registered member reports its second removal too", () => {
     const entries = [configurationEntry(first, 1, VOTERS, [4]), configurationEntry(second, 1, VOTERS)];
     const prev = { prevLogIndex: first - 1, prevLogTerm: first === 1 ? 0 : 1 };
     server.receiveDurably(1, appendRequest({ term: 1, ...prev, entries, leaderCommit: second }));
-    for (let timeouts = 0; timeouts < 2; timeouts++) server.wait(ELECTION_MAX_MS);
+    for (let timeouts = 0; timeouts < 2; timeouts++) server.wait(server.view.electionTimeoutMs);
     return findEvents(server.settle(), "removed");
   });
   assertEquals(removals.map(({ index }) => index), [2, 4]);

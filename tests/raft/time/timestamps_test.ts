@@ -92,14 +92,15 @@ Deno.test("no wall-clock time is logged without samples from a majority", () => 
   assertEquals(loggedTimestamps(leader).at(-1), { timeMs: 0, passedMs: 10 });
 });
 
-Deno.test("elapsed time uses the slower of two clocks and excludes stalls", () => {
+Deno.test("elapsed time uses the slower of two clocks and excludes stalls beyond the election timeout", () => {
   const leader = createLeader([1], 1, [], OPTIONS);
   const from = leader.nowMs;
   leader.step({ kind: "time", nowMs: from + 100, monotonicMs: from + 5_000 }); // the wall clock was set
   leader.step({ kind: "time", nowMs: from + 9_000, monotonicMs: from + 5_030 }); // the election clock jumped
   leader.step({ kind: "time", nowMs: from + 9_100, monotonicMs: from + 5_130, stalledMs: 93 });
+  leader.step({ kind: "time", nowMs: from + 10_100, monotonicMs: from + 6_130, stalledMs: 993 });
   propose(leader);
-  assertEquals(loggedTimestamps(leader).at(-1)?.passedMs, 100 + 30 + 7);
+  assertEquals(loggedTimestamps(leader).at(-1)?.passedMs, 100 + 30 + 100 + 7);
 });
 
 Deno.test("a new leader counts time up to its last leader contact, excluding the leaderless gap", () => {

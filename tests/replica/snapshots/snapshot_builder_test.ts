@@ -1,27 +1,41 @@
-import { assertEquals } from "@std/assert";
+import { assertEquals, fail } from "@std/assert";
 import type { ReplicatedState } from "../../../src/state_machine/mod.ts";
 import { SnapshotBuilder } from "../../../src/replica/snapshots/snapshot_builder.ts";
-import { createStubStorage } from "../stub_storage.ts";
+import { createStubStorage, task } from "../stub_storage.ts";
+import { snapshotOptions } from "./fixture.ts";
 
 Deno.test("a long iteration ends a snapshot slice after one page, and no page is lost", () => {
   const position = { index: 7, term: 1 };
   const written: number[] = [];
-  const beginSnapshot = () => ({
+  const writer = {
     position,
     writtenBytes: 0,
     write: (page: Uint8Array) => void written.push(...page),
-    sync() {},
-    abort() {},
-    finish: () => ({ ...position, totalBytes: 3, checksum: 1 }),
-  });
+    *flush() {},
+    *sync() {},
+    *abort() {},
+    finish: () => task(() => ({ ...position, totalBytes: 3, checksum: 1 })),
+  };
   const store = {
     approximateBytes: 3,
     *snapshotPages() {
       for (const byte of [1, 2, 3]) yield Uint8Array.of(byte);
     },
   } as ReplicatedState;
-  const builder = new SnapshotBuilder({ ...createStubStorage(), beginSnapshot }, store, Infinity);
-  builder.start(position, 0);
-  assertEquals([builder.slice(0, 0, () => true).kind, written], ["more", [1]]);
-  assertEquals([builder.slice(0, 0, () => false).kind, written], ["taken", [1, 2, 3]]);
+  const options = {
+    ...snapshotOptions(),
+    store,
+    storage: { ...createStubStorage(), beginSnapshot: () => task(() => writer) },
+  };
+  let isTaken = false;
+  const builder = new SnapshotBuilder(options, { onTaken: () => isTaken = true, onFailed: fail });
+  const slice = (isIterationLong: boolean) => {
+    builder.slice(() => isIterationLong);
+    options.disk.deliverResults();
+    return [isTaken, written];
+  };
+  builder.start(position);
+  options.disk.deliverResults();
+  assertEquals(slice(true), [false, [1]]);
+  assertEquals(slice(false), [true, [1, 2, 3]]);
 });

@@ -7,6 +7,7 @@ import { StorageBlockedError } from "../../../src/storage/errors.ts";
 import { FileSystemError } from "../../../src/storage/file_system.ts";
 import { createStubStorage } from "../stub_storage.ts";
 import { goldenFile } from "../../../tools/golden.ts";
+import { snapshotOptions } from "./fixture.ts";
 import expected from "./testdata/snapshot_scheduler.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -14,6 +15,7 @@ const golden = goldenFile(import.meta, expected);
 Deno.test("a snapshot request fails with a warning instead of returning a corrupt snapshot", () => {
   const snapshot = { index: 7, term: 1, totalBytes: 10, checksum: 1 };
   const responses: ClientResponse["type"][] = [];
+  const options = snapshotOptions();
   const scheduler = new SnapshotScheduler<string>({
     node: 1,
     storage: {
@@ -26,15 +28,17 @@ Deno.test("a snapshot request fails with a warning instead of returning a corrup
       },
     },
     store: { lastApplied: snapshot.index, *snapshotPages() {} } as unknown as ReplicatedState,
-    afterBytes: Infinity,
+    ...options,
     termAt: () => 1,
     emit() {},
     respond: (_requester, [{ type }]) => responses.push(type),
   });
-  scheduler.request("before", 0);
+  scheduler.request("before");
+  options.disk.deliverResults();
   scheduler.replace(snapshot, "a bit has flipped");
   assertEquals(scheduler.warnings, [], "nothing has failed yet");
-  scheduler.request("after", 0);
+  scheduler.request("after");
+  options.disk.deliverResults();
   assertEquals(responses, ["SnapshotResponse", "ErrorResponse"]);
   golden("replacement-failed", scheduler.warnings.join());
 });

@@ -3,13 +3,14 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../../packraft/mod.ts";
 import { Store } from "../../../src/kv/mod.ts";
 import { MembersError, Replica, type ReplicaEvent } from "../../../src/replica/mod.ts";
-import { SnapshotSender } from "../../../src/replica/snapshots/snapshot_transfer.ts";
+import { readChunk } from "./fixture.ts";
 import { SimDisk } from "../../../src/platform/virtual/disk.ts";
 import { DataDirectory } from "../../../src/storage/data_directory.ts";
 import { appendRequest, noop } from "../../raft/messages.ts";
-import { createStubStorage } from "../stub_storage.ts";
+import { createStubStorage, task } from "../stub_storage.ts";
 import { createConfiguration, createRaftOptions } from "../options.ts";
 import { goldenFile } from "../../../tools/golden.ts";
+import { blocking, INSTANT_DISK } from "../../storage/blocking.ts";
 import goldenText from "./testdata/snapshots.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, goldenText);
@@ -33,7 +34,7 @@ class Node {
     this.voters = voters;
     this.snapshotAfterBytes = snapshotAfterBytes;
     // Initialize the directory, since an empty one would trigger the rejoin protocol.
-    const storage = this.#open(new Store());
+    const storage = blocking(this.#open(new Store()));
     storage.append({ sequence: 0, hardState: { currentTerm: 0, votedFor: 0 }, entries: [] });
     storage.close();
     this.replica = this.#start();
@@ -65,6 +66,7 @@ class Node {
         snapshotChunkBytes: 100,
       },
       {
+        ...INSTANT_DISK,
         send: (to, message) => this.sent.push({ to, message }),
         respond: (luid, responses) => this.responses.set(luid, [...responses]),
         emit: (event) => this.events.push(event),
@@ -234,7 +236,7 @@ function readChunks(
     { generateId: () => new Uint8Array(16).fill(1), segmentBytes: 4_096 },
     new Store(),
   );
-  const reader = directory.openSnapshot();
+  const reader = blocking(directory).openSnapshot();
   assert(reader !== undefined);
   const { index, term, totalBytes, checksum } = reader.info;
   const chunks = [];
@@ -464,18 +466,13 @@ Deno.test("a snapshot with a wrong lastIncludedIndex is rejected, and the correc
 
 Deno.test("an offset beyond the end of the snapshot restarts the transfer", () => {
   const storage = { snapshot: { index: 7, term: 1, totalBytes: 10, checksum: 1 } };
-  const read = (offset: number, count: number) => new Uint8Array(10).subarray(offset, offset + count);
-  const sender = new SnapshotSender(
-    {
-      ...createStubStorage(),
-      ...storage,
-      openSnapshot: () => ({ info: storage.snapshot, read, close() {} }),
-    },
-    4,
-    { isDamaged: false, replace() {} },
-  );
+  const read = (offset: number, count: number) =>
+    task(() => new Uint8Array(10).subarray(offset, offset + count));
+  const openSnapshot = () => task(() => ({ info: storage.snapshot, read, *close() {} }));
+  const local = { isDamaged: false, replace() {}, restore() {}, onInstalled() {} };
+  const options = { storage: { ...createStubStorage(), ...storage, openSnapshot }, chunkBytes: 4, local };
   const offsets = [0, 4, 8, 10, 2 ** 40].map((offset) => {
-    const message = sender.createMessage({ to: 2, term: 1, index: 7, offset });
+    const message = readChunk(options, { to: 2, term: 1, index: 7, offset });
     return [message?.offset, message?.data.length];
   });
   assertEquals(offsets, [[0, 4], [4, 4], [8, 2], [0, 4], [0, 4]]);

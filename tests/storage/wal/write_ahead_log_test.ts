@@ -23,6 +23,7 @@ import {
 } from "../log_fixture.ts";
 import { slowTest } from "../../../tools/slow.ts";
 import { goldenFile } from "../../../tools/golden.ts";
+import type { Blocking } from "../blocking.ts";
 import expected from "./testdata/write_ahead_log.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -239,7 +240,7 @@ Deno.test("open() syncs the unsynced writes of a killed process", () => {
 
 /** Fills segments, overwrites entries and takes snapshots. Calls `onSynced` after each fsync. */
 function runWorkload(
-  storage: DataDirectory,
+  storage: Blocking<DataDirectory>,
   from: PersistentState,
   onWritten: (batch: Persist) => void,
   onSynced: () => void,

@@ -165,7 +165,7 @@ export class DenoFileSystem implements FileSystem {
     withFsErrors("rename", from, () => Deno.renameSync(from, to));
   }
 
-  remove(path: string): void {
+  remove(path: string, _options?: RemoveOptions): void {
     withFsErrors("remove", path, () => Deno.removeSync(path));
   }
 

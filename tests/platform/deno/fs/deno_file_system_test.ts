@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertMatch, assertNotEquals, assertThrows } from "@std/assert";
-import { DenoFileSystem } from "../../../../src/platform/deno/fs/deno_file_system.ts";
+import { callDisk, DenoFileSystem } from "../../../../src/platform/deno/fs/deno_file_system.ts";
 import { DataDirectoryError, StorageBlockedError, StorageError } from "../../../../src/storage/errors.ts";
 import { type AppendFile, FileSystemError } from "../../../../src/storage/file_system.ts";
 import { segmentName } from "../../../../src/storage/wal/segment_format.ts";
@@ -12,6 +12,7 @@ import {
   describeOpened,
   EMPTY_STATE,
   entry,
+  install,
   open as openIn,
   type Opened,
   persist,
@@ -20,6 +21,8 @@ import {
 import { checkLostSegment } from "../../../storage/lost_segment.ts";
 import { redact } from "../../../node/redact.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
+import { blocking } from "../../../storage/blocking.ts";
+import { type DiskTask, io, runInBackground } from "../../../../src/storage/disk_task.ts";
 import expected from "./testdata/deno_file_system.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -115,7 +118,7 @@ test("compaction keeps only the segments and snapshots needed for a restart", (t
   const receiver = second.storage.beginReceiving(info);
   receiver.write(body.subarray(0, 999));
   receiver.write(body.subarray(999));
-  receiver.finish(second.state, false);
+  install(receiver, second.state, false);
   assertEquals(old?.read(0, 1e6).length, old?.info.totalBytes, "an open snapshot stays readable");
   old?.close();
   second.storage.close();
@@ -266,24 +269,30 @@ test("EMFILE is reported as noDescriptor, not noSpace", () => {
   }
 });
 
-test("the log recovers from EMFILE at any step of creating a segment or snapshot", (temp) => {
-  const { openSync } = Deno;
+function run<Result>(task: DiskTask<Result>): Promise<Result> {
+  return new Promise((resolve, reject) => runInBackground(task, callDisk, resolve, reject));
+}
+
+test("the log recovers from EMFILE at any step of creating a segment or snapshot", async (temp) => {
+  const { open: realOpen } = Deno;
   for (let granted = 0, left = -1; left < 0; granted++) {
-    const { storage } = openIn(fileSystem, { segmentBytes: 1_000 }, `${temp}/${granted}`);
+    const { storage, directory } = openIn(fileSystem, { segmentBytes: 1_000 }, `${temp}/${granted}`);
     appendAndSync(storage, persist({ currentTerm: 1, votedFor: 1 }, entry(1, 1, 2_000)));
     left = granted;
-    Deno.openSync = (...args) => {
-      if (left-- > 0) return openSync(...args);
+    Deno.open = (...args) => {
+      if (left-- > 0) return realOpen(...args);
       throw Object.assign(new Error("Too many open files (os error 24)"), { code: "EMFILE" });
     };
     try {
-      appendAndSync(storage, persist(undefined, entry(2, 1, 2_000)));
-      takeSnapshot(storage, { ...EMPTY_STATE, log: [entry(1, 1, 2_000)] }, 1);
+      await run(directory.append(persist(undefined, entry(2, 1, 2_000))));
+      const writer = await run(directory.beginSnapshot({ index: 1, term: 1 }));
+      writer.write(Uint8Array.of(1));
+      await run(writer.finish()).finally(() => run(writer.abort()));
     } catch (error) {
       if (!(error instanceof StorageBlockedError)) throw error;
       assertMatch(error.message, /Too many open files.*limit/);
     } finally {
-      Deno.openSync = openSync;
+      Deno.open = realOpen;
     }
     appendAndSync(storage, persist({ currentTerm: 2, votedFor: 1 }, entry(2, 2, 10)));
     storage.close();
@@ -341,7 +350,7 @@ test("updating the lock file never frees its block, which a full disk could not 
     throw Object.assign(new Error("No space left on device"), { code: "ENOSPC" });
   };
   try {
-    lock.recordTails({}, true);
+    blocking(lock).recordTails({}, true);
   } finally {
     prototype.writeSync = writeSync;
     lock.close();
@@ -412,7 +421,7 @@ test(
   "a lock held by another process is reported with its pid and released when it is killed",
   async (temp) => {
     const holder = `
-    import { DenoFileSystem } from ${
+    import { callDisk, DenoFileSystem } from ${
       JSON.stringify(import.meta.resolve("../../../../src/platform/deno/fs/deno_file_system.ts"))
     };
     import { DataDirectory } from ${
@@ -460,23 +469,22 @@ const LARGE_BYTES = 8 * 1024 * 1024;
 
 test("large obsolete files are deleted in the background, at the latest on unlock", async (directory) => {
   const lock = fileSystem.lock(directory);
-  const discard = (...names: string[]) => {
+  const discard = async (...names: string[]) => {
     for (const name of names) {
       Deno.writeFileSync(`${directory}/${name}`, new Uint8Array(LARGE_BYTES));
-      fileSystem.remove(`${directory}/${name}`, { isGarbage: true });
+      await run(io(fileSystem, "remove", `${directory}/${name}`, { isGarbage: true }));
     }
   };
   const before = fileSystem.list(directory);
 
-  discard("a", "b");
-  assertEquals(fileSystem.kindOf(`${directory}/b`), "file");
+  await discard("a", "b");
   await eventually(
     "both files to be deleted",
     20_000,
     () => fileSystem.list(directory).length === before.length,
   );
 
-  discard("c", "d");
+  await discard("c", "d");
   lock.close();
   assertEquals(fileSystem.list(directory), before);
 });
@@ -484,50 +492,41 @@ test("large obsolete files are deleted in the background, at the latest on unloc
 test("a large obsolete file is not unlinked while open, so that close() never blocks on freeing it", async (directory) => {
   const lock = fileSystem.lock(directory);
   const exists = (name: string) => fileSystem.list(directory).includes(name);
-  const discard = (name: string, readerCount: number) => {
+  const discard = async (name: string, readerCount: number) => {
     Deno.writeFileSync(`${directory}/${name}`, new Uint8Array(LARGE_BYTES));
     const readers = Array.from({ length: readerCount }, () => fileSystem.openRead(`${directory}/${name}`));
-    fileSystem.remove(`${directory}/${name}`, { isGarbage: true });
+    await run(io(fileSystem, "remove", `${directory}/${name}`, { isGarbage: true }));
     return readers;
   };
-  const [first, second, other] = [...discard("a", 2), ...discard("b", 1)];
+  const [first, second, other] = [...await discard("a", 2), ...await discard("b", 1)];
   first?.close();
-  discard("later", 0);
+  await discard("later", 0);
   await eventually("the later file to be deleted", 20_000, () => !exists("later"));
   assertEquals([exists("a"), exists("b")], [true, true]);
 
   second?.close();
   await eventually("deletion after the last reader closes", 20_000, () => !exists("a"));
+  if (other) await run(io(other, "close"));
   lock.close();
   assertEquals(exists("b"), false);
-  other?.close();
-});
-
-test("background truncation of an unfinished file spares a new file with the same name", async (directory) => {
-  const path = `${directory}/a.tmp`;
-  Deno.writeFileSync(path, new Uint8Array(LARGE_BYTES));
-  using old = Deno.openSync(path);
-  fileSystem.remove(path, { isUnfinished: true });
-  Deno.writeTextFileSync(path, "new", { createNew: true });
-  await fileSystem.whenRemoved();
-  assertEquals([old.statSync().size, Deno.readTextFileSync(path)], [0, "new"]);
 });
 
 for (const [kind, copy] of Object.entries({ copies: Deno.copyFileSync, links: Deno.linkSync })) {
-  test(`deferred deletion spares a backup of ${kind} that replaces the directory`, (temp) => {
+  test(`deferred deletion spares a backup of ${kind} that replaces the directory`, async (temp) => {
     const [data, backup] = [`${temp}/data`, `${temp}/backup`];
     for (const directory of [data, backup]) Deno.mkdirSync(directory);
     const lock = fileSystem.lock(data);
-    const [first, second] = ["a", "b"].map((name) => {
+    const [first, second] = await Promise.all(["a", "b"].map(async (name) => {
       Deno.writeFileSync(`${data}/${name}`, new Uint8Array(LARGE_BYTES));
       copy(`${data}/${name}`, `${backup}/${name}`);
       const reader = fileSystem.openRead(`${data}/${name}`);
-      fileSystem.remove(`${data}/${name}`, { isGarbage: true });
+      await run(io(fileSystem, "remove", `${data}/${name}`, { isGarbage: true }));
       return reader;
-    });
+    }));
     Deno.renameSync(data, `${temp}/old`);
     Deno.renameSync(backup, data);
-    for (const open of [first, lock, second]) open?.close();
+    if (first) await run(io(first, "close"));
+    for (const open of [lock, second]) open?.close();
     assertEquals(fileSystem.list(data), ["a", "b"]);
   });
 }

@@ -12,12 +12,14 @@ import {
   buildSnapshotBody,
   entry,
   IDENTITY,
+  install,
   open,
   PagesState,
   persist,
 } from "../../../storage/log_fixture.ts";
 import { redact } from "../../../node/redact.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
+import type { Blocking } from "../../../storage/blocking.ts";
 import expected from "./testdata/displaced_files.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -39,7 +41,7 @@ class TimedFileSystem extends DenoFileSystem {
 /** `run` gets an open directory with one entry. The next append triggers a file check. */
 function test(
   name: string,
-  run: (storage: DataDirectory, path: string, clock: { timeMs: number }) => void,
+  run: (storage: Blocking<DataDirectory>, path: string, clock: { timeMs: number }) => void,
 ): void {
   if (!mayUseFiles) console.log(`ignored for lack of --allow-read or --allow-write: ${name}`);
   Deno.test(name, { ignore: !mayUseFiles || Deno.build.os === "windows" }, () => {
@@ -128,15 +130,16 @@ test(
 const FIRST = [entry(1, 1)];
 
 /** Each starts a temporary file, which `finish` renames into place. */
-const NEW_FILES: Record<string, (storage: DataDirectory) => { finish(): unknown; abort(): void }> = {
-  "a snapshot": (storage) => storage.beginSnapshot({ index: 1, term: 1 }),
-  "a received snapshot": (storage) => {
-    const { info, body } = buildSnapshotBody(FIRST, 1);
-    const receiver = storage.beginReceiving(info);
-    receiver.write(body);
-    return { finish: () => receiver.finish(new PagesState(), true), abort: () => receiver.abort() };
-  },
-};
+const NEW_FILES: Record<string, (storage: Blocking<DataDirectory>) => { finish(): unknown; abort(): void }> =
+  {
+    "a snapshot": (storage) => storage.beginSnapshot({ index: 1, term: 1 }),
+    "a received snapshot": (storage) => {
+      const { info, body } = buildSnapshotBody(FIRST, 1);
+      const receiver = storage.beginReceiving(info);
+      receiver.write(body);
+      return { finish: () => install(receiver, new PagesState(), true), abort: () => receiver.abort() };
+    },
+  };
 
 for (const [what, begin] of Object.entries(NEW_FILES)) {
   test(

@@ -1,0 +1,78 @@
+/** The adaptive election timeout (src/raft/time/election_timeout.ts). */
+import { assert, assertEquals } from "@std/assert";
+import { ElectionTimeout } from "../../../src/raft/time/election_timeout.ts";
+import { acknowledge, createSettledLeader, ELECTION_MAX_MS, HEARTBEAT_MS, TestServer } from "../harness.ts";
+import { appendRequest, findEvents } from "../messages.ts";
+
+const VOTERS = [1, 2, 3];
+const GRANTED = { requestTerm: 1, voteGranted: true, rejection: "none", configurationIndex: 0 } as const;
+
+/** A candidate whose vote is not durable yet. */
+function candidate(): TestServer {
+  const server = new TestServer(1, VOTERS);
+  server.waitForWake();
+  server.receive(2, { type: "PreVoteResponse", term: 0, ...GRANTED });
+  return server;
+}
+
+function scale(server: TestServer): number {
+  return server.view.electionTimeoutMs / ELECTION_MAX_MS;
+}
+
+Deno.test("the timeout doubles up to a cap, and shrinks to what the last calm period needed", () => {
+  const timeout = new ElectionTimeout({ min: 225, max: 270 });
+  for (let count = 0; count < 10; count++) timeout.lengthen(0);
+  assertEquals([timeout.minMs, timeout.maxMs], [7_200, 8_640]);
+  const delays = [[600, 19_000], [80, 20_000], [80, 39_000], [80, 40_000], [60_000, 100_000]] as const;
+  assertEquals(delays.map(([delayMs, atMs]) => (timeout.recordDelay(delayMs, atMs), timeout.minMs)), [
+    7_200,
+    900,
+    900,
+    225,
+    225,
+  ]);
+});
+
+Deno.test("unanswered pre-votes do not lengthen the timeout", () => {
+  const server = new TestServer(1, VOTERS);
+  for (let count = 0; count < 5; count++) server.waitForWake();
+  assertEquals([server.view.role, scale(server)], ["preCandidate", 1]);
+});
+
+Deno.test("an election does not time out before the candidate's own vote is durable", () => {
+  const server = candidate();
+  for (let count = 0; count < 5; count++) server.waitForWake();
+  assertEquals([server.view.role, server.view.currentTerm, scale(server)], ["candidate", 1, 1]);
+});
+
+Deno.test("an election that times out lengthens the timeout, and a late vote still wins it", () => {
+  const server = candidate();
+  server.settle();
+  for (let count = 0; count < 2; count++) server.waitForWake();
+  assertEquals([server.view.role, scale(server)], ["preCandidate", 2]);
+  server.receive(2, { type: "RequestVoteResponse", term: 1, ...GRANTED });
+  assertEquals([server.view.role, server.view.currentTerm], ["leader", 1]);
+});
+
+Deno.test("a failover lengthens the timeout only if the old leader turns out to be alive", () => {
+  const server = new TestServer(1, VOTERS);
+  server.receiveDurably(2, appendRequest({ term: 1 }));
+  server.waitForWake();
+  server.receiveDurably(3, appendRequest({ term: 2 }));
+  assertEquals(scale(server), 1);
+  server.receiveDurably(2, appendRequest({ term: 1 }));
+  assertEquals(scale(server), 2);
+});
+
+Deno.test("a steady stream of reads does not keep a transfer from timing out", () => {
+  const leader = createSettledLeader(VOTERS, 1, []);
+  leader.transfer(1, 3);
+  let hasFailed = false;
+  for (let token = 2; token < 100; token++) {
+    leader.wait(HEARTBEAT_MS / 3);
+    leader.read(token);
+    hasFailed ||= findEvents(leader.take(), "transferFailed").length > 0;
+acknowledge(leader, 2);
+  }
+  assert(hasFailed);
+});
