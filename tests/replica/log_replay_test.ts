@@ -93,7 +93,7 @@ Deno.test("deleting most of the data shrinks the disk, even if writes continue d
   for (let key = 0; key < 6; key++) {
     assertEquals(replica.hasWork, key === 5);
     replica.request("delete", { type: "DeleteRequest", ...keyed(key) });
-    wait(1);
+    for (let flush = 0; flush < 3; flush++) wait(1); // apply, rotate the log, open the snapshot
   }
   while (replica.hasWork) {
     replica.work();
