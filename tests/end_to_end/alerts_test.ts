@@ -12,6 +12,7 @@ import { programProblem, testOnProcesses } from "../chaos/registration.ts";
 import { eventually, transferLeadership, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { HttpCluster } from "../http/http_node.ts";
 import { EVAL_TIME, INTERVAL, type Scrape, toInputSeries } from "./scrapes.ts";
+import { KeyValueMachine } from "../../src/kv/key_value_machine.ts";
 
 const RULES = fileURLToPath(new URL("../../deploy/alerts.yml", import.meta.url));
 const PROMTOOL = environmentVariable("PROMTOOL") ?? "promtool";
@@ -26,12 +27,12 @@ const problem = programProblem(PROMTOOL);
 class ScrapedCluster extends HttpCluster {
   readonly scrapes: Scrape[] = [];
   readonly client = new RpcClient({ servers: this.servers, timeoutMs: 20_000 });
-  readonly #realSync = Deno.FsFile.prototype.syncDataSync;
+  readonly #realSync = Deno.FsFile.prototype.syncData;
 
   static async create(nodeCount: number): Promise<ScrapedCluster> {
     const cluster = new ScrapedCluster(nodeCount);
     // There are so few samples that one slow fsync on the host's disk would fire DraftySlowDisk.
-    Deno.FsFile.prototype.syncDataSync = () => {};
+    Deno.FsFile.prototype.syncData = () => Promise.resolve();
     await Promise.all(cluster.config.nodes.map(({ id }) => cluster.start(id)));
     await cluster.client.put("colour", "green");
     await cluster.scrapeWhen(HAS_LEADER, "every");
@@ -57,14 +58,14 @@ class ScrapedCluster extends HttpCluster {
   }
 
   override async [Symbol.asyncDispose](): Promise<void> {
-    Deno.FsFile.prototype.syncDataSync = this.#realSync;
+    Deno.FsFile.prototype.syncData = this.#realSync;
     this.client.close();
     await super[Symbol.asyncDispose]();
   }
 }
 
 /** Stubs a method of `Deno.FsFile` for the duration of `run`. */
-async function withFileStub<Name extends "syncDataSync" | "writeSync">(
+async function withFileStub<Name extends "syncData" | "write">(
   name: Name,
   method: Deno.FsFile[Name],
   run: () => Promise<void>,
@@ -160,26 +161,42 @@ testOnProcesses("alerts on frequent leader changes", async () => {
   await assertAlerts(cluster.scrapes, "DraftyFrequentElections");
 }, problem);
 
-testOnProcesses("a slow disk triggers the disk, write latency and event loop alerts", async () => {
+testOnProcesses("a slow disk triggers the disk and write latency alerts", async () => {
   await using cluster = await ScrapedCluster.create(1);
-  const slowSync = () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, SLOW_SYNC_MS);
-  await withFileStub("syncDataSync", slowSync, async () => {
+  const slowSync = () => new Promise<void>((resolve) => setTimeout(resolve, SLOW_SYNC_MS));
+  await withFileStub("syncData", slowSync, async () => {
     await cluster.client.put("colour", "red");
     await cluster.client.put("colour", "blue");
   });
   await cluster.scrape();
-  await assertAlerts(cluster.scrapes, "DraftyEventLoopStalled", "DraftySlowDisk", "DraftySlowWrites");
+  await assertAlerts(cluster.scrapes, "DraftySlowDisk", "DraftySlowWrites");
+}, problem);
+
+testOnProcesses("alerts on a stalled event loop", async () => {
+  await using cluster = await ScrapedCluster.create(1);
+  const { apply } = KeyValueMachine.prototype;
+  KeyValueMachine.prototype.apply = function (...args) {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, SLOW_SYNC_MS);
+    return apply.apply(this, args);
+  };
+  try {
+    for (const colour of ["red", "blue"]) await cluster.client.put("colour", colour);
+  } finally {
+    KeyValueMachine.prototype.apply = apply;
+  }
+  await cluster.scrape();
+  await assertAlerts(cluster.scrapes, "DraftyEventLoopStalled", "DraftySlowWrites");
 }, problem);
 
 testOnProcesses("alerts on a full and on a nearly full disk", async () => {
   await using cluster = await ScrapedCluster.create(1);
-  const write = Deno.FsFile.prototype.writeSync;
+  const write = Deno.FsFile.prototype.write;
   const noSpace = function (this: Deno.FsFile, bytes: Uint8Array) {
     // The lock file is overwritten in place, which needs no free space.
     if (bytes.length < MAX_LOCK_RECORD_BYTES) return write.call(this, bytes);
     throw Object.assign(new Error("No space left on device (os error 28)"), { code: "ENOSPC" });
   };
-  await withFileStub("writeSync", noSpace, async () => {
+  await withFileStub("write", noSpace, async () => {
     for (let i = 0; i < 3; i++) {
       await assertRejects(() => cluster.client.put("colour", "red", { timeoutMs: 300 }));
       await cluster.scrape();

@@ -96,8 +96,8 @@ export async function until(condition: () => boolean, what: string, limitMs = 30
 }
 
 /** Waits until a node logs that it is the leader. Even a single node does not elect itself immediately. */
-export function untilLeader(log: RecordedLog): Promise<void> {
-  return until(() => log.count({ event: "role", to: "leader" }) > 0, "a leader");
+export function untilLeader(log: RecordedLog, times = 1): Promise<void> {
+  return until(() => log.count({ event: "role", to: "leader" }) >= times, "a leader");
 }
 
 export async function writeAll(connection: Deno.Conn, bytes: Uint8Array): Promise<void> {

@@ -53,7 +53,7 @@ class Fixture implements AsyncDisposable {
       log: this.log.write,
     });
     this.#started.push(running);
-    if (this.config.nodes.length === 1) await untilLeader(this.log);
+    if (this.config.nodes.length === 1) await untilLeader(this.log, this.#started.length);
     return running;
   }
 
@@ -161,18 +161,17 @@ testOnLoopback(
     await using fixture = new Fixture();
     const running = await fixture.start();
     assertEquals((await fixture.send(put(1, "kept"))).length, 1);
-    const sync = Deno.FsFile.prototype.syncDataSync;
+    const sync = Deno.FsFile.prototype.syncData;
     try {
-      Deno.FsFile.prototype.syncDataSync = () => {
-        throw Object.assign(new Error("Input/output error (os error 5)"), { code: "EIO" });
-      };
+      Deno.FsFile.prototype.syncData = () =>
+        Promise.reject(Object.assign(new Error("Input/output error (os error 5)"), { code: "EIO" }));
       // The read is served from committed state before the write reaches the disk.
       const responses = await fixture.send(put(2, "lost"), GET);
       assertEquals(responses.map((response) => response.type === "GetResponse" && response.value), [
         new TextEncoder().encode("kept"),
       ]);
     } finally {
-      Deno.FsFile.prototype.syncDataSync = sync;
+      Deno.FsFile.prototype.syncData = sync;
     }
     const { error, reason } = await running.exited;
     assertEquals(error?.code, "diskFailed");
