@@ -20,6 +20,7 @@ const RETRY_INTERVAL_MS = 20;
 
 interface EtcdNode {
   readonly httpAddress: string;
+  readonly peerPort: number;
   readonly command: Deno.Command;
   child?: Deno.ChildProcess;
 }
@@ -50,49 +51,59 @@ export class GoClient {
   }
 }
 
-export class EtcdCluster implements Cluster {
-  readonly #directory = Deno.makeTempDirSync({ prefix: "etcd-" });
-  readonly #nodes: readonly EtcdNode[];
-  readonly #client: GoClient;
+interface EtcdOptions {
+  readonly flags?: readonly string[];
+  /** The host that peers connect to, if the nodes are behind proxies. */
+  readonly advertisedHost?: string;
+  /** For each node, a command that executes its arguments. */
+  readonly wrappers?: readonly (readonly string[])[];
+}
 
-  constructor(settings: Settings, flags: readonly string[] = []) {
-    this.#client = new GoClient(settings, this);
-    const addresses = freePorts(HOST, 6).map((port) => `${HOST}:${port}`);
-    const peers = addresses.splice(3).map((address) => `http://${address}`);
-    this.#nodes = addresses.map((httpAddress, i) => {
-      const args = [
+export class EtcdProcesses implements AsyncDisposable {
+  readonly nodes: readonly EtcdNode[];
+  readonly #directory = Deno.makeTempDirSync({ prefix: "etcd-" });
+
+  constructor(program: string, { flags = [], advertisedHost = HOST, wrappers = [] }: EtcdOptions) {
+    const ports = freePorts(HOST, 6);
+    const peerPorts = ports.splice(3);
+    const peers = peerPorts.map((port) => `http://${advertisedHost}:${port}`);
+    this.nodes = peerPorts.map((peerPort, i) => {
+      const httpAddress = `${HOST}:${ports[i]}`;
+      const [command = "", ...args] = [
+        ...wrappers[i] ?? [],
+        program,
         `--name=n${i}`,
         `--data-dir=${this.#directory}/${i}`,
         `--listen-client-urls=http://${httpAddress}`,
         `--advertise-client-urls=http://${httpAddress}`,
-        `--listen-peer-urls=${peers[i]}`,
+        `--listen-peer-urls=http://${HOST}:${peerPort}`,
         `--initial-advertise-peer-urls=${peers[i]}`,
         `--initial-cluster=${peers.map((peer, i) => `n${i}=${peer}`).join()}`,
         ...flags,
       ];
-      return { httpAddress, command: new Deno.Command(settings.programs.etcd, { args, stderr: "null" }) };
+      return { httpAddress, peerPort, command: new Deno.Command(command, { args, stderr: "null" }) };
     });
   }
 
   startAll(): Promise<void> {
-    for (const node of this.#nodes) node.child ??= node.command.spawn();
+    for (const node of this.nodes) node.child ??= node.command.spawn();
     return Promise.resolve();
   }
 
   async killAll(): Promise<void> {
-    await Promise.all(this.#nodes.map(kill));
+    await Promise.all(this.nodes.map(kill));
   }
 
   findLeader(): ReturnType<Cluster["findLeader"]> {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
     return eventually("etcd to elect a leader", TIMEOUT_MS, async () => {
       const statuses = await Promise.all(
-        this.#nodes.map((node) => post(node, "maintenance/status", {}, signal)),
+        this.nodes.map((node) => post(node, "maintenance/status", {}, signal)),
       );
       if (!statuses.every((status) => status?.leader && status.raftAppliedIndex === statuses[0].raftIndex)) {
         return;
       }
-      const node = this.#nodes[statuses.findIndex(({ header, leader }) => header.member_id === leader)];
+      const node = this.nodes[statuses.findIndex(({ header, leader }) => header.member_id === leader)];
       return node?.child && { pid: node.child.pid, httpAddress: node.httpAddress, kill: () => kill(node) };
     });
   }
@@ -102,7 +113,7 @@ export class EtcdCluster implements Cluster {
     const acknowledged = new AbortController();
     const timeout = AbortSignal.timeout(TIMEOUT_MS);
     const signal = AbortSignal.any([acknowledged.signal, timeout]);
-    const running = this.#nodes.filter(({ child }) => child !== undefined);
+    const running = this.nodes.filter(({ child }) => child !== undefined);
     const body = { key: btoa("probe"), value: VALUE.toBase64() };
     for (let attempt = 0; !signal.aborted; attempt++) {
       void post(running[attempt % running.length]!, "kv/put", body, signal)
@@ -112,6 +123,20 @@ export class EtcdCluster implements Cluster {
     timeout.throwIfAborted();
   }
 
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.killAll();
+    await Deno.remove(this.#directory, { recursive: true });
+  }
+}
+
+export class EtcdCluster extends EtcdProcesses implements Cluster {
+  readonly #client: GoClient;
+
+  constructor(settings: Settings, flags: readonly string[] = []) {
+    super(settings.programs.etcd, { flags });
+    this.#client = new GoClient(settings, this);
+  }
+
   preload(): Promise<void> {
     return this.#client.preload();
   }
@@ -119,14 +144,9 @@ export class EtcdCluster implements Cluster {
   load(load: Load): Promise<Statistics> {
     return this.#client.load(load);
   }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.killAll();
-    await Deno.remove(this.#directory, { recursive: true });
-  }
 }
 
-async function kill(node: EtcdNode): Promise<void> {
+export async function kill(node: EtcdNode): Promise<void> {
   const { child } = node;
   node.child = undefined;
   child?.kill("SIGKILL");
@@ -134,7 +154,7 @@ async function kill(node: EtcdNode): Promise<void> {
 }
 
 /** Calls etcd's JSON gateway. Resolves to undefined on failure. */
-async function post({ httpAddress }: EtcdNode, path: string, body: object, signal: AbortSignal) {
+export async function post({ httpAddress }: EtcdNode, path: string, body: object, signal: AbortSignal) {
   try {
     const request = { method: "POST", body: JSON.stringify(body), signal };
     const response = await fetch(`http://${httpAddress}/v3/${path}`, request);

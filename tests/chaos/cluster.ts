@@ -321,8 +321,9 @@ function clusterToml(
   nodes: readonly NodeAddress[],
   storage: TestClusterOptions["storage"],
 ): string {
-  const tables = nodes.map(({ id, host, peerPort, clientPort, httpPort }) =>
+  const tables = nodes.map(({ id, host, listen, peerPort, clientPort, httpPort }) =>
     `[[nodes]]\nid = ${id}\nhost = "${host}"\npeer_port = ${peerPort}\nclient_port = ${clientPort}\n` +
+    (listen === undefined ? "" : `listen = "${listen}"\n`) +
     (httpPort === undefined ? "" : `http_port = ${httpPort}\n`)
   );
   const files = storage === undefined

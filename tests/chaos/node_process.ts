@@ -19,10 +19,12 @@ export function draftyCommand(
   args: readonly string[],
   program = PROGRAM_PATH,
   permissions = PERMISSIONS,
+  wrapper: readonly string[] = [],
 ): Deno.Command {
   const logArgs = args[0] === "--node" && !args.includes("--log") ? ["--log", "text"] : [];
-  return new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--no-prompt", ...permissions, program, ...args, ...logArgs],
+  const [command = "", ...rest] = [...wrapper, Deno.execPath(), "run", "--quiet", "--no-prompt"];
+  return new Deno.Command(command, {
+    args: [...rest, ...permissions, program, ...args, ...logArgs],
     stdin: "null",
     stdout: "piped",
     stderr: "piped",
@@ -58,6 +60,8 @@ export class NodeProcess {
   /** Takes effect on the next start. */
   program = PROGRAM_PATH;
   permissions = PERMISSIONS;
+  /** A command that executes its arguments under its own pid, as `nice` does. */
+  wrapper: readonly string[] = [];
   readonly #args: readonly string[];
   readonly #onUnexpectedExit: (message: string) => void;
   #running: Running | undefined;
@@ -118,7 +122,12 @@ export class NodeProcess {
   /** Resolves once the node is listening. Rejects if it exits first. */
   async start(): Promise<void> {
     if (this.#running !== undefined) throw new Error(`node ${this.id} is already running`);
-    const child = draftyCommand([...this.#args, "--log", "json"], this.program, this.permissions).spawn();
+    const child = draftyCommand(
+      [...this.#args, "--log", "json"],
+      this.program,
+      this.permissions,
+      this.wrapper,
+    ).spawn();
     const isReady = Promise.withResolvers<void>();
     // A node prints its first line on stdout once it is listening.
     const outputs = [this.#collectLog(child.stdout, isReady.resolve), this.#collectLog(child.stderr)];
