@@ -12,10 +12,11 @@ export {
   type TupleKey,
   tuplePrefixRange,
 } from "./tuple_key.ts";
+export { runToEnd, type Sliced } from "./sliced.ts";
 export { decodeU64, encodeU64, MAX_U64 } from "./u64.ts";
 export { decodeV8Number, encodeV8Number } from "./v8_numbers.ts";
-export { formatV8AsJson, previewV8 } from "./v8_preview.ts";
+export { formatV8AsJson, formatV8AsJsonInSlices, previewV8 } from "./v8_preview.ts";
 export { decodeV8 } from "./v8_reader.ts";
-export { encodeV8 } from "./v8_writer.ts";
+export { encodeJsonAsV8, encodeV8, MAX_V8_DEPTH } from "./v8_writer.ts";
 export { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "./v8_tags.ts";
 export { encodeQueueName, QUEUE_STATES, queueKeyPrefix, QueueKeys, type QueueState } from "./queue_keys.ts";

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { runToEnd, type Sliced } from "./sliced.ts";
 import { V8Input } from "./v8_input.ts";
 import {
   ERROR_CLASS_TAGS,
@@ -23,26 +24,33 @@ const MAX_DEPTH = 100;
 const MAX_BIGINT_BYTES = 256;
 const MAX_BUFFER_BYTES = 64;
 const MAX_BYTES_PER_CHARACTER = 4;
+const CHARACTERS_PER_SLICE = 8 * 1024;
+const PAGE_LENGTH = 512;
 const JSON_LITERALS = new Map<number, string>([[TAG.null, "null"], [TAG.true, "true"], [TAG.false, "false"]]);
 
 /** The value in JavaScript-like notation, truncated with "…" after `maxLength` characters. Accepts any bytes. */
 export function previewV8(bytes: Uint8Array, maxLength: number): string {
-  const output: string[] = [];
+  const output = new Output();
   try {
-    new Formatter(bytes, output, maxLength, false).value();
-    return output.join("");
+    runToEnd(new Formatter(bytes, output, maxLength, false).value());
+    return output.slice();
   } catch (error) {
-    if (error instanceof LimitError) return `${output.join("").toWellFormed()}…`;
+    if (error instanceof LimitError) return `${output.slice().toWellFormed()}…`;
     return `(${bytes.length} bytes, no preview available)`;
   }
 }
 
 /** The value as JSON text; undefined if it is malformed, or JSON cannot represent it in `maxLength` characters. */
 export function formatV8AsJson(bytes: Uint8Array, maxLength: number): string | undefined {
-  const output: string[] = [];
+  return runToEnd(formatV8AsJsonInSlices(bytes, maxLength));
+}
+
+/** The interruptible form of {@linkcode formatV8AsJson}. */
+export function* formatV8AsJsonInSlices(bytes: Uint8Array, maxLength: number): Sliced<string | undefined> {
+  const output = new Output();
   try {
-    new Formatter(bytes, output, maxLength, true).value();
-    return output.join("");
+    yield* new Formatter(bytes, output, maxLength, true).value();
+    return output.slice();
   } catch {
     return undefined;
   }
@@ -50,12 +58,34 @@ export function formatV8AsJson(bytes: Uint8Array, maxLength: number): string | u
 
 class LimitError extends Error {}
 
-/** The target of a back-reference: a range of output chunks, without `end` while incomplete, or a buffer's contents. */
+/** Text in pages of equal length, so that the cost of a range does not depend on how many writes produced it. */
+class Output {
+  length = 0;
+  readonly #pages: string[] = [];
+  #tail = "";
+
+  append(text: string): void {
+    this.length += text.length;
+    for (this.#tail += text; this.#tail.length >= PAGE_LENGTH; this.#tail = this.#tail.slice(PAGE_LENGTH)) {
+      this.#pages.push(this.#tail.slice(0, PAGE_LENGTH));
+    }
+  }
+
+  slice(start = 0, end = this.length): string {
+    let text = "";
+    for (let at = start - start % PAGE_LENGTH; at < end; at += PAGE_LENGTH) {
+      text += (this.#pages[at / PAGE_LENGTH] ?? this.#tail).slice(Math.max(0, start - at), end - at);
+    }
+    return text;
+  }
+}
+
+/** The target of a back-reference: a range of the output, without `end` while incomplete, or a buffer's contents. */
 type Referent = { readonly start: number; end?: number } | Uint8Array;
 
 class Formatter {
   readonly #input: V8Input;
-  readonly #output: string[];
+  readonly #output: Output;
   readonly #json: boolean;
   /** The space inside brackets and after separators. */
   readonly #space: string;
@@ -63,8 +93,9 @@ class Formatter {
   readonly #referents: Referent[] = [];
   #remaining: number;
   #depth = 0;
+  #sliceStart = 0;
 
-  constructor(bytes: Uint8Array, output: string[], maxLength: number, json: boolean) {
+  constructor(bytes: Uint8Array, output: Output, maxLength: number, json: boolean) {
     this.#input = new V8Input(bytes);
     this.#output = output;
     this.#remaining = maxLength;
@@ -73,7 +104,11 @@ class Formatter {
   }
 
   /** Every value writes at least one character, so the length limit also bounds the work. */
-  value(tag = this.#input.tag()): void {
+  *value(tag = this.#input.tag()): Sliced {
+    if (this.#output.length - this.#sliceStart >= CHARACTERS_PER_SLICE) {
+      this.#sliceStart = this.#output.length;
+      yield;
+    }
     const input = this.#input;
     switch (tag) {
       case TAG.undefined:
@@ -96,19 +131,21 @@ class Formatter {
     const literal = JSON_LITERALS.get(tag);
     if (literal !== undefined) return this.#write(literal);
     const scalar = this.#readScalar(tag);
-    if (scalar === undefined) this.#referable(() => this.#object(tag));
-    else if (Object.is(scalar, -0)) this.#writeNonJson("-0");
+    if (scalar === undefined) {
+      if (this.#depth++ > MAX_DEPTH) throw new LimitError();
+      const referent = this.#addReferent();
+      yield* this.#object(tag);
+      referent.end = this.#output.length;
+      this.#depth--;
+    } else if (Object.is(scalar, -0)) this.#writeNonJson("-0");
     else if (typeof scalar === "number" && !Number.isFinite(scalar)) this.#writeNonJson(`${scalar}`);
     else this.#write(JSON.stringify(scalar));
   }
 
-  #referable(format: () => void): void {
-    if (this.#depth++ > MAX_DEPTH) throw new LimitError();
-    const referent: Referent = { start: this.#output.length };
+  #addReferent(): { end?: number } {
+    const referent: Referent = { start: this.#output.length, end: undefined };
     this.#referents.push(referent);
-    format();
-    referent.end = this.#output.length;
-    this.#depth--;
+    return referent;
   }
 
   #reference(): void {
@@ -116,27 +153,23 @@ class Formatter {
     if (referent === undefined) throw this.#input.malformed("dangling reference");
     if (referent instanceof Uint8Array) this.#buffer(referent);
     else if (referent.end === undefined) this.#writeNonJson("[Circular]");
-    else this.#write(this.#output.slice(referent.start, referent.end).join(""));
+    else this.#write(this.#output.slice(referent.start, referent.end));
   }
 
-  #object(tag: number): void {
+  *#object(tag: number): Sliced {
     const input = this.#input;
     switch (tag) {
       case TAG.object:
-        return this.#items("{", "}", TAG.objectEnd, (tag) => this.#property(this.#readName(tag)));
+        return yield* this.#items("{", "}", TAG.objectEnd, (tag) => this.#property(this.#readName(tag)));
       case TAG.denseArray:
       case TAG.sparseArray:
-        return this.#array(tag === TAG.denseArray);
+        return yield* this.#array(tag === TAG.denseArray);
       case TAG.map:
         this.#writeNonJson("Map ");
-        return this.#items("{", "}", TAG.mapEnd, (tag) => {
-          this.value(tag);
-          this.#write(" => ");
-          this.value();
-        });
+        return yield* this.#items("{", "}", TAG.mapEnd, (tag) => this.#mapEntry(tag));
       case TAG.set:
         this.#writeNonJson("Set ");
-        return this.#items("{", "}", TAG.setEnd, (tag) => this.value(tag));
+        return yield* this.#items("{", "}", TAG.setEnd, (tag) => this.value(tag));
       case TAG.date:
         return this.#writeNonJson(new Date(input.double()).toJSON() ?? "Invalid Date");
       case TAG.trueObject:
@@ -155,17 +188,23 @@ class Formatter {
         );
       }
       case TAG.error:
-        return this.#error();
+        return yield* this.#error();
     }
     throw input.malformed(`unsupported tag ${tag}`);
   }
 
-  #items(open: string, close: string, endTag: number, formatItem: (tag: number) => void): void {
+  *#mapEntry(tag: number): Sliced {
+    yield* this.value(tag);
+    this.#write(" => ");
+    yield* this.value();
+  }
+
+  *#items(open: string, close: string, endTag: number, formatItem: (tag: number) => Sliced): Sliced {
     let separator = "";
     this.#write(open);
     for (let tag = this.#input.tag(); tag !== endTag; tag = this.#input.tag()) {
       this.#write(separator + this.#space);
-      formatItem(tag);
+      yield* formatItem(tag);
       separator = ",";
     }
     this.#input.varint(); // the item count
@@ -173,27 +212,24 @@ class Formatter {
   }
 
   /** V8 also uses the sparse format, index-value pairs, for arrays that no longer have holes. */
-  #array(dense: boolean): void {
+  *#array(dense: boolean): Sliced {
     const length = this.#input.varint();
     let count = 0;
-    this.#items("[", "]", dense ? TAG.denseArrayEnd : TAG.sparseArrayEnd, (tag) => {
-      if (dense && count < length) this.value(tag);
-      else {
-        const name = this.#readName(tag);
-        if (name !== `${count}`) {
-          this.#writeNonJson("");
-          return this.#property(name);
-        }
-        this.value();
+    yield* this.#items("[", "]", dense ? TAG.denseArrayEnd : TAG.sparseArrayEnd, (tag) => {
+      const name = dense && count < length ? undefined : this.#readName(tag);
+      if (name !== undefined && name !== `${count}`) {
+        this.#writeNonJson("");
+        return this.#property(name);
       }
       count++;
+      return name === undefined ? this.value(tag) : this.value();
     });
     if (this.#input.varint() !== count) this.#writeNonJson(` (length ${length})`);
   }
 
-  #property(name: string): void {
+  #property(name: string): Sliced {
     this.#write(`${!this.#json && /^\w+$/.test(name) ? name : JSON.stringify(name)}:${this.#space}`);
-    this.value();
+    return this.value();
   }
 
   /** A typed array is serialized as its buffer followed by a view. */
@@ -212,10 +248,12 @@ class Formatter {
     const [tag, offset, length] = [input.byte(), input.varint(), input.varint()];
     const flags = input.version >= VIEW_FLAGS_VERSION ? input.varint() : 0;
     const end = flags & VIEW_TRACKS_LENGTH ? undefined : offset + length;
-    this.#referable(() => write(findName(VIEW_TAGS, tag) ?? "TypedArray", contents.subarray(offset, end)));
+    const referent = this.#addReferent();
+    write(findName(VIEW_TAGS, tag) ?? "TypedArray", contents.subarray(offset, end));
+    referent.end = this.#output.length;
   }
 
-  #error(): void {
+  *#error(): Sliced {
     const input = this.#input;
     let tag = input.tag();
     const name = findName(ERROR_CLASS_TAGS, tag);
@@ -225,7 +263,7 @@ class Formatter {
       if (tag === ERROR_TAG.message) this.#write(`: ${this.#readName()}`);
       else if (tag === ERROR_TAG.cause) {
         this.#write(", cause: ");
-        this.value();
+        yield* this.value();
       } else if (tag === ERROR_TAG.stack && !hasStack) {
         hasStack = true; // stacks produce no output, so repeating them would bypass the limit
         input.text(input.tag(), 0);
@@ -259,7 +297,7 @@ class Formatter {
   }
 
   #write(text: string): void {
-    this.#output.push(text.slice(0, this.#remaining));
+    this.#output.append(text.slice(0, this.#remaining));
     this.#remaining -= text.length;
     if (this.#remaining < 0) throw new LimitError();
   }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { Sliced } from "./sliced.ts";
 import { V8Output } from "./v8_output.ts";
 import { ERROR_CLASS_TAGS, ERROR_TAG, REG_EXP_FLAGS, TAG, VIEW_OF_RESIZABLE, VIEW_TAGS } from "./v8_tags.ts";
 import { viewClass } from "./view_class.ts";
@@ -23,6 +24,38 @@ export function encodeV8(value: unknown): Uint8Array<ArrayBuffer> {
   const writer = new V8Writer();
   writer.value(value);
   return writer.output.finish();
+}
+
+const VALUES_PER_SLICE = 2_048;
+
+/** Like {@linkcode encodeV8} for a result of `JSON.parse`, which has no holes, classes or shared objects. */
+export function* encodeJsonAsV8(json: unknown): Sliced<Uint8Array<ArrayBuffer>> {
+  const writer = new V8Writer();
+  const { output } = writer;
+  let valueCount = 0;
+  function* write(value: unknown, depth: number): Sliced {
+    if (++valueCount % VALUES_PER_SLICE === 0) yield;
+    if (typeof value !== "object" || value === null) return writer.value(value);
+    checkDepth(depth);
+    if (Array.isArray(value)) {
+      output.tag(TAG.denseArray);
+      output.varint(value.length);
+      for (const item of value) yield* write(item, depth + 1);
+      output.tag(TAG.denseArrayEnd);
+      output.varint(0); // named properties
+      return output.varint(value.length);
+    }
+    const names = Object.keys(value);
+    output.tag(TAG.object);
+    for (const name of names) {
+      writeName(output, name);
+      yield* write((value as Record<string, unknown>)[name], depth + 1);
+    }
+    output.tag(TAG.objectEnd);
+    output.varint(names.length);
+  }
+  yield* write(json, 1);
+  return output.finish();
 }
 
 /** Classes with internal state that their properties do not expose. */
@@ -47,7 +80,7 @@ const DENO_HOST_OBJECT = Symbol.for("Deno.core.hostObject");
 /** Classes with a dedicated encoding, even if a subclass overrides `Symbol.toStringTag`. */
 const BUILT_IN = [Map, Set, Date, RegExp, Error, ArrayBuffer];
 /** Ensures that stored values can be decoded: the reader uses more stack than the writer. */
-const MAX_DEPTH = 1_000;
+export const MAX_V8_DEPTH = 1_000;
 
 class V8Writer {
   readonly output = new V8Output();
@@ -71,9 +104,7 @@ class V8Writer {
         return output.text(value);
       case "object":
         if (value === null) return output.tag(TAG.null);
-        if (++this.#depth > MAX_DEPTH) {
-          throw new TypeError(`Value is nested too deeply (max ${MAX_DEPTH} levels)`);
-        }
+        checkDepth(++this.#depth);
         this.#object(value);
         return void this.#depth--;
       default:
@@ -167,9 +198,7 @@ class V8Writer {
     for (const name of names) {
       // An earlier getter may have deleted this property.
       if (!Object.hasOwn(object, name)) continue;
-      const index = Number(name);
-      if (isIndex(name, index)) this.output.number(index);
-      else this.output.text(name);
+      writeName(this.output, name);
       this.value((object as Record<string, unknown>)[name]);
       count++;
     }
@@ -242,6 +271,13 @@ function copyView(view: ArrayBufferView): ArrayBufferView {
 }
 
 /** Array indexes are serialized as numbers. */
-function isIndex(name: string, index: number): boolean {
-  return index >= 0 && index < 2 ** 32 - 1 && Number.isInteger(index) && `${index}` === name;
+function writeName(output: V8Output, name: string): void {
+  const index = Number(name);
+  if (index >= 0 && index < 2 ** 32 - 1 && Number.isInteger(index) && `${index}` === name) {
+    output.number(index);
+  } else output.text(name);
+}
+
+function checkDepth(depth: number): void {
+  if (depth > MAX_V8_DEPTH) throw new TypeError(`Value is nested too deeply (max ${MAX_V8_DEPTH} levels)`);
 }

@@ -16,11 +16,20 @@
  *
  * @module
  */
-import { compareBytes, hasPlainKeys } from "../../packraft/mod.ts";
+import { compareBytes, hasPlainKeys, MAX_KEY_BYTES } from "../../packraft/mod.ts";
 import type { EncodedValue, Entry, ExpiryOptions } from "../client/mod.ts";
 import { bytesToJson, tryDecodeUtf8 } from "../diagnostics/explain/json.ts";
-import { encodeTupleKey, encodeU64, encodeV8, type KeyPart, tryDecodeTupleKey } from "../encodings/mod.ts";
-import { jsonExcerpt, UsageError } from "./input.ts";
+import {
+  encodeJsonAsV8,
+  encodeTupleKey,
+  encodeU64,
+  encodeV8,
+  type KeyPart,
+  MAX_V8_DEPTH,
+  type Sliced,
+  tryDecodeTupleKey,
+} from "../encodings/mod.ts";
+import { jsonExcerpt, truncate, UsageError } from "./input.ts";
 
 export interface ParsedKey {
   /** "" for plain keys. */
@@ -31,6 +40,8 @@ export interface ParsedKey {
 export type JsonObject = Readonly<Record<string, unknown>>;
 
 const encoder = new TextEncoder();
+/** The levels around a value in `{"writes":[{"json":...}]}`. */
+const TRANSACTION_DEPTH = 3;
 const HEX = /^([0-9a-f]{2})*$/i;
 
 export function entryToJson(database: string, entry: Entry, isLeased = false): JsonObject {
@@ -67,11 +78,12 @@ function valueToLosslessJson(entry: Entry): JsonObject {
  */
 export function keyFromJson(key: unknown, database: string, location: string): ParsedKey {
   if (Array.isArray(key)) {
-    const parts = key.map((part) => keyPartFromJson(part, location));
+    const parts = keyPartsFromJson(key, location);
     return { database, bytes: encodeAt(location, encodeTupleKey, parts) };
   }
   if (typeof key === "object" && key !== null && "tuple" in key) {
     const bytes = bytesFromHex(key.tuple, `${location}: tuple`);
+    checkKeySize(bytes.length, location);
     if (tryDecodeTupleKey(bytes) !== undefined) return { database, bytes };
     throw new UsageError(`${location}: key ${key.tuple} is not a valid encoded tuple`);
   }
@@ -81,7 +93,7 @@ export function keyFromJson(key: unknown, database: string, location: string): P
   return { database: hasPlainKeys(database) ? database : "", bytes: bytesFromJson(key, `${location}: key`) };
 }
 
-export function valueFromJson(entry: JsonObject, location: string): EncodedValue {
+export function* valueFromJson(entry: JsonObject, location: string): Sliced<EncodedValue> {
   const present = ["value", "json", "u64", "v8"].filter((name) => entry[name] !== undefined);
   if (present.length !== 1) {
     throw new UsageError(
@@ -91,7 +103,7 @@ export function valueFromJson(entry: JsonObject, location: string): EncodedValue
     );
   }
   const { value, json, u64, v8 } = entry;
-  if (json !== undefined) return { value: encodeAt(location, encodeV8, json), encoding: "v8" };
+  if (json !== undefined) return yield* encodeJson(json, location);
   if (u64 !== undefined) {
     return { value: encodeAt(location, u64Bytes, u64TextFromJson(u64, location)), encoding: "u64" };
   }
@@ -126,6 +138,7 @@ export function expiryFromJson(
 }
 
 export function parseJsonObject(text: string, location: string): JsonObject {
+  checkNesting(text, location);
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -136,6 +149,19 @@ export function parseJsonObject(text: string, location: string): JsonObject {
   throw new UsageError(
     `${location} must be an object such as {"key":"colour","value":"green"}, got ${text.slice(0, 40)}`,
   );
+}
+
+/** `JSON.parse` cannot be interrupted, and is slowest on deep nesting, which no stored value can have. */
+function checkNesting(text: string, location: string): void {
+  for (let at = 0, depth = 0; at < text.length; at++) {
+    const character = text[at];
+    if (character === '"') {
+      for (at++; at < text.length && text[at] !== '"'; at++) if (text[at] === "\\") at++;
+    } else if (character === "]" || character === "}") depth--;
+    else if ((character === "[" || character === "{") && ++depth > MAX_V8_DEPTH + TRANSACTION_DEPTH) {
+      throw new UsageError(`${location} is nested too deeply (max ${MAX_V8_DEPTH} levels); flatten it`);
+    }
+  }
 }
 
 /** Template literals throw on JSON such as `{"toString":1}`. */
@@ -162,10 +188,24 @@ export function encodeAt<Data>(location: string, encode: (data: Data) => Uint8Ar
   try {
     return encode(data);
   } catch (error) {
-    if (error instanceof UsageError) throw new UsageError(`${location}: ${error.message}`);
-    if (error instanceof TypeError) throw new UsageError(`${location}: ${error.message}; reduce its size`);
-    throw error;
+    throw addLocation(error, location);
   }
+}
+
+function* encodeJson(json: unknown, location: string): Sliced<EncodedValue> {
+  yield; // the caller has just parsed it
+  try {
+    return { value: yield* encodeJsonAsV8(json), encoding: "v8" };
+  } catch (error) {
+    throw addLocation(error, location);
+  }
+}
+
+function addLocation(error: unknown, location: string): unknown {
+  if (error instanceof UsageError) return new UsageError(`${location}: ${error.message}`);
+  return error instanceof TypeError
+    ? new UsageError(`${location}: ${error.message}; reduce its size`)
+    : error;
 }
 
 /** Parts that JSON cannot represent become tagged objects, such as `{"bigint":"7"}`. */
@@ -186,19 +226,40 @@ export function parseTuple(word: string, hint = ""): KeyPart[] {
       `tuple key ${word} is not valid JSON; use the form '["users",1]'${hint}`,
     );
   }
-  const tuple = (parts as unknown[]).map((part) => keyPartFromJson(part, word));
+  const tuple = keyPartsFromJson(parts as unknown[], truncate(word));
+  const literals = new Set(word.match(/-?\d+(\.\d+e\+\d+|e\+\d+)?/g));
   const rounded = tuple.find((part) =>
-    Number.isInteger(part) && !Number.isSafeInteger(part) && !word.includes(`${part}`)
+    Number.isInteger(part) && !Number.isSafeInteger(part) && !literals.has(`${part}`)
   );
   if (rounded === undefined) return tuple;
   throw new UsageError(`${word} contains a number that would be rounded to ${rounded}; use {"bigint":"..."}`);
 }
 
-/** `location` is used in error messages. */
-export function keyPartFromJson(part: unknown, location: string): KeyPart {
+/** Stops as soon as the key is certain to be too long. `location` is used in error messages. */
+export function keyPartsFromJson(parts: readonly unknown[], location: string): KeyPart[] {
+  let minBytes = 0;
+  return parts.map((json) => {
+    const part = keyPartFromJson(json, location);
+    if (typeof part === "bigint") minBytes += part.toString(16).length - 1 >> 1;
+    else if (typeof part === "number") minBytes += 8;
+    else if (typeof part !== "boolean") minBytes += part.length;
+    checkKeySize(++minBytes, location);
+    return part;
+  });
+}
+
+function checkKeySize(minBytes: number, location: string): void {
+  if (minBytes <= MAX_KEY_BYTES) return;
+  throw new UsageError(
+    `${location}: a key can be at most ${MAX_KEY_BYTES} bytes, got at least ${minBytes}; shorten it`,
+  );
+}
+
+function keyPartFromJson(part: unknown, location: string): KeyPart {
   if (typeof part === "string" || typeof part === "number" || typeof part === "boolean") return part;
-  const [[name, value] = [], ...others] = Object.entries(part ?? {});
-  if (typeof value === "string" && others.length === 0) {
+  const name = ["bigint", "hex", "number"].find((name) => Object.hasOwn(part ?? {}, name));
+  const value = name && (part as JsonObject)[name];
+  if (typeof value === "string" && Object.keys(part as JsonObject).length === 1) {
     if (name === "bigint" && /^-?\d{1,10000}$/.test(value)) return BigInt(value);
     if (name === "hex" && HEX.test(value)) return Uint8Array.fromHex(value);
     if (name === "number" && /^(-0|NaN|-?Infinity)$/.test(value)) return Number(value);
@@ -217,7 +278,7 @@ export function keyToJson(database: string, key: Uint8Array): unknown {
 }
 
 /** @param option how the user specifies `kind`, for error messages */
-export function encodeValueAs(kind: string, bytes: Uint8Array, option: string): EncodedValue {
+export function* encodeValueAs(kind: string, bytes: Uint8Array, option: string): Sliced<EncodedValue> {
   if (kind === "bytes") return { value: bytes, encoding: "bytes" };
   const text = tryDecodeUtf8(bytes);
   if (text === undefined) {
@@ -227,7 +288,7 @@ export function encodeValueAs(kind: string, bytes: Uint8Array, option: string): 
     case "text":
       return { value: encodeV8(text), encoding: "v8" };
     case "json":
-      return { value: encodeAt("the value", encodeV8, parseJson(text)), encoding: "v8" };
+      return yield* encodeJson(parseJson(text), "the value");
     case "u64":
       return { value: u64Bytes(text.trim()), encoding: "u64" };
     default:
@@ -236,6 +297,7 @@ export function encodeValueAs(kind: string, bytes: Uint8Array, option: string): 
 }
 
 export function parseJson(text: string): unknown {
+  checkNesting(text, "the value");
   try {
     return JSON.parse(text);
   } catch (error) {

@@ -28,11 +28,15 @@ export function durationToMs(text: string): number {
   return Number(amount) * (UNITS_MS[unit ?? ""] ?? NaN);
 }
 
+/** The start of some input, for error messages. */
+export function truncate(text: string): string {
+  return text.length > EXCERPT_CHARACTERS ? `${text.slice(0, EXCERPT_CHARACTERS)}…` : text;
+}
+
 /** The start of a parsed JSON value, for error messages. */
 export function jsonExcerpt(value: unknown): string {
   try {
-    const json = `${JSON.stringify(value)}`;
-    return json.length > EXCERPT_CHARACTERS ? `${json.slice(0, EXCERPT_CHARACTERS)}…` : json;
+    return truncate(`${JSON.stringify(value)}`);
   } catch {
     return "a deeply nested value"; // JSON.parse accepts more levels than JSON.stringify
   }

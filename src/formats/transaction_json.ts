@@ -11,6 +11,7 @@
  */
 import { DEFAULT_DATABASE } from "../../packraft/mod.ts";
 import type { AtomicOperation, EncodedValue, ExpiryOptions } from "../client/mod.ts";
+import type { Sliced } from "../encodings/mod.ts";
 import {
   expiryFromJson,
   type JsonObject,
@@ -37,36 +38,37 @@ export const NUMBER_STEPS = ["sum", "min", "max"] as const;
 const SET_FIELDS = ["value", "json", "u64", "v8", "expires_at", "ttl_ms"];
 
 /** @param db the database that all keys must be in; if undefined, tuple keys select the default database */
-export function parseJsonSteps(
+export function* parseJsonSteps(
   { checks = [], writes = [], ...others }: JsonObject,
   db: string | undefined,
-): Step[] {
+): Sliced<Step[]> {
   const [other] = Object.keys(others);
   if (other !== undefined || !Array.isArray(checks) || !Array.isArray(writes)) {
     throw new UsageError(
       `invalid transaction field ${other ?? "checks or writes"}; expected {"checks":[...],"writes":[...]}`,
     );
   }
-  return [
-    ...checks.map((check: unknown, i): Step => {
-      const location = `check ${i + 1}`;
-      const { key, version } = requireStepObject(check, location);
-      if (version !== null && !(typeof version === "string" && /^[0-9a-f]{20}$/.test(version))) {
-        throw new UsageError(
-          `${location}: version must be 20 hex digits, or null if the key must not exist`,
-        );
-      }
-      return {
-        kind: "check",
-        key: parseStepKey(db, key, location),
-        version,
-      };
-    }),
-    ...writes.map((write: unknown, i) => parseJsonStep(write, db, `write ${i + 1}`)),
-  ];
+  const steps: Step[] = [];
+  for (const [i, check] of checks.entries()) {
+    yield;
+    steps.push(parseJsonCheck(check, db, `check ${i + 1}`));
+  }
+  for (const [i, write] of writes.entries()) {
+    yield;
+    steps.push(yield* parseJsonStep(write, db, `write ${i + 1}`));
+  }
+  return steps;
 }
 
-function parseJsonStep(step: unknown, db: string | undefined, location: string): Step {
+function parseJsonCheck(check: unknown, db: string | undefined, location: string): Step {
+  const { key, version } = requireStepObject(check, location);
+  if (version !== null && !(typeof version === "string" && /^[0-9a-f]{20}$/.test(version))) {
+    throw new UsageError(`${location}: version must be 20 hex digits, or null if the key must not exist`);
+  }
+  return { kind: "check", key: parseStepKey(db, key, location), version };
+}
+
+function* parseJsonStep(step: unknown, db: string | undefined, location: string): Sliced<Step> {
   const write = requireStepObject(step, location);
   const kind = (["set", "delete", "delete_prefix", ...NUMBER_STEPS] as const).find((name) => name in write);
   if (kind === undefined) {
@@ -84,7 +86,12 @@ function parseJsonStep(step: unknown, db: string | undefined, location: string):
   }
   const key = parseStepKey(db, write[kind], location);
   if (kind === "set") {
-    return { kind, key, value: valueFromJson(write, location), expiry: expiryFromJson(write, location) };
+    return {
+      kind,
+      key,
+      value: yield* valueFromJson(write, location),
+      expiry: expiryFromJson(write, location),
+    };
   }
   if (kind === "delete") return { kind, key };
   if (kind === "delete_prefix") return { kind: "deletePrefix", key };

@@ -17,6 +17,7 @@
  * @module
  */
 import { NUMBER_STEPS, parseJsonObject, parseJsonSteps, parseOperand, type Step } from "../../formats/mod.ts";
+import { runToEnd } from "../../encodings/mod.ts";
 import { type Arguments, type Option, parseArguments } from "../arguments.ts";
 import { UsageError } from "../errors.ts";
 import { parseKey } from "./key_syntax.ts";
@@ -37,7 +38,7 @@ const FORMS =
 /** @param args selects the database for tuple keys and the syntax of plain keys */
 export async function parseSteps(text: string, args: OptionArgs): Promise<Step[]> {
   if (text.trimStart().startsWith("{")) {
-    return parseJsonSteps(parseJsonObject(text, "the transaction"), args.values.get("db"));
+    return runToEnd(parseJsonSteps(parseJsonObject(text, "the transaction"), args.values.get("db")));
   }
   const steps: Step[] = [];
   for (const [i, line] of text.split("\n").entries()) {

@@ -6,7 +6,7 @@
  */
 import { hasPlainKeys } from "../../../packraft/mod.ts";
 import type { EncodedValue, Entry } from "../../client/mod.ts";
-import { formatV8AsJson, previewV8 } from "../../encodings/mod.ts";
+import { formatV8AsJson, previewV8, runToEnd } from "../../encodings/mod.ts";
 import { encodeValueAs } from "../../formats/mod.ts";
 import type { Arguments } from "../arguments.ts";
 import { bytesToJson } from "./json.ts";
@@ -27,7 +27,7 @@ export function parseValue(
 ): EncodedValue {
   const bytes = typeof input === "string" ? encoder.encode(input) : input;
   const kind = values.get("as") ?? (hasPlainKeys(database) ? "bytes" : "text");
-  return encodeValueAs(kind, bytes, "--as ");
+  return runToEnd(encodeValueAs(kind, bytes, "--as "));
 }
 
 /** One line: bytes as escaped text, and structured values as JSON. */

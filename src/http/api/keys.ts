@@ -12,11 +12,13 @@ import {
   type Check,
   formatVersionstamp,
   hasPlainKeys,
+  type HistoryEntry,
   MAX_CHECKS,
   MAX_MUTATIONS,
   MAX_VALUE_BYTES,
   type Mutation,
   MUTATION_DEFAULTS,
+  type StoredEntry,
 } from "../../../packraft/mod.ts";
 import {
   AtomicOperation,
@@ -27,6 +29,7 @@ import {
   versionToCheck,
   type WriteResult,
 } from "../../client/mod.ts";
+import type { Sliced } from "../../encodings/mod.ts";
 import {
   addStep,
   durationToMs,
@@ -92,7 +95,12 @@ export const KEY_OPERATIONS: readonly Operation[] = [{
   response: jsonContent(object({ version: VERSION })),
   responseHeaders: ["ETag"],
   statuses: { ...WRITE_STATUSES, 413: "The value is too large, or the storage quota is exceeded." },
-  handle: (request) => writeKey(request, { kind: "set", ...parseValue(request), ttlMs: parseTtlMs(request) }),
+  handle: async (request) =>
+    writeKey(request, {
+      kind: "set",
+      ...await request.converter.run(request.body.length, parseValue(request)),
+      ttlMs: parseTtlMs(request),
+    }),
 }, {
   id: "deleteKey",
   method: "DELETE",
@@ -116,15 +124,28 @@ export const KEY_OPERATIONS: readonly Operation[] = [{
   handle: commitTransaction,
 }];
 
-async function getKey(request: ApiRequest): Promise<Reply> {
+function getKey(request: ApiRequest): Promise<Reply> {
   const { database, principal: { store } } = request;
   const format = request.choice("format");
   const range = { ...keyBounds(parseKey(request)), limit: 1, reverse: false, select: "entries" } as const;
-  const found = request.integer("revision") === undefined
-    ? (await store.readLarge({ database, ranges: [range] }, request.isCancelled))[0]
-    : await store.runScan((signal) => readRange(request, range, signal));
-  const entry = found?.entries[0];
-  if (entry === undefined) throw new HttpError("notFound", "key not found");
+  const respond = (entry: StoredEntry | HistoryEntry | undefined) => {
+    if (entry === undefined) throw new HttpError("notFound", "key not found");
+    return request.converter.run(entry.value.length, formatKeyReply(request, entry, format));
+  };
+  return request.integer("revision") === undefined
+    ? store.readLarge(
+      { database, ranges: [range] },
+      request.isCancelled,
+      ([found]) => respond(found?.entries[0]),
+    )
+    : store.runScan(async (signal) => respond((await readRange(request, range, signal)).entries[0]));
+}
+
+function* formatKeyReply(
+  request: ApiRequest,
+  entry: StoredEntry | HistoryEntry,
+  format: string | undefined,
+): Sliced<Reply> {
   const version = formatVersionstamp(entry.version);
   const headers = {
     etag: `"${version}"`,
@@ -137,12 +158,14 @@ async function getKey(request: ApiRequest): Promise<Reply> {
   }
   const previewLength = request.integer("preview");
   if (format === "entry" || previewLength !== undefined) {
-    return jsonTextReply(formatEntry(database, entry, previewLength), {
+    const json = yield* formatEntry(request.database, entry, previewLength);
+    yield;
+    return jsonTextReply(json, {
       ...headers,
       "content-type": "application/vnd.drafty.entry+json",
     });
   }
-  const { type, contentType, body } = formatRawValue(entry);
+  const { type, contentType, body } = yield* formatRawValue(entry);
   return {
     status: 200,
     headers: { ...headers, "content-type": contentType, "drafty-value-type": type },
@@ -157,12 +180,15 @@ async function getKeyHistory(request: ApiRequest, signal: AbortSignal): Promise<
     upToRevision: request.integer("revision") ?? 0,
     limit: request.integer("limit") ?? PARAMETERS.limit.schema.default,
   };
+  const previewLength = request.integer("preview");
   const entries: string[] = [];
   let bytes = 0;
   let more = false;
   for await (const page of streamHistory(request, "keyHistory", query, signal)) {
     for (const entry of page.entries) {
-      entries.push(formatEntry(query.database, entry, request.integer("preview")));
+      entries.push(
+        await request.converter.run(entry.value.length, formatEntry(query.database, entry, previewLength)),
+      );
       bytes += entry.key.length + entry.value.length;
     }
     more = page.hasMore;
@@ -190,7 +216,8 @@ async function writeKey(
 }
 
 async function commitTransaction(request: ApiRequest): Promise<Reply> {
-  const result = await parseTransaction(request).commit();
+  const operation = await request.converter.run(request.body.length, parseTransaction(request));
+  const result = await operation.commit();
   if (result.ok) return jsonReply({ version: result.version, sums: result.sums.map(String) });
   return errorReply(new HttpError("conditionFailed", "a check failed; nothing was written"), {
     // Only the first, because a write's response must be small: it cannot wait for memory and be built again.
@@ -202,7 +229,7 @@ async function commitTransaction(request: ApiRequest): Promise<Reply> {
 }
 
 /** Separate from the commit, so that the parsed JSON is not retained while the write waits for a leader. */
-function parseTransaction(request: ApiRequest): AtomicOperation {
+function* parseTransaction(request: ApiRequest): Sliced<AtomicOperation> {
   const { database } = request;
   const json = request.json("checks", "writes");
   for (const [name, max] of [["checks", MAX_CHECKS], ["writes", MAX_MUTATIONS]] as const) {
@@ -211,7 +238,7 @@ function parseTransaction(request: ApiRequest): AtomicOperation {
       throw new UsageError(`a transaction can have at most ${max} ${name}, got ${list.length}; split it`);
     }
   }
-  const steps = parseJsonSteps(json, database || undefined);
+  const steps = yield* parseJsonSteps(json, database || undefined);
   if (steps.length === 0) {
     throw new UsageError('the transaction is empty; send {"checks":[...],"writes":[...]}');
   }
@@ -261,7 +288,7 @@ function parseConditions(request: ApiRequest, key: Uint8Array): Check[] {
   ];
 }
 
-function parseValue(request: ApiRequest): EncodedValue {
+function* parseValue(request: ApiRequest): Sliced<EncodedValue> {
   const { body } = request;
   if (body.length > MAX_VALUE_BYTES) {
     throw new HttpError(
@@ -270,7 +297,7 @@ function parseValue(request: ApiRequest): EncodedValue {
     );
   }
   const type = request.choice("as") ?? inferValueType(request);
-  return type === "v8" ? { value: body, encoding: "v8" } : encodeValueAs(type, body, "as=");
+  return type === "v8" ? { value: body, encoding: "v8" } : yield* encodeValueAs(type, body, "as=");
 }
 
 function inferValueType({ database, header }: ApiRequest): string {

@@ -14,7 +14,7 @@ import {
   type StoredEntry,
 } from "../../../packraft/mod.ts";
 import { keyBounds, selectorBounds } from "../../client/mod.ts";
-import { encodeTupleKey, tryDecodeTupleKey } from "../../encodings/mod.ts";
+import { encodeTupleKey, type Sliced, tryDecodeTupleKey } from "../../encodings/mod.ts";
 import { keyToLosslessJson, UsageError } from "../../formats/mod.ts";
 import { HISTORY_STATUSES, readRange, streamRange } from "./history.ts";
 import { jsonContent, jsonTextReply, type Operation, type Reply } from "./operation.ts";
@@ -135,7 +135,7 @@ class Page {
       this.#version = version;
       for (const entry of entries) {
         if (this.#isFull) return;
-        this.#addEntry(entry, this.#previewLength);
+        await this.#request.converter.run(entry.value.length, this.#addEntry(entry, this.#previewLength));
       }
       if (hasMore) return;
     }
@@ -151,23 +151,23 @@ class Page {
       for (const entry of entries) {
         if (!contains(this.#rest, entry.key)) continue;
         if (this.#isFull) return;
-        this.#addKey(entry);
+        await this.#request.converter.run(entry.key.length, this.#addKey(entry));
       }
       if (!hasMore) this.#rest = undefined;
     }
   }
 
-  #addKey(entry: StoredEntry | HistoryEntry): void {
+  *#addKey(entry: StoredEntry | HistoryEntry): Sliced {
     if (this.#search && indexOfNeedle(entry.key, this.#search) < 0) return this.#skip(keyBounds(entry.key));
     const folder = this.#findFolder(entry.key);
-    if (folder === undefined) return this.#addEntry(entry, 0);
+    if (folder === undefined) return yield* this.#addEntry(entry, 0);
     this.#folders.push(keyToLosslessJson(this.#database, folder));
     this.#bytes += folder.length;
     this.#skip(selectorBounds(this.#database, { prefix: folder }));
   }
 
-  #addEntry(entry: StoredEntry | HistoryEntry, previewLength: number | undefined): void {
-    this.#entries.push(formatEntry(this.#database, entry, previewLength));
+  *#addEntry(entry: StoredEntry | HistoryEntry, previewLength: number | undefined): Sliced {
+    this.#entries.push(yield* formatEntry(this.#database, entry, previewLength));
     this.#bytes += entry.key.length + entry.value.length;
     this.#skip(keyBounds(entry.key));
   }

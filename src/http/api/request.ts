@@ -11,11 +11,13 @@ import {
   encodeAt,
   jsonExcerpt,
   type JsonObject,
+  keyPartsFromJson,
   parseJsonObject,
   parseTuple,
   UsageError,
 } from "../../formats/mod.ts";
 import type { Principal } from "../gateway/principals.ts";
+import type { Converter } from "../limits/slicing.ts";
 import { PARAMETERS } from "./schemas.ts";
 
 type Name = keyof typeof PARAMETERS;
@@ -24,6 +26,7 @@ const MAX_IDEMPOTENCY_KEY_LENGTH = 255;
 
 export interface RequestParts {
   readonly principal: Principal;
+  readonly converter: Converter;
   /** The path parameter and the query string, still percent-encoded. */
   readonly pathParameter: string;
   readonly query: string;
@@ -37,6 +40,7 @@ export interface RequestParts {
 /** Every method throws a `UsageError` for invalid input. */
 export class ApiRequest {
   readonly principal: Principal;
+  readonly converter: Converter;
   readonly header: RequestParts["header"];
   readonly body: Uint8Array;
   readonly chargeBytes: RequestParts["chargeBytes"];
@@ -45,10 +49,11 @@ export class ApiRequest {
 
   /** Rejects other parameters than `accepted`: ignoring a misspelled `ttl` or `db` would write the wrong thing. */
   constructor(
-    { principal, pathParameter, query, header, body, chargeBytes, isCancelled }: RequestParts,
+    { principal, converter, pathParameter, query, header, body, chargeBytes, isCancelled }: RequestParts,
     accepted: readonly Name[],
   ) {
     this.principal = principal;
+    this.converter = converter;
     this.header = header;
     this.body = body;
     this.chargeBytes = chargeBytes;
@@ -118,7 +123,9 @@ export class ApiRequest {
     const encoded = this.#values.get(name);
     if (hasPlainKeys(this.database) || !encoded) return this.bytes(name);
     const text = this.text(name) ?? "";
-    const parts = text.startsWith("[") ? parseTuple(text) : text.replace(/\/$/, "").split("/");
+    const parts = text.startsWith("[")
+      ? parseTuple(text)
+      : keyPartsFromJson(text.replace(/\/$/, "").split("/"), name);
     return encodeAt(name, encodeTupleKey, parts);
   }
 

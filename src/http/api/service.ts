@@ -8,6 +8,7 @@ import type { HttpAudit } from "../audit.ts";
 import type { HttpRequest, HttpResponse } from "../message.ts";
 import { type GatewayResources, SMALL_RESPONSE_BYTES } from "../gateway/resources.ts";
 import { HttpError } from "../http_error.ts";
+import { Converters } from "../limits/slicing.ts";
 import type { Gateway } from "../router.ts";
 import {
   type ClusterOptions,
@@ -49,6 +50,7 @@ export class JsonApi implements Gateway {
   readonly #options: JsonApiOptions;
   readonly #watchers: ClusterWatchers;
   readonly #operations: readonly Operation[];
+  readonly #converters = new Converters();
   #index: Reply | undefined;
   #document: Reply | undefined;
 
@@ -98,6 +100,7 @@ export class JsonApi implements Gateway {
       response = await resources.bodies.withBody(request, (body, chargeBytes) => {
         const parts = {
           principal,
+          converter: this.#converters.forRequest(request),
           pathParameter,
           query: request.query,
           header,

@@ -6,7 +6,7 @@
 import { formatVersionstamp, type HistoryEntry, type StoredEntry } from "../../../packraft/mod.ts";
 import { type EncodedValue, Entry } from "../../client/mod.ts";
 import { bytesToJson, tryDecodeUtf8 } from "../../diagnostics/mod.ts";
-import { decodeU64, formatV8AsJson, previewV8 } from "../../encodings/mod.ts";
+import { decodeU64, formatV8AsJsonInSlices, previewV8, type Sliced } from "../../encodings/mod.ts";
 import { keyToLosslessJson } from "../../formats/mod.ts";
 
 /** In UTF-8. */
@@ -16,11 +16,11 @@ const JSON_CHARACTERS_PER_BYTE = 8;
 const encoder = new TextEncoder();
 
 /** @param previewLength replaces the value with a preview; 0 omits it */
-export function formatEntry(
+export function* formatEntry(
   database: string,
   stored: StoredEntry | HistoryEntry,
   previewLength?: number,
-): string {
+): Sliced<string> {
   if ("modRevision" in stored) {
     const fields = {
       key: keyToLosslessJson(database, stored.key),
@@ -29,7 +29,7 @@ export function formatEntry(
     };
     return stored.writeCount === 0
       ? JSON.stringify({ ...fields, deleted: true })
-      : formatWithValue(fields, stored, previewLength);
+      : yield* formatWithValue(fields, stored, previewLength);
   }
   const { key, version, ttlMs, expiresAt } = new Entry(stored);
   const fields = {
@@ -39,11 +39,15 @@ export function formatEntry(
     expires_at: expiresAt,
     lease: stored.lease || undefined,
   };
-  return formatWithValue(fields, stored, previewLength);
+  return yield* formatWithValue(fields, stored, previewLength);
 }
 
 /** Returns `fields` as JSON text, with the field that a transaction would use to set the value. */
-export function formatWithValue(fields: object, stored: EncodedValue, previewLength?: number): string {
+export function* formatWithValue(
+  fields: object,
+  stored: EncodedValue,
+  previewLength?: number,
+): Sliced<string> {
   const { value, encoding } = stored;
   if (previewLength === 0) return JSON.stringify(fields);
   if (previewLength !== undefined) {
@@ -51,13 +55,13 @@ export function formatWithValue(fields: object, stored: EncodedValue, previewLen
   }
   if (encoding === "bytes") return JSON.stringify({ ...fields, value: bytesToJson(value) });
   if (encoding === "u64") return JSON.stringify({ ...fields, u64: `${decodeU64(value)}` });
-  const json = formatAsJson(value);
+  const json = yield* formatAsJson(value);
   if (json === undefined) return JSON.stringify({ ...fields, v8: value.toHex() });
   return `${JSON.stringify(fields).slice(0, -1)},"json":${json}}`;
 }
 
 /** A value as a response body. A PUT of `body` with `as` set to `type` stores the same value. */
-export function formatRawValue({ value, encoding }: EncodedValue) {
+export function* formatRawValue({ value, encoding }: EncodedValue) {
   const binary = (type: string) => ({ type, contentType: "application/octet-stream", body: value.slice() });
   const text = (type: string, text: string, contentType = "text/plain; charset=utf-8") => ({
     type,
@@ -66,14 +70,15 @@ export function formatRawValue({ value, encoding }: EncodedValue) {
   });
   if (encoding === "bytes") return binary("bytes");
   if (encoding === "u64") return text("u64", `${decodeU64(value)}`);
-  const json = formatAsJson(value);
+  const json = yield* formatAsJson(value);
   if (json === undefined) return binary("v8");
+  yield;
   const string: string | undefined = json.startsWith('"') ? JSON.parse(json) : undefined;
   return string?.isWellFormed() ? text("text", string) : text("json", json, "application/json");
 }
 
-function formatAsJson(value: Uint8Array): string | undefined {
-  return formatV8AsJson(value, JSON_CHARACTERS_PER_BYTE * value.length);
+function formatAsJson(value: Uint8Array): Sliced<string | undefined> {
+  return formatV8AsJsonInSlices(value, JSON_CHARACTERS_PER_BYTE * value.length);
 }
 
 /** Text for display, truncated with "…" after `maxLength` characters. */

@@ -11,9 +11,11 @@
  */
 import { formatVersionstamp, parseVersionstamp, type Watch } from "../../../packraft/mod.ts";
 import { CompactedError, type WatchResponse } from "../../client/mod.ts";
+import type { Sliced } from "../../encodings/mod.ts";
 import { jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
 import type { ClusterStore } from "../gateway/cluster_store.ts";
 import { NotDoneError } from "../kv_connect/store.ts";
+import type { Converter } from "../limits/slicing.ts";
 import { errorReply } from "./errors.ts";
 import { parseKey } from "./keys.ts";
 import { parseBounds } from "./list.ts";
@@ -22,8 +24,10 @@ import type { ApiRequest } from "./request.ts";
 import { ref } from "./schemas.ts";
 import { formatWithValue } from "./values.ts";
 
-/** The most text that is buffered while the client is not reading. It is part of a watch's fixed memory charge. */
-const MAX_BUFFERED_LENGTH = 8 * 1024;
+/** The most data that is buffered while the client is not reading. It is part of a watch's fixed memory charge. */
+const MAX_BUFFERED_BYTES = 8 * 1024;
+/** The size of an event without its key and value. */
+const EVENT_BYTES = 128;
 /** A subscription retains its last response, so it is replaced after one with more value bytes than this. */
 const MAX_RETAINED_BYTES = 96 * 1024;
 const encoder = new TextEncoder();
@@ -58,6 +62,12 @@ interface Position {
   readonly count: number;
 }
 
+/** A change, or else a progress event. */
+interface BufferedEvent {
+  readonly position: Position;
+  readonly change?: WatchResponse["events"][number]["changes"][number];
+}
+
 async function openWatch(
   request: ApiRequest,
   selector: Pick<Watch, "keys" | "ranges">,
@@ -72,6 +82,7 @@ async function openWatch(
   }
   const stream = new ChangeStream(
     store,
+    request.converter,
     { database, ...selector },
     after ?? { version, count: Infinity },
     request.integer("preview"),
@@ -90,19 +101,19 @@ function formatEventId({ version, count }: Position): string {
   return formatVersionstamp(version) + (count === Infinity ? "" : `-${count}`);
 }
 
-function formatProgress(position: Position): string {
-  return `event: progress\nid: ${formatEventId(position)}\ndata: {}\n\n`;
-}
-
 function countValueBytes({ events }: WatchResponse): number {
   return events.flatMap(({ changes }) => changes).reduce((sum, { value }) => sum + value.length, 0);
 }
 
 export class ChangeStream implements EventStream {
   readonly #store: Pick<ClusterStore, "subscribe">;
+  readonly #converter: Converter;
   readonly #watch: Omit<Watch, "afterVersion">;
   readonly #previewLength: number | undefined;
-  #buffered: string;
+  #buffered: BufferedEvent[];
+  /** The size of the buffered changes. */
+  #bufferedBytes = 0;
+  #maxBufferedBytes = MAX_BUFFERED_BYTES;
   /** The position after the buffered events. */
   #position: Position;
   /** The positions before and after the last result of `read`. */
@@ -110,22 +121,23 @@ export class ChangeStream implements EventStream {
   #subscription: AbortController | undefined;
   #failure: unknown;
   #isClosed = false;
-  #isReading = false;
   #wake = () => {};
 
   constructor(
     store: Pick<ClusterStore, "subscribe">,
+    converter: Converter,
     watch: Omit<Watch, "afterVersion">,
     position: Position,
     previewLength?: number,
   ) {
     this.#store = store;
+    this.#converter = converter;
     this.#watch = watch;
     this.#previewLength = previewLength;
     this.#position = position;
     this.#lastRead = { start: position, end: position };
     // Gives the client an id to resume from even if nothing changes.
-    this.#buffered = formatProgress(position);
+    this.#buffered = [{ position }];
   }
 
   /** Waits until the node accepts the watch, so that a rejection can still be an HTTP status. */
@@ -136,28 +148,63 @@ export class ChangeStream implements EventStream {
 
   async read(isRetry: boolean): Promise<Uint8Array<ArrayBuffer>> {
     const start = isRetry ? this.#lastRead.start : this.#lastRead.end;
-    if (isRetry) {
-      this.#unsubscribe();
-      this.#buffered = "";
-      this.#position = start;
-    }
-    this.#isReading = true;
-    while (this.#buffered === "" && !this.#isClosed) await this.#nextResponse();
-    this.#isReading = false;
-    let text = this.#buffered;
-    if (text === "" && this.#failure !== undefined) {
-      text = `event: error\ndata: ${new TextDecoder().decode(errorReply(this.#failure).body)}\n`;
-      this.#failure = undefined;
-    }
-    this.#buffered = "";
-    this.#lastRead = { start, end: this.#position };
-    return encoder.encode(text);
+    if (isRetry) this.#rewind(start);
+    await this.#fill(Infinity, () => this.#buffered.length > 0);
+    const sizeBytes = this.#bufferedBytes;
+    if (sizeBytes <= MAX_BUFFERED_BYTES) return this.#take(start);
+    const backlog = this.#converter.watchBacklog;
+    // Thousands of watches must not each hold a large value while they wait.
+    if (backlog.hasWaiters || sizeBytes > backlog.available) this.#rewind(start);
+    return backlog.run(Math.min(sizeBytes, backlog.capacity), async () => {
+      await this.#fill(sizeBytes, () => this.#bufferedBytes > 0);
+      return this.#take(start);
+    });
   }
 
   close(): void {
     this.#isClosed = true;
     this.#unsubscribe();
     this.#wake();
+  }
+
+  #rewind(position: Position): void {
+    this.#unsubscribe();
+    this.#buffered = [];
+    this.#bufferedBytes = 0;
+    this.#position = position;
+  }
+
+  async #fill(maxBytes: number, isDone: () => boolean): Promise<void> {
+    this.#maxBufferedBytes = maxBytes;
+    while (!isDone() && !this.#isClosed) await this.#nextResponse();
+    this.#maxBufferedBytes = MAX_BUFFERED_BYTES;
+  }
+
+  #take(start: Position): Promise<Uint8Array<ArrayBuffer>> {
+    const sizeBytes = this.#bufferedBytes;
+    this.#bufferedBytes = 0;
+    this.#lastRead = { start, end: this.#position };
+    return this.#converter.run(sizeBytes, this.#format(this.#buffered.splice(0)));
+  }
+
+  *#format(events: readonly BufferedEvent[]): Sliced<Uint8Array<ArrayBuffer>> {
+    let text = "";
+    for (const { position, change } of events) {
+      let data = "{}";
+      if (change === undefined) text += "event: progress\n";
+      else {
+        const key = keyToLosslessJson(this.#watch.database, change.key);
+        const fields = { kind: change.kind, key, version: formatVersionstamp(position.version) };
+        data = yield* formatWithValue(fields, change, change.kind === "set" ? this.#previewLength : 0);
+      }
+      text += `id: ${formatEventId(position)}\ndata: ${data}\n\n`;
+      yield;
+    }
+    if (text === "" && this.#failure !== undefined) {
+      text = `event: error\ndata: ${new TextDecoder().decode(errorReply(this.#failure).body)}\n`;
+      this.#failure = undefined;
+    }
+    return encoder.encode(text);
   }
 
   #nextResponse(): Promise<void> {
@@ -204,17 +251,15 @@ export class ChangeStream implements EventStream {
         received.count++;
         if (version === this.#position.version && received.count <= this.#position.count) continue;
         const position = { version, count: !more && change === changes.at(-1) ? Infinity : received.count };
-        const { kind, key } = change;
-        const fields = {
-          kind,
-          key: keyToLosslessJson(this.#watch.database, key),
-          version: formatVersionstamp(version),
-        };
-        const data = formatWithValue(fields, change, kind === "set" ? this.#previewLength : 0);
-        if (!this.#isReading && this.#buffered.length + data.length > MAX_BUFFERED_LENGTH) {
-          return this.#unsubscribe();
-        }
-        this.#buffered += `id: ${formatEventId(position)}\ndata: ${data}\n\n`;
+        const { key, value } = change;
+        const sizeBytes = this.#bufferedBytes + EVENT_BYTES + key.length + value.length;
+        if (sizeBytes > this.#maxBufferedBytes) return this.#unsubscribe();
+        // What may stay buffered is copied, because a view would retain the whole response.
+        const kept = sizeBytes > MAX_BUFFERED_BYTES
+          ? change
+          : { ...change, key: key.slice(), value: value.slice() };
+        this.#buffered.push({ position, change: kept });
+        this.#bufferedBytes = sizeBytes;
         this.#position = position;
       }
       if (!more) received.count = 0;
@@ -222,6 +267,6 @@ export class ChangeStream implements EventStream {
     if (progressVersion < this.#position.version) return;
     this.#position = { version: progressVersion, count: Infinity };
     // The node reports progress every few seconds, which also keeps proxies from closing an idle stream.
-    this.#buffered ||= formatProgress(this.#position);
+    if (this.#buffered.length === 0) this.#buffered.push({ position: this.#position });
   }
 }

@@ -28,7 +28,8 @@ import { LEASE_METHODS } from "./lease.ts";
 import { LocalMember, type MemberOptions } from "./local_member.ts";
 import type { Call, Method, StreamMethod, UnaryMethod } from "./method.ts";
 import { decodeRequest, encodeResponse, type Protocol } from "./protocol.ts";
-import { type Bytes, runInBudget } from "./slices.ts";
+import { runInBudget } from "../limits/slicing.ts";
+import type { Bytes } from "./slices.ts";
 import { MessageStream } from "./stream.ts";
 import { WATCH } from "./watch.ts";
 

@@ -4,22 +4,16 @@
  *
  * @module
  */
-import { create, type DescMessage, fromBinary, ScalarType, toBinary } from "@bufbuild/protobuf";
-import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
+import { create, type DescMessage, fromBinary, toBinary } from "@bufbuild/protobuf";
+import type { Sliced } from "../../encodings/mod.ts";
+import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { ByteWriter, MAX_COMMAND_BYTES } from "../../../packraft/mod.ts";
+import { countFields } from "../limits/protobuf.ts";
 import type { Fields } from "../message.ts";
 import { readU32 } from "../transport/http2_frames.ts";
 import { GrpcError } from "./errors.ts";
 import { MAX_DEPTH, MAX_FIELDS, type Protocol, tooComplex } from "./protocol.ts";
-import {
-  countBytes,
-  groupBySize,
-  type Init,
-  isLarge,
-  joinParts,
-  type Sliced,
-  splitMessage,
-} from "./slices.ts";
+import { countBytes, groupBySize, type Init, isLarge, joinParts, splitMessage } from "./slices.ts";
 
 const PREFIX_BYTES = 5;
 const HEADERS = { "content-type": "application/grpc" };
@@ -49,7 +43,9 @@ export const GRPC: Protocol = {
       throw new GrpcError("Unimplemented", "gRPC compression is not supported; turn it off");
     }
     const message = bytes.subarray(PREFIX_BYTES);
-    if (message.length > UNCHECKED_BYTES) countFields(schema, message, 0, 1);
+    if (
+      message.length > UNCHECKED_BYTES && countFields(schema, message, MAX_FIELDS, MAX_DEPTH) > MAX_FIELDS
+    ) throw tooComplex();
     return fromBinary(schema, message, READ_OPTIONS);
   },
   encode(schema, message) {
@@ -85,35 +81,6 @@ function startMessage(lengthBytes: number, capacityBytes: number): ByteWriter {
   writer.u8(0);
   writer.u32(lengthBytes);
   return writer;
-}
-
-/**
- * Adds a message's fields to `count`, and throws at the limits. The library ignores wire types and lets a field overrun
- * its parent. Both are rejected here, so that it cannot find fields that were not counted.
- */
-function countFields(schema: DescMessage, bytes: Uint8Array, count: number, depth: number): number {
-  for (const reader = new BinaryReader(bytes); reader.pos < reader.len;) {
-    if (++count > MAX_FIELDS || depth > MAX_DEPTH) throw tooComplex();
-    const [number, wireType] = reader.tag();
-    const field = schema.fields.find((field) => field.number === number);
-    const isDelimited = wireType === WireType.LengthDelimited;
-    if (field?.message !== undefined && isDelimited) {
-      count = countFields(field.message, reader.bytes(), count, depth + 1);
-    } else if (field?.fieldKind === "list" && isDelimited) {
-      for (const packed = new BinaryReader(reader.bytes()); packed.pos < packed.len; packed.int32()) {
-        if (++count > MAX_FIELDS) throw tooComplex();
-      }
-    } else {
-      const hasLength = field?.message || field?.scalar === ScalarType.BYTES ||
-        field?.scalar === ScalarType.STRING;
-      const expected = hasLength ? WireType.LengthDelimited : WireType.Varint;
-      if (field === undefined ? wireType === WireType.StartGroup : wireType !== expected) {
-        throw new Error(`field ${number} cannot have wire type ${wireType}`);
-      }
-      reader.skip(wireType, number);
-    }
-  }
-  return count;
 }
 
 /** Relies on the concatenation of protobuf messages being their merge. */

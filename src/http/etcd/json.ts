@@ -5,9 +5,10 @@
  * @module
  */
 import { create, type DescMessage, fromJson, type JsonObject, ScalarType, toJson } from "@bufbuild/protobuf";
+import type { Sliced } from "../../encodings/mod.ts";
 import { file_etcd_etcd } from "./etcd_pb.ts";
 import { MAX_DEPTH, MAX_FIELDS, type Protocol, tooComplex } from "./protocol.ts";
-import { groupBySize, type Init, isLarge, joinParts, type Sliced, splitMessage } from "./slices.ts";
+import { groupBySize, type Init, isLarge, joinParts, splitMessage } from "./slices.ts";
 
 const HEADERS = {
   "content-type": "application/json",

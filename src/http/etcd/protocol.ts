@@ -4,11 +4,13 @@
  * @module
  */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
+import { runSliced } from "../limits/slicing.ts";
+import type { Sliced } from "../../encodings/mod.ts";
 import type { ConnectionHandle, Fields, HttpResponse } from "../message.ts";
 import { GrpcError } from "./errors.ts";
-import { type Bytes, type Init, isLarge, runSliced, type Sliced } from "./slices.ts";
+import { type Bytes, type Init, isLarge } from "./slices.ts";
 
-/** A body can hold a million empty fields, which would take a second to decode, so they are counted first. */
+/** Bounds the time that a request takes to decode. */
 export const MAX_FIELDS = 16_384;
 /** Enough for etcd's 128 levels of transactions. */
 export const MAX_DEPTH = 400;

@@ -4,30 +4,19 @@
  * @module
  */
 import type { DescField, DescMessage } from "@bufbuild/protobuf";
+import type { Sliced } from "../../encodings/mod.ts";
+import { runInBudget } from "../limits/slicing.ts";
 import type { ConnectionHandle } from "../message.ts";
 
 export type Bytes = Uint8Array<ArrayBuffer>;
 /** The fields of a message, as `create` takes them. */
 export type Init = Record<string, unknown>;
-/** Work that yields wherever it may be interrupted. */
-export type Sliced<Result = void> = Generator<void, Result>;
 
 /** Each is less than a millisecond of work. */
 const SLICE_BYTES = 32 * 1024;
 const SLICE_ITEMS = 128;
 /** Covers the numbers and field names of a message. */
 const OBJECT_BYTES = 128;
-
-export async function runSliced<Result>(connection: ConnectionHandle, work: Sliced<Result>): Promise<Result> {
-  for (;;) {
-    const step = await runInBudget(connection, () => work.next());
-    if (step.done) return step.value;
-  }
-}
-
-export function runInBudget<Result>(connection: ConnectionHandle, work: () => Result): Promise<Result> {
-  return new Promise((resolve) => connection.runInBudget(() => resolve(Promise.try(work))));
-}
 
 export async function mapInSlices<Item, Result>(
   connection: ConnectionHandle,

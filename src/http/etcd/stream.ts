@@ -12,7 +12,8 @@ import { WRITE_BYTES } from "../transport/exchange.ts";
 import { etcdError, type GrpcError } from "./errors.ts";
 import { GRPC } from "./grpc.ts";
 import { decodeRequest, encodeResponse, type Protocol } from "./protocol.ts";
-import { type Bytes, runInBudget } from "./slices.ts";
+import { runInBudget } from "../limits/slicing.ts";
+import type { Bytes } from "./slices.ts";
 
 /** A request has at most two keys. */
 const MAX_REQUEST_BYTES = 16 * 1024;

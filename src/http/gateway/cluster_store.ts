@@ -128,11 +128,18 @@ export class ClusterStore implements ConnectStore {
     return this.#reads.run(() => this.#coalescer.read(read));
   }
 
-  /** A short read whose values may exceed Deno KV's limit. It is skipped if it is cancelled while queued. */
-  readLarge(read: Read, isCancelled: () => boolean) {
+  /**
+   * A short read whose values may exceed Deno KV's limit. It is skipped if it is cancelled while queued, and keeps its
+   * slot until `use` has finished with the values.
+   */
+  readLarge<Result>(
+    read: Read,
+    isCancelled: () => boolean,
+    use: (ranges: Awaited<ReturnType<ClusterStore["read"]>>) => Result | Promise<Result>,
+  ): Promise<Result> {
     const deadlineMs = this.#platform.now() + MAX_QUEUE_MS;
     return this.#largeReads.run(countEntries(read), () => {
-      if (this.#platform.now() < deadlineMs && !isCancelled()) return this.read(read);
+      if (this.#platform.now() < deadlineMs && !isCancelled()) return this.read(read).then(use);
       throw new NotDoneError(`read cancelled, or timed out after ${MAX_QUEUE_MS / 1_000} s in the queue`);
     });
   }

@@ -43,6 +43,8 @@ import {
 import { MAX_WATCHED_KEYS, type ReadMessage, type WatchMessage, type WriteMessage } from "./limits.ts";
 import { badRequest } from "./rejections.ts";
 import { WIRE_ENCODINGS } from "./values.ts";
+import { countFields } from "../limits/protobuf.ts";
+import { runInBudget } from "../limits/slicing.ts";
 import type { ConnectionHandle } from "../message.ts";
 
 /** Size of a watch frame's little-endian length prefix. */
@@ -50,6 +52,8 @@ export const FRAME_LENGTH_BYTES = 4;
 
 /** Skip fields from newer protocol versions. */
 const READ_OPTIONS = { readUnknownFields: false };
+/** The most fields of a list element, and the most unknown fields of a request. A valid element has at most 23. */
+const MAX_FIELDS = 64;
 
 export function decodeRead(body: Uint8Array): ReadMessage {
   return decodeOrReject("SnapshotRead", () => {
@@ -73,22 +77,15 @@ export function decodeWrite(body: Uint8Array): WriteMessage {
   });
 }
 
-/** An enqueue has lists of its own, whose size must be bounded before they are decoded. */
 function decodeEnqueue(bytes: Uint8Array): Enqueue {
-  const { keysIfUndelivered, backoffSchedule } = EnqueueSchema.field;
-  let [keyCount, scheduleBytes] = [0, 0];
-  for (const reader = new BinaryReader(bytes); reader.pos < reader.len;) {
-    const [field, wireType] = reader.tag();
-    const { length } = reader.skip(wireType, field);
-    if (field === keysIfUndelivered.number && ++keyCount > MAX_UNDELIVERED_KEYS) {
-      throw new Error(`too many keys_if_undelivered (max ${MAX_UNDELIVERED_KEYS})`);
-    }
-    // A valid interval takes at most five bytes, including a length prefix.
-    if (field === backoffSchedule.number && (scheduleBytes += length) > 5 * MAX_BACKOFF_INTERVALS) {
-      throw new Error(`backoff_schedule is too long (max ${MAX_BACKOFF_INTERVALS} intervals)`);
-    }
+  const enqueue = decodeElement(EnqueueSchema, bytes);
+  if (enqueue.keysIfUndelivered.length > MAX_UNDELIVERED_KEYS) {
+    throw new Error(`too many keys_if_undelivered (max ${MAX_UNDELIVERED_KEYS})`);
   }
-  return fromBinary(EnqueueSchema, bytes, READ_OPTIONS);
+  if (enqueue.backoffSchedule.length > MAX_BACKOFF_INTERVALS) {
+    throw new Error(`backoff_schedule is too long (max ${MAX_BACKOFF_INTERVALS} intervals)`);
+  }
+  return enqueue;
 }
 
 export function decodeWatch(body: Uint8Array): WatchMessage {
@@ -125,9 +122,7 @@ export async function encodeReadOutputInSlices(
     for (let start = 0; start < entries.length; start += ENTRIES_PER_SLICE) {
       const values = entries.slice(start, start + ENTRIES_PER_SLICE).map(toWireEntry);
       const encodeSlice = () => encode(ReadRangeOutputSchema, { values });
-      slices.push(
-        await new Promise((resolve) => connection.runInBudget(() => resolve(Promise.try(encodeSlice)))),
-      );
+      slices.push(await runInBudget(connection, encodeSlice));
     }
     const header = new BinaryWriter().tag(
       SnapshotReadOutputSchema.field.ranges.number,
@@ -187,7 +182,15 @@ function decodeList<Schema extends DescMessage>(
   schema: Schema,
   list: readonly Uint8Array[] = [],
 ): MessageShape<Schema>[] {
-  return list.map((bytes) => fromBinary(schema, bytes, READ_OPTIONS));
+  return list.map((bytes) => decodeElement(schema, bytes));
+}
+
+function decodeElement<Schema extends DescMessage>(schema: Schema, bytes: Uint8Array): MessageShape<Schema> {
+  // A field takes at least two bytes.
+  if (bytes.length > 2 * MAX_FIELDS && countFields(schema, bytes, MAX_FIELDS) > MAX_FIELDS) {
+    throw new Error(`too many fields and list items in one ${schema.name} (max ${MAX_FIELDS})`);
+  }
+  return fromBinary(schema, bytes, READ_OPTIONS);
 }
 
 /**
@@ -195,11 +198,14 @@ function decodeList<Schema extends DescMessage>(
  */
 function splitRepeatedFields(body: Uint8Array, maxCounts: readonly number[]): Uint8Array[][] {
   const lists = maxCounts.map((): Uint8Array[] => []);
+  let unknownCount = 0;
   for (const reader = new BinaryReader(body); reader.pos < reader.len;) {
     const [field, wireType] = reader.tag();
     const list = lists[field - 1];
-    if (list === undefined) reader.skip(wireType, field);
-    else if (wireType !== WireType.LengthDelimited) {
+    if (list === undefined && wireType !== WireType.StartGroup) {
+      if (++unknownCount > MAX_FIELDS) throw new Error(`too many unknown fields (max ${MAX_FIELDS})`);
+      reader.skip(wireType, field);
+    } else if (list === undefined || wireType !== WireType.LengthDelimited) {
       throw new Error(`field ${field} cannot have wire type ${wireType}`);
     } else if (list.push(reader.bytes()) > (maxCounts[field - 1] ?? 0)) break;
   }

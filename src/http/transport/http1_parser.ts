@@ -12,13 +12,15 @@ import { appendField, decodeLatin1, FIELD_OVERHEAD_BYTES, MAX_HEADER_BYTES, pars
 
 const LINE_FEED = 0x0a;
 const FIELD_LINE = /^([\w!#$%&'*+.^`|~-]+:[\t -~\x80-\xff]*)?$/;
-/** The grammar of a line in those parser states where the library is lenient (RFC 9112, 5 and 7.1). */
+/** The grammar of a line in those parser states where the library is lenient (RFC 9112, 3, 5 and 7.1). */
 const LINE_GRAMMARS: Readonly<Record<string, RegExp>> = {
+  REQUEST_LINE: /^[ -~\x80-\xff]*$/,
   HEADER: FIELD_LINE,
   BODY_CHUNKHEAD: /^0*[0-9a-f]{1,12}([ \t]*;[\t -~\x80-\xff]*)?$/i,
   BODY_CHUNKTRAILERS: FIELD_LINE,
 };
-const ABSOLUTE_FORM = /^https?:\/\/([^/?]+)\/?(.*)$/i;
+/** Matches only a prefix: a pattern that could fail after the authority would backtrack in quadratic time. */
+const ABSOLUTE_FORM = /^https?:\/\/([^/?]+)\/?/i;
 
 /** Why a request cannot be parsed. The connection is unusable afterwards. */
 export class ParseFailure {
@@ -102,8 +104,8 @@ export class RequestParser extends HTTPParser {
       if (coding !== "chunked") throw new ParseFailure(501, "unsupported Transfer-Encoding; use chunked");
       this.isChunked = true; // the library ignores the coding if there is an Upgrade field
     }
-    const [, authority, rest] = ABSOLUTE_FORM.exec(url) ?? [];
-    const target = rest === undefined ? url : `/${rest}`;
+    const [prefix, authority] = ABSOLUTE_FORM.exec(url) ?? [];
+    const target = prefix === undefined ? url : `/${url.slice(prefix.length)}`;
     const head = parseHead(HTTPParser.methods[method] ?? "", target, authority, headers);
     if (head === undefined || (versionMinor > 0 && !headers.has("host"))) {
       throw malformed("request target, Host or Content-Length");

@@ -1,4 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
+import { runToEnd } from "../../../src/encodings/mod.ts";
 import fc from "../../../tools/fast_check.ts";
 import { type EncodedValue, encodeTupleKey, encodeV8, Entry } from "../../../src/client/mod.ts";
 import { UsageError } from "../../../src/cli/errors.ts";
@@ -50,7 +51,7 @@ Deno.test("an entry round-trips through a JSON line", () => {
     const entry = parseJsonObject(line, "line 1");
     assertEquals(keyFromJson(entry.key, `${entry.db}`, "line 1"), { database, bytes: key });
     assertEquals(expiryFromJson(entry, "line 1"), { expiresAt: new Date(5_000), ttlMs: 70 });
-    const back = valueFromJson(entry, "line 1");
+    const back = runToEnd(valueFromJson(entry, "line 1"));
     assertEquals(back.encoding, stored.encoding);
     assertEquals(back.value, stored.value, line);
   }));
@@ -95,7 +96,7 @@ Deno.test("unreadable, circular and exponentially large values get a bounded pre
 
 Deno.test("an invalid entry is rejected with its line number and the expected format", () => {
   for (const text of ["{", "[1]", '{"key":"k"}', '{"value":"a","u64":"1"}', '{"value":7}', '{"u64":"-1"}']) {
-    assertInvalid(text, () => valueFromJson(parseJsonObject(text, "line 3"), "line 3"));
+    assertInvalid(text, () => runToEnd(valueFromJson(parseJsonObject(text, "line 3"), "line 3")));
   }
   assertInvalid("zero-ttl", () => expiryFromJson({ ttl_ms: 0 }, "line 3"));
   assertInvalid("invalid-expiry", () => expiryFromJson({ expires_at: "soon" }, "line 3"));
@@ -146,12 +147,12 @@ Deno.test("keys with different NaNs stay different keys", () => {
 
 Deno.test("invalid hex in a tuple or v8 field is quoted in the error", () => {
   assertInvalid("tuple-hex", () => keyFromJson({ tuple: "zz" }, "shop", "line 1"));
-  assertInvalid("v8-hex", () => valueFromJson({ v8: "zz" }, "line 1"));
+  assertInvalid("v8-hex", () => runToEnd(valueFromJson({ v8: "zz" }, "line 1")));
 });
 
 Deno.test("an unencodable key or value is a usage error with a line number", () => {
   const deep = Array.from({ length: 1_001 }).reduce((inner) => [inner], []);
-  assertInvalid("too-deep", () => valueFromJson({ json: deep }, "line 3"));
-  assertInvalid("invalid-u64", () => valueFromJson({ u64: "x" }, "line 3"));
+  assertInvalid("too-deep", () => runToEnd(valueFromJson({ json: deep }, "line 3")));
+  assertInvalid("invalid-u64", () => runToEnd(valueFromJson({ u64: "x" }, "line 3")));
   assertInvalid("bigint-too-large", () => keyFromJson([{ bigint: "9".repeat(700) }], "shop", "line 3"));
 });

@@ -1,5 +1,6 @@
 /** Bounds on what the API holds in memory for a watch, a list or a preview. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { runToEnd } from "../../../src/encodings/mod.ts";
 import { serialize } from "node:v8";
 import { setImmediate } from "node:timers/promises";
 import { runtimePlatform } from "../../../src/client/mod.ts";
@@ -9,6 +10,8 @@ import { ClusterStore } from "../../../src/http/gateway/cluster_store.ts";
 import type { Principal } from "../../../src/http/gateway/principals.ts";
 import { formatRawValue, previewValue } from "../../../src/http/api/values.ts";
 import { ChangeStream } from "../../../src/http/api/watch.ts";
+import { Converters } from "../../../src/http/limits/slicing.ts";
+import { TestRequest } from "../test_request.ts";
 import { parseEvents } from "./api_cluster.ts";
 
 Deno.test("an unread watch unsubscribes, and delivers each change once although reads are discarded", async () => {
@@ -35,6 +38,7 @@ Deno.test("an unread watch unsubscribes, and delivers each change once although 
         await new Promise(() => {});
       },
     },
+    new Converters().forRequest(new TestRequest()),
     { database: "", keys: [], ranges: [] },
     { version: 1, count: Infinity },
   );
@@ -66,7 +70,7 @@ Deno.test("values that expand through references are truncated or returned as st
   for (const item of items) {
     const stored = { value: serialize(repeat(item)), encoding: "v8" } as const;
     assertMatch(previewValue(stored, 2_000), /^.{2000}…$/);
-    assertEquals(formatRawValue(stored).type, "v8");
+    assertEquals(runToEnd(formatRawValue(stored)).type, "v8");
   }
 });
 
@@ -87,6 +91,7 @@ Deno.test("a token runs two lists at a time, and a failed list lets the next one
   };
   const request = new ApiRequest({
     principal: { store } as Principal,
+    converter: new Converters().forRequest(new TestRequest()),
     pathParameter: "",
     query: "",
     header: () => undefined,

@@ -49,7 +49,7 @@ Deno.test("large reads are queued, and dropped if they are cancelled or time out
   let startedCount = 0;
   store.read = () => (startedCount++, slow.promise);
   const send = (length: number, isCancelled: boolean) =>
-    Array.from({ length }, () => store.readLarge(get, () => isCancelled));
+    Array.from({ length }, () => store.readLarge(get, () => isCancelled, (ranges) => ranges));
   const early = send(40, false);
   await time.pass(16_000);
   const results = Promise.allSettled([...early, ...send(5, true), ...send(1, false)]);

@@ -16,6 +16,7 @@ import {
   parseVersionstamp,
   RESTORE_VERSION_MARGIN,
 } from "../../../../packraft/mod.ts";
+import { runToEnd } from "../../../encodings/mod.ts";
 import {
   checkedDatabase,
   ClientError,
@@ -315,7 +316,7 @@ class Batch {
     }
     await this.add(
       database,
-      { key, value: dumped?.value ?? valueFromJson(entry, location), expiry },
+      { key, value: dumped?.value ?? runToEnd(valueFromJson(entry, location)), expiry },
       location,
     );
   }
