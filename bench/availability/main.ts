@@ -21,13 +21,13 @@ const SYSTEM_NAMES = Object.keys(SYSTEMS) as SystemName[];
 const HELP = `Usage: deno task acceptance:availability [OPTIONS]
 
 Runs each row on three real processes. Exits with status 1 if drafty misses a requirement.
-All rows take about six minutes per system. drafty's logs are saved in ${LOG_FOLDER}.
+All rows take about six minutes per system, and need an idle host.
+drafty's logs are saved in ${LOG_FOLDER}.
 
   --only ROW[,...]  run the rows whose names start with one of these
   --system NAME     drafty or etcd (default: both)
   --drafty PATH     another drafty.ts, or a bundle of it (default: this checkout)
   --etcd PATH       the etcd binary (default: etcd on the PATH)
-  --jobs N          rows to run concurrently; targets always run alone (default: 1)
   --publish         update these rows in ${DOCUMENT_PATH}, and keep the others
 
 Rows:
@@ -35,7 +35,7 @@ ${Object.entries(ROWS).map(([name, { condition }]) => `  ${name.padEnd(18)}${con
 
 Examples:
   deno task acceptance:availability --etcd /opt/etcd/etcd --publish
-  deno task acceptance:availability --system drafty --only leader,rtt-150ms --jobs 2`;
+  deno task acceptance:availability --system drafty --only leader,rtt-150ms`;
 
 /** By "SYSTEM ROW". */
 type Results = Record<string, { verdict: string; text: string; source: string }>;
@@ -111,17 +111,13 @@ async function publish(measured: Results): Promise<void> {
 
 async function main(): Promise<void> {
   const flags = parseArgs(Deno.args, {
-    string: ["only", "system", "jobs", ...SYSTEM_NAMES],
+    string: ["only", "system", ...SYSTEM_NAMES],
     boolean: ["help", "publish"],
     unknown: (argument: string) => exitWithUsage(`unknown argument ${argument}`),
   });
   if (flags.help) return console.log(HELP);
   const rows = select("--only", Object.keys(ROWS), flags.only);
   const systems = select("--system", SYSTEM_NAMES, flags.system);
-  const jobs = Number(flags.jobs ?? 1);
-  if (!Number.isInteger(jobs) || jobs < 1) {
-    exitWithUsage(`--jobs must be a positive integer, got ${flags.jobs}`);
-  }
 
   const folder = Deno.makeTempDirSync({ prefix: "drafty-availability-" });
   addEventListener("unload", () => Deno.removeSync(folder, { recursive: true }));
@@ -133,33 +129,23 @@ async function main(): Promise<void> {
     systems.map((system) => prepare(system, flags[system] as string | undefined, folder)),
   );
   const runs = rows.flatMap((name) => programs.map((program) => ({ ...program, name, row: ROWS[name]! })));
-  const conditions = `${
-    new Date().toISOString().slice(0, 10)
-  }, ${navigator.hardwareConcurrency} cores, \`--jobs ${jobs}\``;
+  const conditions = `${new Date().toISOString().slice(0, 10)}, ${navigator.hardwareConcurrency} cores`;
 
   const results: Results = {};
-  let startedCount = 0;
-  const drain = async (queue: typeof runs) => {
-    while (queue.length > 0) {
-      const { system, program, version, name, row } = queue.shift()!;
-      const title = `${system} ${name}`;
-      log(`${title}: starting (${++startedCount} of ${runs.length})`);
-      const timer = setInterval(() => log(`${title}: still running`), 30_000);
-      const { ok, text, details, logs } = await runRow(row, system, { ...FULL_TIMING, program, folder });
-      clearInterval(timer);
-      const verdict = ok ? "pass" : row.isTarget ? "miss" : "fail";
-      log([`${title}: ${verdict}: ${text}`, ...details].join("\n          "));
-      results[title] = { verdict, text, source: `${system} ${version} (${conditions})` };
-      if (system !== "drafty") continue;
-      Deno.writeTextFileSync(`${ROOT}${LOG_FOLDER}/${name}.log`, `${logs}\n`);
-      if (verdict === "fail") Deno.exitCode = 1;
-    }
-  };
-  // The longest row is the last, so concurrent runs finish sooner in reverse.
-  const required = runs.filter(({ row }) => !row.isTarget);
-  if (jobs > 1) required.reverse();
-  await Promise.all(Array.from({ length: jobs }, () => drain(required)));
-  await drain(runs.filter(({ row }) => row.isTarget));
+  // One at a time: on two cores, concurrent clusters starve each other into elections.
+  for (const [index, { system, program, version, name, row }] of runs.entries()) {
+    const title = `${system} ${name}`;
+    log(`${title}: starting (${index + 1} of ${runs.length}, load average ${Deno.loadavg()[0]?.toFixed(1)})`);
+    const timer = setInterval(() => log(`${title}: still running`), 30_000);
+    const { ok, text, details, logs } = await runRow(row, system, { ...FULL_TIMING, program, folder });
+    clearInterval(timer);
+    const verdict = ok ? "pass" : row.isTarget ? "miss" : "fail";
+    log([`${title}: ${verdict}: ${text}`, ...details].join("\n          "));
+    results[title] = { verdict, text, source: `${system} ${version} (${conditions})` };
+    if (system !== "drafty") continue;
+    Deno.writeTextFileSync(`${ROOT}${LOG_FOLDER}/${name}.log`, `${logs}\n`);
+    if (verdict === "fail") Deno.exitCode = 1;
+  }
 
   for (const { name, system } of runs) {
     const { verdict, text } = results[`${system} ${name}`]!;

@@ -223,7 +223,7 @@ async function compareLatency(system: System, { faultMs, timeoutMs }: Timing): P
       const healthyMs = medianMs(samples.filter(isHealthy), operation);
       const slowMs = medianMs(samples.filter(isSlow), operation);
       return {
-        ok: slowMs <= 2 * healthyMs,
+        ok: slowMs <= 2 * healthyMs && slowMs < 200, // an overloaded baseline must not hide the fsync
         text: `${client}${operation} ${formatMs(healthyMs)} → ${formatMs(slowMs)}`,
       };
     })
