@@ -248,6 +248,7 @@ function* parseTransaction(request: ApiRequest): Sliced<AtomicOperation> {
       throw new UsageError("tuple keys need a database; add db=default to the URL");
     }
     addStep(operation, step);
+    yield;
   }
   return operation;
 }

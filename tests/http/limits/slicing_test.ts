@@ -188,5 +188,8 @@ Deno.test("KV Connect rejects floods of unknown, grouped and repeated fields", (
 Deno.test("a request line with a control character is rejected before its target is parsed", () => {
   const line = encoder.encode(`GET http://${"a".repeat(65_000)}/\rx HTTP/1.1\r\n`);
   const parser = new RequestParser({ onHead() {}, onBody() {}, onEnd() {} });
-  assertEquals((assertThrows(() => parser.parse(line, 0, line.length)) as ParseFailure).status, 400);
+  assertEquals(
+    (assertThrows(() => parser.parse(line, 0, line.length)) as unknown as ParseFailure).status,
+    400,
+  );
 });
