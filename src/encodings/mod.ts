@@ -15,7 +15,7 @@ export {
 export { runToEnd, type Sliced } from "./sliced.ts";
 export { decodeU64, encodeU64, MAX_U64 } from "./u64.ts";
 export { decodeV8Number, encodeV8Number } from "./v8_numbers.ts";
-export { formatV8AsJson, formatV8AsJsonInSlices, previewV8 } from "./v8_preview.ts";
+export { decodeV8String, formatV8AsJson, formatV8AsJsonInSlices, previewV8 } from "./v8_preview.ts";
 export { decodeV8 } from "./v8_reader.ts";
 export { encodeJsonAsV8, encodeV8, MAX_V8_DEPTH } from "./v8_writer.ts";
 export { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "./v8_tags.ts";

@@ -56,6 +56,16 @@ export function* formatV8AsJsonInSlices(bytes: Uint8Array, maxLength: number): S
   }
 }
 
+/** Returns undefined unless the bytes encode a string. */
+export function decodeV8String(bytes: Uint8Array): string | undefined {
+  try {
+    const input = new V8Input(bytes);
+    return input.text(input.tag());
+  } catch {
+    return undefined;
+  }
+}
+
 class LimitError extends Error {}
 
 /** Text in pages of equal length, so that the cost of a range does not depend on how many writes produced it. */
@@ -66,7 +76,8 @@ class Output {
 
   append(text: string): void {
     this.length += text.length;
-    for (this.#tail += text; this.#tail.length >= PAGE_LENGTH; this.#tail = this.#tail.slice(PAGE_LENGTH)) {
+    // Not >=: V8 flattens a concatenation only to slice a part of it, and flattening all pages at the end is slow.
+    for (this.#tail += text; this.#tail.length > PAGE_LENGTH; this.#tail = this.#tail.slice(PAGE_LENGTH)) {
       this.#pages.push(this.#tail.slice(0, PAGE_LENGTH));
     }
   }

@@ -6,7 +6,13 @@
 import { formatVersionstamp, type HistoryEntry, type StoredEntry } from "../../../packraft/mod.ts";
 import { type EncodedValue, Entry } from "../../client/mod.ts";
 import { bytesToJson, tryDecodeUtf8 } from "../../diagnostics/mod.ts";
-import { decodeU64, formatV8AsJsonInSlices, previewV8, type Sliced } from "../../encodings/mod.ts";
+import {
+  decodeU64,
+  decodeV8String,
+  formatV8AsJsonInSlices,
+  previewV8,
+  type Sliced,
+} from "../../encodings/mod.ts";
 import { keyToLosslessJson } from "../../formats/mod.ts";
 
 /** In UTF-8. */
@@ -70,11 +76,10 @@ export function* formatRawValue({ value, encoding }: EncodedValue) {
   });
   if (encoding === "bytes") return binary("bytes");
   if (encoding === "u64") return text("u64", `${decodeU64(value)}`);
+  const string = decodeV8String(value);
+  if (string?.isWellFormed()) return text("text", string);
   const json = yield* formatAsJson(value);
-  if (json === undefined) return binary("v8");
-  yield;
-  const string: string | undefined = json.startsWith('"') ? JSON.parse(json) : undefined;
-  return string?.isWellFormed() ? text("text", string) : text("json", json, "application/json");
+  return json === undefined ? binary("v8") : text("json", json, "application/json");
 }
 
 function formatAsJson(value: Uint8Array): Sliced<string | undefined> {

@@ -72,7 +72,7 @@ Deno.test("a steady stream of reads does not keep a transfer from timing out", (
     leader.wait(HEARTBEAT_MS / 3);
     leader.read(token);
     hasFailed ||= findEvents(leader.take(), "transferFailed").length > 0;
-acknowledge(leader, 2);
+    acknowledge(leader, 2);
   }
   assert(hasFailed);
 });
