@@ -218,15 +218,16 @@ export class TestCluster implements AsyncDisposable {
     });
   }
 
-  /** Waits until all nodes have applied their entire log, up to the same index, and returns that index. */
+  /** Waits until all nodes have persisted and applied their entire log, up to the same index, and returns that index. */
   async waitForEqualApplied(timeoutMs = SETTLE_TIMEOUT_MS): Promise<number> {
     return await eventually("all nodes to have applied the same index", timeoutMs, async () => {
       const statuses = await this.statuses();
       const [first] = statuses;
       const isEqual = first !== undefined && statuses.length === this.nodes.length &&
-        statuses.every(({ lastApplied, commitIndex, lastLogIndex, term, leader }) =>
+        statuses.every(({ lastApplied, commitIndex, lastLogIndex, durableIndex, term, leader }) =>
           lastApplied === first.lastApplied && commitIndex === first.lastApplied &&
-          lastLogIndex === first.lastApplied && term === first.term && leader === first.leader && leader !== 0
+          lastLogIndex === first.lastApplied && durableIndex === lastLogIndex && term === first.term &&
+          leader === first.leader && leader !== 0
         );
       return isEqual && first.lastApplied;
     });

@@ -199,7 +199,7 @@ async function failDisk(
 ): Promise<void> {
   const node = cluster.node(await pickLeader(cluster, random));
   const exited = node.waitForExit();
-  const when = 1 + random.below(50);
+  const when = 1 + random.below(15); // per thread, and a node writes from several
   const trace = await SystemCallTrace.attach(cluster, node.id, { ...fault, when });
   let code: number | undefined;
   void exited.then((exitCode) => code = exitCode);

@@ -9,7 +9,7 @@ import { eventually } from "./waiting.ts";
 
 const ATTACH_TIMEOUT_MS = 15_000;
 
-/** A fault on the node's first log segment. The fields map to strace's `inject` option. */
+/** A fault on the node's first log segment. The fields map to strace's `inject` option, which counts calls per thread. */
 export type SystemCallFault =
   /** The `when`th call and all later ones fail. */
   | { readonly call: "fdatasync" | "write"; readonly error: "EIO" | "ENOSPC"; readonly when: number }
@@ -21,7 +21,7 @@ export type SystemCallFault =
 /** A fault on any of the process's files. */
 export interface ProcessFault {
   readonly call: "fdatasync" | "fsync" | "rename" | "unlink" | "ftruncate";
-  /** Counted from when strace is attached. */
+  /** Counted per thread, from when strace is attached. */
   readonly when: number;
   /** Whether the call fails with EIO or the process is killed during it. */
   readonly effect: "EIO" | "KILL";

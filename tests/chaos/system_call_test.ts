@@ -32,10 +32,10 @@ for (const call of ["fdatasync", "write"] as const) {
         using client = cluster.client({ timeoutMs: 2_000 });
         const acknowledged: Acknowledged[] = [];
         const exited = node.waitForExit();
-        const failing = 4;
-        const trace = await SystemCallTrace.attach(cluster, 1, { call, error, when: failing });
-        for (let count = 1; count < failing; count++) acknowledged.push(await put(client, `${count}`));
-        const unknown = put(client, "unknown").then(() => "acknowledged", (error: Error) => error.name);
+        const trace = await SystemCallTrace.attach(cluster, 1, { call, error, when: 4 });
+        const unknown = (async () => {
+          for (;;) acknowledged.push(await put(client, `${acknowledged.length + 1}`));
+        })().catch((error: Error) => error.name);
         assertEquals(await exited, EXIT_IO);
         await trace.waitForExit();
         assertEquals(await unknown, "OutcomeUnknownError");
@@ -45,6 +45,8 @@ for (const call of ["fdatasync", "write"] as const) {
         const [failure] = failed;
         assert(failure !== undefined);
         assertEquals(failed.length, 1, "the node retried the failed call");
+        const succeeded = calls.filter(({ text }) => text.startsWith(`${call}(`)).length - failed.length;
+        assertGreaterOrEqual(succeeded, acknowledged.length, "the node acknowledged the failed write");
         const exitTime = Math.max(
           ...calls.filter(({ text }) => text.includes("+++ exited")).map(({ time }) => time),
         );
@@ -72,7 +74,11 @@ await testWithStrace("the cluster fails over when the leader's disk stalls", asy
     const writableMs = performance.now() - startMs;
     console.log(`writable again ${writableMs.toFixed(0)} ms into an fsync stall of ${STALL_MS} ms`);
     assertLess(writableMs, WRITABLE_LIMIT_MS);
-    assert(await cluster.leader() !== leader);
+    await eventually(
+      "another leader",
+      WRITABLE_LIMIT_MS,
+      async () => (await cluster.leader() ?? leader) !== leader,
+    );
     assertGreaterOrEqual(trace.calls().filter(({ text }) => text.startsWith("fdatasync")).length, 1);
     await trace[Symbol.asyncDispose]();
     await cluster.waitForEqualApplied();
