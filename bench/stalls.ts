@@ -124,7 +124,7 @@ const INPUTS: Record<string, () => Promise<unknown>> = {
   "JSON document": () => putAndGet("json", DOCUMENT),
   "JSON document, watched": watchMany,
   "JSON numbers": () => putAndGet("json", array("0", VALUE)),
-  "JSON objects": () => putAndGet("json", array("{}", VALUE)),
+  "JSON objects": () => putAndGet("json", array("{}", 3 * 199_000)),
   "JSON fields": () => putAndGet("json", fields(160_000)),
   "JSON shapes": () => put("json", `[${list(120_000, (i) => `{"_${i.toString(36)}":0}`)}]`),
   "JSON index fields": () => put("json", array('{"34":0}', VALUE)),
@@ -133,6 +133,7 @@ const INPUTS: Record<string, () => Promise<unknown>> = {
   "JSON digits": () => put("json", `0.${fill("1", VALUE)}`),
   "JSON escapes": () => putAndGet("text", fill("\x01", VALUE)),
   "JSON escaped bytes": () => putAndGet("bytes", fill("\x01", VALUE), "&format=entry"),
+  "V8 objects": () => putAndGet("v8", encodeV8(JSON.parse(array("{}", VALUE)))),
   "V8 nulls": () => putAndGet("v8", encodeV8(Array.from({ length: VALUE }, () => null))),
   "V8 references": () =>
     putAndGet("v8", encodeV8(Array(50).fill(Array(100_000).fill(0)).concat(fill("a", 1e6)))),

@@ -42,6 +42,8 @@ export type JsonObject = Readonly<Record<string, unknown>>;
 const encoder = new TextEncoder();
 /** The levels around a value in `{"writes":[{"json":...}]}`. */
 const TRANSACTION_DEPTH = 3;
+/** One per eight bytes of the largest value. */
+const MAX_CONTAINERS = 200_000;
 const HEX = /^([0-9a-f]{2})*$/i;
 
 export function entryToJson(database: string, entry: Entry, isLeased = false): JsonObject {
@@ -138,7 +140,7 @@ export function expiryFromJson(
 }
 
 export function parseJsonObject(text: string, location: string): JsonObject {
-  checkNesting(text, location);
+  checkStructure(text, location);
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -151,15 +153,22 @@ export function parseJsonObject(text: string, location: string): JsonObject {
   );
 }
 
-/** `JSON.parse` cannot be interrupted, and is slowest on deep nesting, which no stored value can have. */
-function checkNesting(text: string, location: string): void {
-  for (let at = 0, depth = 0; at < text.length; at++) {
+/** `JSON.parse` cannot be interrupted, and is slowest on many or deeply nested objects and arrays. */
+function checkStructure(text: string, location: string): void {
+  for (let at = 0, depth = 0, count = 0; at < text.length; at++) {
     const character = text[at];
     if (character === '"') {
       for (at++; at < text.length && text[at] !== '"'; at++) if (text[at] === "\\") at++;
     } else if (character === "]" || character === "}") depth--;
-    else if ((character === "[" || character === "{") && ++depth > MAX_V8_DEPTH + TRANSACTION_DEPTH) {
-      throw new UsageError(`${location} is nested too deeply (max ${MAX_V8_DEPTH} levels); flatten it`);
+    else if (character === "[" || character === "{") {
+      if (++depth > MAX_V8_DEPTH + TRANSACTION_DEPTH) {
+        throw new UsageError(`${location} is nested too deeply (max ${MAX_V8_DEPTH} levels); flatten it`);
+      }
+      if (++count > MAX_CONTAINERS) {
+        throw new UsageError(
+          `${location} has more than ${MAX_CONTAINERS} objects and arrays; split it, or store it as text`,
+        );
+      }
     }
   }
 }
@@ -297,7 +306,7 @@ export function* encodeValueAs(kind: string, bytes: Uint8Array, option: string):
 }
 
 export function parseJson(text: string): unknown {
-  checkNesting(text, "the value");
+  checkStructure(text, "the value");
   try {
     return JSON.parse(text);
   } catch (error) {

@@ -138,8 +138,9 @@ Deno.test("JSON is encoded in slices exactly as in one step", () => {
   }));
 });
 
-Deno.test("deep nesting is rejected before parsing, and brackets in strings do not count", () => {
+Deno.test("too deep or too many containers are rejected before parsing, and brackets in strings do not count", () => {
   assertThrows(() => parseJson(`!${"[".repeat(2_000)}`), UsageError, "1000 levels");
+  assertThrows(() => parseJson("{}".repeat(200_001)), UsageError, "200000 objects");
   const texts = ["\\", `"${"[".repeat(2_000)}`];
   assertEquals(parseJson(JSON.stringify(texts)), texts);
   runToEnd(encodeJsonAsV8(parseJson("[".repeat(1_000) + "]".repeat(1_000))));
