@@ -99,6 +99,24 @@ groups:
           summary: "{{ $labels.instance }} is rejecting requests with {{ $labels.code }}."
           action: "For busy, reduce the load. For no_space, free disk space."
 
+      - alert: DraftyQueueMessagesFailed
+        expr: max by (job, database, queue) (drafty_queue_messages{state="failed"}) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "Queue {{ $labels.queue }} has {{ $value }} failed messages."
+          action: "See their errors in the dashboard or with drafty queue list. Fix the cause, then run drafty queue retry."
+
+      # Not increase(): a node that restarts and replays its log would look like a counter reset.
+      - alert: DraftyQueueMessagesDropped
+        expr: >-
+          max by (job, database, queue) (drafty_queue_dropped_messages_total) > 0
+          unless max by (job, database, queue) (drafty_queue_dropped_messages_total)
+          == max by (job, database, queue) (drafty_queue_dropped_messages_total offset 1h)
+        labels: { severity: ticket }
+        annotations:
+          summary: "Queue {{ $labels.queue }} has dropped failed messages in the last hour, {{ $value }} in total."
+          action: "They exceeded the retention limits (docs/guides/queues.md). Fix the cause and retry the remaining ones."
+
       - alert: DraftyCertificateExpiring
         expr: drafty_certificate_expiration_timestamp_seconds - time() < 14 * 86400
         labels: { severity: ticket }

@@ -130,10 +130,8 @@ export const RESTORE_VERSION_MARGIN = 4_294_967_296;
 export const MAX_ADVANCED_VERSION = 281_474_976_710_656;
 /** Maximum size of the key that names a queue. */
 export const MAX_QUEUE_KEY_BYTES = 256;
-/** Maximum number of messages that one `consume` command claims, and the length of each of its lists. */
+/** Maximum number of messages that one `consume` command claims. */
 export const MAX_CLAIMS = 100;
-/** Size of a claim's receipt, which is the last three parts of its key. */
-export const RECEIPT_BYTES = 27;
 /** Maximum number of databases with history, including `etcd`. Every write updates their digests. */
 export const MAX_HISTORIES = 16;
 /** Maximum number of operations, and separately of comparisons, in a Transaction. Its outcomes must fit in a result. */

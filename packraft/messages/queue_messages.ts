@@ -1,14 +1,15 @@
 /**
- * Queue messages and their limits.
+ * Queue messages, commands and limits.
  *
  * @module
  */
 import { ByteReader } from "../bytes/byte_reader.ts";
 import { ByteWriter } from "../bytes/byte_writer.ts";
 import { PackraftError } from "../errors.ts";
-import { bytes, list, record, type Schema, varint, varintUpTo } from "../schema.ts";
+import { MAX_CLAIMS, MAX_QUEUE_KEY_BYTES } from "../limits.ts";
+import { bool, bytes, list, oneOf, record, type Schema, text, varint, varintUpTo } from "../schema.ts";
 import { KEY } from "./records.ts";
-import { ENCODING, type Encoding } from "./store_fields.ts";
+import { DATABASE_NAME, ENCODING, type Encoding } from "./store_fields.ts";
 
 /** The internal database that stores the queues of all others. */
 export const QUEUE_DATABASE = "drafty.queues";
@@ -26,13 +27,17 @@ export const MAX_BACKOFF_INTERVAL_MS = 3_600_000;
 export const MAX_UNDELIVERED_KEYS = 10;
 /** Deno's default backoff schedule. */
 export const DEFAULT_BACKOFF_SCHEDULE_MS: readonly number[] = [100, 1_000, 5_000, 30_000, 60_000];
+/** After this many lapsed claims, a message is suspected of crashing its consumers and is delivered on its own. */
+export const SUSPECT_LAPSES = 2;
+/** After this many lapsed claims, a message fails. */
+export const MAX_LAPSES = 4;
+/** The maximum size of the error that is stored with a message. */
+export const MAX_QUEUE_ERROR_BYTES = 1_024;
 
-/** The value of an `enqueue` mutation, and of a message in {@linkcode QUEUE_DATABASE}. */
+/** The value of an `enqueue` mutation. */
 export type QueueMessage = {
   readonly value: Uint8Array;
   readonly encoding: Encoding;
-  /** The number of failed deliveries, and so the position in the backoff schedule. */
-  readonly failureCount: number;
   readonly backoffScheduleMs: readonly number[];
   /** Set to the payload when the last delivery fails. */
   readonly keysIfUndelivered: readonly Uint8Array[];
@@ -41,7 +46,6 @@ export type QueueMessage = {
 export const QUEUE_MESSAGE: Schema<QueueMessage> = record({
   value: bytes({ max: MAX_QUEUE_PAYLOAD_BYTES }),
   encoding: ENCODING,
-  failureCount: varint,
   backoffScheduleMs: list(varintUpTo(MAX_BACKOFF_INTERVAL_MS), { max: MAX_BACKOFF_INTERVALS }),
   keysIfUndelivered: list(KEY, { max: MAX_UNDELIVERED_KEYS }),
 });
@@ -65,3 +69,124 @@ export function decodeQueueMessage(encoded: Uint8Array): QueueMessage | undefine
     throw error;
   }
 }
+
+/** What has happened to a message. In {@linkcode QUEUE_DATABASE}, this precedes the {@linkcode QueueMessage}. */
+export type Deliveries = {
+  /** The number of deliveries that failed or lapsed. */
+  readonly attempts: number;
+  /** The number that failed, and so the position in the backoff schedule. */
+  readonly failureCount: number;
+  /** The lapsed claims that count towards {@linkcode MAX_LAPSES}. */
+  readonly lapsedClaims: readonly number[];
+  /** The latest claim if it lapsed, otherwise 0. It stays usable until the message is claimed again. */
+  readonly lateClaim: number;
+  readonly lastError: string;
+};
+/** Schema for {@linkcode Deliveries}. */
+export const DELIVERIES: Schema<Deliveries> = record({
+  attempts: varint,
+  failureCount: varint,
+  lapsedClaims: list(varint, { max: MAX_LAPSES }),
+  lateClaim: varint,
+  lastError: text({ max: 2 * MAX_QUEUE_ERROR_BYTES }), // the store may add a note
+});
+
+/** The size of a queue's failed messages, and how many the retention limits have dropped. */
+export type FailureTotals = { readonly keptBytes: number; readonly droppedCount: number };
+/** Schema for {@linkcode FailureTotals}. */
+export const FAILURE_TOTALS: Schema<FailureTotals> = record({ keptBytes: varint, droppedCount: varint });
+
+/** The version of a message's transaction, and its position among that transaction's messages. */
+export type MessageId = { readonly version: number; readonly position: number };
+/** Schema for {@linkcode MessageId}. */
+export const MESSAGE_ID: Schema<MessageId> = record({ version: varint, position: varint });
+
+/** What a consumer does with a message that it has claimed. */
+export type ClaimUpdate = {
+  /** `release` returns the message unhandled. If the claim has lapsed, that no longer counts against the message. */
+  readonly action: "acknowledge" | "fail" | "extend" | "release";
+  readonly id: MessageId;
+  /** The version of the command that claimed it. */
+  readonly claim: number;
+  /** For `fail`. */
+  readonly error: string;
+};
+/** Schema for {@linkcode ClaimUpdate}. */
+export const CLAIM_UPDATE: Schema<ClaimUpdate> = record({
+  action: oneOf("acknowledge", "fail", "extend", "release"),
+  id: MESSAGE_ID,
+  claim: varint,
+  error: text({ max: MAX_QUEUE_ERROR_BYTES }),
+});
+
+const QUEUE_NAME = bytes({ min: 1, max: MAX_QUEUE_KEY_BYTES });
+/** A consumer updates the claims that it holds, and releases those that it has just lost. */
+const MAX_UPDATES = 2 * MAX_CLAIMS;
+
+/** Updates a consumer's claims, and then claims up to `limit` ready messages. */
+export type Consume = {
+  readonly database: string;
+  readonly queue: Uint8Array;
+  readonly updates: readonly ClaimUpdate[];
+  readonly limit: number;
+  /** Claims one suspect message instead, if there is any. */
+  readonly acceptsSuspect: boolean;
+  /** The lifetime of new and extended claims. */
+  readonly ttlMs: number;
+};
+/** Schema for {@linkcode Consume}. */
+export const CONSUME: Schema<Consume> = record({
+  database: DATABASE_NAME,
+  queue: QUEUE_NAME,
+  updates: list(CLAIM_UPDATE, { max: MAX_UPDATES }),
+  limit: varintUpTo(MAX_CLAIMS),
+  acceptsSuspect: bool,
+  ttlMs: varint,
+});
+
+/** Deletes messages, or makes failed ones ready again. */
+export type ChangeMessages = {
+  readonly database: string;
+  readonly queue: Uint8Array;
+  readonly action: "delete" | "retry";
+  /** Messages in other states are left alone. Must be `failed` for `retry`. */
+  readonly state: "any" | "ready" | "delayed" | "claimed" | "failed";
+  /** Selects this message or, if there is none, the first `limit` ones. */
+  readonly ids: readonly MessageId[];
+  readonly limit: number;
+};
+/** The highest `limit` of a {@linkcode ChangeMessages}. */
+export const MAX_CHANGED_MESSAGES = 250;
+/** Schema for {@linkcode ChangeMessages}. */
+export const CHANGE_MESSAGES: Schema<ChangeMessages> = record({
+  database: DATABASE_NAME,
+  queue: QUEUE_NAME,
+  action: oneOf("delete", "retry"),
+  state: oneOf("any", "ready", "delayed", "claimed", "failed"),
+  ids: list(MESSAGE_ID, { max: 1 }),
+  limit: varintUpTo(MAX_CHANGED_MESSAGES),
+});
+
+/** Follows the `AtomicResult` of a successful queue command. */
+export type QueueResult = {
+  /** The number of messages claimed or changed. */
+  readonly count: number;
+  /** Whether ready messages remain that are not suspect, and any that are. */
+  readonly hasReady: boolean;
+  readonly hasSuspects: boolean;
+  /** The positions of the updates whose claim was no longer usable. */
+  readonly lost: readonly number[];
+  /** The suspect message that was claimed, if any. */
+  readonly suspects: readonly MessageId[];
+  /** For `changeMessages`, the number of messages left in the state. */
+  readonly remaining: number;
+};
+/** Schema for {@linkcode QueueResult}. */
+export const QUEUE_RESULT: Schema<QueueResult> = record({
+  count: varint,
+  hasReady: bool,
+  hasSuspects: bool,
+  lost: list(varint, { max: MAX_UPDATES }),
+  suspects: list(MESSAGE_ID, { max: 1 }),
+  remaining: varint,
+});

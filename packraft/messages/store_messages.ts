@@ -11,30 +11,16 @@
  */
 import {
   MAX_CHECKS,
-  MAX_CLAIMS,
   MAX_FAILED_CHECKS,
   MAX_IDENTITY_NAME_BYTES,
   MAX_MUTATIONS,
-  MAX_QUEUE_KEY_BYTES,
   MAX_RANGES,
   MAX_SUMS,
   MAX_WATCHED,
-  RECEIPT_BYTES,
 } from "../limits.ts";
+import { CHANGE_MESSAGES, type ChangeMessages, CONSUME, type Consume } from "./queue_messages.ts";
 import { KEY, VALUE } from "./records.ts";
-import {
-  bool,
-  bytes,
-  fixedBytes,
-  list,
-  oneOf,
-  record,
-  type Schema,
-  text,
-  varint,
-  varintUpTo,
-  withFastRead,
-} from "../schema.ts";
+import { bool, bytes, list, oneOf, record, type Schema, text, varint, withFastRead } from "../schema.ts";
 import {
   ALIAS_QUERY,
   ALIASED_LEASE,
@@ -252,9 +238,9 @@ export type AtomicResult = {
     | "revisionTooLarge";
   /** The 0-based position of the rejected mutation. */
   readonly mutation: number;
-  /** The number of keys deleted. For `consume`, the number of messages claimed. */
+  /** The number of keys deleted. */
   readonly deletedCount: number;
-  /** For `deleteSome`, whether keys remain in the range. For `consume`, whether ready messages remain. */
+  /** For `deleteSome`, whether keys remain in the range. */
   readonly hasMore: boolean;
   /** The results of the first `MAX_SUMS` increments, as V8 bigints. */
   readonly sums: readonly Uint8Array[];
@@ -298,29 +284,6 @@ export const ATOMIC_RESULT: Schema<AtomicResult> = record({
   sums: list(bytes({ max: 12 }), { max: MAX_SUMS }),
 });
 
-/** Settles and renews a consumer's claims, given by their receipts, and then claims up to `limit` ready messages. */
-export type Consume = {
-  readonly database: string;
-  readonly queue: Uint8Array;
-  readonly acknowledged: readonly Uint8Array[];
-  readonly failed: readonly Uint8Array[];
-  readonly renewed: readonly Uint8Array[];
-  readonly limit: number;
-  /** The lifetime of new and renewed claims. */
-  readonly ttlMs: number;
-};
-const RECEIPTS = list(fixedBytes(RECEIPT_BYTES), { max: MAX_CLAIMS });
-/** Schema for {@linkcode Consume}. */
-export const CONSUME: Schema<Consume> = record({
-  database: DATABASE_NAME,
-  queue: bytes({ min: 1, max: MAX_QUEUE_KEY_BYTES }),
-  acknowledged: RECEIPTS,
-  failed: RECEIPTS,
-  renewed: RECEIPTS,
-  limit: varintUpTo(MAX_CLAIMS),
-  ttlMs: varint,
-});
-
 /** The store's commands and their arguments. `delete` has the same result as a DeleteRequest. */
 export type StoreCommands = {
   readonly delete: { readonly key: Uint8Array };
@@ -348,6 +311,7 @@ export type StoreCommands = {
   /** Makes the revisions before this one unreadable. */
   readonly compact: { readonly database: string; readonly revision: number };
   readonly aliasedLease: AliasedLease;
+  readonly changeMessages: ChangeMessages;
 };
 
 /** Command tags and schemas. `number` is the second byte; the first is 0, which never starts a `put`. */
@@ -368,6 +332,7 @@ export const STORE_COMMANDS: Numbered<StoreCommands> = {
   transaction: { number: 11, schema: TRANSACTION },
   compact: { number: 12, schema: record({ database: DATABASE_NAME, revision: varint }) },
   aliasedLease: { number: 13, schema: ALIASED_LEASE },
+  changeMessages: { number: 14, schema: CHANGE_MESSAGES },
 };
 
 // ------------------------------------------------------------------------------------------- queries

@@ -124,6 +124,10 @@ function coversCommand(identity: Identity, command: Uint8Array): boolean {
       const { schema } = STORE_COMMANDS.consume;
       return decodeAndCheck(reader, schema, ({ database, queue }) => coversKey(identity, database, queue));
     }
+    case STORE_COMMANDS.changeMessages.number: {
+      const { schema } = STORE_COMMANDS.changeMessages;
+      return decodeAndCheck(reader, schema, ({ database, queue }) => coversKey(identity, database, queue));
+    }
     case STORE_COMMANDS.transaction.number:
       return decodeAndCheck(
         reader,

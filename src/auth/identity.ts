@@ -89,6 +89,13 @@ export function findScopeEnd(
   return widest && scopeEnd(database, widest);
 }
 
+/** The ranges of a database that the scopes cover, ordered by their start. One may contain another. */
+export function listCoveredRanges({ scopes }: Identity, database: string): KeyRange[] {
+  if (scopes === "everywhere") return [ALL_KEYS];
+  return scopes.map((scope) => grantedPrefix(scope, database)).filter((prefix) => prefix !== undefined)
+    .sort(compareBytes).map((from) => ({ from, before: scopeEnd(database, from) }));
+}
+
 function scopeEnd(database: string, prefix: Uint8Array): Uint8Array {
   return endsWithPart(database, prefix) ? tuplePrefixRange(prefix).before : prefixEnd(prefix);
 }

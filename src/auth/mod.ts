@@ -15,5 +15,5 @@ export {
   serializeGrant,
 } from "./access_policy.ts";
 export { getRequiredRole } from "./authorization.ts";
-export { findScopeEnd, hasRole, type Identity, type Role, ROLES } from "./identity.ts";
+export { findScopeEnd, hasRole, type Identity, listCoveredRanges, type Role, ROLES } from "./identity.ts";
 export { formatExpiry, formatTokenTable, parseTokenFile, type ScopeConfig } from "./token_file.ts";

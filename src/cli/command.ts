@@ -16,12 +16,15 @@ export const GROUPS = {
   keys: "Read and write keys",
   history: "History and revisions",
   locks: "Locks and elections",
+  queues: "Job queues",
   members: "Membership and leadership",
   security: "Security",
   backup: "Backup and recovery",
   custom: "Custom state machines",
   tools: "Tools",
 } as const;
+
+export const YES_OPTION: Option = { name: "yes", destructive: true, summary: "skip the confirmation prompt" };
 
 /** A command's syntax and help. */
 export interface CommandText {

@@ -4,17 +4,14 @@
  *
  * @module
  */
-import type { Option } from "./arguments.ts";
 import { ACCESS_COMMANDS } from "./commands/security/access_commands.ts";
 import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "./commands/client/client_commands.ts";
 import type { ClientCommand } from "./commands/client/client_context.ts";
-import { type Command, CONFIG_OPTION } from "./command.ts";
+import { type Command, CONFIG_OPTION, YES_OPTION } from "./command.ts";
 import { CA_OPTION, INSECURE_OPTION, TOKEN_FILE_OPTION } from "./commands/client/credentials.ts";
 import { PLAYGROUND_COMMAND } from "./commands/playground/playground_description.ts";
 import { SIM_COMMAND } from "./commands/sim/sim_description.ts";
 import { StopSignals } from "./commands/serve/stop_signals.ts";
-
-const YES_OPTION: Option = { name: "yes", destructive: true, summary: "skip the confirmation prompt" };
 
 /** Also runs when the first argument is an option: `drafty --node 1`. */
 export const SERVE_COMMAND: Command = {

@@ -107,6 +107,7 @@ export const EXIT_CODE_BY_ERROR: Readonly<Record<ErrorCode, keyof typeof EXIT_CO
   failedPrecondition: "failure",
   lockBusy: "unavailable",
   leaseLost: "lockLost",
+  claimLost: "lockLost",
   compacted: "failure",
   slowConsumer: "failure",
   notPermitted: "usage",

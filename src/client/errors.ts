@@ -25,6 +25,7 @@ export type ClientErrorCode =
   | "rejected"
   | "lockBusy"
   | "leaseLost"
+  | "claimLost"
   | "compacted"
   | "slowConsumer";
 
@@ -266,6 +267,16 @@ export class LeaseLostError extends ClientError {
   override readonly name = "LeaseLostError";
   /** A stable, machine-readable code. */
   override readonly code = "leaseLost";
+  /** Who is responsible for the error. */
+  override readonly fault = "cluster";
+}
+
+/** A queue message was deleted or delivered again while its handler ran, so the handler's outcome does not count. */
+export class ClaimLostError extends ClientError {
+  /** The class name. */
+  override readonly name = "ClaimLostError";
+  /** A stable, machine-readable code. */
+  override readonly code = "claimLost";
   /** Who is responsible for the error. */
   override readonly fault = "cluster";
 }

@@ -26,7 +26,17 @@ export { toRejectedError } from "./store/rejections.ts";
 export { encodeValue as encodeKvValue } from "./deno_kv/entries.ts";
 export { MAX_VALUE_BYTES } from "./deno_kv/limits.ts";
 export { decodeContender } from "./store/lock.ts";
-export { createEnqueue, readQueueStats } from "./store/queue.ts";
+export { createEnqueue, createQueueCalls } from "./store/queue.ts";
+export {
+  checkedQueueState,
+  describeMessage,
+  formatJobError,
+  formatMessageId,
+  type MessageRecord,
+  MIN_CLAIM_TTL_MS,
+  parseMessageId,
+  QueueCalls,
+} from "./store/queue_calls.ts";
 export { pause } from "./store/pause.ts";
 export { versionToCheck } from "./store/atomic_operation.ts";
 export { RetryPolicy } from "./routing/retry_policy.ts";

@@ -28,6 +28,7 @@ export {
   type TupleKey,
 } from "../encodings/mod.ts";
 export {
+  ClaimLostError,
   ClientClosedError,
   ClientError,
   type ClientErrorCode,

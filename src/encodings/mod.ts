@@ -19,4 +19,13 @@ export { decodeV8String, formatV8AsJson, formatV8AsJsonInSlices, previewV8 } fro
 export { decodeV8 } from "./v8_reader.ts";
 export { encodeJsonAsV8, encodeV8, MAX_V8_DEPTH } from "./v8_writer.ts";
 export { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "./v8_tags.ts";
-export { encodeQueueName, QUEUE_STATES, queueKeyPrefix, QueueKeys, type QueueState } from "./queue_keys.ts";
+export {
+  encodeQueueName,
+  type MessageLocation,
+  QUEUE_SECTIONS,
+  QUEUE_STATES,
+  queueKeyPrefix,
+  QueueKeys,
+  type QueueSection,
+  type QueueState,
+} from "./queue_keys.ts";

@@ -2,28 +2,48 @@
  * The keys of the internal queue database. `queue` is the queue's name, encoded as a key of its database.
  *
  * ```
- * [database, queue]                                        exists while a message is ready
- * [database, queue, "ready",   ready time,    ...id]
- * [database, queue, "delayed", due time,      ...id]       expires when it is due
- * [database, queue, "claimed", claim version, ...id]       expires unless it is renewed
+ * [database, queue]                                        set when a message becomes ready
+ * [database, queue, "ready", true,  ready time, ...id]
+ * [database, queue, "ready", false, ready time, ...id]     suspected of crashing its consumers
+ * [database, queue, "delayed", due time,        ...id]     expires when it is due
+ * [database, queue, "claimed", claim version,   ...id]     expires unless it is extended
+ * [database, queue, "failed",  failure time,    ...id]     expires at the end of its retention
+ * [database, queue, "id", ...id]                           the index: the message's section and order
+ * [database, queue, "totals"]                              FailureTotals
  * ```
  *
  * A message's id is two numbers: the version of its transaction and its position among that transaction's messages.
  *
  * @module
  */
-import { hasPlainKeys, RECEIPT_BYTES } from "../../packraft/mod.ts";
+import { ByteArena, ByteWriter, hasPlainKeys, type MessageId } from "../../packraft/mod.ts";
 import { decodeTupleKey, encodeTupleKey, tryDecodeTupleKey, tuplePrefixRange } from "./tuple_key.ts";
 
-export const QUEUE_STATES = ["ready", "delayed", "claimed"] as const;
-export type QueueState = typeof QUEUE_STATES[number];
+/** A message waits for a consumer, waits for its delay or a retry, is being handled, or has used up its attempts. */
+export type QueueState = "ready" | "delayed" | "claimed" | "failed";
+export const QUEUE_STATES: readonly QueueState[] = ["ready", "delayed", "claimed", "failed"];
 
-const STATE_PARTS = {
+/** Like the states, but with two kinds of ready message. The index stores positions in this list. */
+export const QUEUE_SECTIONS = ["ordinary", "suspect", "delayed", "claimed", "failed"] as const;
+export type QueueSection = typeof QUEUE_SECTIONS[number];
+
+/** The parts of a message's key. */
+export interface MessageLocation {
+  readonly section: QueueSection;
+  readonly order: number;
+  readonly id: MessageId;
+}
+
+const PARTS = {
   ready: encodeTupleKey(["ready"]),
+  ordinary: encodeTupleKey(["ready", true]),
+  suspect: encodeTupleKey(["ready", false]),
   delayed: encodeTupleKey(["delayed"]),
   claimed: encodeTupleKey(["claimed"]),
+  failed: encodeTupleKey(["failed"]),
+  index: encodeTupleKey(["id"]),
+  totals: encodeTupleKey(["totals"]),
 };
-const ID_BYTES = 18;
 
 /** A queue is named by a key, so that a token's scopes apply to it. */
 export function encodeQueueName(database: string, name: string): Uint8Array {
@@ -54,8 +74,21 @@ export class QueueKeys {
     return new QueueKeys(database as string, queue as Uint8Array);
   }
 
-  static parseReadyTimeMs(key: Uint8Array): number {
-    return decodeTupleKey(key.subarray(-RECEIPT_BYTES))[0] as number;
+  /** @param key of a message or of its index entry */
+  static parseId(key: Uint8Array): MessageId {
+    return { version: readNumber(key, 2), position: readNumber(key, 1) };
+  }
+
+  /** The time or claim version in a message's key. */
+  static parseOrder(key: Uint8Array): number {
+    return readNumber(key, 3);
+  }
+
+  /** Returns undefined if the key is not a message's. */
+  parseLocation(key: Uint8Array): MessageLocation | undefined {
+    const { length } = this.marker;
+    const section = QUEUE_SECTIONS.find((name) => PARTS[name].every((byte, at) => key[length + at] === byte));
+    return section && { section, order: QueueKeys.parseOrder(key), id: QueueKeys.parseId(key) };
   }
 
   /** For display. A key that no name encodes to is shown in hexadecimal. */
@@ -71,26 +104,47 @@ export class QueueKeys {
     return tuplePrefixRange(this.marker).before;
   }
 
-  range(state: QueueState, ...order: number[]): { readonly from: Uint8Array; readonly before: Uint8Array } {
-    return tuplePrefixRange(concat(this.marker, STATE_PARTS[state], encodeTupleKey(order)));
+  get totals(): Uint8Array {
+    return this.#build("totals", []);
   }
 
-  /** @param id the message's encoded id, or its previous key, which ends with it */
-  message(state: QueueState, order: number, id: Uint8Array): Uint8Array {
-    return concat(this.marker, STATE_PARTS[state], encodeTupleKey([order]), id.subarray(-ID_BYTES));
+  range(
+    part: QueueState | QueueSection | "index",
+    ...order: number[]
+  ): { readonly from: Uint8Array; readonly before: Uint8Array } {
+    return tuplePrefixRange(this.#build(part, order));
   }
 
-  claim(receipt: Uint8Array): Uint8Array {
-    return concat(this.marker, STATE_PARTS.claimed, receipt);
+  message({ section, order, id }: MessageLocation): Uint8Array {
+    return this.#build(section, [order, id.version, id.position]);
+  }
+
+  index({ version, position }: MessageId): Uint8Array {
+    return this.#build("index", [version, position]);
+  }
+
+  #build(part: keyof typeof PARTS, numbers: readonly number[]): Uint8Array {
+    writer.reset();
+    writer.raw(this.marker);
+    writer.raw(PARTS[part]);
+    for (const number of numbers) {
+      numberView.setFloat64(1, -number);
+      writer.raw(numberPart);
+    }
+    return arena.copy(writer.view());
   }
 }
 
-function concat(...parts: Uint8Array[]): Uint8Array {
-  const joined = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
-  let offset = 0;
-  for (const part of parts) {
-    joined.set(part, offset);
-    offset += part.length;
-  }
-  return joined;
+// Every message needs several keys on every node, so these avoid the allocations of the general tuple codec. It encodes
+// a non-negative number as a tag and a big-endian double with the sign flipped.
+const writer = new ByteWriter(1_024);
+const arena = new ByteArena();
+const numberPart = encodeTupleKey([0]).slice();
+const numberView = new DataView(numberPart.buffer);
+
+/** @param fromEnd 1 for the key's last part */
+function readNumber(key: Uint8Array, fromEnd: number): number {
+  const start = key.length - fromEnd * numberPart.length;
+  for (let at = 1; at < numberPart.length; at++) numberPart[at] = key[start + at] ?? 0;
+  return -numberView.getFloat64(1);
 }

@@ -7,3 +7,4 @@ export * from "./entry_json.ts";
 export * from "./input.ts";
 export * from "./reports.ts";
 export * from "./transaction_json.ts";
+export * from "./values.ts";

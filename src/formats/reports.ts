@@ -4,13 +4,21 @@
  * @module
  */
 import {
+  compareBytes,
   formatVersionstamp,
   type LeaseReport,
   QUEUE_DATABASE,
   type StoredEntry,
 } from "../../packraft/mod.ts";
-import { decodeContender, readQueueStats, type StoreCalls } from "../client/mod.ts";
-import { QueueKeys, tryDecodeTupleKey } from "../encodings/mod.ts";
+import {
+  decodeContender,
+  describeMessage,
+  type MessageRecord,
+  QueueCalls,
+  type StoreCalls,
+} from "../client/mod.ts";
+import { QueueKeys, type QueueState, tryDecodeTupleKey } from "../encodings/mod.ts";
+import { formatWithValue } from "./values.ts";
 
 const UNBOUNDED: Uint8Array = new Uint8Array();
 
@@ -33,21 +41,36 @@ export function locksToJson(entries: readonly StoredEntry[], leases: readonly Le
   });
 }
 
-export async function readQueueJson(calls: StoreCalls, keys: QueueKeys, wallMs: () => number) {
-  const { readySince, ...counts } = await readQueueStats(calls, keys);
+export async function readQueueJson(queue: QueueCalls, wallMs: () => number) {
+  const { keys } = queue;
+  const { readySince, ...counts } = await queue.stats();
   const ageMs = readySince === undefined ? null : Math.max(0, wallMs() - readySince.getTime());
   return { db: keys.database || null, name: keys.name, ...counts, age_ms: ageMs };
 }
 
-/** Yields the queues that have messages, from a key of the queue database onwards. */
-export async function* findQueues(calls: StoreCalls, from = UNBOUNDED): AsyncGenerator<QueueKeys> {
-  for (;;) {
-    const range = { from, before: UNBOUNDED, limit: 1, reverse: false, select: "keys" } as const;
+/** A listed message as JSON text. @param previewLength replaces the payload with a preview */
+export function formatQueuedMessage(
+  state: QueueState,
+  record: MessageRecord,
+  previewLength?: number,
+): string {
+  const { error = null, time = null, ...fields } = describeMessage(state, record);
+  return formatWithValue({ ...fields, error, time }, record.message, previewLength);
+}
+
+/** Yields the queues that have keys in a range of the queue database. */
+export async function* findQueues(
+  calls: StoreCalls,
+  from = UNBOUNDED,
+  before = UNBOUNDED,
+): AsyncGenerator<QueueCalls> {
+  while (before.length === 0 || compareBytes(from, before) < 0) {
+    const range = { from, before, limit: 1, reverse: false, select: "keys" } as const;
     const { ranges } = await calls.read({ database: QUEUE_DATABASE, ranges: [range] });
     const first = ranges[0]?.entries[0];
     if (first === undefined) return;
     const keys = QueueKeys.parse(first.key);
-    yield keys;
+    yield new QueueCalls(calls, keys);
     from = keys.end;
   }
 }

@@ -18,6 +18,7 @@ export const ERROR_CODES = {
   internal: { status: 409, fault: "program" },
   rejected: { status: 409, fault: "sender" },
   failedPrecondition: { status: 409, fault: "cluster" },
+  claimLost: { status: 409, fault: "cluster" },
   compacted: { status: 410, fault: "sender" },
   conditionFailed: { status: 412, fault: "sender" },
   tooLong: { status: 413, fault: "sender" },

@@ -48,6 +48,11 @@ export interface HttpRequest extends RequestHead {
   /** Calls `listener` when the request closes, or immediately if it is closed. */
   onClose(listener: () => void): void;
   /**
+   * Like `onClose`, but also when an HTTP/1 client closes its side of the connection, which is the only sign that it
+   * has left a long poll. There can be one listener, and it may be called twice.
+   */
+  onHangUp(listener: () => void): void;
+  /**
    * Called whenever part of the response body has been sent. A handler that sets it accounts for the body's memory
    * itself.
    */

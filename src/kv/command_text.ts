@@ -44,9 +44,16 @@ function formatByOpcode(command: Uint8Array, format: FormatBytes): string | unde
     case STORE_COMMANDS.advanceVersion.number:
       return `advance version to ${decode(STORE_COMMANDS.advanceVersion.schema).version}`;
     case STORE_COMMANDS.consume.number: {
-      const { database, queue, acknowledged, failed, renewed, limit } = decode(STORE_COMMANDS.consume.schema);
-      return `${formatDatabase(database)}queue ${format(queue)}: acknowledge ${acknowledged.length}, ` +
-        `fail ${failed.length}, renew ${renewed.length}, claim up to ${limit}`;
+      const { database, queue, updates, limit } = decode(STORE_COMMANDS.consume.schema);
+      const counts = [...Map.groupBy(updates, ({ action }) => action)].map(([action, { length }]) =>
+        `${action} ${length}, `
+      );
+      return `${formatDatabase(database)}queue ${format(queue)}: ${counts.join("")}claim up to ${limit}`;
+    }
+    case STORE_COMMANDS.changeMessages.number: {
+      const { database, queue, action, state, ids, limit } = decode(STORE_COMMANDS.changeMessages.schema);
+      const messages = ids.length > 0 ? "one message" : `up to ${limit} messages`;
+      return `${formatDatabase(database)}queue ${format(queue)}: ${action} ${messages} in state ${state}`;
     }
     case STORE_COMMANDS.setHistory.number: {
       const { database, enabled } = decode(STORE_COMMANDS.setHistory.schema);

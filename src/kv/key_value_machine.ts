@@ -75,11 +75,26 @@ import {
   LEASE_OVERHEAD_BYTES,
 } from "./quota.ts";
 import { listDatabases, listLeases, queryRanges } from "./reads.ts";
-import { DONE, encodeHistoryResult, encodeRejection, encodeResult, INVALID_COMMAND } from "./results.ts";
+import {
+  DONE,
+  encodeHistoryResult,
+  encodeQueueResult,
+  encodeRejection,
+  encodeResult,
+  INVALID_COMMAND,
+} from "./results.ts";
 import { EXPIRY_BATCH_SIZE, KeyValueState } from "./state.ts";
 import { CHANGE_LOG_BYTES } from "./watch/change_log.ts";
 import { Watches } from "./watch/watches.ts";
-import { consume, enqueue, measureEnqueues, type QueueReport, reportQueues } from "./queues.ts";
+import {
+  changeMessages,
+  consume,
+  enqueue,
+  isValidChange,
+  measureEnqueues,
+  type QueueReport,
+  reportQueues,
+} from "./queues.ts";
 
 const FIRST_VERSION = 0;
 const UNKNOWN = Infinity;
@@ -93,6 +108,7 @@ const LEVELS: { readonly [Name in keyof StoreCommands]: (fields: StoreCommands[N
   dropDatabase: ({ database }) => database !== "" ? FIRST_VERSION : UNKNOWN,
   deleteSome: () => FIRST_VERSION,
   consume: () => FIRST_VERSION,
+  changeMessages: (change) => isValidChange(change) ? FIRST_VERSION : UNKNOWN,
   setHistory: (setting) => isValidHistorySetting(setting) ? FIRST_VERSION : UNKNOWN,
   transaction: (transaction) => isValidTransaction(transaction) ? FIRST_VERSION : UNKNOWN,
   compact: () => FIRST_VERSION,
@@ -253,13 +269,13 @@ export class KeyValueMachine implements StateMachine {
         return this.#dropDatabase(read(dropDatabase.schema, command).database, now);
       case deleteSome.number:
         return this.#deleteSome(read(deleteSome.schema, command), now);
-      case STORE_COMMANDS.consume.number: {
-        const { claimedCount, hasMore } = consume(
-          this.#state,
-          read(CONSUME, command),
-          (bytes) => this.#fits(bytes),
-        );
-        return encodeResult({ deletedCount: claimedCount, hasMore });
+      case STORE_COMMANDS.consume.number:
+        return encodeQueueResult(consume(this.#state, read(CONSUME, command)));
+      case STORE_COMMANDS.changeMessages.number: {
+        const change = read(STORE_COMMANDS.changeMessages.schema, command);
+        return isValidChange(change)
+          ? encodeQueueResult(changeMessages(this.#state, change))
+          : INVALID_COMMAND;
       }
       case STORE_COMMANDS.advanceVersion.number:
         return this.#advanceVersion(read(STORE_COMMANDS.advanceVersion.schema, command).version, now.index);

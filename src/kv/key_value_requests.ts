@@ -113,6 +113,7 @@ function weighCommand(command: Uint8Array): number {
     case STORE_COMMANDS.deleteSome.number:
     case STORE_COMMANDS.dropDatabase.number: // visits every lease of the database
       return MAX_DELETED_KEYS;
+    case STORE_COMMANDS.changeMessages.number:
     case STORE_COMMANDS.consume.number:
     case STORE_COMMANDS.revokeLease.number:
       return EXPIRY_BATCH_SIZE;

@@ -1,40 +1,72 @@
 /**
- * Queues. A message is a key in an internal database (see `queue_keys.ts`), and changes state by moving to another key.
- * Delays and claims are ordinary key expiries, except that the message then becomes ready instead of disappearing.
+ * The life cycle of queue messages. A message is a key in an internal database, and changes state by moving to another
+ * key. Delays, claims and retention are ordinary key expiries, except that this module decides what happens next.
+ *
+ * The constants below determine the replicated state, so changing one requires a feature level.
  *
  * @module
  */
 import {
-  ByteWriter,
+  type ChangeMessages,
+  type ClaimUpdate,
   type Consume,
   decodeQueueMessage,
-  encodeQueueMessage,
-  KEY_VALUE_PAIR,
+  type Deliveries,
+  MAX_LAPSES,
   MAX_QUEUE_DELAY_MS,
+  type MessageId,
   type Mutation,
   QUEUE_DATABASE,
   type QueueMessage,
+  type QueueResult,
+  SUSPECT_LAPSES,
 } from "../../packraft/mod.ts";
-import { encodeTupleKey, QueueKeys, type QueueState } from "../encodings/mod.ts";
-import { hashBytes } from "../state_machine/mod.ts";
+import { type MessageLocation, QueueKeys, type QueueState } from "../encodings/mod.ts";
 import type { Database, Databases } from "./engine/databases.ts";
 import { ENCODINGS, type EntryStore, splitEntry } from "./engine/entry_store.ts";
-import { ELAPSED, type ExpirySpec, type KeyExpiry, WALL_CLOCK } from "./expiry/key_expiry.ts";
+import { type KeyExpiry, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { expiryAfter, type StoreTime } from "./expiry/leases.ts";
+import type { Histories } from "./history/histories.ts";
 import { computeEntryBytes, DATABASE_OVERHEAD_BYTES } from "./quota.ts";
+import { FAILED_RETENTION_MS, putEntry, type StoredMessage, StoredQueue } from "./stored_queue.ts";
 
-/** The delay before another delivery, if a message's dead-letter keys cannot be written. */
-const DEAD_LETTER_RETRY_MS = 60_000;
+/** The limits on one queue's failed messages. */
+const MAX_FAILED_MESSAGES = 10_000;
+const MAX_FAILED_QUOTA_FRACTION = 0.1;
+/** How much of an error is kept if the store is full. */
+const SHORT_ERROR_LENGTH = 40;
+/** An upper bound for what a key and its value add to the marker and the `QueueMessage`. */
+const METADATA_BYTES = 48;
 /** Bounds the work and the label cardinality of a metrics scrape. */
 const MAX_REPORTED_QUEUES = 100;
 const EMPTY: Uint8Array = new Uint8Array();
+const UNDELIVERED: Deliveries = {
+  attempts: 0,
+  failureCount: 0,
+  lapsedClaims: [],
+  lateClaim: 0,
+  lastError: "",
+};
+const NO_CHANGE: QueueResult = {
+  count: 0,
+  hasReady: false,
+  hasSuspects: false,
+  lost: [],
+  suspects: [],
+  remaining: 0,
+};
+const LAPSE_ERROR =
+  `its claim lapsed ${MAX_LAPSES} times: the consumer crashed, or did not extend the claim in time`;
 
 interface State {
   readonly databases: Databases;
+  readonly histories: Histories;
   readonly now: StoreTime;
+  readonly usedBytes: number;
+  readonly quotaBytes: number;
 }
 
-export interface QueueReport extends Readonly<Record<QueueState, number>> {
+export interface QueueReport extends Readonly<Record<QueueState | "dropped", number>> {
   readonly database: string;
   readonly name: string;
   /** When the oldest ready message became ready; Infinity if there is none. */
@@ -50,167 +82,253 @@ export function measureEnqueues(
   if (enqueues.length === 0) return 0;
   let bytes = databases.get(QUEUE_DATABASE)?.entries.size ? 0 : DATABASE_OVERHEAD_BYTES;
   for (const { key, value } of enqueues) {
-    const keyBytes = encodeTupleKey([database, key, "claimed", 0, 0, 0]).length;
-    bytes += computeEntryBytes(keyBytes + value.length, true) + keyBytes; // the last term is for the marker
+    const keyBytes = new QueueKeys(database, key).marker.length + METADATA_BYTES;
+    // The message, its index entry, and either its expiry or the marker.
+    bytes += computeEntryBytes(keyBytes + value.length, true) + computeEntryBytes(keyBytes, false) + keyBytes;
   }
   return bytes;
 }
 
-export function enqueue({ databases, now }: State, database: string, enqueues: readonly Mutation[]): void {
+export function enqueue(state: State, database: string, enqueues: readonly Mutation[]): void {
   if (enqueues.length === 0) return;
+  const { databases, now } = state;
   const queues = databases.open(QUEUE_DATABASE) as Database;
   for (const [position, { key, value, ttlMs, expiresAtMs }] of enqueues.entries()) {
     const delayMs = Math.min(Math.max(ttlMs, expiresAtMs - now.timeMs), MAX_QUEUE_DELAY_MS);
-    new StoredQueue(queues.entries, new QueueKeys(database, key), now)
-      .schedule(encodeTupleKey([now.index, position]), value, delayMs);
+    new QueueTransitions(state, queues.entries, new QueueKeys(database, key))
+      .schedule({ version: now.index, position }, { deliveries: UNDELIVERED, body: value }, delayMs);
   }
   databases.updateTotals(queues);
 }
 
-/**
- * Makes a message ready when its delay or claim expires. A lapsed claim is not a failed delivery, because the handler
- * may never have been called.
- */
-export function requeueExpired(entries: EntryStore, expiry: KeyExpiry, now: StoreTime): void {
-  const { key, value } = splitEntry(entries.copyExpired(expiry));
-  entries.deleteExpired(expiry, now);
-  new StoredQueue(entries, QueueKeys.parse(key), now).schedule(key, value, 0);
+/** Handles an expired key of the queue database. */
+export function expireQueueKey(state: State, entries: EntryStore, expiry: KeyExpiry): void {
+  const { key } = splitEntry(entries.entryAt(expiry.record).bytes);
+  const keys = QueueKeys.parse(key.slice());
+  const location = keys.parseLocation(key);
+  if (location === undefined) entries.deleteExpired(expiry, state.now);
+  else new QueueTransitions(state, entries, keys).expire(location);
 }
 
-/**
- * Settles, renews and creates claims. This is exempt from the quota, since consuming is what frees the space.
- *
- * @param fits whether the store may grow by this much for dead-letter keys
- */
-export function consume(
+/** A full store does not reject this, since consuming is what frees the space. */
+export function consume(state: State, command: Consume): QueueResult {
+  return withQueue(state, command, (queue) => queue.consume(command)) ??
+    { ...NO_CHANGE, lost: [...command.updates.keys()] };
+}
+
+export function isValidChange({ action, state }: ChangeMessages): boolean {
+  return action === "delete" || state === "failed";
+}
+
+export function changeMessages(state: State, command: ChangeMessages): QueueResult {
+  return withQueue(state, command, (queue) => queue.change(command)) ?? NO_CHANGE;
+}
+
+function withQueue(
   state: State,
-  command: Consume,
-  fits: (growthBytes: number) => boolean,
-): { readonly claimedCount: number; readonly hasMore: boolean } {
-  const { databases, now } = state;
-  const queues = databases.get(QUEUE_DATABASE);
-  if (queues === undefined) return { claimedCount: 0, hasMore: false };
-  const { entries } = queues;
-  const keys = new QueueKeys(command.database, command.queue);
-  const queue = new StoredQueue(entries, keys, now);
-  const expiry = { kind: ELAPSED, atMs: expiryAfter(now.elapsedMs, command.ttlMs), lease: undefined };
-  for (const receipt of command.acknowledged) entries.delete(keys.claim(receipt), now);
-  for (const { key, value } of queue.findClaims(command.failed)) {
-    const message = decodeQueueMessage(value) as QueueMessage;
-    const delayMs = message.backoffScheduleMs[message.failureCount];
-    if (delayMs !== undefined) {
-      queue.schedule(
-        key,
-        encodeQueueMessage({ ...message, failureCount: message.failureCount + 1 }),
-        delayMs,
-      );
-    } else if (
-      !fits(measureDeadLetters(message) - entries.measureKey(key)) ||
-      !writeDeadLetters(state, command.database, message)
-    ) queue.schedule(key, value, DEAD_LETTER_RETRY_MS);
-    entries.delete(key, now);
-  }
-  for (const { key, value } of queue.findClaims(command.renewed)) put(entries, key, value, now, expiry);
-  const result = queue.claim(command.limit, expiry);
-  databases.updateTotals(queues);
+  { database, queue }: Consume | ChangeMessages,
+  run: (queue: QueueTransitions) => QueueResult,
+): QueueResult | undefined {
+  const queues = state.databases.get(QUEUE_DATABASE);
+  if (queues === undefined) return undefined;
+  const result = run(new QueueTransitions(state, queues.entries, new QueueKeys(database, queue)));
+  state.databases.updateTotals(queues);
   return result;
 }
 
-export function reportQueues({ databases }: State): QueueReport[] {
+export function reportQueues({ databases, now }: State): QueueReport[] {
   const entries = databases.get(QUEUE_DATABASE)?.entries;
   const reports: QueueReport[] = [];
   for (let from = EMPTY; entries !== undefined && reports.length < MAX_REPORTED_QUEUES;) {
     const [first] = entries.firstIn({ from, before: EMPTY }, 1, Infinity) ?? [];
     if (first === undefined) break;
     const keys = QueueKeys.parse(splitEntry(first.bytes).key);
-    const [oldest] = entries.firstIn(keys.range("ready"), 1, Infinity) ?? [];
+    const queue = new StoredQueue(entries, keys, now);
+    const oldest = [...queue.first("ordinary", 1), ...queue.first("suspect", 1)];
     reports.push({
       database: keys.database,
       name: keys.name,
-      ready: entries.countIn(keys.range("ready")),
-      delayed: entries.countIn(keys.range("delayed")),
-      claimed: entries.countIn(keys.range("claimed")),
-      readySinceMs: oldest ? QueueKeys.parseReadyTimeMs(splitEntry(oldest.bytes).key) : Infinity,
+      ready: queue.count("ready"),
+      delayed: queue.count("delayed"),
+      claimed: queue.count("claimed"),
+      failed: queue.count("failed"),
+      dropped: queue.totals.droppedCount,
+      readySinceMs: Math.min(...oldest.map(({ order }) => order)),
     });
     from = keys.end;
   }
   return reports;
 }
 
-/** One queue, for the duration of a command. */
-class StoredQueue {
-  readonly #entries: EntryStore;
-  readonly #keys: QueueKeys;
-  readonly #now: StoreTime;
+/** Moves one queue's messages between states, for the duration of a command. */
+class QueueTransitions {
+  readonly #state: State;
+  readonly #queue: StoredQueue;
 
-  constructor(entries: EntryStore, keys: QueueKeys, now: StoreTime) {
-    this.#entries = entries;
-    this.#keys = keys;
-    this.#now = now;
+  constructor(state: State, entries: EntryStore, keys: QueueKeys) {
+    this.#state = state;
+    this.#queue = new StoredQueue(entries, keys, state.now);
   }
 
-  schedule(id: Uint8Array, value: Uint8Array, delayMs: number): void {
-    const [entries, keys, now] = [this.#entries, this.#keys, this.#now];
-    const atMs = expiryAfter(now.timeMs, delayMs);
+  /** Makes a message ready after a delay. @param source its location, or the id of a new one */
+  schedule(source: MessageLocation | MessageId, message: StoredMessage, delayMs = 0): void {
+    const [from, id] = "id" in source ? [source, source.id] : [undefined, source];
+    const order = expiryAfter(this.#state.now.timeMs, delayMs);
     if (delayMs > 0) {
-      const expiry = { kind: WALL_CLOCK, atMs, lease: undefined };
-      return put(entries, keys.message("delayed", atMs, id), value, now, expiry);
+      const expiry = { kind: WALL_CLOCK, atMs: order, lease: undefined };
+      return this.#queue.move(from, { section: "delayed", order, id }, message, expiry);
     }
-    put(entries, keys.message("ready", atMs, id), value, now);
-    if (entries.versionOf(keys.marker, now) === 0) put(entries, keys.marker, EMPTY, now);
+    const isSuspect = message.deliveries.lapsedClaims.length >= SUSPECT_LAPSES;
+    this.#queue.move(from, { section: isSuspect ? "suspect" : "ordinary", order, id }, message);
   }
 
-  /** Skips claims that have lapsed or are settled, which makes a repeated command harmless. */
-  *findClaims(receipts: readonly Uint8Array[]): Generator<{ key: Uint8Array; value: Uint8Array }> {
-    for (const receipt of receipts) {
-      const entry = this.#entries.getEntry(this.#keys.claim(receipt), this.#now);
-      if (entry !== undefined) yield splitEntry(entry.bytes.slice());
+  expire(location: MessageLocation): void {
+    if (location.section === "failed") return this.#drop(location);
+    const message = this.#queue.read(location);
+    if (location.section === "delayed") return this.schedule(location, message);
+    // A lapse does not advance the backoff schedule, because another message may have caused it.
+    const lapsedClaims = [...message.deliveries.lapsedClaims, location.order];
+    const lapsed = amend(message, {
+      attempts: message.deliveries.attempts + 1,
+      lapsedClaims,
+      lateClaim: location.order,
+    });
+    if (lapsedClaims.length < MAX_LAPSES) this.schedule(location, lapsed);
+    else this.#keepAsFailed(location, amend(lapsed, { lastError: LAPSE_ERROR }));
+  }
+
+  consume({ updates, limit, acceptsSuspect, ttlMs }: Consume): QueueResult {
+    const queue = this.#queue;
+    const lost: number[] = [];
+    for (const [position, update] of updates.entries()) if (!this.#update(update, ttlMs)) lost.push(position);
+    const suspects = acceptsSuspect && limit > 0 ? queue.first("suspect", 1) : [];
+    const claimed = suspects.length > 0 ? suspects : queue.first("ordinary", limit);
+    for (const location of claimed) this.#claim(location, queue.read(location), this.#state.now.index, ttlMs);
+    return {
+      ...queue.reportReady(),
+      count: claimed.length,
+      lost,
+      suspects: suspects.map(({ id }) => id),
+      remaining: 0,
+    };
+  }
+
+  change({ action, state, ids: [id], limit }: ChangeMessages): QueueResult {
+    const queue = this.#queue;
+    const part = state === "any" ? "index" : state;
+    const selected = id === undefined ? queue.first(part, limit) : [queue.find(id)];
+    let count = 0;
+    for (const location of selected) {
+      if (location === undefined || !isInState(location, state)) continue;
+      if (action === "delete") queue.delete(location);
+      else this.schedule(location, amend(queue.read(location), UNDELIVERED));
+      count++;
+    }
+    const purgesFailed = action === "delete" && id === undefined && (state === "any" || state === "failed");
+    if (purgesFailed) queue.addToTotals(0, -queue.totals.droppedCount);
+    return { ...NO_CHANGE, ...queue.reportReady(), count, remaining: queue.count(part) };
+  }
+
+  #claim(from: MessageLocation, message: StoredMessage, claim: number, ttlMs: number): void {
+    const to = { section: "claimed", order: claim, id: from.id } as const;
+    this.#queue.move(from, to, amend(message, { lateClaim: 0 }), this.#queue.expireAfter(ttlMs));
+  }
+
+  /** Returns false if the claim is lost: the message has since been claimed again, settled or deleted. */
+  #update({ action, id, claim, error }: ClaimUpdate, ttlMs: number): boolean {
+    const queue = this.#queue;
+    const location = queue.find(id);
+    if (location === undefined || claim === 0) return false;
+    const isHeld = location.section === "claimed" && location.order === claim;
+    if (!isHeld && queue.read(location).deliveries.lateClaim !== claim) {
+      if (action === "release") queue.rewrite(location, excuseLapse(queue.read(location), claim));
+      return false;
+    }
+    if (action === "acknowledge") queue.delete(location);
+    else {
+      const message = excuseLapse(queue.read(location), claim);
+      if (action === "extend") this.#claim(location, message, claim, ttlMs);
+      else if (action === "fail") this.#fail(location, message, error);
+      else this.schedule(location, message);
+    }
+    return true;
+  }
+
+  #fail(location: MessageLocation, message: StoredMessage, error: string): void {
+    const { attempts, failureCount } = message.deliveries;
+    const lastError = this.#fits(error.length) ? error : error.slice(0, SHORT_ERROR_LENGTH).toWellFormed();
+    const failed = amend(message, { attempts: attempts + 1, failureCount: failureCount + 1, lastError });
+    const delayMs = (decodeQueueMessage(message.body) as QueueMessage).backoffScheduleMs[failureCount];
+    if (delayMs === undefined) this.#keepAsFailed(location, failed);
+    else this.schedule(location, failed, delayMs);
+  }
+
+  #keepAsFailed(from: MessageLocation, message: StoredMessage): void {
+    const queue = this.#queue;
+    const note = this.#writeDeadLetters(from, message)
+      ? ""
+      : " (keysIfUndelivered not written: the store is full)";
+    const to = { section: "failed", order: this.#state.now.timeMs, id: from.id } as const;
+    const kept = amend(message, { lastError: message.deliveries.lastError + note });
+    queue.move(from, to, kept, queue.expireAfter(FAILED_RETENTION_MS));
+    // Free at most what the message and its dead letters take, or one failure in an overfull store would drop them all.
+    for (let leftBytes = 2 * queue.measure(to); leftBytes > 0 && this.#exceedsRetention();) {
+      const [oldest] = queue.first("failed", 1) as [MessageLocation];
+      leftBytes -= queue.measure(oldest);
+      this.#drop(oldest);
     }
   }
 
-  claim(limit: number, expiry: ExpirySpec): { claimedCount: number; hasMore: boolean } {
-    const [entries, keys, now] = [this.#entries, this.#keys, this.#now];
-    const ready = entries.firstIn(keys.range("ready"), limit + 1, Infinity) ?? [];
-    const claimed = ready.slice(0, limit).map(({ bytes }) => splitEntry(bytes.slice()));
-    for (const { key, value } of claimed) {
-      entries.delete(key, now);
-      put(entries, keys.message("claimed", now.index, key), value, now, expiry);
+  /** One message is always kept, so that an operator can see an error. */
+  #exceedsRetention(): boolean {
+    const count = this.#queue.count("failed");
+    const maxBytes = MAX_FAILED_QUOTA_FRACTION * this.#state.quotaBytes;
+    return count > 1 &&
+      (count > MAX_FAILED_MESSAGES || this.#queue.totals.keptBytes > maxBytes || !this.#fits(0));
+  }
+
+  #drop(location: MessageLocation): void {
+    this.#queue.delete(location);
+    this.#queue.addToTotals(0, 1);
+  }
+
+  /** Returns false if they do not fit. They may use the space of the message, which retention then frees. */
+  #writeDeadLetters(location: MessageLocation, { body }: StoredMessage): boolean {
+    const { keysIfUndelivered: keys, value, encoding } = decodeQueueMessage(body) as QueueMessage;
+    if (keys.length === 0) return true;
+    const { databases, histories, now } = this.#state;
+    const bytes = keys.reduce((sum, key) => sum + computeEntryBytes(key.length + value.length, false), 0);
+    const fits = bytes <= this.#queue.measure(location) || this.#fits(bytes);
+    const database = fits ? databases.open(this.#queue.keys.database) : undefined;
+    if (database === undefined) return false;
+    for (const key of keys) {
+      putEntry(database.entries, key, value, now, undefined, ENCODINGS.indexOf(encoding));
     }
-    const hasMore = ready.length > limit;
-    if (!hasMore) entries.delete(keys.marker, now);
-    return { claimedCount: claimed.length, hasMore };
+    // A lapse shares its version with the next command, which needs its own revision.
+    histories.get(database.name)?.closeRevision();
+    databases.updateTotals(database);
+    return true;
+  }
+
+  #fits(growthBytes: number): boolean {
+    this.#state.databases.updateTotals({ name: QUEUE_DATABASE });
+    return this.#state.usedBytes + growthBytes <= this.#state.quotaBytes;
   }
 }
 
-function measureDeadLetters({ keysIfUndelivered, value }: QueueMessage): number {
-  return keysIfUndelivered.reduce((sum, key) => sum + computeEntryBytes(key.length + value.length, false), 0);
+function amend({ deliveries, body }: StoredMessage, changes: Partial<Deliveries>): StoredMessage {
+  return { deliveries: { ...deliveries, ...changes }, body };
 }
 
-/** Returns false if there are too many databases to create this one. */
-function writeDeadLetters({ databases, now }: State, name: string, message: QueueMessage): boolean {
-  if (message.keysIfUndelivered.length === 0) return true;
-  const database = databases.open(name);
-  if (database === undefined) return false;
-  for (const key of message.keysIfUndelivered) {
-    put(database.entries, key, message.value, now, undefined, ENCODINGS.indexOf(message.encoding));
-  }
-  databases.updateTotals(database);
-  return true;
+/** The claim's consumer has turned out to be alive. If nobody has claimed the message since, its attempt continues. */
+function excuseLapse(message: StoredMessage, claim: number): StoredMessage {
+  const { attempts, lapsedClaims, lateClaim } = message.deliveries;
+  return amend(message, {
+    lapsedClaims: lapsedClaims.filter((lapsed) => lapsed !== claim),
+    ...lateClaim === claim && { attempts: attempts - 1, lateClaim: 0 },
+  });
 }
 
-/** Safe to reuse, because the store copies its input. */
-const writer = new ByteWriter(4_096);
-
-function put(
-  entries: EntryStore,
-  key: Uint8Array,
-  value: Uint8Array,
-  now: StoreTime,
-  expiry?: ExpirySpec,
-  encoding = 0,
-): void {
-  writer.reset();
-  KEY_VALUE_PAIR.write(writer, { key, value });
-  const entry = writer.view();
-  entries.put(entry, hashBytes(entry), now.index, encoding, expiry);
+function isInState({ section }: MessageLocation, state: ChangeMessages["state"]): boolean {
+  return state === "any" || state === (section === "ordinary" || section === "suspect" ? "ready" : section);
 }

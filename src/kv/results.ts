@@ -11,6 +11,8 @@ import {
   type Codec,
   HISTORY_RESULT,
   type HistoryResult,
+  QUEUE_RESULT,
+  type QueueResult,
 } from "../../packraft/mod.ts";
 import type { MutationRejection } from "./numbers.ts";
 
@@ -42,9 +44,17 @@ export function encodeRejection(rejection: MutationRejection, mutation = 0): Uin
 }
 
 export function encodeHistoryResult(result: HistoryResult): Uint8Array {
+  return encodeAfterDone(HISTORY_RESULT, result);
+}
+
+export function encodeQueueResult(result: QueueResult): Uint8Array {
+  return encodeAfterDone(QUEUE_RESULT, result);
+}
+
+function encodeAfterDone<T>(codec: Codec<T>, result: T): Uint8Array {
   shared.reset();
   shared.raw(DONE);
-  HISTORY_RESULT.write(shared, result);
+  codec.write(shared, result);
   return shared.finish();
 }
 

@@ -11,7 +11,7 @@ import { EntryStore } from "./engine/entry_store.ts";
 import { type Database, Databases } from "./engine/databases.ts";
 import type { Watches } from "./watch/watches.ts";
 import { MAX_REVISION_KEYS, QUEUE_DATABASE } from "../../packraft/mod.ts";
-import { requeueExpired } from "./queues.ts";
+import { expireQueueKey } from "./queues.ts";
 import { Histories } from "./history/histories.ts";
 import type { HistoryHost } from "./history/history.ts";
 import type { HistoryWatches } from "./history/watches.ts";
@@ -206,7 +206,7 @@ export class KeyValueState implements HistoryHost {
         expiry !== undefined && left > 0;
         expiry = next(entries.expiries)
       ) {
-        if (database.name === QUEUE_DATABASE) requeueExpired(entries, expiry, this.now);
+        if (database.name === QUEUE_DATABASE) expireQueueKey(this, entries, expiry);
         else entries.deleteExpired(expiry, this.now);
         left = history?.isRevisionFull ? 0 : left - 1;
       }

@@ -14,6 +14,7 @@ import fc from "../../tools/fast_check.ts";
 import { MUTATION_KINDS } from "../kv/sample_commands.ts";
 import {
   atomic,
+  changeFields,
   consumeFields,
   encodeStoreCommand,
   encodeStoreQuery,
@@ -209,6 +210,13 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
   consume: (fields) =>
     submit(
       encodeStoreCommand("consume", consumeFields({ database: fields.database(), queue: fields.key() })),
+    ),
+  changeMessages: (fields) =>
+    submit(
+      encodeStoreCommand(
+        "changeMessages",
+        changeFields({ database: fields.database(), queue: fields.key() }),
+      ),
     ),
   setHistory(fields) {
     const database = fields.database();

@@ -346,3 +346,45 @@ browserTest("the editor neither rounds numbers nor loses writes unnoticed", asyn
   const saved = await tuples.get(key);
   assertEquals([saved?.data, saved?.expiresAt, saved?.ttlMs !== undefined], [3, undefined, true]);
 });
+
+browserTest("a failed job is found with its error, retried and purged in the dashboard", async (browser) => {
+  await using cluster = await ApiCluster.start();
+  await using client = await connect({ servers: cluster.servers, token: "admin-token", timeoutMs: 20_000 });
+  await client.queue("bank").enqueue("hidden");
+  const mail = client.queue<{ to: string }>("shop/mail");
+  for (const to of ["ada", "bob", "eve"]) {
+    await mail.enqueue({ to: `${to}@example.com` }, { backoffScheduleMs: [1] });
+  }
+  await mail.enqueue({ to: "later@example.com" }, { delayMs: 3_600_000 });
+  let send = (to: string): unknown =>
+    Promise.reject(new Error(`550 <${to}>: the mail server rejected the sender`));
+  void mail.listen(({ to }) => send(to), { onError() {} });
+
+  const page = await openDashboard(browser, cluster);
+  await signIn(page, "shop-token");
+  await follow(page, "Queues");
+  await page.getByRole("row", { name: "shop/mail 0 1 0 3" }).waitFor();
+  assertEquals(await page.getByText("bank").count(), 0);
+  await follow(page, "shop/mail");
+  await waitForText(page, "Queue shop/mail", "Error: 550 <ada@example.com>");
+  await checkScreens(page, "failed-messages");
+  await press(page.getByRole("row", { name: "eve@" }), "Delete");
+  await confirm(page, "Delete");
+  for (
+    const [within, label, to] of [[page.getByRole("row", { name: "bob@" }), "Retry", "bob"], [
+      page,
+      "Retry all",
+      "ada",
+    ]] as const
+  ) {
+    const sent = new Promise((resolve) => send = resolve);
+    await press(within, label);
+    await confirm(page, label);
+    assertEquals(await sent, `${to}@example.com`);
+  }
+  await waitForText(page, "Queue shop/mail", "No failed messages");
+  await follow(page, "Delayed");
+  await press(page, "Purge");
+  await confirm(page, "Purge");
+  await waitForText(page, "Queue shop/mail", "No delayed messages");
+});

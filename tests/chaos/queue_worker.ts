@@ -18,4 +18,4 @@ await client.queue<Job>("jobs").listen(async ({ id, isPoison }) => {
   await sleep(id % 20);
   if (isPoison) throw new Error("poison message");
   log.writeSync(new Uint8Array(Uint32Array.of(id).buffer));
-}, { claimTtlMs: 2_000, onError: () => {} });
+}, { concurrency: 100, claimTtlMs: 2_000, onError: () => {} });

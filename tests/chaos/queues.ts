@@ -2,15 +2,16 @@
  * Enqueues 50,000 messages while nodes and consumers are killed, and checks that each is handled or dead-lettered.
  *
  * ```sh
- * deno task chaos:queues --minutes 1 [--seed S] [--nodes 1|3|5|7]
+ * deno task chaos:queues --minutes 1 [--seed S] [--nodes 1|3|5|7] [--no-faults]
  * ```
+ *
+ * With `--no-faults`, a duplicate is a violation too.
  *
  * Exit codes: 0 success, 1 violation, 2 usage error.
  *
  * @module
  */
 import { fileURLToPath } from "node:url";
-import { QUEUE_DATABASE } from "../../packraft/mod.ts";
 import { type Client, connect } from "../../src/client/public.ts";
 import { TestCluster } from "./cluster.ts";
 import { type Fault, PROCESS_FAULTS } from "./faults.ts";
@@ -27,7 +28,7 @@ const TIMEOUT_MS = 300_000;
 
 const isPoison = (id: number) => id % 100 === 0;
 
-async function main({ minutes, seed, nodeCount }: ChaosSettings): Promise<number> {
+async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: boolean): Promise<number> {
   await using cluster = await TestCluster.start({ nodeCount });
   const servers = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
   await using client = await connect(servers, { timeoutMs: TIMEOUT_MS });
@@ -58,7 +59,7 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings): Promise<number
   const nemesis = new Nemesis({
     cluster,
     seed,
-    faultGroups: { nodes: PROCESS_FAULTS, consumers: [killConsumer] },
+    faultGroups: hasFaults ? { nodes: PROCESS_FAULTS, consumers: [killConsumer] } : {},
   });
   try {
     await produce(client, minutes * 60_000);
@@ -77,22 +78,28 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings): Promise<number
     (await client.list({ prefix: "dead/" }).toArray()).map(({ data }) => (data as Job).id),
   );
   const lost = [...Array(MESSAGES).keys()].filter((id) => !(isPoison(id) ? dead : handled).has(id));
+  const duplicates = deliveries.length - handled.size;
+  const { failed } = await client.queue("jobs").stats();
   console.table({
     enqueued: MESSAGES,
     handled: handled.size,
     "dead-lettered": dead.size,
+    "kept as failed": failed,
     lost: lost.length,
-    duplicates: deliveries.length - handled.size,
+    duplicates,
     ...Object.fromEntries(nemesis.counts),
   });
   const violations = [...lost.slice(0, 10).map((id) => `message ${id} was lost`), ...cluster.unexpectedExits];
+  if (failed !== dead.size) violations.push(`${dead.size} messages were dead-lettered, but ${failed} kept`);
+  if (!hasFaults && duplicates > 0) violations.push(`${duplicates} duplicates without a fault`);
   if (violations.length === 0) return 0;
   console.error(`VIOLATION with seed ${seed}:\n${violations.join("\n")}\n${cluster.lastLines()}`);
   return 1;
 }
 
 async function isDrained(client: Client): Promise<boolean> {
-  return await client.database(QUEUE_DATABASE).count() === 0;
+  const { ready, delayed, claimed } = await client.queue("jobs").stats();
+  return ready + delayed + claimed === 0;
 }
 
 async function produce(client: Client, durationMs: number): Promise<void> {
@@ -113,9 +120,10 @@ async function produce(client: Client, durationMs: number): Promise<void> {
 
 if (import.meta.main) {
   exitOnSignals();
-  const settings = parseSettings(Deno.args.length === 0 ? ["--minutes", "1"] : Deno.args);
+  const args = Deno.args.filter((arg) => arg !== "--no-faults");
+  const settings = parseSettings(args.length === 0 ? ["--minutes", "1"] : args);
   if (settings === undefined) {
-    console.error("usage: queues.ts --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7]");
+    console.error("usage: queues.ts --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7] [--no-faults]");
   }
-  Deno.exit(settings === undefined ? 2 : await main(settings));
+  Deno.exit(settings === undefined ? 2 : await main(settings, !Deno.args.includes("--no-faults")));
 }

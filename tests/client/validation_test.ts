@@ -64,7 +64,16 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     increment: ["k", 1],
     close: null,
   }],
-  [store.queue("q"), { enqueue: [1], listen: [() => {}], stats: [] }],
+  [store.queue("q"), {
+    enqueue: [1],
+    listen: [() => {}],
+    stats: [],
+    list: ["ready"],
+    cancel: ["id"],
+    retry: ["id"],
+    retryAll: [],
+    purge: [],
+  }],
   [store.history, {
     enable: [],
     disable: [],

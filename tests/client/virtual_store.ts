@@ -105,8 +105,9 @@ export class VirtualHost implements ClientPlatform {
       read: async (buffer) => {
         if (inbox.length === 0) await new Promise<void>((resolve) => wake = resolve);
         const frame = inbox.shift() as Uint8Array;
-        buffer.set(frame);
-        return frame.length;
+        if (frame.length > buffer.length) inbox.unshift(frame.subarray(buffer.length));
+        buffer.set(frame.subarray(0, buffer.length));
+        return Math.min(frame.length, buffer.length);
       },
       write: (bytes) => {
         requests.push(bytes.slice());

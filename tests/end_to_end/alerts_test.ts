@@ -7,7 +7,7 @@
 import { fileURLToPath } from "node:url";
 import { assertEquals, assertRejects } from "@std/assert";
 import { environmentVariable } from "../../src/cli/environment.ts";
-import { RpcClient } from "../../src/client/mod.ts";
+import { connect, RpcClient } from "../../src/client/mod.ts";
 import { programProblem, testOnProcesses } from "../chaos/registration.ts";
 import { eventually, transferLeadership, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { HttpCluster } from "../http/http_node.ts";
@@ -224,6 +224,21 @@ testOnProcesses("alerts when the storage quota is nearly used up", async () => {
   const fill = (text: string) =>
     text.replace(/^(drafty_quota_bytes) .*/m, "$1 100").replace(/^(drafty_quota_used_bytes) .*/m, "$1 81");
   await assertAlerts(editScrape(cluster.scrapes[0], fill), "DraftyQuotaNearlyFull");
+}, problem);
+
+testOnProcesses("alerts on failed queue messages, and on those that retention drops", async () => {
+  await using cluster = await ScrapedCluster.create(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+  await client.queue().enqueue("job", { backoffScheduleMs: [] });
+  void client.queue().listen(() => Promise.reject(new Error("expected")), { onError() {} });
+  await cluster.scrapeWhen(/state="failed"\} 1/);
+  await assertAlerts(cluster.scrapes.slice(-1), "DraftyQueueMessagesFailed");
+  const drop = (text: string) => text.replace(/^(drafty_queue_dropped_messages_total\S+) 0/m, "$1 1");
+  await assertAlerts(
+    editScrape(cluster.scrapes.at(-1), drop),
+    "DraftyQueueMessagesFailed",
+    "DraftyQueueMessagesDropped",
+  );
 }, problem);
 
 testOnProcesses("the tests above cover every alert", async () => {

@@ -39,6 +39,10 @@ export class TestRequest implements HttpRequest {
       ?.value;
   }
 
+  onHangUp(listener: () => void): void {
+    this.onClose(listener);
+  }
+
   onClose(listener: () => void): void {
     if (this.isClosed) listener();
     else this.#listeners.push(listener);

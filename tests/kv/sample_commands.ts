@@ -7,6 +7,7 @@ import { DEFAULT_RETENTION, MUTATION, type Mutation, type StoreCommands } from "
 import { bytes } from "./commands.ts";
 import {
   atomic,
+  changeFields,
   consumeFields,
   encodeStoreCommand,
   mutation,
@@ -25,6 +26,7 @@ const FIELDS: StoreCommands = {
   deleteSome: { database: "", from: bytes("k1"), before: bytes("k2") },
   advanceVersion: { version: 1_000 },
   consume: consumeFields(),
+  changeMessages: changeFields(),
   setHistory: { database: "db", enabled: true, retention: DEFAULT_RETENTION },
   transaction: putTransaction("db", "k"),
   compact: { database: "db", revision: 1 },

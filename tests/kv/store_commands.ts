@@ -9,6 +9,7 @@ import {
   type AtomicResult,
   ByteReader,
   ByteWriter,
+  type ChangeMessages,
   type Consume,
   encodeQueueMessage,
   type Mutation,
@@ -71,7 +72,6 @@ export function queueMessage(rest: Partial<QueueMessage> = {}): Uint8Array {
   return encodeQueueMessage({
     value: bytes("job"),
     encoding: "bytes",
-    failureCount: 0,
     backoffScheduleMs: [],
     keysIfUndelivered: [],
     ...rest,
@@ -82,13 +82,16 @@ export function consumeFields(rest: Partial<Consume> = {}): Consume {
   return {
     database: "",
     queue: bytes("k"),
-    acknowledged: [],
-    failed: [],
-    renewed: [],
+    updates: [],
+    acceptsSuspect: false,
     limit: 1,
     ttlMs: 1_000,
     ...rest,
   };
+}
+
+export function changeFields(rest: Partial<ChangeMessages> = {}): ChangeMessages {
+  return { database: "", queue: bytes("k"), action: "delete", state: "any", ids: [], limit: 1, ...rest };
 }
 
 export function decodeResult(result: Uint8Array): AtomicResult {

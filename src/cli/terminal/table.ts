@@ -20,8 +20,8 @@ const CODES: Readonly<Record<CellStyle | "head", string>> = {
 export type Cell = string | number | null | { readonly text: string; readonly style: CellStyle };
 
 const UNKNOWN = "-";
-/** Matches "12,346", "1.5 ms" and "-". Such columns are right-aligned. */
-const QUANTITY = /^(-|\d[\d,]*(\.\d+)?( [a-zA-Z]+)?)$/;
+/** Matches "12,346", "1.5 ms" and "-", but not a zero-padded id. Such columns are right-aligned. */
+const QUANTITY = /^(-|(?!0\d)\d[\d,]*(\.\d+)?( [a-zA-Z]+)?)$/;
 const GAP = "  ";
 
 type Screen = Pick<CliIo, "columns" | "useColour">;

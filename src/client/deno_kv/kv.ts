@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DEFAULT_QUEUE, type Range } from "../../../packraft/mod.ts";
+import { DEFAULT_QUEUE, MAX_CLAIMS, type Range } from "../../../packraft/mod.ts";
 import type { ReadResult, StoreCalls } from "../store/calls.ts";
 import { AtomicOperation, COMMIT_VERSIONSTAMP } from "./atomic_operation.ts";
 import { decodeValue, encodeKey, singleKeyRange, toKvEntryMaybe } from "./entries.ts";
@@ -22,7 +22,7 @@ import type {
 } from "./types.ts";
 import type { WatchStatus } from "../store/watch.ts";
 import { watchEntries } from "./watch_stream.ts";
-import { encodeQueueName, QueueKeys } from "../../encodings/mod.ts";
+import { createQueueCalls } from "../store/queue.ts";
 import { QueueConsumer } from "../store/queue_consumer.ts";
 
 /**
@@ -201,11 +201,14 @@ export class Kv implements Disposable {
   // deno-lint-ignore no-explicit-any
   async listenQueue(handler: (value: any) => Promise<void> | void): Promise<void> {
     if (this.#calls.closed.aborted) throw new Error("Queue already closed");
-    // Otherwise every delivery would fail, and the messages would be discarded.
+    // Otherwise every delivery would fail.
     if (typeof handler !== "function") throw new TypeError("listenQueue(): handler must be a function");
-    const keys = new QueueKeys(this.#database, encodeQueueName(this.#database, DEFAULT_QUEUE));
-    await new QueueConsumer(this.#calls, keys, ({ value, encoding }) => handler(decodeValue(value, encoding)))
-      .run();
+    await new QueueConsumer(
+      createQueueCalls(this.#calls, this.#database, DEFAULT_QUEUE),
+      ({ value, encoding }) => decodeValue(value, encoding),
+      (value) => handler(value),
+      { concurrency: MAX_CLAIMS },
+    ).run();
   }
 
   /** Closes all connections. Throws if already closed, as Deno does. */

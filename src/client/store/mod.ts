@@ -19,8 +19,10 @@ export type { EncodedValue, Key, Selector, Value } from "./keys.ts";
 export { Lease, type LeaseOptions } from "./lease.ts";
 export { EntryList, type ListOptions } from "./list.ts";
 export { Lock, type LockHolder, type LockOptions } from "./lock.ts";
-export { type EnqueueOptions, Queue, type QueueStats } from "./queue.ts";
-export type { ListenOptions } from "./queue_consumer.ts";
+export { type EnqueueOptions, Queue, type QueuedMessage } from "./queue.ts";
+export type { QueueStats } from "./queue_calls.ts";
+export type { QueueState } from "../../encodings/mod.ts";
+export type { Job, ListenOptions } from "./queue_consumer.ts";
 export {
   Client,
   type DatabaseInfo,

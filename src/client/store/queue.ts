@@ -6,7 +6,6 @@
 import {
   DEFAULT_BACKOFF_SCHEDULE_MS,
   encodeQueueMessage,
-  formatVersionstamp,
   MAX_BACKOFF_INTERVAL_MS,
   MAX_BACKOFF_INTERVALS,
   MAX_CLAIMS,
@@ -16,18 +15,23 @@ import {
   MAX_UNDELIVERED_KEYS,
   type Mutation,
   MUTATION_DEFAULTS,
-  QUEUE_DATABASE,
   type QueueMessage,
 } from "../../../packraft/mod.ts";
-import { encodeQueueName, encodeV8, QUEUE_STATES, QueueKeys } from "../../encodings/mod.ts";
+import { encodeQueueName, encodeV8, QueueKeys, type QueueState } from "../../encodings/mod.ts";
 import { RequestError } from "../errors.ts";
 import { CALL_OPTIONS, type CallOptions, checkInteger, MAX_TIMEOUT_MS, pickCallOptions } from "../options.ts";
 import { describeType, type OptionSchema, validateOptions } from "../validation.ts";
 import type { StoreCalls } from "./calls.ts";
 import { Entry } from "./entry.ts";
 import { type EncodedValue, type Key, keyBytes } from "./keys.ts";
-import { type ListenOptions, QueueConsumer } from "./queue_consumer.ts";
-import { toRejectedError } from "./rejections.ts";
+import {
+  checkedQueueState,
+  describeMessage,
+  MIN_CLAIM_TTL_MS,
+  QueueCalls,
+  type QueueStats,
+} from "./queue_calls.ts";
+import { type Job, type ListenOptions, QueueConsumer } from "./queue_consumer.ts";
 
 /** When a message is delivered, and what happens if its handler throws. */
 export interface EnqueueOptions {
@@ -35,20 +39,24 @@ export interface EnqueueOptions {
   readonly delayMs?: number | undefined;
   /** The delay before each retry: up to ten, of at most an hour. Default: 100, 1,000, 5,000, 30,000 and 60,000. */
   readonly backoffScheduleMs?: readonly number[] | undefined;
-  /** Up to ten dead-letter keys, which are set to the message if the last retry fails. Otherwise it is discarded. */
+  /** Up to ten dead-letter keys, which are set to the message if it fails for good. */
   readonly keysIfUndelivered?: readonly Key[] | undefined;
 }
 
-/** The depth and age of a queue. */
-export interface QueueStats {
-  /** The number of messages waiting for a consumer. */
-  readonly ready: number;
-  /** The number of messages waiting for their delay or a retry. */
-  readonly delayed: number;
-  /** The number of messages being handled. */
-  readonly claimed: number;
-  /** When the oldest ready message became ready, by the cluster's clock. */
-  readonly readySince: Date | undefined;
+/** A message, as listed by `queue.list()`. */
+export interface QueuedMessage<T = unknown> {
+  /** The id that `enqueue()` returned. */
+  readonly id: string;
+  /** The state that was listed. */
+  readonly state: QueueState;
+  /** The message. Undefined if it cannot be deserialized. */
+  readonly message: T;
+  /** The number of deliveries so far, including a current one. */
+  readonly attempts: number;
+  /** The last failure, in at most about 1 KiB. */
+  readonly error: string | undefined;
+  /** When it became ready, is due or failed, by the cluster's clock. Undefined while it is claimed. */
+  readonly time: Date | undefined;
 }
 
 export const ENQUEUE_OPTIONS: OptionSchema<EnqueueOptions> = {
@@ -59,10 +67,11 @@ export const ENQUEUE_OPTIONS: OptionSchema<EnqueueOptions> = {
 const LISTEN_OPTIONS: OptionSchema<ListenOptions> = {
   concurrency: "any",
   claimTtlMs: "any",
+  timeoutMs: "any",
+  shutdownTimeoutMs: "any",
   signal: "AbortSignal",
   onError: "function",
 };
-const MIN_CLAIM_TTL_MS = 100;
 
 /**
  * A durable work queue, returned by `client.queue()`. Delivery is at least once, so handlers should be idempotent.
@@ -81,18 +90,16 @@ const MIN_CLAIM_TTL_MS = 100;
 export class Queue<T = unknown> {
   /** The name of the queue within its database. */
   readonly name: string;
-  readonly #calls: StoreCalls;
-  readonly #keys: QueueKeys;
+  readonly #queue: QueueCalls;
 
   /** Use `client.queue()`. */
   constructor(calls: StoreCalls, database: string, name: string) {
     this.name = name;
-    this.#calls = calls;
-    this.#keys = new QueueKeys(database, checkedQueueName(database, name));
+    this.#queue = createQueueCalls(calls, database, name);
   }
 
   /**
-   * Adds a message: any value that Deno KV can store, up to 64 KiB. Resolves to the write's version.
+   * Adds a message: any value that Deno KV can store, up to 64 KiB. Resolves to its id and the write's version.
    *
    * @throws {QuotaExceededError} if the store is full
    *
@@ -101,21 +108,19 @@ export class Queue<T = unknown> {
    * await client.queue("reminders").enqueue({ user: 7 }, { delayMs: 60_000, keysIfUndelivered: ["failed/7"] });
    * ```
    */
-  async enqueue(message: T, options?: EnqueueOptions & CallOptions): Promise<{ readonly version: string }> {
+  async enqueue(
+    message: T,
+    options?: EnqueueOptions & CallOptions,
+  ): Promise<{ readonly id: string; readonly version: string }> {
     validateOptions("enqueue()", options, { ...ENQUEUE_OPTIONS, ...CALL_OPTIONS });
-    const { database } = this.#keys;
-    const mutations = [createEnqueue(database, this.name, encodePayload(message), options)];
-    const { version, result } = await this.#calls.write(
-      { database, checks: [], mutations },
-      pickCallOptions(options),
-    );
-    if (result.status !== "done") throw toRejectedError(result);
-    return { version: formatVersionstamp(version) };
+    const mutation = createEnqueue(this.#queue.keys.database, this.name, encodePayload(message), options);
+    const id = await this.#queue.enqueue(mutation, pickCallOptions(options));
+    return { id, version: id };
   }
 
   /**
    * Handles messages until `signal` is aborted or the client is closed, waiting through outages. A message is
-   * acknowledged when its handler returns, and retried if it throws.
+   * acknowledged when its handler returns, and retried if it throws. After the last retry it is kept as failed.
    *
    * @example
    * ```ts ignore
@@ -123,18 +128,20 @@ export class Queue<T = unknown> {
    * await client.queue<string>("evictions").listen((key) => client.delete(key), { concurrency: 4, signal });
    * ```
    */
-  async listen(handler: (message: T) => unknown, options?: ListenOptions): Promise<void> {
+  async listen(handler: (message: T, job: Job<T>) => unknown, options?: ListenOptions<T>): Promise<void> {
     validateOptions("listen()", options, LISTEN_OPTIONS);
     if (typeof handler !== "function") {
       throw new RequestError(`listen(): handler must be a function, got ${describeType(handler)}`);
     }
-    const { concurrency, claimTtlMs } = options ?? {};
+    const { concurrency, claimTtlMs, timeoutMs, shutdownTimeoutMs } = options ?? {};
     if (concurrency !== undefined) checkInteger("concurrency", concurrency, 1, MAX_CLAIMS);
     if (claimTtlMs !== undefined) checkInteger("claimTtlMs", claimTtlMs, MIN_CLAIM_TTL_MS, MAX_TIMEOUT_MS);
-    this.#calls.closed.throwIfAborted();
-    const handle = ({ value, encoding }: QueueMessage) =>
-      handler(new Entry({ ...MUTATION_DEFAULTS, value, encoding, version: 0 }).data as T);
-    await new QueueConsumer(this.#calls, this.#keys, handle, options).run();
+    if (timeoutMs !== undefined) checkInteger("timeoutMs", timeoutMs, 1, MAX_TIMEOUT_MS);
+    if (shutdownTimeoutMs !== undefined) {
+      checkInteger("shutdownTimeoutMs", shutdownTimeoutMs, 0, MAX_TIMEOUT_MS);
+    }
+    this.#queue.calls.closed.throwIfAborted();
+    await new QueueConsumer(this.#queue, decodePayload<T>, handler, options).run();
   }
 
   /**
@@ -149,31 +156,101 @@ export class Queue<T = unknown> {
    */
   async stats(options?: CallOptions): Promise<QueueStats> {
     validateOptions("stats()", options, CALL_OPTIONS);
-    return await readQueueStats(this.#calls, this.#keys, options);
+    return await this.#queue.stats(options);
+  }
+
+  /**
+   * Lists the messages in a state, earliest first. It reads in pages, so a message that changes state meanwhile may be
+   * missed or repeated.
+   *
+   * @example
+   * ```ts ignore
+   * for await (const { id, error } of client.queue("mail").list("failed")) console.log(id, error);
+   * ```
+   */
+  list(state: QueueState, options?: CallOptions): AsyncGenerator<QueuedMessage<T>, void> {
+    validateOptions("list()", options, CALL_OPTIONS);
+    return this.#list(checkedQueueState(state), options);
+  }
+
+  async *#list(state: QueueState, options?: CallOptions): AsyncGenerator<QueuedMessage<T>, void> {
+    for await (const record of this.#queue.list(state, undefined, options)) {
+      let message = undefined as T;
+      try {
+        message = decodePayload(record.message);
+      } catch {
+        // Such a message ends up among the failed ones, and must not hide the others.
+      }
+      yield { ...describeMessage(state, record), message };
+    }
+  }
+
+  /**
+   * Deletes a message in any state, and resolves to whether it existed. If a handler is running, its signal is aborted
+   * at the next renewal.
+   *
+   * @example
+   * ```ts ignore
+   * const reminders = client.queue("reminders");
+   * const { id } = await reminders.enqueue({ user: 7 }, { delayMs: 60_000 });
+   * console.log(await reminders.cancel(id)); // true
+   * ```
+   */
+  async cancel(id: string, options?: CallOptions): Promise<boolean> {
+    validateOptions("cancel()", options, CALL_OPTIONS);
+    return await this.#queue.changeOne("delete", id, options);
+  }
+
+  /**
+   * Makes a failed message ready, with all its attempts. Resolves to false if no failed message has this id.
+   *
+   * @example
+   * ```ts ignore
+   * const mail = client.queue("mail");
+   * for await (const { id, error } of mail.list("failed")) if (error?.includes("421")) await mail.retry(id);
+   * ```
+   */
+  async retry(id: string, options?: CallOptions): Promise<boolean> {
+    validateOptions("retry()", options, CALL_OPTIONS);
+    return await this.#queue.changeOne("retry", id, options);
+  }
+
+  /**
+   * Retries all failed messages, in batches. Resolves to their number.
+   *
+   * @example
+   * ```ts ignore
+   * console.log(await client.queue("mail").retryAll()); // 0
+   * ```
+   */
+  async retryAll(options?: CallOptions): Promise<number> {
+    validateOptions("retryAll()", options, CALL_OPTIONS);
+    return await this.#queue.changeAll("retry", "failed", options);
+  }
+
+  /**
+   * Deletes all messages, or those in one state, and resolves to their number. It works in batches, so it may also
+   * delete messages that arrive meanwhile.
+   *
+   * @example
+   * ```ts ignore
+   * console.log(await client.queue("mail").purge({ state: "failed" })); // 0
+   * ```
+   */
+  async purge(options?: CallOptions & { readonly state?: QueueState | undefined }): Promise<number> {
+    validateOptions("purge()", options, { state: "any", ...CALL_OPTIONS });
+    const state = options?.state === undefined ? "any" : checkedQueueState(options.state);
+    return await this.#queue.changeAll("delete", state, pickCallOptions(options));
   }
 }
 
-export async function readQueueStats(
-  calls: StoreCalls,
-  keys: QueueKeys,
-  options?: CallOptions,
-): Promise<QueueStats> {
-  const { ranges: [ready, delayed, claimed, first] } = await calls.read({
-    database: QUEUE_DATABASE,
-    ranges: [
-      ...QUEUE_STATES.map((
-        state,
-      ) => ({ ...keys.range(state), limit: 0, reverse: false, select: "count" } as const)),
-      { ...keys.range("ready"), limit: 1, reverse: false, select: "keys" },
-    ],
-  }, options);
-  const oldest = first?.entries[0];
-  return {
-    ready: ready?.count ?? 0,
-    delayed: delayed?.count ?? 0,
-    claimed: claimed?.count ?? 0,
-    readySince: oldest && new Date(QueueKeys.parseReadyTimeMs(oldest.key)),
-  };
+/** @throws RequestError if the name is invalid */
+export function createQueueCalls(calls: StoreCalls, database: string, name: string): QueueCalls {
+  return new QueueCalls(calls, new QueueKeys(database, checkedQueueName(database, name)));
+}
+
+function decodePayload<T>({ value, encoding }: QueueMessage): T {
+  return new Entry({ ...MUTATION_DEFAULTS, value, encoding, version: 0 }).data as T;
 }
 
 export function encodePayload(message: unknown): EncodedValue {
@@ -210,7 +287,6 @@ export function createEnqueue(
     value: encodeQueueMessage({
       value,
       encoding,
-      failureCount: 0,
       backoffScheduleMs,
       keysIfUndelivered: keysIfUndelivered.map((key) => keyBytes(database, key)),
     }),

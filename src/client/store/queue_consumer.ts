@@ -1,177 +1,375 @@
 /**
  * The consumer behind `Queue.listen` and `Kv.listenQueue`. It has one command in flight at a time, which settles
- * finished messages, renews running ones and claims more. When the queue is empty it only watches the queue's marker key.
+ * finished messages, extends the other claims and claims more. When the queue is empty it only watches the marker key.
  *
  * @module
  */
 import {
-  decodeQueueMessage,
-  MAX_CLAIMS,
+  type ClaimUpdate,
+  type MessageId,
   QUEUE_DATABASE,
   type QueueMessage,
-  RECEIPT_BYTES,
-  type StoredEntry,
 } from "../../../packraft/mod.ts";
-import type { QueueKeys } from "../../encodings/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
-import { CompactedError, ProtocolError } from "../errors.ts";
+import { ClaimLostError, CompactedError } from "../errors.ts";
 import type { StoreCalls } from "./calls.ts";
 import { pause } from "./pause.ts";
-import { isTransient, toRejectedError } from "./rejections.ts";
+import { formatJobError, formatMessageId, type MessageRecord, type QueueCalls } from "./queue_calls.ts";
+import { isTransient } from "./rejections.ts";
 import { ResumableWatch } from "./watch.ts";
 
+/** One delivery of a message, as passed to the handler and to `onError`. */
+export interface Job<T = unknown> {
+  /** The id that `enqueue()` returned. It is the same in every attempt, so it can serve as an idempotency key. */
+  readonly id: string;
+  /** The message. Undefined in `onError` if it could not be deserialized. */
+  readonly message: T;
+  /** 1 for the first delivery. Failures and lapsed claims raise it. */
+  readonly attempt: number;
+  /** Whether the message fails for good if the handler throws. */
+  readonly isLastAttempt: boolean;
+  /** Aborted when the handler's outcome no longer counts: after a timeout, a lost claim, or closing the client. */
+  readonly signal: AbortSignal;
+}
+
 /** Options for `queue.listen()`. */
-export interface ListenOptions {
-  /** How many handlers may run concurrently, from 1 to 100. Default: 100. */
+export interface ListenOptions<T = unknown> {
+  /** How many handlers may run concurrently, from 1 to 100. Default: 5. */
   readonly concurrency?: number | undefined;
   /** How long a claim outlives a crashed consumer. At least 100. Default: 10,000. */
   readonly claimTtlMs?: number | undefined;
+  /** Aborts a job's signal and fails the attempt if its handler takes longer. Default: no limit. */
+  readonly timeoutMs?: number | undefined;
   /** Stops claiming messages. `listen()` resolves when the running handlers have finished. */
   readonly signal?: AbortSignal | undefined;
-  /** Receives the errors that the handler throws. Default: `console.error`. If it throws, `listen()` rejects. */
-  readonly onError?: ((error: unknown) => void) | undefined;
+  /** How long after `signal` to abort unfinished jobs and return their messages to the queue. Default: 20,000. */
+  readonly shutdownTimeoutMs?: number | undefined;
+  /**
+   * Receives the handler's errors, a `DOMException` named "TimeoutError" for either timeout, and `ClaimLostError`.
+   * Default: `console.error`. If it throws, `listen()` rejects.
+   */
+  readonly onError?: ((error: unknown, job: Job<T>) => void) | undefined;
 }
 
+const DEFAULT_CONCURRENCY = 5;
 const DEFAULT_CLAIM_TTL_MS = 10_000;
+/** Together these stay below the 30 s that Kubernetes allows for a shutdown. */
+const DEFAULT_SHUTDOWN_TIMEOUT_MS = 20_000;
+const LAST_COMMAND_TIMEOUT_MS = 5_000;
+/** A command that timed out might still claim messages, which would lapse. Its retries are deduplicated instead. */
+const COMMAND_TIMEOUT_MS = 600_000;
 const RENEWALS_PER_TTL = 3;
+/** How long handlers may block the event loop before acknowledgements and renewals get their turn. */
+const TIME_SLICE_MS = 50;
+/** After this long without starting a handler, the batch size starts small again: the next jobs may be different. */
+const BATCH_RESET_MS = 1_000;
+/** A handler that has run for this long no longer delays others for the sake of isolating a suspect. It may be hung. */
+const ISOLATION_MS = 30_000;
 const RETRY_PAUSE_MS = 100;
 /** Check the queue after this many failed watch attempts, in case the nodes are at their watch limit. */
 const MAX_WATCH_ATTEMPTS = 6;
 
-export class QueueConsumer {
+interface Claim<T> {
+  readonly record: MessageRecord;
+  readonly version: number;
+  readonly isSuspect: boolean;
+  readonly receivedMs: number;
+  /** Set when the handler starts. */
+  job?: Job<T>;
+  /** Created on demand, because it costs more than the rest of a delivery. */
+  controller?: AbortController;
+  cancelTimeout?: () => void;
+}
+
+interface Update<T> extends ClaimUpdate {
+  readonly source?: Claim<T>;
+}
+
+export class QueueConsumer<T> {
+  readonly #queue: QueueCalls;
   readonly #calls: StoreCalls;
-  readonly #keys: QueueKeys;
-  readonly #handler: (message: QueueMessage) => unknown;
-  readonly #options: ListenOptions;
-  /** Receipts, by the state of their handler. */
-  readonly #running = new Set<Uint8Array>();
-  readonly #acknowledged: Uint8Array[] = [];
-  readonly #failed: Uint8Array[] = [];
+  readonly #decode: (message: QueueMessage) => T;
+  readonly #handler: (message: T, job: Job<T>) => unknown;
+  readonly #options: ListenOptions<T>;
+  readonly #ttlMs: number;
+  /** The claims whose handler is running or about to start. */
+  readonly #held = new Set<Claim<T>>();
+  /** The outcomes that the cluster has yet to confirm. */
+  readonly #outcomes: Update<T>[] = [];
+  /** The last command, if its messages have not been read yet. */
+  #unread: { readonly version: number; readonly suspects: readonly MessageId[] } | undefined;
   /** The latest versions at which the queue was seen with and without ready messages. */
   #readyVersion = 0;
   #emptyVersion = 0;
-  /** The version of a claim whose messages have not been read yet. */
-  #unreadVersion: number | undefined;
+  #hasSuspects = false;
+  /** How many messages to claim together. It doubles while their handlers start promptly. */
+  #batchSize = DEFAULT_CONCURRENCY;
+  #lastStartMs = 0;
   #renewAtMs = 0;
+  /** When the event loop last ran a periodic timer, and when it last did so much too late. */
+  #tickMs: number | undefined;
+  #stalledMs = -Infinity;
   #failure: { readonly error: unknown } | undefined;
+  readonly #stopping = new AbortController();
+  readonly #finished = new AbortController();
+  #isPastShutdownTimeout = false;
   #wake = () => {};
 
   constructor(
-    calls: StoreCalls,
-    keys: QueueKeys,
-    handler: (message: QueueMessage) => unknown,
-    options: ListenOptions = {},
+    queue: QueueCalls,
+    decode: (message: QueueMessage) => T,
+    handler: (message: T, job: Job<T>) => unknown,
+    options: ListenOptions<T> = {},
   ) {
-    this.#calls = calls;
-    this.#keys = keys;
+    this.#queue = queue;
+    this.#calls = queue.calls;
+    this.#decode = decode;
     this.#handler = handler;
     this.#options = options;
+    this.#ttlMs = options.claimTtlMs ?? DEFAULT_CLAIM_TTL_MS;
   }
 
   /** Retries through outages, until the consumer is stopped or the client is closed. */
   async run(): Promise<void> {
     const { closed, platform } = this.#calls;
-    const finished = new AbortController();
-    const removers = [closed, this.#options.signal].map((signal) => onAbort(signal, () => this.#wake()));
-    const watching = this.#watch(finished.signal).catch(this.#fail);
-    try {
-      while (!closed.aborted) {
-        try {
-          if (!await this.#step()) break;
-        } catch (error) {
-          if (closed.aborted) break;
-          if (!isTransient(error)) throw error;
-          // An outage must not block a shutdown. Unsettled claims will lapse.
-          if (this.#isStopping && this.#running.size === 0) break;
-          await pause(platform, RETRY_PAUSE_MS, closed);
+    if (this.#options.signal?.aborted) return;
+    const { signal } = this.#finished;
+    const removers = [
+      onAbort(closed, () => this.#finish(closed.reason)),
+      onAbort(this.#options.signal, () => this.#stopping.abort()),
+      onAbort(this.#stopping.signal, () => void this.#limitShutdown()),
+    ];
+    const watching = this.#watch(signal).catch(this.#fail);
+    while (!signal.aborted) {
+      try {
+        await this.#step();
+      } catch (error) {
+        if (signal.aborted || isTransient(error)) await pause(platform, RETRY_PAUSE_MS, signal);
+        else {
+          this.#failure ??= { error };
+          this.#finish(error);
         }
       }
-      if (this.#failure !== undefined && !closed.aborted) throw this.#failure.error;
-    } finally {
-      for (const remove of removers) remove();
-      finished.abort();
-      await watching;
     }
-  }
-
-  get #isStopping(): boolean {
-    return this.#failure !== undefined || this.#options.signal?.aborted === true;
+    for (const remove of removers) remove();
+    await watching;
+    if (this.#failure !== undefined && !closed.aborted) throw this.#failure.error;
   }
 
   readonly #fail = (error: unknown): void => {
     this.#failure ??= { error };
-    this.#wake();
+    this.#stopping.abort();
   };
 
-  /** Returns false once the consumer has stopped and settled its claims. */
-  async #step(): Promise<boolean> {
-    if (this.#unreadVersion !== undefined) await this.#dispatch(this.#unreadVersion);
-    const { platform, closed } = this.#calls;
-    const { concurrency = MAX_CLAIMS } = this.#options;
-    const shouldClaim = !this.#isStopping && this.#readyVersion >= this.#emptyVersion;
-    const limit = shouldClaim ? concurrency - this.#running.size : 0;
-    const renewInMs = this.#running.size === 0 ? Infinity : this.#renewAtMs - platform.now();
-    if (limit + this.#acknowledged.length + this.#failed.length > 0 || renewInMs <= 0) {
-      await this.#consume(limit);
-      return true;
+  #finish(reason?: unknown): void {
+    this.#finished.abort();
+    for (const claim of this.#held) {
+      this.#settle(claim);
+      abortJob(claim, reason);
     }
-    if (closed.aborted || (this.#isStopping && this.#running.size === 0)) return false;
-    const cancel = renewInMs === Infinity ? undefined : platform.after(renewInMs, () => this.#wake());
-    await new Promise<void>((resolve) => this.#wake = resolve);
-    cancel?.();
+    this.#wake();
+  }
+
+  /** Neither a hung handler nor an outage may block a shutdown. Unsettled claims will lapse. */
+  async #limitShutdown(): Promise<void> {
+    const [{ platform }, { signal }] = [this.#calls, this.#finished];
+    const { shutdownTimeoutMs = DEFAULT_SHUTDOWN_TIMEOUT_MS } = this.#options;
+    this.#wake();
+    if (this.#held.size > 0) await pause(platform, shutdownTimeoutMs, signal);
+    this.#isPastShutdownTimeout = true;
+    for (const claim of this.#held) {
+      this.#settle(claim, "release");
+      this.#interrupt(claim, createTimeoutError("shutdownTimeoutMs", shutdownTimeoutMs));
+    }
+    await pause(platform, LAST_COMMAND_TIMEOUT_MS, signal);
+    this.#finish();
+  }
+
+  async #step(): Promise<void> {
+    const { platform } = this.#calls;
+    await this.#receive();
+    // Without a recent renewal, another consumer may have these messages by now.
+    if (platform.now() < this.#renewAtMs) await this.#startHandlers();
+    if (this.#finished.signal.aborted) return;
+    const wanted = this.#planClaim();
+    const renewInMs = this.#held.size === 0 ? Infinity : this.#renewAtMs - platform.now();
+    if (wanted.limit + this.#outcomes.length > 0 || renewInMs <= 0) {
+      await this.#consume(wanted);
+      // If commands are slow, a renewal is always due. This is as recent as one gets.
+      if (renewInMs <= 0 && platform.now() >= this.#renewAtMs) await this.#startHandlers();
+    } else if (this.#stopping.signal.aborted && this.#held.size === 0) this.#finish();
+    else if (this.#unstarted.length === 0) {
+      const cancel = renewInMs === Infinity
+        ? undefined
+        : platform.after(Math.min(renewInMs, ISOLATION_MS), () => this.#wake());
+      await new Promise<void>((resolve) => this.#wake = resolve);
+      cancel?.();
+    }
+  }
+
+  get #unstarted(): Claim<T>[] {
+    return [...this.#held].filter(({ job }) => job === undefined);
+  }
+
+  /** A suspect runs alone, so that if the process dies, no other message is blamed. */
+  #planClaim(): { limit: number; acceptsSuspect: boolean } {
+    const { concurrency = DEFAULT_CONCURRENCY } = this.#options;
+    const nowMs = this.#calls.platform.now();
+    if (nowMs - this.#lastStartMs > BATCH_RESET_MS) {
+      this.#batchSize = Math.min(this.#batchSize, DEFAULT_CONCURRENCY);
+    }
+    const held = [...this.#held];
+    const isRecent = ({ receivedMs }: Claim<T>) => nowMs - receivedMs < ISOLATION_MS;
+    const suspect = held.find(({ isSuspect }) => isSuspect);
+    const acceptsSuspect = suspect === undefined && !held.some(isRecent);
+    const hasReady = this.#readyVersion >= this.#emptyVersion;
+    const hasWork = suspect ? hasReady && !isRecent(suspect) : this.#hasSuspects ? acceptsSuspect : hasReady;
+    const canStart = !this.#stopping.signal.aborted && this.#unstarted.length === 0;
+    return {
+      limit: hasWork && canStart ? Math.min(concurrency - held.length, this.#batchSize) : 0,
+      acceptsSuspect,
+    };
+  }
+
+  async #consume(wanted: { limit: number; acceptsSuspect: boolean }): Promise<void> {
+    const sentMs = this.#calls.platform.now();
+    const renews = this.#held.size === 0 || sentMs >= this.#renewAtMs;
+    const outcomeCount = this.#outcomes.length;
+    const updates = [...this.#outcomes];
+    if (renews) { for (const claim of this.#held) updates.push(createUpdate(claim, "extend")); }
+    // Urgent, or claims could lapse while the command waits behind this client's bulk writes.
+    const options = { urgent: true, timeoutMs: COMMAND_TIMEOUT_MS, signal: this.#finished.signal };
+    const result = await this.#queue.consume({ ...wanted, updates, ttlMs: this.#ttlMs }, options);
+    this.#outcomes.splice(0, outcomeCount);
+    if (renews) this.#renewAtMs = sentMs + this.#ttlMs / RENEWALS_PER_TTL;
+    if (result.hasReady) this.#readyVersion = Math.max(this.#readyVersion, result.version);
+    else this.#emptyVersion = result.version;
+    this.#hasSuspects = result.hasSuspects;
+    if (result.count > 0) this.#unread = result;
+    for (const position of result.lost) this.#onLost(updates[position] as Update<T>);
+  }
+
+  #onLost({ action, source: claim }: Update<T>): void {
+    if (claim === undefined || action === "release") return;
+    // If the handler has just finished, the loss is reported when its outcome is rejected.
+    if (action === "extend" && !this.#settle(claim)) return;
+    // Unless handlers blocked the renewals, the cause was an outage, which must not count against the message.
+    this.#detectStall();
+    if (claim.job === undefined || this.#stalledMs <= claim.receivedMs) {
+      this.#outcomes.push(createUpdate(claim, "release"));
+    }
+    this.#interrupt(
+      claim,
+      new ClaimLostError(
+        `lost the claim on message ${
+          formatMessageId(claim.record.id)
+        }: it was deleted, or delivered again after ` +
+          `${this.#ttlMs} ms without a renewal; if handlers block the event loop, raise claimTtlMs`,
+      ),
+    );
+  }
+
+  async #receive(): Promise<void> {
+    if (this.#unread === undefined) return;
+    const { version, suspects: [suspect] } = this.#unread;
+    const records = await this.#queue.readClaimed(version, { signal: this.#finished.signal });
+    this.#finished.signal.throwIfAborted();
+    this.#unread = undefined;
+    if (suspect !== undefined && records.length === 0) {
+      this.#outcomes.push({ action: "release", id: suspect, claim: version, error: "" }); // it lapsed in an outage
+    }
+    const receivedMs = this.#calls.platform.now();
+    for (const record of records) {
+      const claim = { record, version, isSuspect: suspect !== undefined, receivedMs };
+      this.#held.add(claim);
+      if (this.#isPastShutdownTimeout) this.#settle(claim, "release");
+    }
+    if (this.#tickMs === undefined) void this.#watchEventLoop();
+  }
+
+  /** Starts handlers for one time slice. */
+  async #startHandlers(): Promise<void> {
+    const { platform } = this.#calls;
+    const endMs = platform.now() + Math.min(TIME_SLICE_MS, this.#ttlMs / RENEWALS_PER_TTL);
+    let count = 0;
+    for (const claim of this.#unstarted) {
+      if (!this.#held.has(claim)) continue;
+      void this.#handle(claim);
+      count++;
+      await undefined; // lets a handler that is already done record its outcome
+      this.#lastStartMs = platform.now();
+      if (this.#lastStartMs < endMs) continue;
+      this.#batchSize = count;
+      return await pause(platform, 0, this.#finished.signal);
+    }
+    this.#batchSize = Math.max(this.#batchSize, 2 * count);
+  }
+
+  async #handle(claim: Claim<T>): Promise<void> {
+    const { id, deliveries, message } = claim.record;
+    const job = claim.job = {
+      id: formatMessageId(id),
+      message: undefined as T,
+      attempt: deliveries.attempts + 1,
+      isLastAttempt: deliveries.failureCount >= message.backoffScheduleMs.length,
+      get signal() {
+        return (claim.controller ??= new AbortController()).signal;
+      },
+    };
+    const { timeoutMs } = this.#options;
+    if (timeoutMs !== undefined) {
+      claim.cancelTimeout = this.#calls.platform.after(timeoutMs, () => {
+        const error = createTimeoutError("timeoutMs", timeoutMs);
+        this.#settle(claim, "fail", formatJobError(error));
+        this.#interrupt(claim, error);
+      });
+    }
+    try {
+      job.message = this.#decode(message);
+      await this.#handler(job.message, job);
+      this.#settle(claim, "acknowledge");
+    } catch (error) {
+      if (this.#settle(claim, "fail", formatJobError(error))) this.#report(error, job);
+    }
+  }
+
+  /** Only a claim's first outcome counts. Returns false for a later one. */
+  #settle(claim: Claim<T>, action?: ClaimUpdate["action"], error?: string): boolean {
+    if (!this.#held.delete(claim)) return false;
+    claim.cancelTimeout?.();
+    if (action !== undefined) this.#outcomes.push(createUpdate(claim, action, error));
+    this.#wake();
     return true;
   }
 
-  async #consume(limit: number): Promise<void> {
-    const { database, queue } = this.#keys;
-    const { claimTtlMs: ttlMs = DEFAULT_CLAIM_TTL_MS } = this.#options;
-    const sentMs = this.#calls.platform.now();
-    const renews = this.#running.size === 0 || sentMs >= this.#renewAtMs;
-    const [acknowledged, failed] = [[...this.#acknowledged], [...this.#failed]];
-    const renewed = renews ? [...this.#running] : [];
-    const command = { database, queue, acknowledged, failed, renewed, limit, ttlMs };
-    // Urgent, or claims could lapse while the command waits behind this client's bulk writes.
-    const { version, result } = await this.#calls.command("consume", command, { urgent: true });
-    if (result.status !== "done") throw toRejectedError(result);
-    this.#acknowledged.splice(0, acknowledged.length);
-    this.#failed.splice(0, failed.length);
-    if (renews) this.#renewAtMs = sentMs + ttlMs / RENEWALS_PER_TTL;
-    if (result.hasMore) this.#readyVersion = Math.max(this.#readyVersion, version);
-    else this.#emptyVersion = version;
-    if (result.deletedCount > 0) this.#unreadVersion = version;
+  #interrupt(claim: Claim<T>, error: Error): void {
+    abortJob(claim, error);
+    if (claim.job !== undefined) this.#report(error, claim.job);
   }
 
-  /** Messages need a separate read, because a command's result is limited to 1 KiB. */
-  async #dispatch(version: number): Promise<void> {
-    const range = {
-      ...this.#keys.range("claimed", version),
-      limit: 0,
-      reverse: false,
-      select: "entries",
-    } as const;
-    const { ranges } = await this.#calls.read({ database: QUEUE_DATABASE, ranges: [range] });
-    this.#unreadVersion = undefined;
-    for (const entry of ranges[0]?.entries ?? []) {
-      if (!this.#calls.closed.aborted) this.#handle(entry).catch(this.#fail);
-    }
-  }
-
-  async #handle({ key, value }: StoredEntry): Promise<void> {
-    const message = decodeQueueMessage(value);
-    if (message === undefined) throw new ProtocolError("the node returned a malformed queue message");
-    const receipt = key.slice(-RECEIPT_BYTES);
-    this.#running.add(receipt);
+  #report(error: unknown, job: Job<T>): void {
+    const { onError } = this.#options;
     try {
-      await this.#handler(message);
-      this.#acknowledged.push(receipt);
+      if (onError !== undefined) Promise.resolve(onError(error, job)).catch(this.#fail);
+      else console.error("Exception in queue handler", `(message ${job.id}, attempt ${job.attempt})`, error);
     } catch (error) {
-      this.#failed.push(receipt);
-      if (this.#options.onError !== undefined) this.#options.onError(error);
-      else console.error("Exception in queue handler", error);
-    } finally {
-      this.#running.delete(receipt);
-      this.#wake();
+      this.#fail(error);
     }
+  }
+
+  async #watchEventLoop(): Promise<void> {
+    const [{ platform }, { signal }] = [this.#calls, this.#finished];
+    while (this.#held.size + this.#outcomes.length > 0 && !signal.aborted) {
+      this.#tickMs = platform.now();
+      await pause(platform, this.#ttlMs / 4, signal);
+      this.#detectStall();
+    }
+    this.#tickMs = undefined;
+  }
+
+  #detectStall(): void {
+    const nowMs = this.#calls.platform.now();
+    if (nowMs - (this.#tickMs ?? nowMs) > this.#ttlMs / 2) this.#stalledMs = nowMs;
   }
 
   async #watch(signal: AbortSignal): Promise<void> {
@@ -183,7 +381,7 @@ export class QueueConsumer {
       try {
         const afterVersion = await this.#calls.version({ signal });
         onReady(afterVersion); // messages may have arrived while there was no watch
-        const watch = { database: QUEUE_DATABASE, keys: [this.#keys.marker], ranges: [], afterVersion };
+        const watch = { database: QUEUE_DATABASE, keys: [this.#queue.keys.marker], ranges: [], afterVersion };
         const events = new ResumableWatch(this.#calls, watch, signal).iterate(MAX_WATCH_ATTEMPTS);
         for await (const { version, changes } of events) {
           if (changes.some(({ kind }) => kind === "set")) onReady(version);
@@ -194,4 +392,16 @@ export class QueueConsumer {
       }
     }
   }
+}
+
+function createUpdate<T>(source: Claim<T>, action: ClaimUpdate["action"], error = ""): Update<T> {
+  return { action, id: source.record.id, claim: source.version, error, source };
+}
+
+function abortJob<T>(claim: Claim<T>, reason: unknown): void {
+  (claim.controller ??= new AbortController()).abort(reason);
+}
+
+function createTimeoutError(option: string, ms: number): DOMException {
+  return new DOMException(`the handler did not finish within ${option} (${ms} ms)`, "TimeoutError");
 }

@@ -1,68 +1,55 @@
 /**
- * Databases, leases, locks and queues.
+ * Databases, leases and locks.
  *
  * @module
  */
 import { LOCK_DATABASE, QUEUE_DATABASE, type StoredEntry } from "../../../packraft/mod.ts";
 import { HistoryClient, selectorBounds, toRejectedError } from "../../client/mod.ts";
-import { findQueues, leaseToJson, locksToJson, readQueueJson } from "../../formats/mod.ts";
+import { leaseToJson, locksToJson } from "../../formats/mod.ts";
 import { HttpError } from "../http_error.ts";
 import { PAGE_BYTES } from "./list.ts";
 import { jsonContent, jsonReply, type Operation, type Reply } from "./operation.ts";
 import type { ApiRequest } from "./request.ts";
-import { array, BOOLEAN, INTEGER, nullable, object, ref, STRING } from "./schemas.ts";
+import { array, BOOLEAN, INTEGER, object, ref } from "./schemas.ts";
 
-const QUEUES_PER_PAGE = 100;
-
-export function createInventoryOperations(wallMs: () => number): readonly Operation[] {
-  return [{
-    id: "listDatabases",
-    method: "GET",
-    path: "/v1/databases",
-    summary: "List the databases that the caller can read",
-    role: "read",
-    response: jsonContent(object({ databases: array(ref("Database")) })),
-    handle: listDatabases,
-  }, {
-    id: "listLeases",
-    method: "GET",
-    path: "/v1/leases",
-    summary: "List the leases",
-    role: "admin",
-    response: jsonContent(object({ leases: array(ref("Lease")) })),
-    handle: ({ principal: { store } }) =>
-      store.runScan(async (signal) =>
-        jsonReply({ leases: (await store.calls.leases({ signal })).map(leaseToJson) })
-      ),
-  }, {
-    id: "revokeLease",
-    method: "DELETE",
-    path: "/v1/leases/{id}",
-    summary: "Revoke a lease, which deletes its keys and releases its lock",
-    role: "admin",
-    parameters: ["id", "Idempotency-Key"],
-    response: jsonContent(object({ id: INTEGER })),
-    statuses: { 404: "The lease does not exist." },
-    handle: revokeLease,
-  }, {
-    id: "listLocks",
-    method: "GET",
-    path: "/v1/locks",
-    summary: "List the locks with their holders and waiters",
-    role: "read",
-    response: jsonContent(object({ locks: array(ref("Lock")), truncated: BOOLEAN })),
-    handle: (request) => request.principal.store.runScan((signal) => listLocks(request, signal)),
-  }, {
-    id: "listQueues",
-    method: "GET",
-    path: "/v1/queues",
-    summary: "List the queues that have messages",
-    role: "read",
-    parameters: ["cursor"],
-    response: jsonContent(object({ queues: array(ref("Queue")), cursor: nullable(STRING) })),
-    handle: (request) => request.principal.store.runScan(() => listQueues(request, wallMs)),
-  }];
-}
+export const INVENTORY_OPERATIONS: readonly Operation[] = [{
+  id: "listDatabases",
+  method: "GET",
+  path: "/v1/databases",
+  summary: "List the databases that the caller can read",
+  role: "read",
+  response: jsonContent(object({ databases: array(ref("Database")) })),
+  handle: listDatabases,
+}, {
+  id: "listLeases",
+  method: "GET",
+  path: "/v1/leases",
+  summary: "List the leases",
+  role: "admin",
+  response: jsonContent(object({ leases: array(ref("Lease")) })),
+  handle: ({ principal: { store } }) =>
+    store.runScan(async (signal) =>
+      jsonReply({ leases: (await store.calls.leases({ signal })).map(leaseToJson) })
+    ),
+}, {
+  id: "revokeLease",
+  method: "DELETE",
+  path: "/v1/leases/{id}",
+  summary: "Revoke a lease, which deletes its keys and releases its lock",
+  role: "admin",
+  parameters: ["id", "Idempotency-Key"],
+  response: jsonContent(object({ id: INTEGER })),
+  statuses: { 404: "The lease does not exist." },
+  handle: revokeLease,
+}, {
+  id: "listLocks",
+  method: "GET",
+  path: "/v1/locks",
+  summary: "List the locks with their holders and waiters",
+  role: "read",
+  response: jsonContent(object({ locks: array(ref("Lock")), truncated: BOOLEAN })),
+  handle: (request) => request.principal.store.runScan((signal) => listLocks(request, signal)),
+}];
 
 async function listDatabases({ principal: { identity: { scopes }, store } }: ApiRequest): Promise<Reply> {
   const readHistory = async (database: string) => {
@@ -118,14 +105,4 @@ async function listLocks(
   }
   const leases = identity.role === "admin" ? await calls.leases({ signal }) : [];
   return jsonReply({ locks: locksToJson(entries, leases), truncated });
-}
-
-async function listQueues(request: ApiRequest, wallMs: () => number): Promise<Reply> {
-  const { calls } = request.principal.store;
-  const queues = [];
-  for await (const keys of findQueues(calls, request.hex("cursor"))) {
-    if (queues.length === QUEUES_PER_PAGE) return jsonReply({ queues, cursor: keys.marker.toHex() });
-    queues.push(await readQueueJson(calls, keys, wallMs));
-  }
-  return jsonReply({ queues, cursor: null });
 }

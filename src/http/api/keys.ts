@@ -34,6 +34,8 @@ import {
   addStep,
   durationToMs,
   encodeValueAs,
+  formatEntry,
+  formatRawValue,
   jsonExcerpt,
   keyToLosslessJson,
   MAX_TTL_MS,
@@ -47,7 +49,6 @@ import { PAGE_BYTES } from "./list.ts";
 import { jsonContent, jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
 import type { ApiRequest } from "./request.ts";
 import { array, BOOLEAN, object, PARAMETERS, ref, STRING, VERSION } from "./schemas.ts";
-import { formatEntry, formatRawValue } from "./values.ts";
 
 /** Memory per parsed check or mutation, besides its key and value. */
 const ITEM_BYTES = 640;

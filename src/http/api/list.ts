@@ -15,12 +15,11 @@ import {
 } from "../../../packraft/mod.ts";
 import { keyBounds, selectorBounds } from "../../client/mod.ts";
 import { encodeTupleKey, type Sliced, tryDecodeTupleKey } from "../../encodings/mod.ts";
-import { keyToLosslessJson, UsageError } from "../../formats/mod.ts";
+import { formatEntry, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
 import { HISTORY_STATUSES, readRange, streamRange } from "./history.ts";
 import { jsonContent, jsonTextReply, type Operation, type Reply } from "./operation.ts";
 import type { ApiRequest } from "./request.ts";
 import { array, nullable, object, PARAMETERS, ref, STRING, VERSION } from "./schemas.ts";
-import { formatEntry } from "./values.ts";
 
 type Bounds = Pick<Range, "from" | "before">;
 

@@ -13,12 +13,17 @@ export type Operation =
     /** A GET handler runs again if there was no memory for its reply. */
     | { handle(request: ApiRequest): Reply | Promise<Reply> }
     | { open(request: ApiRequest): Promise<EventStream> }
+    /**
+     * A long poll, which counts as a watch and must stop waiting when `ended` is aborted. It resolves to a function that
+     * reads the reply, like a GET handler.
+     */
+    | { poll(request: ApiRequest, ended: AbortSignal): Promise<() => Promise<Reply>> }
   );
 
 interface Declaration {
   readonly id: string;
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** May end with one `{parameter}`, which matches the rest of the path. */
+  /** May have one `{parameter}`, which also matches slashes. */
   readonly path: string;
   readonly summary: string;
   readonly role: Role;

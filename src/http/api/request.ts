@@ -134,7 +134,9 @@ export class ApiRequest {
     const object = parseJsonObject(decodeText("the body", this.body) || "{}", "the body");
     const unknown = Object.keys(object).find((name) => !fields.includes(name));
     if (unknown === undefined) return object;
-    throw new UsageError(`unknown field ${jsonExcerpt(unknown)}; valid fields: ${fields.join(", ")}`);
+    throw new UsageError(
+      `unknown field ${jsonExcerpt(unknown)}; valid fields: ${fields.join(", ") || "none"}`,
+    );
   }
 
   /** The client session that `Idempotency-Key` names. Sessions are replicated, and separate for each identity. */
@@ -154,9 +156,9 @@ export class ApiRequest {
   }
 }
 
-export function requireInteger(name: string, value: unknown, max: number): number {
-  if (typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= max) return value;
-  throw new UsageError(`${name} must be an integer from 1 to ${max}, got ${jsonExcerpt(value)}`);
+export function requireInteger(name: string, value: unknown, max: number, min = 1): number {
+  if (typeof value === "number" && Number.isInteger(value) && value >= min && value <= max) return value;
+  throw new UsageError(`${name} must be an integer from ${min} to ${max}, got ${jsonExcerpt(value)}`);
 }
 
 /** Unlike `decodeURIComponent`, accepts bytes that are not UTF-8. */

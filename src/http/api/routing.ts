@@ -17,8 +17,10 @@ const SAFETY_HEADERS = ["If-Match", "If-None-Match", "Idempotency-Key"] as const
 export function findOperation(operations: readonly Operation[], method: string, path: string) {
   const candidates = operations.flatMap((operation) => {
     const at = operation.path.indexOf("{");
-    const matches = at < 0 ? path === operation.path : path.startsWith(operation.path.slice(0, at));
-    return matches ? [{ operation, pathParameter: at < 0 ? "" : path.slice(at) }] : [];
+    if (at < 0) return path === operation.path ? [{ operation, pathParameter: "" }] : [];
+    const suffix = operation.path.slice(operation.path.indexOf("}") + 1);
+    const matches = path.startsWith(operation.path.slice(0, at)) && path.endsWith(suffix);
+    return matches ? [{ operation, pathParameter: path.slice(at, path.length - suffix.length) }] : [];
   });
   if (candidates.length === 0) {
     throw new HttpError("noSuchPath", "unknown path; GET /v1/ lists this node's operations");

@@ -5,6 +5,7 @@
  */
 import { MAX_CHECKS, MAX_MUTATIONS } from "../../../packraft/mod.ts";
 import { ROLES } from "../../auth/mod.ts";
+import { QUEUE_STATES } from "../../encodings/mod.ts";
 import { ERROR_CODES } from "../http_error.ts";
 
 export type Schema = Readonly<Record<string, unknown>>;
@@ -23,7 +24,7 @@ export const nullable = (schema: Schema) => anyOf(schema, { type: "null" });
 const anyOf = (...schemas: Schema[]) => ({ anyOf: schemas });
 const choice = (...values: string[]) => ({ type: "string", enum: values });
 const upTo = (maximum: number) => ({ type: "integer", minimum: 1, maximum });
-const described = (schema: Schema, description: string) => ({ ...schema, description });
+export const described = (schema: Schema, description: string) => ({ ...schema, description });
 const each = (schema: Schema, ...names: string[]): Fields =>
   Object.fromEntries(names.map((name) => [name, schema]));
 
@@ -43,6 +44,8 @@ export const PARAMETERS = {
     "Percent-encoded bytes. In a database, a JSON array or slash-separated strings.",
   ),
   id: parameter("path", upTo(Number.MAX_SAFE_INTEGER), "The id of the node or lease."),
+  queue: parameter("path", STRING, "The queue's name."),
+  state: { ...parameter("query", choice(...QUEUE_STATES), "The state of the messages."), required: true },
   db: parameter("query", STRING, "The database. Omit it for plain keys."),
   key_encoding: parameter(
     "query",
@@ -106,7 +109,7 @@ export const RESPONSE_HEADERS = {
 const KEY = ref("Key");
 const DB = described(nullable(STRING), "Null for plain keys.");
 const MEMBER_ROLE = choice("voter", "learner");
-const VALUE = {
+export const VALUE = {
   value: ref("Bytes"),
   json: { description: "A Deno KV value that JSON can represent." },
   u64: described(anyOf(STRING, INTEGER), "A 64-bit counter. Responses use decimal strings."),
@@ -192,8 +195,22 @@ export const SCHEMAS: Fields = {
     db: DB,
     name: STRING,
     age_ms: nullable(NUMBER),
-    ...each(INTEGER, "ready", "delayed", "claimed"),
+    ...each(INTEGER, "ready", "delayed", "claimed", "failed"),
+    dropped: described(INTEGER, "Failed messages that the retention limits have dropped."),
   }),
+  QueuedMessage: object({
+    id: VERSION,
+    state: PARAMETERS.state.schema,
+    attempts: INTEGER,
+    error: described(nullable(STRING), "The last failure."),
+    time: described(nullable(STRING), "When it became ready, is due or failed. Null while it is claimed."),
+  }, { ...VALUE, ...PREVIEW }),
+  ClaimedMessage: object({
+    id: VERSION,
+    receipt: described(STRING, "Identifies this claim in later requests."),
+    attempt: INTEGER,
+    suspect: described(BOOLEAN, "It may have crashed earlier workers. Run it apart from other messages."),
+  }, VALUE),
   Member: object({
     role: MEMBER_ROLE,
     host: STRING,

@@ -17,11 +17,12 @@ import {
   createStatusOperations,
 } from "./cluster.ts";
 import { errorReply } from "./errors.ts";
-import { createInventoryOperations } from "./inventory.ts";
+import { INVENTORY_OPERATIONS } from "./inventory.ts";
 import { KEY_OPERATIONS } from "./keys.ts";
 import { LIST_OPERATION } from "./list.ts";
 import { createOpenApiDocument, formatIndex, OPENAPI_PATH } from "./openapi.ts";
 import { jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
+import { createQueueOperations } from "./queues.ts";
 import { ApiRequest } from "./request.ts";
 import { checkRequest, findOperation } from "./routing.ts";
 import { WATCH_OPERATIONS } from "./watch.ts";
@@ -61,7 +62,8 @@ export class JsonApi implements Gateway {
       ...KEY_OPERATIONS,
       LIST_OPERATION,
       ...WATCH_OPERATIONS,
-      ...createInventoryOperations(options.wallMs),
+      ...INVENTORY_OPERATIONS,
+      ...createQueueOperations(options.wallMs),
     ];
     this.#operations = [
       ...options.hasDatabases ? store : [],
@@ -132,10 +134,20 @@ export class JsonApi implements Gateway {
       const body = resources.responses.stream(http, SMALL_RESPONSE_BYTES, (isRetry) => events.read(isRetry));
       return toResponse({ status: 200, headers: EVENT_HEADERS, body });
     }
+    if ("poll" in operation) {
+      const ended = new AbortController();
+      http.onHangUp(() => ended.abort());
+      request.principal.watches.reserve(http, () => ended.abort());
+      return await this.#read(http, await operation.poll(request, ended.signal));
+    }
     if (operation.method !== "GET") return toResponse(await operation.handle(request));
+    return await this.#read(http, () => operation.handle(request));
+  }
+
+  async #read(http: HttpRequest, read: () => Reply | Promise<Reply>): Promise<HttpResponse> {
     let head = { status: 200, headers: {} };
-    const body = await resources.limitRead(http, async () => {
-      const { body, ...rest } = await operation.handle(request);
+    const body = await this.#options.resources.limitRead(http, async () => {
+      const { body, ...rest } = await read();
       head = rest;
       return body;
     });

@@ -12,7 +12,7 @@
 import { formatVersionstamp, parseVersionstamp, type Watch } from "../../../packraft/mod.ts";
 import { CompactedError, type WatchResponse } from "../../client/mod.ts";
 import type { Sliced } from "../../encodings/mod.ts";
-import { jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
+import { formatWithValue, jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
 import type { ClusterStore } from "../gateway/cluster_store.ts";
 import { NotDoneError } from "../kv_connect/store.ts";
 import type { Converter } from "../limits/slicing.ts";
@@ -22,7 +22,6 @@ import { parseBounds } from "./list.ts";
 import type { EventStream, Operation } from "./operation.ts";
 import type { ApiRequest } from "./request.ts";
 import { ref } from "./schemas.ts";
-import { formatWithValue } from "./values.ts";
 
 /** The most data that is buffered while the client is not reading. It is part of a watch's fixed memory charge. */
 const MAX_BUFFERED_BYTES = 8 * 1024;

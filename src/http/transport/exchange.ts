@@ -86,6 +86,8 @@ export class Exchange implements HttpRequest {
   #chunks: AsyncIterator<Uint8Array> | undefined;
   #wakeReader: (() => void) | undefined;
   #chargedBytes = 0;
+  #hasHungUp = false;
+  #hangUpListener: (() => void) | undefined;
 
   /** Every exchange must get a call to `respond`, even if it closes first. */
   constructor(session: Session, connection: SessionHost, head: RequestHead, headerBytes: number) {
@@ -116,6 +118,17 @@ export class Exchange implements HttpRequest {
   onClose(listener: () => void): void {
     if (this.isClosed) listener();
     else this.#closeListeners.push(listener);
+  }
+
+  onHangUp(listener: () => void): void {
+    this.#hangUpListener = listener;
+    if (this.#hasHungUp) listener();
+    else this.onClose(listener);
+  }
+
+  receiveHangUp(): void {
+    this.#hasHungUp = true;
+    this.#hangUpListener?.();
   }
 
   abort(reason: string): void {

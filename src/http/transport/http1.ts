@@ -83,6 +83,7 @@ export class Http1Session implements Session {
   receiveEnd(): void {
     this.#hasInputEnded = this.#isLastRequest = true;
     if (this.#isInBody || this.#exchange?.isStreaming) this.close();
+    else this.#exchange?.receiveHangUp();
   }
 
   shutdown(): void {

@@ -58,3 +58,11 @@ export interface Entry {
   revision?: number;
   deleted?: boolean;
 }
+
+export interface QueuedMessage {
+  id: string;
+  attempts: number;
+  error: string | null;
+  time: string | null;
+  preview: string;
+}

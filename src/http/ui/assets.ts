@@ -20,6 +20,7 @@ import LOGS from "./assets/logs.js" with { type: "text" };
 import MAIN from "./assets/main.js" with { type: "text" };
 import NODES from "./assets/nodes.js" with { type: "text" };
 import OVERVIEW from "./assets/overview.js" with { type: "text" };
+import QUEUES from "./assets/queues.js" with { type: "text" };
 import RING from "./assets/ring.js" with { type: "text" };
 import VALUES from "./assets/values.js" with { type: "text" };
 import WIDGETS from "./assets/widgets.js" with { type: "text" };
@@ -42,6 +43,7 @@ export const ASSETS = createSite({
   "main.js": MAIN,
   "nodes.js": NODES,
   "overview.js": OVERVIEW,
+  "queues.js": QUEUES,
   "ring.js": RING,
   "values.js": VALUES,
   "widgets.js": WIDGETS,

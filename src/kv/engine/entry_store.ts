@@ -276,11 +276,6 @@ export class EntryStore {
     return count;
   }
 
-  /** The encoded key and value, which reads no longer return. */
-  copyExpired({ record }: KeyExpiry): Uint8Array {
-    return this.#records.bytesOf(record).slice();
-  }
-
   deleteExpired({ record }: KeyExpiry, now: StoreTime): void {
     this.#remove(record, now);
   }

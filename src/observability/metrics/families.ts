@@ -170,11 +170,19 @@ function queueFamilies({ replica: { store: { machine } } }: NodeInternals, wallM
     {
       ...gauge("drafty_queue_messages", "Number of messages in each queue.", 0),
       samples: queues.flatMap((queue) =>
-        (["ready", "delayed", "claimed"] as const).map((state) => ({
+        (["ready", "delayed", "claimed", "failed"] as const).map((state) => ({
           labels: { ...labels(queue), state },
           value: queue[state],
         }))
       ),
+    },
+    {
+      ...counter(
+        "drafty_queue_dropped_messages_total",
+        "Failed messages dropped by the retention limits.",
+        0,
+      ),
+      samples: queues.map((queue) => ({ labels: labels(queue), value: queue.dropped })),
     },
     {
       ...gauge("drafty_queue_age_seconds", "How long the oldest ready message has been waiting.", 0),

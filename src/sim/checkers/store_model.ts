@@ -140,6 +140,7 @@ export class StoreModel {
   /** Returns the reason if the mutation is rejected. */
   #mutate(database: string, mutation: Mutation): string | undefined {
     const { kind, before, expiresAtMs, ttlMs, lease, encoding } = mutation;
+    if (kind === "enqueue") return undefined; // changes no key; tests/sim/queue_model.ts checks the deliveries
     const key = mutation.key.toHex();
     if (kind === "delete" || kind === "deleteRange") {
       const shouldRemove = (own: string) =>

@@ -4,7 +4,18 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import { coversKey, coversRange, type Identity } from "../../../src/auth/identity.ts";
-import { type Client, Kv, pause, RejectedError, RequestError, StoreCalls } from "../../../src/client/mod.ts";
+import {
+  ClaimLostError,
+  type Client,
+  createQueueCalls,
+  type Job,
+  Kv,
+  parseMessageId,
+  pause,
+  RejectedError,
+  RequestError,
+  StoreCalls,
+} from "../../../src/client/mod.ts";
 import { encodeQueueName, QueueKeys } from "../../../src/encodings/mod.ts";
 import { checkQuotaResult, KeyValueMachine } from "../../../src/kv/mod.ts";
 import { atomic, mutation, queueMessage } from "../../kv/store_commands.ts";
@@ -34,6 +45,8 @@ function queueTest(name: string, scenario: (context: Context) => Promise<void>):
 }
 
 const fail = () => Promise.reject(new Error("expected"));
+const hang = () => new Promise(() => {});
+const EMPTY = { ready: 0, delayed: 0, claimed: 0, failed: 0, dropped: 0, readySince: undefined };
 const QUIET = { onError: () => {} };
 
 queueTest("both APIs share a queue, and enqueue only if the checks pass", async ({ host, client, wait }) => {
@@ -61,7 +74,9 @@ queueTest(
     await wait(100_000);
     assertEquals(seconds, [2, 2, 3, 8, 38, 98]);
     assertEquals((await client.get("dead"))?.data, { id: 1 });
-    assertEquals(await client.database(QUEUE_DATABASE).count(), 0);
+    const [failed] = await Array.fromAsync(client.queue().list("failed"));
+    assertEquals([failed?.message, failed?.attempts, failed?.error], [{ id: 1 }, 6, "Error: expected"]);
+    assertEquals(Math.floor(Number(failed?.time) / 1_000), 1_098);
   },
 );
 
@@ -113,8 +128,8 @@ queueTest(
     void queue.listen((job) => job === "good" ? wait(300) : fail(), { ...QUIET, claimTtlMs: 100 });
     await wait(1_000);
     assertEquals((await client.get("dead"))?.data, "bad");
-    // Two copies would grow the store, so that message is kept.
-    assertEquals(await queue.stats(), { ready: 0, delayed: 1, claimed: 0, readySince: undefined });
+    assertEquals(await client.get("a"), undefined, "two copies would grow the store");
+    assertEquals(await queue.stats(), { ...EMPTY, failed: 1, dropped: 1 });
     const command = atomic([mutation("enqueue", "q", queueMessage())]);
     assert(checkQuotaResult(machine.apply(command, { index: 1e6, digest: 0, timeMs: 0, elapsedMs: 0 })));
   },
@@ -187,4 +202,252 @@ Deno.test("a token can read a queue exactly if its scope covers the key of the s
       assertEquals(coversRange(identity, QUEUE_DATABASE, keys.range("claimed", 1)), expected);
     }
   }
+});
+
+/** A consumer that a test drives by hand. Its claims last for 100 ms. */
+function manualConsumer(host: VirtualHost, id: string) {
+  const queue = createQueueCalls(new StoreCalls(host.rpc, host), "", "default");
+  return {
+    claim: async () =>
+      (await queue.consume({ updates: [], limit: 1, acceptsSuspect: true, ttlMs: 100 })).version,
+    update: (action: "acknowledge" | "extend" | "fail", claim: number) =>
+      queue.update({ action, id: parseMessageId(id), claim, error: "" }, 100),
+    async lapse(times: number) {
+      for (let i = 0; i < times; i++) await this.claim().then(() => pause(host, 200));
+    },
+  };
+}
+
+queueTest("a lapsed claim is usable until the message is claimed again", async ({ host, client, wait }) => {
+  const consumer = manualConsumer(host, (await client.queue().enqueue("job")).id);
+  const first = await consumer.claim();
+  for (let i = 0; i < 6; i++) assert(await wait(200).then(() => consumer.update("extend", first)));
+  await wait(200);
+  assertEquals((await client.queue().list("ready").next()).value?.attempts, 1);
+  const second = await consumer.claim();
+  assert(!await consumer.update("acknowledge", first));
+  await wait(200);
+  assert(await consumer.update("fail", second));
+  assert(!await consumer.update("fail", second));
+  await wait(200);
+  const third = await consumer.claim();
+  await wait(200);
+  assert(await consumer.update("acknowledge", third));
+  assertEquals(await client.database(QUEUE_DATABASE).count(), 0);
+});
+
+queueTest(
+  "messages that kill their consumers fail, and their neighbours finish",
+  async ({ store, client, wait }) => {
+    for (let n = 0; n < 20; n++) await client.queue().enqueue(n, { keysIfUndelivered: [`dead/${n}`] });
+    const done = new Set<number>();
+    let worker: VirtualHost | undefined;
+    while (done.size + (await client.queue().stats()).failed < 20) {
+      if (worker?.partitioned !== false) {
+        const process = worker = new VirtualHost(store);
+        void process.client.queue<number>().listen(async (n) => {
+          await wait(n % 7 === 0 ? 20 : 200);
+          process.partitioned ||= n % 7 === 0;
+          if (process.partitioned) await process.client.close();
+          else done.add(n);
+        }, { claimTtlMs: 300, concurrency: 100 });
+      }
+      await wait(400);
+    }
+    await worker?.client.close();
+    assertEquals(await Array.fromAsync(client.list({}), ({ data }) => data), [0, 14, 7]);
+  },
+);
+
+queueTest(
+  "hung handlers delay a suspect and its successors only for a while",
+  async ({ host, client, wait }) => {
+    const queue = client.queue();
+    const consumer = manualConsumer(host, (await queue.enqueue("suspect")).id);
+    await consumer.lapse(1);
+    await consumer.claim();
+    await queue.enqueue("before");
+    const started: unknown[] = [];
+    void queue.listen((job) => (started.push(job), hang()));
+    await wait(1_000);
+    await queue.enqueue("after");
+    for (const expected of ["before", "suspect", "after"]) {
+      await wait(25_000);
+      assertEquals(started.splice(0), [expected]);
+    }
+  },
+);
+
+queueTest("claims that lapse in outages do not count against a message", async ({ store, client, wait }) => {
+  await client.queue().enqueue("job");
+  const workers = [new VirtualHost(store), new VirtualHost(store)];
+  const holders: VirtualHost[] = [];
+  const errors: unknown[] = [];
+  for (const worker of workers) {
+    void worker.client.queue().listen(() => (holders.push(worker), hang()), {
+      claimTtlMs: 300,
+      onError: (error) => errors.push(error),
+    });
+  }
+  await wait(200);
+  for (let outage = 0; outage < 6; outage++) {
+    const holder = holders[outage] as VirtualHost;
+    holder.requestDelayMs = 500;
+    await wait(500);
+    holder.requestDelayMs = 1;
+    await wait(1_000);
+  }
+  assertEquals(await client.queue().stats(), { ...EMPTY, claimed: 1 });
+  assertEquals(errors.map((error) => error instanceof ClaimLostError), Array(6).fill(true));
+  for (const { client } of workers) await client.close();
+});
+
+queueTest(
+  "claims that lapse before they reach the consumer do not fail a message",
+  async ({ host, client, wait }) => {
+    await client.queue().enqueue("job");
+    const seen: unknown[] = [];
+    host.responseDelayMs = 200;
+    void client.queue().listen((job) => seen.push(job), { claimTtlMs: 100 });
+    await wait(5_000);
+    host.responseDelayMs = 1;
+    await wait(1_000);
+    assertEquals(seen, ["job"]);
+  },
+);
+
+queueTest(
+  "a job that blocks for longer than its claim does not bounce between consumers for ever",
+  async ({ store, client, wait }) => {
+    await client.queue().enqueue("job");
+    const workers = [1, 2, 3].map(() => new VirtualHost(store));
+    for (const worker of workers) {
+      void worker.client.queue().listen(() => (worker.pause(450), pause(worker, 450)), {
+        ...QUIET,
+        claimTtlMs: 300,
+      });
+    }
+    await wait(5_000);
+    assertEquals(await client.queue().stats(), EMPTY);
+    for (const { client } of workers) await client.close();
+  },
+);
+
+queueTest(
+  "a burst spreads over consumers, and listenQueue still runs 100 handlers",
+  async ({ store, host, client, wait }) => {
+    const db = client.database();
+    for (let i = 0; i < 120; i++) await db.queue().enqueue(i);
+    const other = new VirtualHost(store);
+    let count = 0;
+    void other.client.database().queue().listen(() => (count++, hang()));
+    await wait(100);
+    assertEquals(count, 5);
+    using kv = new Kv(new StoreCalls(host.rpc, host), db.databaseName);
+    void kv.listenQueue(async (...args) => void await (count += args.length, hang()));
+    await wait(100);
+    assertEquals(count, 105);
+    await other.client.close();
+  },
+);
+
+queueTest(
+  "a timeout aborts the job and fails the attempt, even if the handler then returns",
+  async ({ client, wait }) => {
+    const { id } = await client.queue().enqueue("slow", { backoffScheduleMs: [10] });
+    const jobs: Job[] = [];
+    void client.queue().listen((_, { signal }) => new Promise((resolve) => signal.onabort = resolve), {
+      timeoutMs: 100,
+      onError: (_, job) => jobs.push(job),
+    });
+    await wait(1_000);
+    assertEquals(
+      jobs.map(({ signal, ...job }) => ({ ...job, reason: signal.reason.name })),
+      [1, 2].map((attempt) => ({
+        id,
+        message: "slow",
+        attempt,
+        isLastAttempt: attempt === 2,
+        reason: "TimeoutError",
+      })),
+    );
+    assertEquals(await client.queue().stats(), { ...EMPTY, failed: 1 });
+  },
+);
+
+queueTest("neither a hung handler nor an outage blocks a shutdown", async ({ host, client }) => {
+  await client.queue().enqueue("job");
+  for (const isOutage of [false, true]) {
+    const stop = new AbortController();
+    const jobs: Job[] = [];
+    await client.queue().listen((_, job) => {
+      jobs.push(job);
+      host.partitioned = isOutage;
+      stop.abort();
+      return hang();
+    }, { ...QUIET, signal: stop.signal });
+    assertEquals(jobs.map(({ attempt, signal }) => [attempt, signal.aborted]), [[1, true]]);
+  }
+});
+
+queueTest(
+  "a message can be cancelled in any state, and only a failed one retried",
+  async ({ client, wait }) => {
+    const queue = client.queue();
+    const ids: string[] = [];
+    for (const state of ["failed", "claimed", "ready", "delayed"]) {
+      ids.push(
+        (await queue.enqueue(state, { backoffScheduleMs: [], delayMs: state === "delayed" ? 60_000 : 0 })).id,
+      );
+    }
+    const signals: AbortSignal[] = [];
+    void queue.listen((state, { signal }) => (signals.push(signal), state === "failed" ? fail() : hang()), {
+      ...QUIET,
+      concurrency: 1,
+    });
+    await wait(100);
+    for (const [at, state] of (["failed", "claimed", "ready", "delayed"] as const).entries()) {
+      assertEquals(await Array.fromAsync(queue.list(state), ({ id, message }) => [id, message]), [[
+        ids[at],
+        state,
+      ]]);
+    }
+    assertEquals(await Array.fromAsync(ids, (id) => queue.retry(id)), [true, false, false, false]);
+    for (const id of ids) {
+      assertEquals([await client.queue("other").cancel(id), await queue.cancel(id), await queue.cancel(id)], [
+        false,
+        true,
+        false,
+      ]);
+    }
+    await wait(4_000);
+    assert(signals[1]?.reason instanceof ClaimLostError);
+    assertEquals(await client.database(QUEUE_DATABASE).count(), 0);
+  },
+);
+
+queueTest(
+  "retrying all messages ends although they fail again, and a purge leaves nothing",
+  async ({ client, wait }) => {
+    const queue = client.queue();
+    const batch = client.atomic().enqueue("default", "later", { delayMs: 60_000 });
+    for (let n = 0; n < 600; n++) batch.enqueue("default", n, { backoffScheduleMs: [] });
+    await batch.commit();
+    void queue.listen(fail, { ...QUIET, concurrency: 100 });
+    await wait(500);
+    assertEquals(await queue.retryAll(), 600);
+    await wait(500);
+    assertEquals(await Array.fromAsync(queue.list("failed"), ({ attempts }) => attempts), Array(600).fill(1));
+    assertEquals([await queue.purge({ state: "failed" }), await queue.purge()], [600, 1]);
+    assertEquals(await client.database(QUEUE_DATABASE).count(), 0);
+  },
+);
+
+queueTest("whatever a handler throws is stored as bounded text", async ({ client, wait }) => {
+  const thrown = ["é".repeat(2_000), { status: 503 }, "\ud800", Object.create(null), undefined];
+  for (const at of thrown.keys()) await client.queue().enqueue(at, { backoffScheduleMs: [] });
+  void client.queue<number>().listen((at) => Promise.reject(thrown[at]), QUIET);
+  await wait(100);
+  const errors = await Array.fromAsync(client.queue().list("failed"), ({ error }) => error);
+  assertEquals([errors.length, ...errors.slice(0, 3)], [5, "é".repeat(512), '{"status":503}', "\ufffd"]);
 });

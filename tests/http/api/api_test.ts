@@ -198,9 +198,20 @@ testOnLoopback("roles and scopes apply, and denials are audited without the key"
       "GET kv?delimiter=/",
       "GET watch",
       "GET locks",
-      "GET queues",
+      "GET queues/mail/stats",
+      "GET queues/mail/messages?state=failed",
+      "POST queues/mail/claim",
+      "POST queues/mail/purge",
+      "POST queues/mail/retry-all",
     ],
-    reader: ["DELETE kv/a", "POST txn", "GET leases", "POST transfer", "DELETE members/1"],
+    reader: [
+      "DELETE kv/a",
+      "POST txn",
+      "POST queues/mail/claim",
+      "GET leases",
+      "POST transfer",
+      "DELETE members/1",
+    ],
   };
   for (const [as, lines] of Object.entries(denied)) {
     for (const line of lines) {

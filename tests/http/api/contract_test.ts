@@ -44,7 +44,7 @@ async function loadContract(cluster: ApiCluster) {
   async function call(status: number, line: string, options: Call = {}) {
     const [target = "", query] = line.split("?");
     const operation = operations.find(({ line }) =>
-      new RegExp(`^${line.replace(/{.*/, ".*")}$`).test(target)
+      new RegExp(`^${line.replace(/{.*}/, ".*")}$`).test(target)
     );
     assert(operation !== undefined, `${line} is not documented`);
     const validate = (body: Body | undefined, type: string, data: unknown) =>
@@ -164,6 +164,34 @@ testOnLoopback("the server and its OpenAPI document agree", async () => {
   await client.lock("job");
   await client.queue("mail").enqueue(1);
   assertEquals((await call(200, "GET /v1/queues?cursor=")).queues[0].ready, 1);
+  const post = (status: number, action: string, json: object, key: string = crypto.randomUUID()) =>
+    call(status, `POST /v1/queues/a/b/${action}?db=d`, { json, headers: { "Idempotency-Key": key } });
+  const job = { json: { n: 1 }, backoff_schedule_ms: [], keys_if_undelivered: [["dead"]] };
+  const { id } = await post(200, "messages", job, "job");
+  assertEquals(await post(200, "messages", job, "job"), { id });
+  await post(422, "messages", { json: 2 }, "job");
+  for (const action of ["release", "fail", "acknowledge"]) {
+    const { receipt, ...message } =
+      (await call(200, "POST /v1/queues/a/b/claim?db=d", { json: { ttl_ms: 60_000 } })).message;
+    assertEquals(message, { id, attempt: 1, suspect: false, json: job.json });
+    for (const status of [200, 409]) {
+      for (const each of ["extend", action]) await post(status, each, { receipt });
+    }
+    const { messages } = await call(
+      200,
+      "GET /v1/queues/a/b/messages?db=d&state=failed&limit=1&cursor=&preview=9",
+    );
+    assertEquals(messages.length, Number(action === "fail"));
+    await post(action === "fail" ? 200 : 404, "retry", { id });
+  }
+  await post(404, "cancel", { id });
+  await post(200, "cancel", await post(200, "messages", job));
+  await post(200, "messages", { value: "later", delay_ms: 600_000 });
+  assertEquals((await call(200, "GET /v1/queues/a%2Fb/stats?db=d")).delayed, 1);
+  assertEquals(await call(200, "POST /v1/queues/a/b/retry-all?db=d"), { count: 0 });
+  assertEquals(await call(200, "POST /v1/queues/a/b/purge?db=d", { json: { state: "delayed" } }), {
+    count: 1,
+  });
   assertEquals((await call(200, "GET /v1/databases")).databases.map(({ db }: { db: string }) => db), [
     null,
     "d",

@@ -8,7 +8,7 @@ import { LIST_OPERATION } from "../../../src/http/api/list.ts";
 import { ApiRequest } from "../../../src/http/api/request.ts";
 import { ClusterStore } from "../../../src/http/gateway/cluster_store.ts";
 import type { Principal } from "../../../src/http/gateway/principals.ts";
-import { formatRawValue, previewValue } from "../../../src/http/api/values.ts";
+import { formatRawValue, previewValue } from "../../../src/formats/values.ts";
 import { ChangeStream } from "../../../src/http/api/watch.ts";
 import { Converters } from "../../../src/http/limits/slicing.ts";
 import { TestRequest } from "../test_request.ts";

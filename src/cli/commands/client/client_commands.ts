@@ -6,6 +6,7 @@
 import type { Option } from "../../arguments.ts";
 import { type CommandText, CONFIG_OPTION } from "../../command.ts";
 import { LEASE_COMMANDS } from "../lock/lease_commands.ts";
+import { QUEUE_COMMANDS } from "../queue/queue_commands.ts";
 import type { ClientCommand } from "./client_context.ts";
 import { CA_OPTION, INSECURE_OPTION, TOKEN_FILE_OPTION } from "./credentials.ts";
 import { HISTORY_COMMANDS } from "./history_commands.ts";
@@ -47,18 +48,7 @@ export const CLIENT_COMMANDS: readonly ClientCommand[] = [
   ...STORE_COMMANDS,
   ...HISTORY_COMMANDS,
   ...LEASE_COMMANDS,
-  {
-    name: "queues",
-    group: "keys",
-    summary: "show the depth and age of work queues",
-    parameters: [],
-    options: [],
-    details:
-      `Lists the queues that have messages, in all databases, so it needs an unscoped token. The age is how long
-the oldest ready message has been waiting for a consumer.`,
-    examples: ["drafty queues", "drafty queues --json"],
-    loadAction: async () => (await import("./queues_action.ts")).listQueues,
-  },
+  ...QUEUE_COMMANDS,
   {
     name: "submit",
     group: "custom",

@@ -1,5 +1,5 @@
 /**
- * Views of leases, locks and queues. They poll, because renewals and elapsed delays cause no watch events.
+ * Views of leases and locks. They poll, because renewals cause no watch events.
  *
  * @module
  */
@@ -7,10 +7,10 @@ import { h } from "preact";
 import { request, useLiveData, withQuery } from "./api.js";
 import { count, duration, pluralize } from "./format.js";
 import { actionButton, card, detailed, loadingState, placeholder, table } from "./widgets.js";
-/** @import { Lease, Lock, Queue } from "../api_types.ts" */
+/** @import { Lease, Lock } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
 
-const POLL_MS = 2_000;
+export const POLL_MS = 2_000;
 const PAGE_ROWS = 100;
 const MAX_SHOWN_WAITERS = 3;
 
@@ -68,30 +68,13 @@ export function Locks(app) {
   );
 }
 
-/** @param {App} app */
-export function Queues(app) {
-  return useInventory(
-    app,
-    "Queues",
-    "No queue has messages.",
-    (/** @type {Queue[]} */ queues) =>
-      table(queues, ({ db, name }) => JSON.stringify([db, name]), {
-        Queue: ({ db, name }) => detailed(name || "Deno KV queue", db && `database ${db}`),
-        Ready: ({ ready }) => count(ready),
-        Delayed: ({ delayed }) => count(delayed),
-        Claimed: ({ claimed }) => count(claimed),
-        "Oldest ready message": ({ age_ms }) => age_ms === null ? "–" : duration(age_ms),
-      }),
-  );
-}
-
 /** @template Row @param {App} app @param {string} title @param {string} emptyText @param {(rows: Row[]) => import("preact").ComponentChildren} render */
-function useInventory(app, title, emptyText, render) {
+export function useInventory(app, title, emptyText, render) {
   const { identity, query, paused } = app;
   const name = title.toLowerCase();
   const needed = name === "leases"
     ? identity.role !== "admin" && "an admin token"
-    : identity.scopes && "a token without scopes";
+    : name === "locks" && identity.scopes && "a token without scopes";
   const path = withQuery(name, { cursor: query.get("cursor") });
   const result = useLiveData(path, {
     load: (signal) => request(path, { signal }),

@@ -3,17 +3,17 @@
  *
  * @module
  */
-import { formatVersionstamp, type HistoryEntry, type StoredEntry } from "../../../packraft/mod.ts";
-import { type EncodedValue, Entry } from "../../client/mod.ts";
-import { bytesToJson, tryDecodeUtf8 } from "../../diagnostics/mod.ts";
+import { formatVersionstamp, type HistoryEntry, type StoredEntry } from "../../packraft/mod.ts";
+import { type EncodedValue, Entry } from "../client/mod.ts";
+import { bytesToJson, tryDecodeUtf8 } from "../diagnostics/mod.ts";
 import {
   decodeU64,
   decodeV8String,
   formatV8AsJsonInSlices,
   previewV8,
   type Sliced,
-} from "../../encodings/mod.ts";
-import { keyToLosslessJson } from "../../formats/mod.ts";
+} from "../encodings/mod.ts";
+import { keyToLosslessJson } from "./entry_json.ts";
 
 /** In UTF-8. */
 const MAX_CHARACTER_BYTES = 4;

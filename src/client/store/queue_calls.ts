@@ -1,0 +1,266 @@
+/**
+ * The requests on one queue, with encoded payloads. The library, the CLI and the JSON API share them.
+ *
+ * @module
+ */
+import {
+  ATOMIC_RESULT,
+  type ChangeMessages,
+  type ClaimUpdate,
+  compareBytes,
+  type Consume,
+  DELIVERIES,
+  type Deliveries,
+  FAILURE_TOTALS,
+  formatVersionstamp,
+  MAX_CHANGED_MESSAGES,
+  MAX_QUEUE_ERROR_BYTES,
+  type MessageId,
+  type Mutation,
+  QUEUE_DATABASE,
+  QUEUE_MESSAGE,
+  QUEUE_RESULT,
+  type QueueMessage,
+  type QueueResult,
+  type Range,
+  type StoreCommands,
+  type StoredEntry,
+} from "../../../packraft/mod.ts";
+import { QUEUE_STATES, QueueKeys, type QueueState } from "../../encodings/mod.ts";
+import { RequestError } from "../errors.ts";
+import type { CallOptions } from "../options.ts";
+import { describeType } from "../validation.ts";
+import { decodeResult, type StoreCalls } from "./calls.ts";
+import { MAX_DATE_MS } from "./entry.ts";
+import { keyBounds } from "./keys.ts";
+import { toRejectedError } from "./rejections.ts";
+
+/** The depth and age of a queue. */
+export interface QueueStats {
+  /** The number of messages waiting for a consumer. */
+  readonly ready: number;
+  /** The number of messages waiting for their delay or a retry. */
+  readonly delayed: number;
+  /** The number of messages being handled. */
+  readonly claimed: number;
+  /** The number of messages that have used up their attempts and are kept for inspection. */
+  readonly failed: number;
+  /** The number of failed messages that the retention limits have dropped. Purging the failed messages resets it. */
+  readonly dropped: number;
+  /** When the oldest ready message became ready, by the cluster's clock. */
+  readonly readySince: Date | undefined;
+}
+
+/** A message as it is stored. */
+export interface MessageRecord {
+  readonly key: Uint8Array;
+  readonly id: MessageId;
+  readonly deliveries: Deliveries;
+  readonly message: QueueMessage;
+}
+
+type WriteOptions = CallOptions & { readonly urgent?: boolean; readonly requestId?: Uint8Array | undefined };
+type CommandResult = QueueResult & { readonly version: number };
+
+export const MIN_CLAIM_TTL_MS = 100;
+/** A page of the largest messages takes about 2 MB. */
+const PAGE_MESSAGES = 25;
+const POSITION_DIGITS = 4;
+
+export class QueueCalls {
+  readonly calls: StoreCalls;
+  readonly keys: QueueKeys;
+
+  constructor(calls: StoreCalls, keys: QueueKeys) {
+    this.calls = calls;
+    this.keys = keys;
+  }
+
+  /** Resolves to the message's id. */
+  async enqueue(mutation: Mutation, options?: WriteOptions): Promise<string> {
+    const atomic = { database: this.keys.database, checks: [], mutations: [mutation] };
+    const { version, result } = await this.calls.command("atomic", atomic, options);
+    if (result.status !== "done") throw toRejectedError(result);
+    return formatMessageId({ version, position: 0 });
+  }
+
+  consume(fields: Omit<Consume, "database" | "queue">, options?: WriteOptions): Promise<CommandResult> {
+    const { database, queue } = this.keys;
+    return this.#submit("consume", { database, queue, ...fields }, options);
+  }
+
+  /** Resolves to false if the claim is lost. */
+  async update(update: ClaimUpdate, ttlMs = 0, options?: WriteOptions): Promise<boolean> {
+    const { lost } = await this.consume(
+      { updates: [update], limit: 0, acceptsSuspect: false, ttlMs },
+      options,
+    );
+    return lost.length === 0;
+  }
+
+  /** Claimed messages need a separate read, because a command's result is limited to 1 KiB. */
+  readClaimed(claim: number, options?: CallOptions): Promise<MessageRecord[]> {
+    return this.#read(this.keys.range("claimed", claim), 0, options);
+  }
+
+  /** Yields messages in the order of their state, starting at a record's `key`. */
+  async *list(
+    state: QueueState,
+    start?: Uint8Array,
+    options?: CallOptions,
+  ): AsyncGenerator<MessageRecord, void> {
+    const range = this.keys.range(state);
+    for (let from = start && compareBytes(start, range.from) > 0 ? start : range.from;;) {
+      const records = await this.#read({ ...range, from }, PAGE_MESSAGES, options);
+      yield* records;
+      const last = records[PAGE_MESSAGES - 1];
+      if (last === undefined) return;
+      from = keyBounds(last.key).before;
+    }
+  }
+
+  /** Deletes a message, or retries a failed one. Resolves to whether there was one. */
+  async changeOne(action: ChangeMessages["action"], id: unknown, options?: WriteOptions): Promise<boolean> {
+    const { database, queue } = this.keys;
+    const state = action === "retry" ? "failed" : "any";
+    const change = { database, queue, action, state, ids: [parseMessageId(id)], limit: 0 } as const;
+    return (await this.#submit("changeMessages", change, options)).count > 0;
+  }
+
+  /** Changes at most as many messages as there were at first, so that it ends even if more keep arriving. */
+  async changeAll(
+    action: ChangeMessages["action"],
+    state: ChangeMessages["state"],
+    options?: CallOptions,
+    onProgress?: (done: number, total: number) => void,
+  ): Promise<number> {
+    const { database, queue } = this.keys;
+    let done = 0;
+    for (let total = Infinity; done < total;) {
+      const change = {
+        database,
+        queue,
+        action,
+        state,
+        ids: [],
+        limit: Math.min(total - done, MAX_CHANGED_MESSAGES),
+      };
+      const { count, remaining } = await this.#submit("changeMessages", change, options);
+      done += count;
+      total = Math.min(total, done + remaining);
+      onProgress?.(done, total);
+    }
+    return done;
+  }
+
+  async stats(options?: CallOptions): Promise<QueueStats> {
+    const { keys } = this;
+    const { ranges: [ready, delayed, claimed, failed, totals, ...oldest] } = await this.calls.read({
+      database: QUEUE_DATABASE,
+      ranges: [
+        ...QUEUE_STATES.map((state) => toRange(keys.range(state), 0, "count")),
+        toRange(keyBounds(keys.totals), 1, "entries"),
+        toRange(keys.range("ordinary"), 1, "keys"),
+        toRange(keys.range("suspect"), 1, "keys"),
+      ],
+    }, options);
+    const timesMs = oldest.flatMap(({ entries }) => entries).map(({ key }) => QueueKeys.parseOrder(key));
+    return {
+      ready: ready?.count ?? 0,
+      delayed: delayed?.count ?? 0,
+      claimed: claimed?.count ?? 0,
+      failed: failed?.count ?? 0,
+      dropped: totals?.entries[0] ? decodeResult(FAILURE_TOTALS, totals.entries[0].value).droppedCount : 0,
+      readySince: timesMs.length === 0 ? undefined : new Date(Math.min(...timesMs)),
+    };
+  }
+
+  async #read(
+    bounds: Pick<Range, "from" | "before">,
+    limit: number,
+    options?: CallOptions,
+  ): Promise<MessageRecord[]> {
+    const read = { database: QUEUE_DATABASE, ranges: [toRange(bounds, limit, "entries")] };
+    return (await this.calls.read(read, options)).ranges[0]?.entries.map(decodeRecord) ?? [];
+  }
+
+  async #submit<Name extends "consume" | "changeMessages">(
+    name: Name,
+    fields: StoreCommands[Name],
+    options?: WriteOptions,
+  ): Promise<CommandResult> {
+    const { result, index } = await this.calls.submit(name, fields, options);
+    return decodeResult({
+      read(reader) {
+        const outcome = ATOMIC_RESULT.read(reader);
+        if (outcome.status !== "done") throw toRejectedError(outcome);
+        return { ...QUEUE_RESULT.read(reader), version: index };
+      },
+    }, result);
+  }
+}
+
+function toRange(bounds: Pick<Range, "from" | "before">, limit: number, select: Range["select"]): Range {
+  return { ...bounds, limit, reverse: false, select };
+}
+
+function decodeRecord({ key, value }: StoredEntry): MessageRecord {
+  const id = QueueKeys.parseId(key);
+  return decodeResult({
+    read: (reader) => ({ key, id, deliveries: DELIVERIES.read(reader), message: QUEUE_MESSAGE.read(reader) }),
+  }, value);
+}
+
+/** The fields of a `QueuedMessage`, except for the payload. */
+export function describeMessage(state: QueueState, { key, id, deliveries }: MessageRecord) {
+  return {
+    id: formatMessageId(id),
+    state,
+    attempts: deliveries.attempts + (state === "claimed" ? 1 : 0),
+    error: deliveries.lastError || undefined,
+    time: state === "claimed" ? undefined : new Date(Math.min(QueueKeys.parseOrder(key), MAX_DATE_MS)),
+  };
+}
+
+/** The transaction's versionstamp, with the position in its last digits. */
+export function formatMessageId({ version, position }: MessageId): string {
+  return formatVersionstamp(version).slice(0, -POSITION_DIGITS) +
+    position.toString(16).padStart(POSITION_DIGITS, "0");
+}
+
+/** @throws RequestError */
+export function parseMessageId(id: unknown): MessageId {
+  if (typeof id !== "string" || !/^[0-9a-f]{20}$/.test(id)) {
+    throw new RequestError(
+      `a message id must be 20 hex digits, got ${describeInput(id)}; list the messages to find it`,
+    );
+  }
+  return {
+    version: Math.min(Number.parseInt(id.slice(0, -POSITION_DIGITS), 16), Number.MAX_SAFE_INTEGER),
+    position: Number.parseInt(id.slice(-POSITION_DIGITS), 16),
+  };
+}
+
+/** @throws RequestError */
+export function checkedQueueState(state: unknown): QueueState {
+  const known = QUEUE_STATES.find((name) => name === state);
+  if (known !== undefined) return known;
+  throw new RequestError(`state must be one of ${QUEUE_STATES.join(", ")}, got ${describeInput(state)}`);
+}
+
+function describeInput(input: unknown): string {
+  return typeof input === "string" ? JSON.stringify(input.slice(0, 40)) : describeType(input);
+}
+
+/** The text to store for whatever a handler has thrown. */
+export function formatJobError(error: unknown): string {
+  let text: string;
+  try {
+    text = String(error);
+    if (text === "[object Object]") text = String(JSON.stringify(error));
+  } catch {
+    text = describeType(error);
+  }
+  const { read } = new TextEncoder().encodeInto(text, new Uint8Array(MAX_QUEUE_ERROR_BYTES));
+  return text.slice(0, read).toWellFormed();
+}

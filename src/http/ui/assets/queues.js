@@ -1,0 +1,166 @@
+/**
+ * The list of queues, and the messages of one.
+ *
+ * @module
+ */
+import { h } from "preact";
+import { request, useLiveData, withQuery } from "./api.js";
+import { count, duration, pluralize, timeOfDay } from "./format.js";
+import { POLL_MS, useInventory } from "./inventory.js";
+import { actionButton, card, detailed, loadingState, placeholder, table } from "./widgets.js";
+/** @import { Queue, QueuedMessage } from "../api_types.ts" */
+/** @import { App } from "./widgets.js" */
+/** @typedef {keyof typeof LABELS} State */
+/** @typedef {Pick<Queue, "db" | "name">} QueueName */
+
+const LABELS = { ready: "Ready", delayed: "Delayed", claimed: "Claimed", failed: "Failed" };
+const STATES = /** @type {State[]} */ (Object.keys(LABELS));
+const TIME_LABELS = { ready: "Ready since", delayed: "Due", claimed: "", failed: "Failed at" };
+const PAGE_MESSAGES = 20;
+const PREVIEW_LENGTH = 300;
+
+/** @param {App} app */
+export function Queues(app) {
+  return h(app.query.has("name") ? Messages : QueueList, app);
+}
+
+/** @param {QueueName} queue @param {State} [state] @param {string} [cursor] */
+function linkTo({ db, name }, state, cursor) {
+  return withQuery("#/queues", { db, name, state, cursor });
+}
+
+/** @param {QueueName} queue @param {string} operation */
+function apiPath({ db, name }, operation, parameters = {}) {
+  return withQuery(`queues/${encodeURIComponent(name)}/${operation}`, { db, ...parameters });
+}
+
+/** @param {App} app */
+function QueueList(app) {
+  const countLink = (/** @type {State} */ state) => (/** @type {Queue} */ queue) =>
+    queue[state] === 0 ? "0" : h("a", { href: linkTo(queue, state) }, count(queue[state]));
+  return useInventory(
+    app,
+    "Queues",
+    "No queue has messages.",
+    (/** @type {Queue[]} */ queues) =>
+      table(queues, ({ db, name }) => JSON.stringify([db, name]), {
+        Queue: (queue) =>
+          detailed(
+            h("a", {
+              href: linkTo(queue, queue.failed > 0 ? "failed" : STATES.find((state) => queue[state] > 0)),
+            }, queue.name),
+            queue.db && `database ${queue.db}`,
+          ),
+        Ready: countLink("ready"),
+        Delayed: countLink("delayed"),
+        Claimed: countLink("claimed"),
+        Failed: (queue) =>
+          detailed(countLink("failed")(queue), queue.dropped > 0 && `${count(queue.dropped)} dropped`),
+        "Oldest ready message": ({ age_ms }) => age_ms === null ? "–" : duration(age_ms),
+      }),
+  );
+}
+
+/** @param {App} app */
+function Messages(app) {
+  const { query, paused } = app;
+  const queue = { db: query.get("db"), name: query.get("name") ?? "" };
+  const state = STATES.find((state) => state === query.get("state")) ?? "failed";
+  const path = apiPath(queue, "messages", {
+    state,
+    cursor: query.get("cursor"),
+    limit: PAGE_MESSAGES,
+    preview: PREVIEW_LENGTH,
+  });
+  const result = useLiveData(path, {
+    load: (signal) => Promise.all([request(apiPath(queue, "stats"), { signal }), request(path, { signal })]),
+    pollMs: POLL_MS,
+    paused,
+  });
+  const [stats, page] = result.data ?? [];
+  const tabs = STATES.map((tab) =>
+    h(
+      "a",
+      { href: linkTo(queue, tab), "aria-current": tab === state && "page" },
+      LABELS[tab],
+      stats && ` ${count(stats[tab])}`,
+    )
+  );
+  return card(
+    "messages",
+    `Queue ${queue.name}${queue.db ? ` in database ${queue.db}` : ""}`,
+    h(
+      "div",
+      { class: "toolbar" },
+      h("nav", { class: "tabs", "aria-label": "Message states" }, tabs),
+      stats?.[state] > 0 && app.identity.role !== "read" && bulkActions(app, stats, state),
+    ),
+    loadingState(app, result),
+    state === "failed" && stats?.dropped > 0 &&
+      h(
+        "p",
+        { class: "notice" },
+        `The retention limits have dropped ${pluralize(stats.dropped, "older message", "older messages")}.`,
+      ),
+    page &&
+      (page.messages.length === 0
+        ? placeholder(`No ${state} messages.`)
+        : messageTable(app, queue, state, page.messages)),
+    h(
+      "div",
+      { class: "toolbar" },
+      query.has("cursor") && h("a", { href: linkTo(queue, state) }, "First page"),
+      page?.cursor && h("a", { href: linkTo(queue, state, page.cursor) }, "Next page"),
+    ),
+  );
+}
+
+/** @param {App} app @param {QueueName} queue @param {State} state @param {QueuedMessage[]} messages */
+function messageTable(app, queue, state, messages) {
+  return table(messages, ({ id }) => id, {
+    Message: ({ id, preview }) => detailed(h("code", null, preview), id),
+    Attempts: ({ attempts }) => count(attempts),
+    [TIME_LABELS[state]]: state !== "claimed" && (({ time }) => timeOfDay(Date.parse(time ?? ""))),
+    "Last error": ({ error }) => error ?? "–",
+    Actions: app.identity.role !== "read" && (({ id }) => [
+      state === "failed" && actionButton(app, {
+        label: "Retry",
+        title: `Retry message ${id}?`,
+        run: () => post(queue, "retry", { id }).then(() => "The message is ready again."),
+      }, "It becomes ready, with all its attempts."),
+      actionButton(app, {
+        label: "Delete",
+        title: `Delete message ${id}?`,
+        destructive: true,
+        run: () => post(queue, "cancel", { id }).then(() => "The message was deleted."),
+      }, "This cancels the job, and cannot be undone. A running handler may keep working until it notices."),
+    ]),
+  });
+}
+
+/** @param {App} app @param {Queue} queue @param {State} state */
+function bulkActions(app, queue, state) {
+  const format = (/** @type {number} */ total) => pluralize(total, `${state} message`, `${state} messages`);
+  return [
+    state === "failed" && actionButton(app, {
+      label: "Retry all",
+      title: `Retry ${format(queue.failed)}?`,
+      run: () => post(queue, "retry-all", {}).then(({ count }) => `Retrying ${format(count)}.`),
+    }, "Each becomes ready, with all its attempts."),
+    actionButton(
+      app,
+      {
+        label: "Purge",
+        title: `Delete ${format(queue[state])}?`,
+        destructive: true,
+        run: () => post(queue, "purge", { state }).then(({ count }) => `Deleted ${format(count)}.`),
+      },
+      `This deletes all ${state} messages of ${queue.name}, including any that arrive meanwhile. It cannot be undone.`,
+    ),
+  ];
+}
+
+/** @param {QueueName} queue @param {string} operation @param {object} json */
+function post(queue, operation, json) {
+  return request(apiPath(queue, operation), { method: "POST", json });
+}

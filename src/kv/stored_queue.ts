@@ -1,0 +1,171 @@
+/**
+ * The storage of one queue (see `queue_keys.ts`). It keeps the index, the marker and the totals in step with the messages.
+ *
+ * @module
+ */
+import {
+  ByteArena,
+  ByteReader,
+  ByteWriter,
+  DELIVERIES,
+  type Deliveries,
+  FAILURE_TOTALS,
+  type FailureTotals,
+  KEY_VALUE_PAIR,
+  type MessageId,
+} from "../../packraft/mod.ts";
+import {
+  type MessageLocation,
+  QUEUE_SECTIONS,
+  QueueKeys,
+  type QueueSection,
+  type QueueState,
+} from "../encodings/mod.ts";
+import { hashBytes } from "../state_machine/mod.ts";
+import { type EntryStore, type EntryView, splitEntry } from "./engine/entry_store.ts";
+import { ELAPSED, type ExpirySpec } from "./expiry/key_expiry.ts";
+import { expiryAfter, type StoreTime } from "./expiry/leases.ts";
+import { encodeRecord } from "./results.ts";
+
+/** How long a failed message is kept: 14 days. */
+export const FAILED_RETENTION_MS = 14 * 86_400_000;
+const EMPTY: Uint8Array = new Uint8Array();
+
+export interface StoredMessage {
+  readonly deliveries: Deliveries;
+  /** The encoded `QueueMessage`. */
+  readonly body: Uint8Array;
+}
+
+/** Valid for one command. A message whose key has expired counts as present until the expiry is processed. */
+export class StoredQueue {
+  readonly keys: QueueKeys;
+  readonly #entries: EntryStore;
+  readonly #now: StoreTime;
+
+  constructor(entries: EntryStore, keys: QueueKeys, now: StoreTime) {
+    this.keys = keys;
+    this.#entries = entries;
+    this.#now = now;
+  }
+
+  count(part: QueueState | "index"): number {
+    return this.#entries.countIn(this.keys.range(part));
+  }
+
+  first(part: QueueState | QueueSection | "index", limit: number): MessageLocation[] {
+    return (this.#entries.firstIn(this.keys.range(part), limit, Infinity) ?? []).map(({ bytes }) => {
+      const { key, value } = splitEntry(bytes);
+      return this.keys.parseLocation(key) ?? decodeIndexEntry(QueueKeys.parseId(key), value);
+    });
+  }
+
+  find(id: MessageId): MessageLocation | undefined {
+    const value = this.#entries.get(this.keys.index(id), this.#now);
+    const location = value && decodeIndexEntry(id, value);
+    // A database's queues are dropped in batches, so an index entry can outlive its message.
+    return location && this.measure(location) > 0 ? location : undefined;
+  }
+
+  /** The quota usage of a message, without its index entry. */
+  measure(location: MessageLocation): number {
+    return this.#entries.measureKey(this.keys.message(location));
+  }
+
+  read(location: MessageLocation): StoredMessage {
+    const { value } = splitEntry((this.#entries.peek(this.keys.message(location)) as EntryView).bytes);
+    const reader = new ByteReader(value);
+    const deliveries = DELIVERIES.read(reader);
+    return { deliveries, body: arena.copy(value.subarray(value.length - reader.remaining)) };
+  }
+
+  /** @param from undefined for a new message */
+  move(
+    from: MessageLocation | undefined,
+    to: MessageLocation,
+    { deliveries, body }: StoredMessage,
+    expiry?: ExpirySpec,
+  ): void {
+    const [entries, { keys }, now] = [this.#entries, this, this.#now];
+    if (from !== undefined) this.#remove(from);
+    valueWriter.reset();
+    DELIVERIES.write(valueWriter, deliveries);
+    valueWriter.raw(body);
+    putEntry(entries, keys.message(to), valueWriter.view(), now, expiry);
+    valueWriter.reset();
+    valueWriter.u8(QUEUE_SECTIONS.indexOf(to.section));
+    valueWriter.varint(to.order);
+    putEntry(entries, keys.index(to.id), valueWriter.view(), now);
+    if (to.section === "failed") this.addToTotals(this.measure(to), 0);
+    const isReady = to.section === "ordinary" || to.section === "suspect";
+    if (isReady && entries.versionOf(keys.marker, now) === 0) putEntry(entries, keys.marker, EMPTY, now);
+  }
+
+  /** Changes a message's deliveries without rescheduling it. */
+  rewrite(location: MessageLocation, message: StoredMessage): void {
+    this.move(location, location, message, this.#entries.peek(this.keys.message(location))?.expiry);
+  }
+
+  delete(location: MessageLocation): void {
+    this.#remove(location);
+    this.#entries.delete(this.keys.index(location.id), this.#now);
+  }
+
+  #remove(location: MessageLocation): void {
+    if (location.section === "failed") this.addToTotals(-this.measure(location), 0);
+    this.#entries.delete(this.keys.message(location), this.#now);
+  }
+
+  /** A consumer that learns that nothing is ready waits for the marker to be set, so this removes it. */
+  reportReady(): { hasReady: boolean; hasSuspects: boolean } {
+    const hasReady = this.first("ordinary", 1).length > 0;
+    if (!hasReady) this.#entries.delete(this.keys.marker, this.#now);
+    return { hasReady, hasSuspects: this.first("suspect", 1).length > 0 };
+  }
+
+  get totals(): FailureTotals {
+    const value = this.#entries.get(this.keys.totals, this.#now);
+    return value ? FAILURE_TOTALS.read(new ByteReader(value)) : { keptBytes: 0, droppedCount: 0 };
+  }
+
+  addToTotals(bytes: number, dropped: number): void {
+    const { keptBytes, droppedCount } = this.totals;
+    const totals = { keptBytes: Math.max(0, keptBytes + bytes), droppedCount: droppedCount + dropped };
+    if (totals.keptBytes + totals.droppedCount === 0) {
+      return void this.#entries.delete(this.keys.totals, this.#now);
+    }
+    // The totals outlive the failed messages, but an abandoned queue eventually leaves nothing behind.
+    const expiry = this.expireAfter(2 * FAILED_RETENTION_MS);
+    putEntry(this.#entries, this.keys.totals, encodeRecord(FAILURE_TOTALS, totals), this.#now, expiry);
+  }
+
+  /** In elapsed time, which stands still while there is no leader. */
+  expireAfter(ttlMs: number): ExpirySpec {
+    return { kind: ELAPSED, atMs: expiryAfter(this.#now.elapsedMs, ttlMs), lease: undefined };
+  }
+}
+
+/** The value is a byte for the section and a varint for the order. */
+function decodeIndexEntry(id: MessageId, value: Uint8Array): MessageLocation {
+  const reader = new ByteReader(value);
+  return { section: QUEUE_SECTIONS[reader.u8()] as QueueSection, order: reader.varint(), id };
+}
+
+// Safe to reuse, because the store copies its input.
+const valueWriter = new ByteWriter(4_096);
+const entryWriter = new ByteWriter(4_096);
+const arena = new ByteArena();
+
+export function putEntry(
+  entries: EntryStore,
+  key: Uint8Array,
+  value: Uint8Array,
+  now: StoreTime,
+  expiry?: ExpirySpec,
+  encoding = 0,
+): void {
+  entryWriter.reset();
+  KEY_VALUE_PAIR.write(entryWriter, { key, value });
+  const entry = entryWriter.view();
+  entries.put(entry, hashBytes(entry), now.index, encoding, expiry);
+}

@@ -1,0 +1,83 @@
+/** Runs the commands and the Python worker of docs/guides/queues.md. */
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import GUIDE from "../../docs/guides/queues.md" with { type: "text" };
+import type { Terminal } from "../../src/cli/terminal/terminal.ts";
+import { connect } from "../../src/client/mod.ts";
+import { programProblem, testOnProcesses } from "../chaos/registration.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { failureText, runWith, successText } from "../cli/capture.ts";
+import { HttpCluster } from "../http/http_node.ts";
+
+const normalize = (text: string) => text.replaceAll(/\b0{12}\w{8}\b|\S+T\S+Z/g, "N").trim();
+const serverOptions = (
+  { servers: [server] }: HttpCluster,
+) => ["--server", `127.0.0.1:${server?.port}`, "--timeout", "20s"];
+
+testOnProcesses(
+  "the queue guide shows real output, and its Python worker handles and fails jobs",
+  async () => {
+    await using cluster = new HttpCluster(1);
+    await cluster.start(1);
+    await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+    const localize = (text = "") => text.replaceAll(":9101", `:${cluster.config.nodes[0]?.httpPort}`);
+    const env = { no_proxy: "*" };
+    const args = ["-u", "-c", localize(/^```python\n([^]*?)^```/m.exec(GUIDE)?.[1])];
+    await using worker = new Deno.Command("python3", { args, env, stdout: "piped" }).spawn();
+    const printed = worker.stdout.text();
+    const steps = [...GUIDE.matchAll(/^\$ (.*(?:\n {4}.*)*)\n([^]*?)(?=^\$ |^```)/gm)];
+    assert(steps.length > 0);
+    for (const [, command = "", shown = ""] of steps) {
+      const [program, ...words] = command.replaceAll("'", "").split(" ");
+      const output = program === "drafty"
+        ? successText(await runWith({}, ...words, ...serverOptions(cluster)))
+        : new TextDecoder().decode(
+          (await new Deno.Command("sh", { args: ["-c", localize(command)], env }).output()).stdout,
+        );
+      assertEquals(normalize(output), normalize(shown));
+      await eventually("the worker to be idle", WAIT_TIMEOUT_MS, async () => {
+        const { ready, claimed } = await client.queue("mail").stats();
+        return ready + claimed === 0;
+      });
+    }
+    worker.kill();
+    assertEquals(await printed, "sending to ada@example.com\n");
+  },
+  programProblem("python3") ?? programProblem("curl"),
+);
+
+testOnProcesses("drafty queue asks before deleting on a terminal, and rejects bad input", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.start(1);
+  const queue = (line: string, reply?: string) =>
+    runWith(
+      reply === undefined ? {} : { terminal: {} as Terminal, prompt: () => reply },
+      "queue",
+      ...line.split(" "),
+      "--db",
+      "shop",
+      ...serverOptions(cluster),
+    );
+  const enqueue = `enqueue mail hello --as text --delay 7d --guid ${"ab".repeat(16)}`;
+  const id = successText(await queue(enqueue)).trim();
+  assertEquals(successText(await queue(enqueue)).trim(), id);
+  await queue("enqueue mail [1]");
+  for (const line of [`cancel mail ${id}`, "purge mail"]) {
+    assertMatch(failureText(await queue(line, "no"), 1), /nothing was deleted/);
+  }
+  for (
+    const line of [
+      "enqueue mail hello",
+      "enqueue mail 1 --delay 31d",
+      "retry mail",
+      "cancel mail 7",
+      "purge mail --state dead",
+    ]
+  ) {
+    failureText(await queue(line), 2);
+  }
+  failureText(await queue(`retry mail ${id}`), 1);
+  const listed: { state: string; json: unknown }[] = JSON.parse(successText(await queue("list mail --json")));
+  assertEquals(listed.map(({ state, json }) => [state, json]), [["delayed", "hello"], ["ready", [1]]]);
+  assertEquals(successText(await queue(`cancel mail ${id}`, "yes")), "deleted 1 message\n");
+  assertEquals(successText(await queue("purge mail --yes", "no")), "deleted 1 message\n");
+});

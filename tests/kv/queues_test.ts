@@ -1,0 +1,85 @@
+/** The retention of failed queue messages. */
+import { assert, assertEquals } from "@std/assert";
+import { decodeTupleKey, QueueKeys } from "../../src/encodings/mod.ts";
+import { KeyValueMachine } from "../../src/kv/mod.ts";
+import { bytes } from "./commands.ts";
+import {
+  atomic,
+  changeFields,
+  consumeFields,
+  encodeStoreCommand,
+  mutation,
+  queueMessage,
+} from "./store_commands.ts";
+
+const DAY_MS = 86_400_000;
+
+class FailingQueue {
+  readonly machine = new KeyValueMachine();
+  #index = 0;
+
+  get counts(): number[] {
+    return this.machine.reportQueues().flatMap(({ failed, dropped }) => [failed, dropped]);
+  }
+
+  apply(command: Uint8Array): number {
+    this.machine.apply(command, { index: ++this.#index, digest: 0, timeMs: 0, elapsedMs: 0 });
+    return this.#index;
+  }
+
+  fail(count: number, sizeBytes = 1): void {
+    const message = mutation("enqueue", "k", queueMessage({ value: new Uint8Array(sizeBytes) }));
+    const version = this.apply(atomic(Array(count).fill(message)));
+    const claim = this.apply(encodeStoreCommand("consume", consumeFields({ limit: count })));
+    const updates = Array.from(
+      { length: count },
+      (_, position) => ({ action: "fail", id: { version, position }, claim, error: "error" } as const),
+    );
+    this.apply(encodeStoreCommand("consume", consumeFields({ updates })));
+  }
+}
+
+Deno.test("a queue keeps 10,000 failed messages, and counts those that it drops", () => {
+  const queue = new FailingQueue();
+  for (let i = 0; i < 101; i++) queue.fail(100);
+  assertEquals(queue.counts, [10_000, 100]);
+});
+
+Deno.test("a queue's failed messages use at most a tenth of the quota, until they are purged", () => {
+  const queue = new FailingQueue();
+  queue.machine.quota = { effectiveBytes: 1_000_000 };
+  for (let i = 0; i < 20; i++) queue.fail(10, 10_000);
+  assertEquals(queue.counts, [9, 191]);
+  queue.apply(encodeStoreCommand("changeMessages", changeFields({ state: "failed", limit: 100 })));
+  assertEquals(queue.machine.usedBytes, 0);
+});
+
+Deno.test("failed messages are dropped after 14 days, also after a snapshot", () => {
+  const queue = new FailingQueue();
+  queue.fail(3);
+  queue.machine.restore(Array.from(queue.machine.snapshot(), (page) => page.slice()));
+  for (const [day, counts] of [[13, [3, 0]], [15, [0, 3]], [50, []]] as const) {
+    queue.machine.advanceTime({ index: day, timeMs: 0, elapsedMs: day * DAY_MS });
+    assertEquals(queue.counts, [...counts]);
+  }
+  assert(queue.machine.nextDeadline === undefined);
+});
+
+Deno.test("a message's key is a valid tuple", () => {
+  const keys = new QueueKeys("db", bytes("k"));
+  const location = {
+    section: "suspect",
+    order: Number.MAX_SAFE_INTEGER,
+    id: { version: 7, position: 0 },
+  } as const;
+  assertEquals(decodeTupleKey(keys.message(location)), [
+    "db",
+    bytes("k"),
+    "ready",
+    false,
+    location.order,
+    7,
+    0,
+  ]);
+  assertEquals(keys.parseLocation(keys.message(location)), location);
+});
