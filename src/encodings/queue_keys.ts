@@ -112,7 +112,7 @@ export class QueueKeys {
     part: QueueState | QueueSection | "index",
     ...order: number[]
   ): { readonly from: Uint8Array; readonly before: Uint8Array } {
-    return tuplePrefixRange(this.#build(part, order));
+    return { from: this.#build(part, order, 0x00), before: this.#build(part, order, 0xff) };
   }
 
   message({ section, order, id }: MessageLocation): Uint8Array {
@@ -123,7 +123,7 @@ export class QueueKeys {
     return this.#build("index", [version, position]);
   }
 
-  #build(part: keyof typeof PARTS, numbers: readonly number[]): Uint8Array {
+  #build(part: keyof typeof PARTS, numbers: readonly number[], lastByte?: number): Uint8Array {
     writer.reset();
     writer.raw(this.marker);
     writer.raw(PARTS[part]);
@@ -131,6 +131,7 @@ export class QueueKeys {
       numberView.setFloat64(1, -number);
       writer.raw(numberPart);
     }
+    if (lastByte !== undefined) writer.u8(lastByte);
     return arena.copy(writer.view());
   }
 }

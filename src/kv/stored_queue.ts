@@ -118,9 +118,13 @@ export class StoredQueue {
 
   /** A consumer that learns that nothing is ready waits for the marker to be set, so this removes it. */
   reportReady(): { hasReady: boolean; hasSuspects: boolean } {
-    const hasReady = this.first("ordinary", 1).length > 0;
+    const hasReady = this.#hasAny("ordinary");
     if (!hasReady) this.#entries.delete(this.keys.marker, this.#now);
-    return { hasReady, hasSuspects: this.first("suspect", 1).length > 0 };
+    return { hasReady, hasSuspects: this.#hasAny("suspect") };
+  }
+
+  #hasAny(section: QueueSection): boolean {
+    return this.#entries.firstIn(this.keys.range(section), 1, Infinity)?.length === 1;
   }
 
   get totals(): FailureTotals {

@@ -61,6 +61,9 @@ const COMMAND_TIMEOUT_MS = 600_000;
 const RENEWALS_PER_TTL = 3;
 /** How long handlers may block the event loop before acknowledgements and renewals get their turn. */
 const TIME_SLICE_MS = 50;
+/** How often the event loop is checked while claims are held, and the gap that shows that handlers saturate it. */
+const TICK_MS = 100;
+const LAG_MS = 300;
 /** After this long without starting a handler, the batch size starts small again: the next jobs may be different. */
 const BATCH_RESET_MS = 1_000;
 /** A handler that has run for this long no longer delays others for the sake of isolating a suspect. It may be hung. */
@@ -109,6 +112,8 @@ export class QueueConsumer<T> {
   /** When the event loop last ran a periodic timer, and when it last did so much too late. */
   #tickMs: number | undefined;
   #stalledMs = -Infinity;
+  /** Handlers that block after an `await` seem to start promptly, and show only as lag. */
+  #hasLagged = false;
   #failure: { readonly error: unknown } | undefined;
   readonly #stopping = new AbortController();
   readonly #finished = new AbortController();
@@ -302,7 +307,10 @@ export class QueueConsumer<T> {
       this.#batchSize = count;
       return await pause(platform, 0, this.#finished.signal);
     }
-    this.#batchSize = Math.max(this.#batchSize, 2 * count);
+    if (count === 0) return;
+    this.#detectStall();
+    this.#batchSize = this.#hasLagged ? Math.ceil(count / 2) : Math.max(this.#batchSize, 2 * count);
+    this.#hasLagged = false;
   }
 
   async #handle(claim: Claim<T>): Promise<void> {
@@ -361,7 +369,7 @@ export class QueueConsumer<T> {
     const [{ platform }, { signal }] = [this.#calls, this.#finished];
     while (this.#held.size + this.#outcomes.length > 0 && !signal.aborted) {
       this.#tickMs = platform.now();
-      await pause(platform, this.#ttlMs / 4, signal);
+      await pause(platform, Math.min(TICK_MS, this.#ttlMs / 4), signal);
       this.#detectStall();
     }
     this.#tickMs = undefined;
@@ -369,7 +377,9 @@ export class QueueConsumer<T> {
 
   #detectStall(): void {
     const nowMs = this.#calls.platform.now();
-    if (nowMs - (this.#tickMs ?? nowMs) > this.#ttlMs / 2) this.#stalledMs = nowMs;
+    const gapMs = nowMs - (this.#tickMs ?? nowMs);
+    this.#hasLagged ||= gapMs > LAG_MS;
+    if (gapMs > this.#ttlMs / 2) this.#stalledMs = nowMs;
   }
 
   async #watch(signal: AbortSignal): Promise<void> {

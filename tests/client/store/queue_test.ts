@@ -451,3 +451,24 @@ queueTest("whatever a handler throws is stored as bounded text", async ({ client
   const errors = await Array.fromAsync(client.queue().list("failed"), ({ error }) => error);
   assertEquals([errors.length, ...errors.slice(0, 3)], [5, "é".repeat(512), '{"status":503}', "\ufffd"]);
 });
+
+queueTest(
+  "a consumer whose handlers block after an await claims few messages",
+  async ({ store, client, wait }) => {
+    const batch = client.atomic();
+    for (let n = 0; n < 200; n++) batch.enqueue("default", n);
+    await batch.commit();
+    const worker = new VirtualHost(store);
+    let [running, peak] = [0, 0];
+    void worker.client.queue().listen(async () => {
+      peak = Math.max(peak, ++running);
+      await pause(worker, 1);
+      worker.pause(120);
+      running--;
+    }, { concurrency: 100 });
+    await wait(30_000);
+    assertEquals(await client.queue().stats(), EMPTY);
+    assert(peak <= 20, `${peak} handlers ran together`);
+    await worker.client.close();
+  },
+);
