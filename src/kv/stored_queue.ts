@@ -143,7 +143,7 @@ export class StoredQueue {
     putEntry(this.#entries, this.keys.totals, encodeRecord(FAILURE_TOTALS, totals), this.#now, expiry);
   }
 
-  /** In elapsed time, which stands still while there is no leader. */
+  /** In elapsed time, which does not advance while there is no leader. */
   expireAfter(ttlMs: number): ExpirySpec {
     return { kind: ELAPSED, atMs: expiryAfter(this.#now.elapsedMs, ttlMs), lease: undefined };
   }

@@ -256,6 +256,8 @@ async function checkOutcomes({ messages, faults }: QueueRun, { client, queue, pl
 export async function runQueueModel(seed: number, faults: Faults): Promise<number> {
   const { world } = prepareRun({
     seed,
+    // Delays follow the cluster's wall clock, which jumps at a failover if the hosts' clocks differ.
+    onCreate: ({ hosts }) => hosts.forEach(({ wallClock }) => wallClock.synchronize()),
     override: {
       nodes: 3,
       safetyMs: FAULTS_MS,

@@ -165,7 +165,9 @@ export class Queue<T = unknown> {
    *
    * @example
    * ```ts ignore
-   * for await (const { id, error } of client.queue("mail").list("failed")) console.log(id, error);
+   * const queue = client.queue("exports");
+   * await queue.enqueue("orders");
+   * for await (const { message, attempts } of queue.list("ready")) console.log(message, attempts); // orders 0
    * ```
    */
   list(state: QueueState, options?: CallOptions): AsyncGenerator<QueuedMessage<T>, void> {

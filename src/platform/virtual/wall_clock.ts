@@ -30,6 +30,11 @@ export class WallClock {
     return Math.floor(SIM_EPOCH_MS + this.#queue.nowMs + this.#skewMs);
   }
 
+  /** Sets the clock to the true time. */
+  synchronize(): void {
+    this.#skewMs = 0;
+  }
+
   /** Steps the clock to a new random skew. */
   step(): void {
     this.#skewMs = this.#random.between(-this.#rangeMs, this.#rangeMs);
