@@ -17,7 +17,7 @@ import {
   QueueCalls,
   type StoreCalls,
 } from "../client/mod.ts";
-import { QueueKeys, type QueueState, tryDecodeTupleKey } from "../encodings/mod.ts";
+import { QueueKeys, type QueueState, type Sliced, tryDecodeTupleKey } from "../encodings/mod.ts";
 import { formatWithValue } from "./values.ts";
 
 const UNBOUNDED: Uint8Array = new Uint8Array();
@@ -53,7 +53,7 @@ export function formatQueuedMessage(
   state: QueueState,
   record: MessageRecord,
   previewLength?: number,
-): string {
+): Sliced<string> {
   const { error = null, time = null, ...fields } = describeMessage(state, record);
   return formatWithValue({ ...fields, error, time }, record.message, previewLength);
 }

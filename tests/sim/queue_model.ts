@@ -68,6 +68,8 @@ class Application {
   readonly client: Client;
   readonly queue: Queue<number>;
   readonly stop = new AbortController();
+  /** Whether the run has killed or paused it. */
+  isDisturbed = false;
   /** When it was dead, paused or waiting for a response. */
   readonly delays: { fromMs: number; upToMs: number }[] = [];
 
@@ -151,6 +153,7 @@ class QueueRun {
   disturbWorker(): void {
     const worker = this.#random.pick([...this.#workers]);
     const kind = this.faults === "none" ? "stop" : this.#random.pick(["stop", "kill", "pause"]);
+    worker.isDisturbed ||= kind !== "stop";
     if (kind === "pause") return worker.freeze(this.#random.between(0.5, 3) * TTL_MS);
     if (kind === "kill") worker.freeze(Infinity);
     else worker.platform.after(0, () => worker.stop.abort());
@@ -246,6 +249,11 @@ async function checkOutcomes({ messages, faults }: QueueRun, { client, queue, pl
   for (const [number, message] of messages.entries()) {
     const { id = "", killsWorker, failures, deliveries } = message;
     checkDeliveries(message, faults);
+    // A healthy message may fail if injected faults, unlike another message, ended both its deliveries as a suspect.
+    const unlucky = deliveries.filter((each) =>
+      each.job.attempt > 2 && each.worker.isDisturbed && mayHaveLapsed(each)
+    );
+    if (unlucky.length >= 2 && dead.has(number)) continue;
     const shouldFail = killsWorker || failures === Infinity;
     assertEquals([failed.has(id), dead.has(number)], [shouldFail, shouldFail], `whether ${id} has failed`);
     assert(shouldFail || deliveries.some(({ outcome }) => outcome === "returned"), `${id} was lost`);

@@ -26,6 +26,7 @@ import {
   parseMessageId,
   type QueueCalls,
 } from "../../client/mod.ts";
+import type { Sliced } from "../../encodings/mod.ts";
 import {
   findQueues,
   formatQueuedMessage,
@@ -80,10 +81,12 @@ const WRITE_OPERATIONS: readonly Operation[] = [
     summary: "Enqueue a message",
     body: jsonContent(object({}, ENQUEUE_FIELDS)),
     statuses: { 422: "The Idempotency-Key was used for a different write." },
-    handle: async (request) =>
-      jsonReply({
-        id: await openQueue(request).enqueue(parseEnqueue(request), { requestId: await request.requestId() }),
-      }),
+    async handle(request) {
+      const mutation = await request.converter.run(request.body.length, parseEnqueue(request));
+      return jsonReply({
+        id: await openQueue(request).enqueue(mutation, { requestId: await request.requestId() }),
+      });
+    },
   },
   {
     ...WRITE,
@@ -109,7 +112,7 @@ const WRITE_OPERATIONS: readonly Operation[] = [
     summary: "Make all failed messages ready again",
     response: COUNT,
     async handle(request) {
-      request.json();
+      await parseBody(request, [], () => {});
       return jsonReply({ count: await openQueue(request).changeAll("retry", "failed") });
     },
   },
@@ -121,8 +124,11 @@ const WRITE_OPERATIONS: readonly Operation[] = [
     body: jsonContent(object({}, { state: PARAMETERS.state.schema })),
     response: COUNT,
     async handle(request) {
-      const { state } = request.json("state");
-      const selected = state === undefined ? "any" : checkedQueueState(state);
+      const selected = await parseBody(
+        request,
+        ["state"],
+        ({ state }) => state === undefined ? "any" : checkedQueueState(state),
+      );
       return jsonReply({ count: await openQueue(request).changeAll("delete", selected) });
     },
   },
@@ -189,14 +195,17 @@ async function listMessages(request: ApiRequest, signal: AbortSignal): Promise<R
       cursor = record.key.toHex();
       break;
     }
-    const json = formatQueuedMessage(state, record, previewLength);
+    const json = await request.converter.run(
+      record.message.value.length,
+      formatQueuedMessage(state, record, previewLength),
+    );
     messages.push(json);
     bytes += Math.max(json.length, record.message.value.length);
   }
   return jsonTextReply(`{"messages":[${messages.join()}],"cursor":${JSON.stringify(cursor)}}`);
 }
 
-function parseEnqueue(request: ApiRequest): Mutation {
+function* parseEnqueue(request: ApiRequest): Sliced<Mutation> {
   const { database } = request;
   const json = request.json(...Object.keys(ENQUEUE_FIELDS));
   const parseList = <T>(name: string, max: number, parse: (item: unknown, name: string) => T) => {
@@ -207,7 +216,8 @@ function parseEnqueue(request: ApiRequest): Mutation {
     }
     throw new UsageError(`${name} must be an array of at most ${max} items, got ${jsonExcerpt(list)}`);
   };
-  const mutation = createEnqueue(database, request.text("queue") ?? "", valueFromJson(json, "the body"), {
+  const payload = yield* valueFromJson(json, "the body");
+  const mutation = createEnqueue(database, request.text("queue") ?? "", payload, {
     delayMs: requireInteger("delay_ms", json.delay_ms ?? 0, MAX_QUEUE_DELAY_MS, 0),
     backoffScheduleMs: parseList(
       "backoff_schedule_ms",
@@ -226,9 +236,18 @@ function parseEnqueue(request: ApiRequest): Mutation {
   return mutation;
 }
 
-function parseClaim(request: ApiRequest) {
-  const json = request.json("wait_ms", "ttl_ms");
-  return { waitMs: parseMs(json, "wait_ms", WAIT_MS), ttlMs: parseMs(json, "ttl_ms", TTL_MS) };
+/** Parses within the event loop budget, and does not retain the JSON while the request waits. */
+function parseBody<T>(
+  request: ApiRequest,
+  fields: readonly string[],
+  parse: (json: JsonObject) => T,
+): Promise<T> {
+  function* work(): Sliced<T> {
+    const json = request.json(...fields);
+    yield;
+    return parse(json);
+  }
+  return request.converter.run(request.body.length, work());
 }
 
 function parseMs(json: JsonObject, name: string, schema: typeof TTL_MS): number {
@@ -237,7 +256,12 @@ function parseMs(json: JsonObject, name: string, schema: typeof TTL_MS): number 
 
 async function claim(request: ApiRequest, ended: AbortSignal): Promise<() => Promise<Reply>> {
   const queue = openQueue(request);
-  const version = await claimMessage(request.principal.store, queue, parseClaim(request), ended);
+  const options = await parseBody(
+    request,
+    ["wait_ms", "ttl_ms"],
+    (json) => ({ waitMs: parseMs(json, "wait_ms", WAIT_MS), ttlMs: parseMs(json, "ttl_ms", TTL_MS) }),
+  );
+  const version = await claimMessage(request.principal.store, queue, options, ended);
   return async () => {
     const [record] = version === undefined ? [] : await queue.readClaimed(version);
     if (record === undefined) return jsonReply({ message: null });
@@ -249,7 +273,11 @@ async function claim(request: ApiRequest, ended: AbortSignal): Promise<() => Pro
       attempt: attempts + 1,
       suspect: lapsedClaims.length >= SUSPECT_LAPSES,
     };
-    return jsonTextReply(`{"message":${formatWithValue(fields, record.message)}}`);
+    const json = await request.converter.run(
+      record.message.value.length,
+      formatWithValue(fields, record.message),
+    );
+    return jsonTextReply(`{"message":${json}}`);
   };
 }
 
@@ -258,8 +286,7 @@ function createClaimUpdate(
   summary: string,
   fields: Record<string, Schema>,
 ): Operation {
-  const parse = (request: ApiRequest) => {
-    const json = request.json("receipt", ...Object.keys(fields));
+  const parse = (json: JsonObject) => {
     const { receipt, error = "" } = json;
     const [, id, version] = typeof receipt === "string" && /^([0-9a-f]{20})-(\d{1,15})$/.exec(receipt) || [];
     if (id === undefined) {
@@ -277,7 +304,7 @@ function createClaimUpdate(
     body: jsonContent(object({ receipt: STRING }, fields)),
     statuses: { 409: "The claim is lost: the message has been settled, deleted or claimed again." },
     async handle(request) {
-      const { id, update, ttlMs } = parse(request);
+      const { id, update, ttlMs } = await parseBody(request, ["receipt", ...Object.keys(fields)], parse);
       if (await openQueue(request).update(update, ttlMs, { requestId: await request.requestId() })) {
         return jsonReply({ id });
       }
@@ -301,7 +328,7 @@ function createMessageChange(name: "cancel" | "retry", summary: string): Operati
     body: ID,
     statuses: { 404: `The queue has no ${noun} with this id.` },
     async handle(request) {
-      const { id } = request.json("id");
+      const id = await parseBody(request, ["id"], ({ id }) => formatMessageId(parseMessageId(id)));
       if (await openQueue(request).changeOne(action, id, { requestId: await request.requestId() })) {
         return jsonReply({ id });
       }

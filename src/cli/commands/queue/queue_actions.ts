@@ -20,7 +20,7 @@ import {
   type QueueCalls,
 } from "../../../client/mod.ts";
 import { formatDuration } from "../../../diagnostics/explain/phrases.ts";
-import { QUEUE_STATES, type QueueState } from "../../../encodings/mod.ts";
+import { QUEUE_STATES, type QueueState, runToEnd } from "../../../encodings/mod.ts";
 import {
   durationToMs,
   encodeValueAs,
@@ -87,7 +87,7 @@ function readPayload({ io, args }: ActionContext, word: string) {
     );
   }
   try {
-    return encodeValueAs(args.values.get("as") ?? "json", bytes, "--as ");
+    return runToEnd(encodeValueAs(args.values.get("as") ?? "json", bytes, "--as "));
   } catch (error) {
     if (!(error instanceof UsageError) || args.values.has("as")) throw error;
     throw new UsageError(
@@ -127,7 +127,7 @@ export async function list(context: ActionContext, [name = ""]: Words): Promise<
   if (isJson) {
     io.out("[");
     for (const [at, item] of shown.entries()) {
-      io.out((at > 0 ? "," : "") + escapeJson(formatQueuedMessage(...item)));
+      io.out((at > 0 ? "," : "") + escapeJson(runToEnd(formatQueuedMessage(...item))));
     }
     io.out("]\n");
   } else if (shown.length === 0) io.out(`no ${only ?? "queued"} messages\n`);
