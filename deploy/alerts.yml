@@ -33,7 +33,15 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} saw {{ $value }} elections in ten minutes."
-          action: "Check disk latency, CPU load and the network. If they are healthy, raise election_timeout_ms."
+          action: "Run drafty explain, which names slow disks, links and hosts, and check for restarting nodes."
+
+      - alert: DraftySlowFailover
+        expr: drafty_election_timeout_seconds > 4 * drafty_election_timeout_configured_seconds
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has lengthened its election timeout to {{ $value | humanizeDuration }}."
+          action: "Run drafty explain, which names slow disks, links and hosts. The timeout shrinks automatically."
 
       - alert: DraftyFollowerUnreachable
         expr: drafty_follower_last_contact_seconds > 10
@@ -66,6 +74,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses more than 80% of the storage quota."
           action: "Delete unneeded keys, compact history (drafty history status), or raise storage.quota_bytes on every voter, before writes are rejected."
+
+      - alert: DraftyDiskHung
+        # An fsync that never returns is missing from the histogram that DraftySlowDisk uses.
+        expr: drafty_disk_wait_seconds > 5
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has not responded for {{ $value | humanizeDuration }}."
+          action: "Check the volume and the kernel log. The node resumes automatically when its disk does."
 
       - alert: DraftySlowDisk
         expr: histogram_quantile(0.9, rate(drafty_wal_fsync_duration_seconds_bucket[5m])) > 0.1

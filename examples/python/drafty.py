@@ -249,7 +249,8 @@ MEMBER = {
     **integers("incarnation admission"), "endpoints": [{"name": WORD, "port": PORT}, 8],
 }
 FOLLOWER = {
-    "id": INTEGER, "role": MEMBER_ROLE, "mode": ("probe", "replicate", "snapshot"), **integers("matchIndex sinceContactMs"),
+    "id": INTEGER, "role": MEMBER_ROLE, "mode": ("probe", "replicate", "snapshot"),
+    **integers("matchIndex sinceContactMs roundTripMs ackMs"),
 }
 VOTE = {
     "id": INTEGER, "result": ("none", "granted", "rejected"),
@@ -265,7 +266,7 @@ STATUS = {
     "isConfigurationCommitted": BOOL,
     **integers("oldestWriteIndex oldestWriteMs waitingWrites readsUnconfirmed readsUnapplied"),
     "followers": [FOLLOWER, 16], "transferTo": INTEGER, "votes": [VOTE, 16],
-    "electionTimeoutMs": INTEGER, "isOutOfSync": BOOL,
+    **integers("electionTimeoutMs configuredTimeoutMs diskLatencyMs diskWaitMs pauseMs"), "isOutOfSync": BOOL,
     "warnings": [TEXT, 16], **integers("snapshotIndex firstLogIndex"), "isAgeKnown": BOOL, "ageMs": INTEGER,
     "traffic": [integers("id heartbeats entries elections snapshots others sinceContactMs"), 16],
     "rates": [integers("wallMs durationMs reads writes readP50Us readP99Us writeP50Us writeP99Us"), 120],

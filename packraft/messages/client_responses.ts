@@ -115,8 +115,16 @@ export type StatusResponse = {
   readonly transferTo: number;
   /** Only a candidate or pre-candidate reports these. */
   readonly votes: readonly VoteReport[];
-  /** The maximum election timeout. Shorter gaps between messages are normal in an idle cluster. */
+  /** The upper end of the effective election timeout. Shorter gaps between messages are normal when idle. */
   readonly electionTimeoutMs: number;
+  /** The upper end of the configured range. It is lower while the node has lengthened its timeout. */
+  readonly configuredTimeoutMs: number;
+  /** How long the fastest of the last three log writes took, including its fsync. */
+  readonly diskLatencyMs: number;
+  /** How long a pending log write has been without any response from the disk, or 0. */
+  readonly diskWaitMs: number;
+  /** The longest delay of the event loop in the last 30 s. */
+  readonly pauseMs: number;
   /**
    * Whether the node has been unable to confirm the commit index, and so to serve linearizable reads, for a
    * long time.
@@ -330,6 +338,10 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
         transferTo: varint,
         votes: list(VOTE_REPORT, { max: MAX_MEMBERS }),
         electionTimeoutMs: varint,
+        configuredTimeoutMs: varint,
+        diskLatencyMs: varint,
+        diskWaitMs: varint,
+        pauseMs: varint,
         isOutOfSync: bool,
         warnings: list(text({ max: MAX_REASON_BYTES }), { max: MAX_WARNINGS }),
         snapshotIndex: varint,

@@ -35,6 +35,10 @@ export type FollowerReport = {
   readonly matchIndex: number;
   /** Time since the member's last response. */
   readonly sinceContactMs: number;
+  /** How long it took to answer a recent heartbeat; 0 if unknown. */
+  readonly roundTripMs: number;
+  /** How long it took to acknowledge recent entries, which includes its fsync; 0 if unknown. */
+  readonly ackMs: number;
 };
 /** Schema for {@linkcode FollowerReport}. */
 export const FOLLOWER_REPORT: Schema<FollowerReport> = record({
@@ -43,6 +47,8 @@ export const FOLLOWER_REPORT: Schema<FollowerReport> = record({
   mode: oneOf("probe", "replicate", "snapshot"),
   matchIndex: varint,
   sinceContactMs: varint,
+  roundTripMs: varint,
+  ackMs: varint,
 });
 
 /** One voter's response to a candidate or pre-candidate. */

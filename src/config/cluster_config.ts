@@ -44,7 +44,7 @@ export interface ClusterConfig {
   readonly expectedUid: string | undefined;
   /** How often a leader sends heartbeats, in ms. */
   readonly heartbeatMs: number;
-  /** The inclusive range of the randomized election timeout, in ms. */
+  /** The inclusive range of the randomized election timeout, in ms. Nodes lengthen it while the cluster is slow. */
   readonly electionTimeoutMs: { readonly min: number; readonly max: number };
   /** How long an idle peer connection stays open, in ms. 0 is one-shot mode. */
   readonly lingerMs: number;

@@ -15,7 +15,7 @@ export const SETTINGS = {
       '`"production"` or `"classroom"`. Supplies the defaults for timing, `console`, `log_messages` and `polite`.',
     heartbeat_ms: "Interval between the leader's heartbeats.",
     election_timeout_ms:
-      "Range of the randomized election timeout. Defaults to 2.5 to 3 heartbeats, and must be at least 2.5.",
+      "Range of the randomized election timeout, which nodes lengthen while the cluster is slow. Defaults to 2.5 to 3 heartbeats, and must be at least 2.5.",
     linger_ms: "How long an idle peer connection stays open. 0 is one-shot mode: one connection per message.",
     read_from: 'Where clients send reads: `"leader"` or `"any"` node. Both are linearizable.',
     kv_failover:

@@ -832,6 +832,7 @@ export function getThrottleKey(event: ReplicaEvent): string | undefined {
       return `snapshot of ${event.from}`;
     case "clockJump":
       return `clock jump ${event.direction}`;
+    case "diskStepDown":
     case "logUnreadable":
     case "snapshotUnreadable":
     case "snapshotFailed":

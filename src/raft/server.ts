@@ -323,6 +323,11 @@ export class RaftServer {
     return levelAt(this.#state, node);
   }
 
+  /** As in {@linkcode RaftView}, without the cost of building one. */
+  get electionTimeoutMs(): number {
+    return this.#state.electionTimeout.maxMs;
+  }
+
   #stepTime(clockMs: number, monotonicMs: number, stalledMs: number): void {
     const state = this.#state;
     // Accumulate deltas, so that a backward clock jump does not suspend heartbeats until the clock catches

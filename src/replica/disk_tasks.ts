@@ -22,15 +22,23 @@ export interface DiskOutput {
 
 export class DiskTasks {
   /** The queue for the tasks that `DurableStorage` marks as exclusive. */
-  readonly exclusive: DiskQueue = this.createQueue();
+  readonly exclusive: DiskQueue = this.createQueue(() => this.#exclusiveCallMs = this.#now());
+  readonly #now: () => number;
+  #exclusiveCallMs = 0;
   readonly #output: DiskOutput;
   readonly #ended: (() => void)[] = [];
   #count = 0;
   #isStarting = false;
   #draining: { readonly onIdle: (error: unknown) => void; error?: unknown } | undefined;
 
-  constructor(output: DiskOutput) {
+  constructor(output: DiskOutput, now: () => number = () => 0) {
     this.#output = output;
+    this.#now = now;
+  }
+
+  /** The time since the exclusive queue last made progress. One task, such as a segment rotation, can take many fsyncs. */
+  get sinceExclusiveCallMs(): number {
+    return this.#now() - this.#exclusiveCallMs;
   }
 
   get isIdle(): boolean {
@@ -41,7 +49,11 @@ export class DiskTasks {
     return this.#ended.length > 0;
   }
 
-  createQueue(): DiskQueue {
+  createQueue(onCall?: () => void): DiskQueue {
+    const callDisk: CallDisk = (...args) => {
+      onCall?.();
+      this.#output.callDisk(...args);
+    };
     const starts: (() => void)[] = [];
     const end = (deliver: () => void) =>
       this.#onEnded(() => {
@@ -60,7 +72,7 @@ export class DiskTasks {
       });
     return (task, onDone) => {
       const start = () =>
-        runInBackground(task, this.#output.callDisk, (result) =>
+        runInBackground(task, callDisk, (result) =>
           end(() => {
             if (this.#draining === undefined) onDone?.(result);
           }), onError);

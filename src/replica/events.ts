@@ -5,11 +5,15 @@
  */
 import type { WriteBlock } from "../../packraft/mod.ts";
 import type { ClockJump } from "./clock_jumps.ts";
+import type { TimeoutChange } from "./timeout_changes.ts";
 import type { NodeId, RaftEvent } from "../raft/mod.ts";
 
 export type ReplicaEvent =
   | RaftEvent
   | ClockJump
+  | TimeoutChange
+  /** The leader is about to transfer leadership because of its disk. */
+  | { readonly kind: "diskStepDown"; readonly reason: string }
   | { readonly kind: "snapshotTaken"; readonly index: number; readonly totalBytes: number }
   | { readonly kind: "snapshotFailed"; readonly reason: string }
   /** A received snapshot failed validation or could not be stored. */

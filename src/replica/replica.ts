@@ -50,12 +50,14 @@ import type { ReplicaOptions, ReplicaOutput } from "./options.ts";
 import { QuotaRecorder } from "./quota_recorder.ts";
 import type { PendingRequestInfo } from "./requests/pending_writes.ts";
 import { Requests } from "./requests/requests.ts";
+import type { Timings } from "./requests/status.ts";
 import { NO_HOST, shuttingDown } from "./requests/responses.ts";
 import { SnapshotScheduler } from "./snapshots/snapshot_scheduler.ts";
 import { SnapshotInstaller, SnapshotSender } from "./snapshots/snapshot_transfer.ts";
 import { AppendLoader } from "./append_loader.ts";
 import { DiskTasks } from "./disk_tasks.ts";
-import { isLeaderDiskSlow, StepDownPolicy } from "./step_down.ts";
+import { TimeoutChanges } from "./timeout_changes.ts";
+import { describeSlowDisk, isLeaderDiskSlow, StepDownPolicy } from "./step_down.ts";
 import type { ReplicaEvent } from "./events.ts";
 
 /** `Requester` is an opaque handle that the caller passes with a request and gets back with the response. */
@@ -79,6 +81,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   readonly #expiryTicker: ExpiryTicker;
   readonly #quotas: QuotaRecorder;
   readonly #clockJumps: ClockJumpDetector;
+  readonly #timeoutChanges: TimeoutChanges;
   #backlog: Backlog | undefined;
   #isStopping = false;
   /** Never decreases, unlike `#clockMs`, the last value passed to `advance`. */
@@ -117,8 +120,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#reportRestoredHash();
     this.#expiryTicker = new ExpiryTicker(this.#raft, store);
     this.#clockJumps = new ClockJumpDetector(store.time);
+    this.#timeoutChanges = new TimeoutChanges(options.raft.electionTimeoutMs.max);
     this.#replay = new LogReplay(this.#raft, storage);
-    const disk = this.#disk = new DiskTasks(output);
+    const disk = this.#disk = new DiskTasks(output, () => this.#nowMs);
     const raft = this.#raft;
     const emit = (event: ReplicaEvent) => output.emit(event);
     const send = (to: NodeId, message: PeerMessage) => output.send(to, message);
@@ -166,6 +170,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
       hasResponseBudget: () => output.hasResponseBudget?.() ?? true,
       isIterationLong: this.#isIterationLong,
       hostInfo: options.hostInfo ?? (() => NO_HOST),
+      timings: () => this.#timings(),
       warnings: () => [
         ...this.#snapshots.warnings,
         ...this.#installer.warningsAt(store.lastApplied),
@@ -317,6 +322,15 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     return this.#requests.status();
   }
 
+  #timings(): Timings {
+    const { latencyMs, waitingMs } = this.#batches;
+    return {
+      configuredTimeoutMs: Math.ceil(this.#options.raft.electionTimeoutMs.max),
+      diskLatencyMs: Math.max(0, Math.round(latencyMs)),
+      diskWaitMs: Math.max(0, Math.round(Math.min(waitingMs, this.#disk.sinceExclusiveCallMs))),
+    };
+  }
+
   pendingRequests(): Iterable<PendingRequestInfo<Requester>> {
     return this.#requests.pending();
   }
@@ -364,6 +378,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     if (this.#raft.isReplaying) this.#output.replaying?.();
     this.#disk.deliverResults();
     this.#maybeStepDown();
+    const timeoutChange = this.#timeoutChanges.observe(this.#raft.electionTimeoutMs, this.#nowMs);
+    if (timeoutChange !== undefined) this.#output.emit(timeoutChange);
     if (!this.#batches.isFull || !this.#raft.isLeader) this.#requests.writes.propose();
     this.#requests.reads.beginFlush();
     this.#expiryTicker.maybeLog(this.#nowMs, this.#quotas);
@@ -399,7 +415,13 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     const hasDiskProblem = this.isBlocked || this.#snapshots.isStuck ||
       isLeaderDiskSlow(this.#raft, this.#batches);
     const successor = this.#stepDown.next(hasDiskProblem, this.#raft, this.#nowMs);
-    if (successor !== undefined) this.#requests.cluster.transferLeadership(() => {}, successor);
+    if (successor === undefined) return;
+    const isUnwritable = this.isBlocked || this.#snapshots.isStuck;
+    const reason = isUnwritable
+      ? `it cannot write ${this.isBlocked ? "its log" : "a snapshot"}`
+      : describeSlowDisk(this.#batches);
+    this.#output.emit({ kind: "diskStepDown", reason });
+    this.#requests.cluster.transferLeadership(() => {}, successor);
   }
 
   /** Carries out one round of the Raft core's output. Returns whether it applied entries, so that more may follow. */

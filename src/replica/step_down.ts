@@ -41,6 +41,16 @@ export function isLeaderDiskSlow(
     RAFT_RULES.quorum(view.configuration.members.filter(({ role }) => role === "voter").length);
 }
 
+/** The reason for a transfer that {@linkcode isLeaderDiskSlow} caused. */
+export function describeSlowDisk(
+  { latencyMs, waitingMs }: Pick<DurableBatches, "latencyMs" | "waitingMs">,
+): string {
+  const own = waitingMs >= Math.max(HUNG_WRITE_MS, latencyMs)
+    ? `a write has waited ${Math.round(waitingMs)} ms`
+    : `writes take ${Math.round(latencyMs)} ms`;
+  return `${own}, and a quorum of followers is much faster`;
+}
+
 /** Schedules the transfers. A target whose disk is full or hung cannot win, because it cannot persist its vote. */
 export class StepDownPolicy {
   #dueMs: number | undefined;

@@ -30,16 +30,17 @@ import {
 import {
   closePorts,
   createDenoTracer,
-  createHostInfoProvider,
   createLineLog,
   DenoPlatform,
   findLockHolder,
   getHostMemoryBytes,
+  type HostMonitor,
   ListenError,
   openHttpPort,
   type OpenPorts,
   openPorts,
   PortInUseError,
+  startHostMonitor,
   systemLookup,
 } from "../platform/deno/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
@@ -66,6 +67,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
   if (insecureWarning !== undefined) log(`node ${options.node} is ${insecureWarning}`, { level: "warn" });
   let ports: OpenPorts | undefined;
   let node: Node | undefined;
+  let monitor: HostMonitor | undefined;
   try {
     // Bind ports before opening files, so that starting a node twice fails without touching its data.
     const known = resolveNodeAddresses(options, platform.files);
@@ -74,7 +76,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
       mismatchedPeers: node?.peersWithOtherTokens ?? [],
       hasReloadFailed: options.access?.hasReloadFailed ?? false,
     });
-    const hostInfo = await createHostInfoProvider(
+    monitor = await startHostMonitor(
       options.dataDirectory,
       () =>
         [insecureWarning, tls?.warning, ...formatTokenWarnings(tokenHealth())].filter((warning) =>
@@ -99,15 +101,17 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
       outgoing,
       log,
       addresses: known,
-      hostInfo,
+      hostInfo: monitor.sample,
       rates: () => toRateReports(metrics.recent),
       hostMemoryBytes: getHostMemoryBytes(),
       residentBytes: () => Deno.memoryUsage().rss,
       onExit: (exited) => {
         tls?.close();
+        monitor?.stop();
         exit.resolve(exited);
       },
     });
+    await monitor.measureFreeSpace();
     ports ??= await open(node.address);
     const client = new LocalPort(ports.client, platform);
     node.listen({ peer: ports.peer, client });
@@ -137,6 +141,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
   } catch (error) {
     if (ports !== undefined) closePorts(ports);
     node?.releaseDirectory();
+    monitor?.stop();
     tls?.close();
     throw error;
   }

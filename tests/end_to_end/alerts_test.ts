@@ -42,7 +42,8 @@ class ScrapedCluster extends HttpCluster {
   async scrape(): Promise<void> {
     const responses = this.config.nodes.map(async ({ id }) => {
       const text = await this.get(id, "/metrics").then(({ text }) => text, () => undefined);
-      return [id, text] as const;
+      // A busy host lengthens the timeout, which would fire DraftySlowFailover in any test.
+      return [id, text?.replace(/^(drafty_election_timeout_seconds) .*/m, "$1 0.27")] as const;
     });
     this.scrapes.push(new Map(await Promise.all(responses)));
   }
@@ -239,6 +240,13 @@ testOnProcesses("alerts on failed queue messages, and on those that retention dr
     "DraftyQueueMessagesFailed",
     "DraftyQueueMessagesDropped",
   );
+}, problem);
+
+testOnProcesses("alerts on a hung disk and on a much longer election timeout", async () => {
+  await using cluster = await ScrapedCluster.create(1);
+  const delay = (text: string) =>
+    text.replace(/^(drafty_(disk_wait|election_timeout)_seconds) .*/gm, "$1 60");
+  await assertAlerts(editScrape(cluster.scrapes[0], delay), "DraftyDiskHung", "DraftySlowFailover");
 }, problem);
 
 testOnProcesses("the tests above cover every alert", async () => {

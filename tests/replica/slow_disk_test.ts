@@ -41,6 +41,18 @@ Deno.test("a single node waits for its own fsync", () => {
   assertEquals(fixture.outcome("w1"), "PutResponse");
 });
 
+Deno.test("the status reports how long the disk has been silent, and its steady latency", () => {
+  const fixture = leaderWithPausedDisk([1]);
+  for (const sequence of [1, 2, 3]) {
+    put(fixture, sequence);
+    fixture.wait(2_000);
+    assertEquals(fixture.replica.status().diskWaitMs, 2_000);
+    fixture.completeWrite();
+  }
+  const { diskLatencyMs, diskWaitMs } = fixture.replica.status();
+  assertEquals([diskLatencyMs, diskWaitMs], [2_000, 0]);
+});
+
 Deno.test("an fsync covers only the batches before it, and the later ones share the next", () => {
   const fixture = new Fixture([1, 2, 3]);
   const append = (prevLogIndex: number, count: number) => {
@@ -91,7 +103,9 @@ function transfers(durationsMs: readonly number[], followerMs: number): boolean 
     }
   }
   assertEquals(fixture.replica.view().role, "leader");
-  return fixture.events.some(({ kind }) => kind === "transferStarted");
+  const kinds = fixture.events.map(({ kind }) => kind);
+  assertEquals(kinds.includes("diskStepDown"), kinds.includes("transferStarted"), "the reason is logged");
+  return kinds.includes("transferStarted");
 }
 
 Deno.test("a leader hands over if its disk hangs or stays much slower than its followers'", () => {

@@ -16,6 +16,7 @@ import {
   pluralize,
   VOTE_REJECTION_REASONS,
 } from "./phrases.ts";
+import { isWaitingForDisk } from "./slowness.ts";
 
 export function explainCandidate(view: ClusterView, report: NodeReport): string {
   const { node, role, roleReason, term, roleMs } = report;
@@ -71,9 +72,10 @@ function describeVotes(
 
 /** Eligible voters that are reachable from here, but whose response to this candidate is overdue. */
 function findOverdueVoters(view: ClusterView, report: NodeReport): number[] {
-  if (!isOverdue(report.roleMs, report)) return [];
+  if (!isOverdue(report.roleMs, report) || isWaitingForDisk(report)) return [];
   const mayVote = (other: NodeReport | undefined) =>
-    other !== undefined && other.role !== "rejoining" && !view.isSuperseded(other);
+    other !== undefined && other.role !== "rejoining" && !view.isSuperseded(other) &&
+    !isWaitingForDisk(other);
   return report.votes.filter(({ id, result }) => result === "none" && mayVote(view.findReport(id)))
     .map(({ id }) => id);
 }

@@ -20,6 +20,7 @@ import {
   nodeList,
   pluralize,
 } from "./phrases.ts";
+import { explainSlowness } from "./slowness.ts";
 import { adviseUnreachable, isRejection } from "./unreachable_reason.ts";
 import { formatWriteBlock } from "./write_blocks.ts";
 
@@ -34,7 +35,12 @@ export function explainCluster(cluster: ClusterReports, advise?: ClusterAdviser)
   if (mixed.length > 0) return formatSentences(mixed);
   const { leader } = view;
   const sentences = leader === undefined
-    ? [...explainNoLeader(view), ...explainDisks(view.reports), ...explainMembership(view)]
+    ? [
+      ...explainNoLeader(view),
+      ...explainDisks(view.reports),
+      ...explainSlowness(view),
+      ...explainMembership(view),
+    ]
     : [
       ...explainLeader(view, leader),
       ...explainOthers(view, leader),
@@ -87,6 +93,7 @@ function explainLeader(view: ClusterView, leader: NodeReport): string[] {
     ...explainTransfer(leader),
     ...explainQuota(leader),
     ...explainDisks(view.reports),
+    ...explainSlowness(view),
     ...explainPending(view, leader),
     ...explainFollowers(view, leader),
   ];
@@ -154,6 +161,7 @@ function explainOwn(view: ClusterView, report: NodeReport): string[] {
     ...explainRole(view, report),
     explainLog(report),
     ...explainDisks([report]),
+    ...explainSlowness(view, [report.node]),
     ...explainReads(report),
   ];
 }

@@ -8,6 +8,7 @@ import { formatServerAddress } from "../../client/mod.ts";
 import type { NodeReport } from "./cluster_reports.ts";
 import { type ClusterView, formatPeerAddress, isUnresponsive } from "./cluster_view.ts";
 import { describeRoleReason, formatCount, formatDuration, nodeList, pluralize } from "./phrases.ts";
+import { isWaitingForDisk } from "./slowness.ts";
 
 /** Reported durations are rounded separately, so equal ones can differ by this much. */
 const ROUNDING_MS = 1;
@@ -71,6 +72,10 @@ function describeFollower(view: ClusterView, leader: NodeReport, follower: Follo
   const address = view.missingAt(follower.id);
   const log = describeProgress(view, leader, follower, "has");
   const sinceContact = formatDuration(follower.sinceContactMs);
+  const report = view.findReport(follower.id);
+  if (report !== undefined && isWaitingForDisk(report) && isUnresponsive(follower, leader)) {
+    return `is waiting for its disk, and has not responded to node ${leader.node} for ${sinceContact}`;
+  }
   if (hasNeverResponded(leader, follower)) {
     const reachability = address === undefined
       ? "is reachable from here, but"

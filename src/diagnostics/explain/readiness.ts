@@ -6,6 +6,7 @@
 import type { NodeReport } from "./cluster_reports.ts";
 import { findUnresponsiveFollowers, isOverdue } from "./cluster_view.ts";
 import { describeRoleReason, formatDuration } from "./phrases.ts";
+import { describeHungDisk, HUNG_DISK_MS, isDiskHung } from "./slowness.ts";
 import { formatWriteBlock } from "./write_blocks.ts";
 
 /** The default client timeout. A shorter delay may just be a slow disk. */
@@ -14,6 +15,7 @@ const COMMIT_STALL_MS = 5_000;
 /** Returns why the node cannot serve reads and writes, or undefined if it is ready. */
 export function explainNotReady(report: NodeReport): string | undefined {
   const { node, role, leader, sinceLeaderContactMs, writeBlock, configuration: { members } } = report;
+  if (isDiskHung(report)) return describeHungDisk(node, report.diskWaitMs);
   if (role === "rejoining") {
     return `node ${node} is not participating yet because ${describeRoleReason(report)}`;
   }
@@ -45,8 +47,11 @@ function explainCatchUp(
 /** Followers with full disks still respond, so a leader can have a quorum and yet commit nothing. */
 function explainCommitStall(report: NodeReport): string | undefined {
   const { node, commitIndex, oldestWriteIndex, oldestWriteMs } = report;
+  // On disks that are slow but steady, a write also waits for the fsyncs ahead of it.
+  const usualMs = Math.max(report.diskLatencyMs, ...report.followers.map(({ ackMs }) => ackMs));
+  const limitMs = COMMIT_STALL_MS + 4 * Math.min(usualMs, HUNG_DISK_MS);
   if (
-    oldestWriteIndex <= commitIndex || oldestWriteMs < COMMIT_STALL_MS || !isOverdue(oldestWriteMs, report)
+    oldestWriteIndex <= commitIndex || oldestWriteMs < limitMs || !isOverdue(oldestWriteMs, report)
   ) {
     return undefined;
   }

@@ -4,6 +4,7 @@
  * @module
  */
 import type { FollowerReport, RoleName, TrafficReport, WriteBlock } from "../../../packraft/mod.ts";
+import type { Slowness } from "../explain/slowness.ts";
 import type { Rejection } from "../explain/unreachable_reason.ts";
 
 export interface Overview {
@@ -80,6 +81,15 @@ export interface NodeDetails {
   /** Free disk space; null if unknown. */
   readonly freeBytes: number | null;
   readonly writeBlock: WriteBlock;
+  /** The duration of recent log writes. */
+  readonly diskLatencyMs: number;
+  /** The round trip to the leader; null on the leader and without contact. */
+  readonly roundTripMs: number | null;
+  /** The delays that are abnormally long. */
+  readonly slowness: readonly Slowness[];
+  /** The upper ends of the effective and the configured election timeout. */
+  readonly electionTimeoutMs: number;
+  readonly configuredTimeoutMs: number;
   readonly waitingWrites: number;
   readonly waitingReads: number;
   /** Traffic to each peer since startup. */

@@ -16,6 +16,7 @@ import { explainCluster, QUOTA_WARNING_PERCENT } from "../explain/explanation.ts
 import { explainPendingBootstrap } from "../explain/leaderless_explanation.ts";
 import { knownFreeBytes, knownKeyCount } from "../explain/node_status.ts";
 import { capitalize, describeRoleReason, formatCount, formatDuration, nodeList } from "../explain/phrases.ts";
+import { findRoundTripMs, findSlowness, isDiskHung, type Slowness } from "../explain/slowness.ts";
 import { isRejection, REJECTION_LABELS, UNREACHABLE_MESSAGES } from "../explain/unreachable_reason.ts";
 import { WRITE_BLOCK_MESSAGES } from "../explain/write_blocks.ts";
 import type { NodeActivity } from "./activity_history.ts";
@@ -71,7 +72,7 @@ export function buildOverview(
       unreachableReason: report === undefined ? UNREACHABLE_MESSAGES[unresponsive?.cause ?? "timeout"] : "",
       report: report === undefined
         ? null
-        : toNodeDetails(report, Math.max(0, expected - report.lastLogIndex)),
+        : toNodeDetails(view, report, Math.max(0, expected - report.lastLogIndex)),
     };
   });
   // A leader that rejects the status request is known only through its followers.
@@ -85,7 +86,7 @@ export function buildOverview(
     clusterId: first?.clusterId ?? "",
     clusterUid: first?.clusterUid ?? "",
     health: explainPendingBootstrap(view) === undefined
-      ? assessHealth(nodes, leader, brokenLinks, quota)
+      ? assessHealth(nodes, leader, brokenLinks, quota, countAvailableVoters(view) >= view.quorum)
       : { status: "down", text: "Waiting for all members to start" },
     leader,
     term: Math.max(0, ...cluster.reports.map(({ term }) => term)),
@@ -104,8 +105,9 @@ function countAvailableVoters(view: ClusterView): number {
   const disconnected = view.leader === undefined
     ? []
     : findUnresponsiveFollowers(view.leader).map(({ id }) => id);
+  const canWrite = (report?: NodeReport) => report?.writeBlock === "none" && !isDiskHung(report);
   return [
-    ...view.eligibleVoters.filter((node) => view.findReport(node)?.writeBlock === "none"),
+    ...view.eligibleVoters.filter((node) => canWrite(view.findReport(node))),
     ...view.rejecting.filter((node) => view.isVoter(node)),
   ].filter((node) => !disconnected.includes(node)).length;
 }
@@ -123,7 +125,7 @@ function resolveAddress(member: Member | undefined, target: Target | undefined) 
   return { host, peerPort, clientPort, httpPort };
 }
 
-function toNodeDetails(report: NodeReport, lagEntries: number): NodeDetails {
+function toNodeDetails(view: ClusterView, report: NodeReport, lagEntries: number): NodeDetails {
   const { writeBlock, readsUnconfirmed, readsUnapplied } = report;
   return {
     role: report.role,
@@ -148,6 +150,11 @@ function toNodeDetails(report: NodeReport, lagEntries: number): NodeDetails {
     dataBytes: report.dataBytes,
     freeBytes: knownFreeBytes(report, writeBlock),
     writeBlock,
+    diskLatencyMs: report.diskLatencyMs,
+    roundTripMs: findRoundTripMs(view, report.node) ?? null,
+    slowness: findSlowness(view, report.node),
+    electionTimeoutMs: report.electionTimeoutMs,
+    configuredTimeoutMs: report.configuredTimeoutMs,
     waitingWrites: report.waitingWrites,
     waitingReads: readsUnconfirmed + readsUnapplied,
     traffic: report.traffic,
@@ -264,6 +271,7 @@ function assessHealth(
   leader: number,
   brokenLinks: readonly BrokenLink[],
   quota: Overview["quota"],
+  hasQuorum: boolean,
 ): Health {
   const members = nodes.filter(({ member }) => member !== null);
   const ids = (those: readonly NodeOverview[]) => nodeList(those.map(({ node }) => node));
@@ -279,6 +287,8 @@ function assessHealth(
       text: capitalize(WRITE_BLOCK_MESSAGES[atLeader].describe(`the leader, node ${leader},`)),
     };
   }
+  const hung = assessDisks(members, "hungDisk", "not responding");
+  if (hung !== undefined) return { ...hung, status: hasQuorum ? "degraded" : "down" };
   const unresponsive = members.filter(({ report, rejection }) => report === null && rejection === null);
   if (unresponsive.length > 0) {
     return {
@@ -301,6 +311,8 @@ function assessHealth(
       } not following the leader`,
     };
   }
+  const slow = assessDisks(members, "disk", "slow");
+  if (slow !== undefined) return slow;
   const lagging = members.filter(({ report }) => (report?.lagEntries ?? 0) > 0);
   const maxLag = Math.max(0, ...lagging.map(({ report }) => report?.lagEntries ?? 0));
   if (lagging.length > 0) {
@@ -319,6 +331,19 @@ function assessHealth(
     return { status: "degraded", text: `The storage quota is ${percent}% full` };
   }
   return { status: "healthy", text: "Healthy" };
+}
+
+function assessDisks(
+  nodes: readonly NodeOverview[],
+  kind: Slowness["kind"],
+  state: string,
+): Health | undefined {
+  const ids = nodes.filter(({ report }) => report?.slowness.some((one) => one.kind === kind)).map((
+    { node },
+  ) => node);
+  if (ids.length === 0) return undefined;
+  const subject = ids.length === 1 ? `disk of ${nodeList(ids)} is` : `disks of ${nodeList(ids)} are`;
+  return { status: "degraded", text: `The ${subject} ${state}` };
 }
 
 function assessRejections(nodes: readonly NodeOverview[]): Health | undefined {

@@ -258,6 +258,9 @@ export const SCHEMAS: Fields = {
     ...each(INTEGER, "waiting_writes", "waiting_reads"),
     ...each(nullable(INTEGER), "leader", "age_ms", "key_count", "free_bytes"),
     is_stale: BOOLEAN,
+    ...each(INTEGER, "disk_latency_ms", "election_timeout_ms", "configured_timeout_ms"),
+    round_trip_ms: nullable(INTEGER),
+    slowness: array(object({ kind: STRING, delay_ms: INTEGER })),
     log: object(each(INTEGER, "first", "snapshot", "applied", "committed", "durable", "last")),
     traffic: array(
       object(
@@ -277,7 +280,7 @@ export const SCHEMAS: Fields = {
       object({
         role: MEMBER_ROLE,
         mode: STRING,
-        ...each(INTEGER, "node", "match_index", "since_contact_ms"),
+        ...each(INTEGER, "node", "match_index", "since_contact_ms", "round_trip_ms", "ack_ms"),
       }),
     ),
   }),

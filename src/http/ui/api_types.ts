@@ -15,7 +15,9 @@ type Json<T> = T extends readonly (infer Item)[] ? Json<Item>[]
   : T extends object
     ? { [Name in keyof T as Name extends "id" ? "node" : SnakeCase<Name>]: JsonField<Name, T[Name]> }
   : T;
-type JsonField<Name, T> = Name extends "leader" ? T | null : Name extends "role" ? SnakeCase<T> : Json<T>;
+type JsonField<Name, T> = Name extends "leader" ? T | null
+  : Name extends "role" | "kind" ? SnakeCase<T>
+  : Json<T>;
 
 export type Overview = Json<model.Overview>;
 export type NodeOverview = Json<model.NodeOverview>;

@@ -171,6 +171,7 @@ const TRACKED_EVENTS: ReadonlySet<ReplicaEvent["kind"]> = new Set([
   "configuration",
   "removed",
   "leadershipRequested",
+  "diskStepDown",
   "transferStarted",
   "diverged",
   "superseded",

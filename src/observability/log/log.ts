@@ -91,6 +91,7 @@ const LEVELS: Readonly<Partial<Record<ReplicaEvent["kind"], LogLevel>>> = {
   snapshotRejected: "warn",
   logUnreadable: "warn",
   clockJump: "warn",
+  diskStepDown: "warn",
   snapshotUnreadable: "warn",
   superseded: "warn",
   transferFailed: "warn",

@@ -234,6 +234,12 @@ export function formatReplicaEvent(event: ReplicaEvent): string {
       return `failed to save a snapshot: ${event.reason}`;
     case "snapshotRejected":
       return `rejected a snapshot from node ${event.from}, which will retry: ${event.reason}`;
+    case "electionTimeoutChanged":
+      return event.timeoutMs > event.configuredMs
+        ? `lengthened its election timeout to ${event.timeoutMs} ms after late messages or a failed election`
+        : `is back at its configured election timeout of ${event.configuredMs} ms`;
+    case "diskStepDown":
+      return `is handing over leadership because of its disk: ${event.reason}`;
     case "clockJump":
       return `detected that ${formatClockJump(event)}`;
     case "logUnreadable":

@@ -86,6 +86,7 @@ export function collectMetrics(internals: NodeInternals, metrics: NodeMetrics): 
   const report = internals.replica.status();
   return [
     ...nodeFamilies(internals, report),
+    ...timingFamilies(report),
     ...usageFamilies(internals),
     ...queueFamilies(internals, metrics.wallNow()),
     ...historyFamilies(internals),
@@ -133,6 +134,31 @@ function nodeFamilies({ replica }: NodeInternals, report: Report): Family[] {
       "drafty_disk_full",
       "1 if writes are blocked by a full disk or a resource limit, otherwise 0.",
       report.writeBlock === "none" ? 0 : 1,
+    ),
+  ];
+}
+
+function timingFamilies(report: Report): Family[] {
+  return [
+    gauge(
+      "drafty_election_timeout_seconds",
+      "Upper end of the effective election timeout.",
+      report.electionTimeoutMs / 1_000,
+    ),
+    gauge(
+      "drafty_election_timeout_configured_seconds",
+      "Upper end of the configured election timeout.",
+      report.configuredTimeoutMs / 1_000,
+    ),
+    gauge(
+      "drafty_disk_wait_seconds",
+      "Time that a pending log write has had no response from the disk.",
+      report.diskWaitMs / 1_000,
+    ),
+    gauge(
+      "drafty_event_loop_pause_seconds",
+      "Longest delay of the event loop in the last 30 s.",
+      report.pauseMs / 1_000,
     ),
   ];
 }
@@ -244,6 +270,22 @@ function logFamilies({ replica, logBytes }: NodeInternals, report: Report): Fami
         0,
       ),
       samples: perFollower(({ sinceContactMs }) => sinceContactMs / 1_000),
+    },
+    {
+      ...gauge(
+        "drafty_follower_round_trip_seconds",
+        "Latest heartbeat round trip to each follower. Leader only.",
+        0,
+      ),
+      samples: perFollower(({ roundTripMs }) => roundTripMs / 1_000),
+    },
+    {
+      ...gauge(
+        "drafty_follower_ack_seconds",
+        "Latest time to replicate and fsync on each follower. Leader only.",
+        0,
+      ),
+      samples: perFollower(({ ackMs }) => ackMs / 1_000),
     },
   ];
 }

@@ -6,32 +6,81 @@
 import type { HostInfo } from "../../replica/mod.ts";
 import { VERSION } from "../../version.ts";
 
+/** A pause is underestimated by up to this much. */
+const TICK_MS = 100;
+const TICKS_PER_SECOND = 1_000 / TICK_MS;
+const PAUSE_WINDOW_MS = 30_000;
+
+export interface HostMonitor {
+  readonly sample: () => HostInfo;
+  /** Call once the directory exists. It then repeats every second. */
+  measureFreeSpace(): Promise<void>;
+  stop(): void;
+}
+
 /**
- * Returns a function that samples the host information. Uptime counts from this call, and free space is
- * measured on the file system of `directory`.
+ * Samples the host in the background, because even `statfs` blocks on a hung disk. Uptime counts from this call, and
+ * free space is measured on the file system of `directory`.
  */
-export async function createHostInfoProvider(
+export async function startHostMonitor(
   directory: string,
   warnings: () => readonly string[],
-): Promise<() => HostInfo> {
+): Promise<HostMonitor> {
   const startMs = performance.now();
-  const { statfsSync } = await import("node:fs");
+  const { statfs } = await import("node:fs/promises");
   // Without --allow-sys=statfs, report 0 rather than fail or prompt.
   const isAllowed = Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state === "granted";
-  const freeBytes = () => {
-    try {
-      const { bavail, bsize } = statfsSync(directory);
-      return bavail * bsize;
-    } catch {
-      return 0; // the directory or its disk is gone
-    }
+  let freeBytes = 0;
+  let isMeasuring = false;
+  const measureFreeSpace = async () => {
+    if (!isAllowed || isMeasuring) return;
+    isMeasuring = true;
+    // It fails if the directory or its disk is gone.
+    freeBytes = await statfs(directory).then(({ bavail, bsize }) => bavail * bsize, () => 0);
+    isMeasuring = false;
   };
-  return () => ({
-    version: VERSION,
-    uptimeMs: performance.now() - startMs,
-    freeBytes: isAllowed ? freeBytes() : 0,
-    warnings: warnings(),
-  });
+  // Raft's timers cannot measure pauses: a follower's is due only after a whole election timeout.
+  const pauses = new RecentMaximum(PAUSE_WINDOW_MS);
+  let [tickCount, tickMs] = [0, startMs];
+  const timer = setInterval(() => {
+    const nowMs = performance.now();
+    // Startup blocks the event loop by design.
+    if (++tickCount > TICKS_PER_SECOND) pauses.add(Math.max(0, nowMs - tickMs - TICK_MS), nowMs);
+    if (tickCount % TICKS_PER_SECOND === 0) void measureFreeSpace();
+    tickMs = nowMs;
+  }, TICK_MS);
+  Deno.unrefTimer(timer);
+  return {
+    sample: () => ({
+      version: VERSION,
+      uptimeMs: performance.now() - startMs,
+      freeBytes,
+      pauseMs: pauses.value,
+      warnings: warnings(),
+    }),
+    measureFreeSpace,
+    stop: () => clearInterval(timer),
+  };
+}
+
+/** The maximum over a sliding window that ends at the latest sample. */
+export class RecentMaximum {
+  readonly #windowMs: number;
+  /** Oldest and largest first. */
+  #samples: { readonly value: number; readonly atMs: number }[] = [];
+
+  constructor(windowMs: number) {
+    this.#windowMs = windowMs;
+  }
+
+  get value(): number {
+    return this.#samples[0]?.value ?? 0;
+  }
+
+  add(value: number, atMs: number): void {
+    this.#samples = this.#samples.filter((old) => old.value > value && atMs - old.atMs < this.#windowMs);
+    this.#samples.push({ value, atMs });
+  }
 }
 
 /**

@@ -6,7 +6,7 @@
 import { AccessPolicy, type Grant, parseTokenFile, serializeGrant } from "../../auth/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import type { Log } from "../../node/mod.ts";
-import { readPrivateText, watchFiles } from "./fs/private_files.ts";
+import { type ReadFile, readPrivateText, watchFiles } from "./fs/private_files.ts";
 
 const EXPIRY_CHECK_MS = 1_000;
 
@@ -27,7 +27,7 @@ export async function watchAccessPolicy(
 ): Promise<WatchedAccessPolicy> {
   if (path === undefined) return { access: new AccessPolicy(), stop: () => {} };
   const sha256 = await loadSha256();
-  const read = () => parseTokenFile(readPrivateText(path), path);
+  const read = (readFile?: ReadFile) => parseTokenFile(readPrivateText(path, undefined, readFile), path);
   let grants = markExpired(read());
   const access = new AccessPolicy({ grants, sha256 });
   // Polled, because a timer for the expiry time would not follow adjustments of the wall clock.
@@ -46,9 +46,9 @@ export async function watchAccessPolicy(
   Deno.unrefTimer(timer);
   const stopWatching = watchFiles(
     [path],
-    () => {
+    (readFile) => {
       const before = grants;
-      grants = markExpired(read());
+      grants = markExpired(read(readFile));
       access.hasReloadFailed = false;
       access.replace(grants);
       log(`reloaded ${path}: ${grants.length} ${grants.length === 1 ? "token" : "tokens"}`, {

@@ -14,7 +14,7 @@ import {
 } from "../../raft/mod.ts";
 import type { RequestContext } from "./request_context.ts";
 import { ClusterRequests } from "./cluster_requests.ts";
-import { buildStatus, leaderWarnings } from "./status.ts";
+import { buildStatus, leaderWarnings, type Timings } from "./status.ts";
 import { openWatchStream, WatchStream } from "./watch_stream.ts";
 import { ReadRequests } from "./read_requests.ts";
 import {
@@ -43,6 +43,7 @@ export interface RequestsOptions<Requester>
   readonly hasResponseBudget: () => boolean;
   readonly isIterationLong: () => boolean;
   readonly hostInfo: () => HostInfo;
+  readonly timings: () => Timings;
   readonly warnings: () => readonly string[];
   readonly requestSnapshot: (requester: Requester) => void;
   readonly subscribed: (requester: Requester, stream: WatchStream) => void;
@@ -134,6 +135,7 @@ export class Requests<Requester> {
       roleReason: this.#roleReason,
       roleSinceMs: this.#roleSinceMs,
       writeBlock: this.#options.writeBlock(),
+      timings: this.#options.timings(),
       warnings: [
         ...host.warnings,
         ...this.#options.warnings(),

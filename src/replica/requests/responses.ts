@@ -71,6 +71,8 @@ export interface HostInfo {
   readonly uptimeMs: number;
   /** Free space on the data directory's file system; 0 if unknown. */
   readonly freeBytes: number;
+  /** The longest recent delay of the event loop. Absent if it is not measured. */
+  readonly pauseMs?: number;
   /** Each is displayed after a prefix such as "node 1: ". */
   readonly warnings: readonly string[];
 }

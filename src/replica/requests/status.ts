@@ -18,11 +18,17 @@ import { membersBelow } from "./level_gate.ts";
 import { type HostInfo, nodeList } from "./responses.ts";
 import { truncateUtf8 } from "./truncate.ts";
 
+export type Timings = Pick<
+  ClientResponseOf<"StatusResponse">,
+  "configuredTimeoutMs" | "diskLatencyMs" | "diskWaitMs"
+>;
+
 /** The inputs that don't come from the Raft core. */
 export interface StatusInputs {
   readonly store: ReplicatedState;
   readonly clusterId: string;
   readonly host: HostInfo;
+  readonly timings: Timings;
   readonly roleReason: string;
   readonly roleSinceMs: number;
   readonly writeBlock: WriteBlock;
@@ -75,6 +81,8 @@ export function buildStatus(
     transferTo: roleState.name === "leader" ? roleState.transfer?.to ?? 0 : 0,
     votes: voteReports(view),
     electionTimeoutMs: Math.ceil(view.electionTimeoutMs),
+    ...inputs.timings,
+    pauseMs: Math.round(host.pauseMs ?? 0),
     isOutOfSync: view.isOutOfSync,
     ...(warnings.length === 0 ? {} : { warnings: warnings.map(truncateReason) }),
     clusterId,
@@ -148,7 +156,15 @@ function followerReports({ roleState, configuration, nowMs }: RaftView): Followe
     const progress = roleState.progress.get(id);
     if (progress === undefined) return [];
     const { mode, matchIndex, lastContactMs } = progress;
-    return [{ id, role, mode, matchIndex, sinceContactMs: Math.max(0, Math.round(nowMs - lastContactMs)) }];
+    return [{
+      id,
+      role,
+      mode,
+      matchIndex,
+      sinceContactMs: Math.max(0, Math.round(nowMs - lastContactMs)),
+      roundTripMs: Math.round(progress.roundTripMs),
+      ackMs: Math.round(progress.ackMs),
+    }];
   });
 }
 

@@ -51,6 +51,10 @@ export function report(node: number, fields: Partial<NodeReport> = {}): NodeRepo
     transferTo: 0,
     votes: [],
     electionTimeoutMs: 270,
+    configuredTimeoutMs: fields.electionTimeoutMs ?? 270,
+    diskLatencyMs: 1,
+    diskWaitMs: 0,
+    pauseMs: 2,
     isOutOfSync: false,
     version: "0.1.0",
     uptimeMs: 3_600_000,
@@ -71,7 +75,16 @@ export function report(node: number, fields: Partial<NodeReport> = {}): NodeRepo
 }
 
 export function follower(id: number, fields: Partial<FollowerReport> = {}): FollowerReport {
-  return { id, role: "voter", mode: "replicate", matchIndex: 57, sinceContactMs: 12, ...fields };
+  return {
+    id,
+    role: "voter",
+    mode: "replicate",
+    matchIndex: 57,
+    sinceContactMs: 12,
+    roundTripMs: 1,
+    ackMs: 2,
+    ...fields,
+  };
 }
 
 /** Node 1, the leader in term 3. */

@@ -13,6 +13,7 @@ const CONTEXT = {
   store: new Fixture(VOTERS).replica.store,
   clusterId: "drafty",
   host: NO_HOST,
+  timings: { configuredTimeoutMs: 270, diskLatencyMs: 0, diskWaitMs: 0 },
   roleSinceMs: 0,
   writeBlock: "none" as const,
   warnings: [],
@@ -53,6 +54,10 @@ Deno.test("a freshly started node reports its initial state and no leader", () =
     transferTo: 0,
     votes: [],
     electionTimeoutMs: createRaftOptions(VOTERS).electionTimeoutMs.max,
+    configuredTimeoutMs: createRaftOptions(VOTERS).electionTimeoutMs.max,
+    diskLatencyMs: 0,
+    diskWaitMs: 0,
+    pauseMs: 0,
     isOutOfSync: false,
     clusterId: "drafty",
     clusterUid: createConfiguration(VOTERS).clusterUid,
@@ -127,8 +132,8 @@ Deno.test("a leader reports its election, and each follower's progress and last 
   const { role, roleReason, roleMs, leader, followers } = fetchStatus(fixture);
   assertEquals([role, roleReason, roleMs, leader], ["leader", formatRoleReason("elected", 2, 3), 30, 1]);
   assertEquals(followers, [
-    { id: 2, role: "voter", mode: "replicate", matchIndex: 1, sinceContactMs: 20 },
-    { id: 3, role: "voter", mode: "probe", matchIndex: 0, sinceContactMs: 30 },
+    { id: 2, role: "voter", mode: "replicate", matchIndex: 1, sinceContactMs: 20, roundTripMs: 0, ackMs: 0 },
+    { id: 3, role: "voter", mode: "probe", matchIndex: 0, sinceContactMs: 30, roundTripMs: 0, ackMs: 0 },
   ]);
 });
 

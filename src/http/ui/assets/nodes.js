@@ -8,8 +8,15 @@ import { request } from "./api.js";
 import { count, displayRole, duration, pluralize, size } from "./format.js";
 import { isBehind, lag, legend, strip, visibleRange } from "./logs.js";
 import { actionButton, card, detailed, field, table } from "./widgets.js";
-/** @import { NodeOverview } from "../api_types.ts" */
+/** @import { NodeDetails, NodeOverview } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
+
+const SLOWNESS_LABELS = {
+  hung_disk: "Disk hung for",
+  disk: "Slow disk:",
+  link: "Slow link:",
+  host: "Paused for",
+};
 
 /** @param {App} app */
 export function nodeTable(app) {
@@ -32,8 +39,9 @@ export function nodeTable(app) {
         report.write_block === "none"
           ? size(report.data_bytes)
           : h("b", { class: "error" }, "Writes blocked"),
-        report.free_bytes !== null && `${size(report.free_bytes)} free on disk`,
+        report.free_bytes !== null && `${size(report.free_bytes)} free`,
       ),
+    Latency: ({ report }) => report && latency(report),
     Uptime: ({ report }) => report && detailed(duration(report.uptime_ms), `version ${report.version}`),
     Actions: isAdmin && ((node) => node.member && nodeActions(app, node)),
   });
@@ -45,12 +53,28 @@ export function nodeTable(app) {
   );
 }
 
+/** @param {NodeDetails} report */
+function latency({ slowness, disk_latency_ms, round_trip_ms, election_timeout_ms, configured_timeout_ms }) {
+  const format = (/** @type {number} */ ms) => ms === 0 ? "<1 ms" : duration(ms);
+  const problems = slowness.map(({ kind, delay_ms }) => `${SLOWNESS_LABELS[kind]} ${duration(delay_ms)}`);
+  return detailed(
+    problems.length > 0
+      ? h("b", { class: "error" }, problems.join(" · "))
+      : `Disk ${format(disk_latency_ms)}${round_trip_ms === null ? "" : ` · link ${format(round_trip_ms)}`}`,
+    [
+      `Election timeout ${duration(election_timeout_ms)}`,
+      election_timeout_ms > configured_timeout_ms && [h("br", null), "(lengthened)"],
+    ],
+  );
+}
+
 /** @param {App} app @param {NodeOverview} node */
 function nodeActions(app, { node, report, member }) {
   const { leader, voters } = app.overview;
   const post = (/** @type {string} */ path) => request(path, { method: "POST", json: { node } });
   const remaining = voters.total - (member === "voter" ? 1 : 0);
-  const isAvailable = report?.write_block === "none" && report.role !== "rejoining";
+  const isAvailable = report?.write_block === "none" && report.role !== "rejoining" &&
+    !report.slowness.some(({ kind }) => kind === "hung_disk");
   const available = Math.min(remaining, voters.available - (member === "voter" && isAvailable ? 1 : 0));
   const spare = available - (Math.floor(remaining / 2) + 1);
   const outlook = spare < 0

@@ -9,6 +9,32 @@ const POLL_INTERVAL_MS = 1_000;
 /** A larger file means that the path is wrong. */
 const MAX_BYTES = 1024 * 1024;
 
+/** Returns a small text file, or throws the error from reading it. */
+export type ReadFile = (path: string) => { readonly info: Deno.FileInfo; readonly text: string };
+
+export const readFileSync: ReadFile = (path) => ({
+  info: requireSmallFile(Deno.statSync(path)),
+  text: Deno.readTextFileSync(path),
+});
+
+/** Reads the files in the background, so that a reload can share its synchronous validation with startup. */
+async function prefetch(paths: readonly string[]): Promise<ReadFile> {
+  const results = await Promise.allSettled(paths.map(async (path) => (
+    { info: requireSmallFile(await Deno.stat(path)), text: await Deno.readTextFile(path) }
+  )));
+  return (path) => {
+    const result = results[paths.indexOf(path)];
+    if (result?.status === "fulfilled") return result.value;
+    throw result?.reason ?? new Error(`${path} is not watched`);
+  };
+}
+
+function requireSmallFile(info: Deno.FileInfo): Deno.FileInfo {
+  if (info.size > MAX_BYTES) throw new Error(`file exceeds ${MAX_BYTES} B`);
+  if (!info.isFile) throw new Error("not a regular file");
+  return info;
+}
+
 /**
  * Reads a text file that must be accessible only to its owner. Its group may read it too if it is read-only or
  * belongs to root, since that is how a non-root process gets access to a Kubernetes Secret.
@@ -16,17 +42,16 @@ const MAX_BYTES = 1024 * 1024;
  * @param ifMissing advice for the error message if the file does not exist
  * @throws {ConfigError} if the file is unreadable or accessible to other users
  */
-export function readPrivateText(path: string, ifMissing = "create it or copy it from another node"): string {
+export function readPrivateText(
+  path: string,
+  ifMissing = "create it or copy it from another node",
+  read: ReadFile = readFileSync,
+): string {
   let text: string;
   let mode: number | null;
   let uid: number | null;
   try {
-    using file = Deno.openSync(path);
-    const info = file.statSync();
-    ({ mode, uid } = info);
-    if (info.size > MAX_BYTES) throw new Error(`file exceeds ${MAX_BYTES} B`);
-    text = info.isFile ? Deno.readTextFileSync(path) : "";
-    if (!info.isFile) throw new Error("not a regular file");
+    ({ text, info: { mode, uid } } = read(path));
   } catch (error) {
     const reason = error instanceof Deno.errors.NotFound ? `no such file; ${ifMissing}` : errorMessage(error);
     throw new ConfigError(path, `cannot be read: ${reason}`, { code: "noSecretFile" });
@@ -79,28 +104,35 @@ function tryStat(path: string): Deno.FileInfo | undefined {
 }
 
 /**
- * Polls the files and calls `reload` when one is modified or replaced. Returns a function that stops polling.
+ * Polls the files in the background and calls `reload` with their contents when one is modified or replaced.
+ * Returns a function that stops polling.
  *
  * If `reload` throws, it is retried on every poll: the failure may be transient, such as EMFILE, and a
  * revoked token must not stay valid. `onError` is called once per version of the files.
  */
 export function watchFiles(
   paths: readonly string[],
-  reload: () => void,
+  reload: (read: ReadFile) => void,
   onError: (reason: string) => void,
   intervalMs: number = POLL_INTERVAL_MS,
 ): () => void {
-  let loaded = paths.map(fingerprint).join();
+  let loaded = paths.map(tryStat).map(fingerprint).join();
   let seen = loaded;
   let reported: string | undefined;
-  const timer = setInterval(() => {
-    const now = paths.map(fingerprint).join();
+  let isStopped = false;
+  let polling: Promise<void> | undefined;
+  const stat = async () =>
+    (await Promise.all(paths.map((path) => Deno.stat(path).catch(() => undefined)))).map(fingerprint).join();
+  const poll = async () => {
+    const now = await stat();
     // Wait until the files are stable for one interval, since a partly written file could look valid.
     const isSettled = now === seen;
     seen = now;
     if (!isSettled || now === loaded) return;
+    const read = await prefetch(paths);
+    if (await stat() !== now || isStopped) return;
     try {
-      reload();
+      reload(read);
       loaded = now;
       reported = undefined;
     } catch (error) {
@@ -108,13 +140,17 @@ export function watchFiles(
       if (reported !== now) onError(errorMessage(error));
       reported = now;
     }
-  }, intervalMs);
+  };
+  // One poll at a time, or a hung disk would use up the thread pool.
+  const timer = setInterval(() => polling ??= poll().finally(() => polling = undefined), intervalMs);
   Deno.unrefTimer(timer);
-  return () => clearInterval(timer);
+  return () => {
+    isStopped = true;
+    clearInterval(timer);
+  };
 }
 
-function fingerprint(path: string): string {
-  const info = tryStat(path);
+function fingerprint(info: Deno.FileInfo | undefined): string {
   return [info?.ino, info?.size, info?.mode, info?.mtime?.getTime(), info?.ctime?.getTime()].join(" ");
 }
 

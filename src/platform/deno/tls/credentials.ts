@@ -13,7 +13,7 @@ import {
   parseCertificateIdentity,
   splitPemCertificates,
 } from "../../../../packraft/mod.ts";
-import { readPrivateText } from "../fs/private_files.ts";
+import { type ReadFile, readFileSync, readPrivateText } from "../fs/private_files.ts";
 
 const CURVES = ["prime256v1", "secp384r1", "secp521r1"];
 const MIN_RSA_BITS = 2_048;
@@ -64,12 +64,14 @@ export function readCredentials(
   paths: CredentialPaths,
   owner: CertificateIdentity,
   nowMs: number,
+  read: ReadFile = readFileSync,
 ): Credentials {
   const key = readPrivateText(
     paths.key,
     "each node needs its own key, generated with its certificate",
+    read,
   );
-  const [ca, cert] = [readCertificates(paths.ca), readCertificates(paths.cert)];
+  const [ca, cert] = [readCertificates(paths.ca, read), readCertificates(paths.cert, read)];
   const caCertificates = parseCertificates(ca, paths.ca);
   const [certificate, ...chain] = parseCertificates(cert, paths.cert) as [
     X509Certificate,
@@ -166,8 +168,8 @@ function parsePrivateKey(text: string, path: string): KeyObject {
  * Reads a file and keeps only its PEM certificates. The TLS stack silently skips a block that does not start
  * a line, as after a byte order mark, so validation would pass but every handshake would fail.
  */
-function readCertificates(path: string): string {
-  const text = readText(path);
+function readCertificates(path: string, read: ReadFile): string {
+  const text = readText(path, read);
   const pems = splitPemCertificates(text);
   if (text.split(/-----BEGIN CERTIFICATE(?! REQUEST)/).length - 1 > pems.length) {
     throw new CredentialsError(`${path} contains a truncated certificate; copy the complete file again`);
@@ -175,9 +177,9 @@ function readCertificates(path: string): string {
   return pems.map((pem) => `${pem}\n`).join("");
 }
 
-function readText(path: string): string {
+function readText(path: string, read: ReadFile): string {
   try {
-    return Deno.readTextFileSync(path);
+    return read(path).text;
   } catch (error) {
     const reason = error instanceof Deno.errors.NotFound ? "no such file" : String(error).split("\n")[0];
     throw new CredentialsError(`cannot read ${path}: ${reason}; check [tls] in the configuration`);

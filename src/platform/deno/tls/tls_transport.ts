@@ -8,7 +8,7 @@ import type { Log, NodeCertificate, TlsConfig } from "../../../node/mod.ts";
 import { type Dialer, dialPlaintext } from "../net/connecting.ts";
 import { type CredentialPaths, CredentialsError, readCredentials } from "./credentials.ts";
 import type { PortFactory } from "../net/listen.ts";
-import { watchFiles } from "../fs/private_files.ts";
+import { type ReadFile, watchFiles } from "../fs/private_files.ts";
 import { TlsIdentity } from "./tls.ts";
 import { TlsPort } from "./tls_port.ts";
 
@@ -39,7 +39,7 @@ export class TlsTransport implements NodeCertificate {
     this.#identity = new TlsIdentity(this.#read());
     this.#stopWatching = watchFiles(
       Object.values(this.#paths),
-      () => this.#reload(),
+      (readFile) => this.#reload(readFile),
       (reason) =>
         options.log(`failed to reload its certificate, keeping the previous one: ${reason}`, {
           level: "warn",
@@ -86,8 +86,8 @@ export class TlsTransport implements NodeCertificate {
    * Invalid files leave the current credentials in place, since a rotation may have replaced only some so
    * far.
    */
-  #reload(): void {
-    this.#identity.renew(this.#read());
+  #reload(readFile: ReadFile): void {
+    this.#identity.renew(this.#read(readFile));
     this.#options.log(`reloaded its certificate, valid until ${formatDate(this.expiresAtMs)}`, {
       level: "info",
       fields: { event: "certificate_reloaded" },
@@ -107,9 +107,9 @@ export class TlsTransport implements NodeCertificate {
     if (this.warning !== undefined) this.#options.log(this.warning, { level: "warn" });
   }
 
-  #read() {
+  #read(readFile?: ReadFile) {
     const { clusterId: cluster, node } = this.#options;
-    return readCredentials(this.#paths, { cluster, node }, Date.now());
+    return readCredentials(this.#paths, { cluster, node }, Date.now(), readFile);
   }
 }
 

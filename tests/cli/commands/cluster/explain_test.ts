@@ -160,6 +160,8 @@ netTest(
         mode: "replicate",
         match_index: 50,
         since_contact_ms: 5_000,
+        round_trip_ms: 1,
+        ack_ms: 2,
       });
     }),
 );
