@@ -71,6 +71,7 @@ export interface Rules {
   matchesAdmission(admission: number, round: number): boolean;
   mayBootstrap(isForced: boolean, hasSeenHistory: boolean): boolean;
   usesPreVote(): boolean;
+  adaptsElectionTimeout(): boolean;
   matchesRound(round: number, requestRound: number): boolean;
   readRequestsCovered(position: number, inFlightCount: number): number;
   requiredRejoinResponses(voterCount: number): number;
@@ -250,6 +251,9 @@ export const RAFT_RULES: Rules = {
 
   /** Check that an election is winnable before incrementing the term (PreVote; thesis, 9.6). */
   usesPreVote: () => true,
+
+  /** No fixed timeout suits both a fast cluster and a slow one (`election_timeout.ts`). */
+  adaptsElectionTimeout: () => true,
 
   /** A response to an earlier ReadIndexRequest is not valid for later reads (thesis, 6.4). */
   matchesRound: (round, requestRound) => round === requestRound,

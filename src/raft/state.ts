@@ -121,7 +121,7 @@ export class ServerState {
     this.applyingIndex = this.snapshot.index;
     this.lastApplied = this.snapshot.index;
     this.nowMs = nowMs;
-    this.electionTimeout = new ElectionTimeout(options.electionTimeoutMs);
+    this.electionTimeout = new ElectionTimeout(options.electionTimeoutMs, this.rules.adaptsElectionTimeout());
     this.duplicateIds = new DuplicateIdDetector(options.electionTimeoutMs.max);
   }
 

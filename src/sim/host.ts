@@ -52,7 +52,7 @@ import { InstrumentedStorage } from "./checkers/instrumented_storage.ts";
 import { crashViolation, Violation } from "./checkers/violation.ts";
 import type { HostStatus, HostWorld } from "./host_world.ts";
 import type { Mutant, MutantHooks } from "./mutant.ts";
-import type { Settings } from "./settings.ts";
+import { type Settings, SYNC_MS } from "./settings.ts";
 
 const DISK_STATE_SUFFIXES = {
   intact: "",
@@ -69,7 +69,6 @@ const CLUSTER = "sim";
 
 /** Path of the data directory on each host's disk. */
 export const DATA_PATH = "/data";
-const SYNC_MS = 0.3;
 /** The duration of any other disk call. */
 const CALL_MS = 0.01;
 /** The fraction of disk calls that a stall delays. */
@@ -132,6 +131,7 @@ export class Host {
       beforeOperation: (operation, path) => this.#beforeOperation(operation, path),
     });
     this.diskFaults = new DiskFaultInjector(this.disk, diskRandom);
+    this.diskFaults.syncMs = world.settings.syncMs;
     if (world.mutant?.lyingSync) this.disk.faults.lyingSync = 1;
     this.#hooks.disk?.(this.disk);
   }
@@ -147,6 +147,11 @@ export class Host {
   /** Whether the process is blocked for much longer than a healthy disk would explain. */
   get isPaused(): boolean {
     return (this.#process?.blockedUntilMs ?? 0) > this.#world.queue.nowMs + 30 * SYNC_MS;
+  }
+
+  /** Whether an fsync is in flight. */
+  get isSyncing(): boolean {
+    return this.#process?.diskCalls.some(isSync) ?? false;
   }
 
   get port(): number {
@@ -398,6 +403,12 @@ export class Host {
   #beforeOperation(operation: DiskOperation, path: string): void {
     // Nothing can be written after a power cut, although the node's code may still be running.
     if (this.#process?.isAlive === false) throw new PowerCut();
+    if (this.#process?.isInIteration && this.isUp && this.#replica?.isServing) {
+      // Thrown from an event of its own, because the node would handle it as a disk failure.
+      this.#world.queue.after(0, () => {
+        throw new Violation("no-blocking-io", `node ${this.id} blocked its event loop to ${operation} ${path}`);
+      });
+    }
     if (operation === "sync" || operation === "syncDirectory") this.#process?.wait(SYNC_MS);
     try {
       this.diskFaults.before(operation, path);
@@ -453,6 +464,7 @@ export class Host {
   }
 
   #die(): void {
+    if (this.isSyncing) this.disk.counts.interruptedSync++;
     this.#process?.kill();
     this.#process = undefined;
     this.#node = this.#replica = undefined;
@@ -466,6 +478,10 @@ export class Host {
     this.#clock.set(localMs, rate);
     this.#process?.onClockChange(beforeMs);
   }
+}
+
+function isSync({ method }: DiskCall): boolean {
+  return method === "sync" || method === "syncDirectory";
 }
 
 /** Thrown when power is cut in the middle of a disk operation. */
@@ -499,10 +515,9 @@ class DiskFaultInjector {
     this.#stallUpToMs = upToMs;
   }
 
-  latencyMs({ method }: DiskCall): number {
-    const isSync = method === "sync" || method === "syncDirectory";
-    const latencyMs = isSync ? this.syncMs : CALL_MS;
-    if (this.#stallUpToMs === 0 || this.#random.next() >= this.#stallRatios[isSync ? "sync" : "other"]) {
+  latencyMs(call: DiskCall): number {
+    const latencyMs = isSync(call) ? this.syncMs : CALL_MS;
+    if (this.#stallUpToMs === 0 || this.#random.next() >= this.#stallRatios[isSync(call) ? "sync" : "other"]) {
       return latencyMs;
     }
     this.#disk.counts.stall++;

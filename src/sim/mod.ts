@@ -23,7 +23,7 @@ export { formatColumns } from "./report/columns.ts";
 export { formatReport, formatTrace, invariantTitle, type TestedProperty } from "./report/report.ts";
 export { type ShrinkResult, shrinkSteps } from "./report/shrink.ts";
 export { catchFailure, checkHistory, type Failure, type RunOptions, type RunResult } from "./run.ts";
-export { runVariant, toRunOptions, type Variant } from "./variant.ts";
+export { runVariant, selectScenario, toRunOptions, type Variant } from "./variant.ts";
 export { FIGURE_7_LOGS } from "./scenarios/replication.ts";
 export type { Settings } from "./settings.ts";
 export type { SimClient } from "./workload/client.ts";

@@ -82,6 +82,8 @@ export interface Settings {
   readonly maxInflightAppends: number;
   readonly maxBatchCommands: number;
   readonly shortWrite: number;
+  /** How long an fsync takes. The longer, the more faults find one in flight. */
+  readonly syncMs: number;
   /** Small segments and frequent snapshots. */
   readonly segmentBytes: number;
   readonly snapshotAfterBytes: number;
@@ -98,6 +100,9 @@ export interface Settings {
 export type SettingsOverride = {
   readonly [Name in keyof Settings]?: Settings[Name] | Partial<Settings[Name]>;
 };
+
+/** The duration of an fsync on a fast disk. */
+export const SYNC_MS = 0.3;
 
 export const NO_FAULTS: FaultRates = {
   partition: 0,
@@ -178,6 +183,7 @@ export function generateSettings(seed: number, override: SettingsOverride = {}):
     leaderIsolation: new Random(seed, "ambushes").pick([0, 0, 0, 0, 0, 0, 0.5, 0.9]),
     loadedLogBytes: new Random(seed, "loaded").pick([0, 1_000, 1_000_000]),
     maxBatchCommands: new Random(seed, "at once").pick([1, 3, 512, 512]),
+    syncMs: new Random(seed, "fsync").pick([SYNC_MS, SYNC_MS, 5, 50]),
     lingerMs: random.chance(0.05) ? 0 : 10_000,
     maxAppendBytes: random.pick([64, 1_000, 1_000_000]),
     maxInflightAppends: random.pick([1, 4, 64]),

@@ -3,11 +3,15 @@
  *
  * @module
  */
+import { Random } from "../platform/virtual/mod.ts";
 import { runScenario, type Scenario, type ScenarioRunOptions } from "./dsl/scenario.ts";
 import { generateStorm } from "./faults/storm.ts";
 import type { Mutant } from "./mutant.ts";
 import { type RunOptions, type RunResult, runSeed } from "./run.ts";
+import { SLOW_RUNS } from "./slow/runs.ts";
 import { runWithLibrary } from "./workload/library_run.ts";
+
+const SLOW_RUN_RATIO = 0.2;
 
 /** Everything besides the seed that determines a run. */
 export interface Variant {
@@ -26,8 +30,17 @@ export function runVariant(
   options: Omit<ScenarioRunOptions, "mutant">,
 ): RunResult | Promise<RunResult> {
   const all = { ...toRunOptions(variant, seed), ...options };
-  if (variant.scenario !== undefined) return runScenario(variant.scenario, seed, all);
+  const scenario = selectScenario(variant, seed);
+  if (scenario !== undefined) return runScenario(scenario, seed, all);
   return variant.hasLibrary ? runWithLibrary(all) : runSeed(all);
+}
+
+/** The scenario that a seed runs, if any. Some seeds of a campaign without options are slow runs. */
+export function selectScenario(variant: Variant, seed: number): Scenario | undefined {
+  const { scenario, mutant, nodes, hasLibrary, hasStorm } = variant;
+  if ((scenario ?? mutant ?? nodes) !== undefined || hasLibrary || hasStorm) return scenario;
+  const random = new Random(seed, "slow run");
+  return random.chance(SLOW_RUN_RATIO) ? random.pick(SLOW_RUNS) : undefined;
 }
 
 export function toRunOptions({ mutant, nodes, hasStorm }: Variant, seed: number): RunOptions {

@@ -60,6 +60,7 @@ const EXPECTED_BUGS: Readonly<Record<string, readonly string[]>> = {
   "readindex-retry-race": ["reads-without-quorum"],
   "restart-empty-read": ["local-reads"],
   "stopped-follower-age": ["staleness-ignores-delay", "staleness-uses-election-clock"],
+  "fsync-in-flight": ["counts-itself-too-early", "syncs-after-sending"],
   "proxy-loop": ["hints-in-a-circle"],
   "power-off-all": ["sync-lies"],
   "mid-log-flip": ["cuts-at-damage"],

@@ -30,6 +30,7 @@ export type DiskProbability = keyof DiskFaults;
 export type DiskFaultName =
   | DiskProbability
   | "stall"
+  | "interruptedSync"
   | "noSpace"
   | "bitFlip"
   | "crash"
@@ -54,6 +55,7 @@ export const ZERO_COUNTS: Readonly<DiskFaultCounts> = {
   renameError: 0,
   lyingSync: 0,
   stall: 0,
+  interruptedSync: 0,
   loseSector: 0,
   loseTail: 0,
   tearInsideSector: 0,

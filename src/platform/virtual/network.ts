@@ -70,6 +70,7 @@ export class Network {
   readonly #cuts = new Set<number>();
   readonly #clogs = new Map<number, number>();
   readonly #extraDelaysMs = new Map<number, number>();
+  readonly #throttles = new Map<number, { readonly bytesPerMs: number; busyUntilMs: number }>();
 
   constructor(queue: EventQueue, random: Random, conditions: NetworkConditions) {
     this.#queue = queue;
@@ -111,6 +112,11 @@ export class Network {
     this.#extraDelaysMs.set(linkKey(from, to), byMs);
   }
 
+  /** Limits the bandwidth in one direction. Messages whose bytes are passed to `send` queue behind each other. */
+  throttle(from: HostId, to: HostId, bytesPerMs: number): void {
+    this.#throttles.set(linkKey(from, to), { bytesPerMs, busyUntilMs: 0 });
+  }
+
   /** Whether the link is slowed or clogged. */
   isSlow(from: HostId, to: HostId): boolean {
     const key = linkKey(from, to);
@@ -121,6 +127,7 @@ export class Network {
   heal(): void {
     this.#cuts.clear();
     this.#clogs.clear();
+    this.#throttles.clear();
     this.#extraDelaysMs.clear();
   }
 
@@ -137,6 +144,11 @@ export class Network {
   ): void {
     const { conditions, counts } = this;
     counts.sent++;
+    const throttle = this.#throttles.get(linkKey(from, to));
+    if (throttle !== undefined && bytes !== undefined) {
+      departMs = Math.max(departMs, throttle.busyUntilMs) + bytes.length / throttle.bytesPerMs;
+      throttle.busyUntilMs = departMs;
+    }
     if (this.#random.chance(conditions.loss)) {
       counts.lost++;
       onLost?.("lost");

@@ -48,6 +48,8 @@ export class Process implements Platform {
   readonly name: string;
   readonly files: FileSystem;
   readonly verification: CertificateVerification | undefined;
+  /** The background disk calls in flight. */
+  readonly diskCalls: DiskCall[] = [];
   readonly #options: ProcessOptions;
   readonly #timers = new Set<Timer>();
   #isAlive = true;
@@ -131,8 +133,10 @@ export class Process implements Platform {
   readonly callDisk: CallDisk = (call, onResult, onError) => {
     const { queue, diskLatencyMs } = this.#options;
     const latencyMs = diskLatencyMs?.(call) ?? 0;
+    this.diskCalls.push(call);
     queue.at(this.trueMs + (latencyMs === Infinity ? HUNG_DISK_POLL_MS : latencyMs), () => {
       if (!this.#isAlive) return;
+      this.diskCalls.splice(this.diskCalls.indexOf(call), 1);
       if (latencyMs === Infinity) return this.callDisk(call, onResult, onError);
       let result: unknown;
       try {
@@ -191,6 +195,7 @@ export class Process implements Platform {
   /** Kills the process. No further callbacks run. */
   kill(): void {
     this.#isAlive = false;
+    this.diskCalls.length = 0;
     this.#timers.clear();
     this.#pendingInputs = [];
     this.#microtasks = [];

@@ -32,9 +32,9 @@ export class ElectionTimeout {
   /** The last contact in each of the two latest terms, newest first. */
   #contacts: { readonly term: number; monotonicMs: number }[] = [];
 
-  constructor(configured: Range) {
+  constructor(configured: Range, isAdaptive = true) {
     this.#configured = configured;
-    this.#maxScale = Math.max(1, Math.min(MAX_SCALE, MAX_TIMEOUT_MS / configured.max));
+    this.#maxScale = isAdaptive ? Math.max(1, Math.min(MAX_SCALE, MAX_TIMEOUT_MS / configured.max)) : 1;
   }
 
   get minMs(): number {

@@ -40,6 +40,8 @@ interface PendingRequest {
 const TIME_EPSILON_MS = 0.001;
 
 export class InstrumentedReplica extends Replica<ClientRequester, Store> {
+  /** False once the node is shutting down and has closed its connections. */
+  isServing = true;
   readonly #instrumentation: Instrumentation;
   readonly #output: ReplicaOutput<ClientRequester>;
   readonly #responseChecker = new ResponseChecker();
@@ -107,6 +109,11 @@ export class InstrumentedReplica extends Replica<ClientRequester, Store> {
     this.#pending.set(requester, { request: copyRequest(request), requestedMs: world.queue.nowMs });
     world.onRequest(node, requester.client.stream.remoteHost, request);
     this.#dispatch(requester, request);
+  }
+
+  override drainDisk(onIdle: (error: unknown) => void): void {
+    this.isServing = false;
+    super.drainDisk(onIdle);
   }
 
   override flush(): void {

@@ -96,6 +96,10 @@ export const INVARIANTS = {
     source: "drafty",
     description: "a stopped node has closed all its files, since the embedding program may keep running",
   },
+  "no-blocking-io": {
+    source: "drafty",
+    description: "a serving node never writes to its disk or fsyncs on its event loop",
+  },
   "bounded-work": {
     source: "drafty",
     description: "an idle cluster is quiet, and a busy one never livelocks",
@@ -141,6 +145,10 @@ export const INVARIANTS = {
   "availability": {
     source: "Raft §5.6",
     description: "a healed majority acknowledges a write in bounded time",
+  },
+  "bounded-latency": {
+    source: "drafty",
+    description: "in a slow cluster, every request completes in a time proportional to the delays",
   },
   "expectation": {
     title: "the scenario's expectation",

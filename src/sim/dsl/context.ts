@@ -26,6 +26,7 @@ import {
   MessageInterceptor,
   type MessageRewrite,
 } from "./message_interceptor.ts";
+import { SlowSteps } from "./slow_steps.ts";
 import { StoreSteps } from "./store_steps.ts";
 
 /** Longer than any scenario, so true time cannot catch up with the offset. */
@@ -48,6 +49,8 @@ export class ScenarioContext {
   readonly directories: DirectorySteps;
   /** Transactions, leases and watches. */
   readonly store: StoreSteps;
+  /** Lasting slowness, and what must work despite it. */
+  readonly slow: SlowSteps;
   readonly clients: ClientSteps;
   readonly wallClocks: WallClockSteps;
   /** For the scenario's own random choices. */
@@ -69,6 +72,7 @@ export class ScenarioContext {
     this.random = new Random(seed, "scenario");
     this.#client = world.addClient();
     this.store = new StoreSteps(world, this.#client, this);
+    this.slow = new SlowSteps(world, this.requests, this.random);
     this.clients = new ClientSteps(world);
     this.wallClocks = new WallClockSteps(world);
     world.setRestarts(false);
@@ -248,6 +252,10 @@ export class ScenarioContext {
 
   // --------------------------------------------------------------------------------------------- time
 
+  get nowMs(): number {
+    return this.#world.queue.nowMs;
+  }
+
   advance(forMs: number): void {
     this.#world.advance(forMs);
   }
@@ -331,6 +339,13 @@ export class ScenarioContext {
     return this.requests.put(key, value, at);
   }
 
+  /** Gets several writes into a leader's log as one batch. It limits the number of uncommitted batches. */
+  appendPuts(key: string, values: readonly string[], { at }: Required<RequestTarget>): void {
+    this.#host(at).pause(2);
+    for (const value of values) this.startPut(key, value, { at });
+    this.advance(3);
+  }
+
   /** Sends a read to one node, without retrying or advancing time. */
   startGet(key: string, { at }: Required<RequestTarget>): SingleRequest {
     this.#keys.add(key);
@@ -400,6 +415,12 @@ export class ScenarioContext {
     return view !== undefined && view.leader === leader?.id && view.lastApplied === leader.lastLogIndex;
   }
 
+  /** Whether a node has fsynced its entire log. */
+  isDurable(node: NodeId): boolean {
+    const log = this.view(node)?.log;
+    return log !== undefined && log.durableIndex === log.lastIndex;
+  }
+
   /** Digest of a node's store. */
   digest(node: NodeId): number | undefined {
     return this.#host(node).replica?.store.digest;
@@ -430,9 +451,10 @@ export class ScenarioContext {
 
   // ----------------------------------------------------------------------------------------- teardown
 
-  /** Stops intercepting and delivers all held messages. */
+  /** Stops background activity and intercepting, and delivers all held messages. */
   clear(): void {
     this.#interceptor.clear();
+    this.slow.stop();
   }
 
   /** Reads every key, so that the linearizability check covers the final values. */

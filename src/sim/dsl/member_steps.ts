@@ -32,11 +32,16 @@ export class MemberSteps {
       const change = { kind: "register", id: node, address: addressAt(host.port) } as const;
       this.#world.operator.change(change, onDone, timeoutMs);
     });
+    this.join(node, response);
+  }
+
+  /** Starts a node with the response to its registration. */
+  join(node: NodeId, response: ClientResponse): void {
     if (response.type !== "MembersResponse") {
       throw new Violation("expectation", `node ${node} was not registered`);
     }
     this.#world.diskIntegrity.markIntact(node);
-    host.join(response);
+    this.#world.host(node).join(response);
   }
 
   remove(node: NodeId): void {

@@ -37,7 +37,7 @@ import {
   livenessPhase,
   type RunResult,
 } from "../run.ts";
-import { NO_FAULTS, type Settings } from "../settings.ts";
+import { NO_FAULTS, type Settings, SYNC_MS } from "../settings.ts";
 import { ScenarioContext } from "./context.ts";
 import { Violation } from "../checkers/violation.ts";
 import { World, type WorldOptions } from "../world.ts";
@@ -102,6 +102,7 @@ export const SETTINGS: Omit<Settings, "nodes"> = {
   maxInflightAppends: 64,
   maxBatchCommands: 512,
   shortWrite: 0,
+  syncMs: SYNC_MS,
   segmentBytes: 1_000_000,
   snapshotAfterBytes: 1_000_000_000,
   snapshotChunkBytes: 1_000,

@@ -53,7 +53,7 @@ export interface WatchProgress {
   endedWith: string | undefined;
 }
 
-function encodeWatchAll(afterVersion: number): Uint8Array {
+export function encodeWatchAll(afterVersion: number): Uint8Array {
   const { number, schema } = STORE_QUERIES.watch;
   return encodeOperation(number, schema, { database: "", keys: [], ranges: [ALL_KEYS], afterVersion });
 }

@@ -5,31 +5,20 @@
  */
 import { STREAMING_PAUSE_MS } from "../../node/clients/client_listener.ts";
 import type { ByteStream, Platform, StreamHandler } from "../../node/platform.ts";
-import type { SimDisk } from "../../platform/virtual/disk.ts";
 import type { Stream } from "../../platform/virtual/stream.ts";
 import type { Mutant } from "../mutant.ts";
 import { BUSY_CLIENTS } from "./settings.ts";
 import { withOverrides } from "./platforms.ts";
 
-/** Defers each log fsync to the end of the iteration. */
-function syncsLate(): (platform: Platform) => Platform {
-  let openAppend: SimDisk["openAppend"] | undefined;
-  return (platform) => {
-    const disk = platform.files as SimDisk;
-    const open = openAppend ??= disk.openAppend.bind(disk);
-    disk.openAppend = (path, options) => {
-      const file = open(path, options);
-      const syncLate = () => {
-        try {
-          file.sync();
-        } catch {
-          // Too late to report to the node. The host has already handled any power cut.
-        }
-      };
-      return Object.create(file, { sync: { value: () => platform.soon(syncLate) } });
-    };
-    return platform;
-  };
+/** Reports each fsync as complete as soon as it has started. */
+function syncsLate(platform: Platform): Platform {
+  return withOverrides(platform, {
+    callDisk(call, onResult, onError) {
+      if (call.method !== "sync") return platform.callDisk(call, onResult, onError);
+      platform.callDisk(call, () => {}, () => {});
+      platform.soon(() => onResult(undefined));
+    },
+  });
 }
 
 /**
@@ -70,8 +59,8 @@ export const EVENT_LOOP_MUTANTS: readonly Mutant[] = [
   {
     name: "syncs-after-sending",
     summary: "messages are sent before the fsync they depend on",
-    origin: "an fsync deferred to the end of the iteration for better batching",
-    hooks: () => ({ platform: syncsLate() }),
+    origin: "an fsync that was never awaited",
+    hooks: () => ({ platform: syncsLate }),
     settings: { ...BUSY_CLIENTS, faults: { cutInOperation: 60 } },
   },
   {

@@ -15,6 +15,7 @@ import { REPLICATION_MUTANTS } from "./replication.ts";
 import { SERVICE_MUTANTS } from "./service.ts";
 import { STATE_MUTANTS } from "./states.ts";
 import { SHUTDOWN_MUTANTS } from "./shutdown.ts";
+import { SLOWNESS_MUTANTS } from "./slowness.ts";
 import { STORAGE_MUTANTS } from "./storage.ts";
 import { STORE_MUTANTS } from "./store.ts";
 import { TIME_MUTANTS } from "./time.ts";
@@ -37,6 +38,7 @@ export const MUTANT_GROUPS: Readonly<Record<string, readonly Mutant[]>> = {
   "Databases with history": HISTORY_MUTANTS,
   "Batches and buffers": QUEUE_MUTANTS,
   "Event loop": EVENT_LOOP_MUTANTS,
+  "Slow disks and links": SLOWNESS_MUTANTS,
   "Graceful shutdown": SHUTDOWN_MUTANTS,
   "Client library": CLIENT_MUTANTS,
 };

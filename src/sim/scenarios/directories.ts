@@ -103,7 +103,7 @@ export const DIRECTORY_SCENARIOS = [
     c.elect(3);
     c.settle();
     c.isolate(3);
-    for (let i = 0; i < 12; i++) c.startPut(`lost-${i}`, "1", { at: 3 });
+    c.appendPuts("lost", Array.from({ length: 12 }, (_, i) => `${i}`), { at: 3 });
     c.elect(1);
     c.advance(1_500);
     c.directories.backUp(3);

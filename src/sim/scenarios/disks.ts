@@ -205,14 +205,15 @@ export const DISK_SCENARIOS = [
   }, (c) => {
     c.elect(1);
     c.put("x", "1");
-    c.stall(1, 3_600_000);
+    c.slow.disk(1, Infinity);
     const hung = c.startPut("x", "hung", { at: 1 });
     c.until("another node is the leader", () => c.leader > 1, 3_000);
+    c.expect("the followers commit the write without the leader's disk", hung.isDone && !c.isDurable(1));
+    c.expectEqual("x", c.get("x"), "hung");
     c.put("x", "2");
     c.advance(2_000);
     c.expectEqual("x", c.get("x"), "2");
-    c.expect("the hung leader does not acknowledge the write", !hung.isDone || c.leader === 1);
-    c.stall(1, 0);
+    c.cutPower(1);
   }),
 
   scenario("disk-full", {

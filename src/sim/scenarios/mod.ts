@@ -4,6 +4,8 @@
  * @module
  */
 import type { Scenario } from "../dsl/scenario.ts";
+import { SLOW_RUNS } from "../slow/runs.ts";
+import { SLOW_SCENARIOS } from "../slow/scenarios.ts";
 import { REMOVAL_SCENARIOS } from "./removals.ts";
 import { DIRECTORY_SCENARIOS } from "./directories.ts";
 import { DISK_SCENARIOS } from "./disks.ts";
@@ -53,6 +55,8 @@ export const SCENARIOS: readonly Scenario[] = [
   ...STORE_SCENARIOS,
   ...TIME_SCENARIOS,
   ...EVENT_LOOP_SCENARIOS,
+  ...SLOW_SCENARIOS,
+  ...SLOW_RUNS,
   ...KNOWN_BUG_SCENARIOS,
 ];
 

@@ -186,7 +186,7 @@ export const REPLICATION_SCENARIOS = [
     c.elect(2);
     c.put("x", "2", { at: 2 });
     c.heal();
-    c.until("node 1 has the leader's log", () => c.terms(1).join() === c.terms(2).join());
+    c.until("node 1 has the leader's log", () => c.terms(1).join() === c.terms(2).join() && c.isDurable(1));
     c.isolate(1);
     c.restart(1);
     c.expectEqual("the log of node 1", c.terms(1), c.terms(2));

@@ -143,7 +143,7 @@ export const VOTE_SCENARIOS = [
     c.put("x", "1");
     c.settle();
     c.isolate(1);
-    for (const value of ["a", "b", "c", "d"]) c.startPut("y", value, { at: 1 });
+    c.appendPuts("y", ["a", "b", "c", "d"], { at: 1 });
     c.elect(2);
     c.put("x", "2", { at: 2 });
     c.crash(2);

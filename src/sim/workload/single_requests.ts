@@ -18,7 +18,8 @@ const decoder = new TextDecoder();
 export class SingleRequest {
   readonly request: ClientRequest;
   readonly client: number;
-  readonly historyId: number;
+  /** Undefined if the linearizability check does not model the request. */
+  readonly historyId: number | undefined;
   /** The latest response of any kind. */
   response: ClientResponse | "refused" | undefined;
   responseCount = 0;
@@ -27,7 +28,7 @@ export class SingleRequest {
   /** The value that a read returned. */
   value: string | undefined;
 
-  constructor(request: ClientRequest, client: number, historyId: number) {
+  constructor(request: ClientRequest, client: number, historyId: number | undefined) {
     this.request = request;
     this.client = client;
     this.historyId = historyId;
@@ -79,13 +80,24 @@ export class SingleRequests {
     return this.#start({ type: "GetRequest", key: encoder.encode(key), mode }, client, historyId, node);
   }
 
+  submit(command: Uint8Array, node: NodeId): SingleRequest {
+    return this.call({ type: "SubmitRequest", ...sessionOf(this.#nextClient()), command }, node);
+  }
+
+  /** Sends a request that is not part of the history. */
+  call(request: ClientRequest, node: NodeId): SingleRequest {
+    return this.#start(request, this.#nextClient(), undefined, node);
+  }
+
   /** Sends the same request, byte for byte, to `node`. */
   send(single: SingleRequest, node: NodeId): void {
     this.#world.send(single.client, node, single.request, (response) => {
       single.response = response;
       single.responseCount++;
       if (response === "refused" || single.isDone) return;
-      if (response.type === "GetResponse") {
+      if (single.historyId === undefined) {
+        single.isDone = response.type !== "ErrorResponse" && response.type !== "RedirectResponse";
+      } else if (response.type === "GetResponse") {
         single.value = response.found ? decoder.decode(response.value) : undefined;
         this.#finish(single, single.value);
       } else if (response.type === "PutResponse") {
@@ -98,7 +110,7 @@ export class SingleRequests {
     });
   }
 
-  #start(request: ClientRequest, client: number, historyId: number, node: NodeId): SingleRequest {
+  #start(request: ClientRequest, client: number, historyId: number | undefined, node: NodeId): SingleRequest {
     const single = new SingleRequest(request, client, historyId);
     this.#all.push(single);
     this.send(single, node);
@@ -107,6 +119,7 @@ export class SingleRequests {
 
   #finish(single: SingleRequest, output: string | boolean | undefined): void {
     single.isDone = true;
+    if (single.historyId === undefined) return;
     const { history } = this.#world;
     const { request } = single;
     // Stale reads need not be linearizable; `ReadChecker` verifies their staleness bound instead.

@@ -22,6 +22,7 @@ import {
   runUntilKilled,
   runVariant,
   type Scenario,
+  selectScenario,
   type ShrinkResult,
   shrinkSteps,
   type TestedProperty,
@@ -183,15 +184,16 @@ async function reportFailures(
   if (failed === undefined || first === undefined) {
     return options.mutant === undefined ? "" : `bug ${options.mutant.name} was not detected\n`;
   }
+  const scenario = selectScenario(options, failed.seed);
   // Scenarios are already minimal, nondeterministic runs cannot be shrunk, and the shrinker lacks --library.
-  const isShrinkable = options.scenario === undefined && !options.hasLibrary &&
+  const isShrinkable = scenario === undefined && !options.hasLibrary &&
     failed.failure.invariant !== "determinism";
   const { result, runs } = isShrinkable
     ? await shrinkWithProgress(toRunOptions(options, failed.seed), first, io, options.isJson)
     : { result: await run(failed.seed, { recordTrace: true }), runs: 0 };
   if (options.tracePath !== undefined) saveTrace(options.tracePath, result, io);
   const replay = (seed: number) => replayCommand("sim", options, seed);
-  const report = formatRun(result, result.failure ?? failed.failure, options, io, options.scenario);
+  const report = formatRun(result, result.failure ?? failed.failure, options, io, scenario);
   const size = { faults: result.plan.length, faultsBefore: first.plan.length, runs };
   return failureReport(failed, size, report, replay(failed.seed)) +
     `${playgroundHint(options, failed.seed)}\n` +
