@@ -30,6 +30,8 @@ export interface NodeDependencies {
    * failure.
    */
   readonly onExit: (exit: NodeExit, error?: unknown) => void;
+  /** Called as soon as a fatal error occurs, whereas `onExit` waits for the disk. */
+  readonly onFailure?: (error: unknown) => void;
   /** Overrides the replicated state that would be created from the options. */
   readonly store?: ReplicatedState;
   /** Overrides how much of the committed log recovery keeps in memory. */

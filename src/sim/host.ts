@@ -154,6 +154,10 @@ export class Host {
     return this.#process?.diskCalls.some(isSync) ?? false;
   }
 
+  get isDiskBusy(): boolean {
+    return (this.#process?.diskCalls.length ?? 0) > 0;
+  }
+
   get port(): number {
     return this.#port;
   }
@@ -218,6 +222,7 @@ export class Host {
       store: this.levels === undefined ? store : Object.assign(store, { levels: this.levels }),
       recoveredLogBytes: settings.loadedLogBytes,
       createReplica: (...parts) => this.#createReplica(process, ...parts),
+      onFailure: (error) => process.soon(() => this.#checkFailure(error)),
       onExit: (end, error) => this.#onExit(error ?? end, "running"),
     });
     this.hasDisk = true;
@@ -404,10 +409,9 @@ export class Host {
     // Nothing can be written after a power cut, although the node's code may still be running.
     if (this.#process?.isAlive === false) throw new PowerCut();
     if (this.#process?.isInIteration && this.isUp && this.#replica?.isServing) {
-      // Thrown from an event of its own, because the node would handle it as a disk failure.
-      this.#world.queue.after(0, () => {
-        throw new Violation("no-blocking-io", `node ${this.id} blocked its event loop to ${operation} ${path}`);
-      });
+      this.#report(
+        new Violation("no-blocking-io", `node ${this.id} blocked its event loop to ${operation} ${path}`),
+      );
     }
     if (operation === "sync" || operation === "syncDirectory") this.#process?.wait(SYNC_MS);
     try {
@@ -428,17 +432,30 @@ export class Host {
     this.#world.traceHost(this.id, 8, () => `loses power while ${when}`);
   }
 
-  /** Handles process exit. Any error other than a storage failure or divergence is a bug. */
+  /** Throws from an event of its own, where the node cannot catch it. */
+  #report(violation: Violation): void {
+    this.#world.queue.after(0, () => {
+      throw violation;
+    });
+  }
+
+  /**
+   * Any error other than a storage failure or divergence is a bug. A running node's is checked before it exits,
+   * because a crash while it waits for its disk would hide the error.
+   */
+  #checkFailure(error: unknown): void {
+    const { checker } = this.#world;
+    if (error instanceof Violation) throw error;
+    if (error instanceof DivergedError) {
+      checker.guard(() => checker.corruptedStates.checkStop(this.id, error));
+    } else if (error instanceof Error && !(error instanceof StorageError || error instanceof PowerCut)) {
+      throw crashViolation(this.id, error);
+    }
+  }
+
   #onExit(cause: unknown | NodeExit, when: "starting" | "running"): void {
     if (cause instanceof PowerCut) return; // already handled
-    if (cause instanceof Violation) throw cause;
-    const isKnown = cause instanceof StorageError || cause instanceof DivergedError ||
-      !(cause instanceof Error);
-    if (!isKnown) throw crashViolation(this.id, cause);
-    const { checker } = this.#world;
-    if (cause instanceof DivergedError) {
-      checker.guard(() => checker.corruptedStates.checkStop(this.id, cause));
-    }
+    this.#checkFailure(cause);
     const [open] = this.disk.handles;
     if (open !== undefined) {
       throw new Violation("no-file-leaks", `node ${this.id} exited without closing ${open.path}`);
@@ -502,7 +519,6 @@ class DiskFaultInjector {
   readonly #disk: SimDisk;
   readonly #random: Random;
   #stallUpToMs = 0;
-  #stallRatios = STALL_RATIOS;
 
   constructor(disk: SimDisk, random: Random) {
     this.#disk = disk;
@@ -510,14 +526,13 @@ class DiskFaultInjector {
   }
 
   /** Delays some calls, mostly fsyncs, by up to `upToMs`. */
-  stall(upToMs: number, ratios = STALL_RATIOS): void {
-    this.#stallRatios = ratios;
+  stall(upToMs: number): void {
     this.#stallUpToMs = upToMs;
   }
 
   latencyMs(call: DiskCall): number {
     const latencyMs = isSync(call) ? this.syncMs : CALL_MS;
-    if (this.#stallUpToMs === 0 || this.#random.next() >= this.#stallRatios[isSync(call) ? "sync" : "other"]) {
+    if (this.#stallUpToMs === 0 || this.#random.next() >= STALL_RATIOS[isSync(call) ? "sync" : "other"]) {
       return latencyMs;
     }
     this.#disk.counts.stall++;

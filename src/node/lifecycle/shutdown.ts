@@ -34,7 +34,7 @@ export interface ShutdownSteps {
 
 export class Shutdown {
   readonly #options: Pick<NodeOptions, "node" | "dataDirectory">;
-  readonly #deps: Pick<NodeDependencies, "platform" | "onExit">;
+  readonly #deps: Pick<NodeDependencies, "platform" | "onExit" | "onFailure">;
   readonly #steps: ShutdownSteps;
   /** Set during the delay between this node's removal, by the entry at `index`, and its exit. */
   #pendingRemoval: { readonly index: number; readonly cancel: () => void } | undefined;
@@ -127,6 +127,7 @@ export class Shutdown {
   }
 
   #failWith(error: unknown): void {
+    this.#deps.onFailure?.(error);
     try {
       this.#steps.abortReplica();
     } catch {

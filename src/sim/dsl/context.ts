@@ -144,8 +144,9 @@ export class ScenarioContext {
     for (const node of nodes) this.#world.apply({ kind: "powerCut", node });
   }
 
-  /** Cuts the power before the `operation`-th disk operation from now. */
+  /** Cuts the power before the `operation`-th disk operation after those in progress. */
   cutPowerAt(node: NodeId, operation: number): void {
+    this.until(`the disk of node ${node} is idle`, () => !this.#host(node).isDiskBusy);
     this.#world.apply({ kind: "cutInOperation", node, operations: operation });
   }
 
@@ -194,12 +195,6 @@ export class ScenarioContext {
   /** Sets a disk's fault probabilities. */
   disk(node: NodeId, faults: Partial<DiskFaults>): void {
     Object.assign(this.#host(node).disk.faults, faults);
-  }
-
-  /** Delays each fsync by a random time up to `upToMs`; 0 clears the fault. */
-  stall(node: NodeId, upToMs: number): void {
-    this.#world.apply({ kind: "diskStall", node, upToMs });
-    this.#world.host(node).diskFaults.stall(upToMs, { sync: 1, other: 0 });
   }
 
   /** Makes the disk full. */
@@ -280,11 +275,15 @@ export class ScenarioContext {
     return this.leader;
   }
 
-  /** Advances time until every running node has applied the leader's entire log. */
+  /** Advances time until every running node has applied the leader's entire log and finished writing. */
   settle(): void {
     this.until(
       "all nodes have the leader's log",
-      () => this.leader !== 0 && this.nodes.every((node) => !this.isUp(node) || this.hasCaughtUp(node)),
+      () =>
+        this.leader !== 0 &&
+        this.nodes.every((node) =>
+          !this.isUp(node) || (this.hasCaughtUp(node) && !this.#host(node).isDiskBusy)
+        ),
     );
   }
 

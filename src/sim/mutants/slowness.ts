@@ -25,7 +25,8 @@ function syncsOnEventLoop(platform: Platform): Platform {
 /** Numbers ReadIndex requests from 1 on the wire. `rounds` holds the nonces that the node itself chose. */
 function numbersReadRequests(rounds: number[], accepts: (number: number) => boolean): MutantHooks {
   return {
-    send: (message) => message.type === "ReadIndexRequest" ? { ...message, round: rounds.push(message.round) } : message,
+    send: (message) =>
+      message.type === "ReadIndexRequest" ? { ...message, round: rounds.push(message.round) } : message,
     receive(message) {
       if (message.type !== "ReadIndexResponse") return message;
       return accepts(message.round) ? { ...message, round: rounds[message.round - 1] ?? 0 } : undefined;
@@ -46,7 +47,8 @@ export const SLOWNESS_MUTANTS: readonly Mutant[] = [
     summary: "a candidate discards the votes that arrive after its election timeout",
     origin: "drafty: 88 terms in 30 s with 150 ms fsyncs",
     hooks: () => ({
-      receive: (message, _from, { role }) => message.type === "RequestVoteResponse" && role === "preCandidate" ? undefined : message,
+      receive: (message, _from, { role }) =>
+        message.type === "RequestVoteResponse" && role === "preCandidate" ? undefined : message,
     }),
     scenario: "late-vote",
   },
@@ -55,7 +57,8 @@ export const SLOWNESS_MUTANTS: readonly Mutant[] = [
     summary: "a late vote counts in the candidate's next election",
     origin: "a pitfall of accepting late votes",
     hooks: () => ({
-      receive: (message, _from, { currentTerm }) => message.type === "RequestVoteResponse" ? { ...message, requestTerm: currentTerm } : message,
+      receive: (message, _from, { currentTerm }) =>
+        message.type === "RequestVoteResponse" ? { ...message, requestTerm: currentTerm } : message,
     }),
     scenario: "vote-of-earlier-term",
   },
@@ -98,7 +101,9 @@ export const SLOWNESS_MUTANTS: readonly Mutant[] = [
     origin: "drafty: reads waited for the followers' disks",
     hooks: () => ({
       send: (message, _to, { log }) =>
-        message.type === "AppendEntriesResponse" && message.success && message.prevLogIndex > log.durableIndex ? undefined : message,
+        message.type === "AppendEntriesResponse" && message.success && message.prevLogIndex > log.durableIndex
+          ? undefined
+          : message,
     }),
     scenario: "stays-slow",
   },

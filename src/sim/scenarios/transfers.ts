@@ -143,7 +143,7 @@ export const TRANSFER_SCENARIOS = [
     c.put("x", "new", { at: 1 });
     const second = c.requests.get("x", 3, "any");
     c.advance(400); // node 3 has retried, covering both reads
-    late.release();
+    late.release(2); // the duplicate finds only the second read pending
     c.advance(20);
     next.release();
     c.advance(20);

@@ -28,7 +28,13 @@ export const SLOW_RUNS = Object.entries({ "stays-slow": 3, "five-stay-slow": 5 }
     nodes,
     description: `${nodes} nodes keep serving while a random resource stays slow on one or all of them`,
     source: "drafty",
-    settings: { ...PRODUCTION_TIMEOUTS, spares: 1, isBootstrapped: false, snapshotChunkBytes: 4_000, maxAppendBytes: 4_000 },
+    settings: {
+      ...PRODUCTION_TIMEOUTS,
+      spares: 1,
+      isBootstrapped: false,
+      snapshotChunkBytes: 4_000,
+      maxAppendBytes: 4_000,
+    },
   }, (c) => new SlowRun(c).run())
 );
 
@@ -85,7 +91,10 @@ class SlowRun {
     }
     c.slow.startWrites();
     if (this.#isOneDisk) this.#healthy = this.#healthy.filter((node) => node !== victim);
-    c.slow.expectService(this.#healthy, this.#isOneDisk && !isBootstrapSlow ? requestLimitMs(0) : this.#recoveryMs);
+    c.slow.expectService(
+      this.#healthy,
+      this.#isOneDisk && !isBootstrapSlow ? requestLimitMs(0) : this.#recoveryMs,
+    );
     c.until("a healthy node leads", () => this.#healthy.includes(c.leader), 1_000 + this.#recoveryMs);
   }
 
@@ -100,10 +109,17 @@ class SlowRun {
     if (this.#resource === "cpu") {
       c.expect("elections are rare", c.term(leader) <= term + 3, [term, c.term(leader)]);
     } else {
-      c.expectEqual("the leader and term of a steadily slow cluster", [c.leader, c.term(leader)], [leader, term]);
+      c.expectEqual("the leader and term of a steadily slow cluster", [c.leader, c.term(leader)], [
+        leader,
+        term,
+      ]);
     }
     const elapsedMs = c.store.elapsedMs(leader) - startMs;
-    c.expect(`replicated time advances by about ${periodMs} ms`, elapsedMs >= periodMs - 500 - 4 * delayMs, elapsedMs);
+    c.expect(
+      `replicated time advances by about ${periodMs} ms`,
+      elapsedMs >= periodMs - 500 - 4 * delayMs,
+      elapsedMs,
+    );
     c.slow.expectService(this.#healthy, requestLimitMs(delayMs));
   }
 
@@ -172,13 +188,19 @@ class SlowRun {
     const c = this.#c;
     const upTo = Math.min(...this.#healthy.map((node) => c.view(node)?.lastApplied ?? 0));
     for (const node of this.#healthy) c.startSnapshot(node);
-    c.until("the snapshots are written", () => this.#healthy.every((node) => c.snapshotIndex(node) >= upTo), this.#recoveryMs);
+    c.until(
+      "the snapshots are written",
+      () => this.#healthy.every((node) => c.snapshotIndex(node) >= upTo),
+      this.#recoveryMs,
+    );
   }
 
   #restartIntact(nodes: readonly NodeId[]): void {
     const c = this.#c;
     c.restart(...nodes);
-    for (const node of nodes) c.expectEqual(`the role of node ${node} after its crash`, c.role(node), "follower");
+    for (const node of nodes) {
+      c.expectEqual(`the role of node ${node} after its crash`, c.role(node), "follower");
+    }
   }
 
   #awaitVoter(node: NodeId): void {

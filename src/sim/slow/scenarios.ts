@@ -28,7 +28,9 @@ function delayReadIndex(c: ScenarioContext) {
   c.until("the read index is on its way", () => response.count === 1);
   c.drop(({ type }) => type === "ReadIndexResponse");
   c.rewrite((message, _from, to) =>
-    to === 3 && message.type === "AppendEntriesRequest" && message.entries.length > 0 ? { ...message, entries: [] } : undefined
+    to === 3 && message.type === "AppendEntriesRequest" && message.entries.length > 0
+      ? { ...message, entries: [] }
+      : undefined
   );
   c.put("x", "new", { at: 1 });
   return { response, read };
