@@ -12,11 +12,11 @@ import { BUSY_CLIENTS } from "./settings.ts";
  */
 function whenSuperseded(change: (now: Persist, first: Persist) => Persist): () => MutantHooks {
   return () => {
-    /** Batches attempted but not yet written. */
-    const waiting = new Map<number, Persist>();
+    /** The last blocked attempt, into which all earlier ones were merged. */
+    let waiting: Persist | undefined;
     let isSuperseded = false;
     const reset = () => {
-      waiting.clear();
+      waiting = undefined;
       isSuperseded = false;
     };
     return {
@@ -25,12 +25,12 @@ function whenSuperseded(change: (now: Persist, first: Persist) => Persist): () =
         return recovered;
       },
       receive: (message) => {
-        if (message.type === "InstallSnapshotRequest") isSuperseded = waiting.size > 0;
+        if (message.type === "InstallSnapshotRequest") isSuperseded = waiting !== undefined;
         return message;
       },
       persist: (persist) => {
-        if (isSuperseded) return change(persist, waiting.get(persist.sequence) ?? persist);
-        waiting.set(persist.sequence, persist);
+        if (isSuperseded) return change(persist, waiting ?? persist);
+        waiting = persist;
         return persist;
       },
       skipsSync: () => {
@@ -129,7 +129,7 @@ export const STALE_STATE_MUTANTS: readonly Mutant[] = [
     name: "pending-entries-outlive-snapshot",
     summary: "entries blocked on a full disk are written after a snapshot has superseded them",
     origin: "an injected bug that tests missed: a full disk, then a snapshot, then free space",
-    hooks: whenSuperseded((_now, first) => first),
+    hooks: whenSuperseded((now, { entries }) => ({ ...now, entries: [...entries, ...now.entries] })),
     scenario: "full-disk-then-snapshot",
   },
   {

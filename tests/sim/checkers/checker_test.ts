@@ -19,6 +19,8 @@ import { initialConfiguration } from "../../../src/sim/bootstrap.ts";
 import { Checker } from "../../../src/sim/checkers/checker.ts";
 import { type InvariantName, INVARIANTS } from "../../../src/sim/checkers/invariants.ts";
 import { Random } from "../../../src/platform/virtual/random.ts";
+import { findMutant } from "../../../src/sim/mutants/mod.ts";
+import { runMutant } from "../../../src/sim/mutants/run.ts";
 import { catchFailure, checkHistory, livenessPhase, runSeed } from "../../../src/sim/run.ts";
 import { generateSettings } from "../../../src/sim/settings.ts";
 import { type StoreChecker, WatchChecker } from "../../../src/sim/checkers/store_checker.ts";
@@ -777,6 +779,19 @@ Deno.test("bounded-staleness is violated when a follower ignores network delay",
   });
   assertEquals(failure?.invariant, "bounded-staleness");
 });
+
+for (
+  const [invariant, bug] of [["no-blocking-io", "blocking-fsync"], [
+    "bounded-latency",
+    "late-read-index-dropped",
+  ]] as const
+) {
+  seen.add(invariant);
+  Deno.test(`${invariant} is violated by the bug ${bug}`, async () => {
+    const { failure } = await runMutant({ ...findMutant(bug)!, scenario: "slow-links" }, 1, false);
+    assertEquals(failure?.invariant, invariant);
+  });
+}
 
 Deno.test("every invariant has a violation test", () => {
   /** Covered where they are checked: in campaigns, the world's event limit and scenarios. */
