@@ -180,7 +180,7 @@ class SlowRun {
     for (const resume of resumes) resume();
     c.slow.expectService([leader], this.#recoveryMs);
     const skippedMs = lagMs() - lagBeforeMs;
-    c.expect("replicated time stands still while nothing commits", skippedMs >= 2_000, skippedMs);
+    c.expect("replicated time does not advance while nothing commits", skippedMs >= 2_000, skippedMs);
   }
 
   /** Makes a node with an empty disk need a snapshot. */
