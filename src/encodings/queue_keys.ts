@@ -16,7 +16,7 @@
  *
  * @module
  */
-import { ByteArena, ByteWriter, hasPlainKeys, type MessageId } from "../../packraft/mod.ts";
+import { ByteArena, hasPlainKeys, type MessageId } from "../../packraft/mod.ts";
 import { decodeTupleKey, encodeTupleKey, tryDecodeTupleKey, tuplePrefixRange } from "./tuple_key.ts";
 
 /** A message waits for a consumer, waits for its delay or a retry, is being handled, or has used up its attempts. */
@@ -124,21 +124,23 @@ export class QueueKeys {
   }
 
   #build(part: keyof typeof PARTS, numbers: readonly number[], lastByte?: number): Uint8Array {
-    writer.reset();
-    writer.raw(this.marker);
-    writer.raw(PARTS[part]);
+    let length = this.marker.length + PARTS[part].length;
+    const key = arena.allocate(
+      length + numbers.length * numberPart.length + (lastByte === undefined ? 0 : 1),
+    );
+    key.set(this.marker);
+    key.set(PARTS[part], this.marker.length);
     for (const number of numbers) {
       numberView.setFloat64(1, -number);
-      writer.raw(numberPart);
+      for (let at = 0; at < numberPart.length; at++) key[length++] = numberPart[at] ?? 0;
     }
-    if (lastByte !== undefined) writer.u8(lastByte);
-    return arena.copy(writer.view());
+    if (lastByte !== undefined) key[length] = lastByte;
+    return key;
   }
 }
 
 // Every message needs several keys on every node, so these avoid the allocations of the general tuple codec. It encodes
 // a non-negative number as a tag and a big-endian double with the sign flipped.
-const writer = new ByteWriter(1_024);
 const arena = new ByteArena();
 const numberPart = encodeTupleKey([0]).slice();
 const numberView = new DataView(numberPart.buffer);

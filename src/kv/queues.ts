@@ -231,15 +231,17 @@ class QueueTransitions {
 
   #claim(from: MessageLocation, message: StoredMessage, claim: number, ttlMs: number): void {
     const to = { section: "claimed", order: claim, id: from.id } as const;
-    this.#queue.move(from, to, amend(message, { lateClaim: 0 }), this.#queue.expireAfter(ttlMs));
+    const claimed = message.deliveries.lateClaim === 0 ? message : amend(message, { lateClaim: 0 });
+    this.#queue.move(from, to, claimed, this.#queue.expireAfter(ttlMs));
   }
 
   /** Returns false if the claim is lost: the message has since been claimed again, settled or deleted. */
   #update({ action, id, claim, error }: ClaimUpdate, ttlMs: number): boolean {
     const queue = this.#queue;
-    const location = queue.find(id);
+    const held = { section: "claimed", order: claim, id } as const;
+    const isHeld = queue.measure(held) > 0;
+    const location = isHeld ? held : queue.find(id);
     if (location === undefined || claim === 0) return false;
-    const isHeld = location.section === "claimed" && location.order === claim;
     if (!isHeld && queue.read(location).deliveries.lateClaim !== claim) {
       if (action === "release") queue.rewrite(location, excuseLapse(queue.read(location), claim));
       return false;

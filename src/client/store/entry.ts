@@ -71,8 +71,7 @@ export class Entry<T = unknown> {
 
   /** The decoded value: a `Uint8Array`, a bigint for "u64", or the deserialized value for "v8". */
   get data(): unknown {
-    if (this.encoding === "bytes") return this.value;
-    return this.encoding === "u64" ? decodeU64(this.value) : decodeV8(this.value);
+    return decodeData(this.value, this.encoding);
   }
 
   /**
@@ -126,4 +125,9 @@ function inspectValue(entry: Entry): unknown {
 function toPrintable(bytes: Uint8Array): string | undefined {
   const text = decoder.decode(bytes);
   return /[^\P{Cc}\t\n\r]|\ufffd/u.test(text) ? undefined : text;
+}
+
+export function decodeData(value: Uint8Array, encoding: Encoding): unknown {
+  if (encoding === "bytes") return value;
+  return encoding === "u64" ? decodeU64(value) : decodeV8(value);
 }

@@ -22,7 +22,7 @@ import { RequestError } from "../errors.ts";
 import { CALL_OPTIONS, type CallOptions, checkInteger, MAX_TIMEOUT_MS, pickCallOptions } from "../options.ts";
 import { describeType, type OptionSchema, validateOptions } from "../validation.ts";
 import type { StoreCalls } from "./calls.ts";
-import { Entry } from "./entry.ts";
+import { decodeData } from "./entry.ts";
 import { type EncodedValue, type Key, keyBytes } from "./keys.ts";
 import {
   checkedQueueState,
@@ -252,7 +252,7 @@ export function createQueueCalls(calls: StoreCalls, database: string, name: stri
 }
 
 function decodePayload<T>({ value, encoding }: QueueMessage): T {
-  return new Entry({ ...MUTATION_DEFAULTS, value, encoding, version: 0 }).data as T;
+  return decodeData(value, encoding) as T;
 }
 
 export function encodePayload(message: unknown): EncodedValue {

@@ -84,6 +84,26 @@ interface Claim<T> {
   cancelTimeout?: () => void;
 }
 
+class ClaimedJob<T> implements Job<T> {
+  readonly id: string;
+  message = undefined as T;
+  readonly attempt: number;
+  readonly isLastAttempt: boolean;
+  readonly #claim: Claim<T>;
+
+  constructor(claim: Claim<T>) {
+    const { id, deliveries, message } = claim.record;
+    this.id = formatMessageId(id);
+    this.attempt = deliveries.attempts + 1;
+    this.isLastAttempt = deliveries.failureCount >= message.backoffScheduleMs.length;
+    this.#claim = claim;
+  }
+
+  get signal(): AbortSignal {
+    return (this.#claim.controller ??= new AbortController()).signal;
+  }
+}
+
 interface Update<T> extends ClaimUpdate {
   readonly source?: Claim<T>;
 }
@@ -314,16 +334,7 @@ export class QueueConsumer<T> {
   }
 
   async #handle(claim: Claim<T>): Promise<void> {
-    const { id, deliveries, message } = claim.record;
-    const job = claim.job = {
-      id: formatMessageId(id),
-      message: undefined as T,
-      attempt: deliveries.attempts + 1,
-      isLastAttempt: deliveries.failureCount >= message.backoffScheduleMs.length,
-      get signal() {
-        return (claim.controller ??= new AbortController()).signal;
-      },
-    };
+    const job = claim.job = new ClaimedJob(claim);
     const { timeoutMs } = this.#options;
     if (timeoutMs !== undefined) {
       claim.cancelTimeout = this.#calls.platform.after(timeoutMs, () => {
@@ -333,7 +344,7 @@ export class QueueConsumer<T> {
       });
     }
     try {
-      job.message = this.#decode(message);
+      job.message = this.#decode(claim.record.message);
       await this.#handler(job.message, job);
       this.#settle(claim, "acknowledge");
     } catch (error) {
