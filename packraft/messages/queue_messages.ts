@@ -30,7 +30,7 @@ export const DEFAULT_BACKOFF_SCHEDULE_MS: readonly number[] = [100, 1_000, 5_000
 /** After this many lapsed claims, a message is suspected of crashing its consumers and is delivered on its own. */
 export const SUSPECT_LAPSES = 2;
 /** After this many lapsed claims, a message fails. */
-export const MAX_LAPSES = 4;
+export const MAX_LAPSES = 5;
 /** The maximum size of the error that is stored with a message. */
 export const MAX_QUEUE_ERROR_BYTES = 1_024;
 

@@ -89,7 +89,12 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
     duplicates,
     ...Object.fromEntries(nemesis.counts),
   });
-  const violations = [...lost.slice(0, 10).map((id) => `message ${id} was lost`), ...cluster.unexpectedExits];
+  const violations = [
+    ...lost.slice(0, 10).map((id) =>
+      `message ${id} ${dead.has(id) ? "failed although it is healthy" : "was lost"}`
+    ),
+    ...cluster.unexpectedExits,
+  ];
   if (failed !== dead.size) violations.push(`${dead.size} messages were dead-lettered, but ${failed} kept`);
   if (!hasFaults && duplicates > 0) violations.push(`${duplicates} duplicates without a fault`);
   if (violations.length === 0) return 0;

@@ -3,6 +3,7 @@
  * early, and every redelivery has a cause.
  */
 import { assert, assertEquals } from "@std/assert";
+import { MAX_LAPSES, SUSPECT_LAPSES } from "../../packraft/mod.ts";
 import {
   ClaimLostError,
   Client,
@@ -249,11 +250,11 @@ async function checkOutcomes({ messages, faults }: QueueRun, { client, queue, pl
   for (const [number, message] of messages.entries()) {
     const { id = "", killsWorker, failures, deliveries } = message;
     checkDeliveries(message, faults);
-    // A healthy message may fail if injected faults, unlike another message, ended both its deliveries as a suspect.
+    // A healthy message may fail if injected faults, unlike another message, ended all its deliveries as a suspect.
     const unlucky = deliveries.filter((each) =>
-      each.job.attempt > 2 && each.worker.isDisturbed && mayHaveLapsed(each)
+      each.job.attempt > SUSPECT_LAPSES && each.worker.isDisturbed && mayHaveLapsed(each)
     );
-    if (unlucky.length >= 2 && dead.has(number)) continue;
+    if (unlucky.length >= MAX_LAPSES - SUSPECT_LAPSES && dead.has(number)) continue;
     const shouldFail = killsWorker || failures === Infinity;
     assertEquals([failed.has(id), dead.has(number)], [shouldFail, shouldFail], `whether ${id} has failed`);
     assert(shouldFail || deliveries.some(({ outcome }) => outcome === "returned"), `${id} was lost`);
