@@ -24,6 +24,7 @@ const WORKER = fileURLToPath(new URL("queue_worker.ts", import.meta.url));
 const MESSAGES = 50_000;
 const BATCH_SIZE = 100;
 const CONSUMERS = 4;
+const PROGRESS_MS = 10_000;
 const TIMEOUT_MS = 300_000;
 
 const isPoison = (id: number) => id % 100 === 0;
@@ -61,10 +62,16 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
     seed,
     faultGroups: hasFaults ? { nodes: PROCESS_FAULTS, consumers: [killConsumer] } : {},
   });
+  const progress = setInterval(() => {
+    console.error(
+      `${Deno.statSync(path).size / Uint32Array.BYTES_PER_ELEMENT} deliveries of ${MESSAGES} messages`,
+    );
+  }, PROGRESS_MS);
   try {
     await produce(client, minutes * 60_000);
     await eventually("the queue to drain", TIMEOUT_MS, () => isDrained(client));
   } finally {
+    clearInterval(progress);
     await nemesis.stop();
   }
   // Messages are briefly invisible when their claim or delay expires.
