@@ -37,7 +37,6 @@ interface WriteResult {
   /** The last durable batch, if any was written. */
   readonly sequence: number | undefined;
   readonly blocked: StorageBlockedError | undefined;
-  readonly durationMs: number;
 }
 
 export class DurableBatches {
@@ -75,7 +74,7 @@ export class DurableBatches {
     return this.isBlocked ? this.#retryMs : Infinity;
   }
 
-  /** How long the fastest of the last few writes took, including its fsync. */
+  /** The slowest disk call, normally the fsync, in the fastest of the last few writes. */
   get latencyMs(): number {
     return this.#latencyMs;
   }
@@ -116,12 +115,11 @@ export class DurableBatches {
     this.#isScheduled = true;
     this.#retryMs = Infinity;
     if (this.#pendingWrites++ === 0) this.#progressMs = nowMs;
-    this.#options.run(this.#writeQueued(), this.#onWritten);
+    this.#options.run(timeSlowestCall(this.#writeQueued(), this.#options.now), this.#onWritten);
   }
 
   *#writeQueued(): DiskTask<WriteResult> {
-    const { storage, now } = this.#options;
-    const startMs = now();
+    const { storage } = this.#options;
     const batches = mergeBatches(this.#queue);
     this.#queue = [];
     this.#isScheduled = false;
@@ -139,10 +137,10 @@ export class DurableBatches {
     }
     if (count > 0) yield* storage.sync();
     for (const { entries } of batches) this.#unwrittenBytes -= entryBytes(entries);
-    return { sequence: batches.at(-1)?.sequence, blocked, durationMs: now() - startMs };
+    return { sequence: batches.at(-1)?.sequence, blocked };
   }
 
-  readonly #onWritten = ({ sequence, blocked, durationMs }: WriteResult): void => {
+  readonly #onWritten = ([{ sequence, blocked }, durationMs]: [WriteResult, number]): void => {
     const { now, emit, onDurable } = this.#options;
     this.#pendingWrites--;
     this.#progressMs = now();
@@ -157,6 +155,28 @@ export class DurableBatches {
     this.#latencyMs = Math.min(...this.#durationsMs);
     onDurable(sequence);
   };
+}
+
+/**
+ * Also returns the duration of the task's slowest call. Each call waits for a turn of the event loop, so their sum
+ * would make a busy leader's disk look several times slower than an acknowledgement, which waits for only one.
+ */
+function* timeSlowestCall<Result>(task: DiskTask<Result>, now: () => number): DiskTask<[Result, number]> {
+  let slowestMs = 0;
+  let step = task.next();
+  while (!step.done) {
+    const startMs = now();
+    let result: unknown;
+    try {
+      result = yield step.value;
+    } catch (error) {
+      step = task.throw(error);
+      continue;
+    }
+    slowestMs = Math.max(slowestMs, now() - startMs);
+    step = task.next(result);
+  }
+  return [step.value, slowestMs];
 }
 
 /** Merges consecutive batches, because each write costs two trips to another thread. */

@@ -1,7 +1,9 @@
 /** A replica whose disk is slow or hangs. */
 import { assert, assertEquals, assertLess } from "@std/assert";
-import { MAX_UNWRITTEN_BYTES } from "../../src/replica/durable_batches.ts";
+import { DurableBatches, MAX_UNWRITTEN_BYTES } from "../../src/replica/durable_batches.ts";
 import { appendRequest, command } from "../raft/messages.ts";
+import { runSync } from "../../src/storage/mod.ts";
+import { createStubStorage } from "./stub_storage.ts";
 import { Fixture } from "./fixture.ts";
 
 function leaderWithPausedDisk(voters = [1, 2, 3]): Fixture {
@@ -117,4 +119,21 @@ Deno.test("a leader stays after spikes, and when all disks are slow", () => {
   assert(!transfers([400, 10, 400, 400, 10, 1_500, 10, 400], 10));
   assert(!transfers(Array(10).fill(500), 200));
   assert(!transfers([5_000], 5_000));
+});
+
+Deno.test("a busy event loop's delay counts once towards the disk's latency, not once per call", () => {
+  const [turnMs, syncMs] = [30, 2];
+  let nowMs = 0;
+  const batches = new DurableBatches({
+    storage: createStubStorage({ append: () => nowMs += turnMs, sync: () => nowMs += turnMs + syncMs }),
+    run: (task, onDone) => onDone?.(runSync(task)),
+    now: () => nowMs,
+    emit() {},
+    onDurable() {},
+  });
+  for (const sequence of [1, 2, 3]) {
+    batches.push({ sequence, hardState: undefined, entries: [command(sequence, 1)] });
+    batches.write();
+  }
+  assertEquals(batches.latencyMs, turnMs + syncMs);
 });
