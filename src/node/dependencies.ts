@@ -34,6 +34,8 @@ export interface NodeDependencies {
   readonly onFailure?: (error: unknown) => void;
   /** Overrides the replicated state that would be created from the options. */
   readonly store?: ReplicatedState;
+  /** How long a stopping node waits for its disk before it exits with its files still open. Unlimited by default. */
+  readonly stopTimeoutMs?: number;
   /** Overrides how much of the committed log recovery keeps in memory. */
   readonly recoveredLogBytes?: number;
   /** Lets callers substitute an instrumented replica. */

@@ -105,6 +105,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
       rates: () => toRateReports(metrics.recent),
       hostMemoryBytes: getHostMemoryBytes(),
       residentBytes: () => Deno.memoryUsage().rss,
+      stopTimeoutMs: 20_000, // enough for fsyncs that take seconds, and less than the 30 s that Kubernetes allows
       onExit: (exited) => {
         tls?.close();
         monitor?.stop();

@@ -5,6 +5,7 @@
  * @module
  */
 import type { ReplicaEvent } from "../../replica/mod.ts";
+import { FileSystemError, StorageIoError } from "../../storage/mod.ts";
 import { RemovedError } from "../errors.ts";
 import { toNodeExit } from "./fatal_errors.ts";
 import type { NodeExit, NodeOptions } from "../node_options.ts";
@@ -16,6 +17,8 @@ const TRANSFER_TIMEOUT_MS = 1_000;
 const REMOVAL_DELAY_MS = 200;
 /** How long to wait for responses to drain. */
 const STOP_GRACE_MS = 500;
+/** A longer wait for the disk is logged. */
+const DISK_NOTICE_MS = 2_000;
 
 /** The shutdown steps. After a fatal error, the first two are skipped. */
 export interface ShutdownSteps {
@@ -34,7 +37,7 @@ export interface ShutdownSteps {
 
 export class Shutdown {
   readonly #options: Pick<NodeOptions, "node" | "dataDirectory">;
-  readonly #deps: Pick<NodeDependencies, "platform" | "onExit" | "onFailure">;
+  readonly #deps: Pick<NodeDependencies, "platform" | "onExit" | "onFailure" | "log" | "stopTimeoutMs">;
   readonly #steps: ShutdownSteps;
   /** Set during the delay between this node's removal, by the entry at `index`, and its exit. */
   #pendingRemoval: { readonly index: number; readonly cancel: () => void } | undefined;
@@ -115,12 +118,7 @@ export class Shutdown {
       return this.#failWith(error);
     }
     this.#steps.disconnect(STOP_GRACE_MS, () =>
-      this.#steps.drainDisk((error) => {
-        try {
-          this.#steps.closeDirectory();
-        } catch (closeError) {
-          error ??= closeError;
-        }
+      this.#closeDisk((error) => {
         if (error === undefined) onExit(exit);
         else onExit(toNodeExit(error), error);
       }));
@@ -133,11 +131,43 @@ export class Shutdown {
     } catch {
       // Report the original error. The next start deletes partial files.
     }
-    this.#steps.disconnect(0, () =>
-      this.#steps.drainDisk(() => {
-        this.releaseDirectory(); // a failed log is not sealed
-        this.#deps.onExit(toNodeExit(error), error);
-      }));
+    this.#steps.disconnect(0, () => this.#closeDisk(() => this.#deps.onExit(toNodeExit(error), error)));
+  }
+
+  /**
+   * Waits for the disk, closes the directory, and calls `onDone` once with any error. After a timeout, the directory
+   * stays locked for as long as a write may still take effect.
+   */
+  #closeDisk(onDone: (error: unknown) => void): void {
+    let hasTimedOut = false;
+    const cancelTimeout = this.#startDiskTimeout((error) => {
+      hasTimedOut = true;
+      onDone(error);
+    });
+    this.#steps.drainDisk((error) => {
+      cancelTimeout();
+      try {
+        this.#steps.closeDirectory(); // a failed log is not sealed
+      } catch (closeError) {
+        error ??= closeError;
+      }
+      if (!hasTimedOut) onDone(error);
+    });
+  }
+
+  #startDiskTimeout(onTimeout: (error: Error) => void): () => void {
+    const { platform, log, stopTimeoutMs } = this.#deps;
+    if (stopTimeoutMs === undefined) return () => {};
+    const { node, dataDirectory } = this.#options;
+    const limit = `${stopTimeoutMs / 1_000} s`;
+    let cancel = platform.after(DISK_NOTICE_MS, () => {
+      log?.(`node ${node} is waiting up to ${limit} for its disk before it stops`, { level: "warn" });
+      cancel = platform.after(stopTimeoutMs - DISK_NOTICE_MS, () => {
+        const detail = `the disk did not finish its pending operations within ${limit}`;
+        onTimeout(new StorageIoError(new FileSystemError("io", "close", dataDirectory, detail)));
+      });
+    });
+    return () => cancel();
   }
 
   /** Returns false if a shutdown has already started. */

@@ -1,4 +1,4 @@
-/** A removed node keeps serving for a grace period, during which it may be added again. */
+/** The grace period of a removed node, and stopping with a hung disk. */
 import { assertEquals } from "@std/assert";
 import { Shutdown } from "../../../src/node/lifecycle/shutdown.ts";
 import type { NodeOptions } from "../../../src/node/node_options.ts";
@@ -48,4 +48,42 @@ Deno.test("a removed node keeps running if a later configuration includes it", (
     })
   );
   assertEquals(stops, [true, false]);
+});
+
+Deno.test("a node with a hung disk says so and exits, but keeps its directory locked until the disk responds", () => {
+  for (const fatal of [undefined, new Error("the original error")]) {
+    const timers = new Set<() => void>();
+    const after = (_delayMs: number, run: () => void) => {
+      timers.add(run);
+      return () => void timers.delete(run);
+    };
+    const effects: string[] = [];
+    let resumeDisk = () => {};
+    const shutdown = new Shutdown(
+      { node: 4, dataDirectory: "d" } as NodeOptions,
+      {
+        platform: { after },
+        stopTimeoutMs: 20_000,
+        log: (text: string) => effects.push(text),
+        onExit: (_exit: unknown, error: Error) => effects.push(`exit: ${error.message}`),
+      } as unknown as NodeDependencies,
+      {
+        transferLeadership() {},
+        stopReplica() {},
+        abortReplica() {},
+        drainDisk: (onIdle) => resumeDisk = () => onIdle(undefined),
+        disconnect: (_graceMs, onClosed) => onClosed(),
+        closeDirectory: () => effects.push("closed"),
+      },
+    );
+    if (fatal === undefined) shutdown.stop();
+    else shutdown.fail(fatal);
+    for (const run of timers) run();
+    resumeDisk();
+    assertEquals(effects, [
+      "node 4 is waiting up to 20 s for its disk before it stops",
+      `exit: ${fatal?.message ?? "close d: the disk did not finish its pending operations within 20 s"}`,
+      "closed",
+    ]);
+  }
 });
