@@ -6,12 +6,14 @@
  */
 import {
   type ClaimUpdate,
+  MAX_LAPSES,
   type MessageId,
   QUEUE_DATABASE,
   type QueueMessage,
 } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import { ClaimLostError, CompactedError } from "../errors.ts";
+import type { ClientPlatform } from "../transport/platform.ts";
 import type { StoreCalls } from "./calls.ts";
 import { pause } from "./pause.ts";
 import { formatJobError, formatMessageId, type MessageRecord, type QueueCalls } from "./queue_calls.ts";
@@ -68,13 +70,18 @@ const LAG_MS = 300;
 const BATCH_RESET_MS = 1_000;
 /** A handler that has run for this long no longer delays others for the sake of isolating a suspect. It may be hung. */
 const ISOLATION_MS = 30_000;
+/** The same for a suspect that would fail if another message crashed the process. */
+const LAST_ISOLATION_MS = 600_000;
 const RETRY_PAUSE_MS = 100;
 /** Check the queue after this many failed watch attempts, in case the nodes are at their watch limit. */
 const MAX_WATCH_ATTEMPTS = 6;
 
+/** The one consumer in each process that is claiming, running or settling a suspect. A crash affects all queues. */
+const suspectOwners = new WeakMap<ClientPlatform, object>();
+
 interface Claim<T> {
   readonly record: MessageRecord;
-  readonly version: number;
+  version: number;
   readonly isSuspect: boolean;
   readonly receivedMs: number;
   /** Set when the handler starts. */
@@ -105,6 +112,7 @@ class ClaimedJob<T> implements Job<T> {
 }
 
 interface Update<T> extends ClaimUpdate {
+  claim: number;
   readonly source?: Claim<T>;
 }
 
@@ -176,6 +184,7 @@ export class QueueConsumer<T> {
         }
       }
     }
+    this.#setSuspectOwnership(false);
     for (const remove of removers) remove();
     await watching;
     if (this.#failure !== undefined && !closed.aborted) throw this.#failure.error;
@@ -217,6 +226,7 @@ export class QueueConsumer<T> {
     if (platform.now() < this.#renewAtMs) await this.#startHandlers();
     if (this.#finished.signal.aborted) return;
     const wanted = this.#planClaim();
+    this.#setSuspectOwnership(wanted.acceptsSuspect || this.#unsettled.some(({ isSuspect }) => isSuspect));
     const renewInMs = this.#held.size === 0 ? Infinity : this.#renewAtMs - platform.now();
     if (wanted.limit + this.#outcomes.length > 0 || renewInMs <= 0) {
       await this.#consume(wanted);
@@ -224,9 +234,11 @@ export class QueueConsumer<T> {
       if (renewInMs <= 0 && platform.now() >= this.#renewAtMs) await this.#startHandlers();
     } else if (this.#stopping.signal.aborted && this.#held.size === 0) this.#finish();
     else if (this.#unstarted.length === 0) {
-      const cancel = renewInMs === Infinity
-        ? undefined
-        : platform.after(Math.min(renewInMs, ISOLATION_MS), () => this.#wake());
+      // No event marks the end of an isolation, or of another consumer's suspect.
+      const waitMs = this.#hasSuspects || suspectOwners.get(platform) === this
+        ? Math.min(renewInMs, TICK_MS)
+        : renewInMs;
+      const cancel = waitMs === Infinity ? undefined : platform.after(waitMs, () => this.#wake());
       await new Promise<void>((resolve) => this.#wake = resolve);
       cancel?.();
     }
@@ -234,6 +246,19 @@ export class QueueConsumer<T> {
 
   get #unstarted(): Claim<T>[] {
     return [...this.#held].filter(({ job }) => job === undefined);
+  }
+
+  /** The claims that are held, or whose handler's outcome is unconfirmed. */
+  get #unsettled(): Claim<T>[] {
+    const claims = [...this.#held];
+    for (const { action, source } of this.#outcomes) if (source && action !== "release") claims.push(source);
+    return claims;
+  }
+
+  #setSuspectOwnership(isOwner: boolean): void {
+    const { platform } = this.#calls;
+    if (isOwner) suspectOwners.set(platform, this);
+    else if (suspectOwners.get(platform) === this) suspectOwners.delete(platform);
   }
 
   /** A suspect runs alone, so that if the process dies, no other message is blamed. */
@@ -244,16 +269,17 @@ export class QueueConsumer<T> {
       this.#batchSize = Math.min(this.#batchSize, DEFAULT_CONCURRENCY);
     }
     const held = [...this.#held];
-    const isRecent = ({ receivedMs }: Claim<T>) => nowMs - receivedMs < ISOLATION_MS;
+    const isRecent = ({ receivedMs, record: { deliveries } }: Claim<T>) =>
+      nowMs - receivedMs <
+        (deliveries.lapsedClaims.length < MAX_LAPSES - 1 ? ISOLATION_MS : LAST_ISOLATION_MS);
     const suspect = held.find(({ isSuspect }) => isSuspect);
-    const acceptsSuspect = suspect === undefined && !held.some(isRecent);
+    const isSuspectNext = this.#hasSuspects && suspect === undefined &&
+      (suspectOwners.get(this.#calls.platform) ?? this) === this;
     const hasReady = this.#readyVersion >= this.#emptyVersion;
-    const hasWork = suspect ? hasReady && !isRecent(suspect) : this.#hasSuspects ? acceptsSuspect : hasReady;
+    const hasWork = isSuspectNext ? !held.some(isRecent) : hasReady && !(suspect && isRecent(suspect));
     const canStart = !this.#stopping.signal.aborted && this.#unstarted.length === 0;
-    return {
-      limit: hasWork && canStart ? Math.min(concurrency - held.length, this.#batchSize) : 0,
-      acceptsSuspect,
-    };
+    const limit = hasWork && canStart ? Math.min(concurrency - held.length, this.#batchSize) : 0;
+    return { limit, acceptsSuspect: isSuspectNext && limit > 0 };
   }
 
   async #consume(wanted: { limit: number; acceptsSuspect: boolean }): Promise<void> {
@@ -305,11 +331,25 @@ export class QueueConsumer<T> {
     }
     const receivedMs = this.#calls.platform.now();
     for (const record of records) {
+      if (this.#resumeDelivery(record, version)) continue;
       const claim = { record, version, isSuspect: suspect !== undefined, receivedMs };
       this.#held.add(claim);
       if (this.#isPastShutdownTimeout) this.#settle(claim, "release");
     }
     if (this.#tickMs === undefined) void this.#watchEventLoop();
+  }
+
+  /** A delayed command can claim a message whose lapsed claim was this consumer's own. Its handler must not run again. */
+  #resumeDelivery({ id, deliveries: { lapsedClaims } }: MessageRecord, version: number): boolean {
+    if (lapsedClaims.length === 0) return false;
+    const claim = this.#unsettled.find((own) =>
+      own.version === lapsedClaims.at(-1) && formatMessageId(own.record.id) === formatMessageId(id)
+    );
+    if (claim === undefined) return false;
+    for (const outcome of this.#outcomes) if (outcome.source === claim) outcome.claim = version;
+    this.#outcomes.push({ action: "release", id, claim: claim.version, error: "" }); // withdraws the lapse
+    claim.version = version;
+    return true;
   }
 
   /** Starts handlers for one time slice. */

@@ -38,7 +38,7 @@ function queueTest(name: string, scenario: (context: Context) => Promise<void>):
       isDone = true
     );
     result.catch(() => {});
-    while (!isDone && store.events.nowMs < 200_000) await store.run(100, () => {});
+    while (!isDone && store.events.nowMs < 300_000) await store.run(100, () => {});
     assert(isDone, "the scenario did not finish");
     await result;
   });
@@ -470,5 +470,64 @@ queueTest(
     assertEquals(await client.queue().stats(), EMPTY);
     assert(peak <= 20, `${peak} handlers ran together`);
     await worker.client.close();
+  },
+);
+
+/** Restarts a worker whenever a "poison" message kills it, until the queues are drained. Resolves to the failed messages. */
+async function superviseWorker({ store, client, wait }: Context, names: string[], jobMs: number) {
+  let worker: VirtualHost | undefined;
+  const isBusy = ({ ready, claimed }: { ready: number; claimed: number }) => ready + claimed > 0;
+  while (store.machine.reportQueues().some(isBusy)) {
+    if (worker?.partitioned !== false) {
+      const process = worker = new VirtualHost(store);
+      const handle = async (message: unknown) => {
+        await wait(message === "poison" ? 20 : jobMs);
+        if ((process.partitioned ||= message === "poison")) await process.client.close();
+      };
+      for (const name of names) void process.client.queue(name).listen(handle, { claimTtlMs: 1_000 });
+    }
+    await wait(2_000);
+  }
+  await worker?.client.close();
+  const failed = await Array.fromAsync(names, (name) => Array.fromAsync(client.queue(name).list("failed")));
+  return failed.flat().map(({ message }) => message);
+}
+
+queueTest("a message that kills a process does not fail those of its other queues", async (context) => {
+  await context.client.atomic().enqueue("mail", "healthy").enqueue("images", "poison").commit();
+  assertEquals(await superviseWorker(context, ["mail", "images"], 200), ["poison"]);
+});
+
+queueTest("a long job survives a series of messages that kill its consumer", async (context) => {
+  await context.client.atomic()
+    .enqueue("videos", "healthy")
+    .enqueue("videos", "poison")
+    .enqueue("videos", "poison", { delayMs: 20_000 })
+    .enqueue("videos", "poison", { delayMs: 55_000 })
+    .enqueue("videos", "poison", { delayMs: 90_000 })
+    .commit();
+  assertEquals(await superviseWorker(context, ["videos"], 40_000), Array(4).fill("poison"));
+});
+
+queueTest(
+  "a consumer whose delayed command claims its own lapsed messages does not repeat them",
+  async ({ store, client, wait }) => {
+    const worker = new VirtualHost(store);
+    const seen: unknown[] = [];
+    // One handler finishes during the delay, and one outlasts it.
+    await client.atomic().enqueue("default", 200).enqueue("default", 2_000).commit();
+    void worker.client.queue<number>().listen((ms) => (seen.push(ms), wait(ms)), {
+      claimTtlMs: 300,
+      onError: (error) => seen.push(error),
+    });
+    await wait(30);
+    worker.requestDelayMs = 500;
+    await client.queue().enqueue(1);
+    await wait(450);
+    worker.requestDelayMs = 1;
+    await wait(3_000);
+    await worker.client.close();
+    assertEquals(seen, [200, 2_000, 1]);
+    assertEquals(await client.queue().stats(), EMPTY);
   },
 );
