@@ -1,7 +1,6 @@
 /** Runs the commands and the Python worker of docs/guides/queues.md. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import GUIDE from "../../docs/guides/queues.md" with { type: "text" };
-import type { Terminal } from "../../src/cli/terminal/terminal.ts";
 import { connect } from "../../src/client/mod.ts";
 import { programProblem, testOnProcesses } from "../chaos/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
@@ -50,7 +49,7 @@ testOnProcesses("drafty queue asks before deleting on a terminal, and rejects ba
   await cluster.start(1);
   const queue = (line: string, reply?: string) =>
     runWith(
-      reply === undefined ? {} : { terminal: {} as Terminal, prompt: () => reply },
+      reply === undefined ? {} : { canPrompt: true, prompt: () => reply },
       "queue",
       ...line.split(" "),
       "--db",

@@ -23,6 +23,8 @@ export interface CliIo {
   input(path: string, maxBytes: number): Uint8Array;
   /** Prompts on standard error and reads a line. Returns undefined if no input is available. */
   prompt(text: string): string | undefined;
+  /** Whether a person can answer a prompt, even if standard output is redirected. */
+  readonly canPrompt?: boolean;
   /** Streams standard input. */
   stream(): AsyncIterable<Uint8Array>;
   /** Undefined unless both standard input and standard output are terminals. */
@@ -109,6 +111,9 @@ export function processIo(): CliIo {
     prompt(message) {
       this.err(message);
       return readLineSync(Deno.stdin);
+    },
+    get canPrompt() {
+      return Deno.stdin.isTerminal() && (Deno.stderr.isTerminal() || Deno.stdout.isTerminal());
     },
     stream() {
       if (Deno.stdin.isTerminal()) this.err(TYPING_HINT);

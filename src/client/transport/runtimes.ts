@@ -24,9 +24,11 @@ const COMMON = {
   },
 } satisfies Partial<ClientPlatform>;
 
-/** Returns the platform for the current runtime. */
+let sharedPlatform: ClientPlatform | undefined;
+
+/** Returns the platform for the current runtime. It is shared, so that it can identify the process. */
 export function runtimePlatform(): ClientPlatform {
-  return typeof Deno === "undefined" ? nodePlatform() : denoPlatform();
+  return sharedPlatform ??= typeof Deno === "undefined" ? nodePlatform() : denoPlatform();
 }
 
 export function denoPlatform(): ClientPlatform {

@@ -46,7 +46,7 @@ export async function runDb(args: Arguments, io: CliIo): Promise<number> {
     const known = databases.map(({ name }) => name).join(", ") || "none";
     throw new CommandError("noSuchName", `database ${name} not found; existing databases: ${known}`);
   }
-  if (io.terminal !== undefined && !args.flags.has("yes")) {
+  if (io.canPrompt && !args.flags.has("yes")) {
     const keys = database.keyCount === 1 ? "1 key" : `${database.keyCount} keys`;
     const confirmation = io.prompt(
       `This deletes database ${printable(database.name)} and its ${keys}. Type its name to confirm: `,

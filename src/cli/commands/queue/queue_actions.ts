@@ -178,7 +178,7 @@ export async function purge(context: ActionContext, [name = ""]: Words): Promise
 }
 
 function confirm({ io, args }: ActionContext, what: string): void {
-  if (io.terminal === undefined || args.flags.has("yes")) return;
+  if (!io.canPrompt || args.flags.has("yes")) return;
   if (io.prompt(`This deletes ${what}. Type "yes" to confirm: `)?.toLowerCase() === "yes") return;
   throw new CommandError("declined", "not confirmed; nothing was deleted");
 }
