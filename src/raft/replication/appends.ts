@@ -10,7 +10,7 @@ import { currentAtMs } from "../time/staleness.ts";
 import { hashIndexFor, moveHashIndex, recordDivergenceSent } from "../integrity/divergence.ts";
 import { syncProgress } from "./followers.ts";
 import { needsResponse, NO_ROUND } from "./heartbeats.ts";
-import { maySendEntries, type Progress, recordSent } from "./progress.ts";
+import { ackLatencyMs, maySendEntries, type Progress, recordSent } from "./progress.ts";
 import type { Leader } from "../role.ts";
 import type { ServerState } from "../state.ts";
 import type { NodeId } from "../types.ts";
@@ -24,6 +24,8 @@ const MAX_UNLOADED_ENTRIES = 1_024;
  * full window would stall the leader, but with a small window a high-latency follower would never catch up.
  */
 const UNLOADED_BURST = 2;
+/** A commit notice does not wait for acknowledgements that take this long. */
+const SLOW_ACK_MS = 50;
 
 /** Sends each follower its missing entries, up to its in-flight limit. */
 export function flushAppends(state: ServerState): void {
@@ -55,11 +57,15 @@ function hasEntriesToSend({ log, options, nowMs }: ServerState, progress: Progre
 
 /**
  * Whether to send a request just for the commit index, so that the follower's watchers need not wait for the
- * next heartbeat. Requiring an empty window avoids extra messages under load or to a dead follower.
+ * next heartbeat. Waiting for an empty window avoids extra messages under load or to a dead follower, but would expose
+ * a slow disk to that follower's clients.
  */
-function awaitsCommit({ commitIndex }: ServerState, progress: Progress): boolean {
-  return progress.isWatched && progress.sentCommitIndex < commitIndex && progress.mode === "replicate" &&
-    progress.inflight.length === 0;
+function awaitsCommit({ commitIndex, nowMs, electionTimeout }: ServerState, progress: Progress): boolean {
+  if (!progress.isWatched || progress.sentCommitIndex >= commitIndex || progress.mode !== "replicate") {
+    return false;
+  }
+  return progress.inflight.length === 0 ||
+    (ackLatencyMs(progress, nowMs) >= SLOW_ACK_MS && nowMs - progress.lastContactMs < electionTimeout.minMs);
 }
 
 /** Sends a request, either empty or with the next entries. */

@@ -54,3 +54,11 @@ Deno.test("notifications stop when a follower has no more watchers", () => {
   const leader = watchedLeader();
   assertEquals(respond(leader, 3, write(leader), false), []);
 });
+
+Deno.test("a watched follower with a slow disk is notified before it acknowledges", () => {
+  const leader = watchedLeader();
+  respond(leader, 2, write(leader));
+  leader.wait(2 * HEARTBEAT_MS);
+  const index = write(leader);
+  assertEquals(respond(leader, 2, index), [`${index} to node 3, response required`]);
+});
