@@ -53,7 +53,7 @@ import {
   type RoleName,
   VALUE,
 } from "./records.ts";
-import { bool, bytes, list, record, text, varint, withOptional } from "../schema.ts";
+import { bool, bytes, list, record, type Schema, text, varint, withOptional } from "../schema.ts";
 
 /** The node's id, role and current leader (0 if unknown). */
 export type PingResponse = {
@@ -146,6 +146,11 @@ export type StatusResponse = {
   /** Oldest first. */
   readonly events: readonly EventReport[];
 } & ClusterFields;
+
+/** The results of a query, or the events of a subscription. */
+export const RESULTS: Schema<readonly Uint8Array[]> = list(bytes({ max: MAX_QUERY_RESULT_BYTES }), {
+  max: MAX_RESULTS_PER_MESSAGE,
+});
 
 /** The result of a GetRequest. `value` is empty if the key was not found. */
 export type GetResponse = {
@@ -413,7 +418,7 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
     schema: record({
       more: bool,
       ...AGE_FIELDS,
-      results: list(bytes({ max: MAX_QUERY_RESULT_BYTES }), { max: MAX_RESULTS_PER_MESSAGE }),
+      results: RESULTS,
     }),
   },
   SubscribeResponse: {
@@ -421,7 +426,7 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
     schema: record({
       done: bool,
       progressVersion: varint,
-      events: list(bytes({ max: MAX_QUERY_RESULT_BYTES }), { max: MAX_RESULTS_PER_MESSAGE }),
+      events: RESULTS,
     }),
   },
   UnsubscribeResponse: { number: 0x91, schema: record({}) },

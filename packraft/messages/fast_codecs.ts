@@ -6,6 +6,7 @@
  */
 import type { ByteReader } from "../bytes/byte_reader.ts";
 import { CLIENT_ID, COMMAND, QUERY, READ_MODE } from "./client_requests.ts";
+import { RESULTS } from "./client_responses.ts";
 import {
   MAX_CLUSTER_ID_BYTES,
   MAX_CLUSTER_UID_BYTES,
@@ -147,6 +148,38 @@ const QUERY_REQUEST: Codec<ClientRequestOf<"QueryRequest">> = {
     }),
 };
 
+const QUERY_RESPONSE: Codec<ClientResponseOf<"QueryResponse">> = {
+  write(writer, message) {
+    bool.write(writer, message.more);
+    writer.varint(message.appliedIndex);
+    bool.write(writer, message.isAgeKnown);
+    writer.varint(message.ageMs);
+    RESULTS.write(writer, message.results);
+  },
+  read: (reader) => ({
+    type: "QueryResponse",
+    more: bool.read(reader),
+    appliedIndex: reader.varint(),
+    isAgeKnown: bool.read(reader),
+    ageMs: reader.varint(),
+    results: RESULTS.read(reader),
+  }),
+};
+
+const SUBSCRIBE_RESPONSE: Codec<ClientResponseOf<"SubscribeResponse">> = {
+  write(writer, message) {
+    bool.write(writer, message.done);
+    writer.varint(message.progressVersion);
+    RESULTS.write(writer, message.events);
+  },
+  read: (reader) => ({
+    type: "SubscribeResponse",
+    done: bool.read(reader),
+    progressVersion: reader.varint(),
+    events: RESULTS.read(reader),
+  }),
+};
+
 /** Reads the trailing `machine` field into `request`, unless it is empty. */
 function withMachine<Request extends object>(
   reader: ByteReader,
@@ -226,6 +259,8 @@ export const FAST_MESSAGES: ReadonlyMap<string, Codec<any>> = new Map<string, Co
   ["GetResponse", GET_RESPONSE],
   ["SubmitRequest", SUBMIT_REQUEST],
   ["QueryRequest", QUERY_REQUEST],
+  ["QueryResponse", QUERY_RESPONSE],
+  ["SubscribeResponse", SUBSCRIBE_RESPONSE],
   ["AppendEntriesRequest", APPEND_ENTRIES_REQUEST],
   ["AppendEntriesResponse", APPEND_ENTRIES_RESPONSE],
 ]);

@@ -20,7 +20,18 @@ import {
 } from "../limits.ts";
 import { CHANGE_MESSAGES, type ChangeMessages, CONSUME, type Consume } from "./queue_messages.ts";
 import { KEY, VALUE } from "./records.ts";
-import { bool, bytes, list, oneOf, record, type Schema, text, varint, withFastRead } from "../schema.ts";
+import {
+  bool,
+  bytes,
+  list,
+  oneOf,
+  record,
+  type Schema,
+  text,
+  varint,
+  withFastPath,
+  withFastRead,
+} from "../schema.ts";
 import {
   ALIAS_QUERY,
   ALIASED_LEASE,
@@ -349,14 +360,28 @@ export type Range = {
   /** Whether to return keys with values, only keys or only their count. */
   readonly select: "entries" | "keys" | "count";
 };
+const SELECT = oneOf("entries", "keys", "count");
+const RANGE_FIELDS = record({ from: BOUND, before: BOUND, limit: varint, reverse: bool, select: SELECT });
 /** Schema for {@linkcode Range}. */
-export const RANGE: Schema<Range> = record({
-  from: BOUND,
-  before: BOUND,
-  limit: varint,
-  reverse: bool,
-  select: oneOf("entries", "keys", "count"),
-});
+export const RANGE: Schema<Range> = {
+  ...RANGE_FIELDS,
+  ...withFastPath<Range>(RANGE_FIELDS, {
+    write(writer, range) {
+      BOUND.write(writer, range.from);
+      BOUND.write(writer, range.before);
+      writer.varint(range.limit);
+      bool.write(writer, range.reverse);
+      SELECT.write(writer, range.select);
+    },
+    read: (reader) => ({
+      from: BOUND.read(reader),
+      before: BOUND.read(reader),
+      limit: reader.varint(),
+      reverse: bool.read(reader),
+      select: SELECT.read(reader),
+    }),
+  }),
+};
 
 /** Reads several ranges at a single point in time. */
 export type Read = {
@@ -380,14 +405,18 @@ export type ReadResult = {
   readonly isEnd: boolean;
   readonly hasMore: boolean;
 };
+const STORED_ENTRIES = list(STORED_ENTRY, { max: 65_536 });
 /** Schema for {@linkcode ReadResult}. */
-export const READ_RESULT: Schema<ReadResult> = record({
-  range: varint,
-  entries: list(STORED_ENTRY, { max: 65_536 }),
-  count: varint,
-  isEnd: bool,
-  hasMore: bool,
-});
+export const READ_RESULT: Schema<ReadResult> = withFastRead(
+  record({ range: varint, entries: STORED_ENTRIES, count: varint, isEnd: bool, hasMore: bool }),
+  (reader) => ({
+    range: reader.varint(),
+    entries: STORED_ENTRIES.read(reader),
+    count: reader.varint(),
+    isEnd: bool.read(reader),
+    hasMore: bool.read(reader),
+  }),
+);
 
 /** The size of one database. */
 export type DatabaseReport = {

@@ -5,6 +5,7 @@
  * @module
  */
 import {
+  type AgeFields,
   type ClientRequest,
   type ClientRequestOf,
   type ClientResponse,
@@ -21,7 +22,6 @@ import {
   type SnapshotResponse,
   type StatusResponse,
 } from "../../packraft/mod.ts";
-import { onAbort } from "./abort_listeners.ts";
 import { OutcomeUnknownError } from "./errors.ts";
 import { checkedBytes, checkedKey, checkedLine, checkedMachine, checkedValue } from "./inputs.ts";
 import { interruptible } from "./interruptible.ts";
@@ -33,19 +33,17 @@ import {
   checkInteger,
   type ClientOptions,
   type QueryOptions,
+  type ReadOptions,
   type StateMachineCallOptions,
 } from "./options.ts";
 import { type EventBatch, type QueryResult, readAge } from "./read_results.ts";
 import { unlessAborted } from "./routing/call_limits.ts";
 import { Caller, type CallerOptions } from "./routing/caller.ts";
+import { PageStream, type ResponseStream, type StreamOptions } from "./routing/page_stream.ts";
 import { expectResponse } from "./routing/response_types.ts";
 import { DELETE, PUT, submitTo, Write, Writer } from "./session/writes.ts";
 import { toEventPlatform } from "./transport/event_platform.ts";
-import { type Page, PageQueue } from "./transport/page_queue.ts";
 import { type OptionSchema, validateOptions } from "./validation.ts";
-
-/** A subscription fails with `SlowConsumerError` above this many unconsumed responses. */
-const MAX_BUFFERED_RESPONSES = 256;
 
 const STATUS_OPTIONS: OptionSchema = { ...CALL_OPTIONS, includeActivity: "boolean" };
 const MACHINE_OPTIONS: OptionSchema<StateMachineCallOptions> = { ...CALL_OPTIONS, machine: "any" };
@@ -138,7 +136,13 @@ export class RpcClient {
     responseType: Type,
     options?: CallOptions,
   ): AsyncGenerator<ClientResponseOf<Type>, void> {
-    for await (const page of this.#stream(request, options)) yield expectResponse(page, responseType);
+    const pages = new PageStream(
+      this.#caller,
+      request,
+      options,
+      (page) => expectResponse(page, responseType),
+    );
+    for await (const page of pages) yield page;
   }
 
   /**
@@ -178,9 +182,37 @@ export class RpcClient {
     options?: QueryOptions,
   ): Promise<QueryResult> {
     validateOptions("query()", options, QUERY_OPTIONS);
-    const mode = options?.stale === true ? "stale" : this.readFrom;
-    const pages = await this.call(createQueryRequest(query, mode, options), "QueryResponse", options);
-    return { results: pages.flatMap(({ results }) => results), ...readAge(pages[0]) };
+    return await this.queryMachine(
+      options?.machine,
+      query,
+      options,
+      (results, page) => ({ results, ...readAge(page) }),
+    );
+  }
+
+  /** Like `query()`, for options that the caller has validated. Decoding here saves a promise per layer. */
+  queryMachine<Result>(
+    machine: string | undefined,
+    query: Uint8Array | string,
+    options: ReadOptions | undefined,
+    decode: (results: readonly Uint8Array[], age: AgeFields) => Result,
+  ): Promise<Result> {
+    const call = new Promise<Result>((resolve, reject) => {
+      const request = createQueryRequest(query, options?.stale === true ? "stale" : this.readFrom, machine);
+      const onResponse = (pages: readonly ClientResponse[]) => {
+        try {
+          const first = expectResponse(pages[0], "QueryResponse");
+          const results = pages.length === 1
+            ? first.results
+            : pages.flatMap((page) => expectResponse(page, "QueryResponse").results);
+          resolve(decode(results, first));
+        } catch (error) {
+          reject(error);
+        }
+      };
+      this.#caller.call(request, this.#caller.limits(options), { onResponse, onError: reject });
+    });
+    return unlessAborted(call, options?.signal);
   }
 
   /**
@@ -192,9 +224,12 @@ export class RpcClient {
     options?: QueryOptions,
   ): AsyncGenerator<QueryResult, void> {
     validateOptions("queryStream()", options, QUERY_OPTIONS);
-    const request = createQueryRequest(query, options?.stale === true ? "stale" : this.readFrom, options);
-    for await (const page of this.#stream(request, options)) {
-      const response = expectResponse(page, "QueryResponse");
+    const request = createQueryRequest(
+      query,
+      options?.stale === true ? "stale" : this.readFrom,
+      options?.machine,
+    );
+    for await (const response of this.stream(request, "QueryResponse", options)) {
       yield { results: response.results, ...readAge(response) };
     }
   }
@@ -208,15 +243,21 @@ export class RpcClient {
     query: Uint8Array | string,
     options?: StateMachineCallOptions & { readonly serverIndex?: number },
   ): AsyncGenerator<EventBatch, void> {
-    const queue = new PageQueue(MAX_BUFFERED_RESPONSES);
-    return interruptible(this.#subscribe(queue, query, options), () => queue.end({}));
+    let batches: ResponseStream<EventBatch> | undefined;
+    const open = () =>
+      batches = this.openSubscription(query, options, (events, progressIndex) => ({ events, progressIndex }));
+    async function* iterate() {
+      for await (const batch of open()) yield batch;
+    }
+    return interruptible(iterate(), () => void batches?.return());
   }
 
-  async *#subscribe(
-    queue: PageQueue,
+  /** Like `subscribe()`, without the cost of a generator. */
+  openSubscription<Item>(
     query: Uint8Array | string,
-    options?: StateMachineCallOptions & { readonly serverIndex?: number },
-  ): AsyncGenerator<EventBatch, void> {
+    options: StateMachineCallOptions & StreamOptions | undefined,
+    decode: (events: readonly Uint8Array[], progressIndex: number) => Item,
+  ): ResponseStream<Item> {
     validateOptions("subscribe()", options, SUBSCRIBE_OPTIONS);
     const bytes = checkedBytes("query", query, MAX_QUERY_BYTES);
     const request = {
@@ -224,10 +265,10 @@ export class RpcClient {
       query: bytes,
       ...checkedMachine(options?.machine),
     } as const;
-    for await (const page of this.#stream(request, options, queue, options?.serverIndex)) {
+    return new PageStream(this.#caller, request, options, (page) => {
       const { events, progressVersion } = expectResponse(page, "SubscribeResponse");
-      yield { events, progressIndex: progressVersion };
-    }
+      return decode(events, progressVersion);
+    });
   }
 
   /**
@@ -358,33 +399,6 @@ export class RpcClient {
     }
   }
 
-  async *#stream(
-    request: ClientRequest,
-    options?: CallOptions,
-    queue: PageQueue = new PageQueue(),
-    serverIndex?: number,
-  ): AsyncGenerator<Page, void> {
-    const limits = this.#caller.limits(options);
-    const removeListener = onAbort(limits.signal, () => {
-      queue.end({ error: limits.signal?.reason });
-      queue.cancel?.(); // the consumer may never pull again, and the node would keep sending
-    });
-    let endWait = this.#caller.waits?.start();
-    try {
-      this.#caller.stream(request, limits, queue, serverIndex);
-      for await (const page of queue.iterate()) {
-        // Even a fully buffered response can take the consumer many seconds.
-        this.#caller.throwIfCancelled(limits);
-        endWait?.(true);
-        yield page;
-        if (request.type !== "SubscribeRequest") endWait = this.#caller.waits?.start();
-      }
-    } finally {
-      endWait?.(false);
-      removeListener();
-    }
-  }
-
   #read(request: ClientRequest, options?: CallOptions): Promise<readonly ClientResponse[]> {
     const call = new Promise<readonly ClientResponse[]>((resolve, reject) => {
       this.#caller.call(request, this.#caller.limits(options), { onResponse: resolve, onError: reject });
@@ -396,10 +410,10 @@ export class RpcClient {
 function createQueryRequest(
   query: Uint8Array | string,
   mode: ReadMode,
-  options: StateMachineCallOptions | undefined,
+  machine: string | undefined,
 ): ClientRequestOf<"QueryRequest"> {
   const bytes = checkedBytes("query", query, MAX_QUERY_BYTES);
-  return { type: "QueryRequest", query: bytes, mode, ...checkedMachine(options?.machine) };
+  return { type: "QueryRequest", query: bytes, mode, machine: checkedMachine(machine).machine };
 }
 
 function checkAddress({ host, peerPort, clientPort }: MemberAddress): void {

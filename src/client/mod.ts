@@ -20,6 +20,7 @@ export { formatServerAddress, withConnect } from "./transport/platform.ts";
 export { denoPlatform, nodePlatform, runtimePlatform } from "./transport/runtimes.ts";
 export { tlsPlatform } from "./transport/tls.ts";
 export type { Member, MemberAddress, MembersResponse, StatusResponse } from "../../packraft/mod.ts";
+export { createClient } from "./store/connect.ts";
 export { MAX_DATE_MS } from "./store/entry.ts";
 export { checkedDatabase, encodedValue, keyBounds, keyBytes, selectorBounds } from "./store/keys.ts";
 export { toRejectedError } from "./store/rejections.ts";

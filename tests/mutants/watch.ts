@@ -58,4 +58,11 @@ export default [
     replace: "",
     test: "tests/client/watch_lifecycle_test.ts",
   },
+  {
+    name: "watch-resume-repeats-half-a-version",
+    file: "src/client/store/watch.ts",
+    find: "changes.slice(known)",
+    replace: "changes",
+    test: "tests/client/store/watch_test.ts",
+  },
 ] satisfies SourceMutant[];

@@ -52,15 +52,24 @@ export function mergeOptions<More extends Omit<ClientOptions, "servers">>(
 
 /** Like `connect()`, but returns the internal layer below `Client`. */
 export async function connectStore(options: ClientOptions): Promise<StoreCalls> {
-  const platform = options.platform ?? runtimePlatform();
-  const client = new RpcClient({ ...options, platform });
+  const calls = createStoreCalls(options);
   try {
-    await client.ping();
+    await calls.client.ping();
   } catch (error) {
-    client.close();
+    calls.client.close();
     throw error;
   }
-  return new StoreCalls(client, platform);
+  return calls;
+}
+
+/** Like `connect()`, but connects on the first call. */
+export function createClient(options: ClientOptions): Client {
+  return new Client(createStoreCalls(options));
+}
+
+function createStoreCalls(options: ClientOptions): StoreCalls {
+  const platform = options.platform ?? runtimePlatform();
+  return new StoreCalls(new RpcClient({ ...options, platform }), platform);
 }
 
 function isList(to: readonly string[] | ClientOptions): to is readonly string[] {

@@ -111,7 +111,8 @@ export function encodedValue(database: string, value: Value): EncodedValue {
 
 /** JSON cannot contain bytes, so no JSON value is mistaken for one. */
 function isEncodedValue(value: Value): value is EncodedValue {
-  return typeof value === "object" && value !== null && "encoding" in value && "value" in value &&
+  return typeof value === "object" && value !== null && !ArrayBuffer.isView(value) && "encoding" in value &&
+    "value" in value &&
     ArrayBuffer.isView(value.value);
 }
 

@@ -40,7 +40,6 @@ import {
   type Key,
   keyBounds,
   keyBytes,
-  nextKey,
   type Selector,
   SELECTOR_OPTIONS,
   selectorBounds,
@@ -246,17 +245,7 @@ export class Client implements AsyncDisposable {
    */
   async get<T = unknown>(key: Key, options?: ReadOptions): Promise<Entry<T> | undefined> {
     validateOptions("get()", options, GET_OPTIONS);
-    const bytes = keyBytes(this.databaseName, key);
-    const range = {
-      from: bytes,
-      before: nextKey(bytes),
-      limit: 1,
-      reverse: false,
-      select: "entries",
-    } as const;
-    const { ranges } = await this.#calls.read({ database: this.databaseName, ranges: [range] }, options);
-    const entry = ranges[0]?.entries[0];
-    return entry && new Entry(entry);
+    return await this.#calls.get<T>(this.databaseName, keyBytes(this.databaseName, key), options);
   }
 
   /**

@@ -20,7 +20,7 @@ import {
 } from "../errors.ts";
 import { interruptible } from "../interruptible.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
-import type { StoreCalls } from "./calls.ts";
+import type { StoreCalls, WatchResponse } from "./calls.ts";
 import { Entry } from "./entry.ts";
 import { pause } from "./pause.ts";
 import type { WatchedContents } from "./watched_contents.ts";
@@ -76,6 +76,22 @@ const SUBSCRIBE_GRACE_MS = 100;
 export type WatchSource = Pick<StoreCalls, "platform" | "serverCount" | "version" | "subscribe"> & {
   readonly client: Pick<StoreCalls["client"], "holdWrites">;
 };
+
+/** Some or all of the changes of one version. */
+type WatchPart = Pick<WatchEvents, "version" | "changes" | "more">;
+
+/** One subscription at one node. */
+interface Attempt {
+  readonly startVersion: number;
+  readonly report: (result: AttemptResult) => void;
+  /** Infinity until the node has accepted the subscription. */
+  connectedAtMs: number;
+  /** How many changes of the next version this node has sent. */
+  receivedCount: number;
+  /** Whether the cluster is known to have reached the watch's version. */
+  isReached: boolean;
+  isCompacted: boolean;
+}
 
 /** One per client, shared by its watches and lock waiters in all databases. */
 const reconnectors = new WeakMap<WatchSource["client"], Reconnector>();
@@ -137,7 +153,8 @@ export class ResumableWatch {
   }
 
   /**
-   * Yields the changes of one version at a time, until the signal is aborted.
+   * Yields the changes of one version at a time, until the signal is aborted. Streamed changes pass through no other
+   * async generator, since nesting them would cost more than receiving and decoding an event.
    *
    * @param maxFailedAttempts also stops after this many consecutive attempts without progress
    * @param signal overrides the constructor's signal
@@ -147,7 +164,7 @@ export class ResumableWatch {
     maxFailedAttempts = Infinity,
     signal: AbortSignal | undefined = this.signal,
     holdWrites = false,
-  ): AsyncGenerator<Pick<WatchEvents, "version" | "changes" | "more">, void> {
+  ): AsyncGenerator<WatchPart, void> {
     const releaseWrites = holdWrites ? this.#calls.client.holdWrites() : undefined;
     let cancelGrace: (() => void) | undefined;
     const onStarted = () => {
@@ -160,9 +177,23 @@ export class ResumableWatch {
       else if (this.#version === 0) await this.#readStartVersion(signal);
       if (holdWrites) cancelGrace = this.#calls.platform.after(SUBSCRIBE_GRACE_MS, onStarted);
       while (!signal?.aborted && this.#failedAttempts < maxFailedAttempts) {
-        const madeProgress = yield* this.#attempt(signal, onStarted);
-        this.#failedAttempts = madeProgress ? 0 : this.#failedAttempts + 1;
-        if (madeProgress) this.#compactedAttempts = 0;
+        const attempt = this.#createAttempt(await this.#reconnector.acquire(signal));
+        queueMicrotask(onStarted); // the request below is issued synchronously
+        try {
+          for await (const response of this.#subscribe(signal)) {
+            for (const part of this.#receive(response, attempt)) yield part;
+            if (attempt.isCompacted) break;
+            const { progressVersion } = response;
+            if (attempt.isReached || progressVersion === 0 || progressVersion === this.#version) continue;
+            await this.#requireReached(signal);
+            attempt.isReached = true;
+          }
+        } catch (error) {
+          if (!signal?.aborted) this.#onAttemptFailed(attempt, error);
+        } finally {
+          attempt.report("cancelled");
+        }
+        this.#countAttempt(attempt);
         await backOff(this.#calls.platform, this.#failedAttempts, signal);
         if (this.#contents !== undefined) yield* this.#synchronize(signal, onStarted);
       }
@@ -181,7 +212,7 @@ export class ResumableWatch {
   async *#synchronize(
     signal: AbortSignal | undefined,
     onRead: () => void,
-  ): AsyncGenerator<Pick<WatchEvents, "version" | "changes" | "more">, void> {
+  ): AsyncGenerator<WatchPart, void> {
     const contents = this.#contents;
     if (!contents?.needsRead) return;
     const read = await this.#retryRead(signal, () => contents.read(this.#watch, signal));
@@ -212,34 +243,29 @@ export class ResumableWatch {
     }
   }
 
-  /** Subscribes once, when the reconnector allows it. Returns whether the subscription made progress. */
-  async *#attempt(
-    signal: AbortSignal | undefined,
-    onSent: () => void,
-  ): AsyncGenerator<Pick<WatchEvents, "version" | "changes" | "more">, boolean> {
-    const { platform } = this.#calls;
-    const startVersion = this.#version;
-    let connectedAtMs = Infinity;
-    const report = await this.#reconnector.acquire(signal);
-    queueMicrotask(onSent); // the request below is issued synchronously
-    try {
-      yield* this.#streamFromNode(signal, (isAccepted) => {
-        report("responded");
-        if (!isAccepted) return;
-        connectedAtMs = platform.now();
-        this.#setStatus({ connected: true });
-        this.onConnected?.();
-      });
-    } catch (error) {
-      if (signal?.aborted) return false;
-      // A rejection that concerns only this watch, such as the subscription limit, must not delay the others.
-      report(isRetryable(error) && !(error instanceof FailedPreconditionError) ? "unavailable" : "responded");
-      if (error instanceof CompactedError && this.#contents?.resync) this.#contents.needsRead = true;
-      else this.#handleError(error);
-    } finally {
-      report("cancelled");
-    }
-    return this.#version > startVersion || platform.now() - connectedAtMs >= STABLE_MS;
+  #createAttempt(report: Attempt["report"]): Attempt {
+    return {
+      startVersion: this.#version,
+      report,
+      connectedAtMs: Infinity,
+      receivedCount: 0,
+      isReached: false,
+      isCompacted: false,
+    };
+  }
+
+  #onAttemptFailed({ report }: Attempt, error: unknown): void {
+    // A rejection that concerns only this watch, such as the subscription limit, must not delay the others.
+    report(isRetryable(error) && !(error instanceof FailedPreconditionError) ? "unavailable" : "responded");
+    if (error instanceof CompactedError && this.#contents?.resync) this.#contents.needsRead = true;
+    else this.#handleError(error);
+  }
+
+  #countAttempt({ startVersion, connectedAtMs }: Attempt): void {
+    const madeProgress = this.#version > startVersion ||
+      this.#calls.platform.now() - connectedAtMs >= STABLE_MS;
+    this.#failedAttempts = madeProgress ? 0 : this.#failedAttempts + 1;
+    if (madeProgress) this.#compactedAttempts = 0;
   }
 
   #handleError(error: unknown): void {
@@ -262,41 +288,39 @@ export class ResumableWatch {
   }
 
   /** Streams from one node for as long as it is responsive and up to date. */
-  async *#streamFromNode(
-    signal: AbortSignal | undefined,
-    onFirstResponse: (isAccepted: boolean) => void,
-  ): AsyncGenerator<Pick<WatchEvents, "version" | "changes" | "more">, void> {
-    const watch: Watch = { ...this.#watch, afterVersion: this.#version };
-    let receivedCount = 0;
-    let isReached = false;
-    let isFirst = true;
+  #subscribe(signal: AbortSignal | undefined): AsyncIterable<WatchResponse> {
     const serverIndex = this.#failedAttempts === 0
       ? undefined
       : (this.#failedAttempts - 1) % this.#calls.serverCount;
-    for await (const { events, progressVersion } of this.#calls.subscribe(watch, { signal, serverIndex })) {
-      if (isFirst) onFirstResponse((events[0]?.compactedVersion ?? 0) === 0);
-      isFirst = false;
-      for (const { version, changes, more, compactedVersion } of events) {
-        if (compactedVersion > 0) return this.#onCompacted(compactedVersion);
-        if (version <= this.#version) continue; // a duplicate from a lagging node
-        const known = version === this.#delivered.version
-          ? Math.max(0, this.#delivered.count - receivedCount)
-          : 0;
-        const fresh = known === 0 ? changes : changes.slice(known);
-        receivedCount += changes.length;
-        if (fresh.length > 0) {
-          this.#delivered = { version, count: receivedCount };
-          yield { version, changes: this.#contents?.record(fresh, version) ?? fresh, more };
-        }
-        if (more) continue;
-        this.#version = version;
-        receivedCount = 0;
-      }
-      if (progressVersion > this.#version) this.#version = progressVersion;
-      if (isReached || progressVersion === 0 || progressVersion === this.#version) continue;
-      await this.#requireReached(signal);
-      isReached = true;
+    return this.#calls.subscribe({ ...this.#watch, afterVersion: this.#version }, { signal, serverIndex });
+  }
+
+  /** Yields what has not been delivered yet. The version advances only when the consumer comes back for more. */
+  *#receive({ events, progressVersion }: WatchResponse, attempt: Attempt): Generator<WatchPart, void> {
+    attempt.report("responded");
+    if (attempt.connectedAtMs === Infinity && (events[0]?.compactedVersion ?? 0) === 0) {
+      attempt.connectedAtMs = this.#calls.platform.now();
+      this.#setStatus({ connected: true });
+      this.onConnected?.();
     }
+    for (const { version, changes, more, compactedVersion } of events) {
+      attempt.isCompacted = compactedVersion > 0;
+      if (attempt.isCompacted) return this.#onCompacted(compactedVersion);
+      if (version <= this.#version) continue; // a duplicate from a lagging node
+      const known = version === this.#delivered.version
+        ? Math.max(0, this.#delivered.count - attempt.receivedCount)
+        : 0;
+      const fresh = known === 0 ? changes : changes.slice(known);
+      attempt.receivedCount += changes.length;
+      if (fresh.length > 0) {
+        this.#delivered = { version, count: attempt.receivedCount };
+        yield { version, changes: this.#contents?.record(fresh, version) ?? fresh, more };
+      }
+      if (more) continue;
+      this.#version = version;
+      attempt.receivedCount = 0;
+    }
+    if (progressVersion > this.#version) this.#version = progressVersion;
   }
 
   /**

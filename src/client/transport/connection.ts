@@ -364,9 +364,17 @@ export class Connection implements StreamEvents {
     } else if (response.type === "SubmitResponse") {
       response = { ...response, result: this.#values.copy(response.result) };
     } else if (response.type === "QueryResponse" && response.results.length <= MAX_COPIED_RESULTS) {
-      response = { ...response, results: response.results.map((result) => this.#values.copy(result)) };
+      const { type, more, appliedIndex, isAgeKnown, ageMs } = response;
+      const results = response.results.map((result) => this.#values.copy(result));
+      response = { type, more, appliedIndex, isAgeKnown, ageMs, results };
     } else if (response.type === "SubscribeResponse" && response.events.length <= MAX_COPIED_RESULTS) {
-      response = { ...response, events: response.events.map((event) => this.#values.copy(event)) };
+      const { type, done, progressVersion } = response;
+      response = {
+        type,
+        done,
+        progressVersion,
+        events: response.events.map((event) => this.#values.copy(event)),
+      };
     } else if (!WITHOUT_BYTES.has(response.type)) this.#isBufferShared = true;
     if (isPage(response) && hasMore(response)) {
       if (response.type === "SubscribeResponse") pending.limitMs = SUBSCRIPTION_TIMEOUT_MS;

@@ -44,6 +44,8 @@ function mergePages(last: EventPage, page: EventPage): EventPage | undefined {
 export class PageQueue {
   readonly #maxPages: number;
   #pages: Page[] = [];
+  /** The batch that the consumer is working through, in reverse order. It no longer counts towards the limit. */
+  #taken: Page[] = [];
   #end: { readonly error?: unknown } | undefined;
   #hasStarted = false;
   #wake: (() => void) | undefined;
@@ -87,21 +89,20 @@ export class PageQueue {
     this.#wake?.();
   }
 
-  async *iterate(): AsyncGenerator<Page, void> {
-    try {
-      for (;;) {
-        const pages = this.#pages;
-        this.#pages = [];
-        yield* pages;
-        if (this.#pages.length > 0) continue;
-        if (this.#end !== undefined) {
-          if ("error" in this.#end) throw this.#end.error;
-          return;
-        }
-        await new Promise<void>((resolve) => this.#wake = resolve);
-      }
-    } finally {
-      this.cancel?.();
+  /** Removes the next page. After the last one, throws the error that ended the stream, if any. */
+  take(): Page | "pending" | "ended" {
+    if (this.#taken.length === 0 && this.#pages.length > 0) {
+      [this.#taken, this.#pages] = [this.#pages.reverse(), this.#taken];
     }
+    const page = this.#taken.pop();
+    if (page !== undefined) return page;
+    if (this.#end === undefined) return "pending";
+    if ("error" in this.#end) throw this.#end.error;
+    return "ended";
+  }
+
+  /** Resolves when a page arrives or the stream ends. */
+  changed(): Promise<void> {
+    return new Promise((resolve) => this.#wake = resolve);
   }
 }

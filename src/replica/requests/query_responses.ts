@@ -29,7 +29,10 @@ export function respondToQuery(
     const sizeBytes = results.reduce((sum, result) => sum + (bytesOf(result) ?? 0), 0);
     // Discard large eager results, and rerun the query when there is memory budget for them.
     if (sizeBytes > MAX_SMALL_RESPONSE_BYTES) return deferQuery(query, machine, readMetadata);
-    return [...resultPages(() => results, readMetadata)];
+    if (results.length !== 1 || results[0] === PAUSE) return [...resultPages(() => results, readMetadata)];
+    // Paginating would cost a get more than finding its key.
+    const { appliedIndex, isAgeKnown, ageMs } = readMetadata();
+    return [{ type: "QueryResponse", more: false, appliedIndex, isAgeKnown, ageMs, results: [results[0]] }];
   } catch (error) {
     return [stateMachineError(error)];
   }

@@ -1,0 +1,100 @@
+/**
+ * Iterates over a streamed response. It is not an async generator, because each generator that a watch event passes
+ * through costs it several promises.
+ *
+ * @module
+ */
+import type { ClientRequest } from "../../../packraft/mod.ts";
+import { onAbort } from "../abort_listeners.ts";
+import type { CallOptions } from "../options.ts";
+import { type Page, PageQueue } from "../transport/page_queue.ts";
+import type { CallLimits } from "./call_limits.ts";
+import type { Caller } from "./caller.ts";
+
+/** A subscription fails with `SlowConsumerError` above this many unconsumed responses. */
+const MAX_BUFFERED_RESPONSES = 256;
+
+/** Only one `next()` may be pending at a time. */
+export interface ResponseStream<Item> extends AsyncIterable<Item, void> {
+  next(): Promise<IteratorResult<Item, void>>;
+  return(): Promise<IteratorResult<Item, void>>;
+}
+
+/** `serverIndex` selects the server to try first. */
+export type StreamOptions = CallOptions & { readonly serverIndex?: number };
+
+/** The first `next()` sends the request. `return()` cancels it, even while a `next()` is pending. */
+export class PageStream<Item> implements ResponseStream<Item> {
+  readonly #caller: Caller;
+  readonly #request: ClientRequest;
+  readonly #options: StreamOptions | undefined;
+  readonly #decode: (page: Page) => Item;
+  readonly #queue: PageQueue;
+  #limits: CallLimits | undefined;
+  #removeListener: (() => void) | undefined;
+  #isClosed = false;
+
+  constructor(
+    caller: Caller,
+    request: ClientRequest,
+    options: StreamOptions | undefined,
+    decode: (page: Page) => Item,
+  ) {
+    this.#caller = caller;
+    this.#request = request;
+    this.#options = options;
+    this.#decode = decode;
+    this.#queue = new PageQueue(request.type === "SubscribeRequest" ? MAX_BUFFERED_RESPONSES : Infinity);
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  async next(): Promise<IteratorResult<Item, void>> {
+    const mayBeIdle = this.#limits !== undefined && this.#request.type === "SubscribeRequest";
+    const endWait = mayBeIdle ? undefined : this.#caller.waits?.start();
+    try {
+      while (!this.#isClosed) {
+        const limits = this.#limits ??= this.#send();
+        const page = this.#queue.take();
+        if (page === "pending") await this.#queue.changed();
+        else if (page === "ended") this.#close();
+        else {
+          // Even a fully buffered response can take the consumer many seconds.
+          this.#caller.throwIfCancelled(limits);
+          endWait?.(true);
+          return { done: false, value: this.#decode(page) };
+        }
+      }
+      return { done: true, value: undefined };
+    } catch (error) {
+      this.#close();
+      throw error;
+    } finally {
+      endWait?.(false);
+    }
+  }
+
+  return(): Promise<IteratorResult<Item, void>> {
+    this.#close();
+    return Promise.resolve({ done: true, value: undefined });
+  }
+
+  #send(): CallLimits {
+    const limits = this.#caller.limits(this.#options);
+    this.#removeListener = onAbort(limits.signal, () => {
+      this.#queue.end({ error: limits.signal?.reason });
+      this.#queue.cancel?.(); // the consumer may never pull again, and the node would keep sending
+    });
+    this.#caller.stream(this.#request, limits, this.#queue, this.#options?.serverIndex);
+    return limits;
+  }
+
+  #close(): void {
+    this.#isClosed = true;
+    this.#removeListener?.();
+    this.#queue.end({});
+    this.#queue.cancel?.();
+  }
+}
