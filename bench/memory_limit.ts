@@ -16,6 +16,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { type Client, connect } from "../src/client/mod.ts";
 import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "../src/node/lifecycle/storage_quota.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
+import { build } from "../tools/build.ts";
 import { readMemoryBytes } from "./process_usage.ts";
 
 interface Workload {
@@ -81,9 +82,12 @@ async function run(limitBytes: number): Promise<void> {
     `limit ${formatMb(limitBytes)}, quota ${formatMb(quotaBytes)}, formula ${formatMb(formulaBytes)}`,
   );
   await using cluster = new TestCluster({ hasHttp: true });
-  for (const { id } of cluster.nodes) {
+  const executable = `${cluster.directory}/drafty`;
+  await build(executable);
+  for (const node of cluster.nodes) {
+    node.executable = executable;
     const table = `\n[storage]\nquota_bytes = ${quotaBytes}\n`;
-    Deno.writeTextFileSync(`${cluster.directory}/node-${id}.toml`, table, { append: true });
+    Deno.writeTextFileSync(`${cluster.directory}/node-${node.id}.toml`, table, { append: true });
   }
   await cluster.startAll();
   await cluster.waitForLeader();

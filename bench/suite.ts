@@ -5,21 +5,20 @@
  */
 import { existsSync } from "node:fs";
 import { cpus } from "node:os";
-import { dirname } from "node:path";
+import { dirname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "@std/cli/parse-args";
 import { interrupts } from "../src/cli/commands/demo/local_cluster.ts";
 import { readLines } from "../src/cli/terminal/lines.ts";
-import { createBundle } from "../tools/build.ts";
-import { DENO_FLAGS } from "./suite/drafty_cluster.ts";
+import { build } from "../tools/build.ts";
 import { run, type Sample, type Settings } from "./suite/measurement.ts";
 import { PARTS } from "./suite/parts.ts";
-import { renderFiles } from "./suite/report.ts";
+import { formatForTerminal, renderFiles } from "./suite/report.ts";
 import { addSample, formatValue, type PartResult, type Results } from "./suite/results.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const RESULTS_PATH = "bench/results/latest.json";
-const DEFAULTS = { rounds: 3, seconds: 1.5, keys: 100_000, megabytes: 850 };
+const DEFAULTS = { rounds: 3, seconds: 1.5, keys: 100_000, megabytes: 850, pods: 15_000 };
 /** Debian installs Go libraries in GOPATH layout, not as modules. */
 const GO_ENVIRONMENT = { GOPATH: "/usr/share/gocode", GO111MODULE: "off" };
 const PART_LINES = Object.entries(PARTS).map(([name, { title, optIn }]) =>
@@ -28,11 +27,13 @@ const PART_LINES = Object.entries(PARTS).map(([name, { title, optIn }]) =>
 const HELP = `Usage: deno task bench [OPTIONS]
 
   --etcd PATH        the etcd binary (default: etcd on the PATH)
+  --baseline PATH    another drafty executable, to compare with in "etcd-api" and "kubernetes"
   --only PART[,...]  measure these parts, and keep the results of the others
   --rounds N         interleaved rounds (default: ${DEFAULTS.rounds})
   --seconds N        duration of each load, excluding its warm-up (default: ${DEFAULTS.seconds})
   --keys N           number of keys (default: ${DEFAULTS.keys})
   --megabytes N      data size of the "large" part (default: ${DEFAULTS.megabytes})
+  --pods N           number of pods in the "kubernetes" part (default: ${DEFAULTS.pods})
   --out DIR          write the results and documents here instead of into the checkout
   --render           regenerate the documents from ${RESULTS_PATH} without measuring
 
@@ -41,6 +42,7 @@ ${PART_LINES.join("\n")}
 
 Examples:
   deno task bench --etcd /opt/etcd/etcd
+  deno task bench --only etcd-api --rounds 1 --baseline ../before/drafty --out scratch
   deno task bench --only deno-kv,queues --rounds 1 --out scratch`;
 
 function exitWithUsage(message: string): never {
@@ -60,21 +62,29 @@ function parseSettings(flags: Record<string, unknown>, folder: string): Settings
       `--${name} must be a positive ${name === "seconds" ? "number" : "integer"}, got ${flags[name]}`,
     );
   };
+  const baseline = typeof flags.baseline === "string" ? resolve(flags.baseline) : undefined;
+  if (baseline && !(existsSync(baseline) && Deno.statSync(baseline).isFile)) {
+    exitWithUsage(`--baseline must be an executable from deno task build, got ${baseline}`);
+  }
   const seconds = parseNumber("seconds");
   return {
     timing: { seconds, warmUpSeconds: seconds / 3 },
     rounds: parseNumber("rounds"),
     keys: parseNumber("keys"),
     megabytes: parseNumber("megabytes"),
-    programs: { drafty: `${folder}/drafty.js`, etcd: `${flags.etcd ?? "etcd"}`, goLoad: `${folder}/go-load` },
+    pods: parseNumber("pods"),
+    programs: { drafty: `${folder}/drafty`, baseline, etcd: `${flags.etcd ?? "etcd"}` },
+    folder,
   };
 }
 
-/** Builds the Go load generator. Resolves to etcd's version. */
-async function prepareEtcd({ programs }: Settings): Promise<string | undefined> {
+/** Builds the Go load generators. Resolves to etcd's version. */
+async function prepareEtcd({ programs, folder }: Settings): Promise<string | undefined> {
   const version = /etcd Version: (\S+)/.exec(await run(programs.etcd, ["--version"]))?.[1];
-  if (!existsSync(programs.goLoad)) {
-    await run("go", ["build", "-o", programs.goLoad, `${ROOT}bench/etcd/main.go`], GO_ENVIRONMENT);
+  for (const name of ["etcd", "kubernetes"]) {
+    const output = `${folder}/${name}-load`;
+    if (existsSync(output)) continue;
+    await run("go", ["build", "-o", output, `${ROOT}bench/${name}/main.go`], GO_ENVIRONMENT);
   }
   return version;
 }
@@ -92,12 +102,12 @@ async function describeRun({ rounds, timing, keys }: Settings) {
 }
 
 /** Runs a part in its own process group, so that a crash or hang leaves nothing behind to disturb the next. */
-async function* runPart(name: string, settings: Settings, folder: string): AsyncGenerator<Sample> {
+async function* runPart(name: string, settings: Settings): AsyncGenerator<Sample> {
   const inherited = Object.entries(Deno.env.toObject()).filter(([name]) => !/^(DRAFTY|ETCD)_/.test(name));
   const child = new Deno.Command(Deno.execPath(), {
     args: ["run", "--allow-all", `${ROOT}bench/suite/parts.ts`, name, JSON.stringify(settings)],
     clearEnv: true,
-    env: { ...Object.fromEntries(inherited), TMPDIR: folder },
+    env: { ...Object.fromEntries(inherited), TMPDIR: settings.folder },
     stdin: "null",
     stdout: "piped",
     detached: true,
@@ -112,7 +122,7 @@ async function* runPart(name: string, settings: Settings, folder: string): Async
   const exited = child.status.finally(killGroup);
   // Capturing listeners run first, so the nodes are killed before their folder is removed.
   addEventListener("unload", killGroup, { capture: true });
-  const limitSeconds = (PARTS[name]?.optIn ? 600 : 90) + 30 * settings.timing.seconds;
+  const limitSeconds = (PARTS[name]?.isLong ? 600 : 90) + 30 * settings.timing.seconds;
   let timer = setTimeout(killGroup, limitSeconds * 1_000);
   try {
     for await (const line of readLines(child.stdout)) {
@@ -146,7 +156,7 @@ async function publish(results: Results, out: string): Promise<void> {
 
 async function main(): Promise<void> {
   const flags = parseArgs(Deno.args, {
-    string: ["etcd", "only", "out", ...Object.keys(DEFAULTS)],
+    string: ["etcd", "baseline", "only", "out", ...Object.keys(DEFAULTS)],
     boolean: ["help", "render"],
     unknown: (argument: string) => exitWithUsage(`unknown argument ${argument}`),
   });
@@ -166,9 +176,8 @@ async function main(): Promise<void> {
   for (const signal of interrupts()) Deno.addSignalListener(signal, () => Deno.exit(130));
   const settings = parseSettings(flags, folder);
   const provenance = await describeRun(settings);
-  Deno.writeTextFileSync(settings.programs.drafty, await createBundle());
-  // Fills Deno's caches, which would otherwise inflate the first nodes' memory.
-  await run(Deno.execPath(), ["run", ...DENO_FLAGS, settings.programs.drafty, "--version"]);
+  log("building drafty");
+  await build(settings.programs.drafty, log);
 
   const failed: string[] = [];
   for (const [name, { title, needsEtcd }] of parts) {
@@ -176,7 +185,7 @@ async function main(): Promise<void> {
     try {
       const etcdVersion = needsEtcd ? await prepareEtcd(settings) : undefined;
       const result: PartResult = { title, ...provenance, etcdVersion, rows: [], errors: [] };
-      for await (const sample of runPart(name, settings, folder)) {
+      for await (const sample of runPart(name, settings)) {
         addSample(result, sample);
         if ("error" in sample) log(`${name} failed: ${sample.error}`);
         else if (!sample.metric.detail) {
@@ -186,6 +195,7 @@ async function main(): Promise<void> {
         }
       }
       if (result.rows.length > 0) results[name] = result;
+      console.log(`\n${formatForTerminal(result)}\n`);
       await publish(results, out);
       if (result.errors.length > 0) failed.push(name);
     } catch (error) {

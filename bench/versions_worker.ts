@@ -45,13 +45,13 @@ async function importCheckout(checkout: string) {
   const { LocalCluster } = await load(`cli/${isBaseline ? "" : "commands/demo/"}local_cluster.ts`);
   return {
     LocalCluster,
-    RpcClient: client.RpcClient ?? client.DraftyClient,
+    connect: client.connect,
     buildSelfCommand: self.buildSelfCommand ?? self.commandOf,
   };
 }
 
 async function main(checkout: string, tokens: string | undefined): Promise<void> {
-  const { LocalCluster, RpcClient, buildSelfCommand } = await importCheckout(checkout);
+  const { LocalCluster, connect, buildSelfCommand } = await importCheckout(checkout);
   const program = `${checkout}/drafty.ts`;
   const folder = Deno.makeTempDirSync({ prefix: "drafty-versions-" });
   const drafty = (args: readonly string[]) =>
@@ -71,7 +71,7 @@ async function main(checkout: string, tokens: string | undefined): Promise<void>
     const clients: Client[] = [];
     const openClients = async (count: number) => {
       while (clients.length < count) {
-        const client = new RpcClient({
+        const client = await connect({
           servers: cluster.servers,
           timeoutMs: 30_000,
           ...(token && { token }),

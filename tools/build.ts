@@ -32,19 +32,19 @@ if (import.meta.main) {
 }
 
 /** Builds `output` and prints which kind of artifact it is. */
-export async function build(output: string): Promise<void> {
+export async function build(output: string, log = console.log): Promise<void> {
   // Replace the file by renaming, because a running node may be using it.
   const tempPath = `${output}.unfinished`;
   const bundle = await createBundle();
   if (output.endsWith(".js")) {
     await Deno.writeTextFile(tempPath, bundle);
     await Deno.rename(tempPath, output);
-    return console.log(`${output}: JavaScript bundle for deno run`);
+    return log(`${output}: JavaScript bundle for deno run`);
   }
   let kind = "compiled, standalone executable";
   const problem = await compile(bundle, tempPath) ?? await smokeTest(tempPath);
   if (problem !== undefined) {
-    console.log(`deno compile failed: ${problem}`);
+    log(`deno compile failed: ${problem}`);
     kind = `single-file script, run by ${Deno.execPath()}`;
     await writeScript(tempPath, bundle, shellQuoted(Deno.execPath()));
     const scriptProblem = await smokeTest(tempPath);
@@ -56,7 +56,7 @@ export async function build(output: string): Promise<void> {
   await Deno.rename(tempPath, output);
   // Fills Deno's caches for this path. The process that does so keeps about 65 MB, so it should not be a node.
   await new Deno.Command(await Deno.realPath(output), { args: ["help"] }).output();
-  console.log(`${output}: ${kind}; smoke test passed`);
+  log(`${output}: ${kind}; smoke test passed`);
 }
 
 /** For example, `deno task build drafty-arm aarch64-unknown-linux-gnu`. */

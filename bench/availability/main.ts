@@ -7,7 +7,7 @@ import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "@std/cli/parse-args";
 import { interrupts } from "../../src/cli/commands/demo/local_cluster.ts";
-import { createBundle } from "../../tools/build.ts";
+import { build } from "../../tools/build.ts";
 import { run } from "../suite/measurement.ts";
 import { buildSlowFsync } from "./faults.ts";
 import { FULL_TIMING, ROWS, runRow } from "./rows.ts";
@@ -26,7 +26,7 @@ drafty's logs are saved in ${LOG_FOLDER}.
 
   --only ROW[,...]  run the rows whose names start with one of these
   --system NAME     drafty or etcd (default: both)
-  --drafty PATH     another drafty.ts, or a bundle of it (default: this checkout)
+  --drafty PATH     another drafty.ts, bundle or executable (default: this checkout)
   --etcd PATH       the etcd binary (default: etcd on the PATH)
   --publish         update these rows in ${DOCUMENT_PATH}, and keep the others
 
@@ -67,13 +67,13 @@ async function prepare(system: SystemName, path: string | undefined, folder: str
     return { system, program, version: /etcd Version: (\S+)/.exec(output)?.[1] };
   }
   if (path !== undefined) {
-    if (!/\.[jt]s$/.test(path) || !existsSync(path)) {
-      exitWithUsage(`--drafty must be a .ts or .js file, got ${path}`);
+    if (!existsSync(path)) {
+      exitWithUsage(`--drafty must be an existing file, got ${path}`);
     }
     return { system, program: path, version: "(another build)" };
   }
-  const program = `${folder}/drafty.js`;
-  Deno.writeTextFileSync(program, await createBundle());
+  const program = `${folder}/drafty`;
+  await build(program, console.error);
   const git = (...args: string[]) => run("git", ["-C", ROOT, ...args]);
   const isDirty = await git("status", "--porcelain", "--", "*.ts") !== "";
   return {

@@ -8,7 +8,6 @@ import { parseRoleReason } from "../../src/raft/mod.ts";
 import { TestCluster } from "../../tests/chaos/cluster.ts";
 import { eventually } from "../../tests/chaos/waiting.ts";
 import { PERMISSIONS } from "../../tools/permissions.ts";
-import { DENO_FLAGS } from "../suite/drafty_cluster.ts";
 import { EtcdProcesses, kill, post } from "../suite/etcd_cluster.ts";
 import { TIMEOUT_MS } from "../suite/measurement.ts";
 import { Disk, HOST, PROXY_HOST } from "./faults.ts";
@@ -57,8 +56,9 @@ function createDrafty({ program, folder, isProxied }: SystemOptions): System {
     nodes: cluster.nodes.map((node): Node => {
       const { id, peerPort, clientPort, httpPort } = node.address;
       const disk = new Disk(folder);
-      node.program = program;
-      node.permissions = program.endsWith(".ts") ? [...PERMISSIONS] : DENO_FLAGS;
+      if (/\.[jt]s$/.test(program)) node.program = program;
+      else node.executable = program;
+      node.permissions = [...PERMISSIONS];
       node.wrapper = disk.wrapper;
       if (isProxied) cluster.writeConfig(`node-${id}.toml`, proxied);
       return {

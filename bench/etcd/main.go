@@ -1,9 +1,11 @@
-// A closed-loop load generator for the etcd API, equivalent to the one in bench/suite/drafty_cluster.ts.
-// Prints one JSON object, or exits with 1 if a request fails.
+// A closed-loop load generator for the etcd API. bench/suite/drafty_cluster.ts has the native equivalents.
+// Prints one JSON object, or exits with 1 if a request fails or a response is wrong.
 package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -20,12 +22,20 @@ import (
 	"go.etcd.io/etcd/clientv3/concurrency"
 )
 
-// etcd allows 128 operations per transaction.
-const preloadBatchSize = 100
+const (
+	preloadBatchSize  = 100 // etcd allows 128 operations per transaction
+	preloadWorkers    = 8
+	podPrefix         = "/registry/pods/"
+	podCount          = 2000
+	rangeLimit        = 500
+	backgroundWriters = 8
+)
 
 var (
-	endpoint      = flag.String("endpoint", "127.0.0.1:2379", "the leader's address")
-	operation     = flag.String("operation", "put", "put, get, watch, lock or preload")
+	endpoints     = flag.String("endpoints", "127.0.0.1:2379", "comma-separated addresses of all nodes")
+	follower      = flag.Bool("follower", false, "send the load to a follower instead of the leader")
+	tlsFolder     = flag.String("tls", "", "a folder with ca.pem, client-bench.pem and client-bench.key")
+	operation     = flag.String("operation", "put", "put, get, mixed, txn, range, watch, lock, preload, preload-pods or wait")
 	inflight      = flag.Int("inflight", 1, "concurrent requests, watches or lock contenders")
 	connections   = flag.Int("connections", 1, "number of connections")
 	seconds       = flag.Float64("seconds", 1, "duration of the measurement")
@@ -36,6 +46,7 @@ var (
 	ctx     = context.Background()
 	clients []*clientv3.Client
 	value   string
+	pod     = strings.Repeat("y", 2048)
 )
 
 func main() {
@@ -43,46 +54,132 @@ func main() {
 	// Before Go 1.20, every run would otherwise use the same sequence of keys.
 	rand.Seed(time.Now().UnixNano())
 	// The client would wait for an unreachable server indefinitely.
-	time.AfterFunc(duration(*warmUpSeconds+*seconds+30), func() { log.Fatal("timed out") })
+	time.AfterFunc(duration(*warmUpSeconds+*seconds+60), func() { log.Fatal("timed out") })
 	value = strings.Repeat("x", *valueBytes)
+	endpoint := chooseEndpoint()
 	for len(clients) < *connections {
-		client := must(clientv3.New(clientv3.Config{Endpoints: []string{*endpoint}}))
+		client := connect(endpoint)
 		must(client.Get(ctx, "connect"))
 		clients = append(clients, client)
 	}
 	switch *operation {
-	case "put", "get":
-		measure(*inflight, request)
+	case "put":
+		measureRequests(put)
+	case "get":
+		measureRequests(get)
+	case "mixed":
+		for i := 0; i < backgroundWriters; i++ {
+			go func(worker int) {
+				for {
+					put(worker)
+				}
+			}(i)
+		}
+		measureRequests(get)
+	case "txn":
+		measureUpdates()
+	case "range":
+		measureRequests(readPage)
 	case "watch":
 		measureFanOut()
 	case "lock":
 		measureHandOver()
 	case "preload":
-		preload()
+		preload(*keys, formatKey, value)
+	case "preload-pods":
+		preload(podCount, formatPodKey, pod)
+	case "wait": // for the cluster to start, which it now has
 	default:
-		log.Fatalf("-operation %s: expected put, get, watch, lock or preload", *operation)
+		log.Fatalf("unknown -operation %s; see -help", *operation)
 	}
 }
 
-func request(worker int) time.Duration {
-	client, key := clients[worker%len(clients)], formatKey(rand.Intn(*keys))
-	start := time.Now()
-	if *operation == "put" {
-		must(client.Put(ctx, key, value))
-	} else if len(must(client.Get(ctx, key)).Kvs) != 1 {
-		log.Fatalf("key %s is missing; run -operation preload first", key)
+func connect(endpoint string) *clientv3.Client {
+	config := clientv3.Config{Endpoints: []string{endpoint}}
+	if *tlsFolder != "" {
+		identity := must(tls.LoadX509KeyPair(*tlsFolder+"/client-bench.pem", *tlsFolder+"/client-bench.key"))
+		config.TLS = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{identity}}
+		config.TLS.RootCAs.AppendCertsFromPEM(must(os.ReadFile(*tlsFolder + "/ca.pem")))
 	}
-	return time.Since(start)
+	return must(clientv3.New(config))
+}
+
+// Waits until every node has caught up, which a linearizable read shows, and returns one with the requested role.
+func chooseEndpoint() (chosen string) {
+	for chosen == "" {
+		for _, endpoint := range strings.Split(*endpoints, ",") {
+			client := connect(endpoint)
+			for _, err := client.Get(ctx, "connect"); err != nil; _, err = client.Get(ctx, "connect") {
+				time.Sleep(time.Second) // the client has logged the error
+			}
+			status := must(client.Status(ctx, endpoint))
+			if (status.Leader != status.Header.MemberId) == *follower {
+				chosen = endpoint
+			}
+			client.Close()
+		}
+	}
+	return chosen
+}
+
+func clientOf(worker int) *clientv3.Client {
+	return clients[worker%len(clients)]
+}
+
+func put(worker int) {
+	must(clientOf(worker).Put(ctx, formatKey(rand.Intn(*keys)), value))
+}
+
+func get(worker int) {
+	key := formatKey(rand.Intn(*keys))
+	found := must(clientOf(worker).Get(ctx, key)).Kvs
+	expect(len(found) == 1 && string(found[0].Key) == key && string(found[0].Value) == value, "the preloaded key")
+}
+
+func readPage(worker int) {
+	from, end := formatPodKey(rand.Intn(podCount-rangeLimit)), clientv3.GetPrefixRangeEnd(podPrefix)
+	page := must(clientOf(worker).Get(ctx, from, clientv3.WithRange(end), clientv3.WithLimit(rangeLimit)))
+	expect(len(page.Kvs) == rangeLimit && page.More && string(page.Kvs[rangeLimit-1].Value) == pod, "a full page")
+}
+
+// Updates pods as kube-apiserver does, deadline included. Each worker has its own pods, so none conflicts.
+func measureUpdates() {
+	pods := must(clients[0].Get(ctx, podPrefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())).Kvs
+	expect(len(pods) == podCount, "the preloaded pods")
+	measureRequests(func(worker int) {
+		current := pods[worker+*inflight*rand.Intn(podCount / *inflight)]
+		key := string(current.Key)
+		limited, cancel := context.WithTimeout(ctx, 34*time.Second)
+		defer cancel()
+		response := must(clientOf(worker).Txn(limited).
+			If(clientv3.Compare(clientv3.ModRevision(key), "=", current.ModRevision)).
+			Then(clientv3.OpPut(key, pod)).Else(clientv3.OpGet(key)).Commit())
+		expect(response.Succeeded, "the comparison to succeed")
+		current.ModRevision = response.Header.Revision
+	})
+}
+
+func measureRequests(request func(worker int)) {
+	measure(*inflight, func(worker int) time.Duration {
+		start := time.Now()
+		request(worker)
+		return time.Since(start)
+	})
 }
 
 func measureFanOut() {
 	var pending sync.WaitGroup
 	for i := 0; i < *inflight; i++ {
-		responses := clients[i%len(clients)].Watch(ctx, "watched", clientv3.WithCreatedNotify())
+		responses := clientOf(i).Watch(ctx, "watched", clientv3.WithCreatedNotify())
 		<-responses
 		go func() {
+			var revision int64
 			for response := range responses {
 				check(response.Err())
+				for _, event := range response.Events {
+					expect(event.Kv.ModRevision > revision && string(event.Kv.Value) == value, "a new event")
+					revision = event.Kv.ModRevision
+				}
 				pending.Add(-len(response.Events))
 			}
 		}()
@@ -99,7 +196,7 @@ func measureFanOut() {
 func measureHandOver() {
 	locks := make([]*concurrency.Mutex, *inflight)
 	for i := range locks {
-		session := must(concurrency.NewSession(clients[i%len(clients)]))
+		session := must(concurrency.NewSession(clientOf(i)))
 		defer session.Close()
 		locks[i] = concurrency.NewMutex(session, "contended")
 	}
@@ -113,14 +210,22 @@ func measureHandOver() {
 	})
 }
 
-func preload() {
-	for from := 0; from < *keys; from += preloadBatchSize {
-		var puts []clientv3.Op
-		for key := from; key < from+preloadBatchSize && key < *keys; key++ {
-			puts = append(puts, clientv3.OpPut(formatKey(key), value))
-		}
-		must(clients[0].Txn(ctx).Then(puts...).Commit())
+func preload(count int, format func(int) string, value string) {
+	var workers sync.WaitGroup
+	workers.Add(preloadWorkers)
+	for i := 0; i < preloadWorkers; i++ {
+		go func(from int) {
+			defer workers.Done()
+			for ; from < count; from += preloadWorkers * preloadBatchSize {
+				var puts []clientv3.Op
+				for key := from; key < from+preloadBatchSize && key < count; key++ {
+					puts = append(puts, clientv3.OpPut(format(key), value))
+				}
+				must(clients[0].Txn(ctx).Then(puts...).Commit())
+			}
+		}(i * preloadBatchSize)
 	}
+	workers.Wait()
 }
 
 // Calls step in a loop on each worker, and prints statistics of the latencies that it returns.
@@ -157,6 +262,16 @@ func measure(workers int, step func(worker int) time.Duration) {
 
 func formatKey(number int) string {
 	return fmt.Sprintf("bench-%08d", number)
+}
+
+func formatPodKey(number int) string {
+	return fmt.Sprintf("%sdefault/web-%08d", podPrefix, number)
+}
+
+func expect(ok bool, what string) {
+	if !ok {
+		log.Fatal("wrong response: expected " + what)
+	}
 }
 
 func duration(seconds float64) time.Duration {

@@ -4,9 +4,8 @@
  * @module
  */
 import { LoadClients, preload, runLoad } from "../../src/cli/commands/bench/load/mod.ts";
-import { type Client, connect, type RpcClient } from "../../src/client/mod.ts";
+import { type Client, connect, createClient } from "../../src/client/mod.ts";
 import { TestCluster, type TestClusterOptions } from "../../tests/chaos/cluster.ts";
-import { PERMISSIONS } from "../../tools/permissions.ts";
 import {
   type Cluster,
   type Load,
@@ -19,20 +18,14 @@ import {
   VALUE,
 } from "./measurement.ts";
 
-/** The flags with which the executable runs its bundle. */
-export const DENO_FLAGS = ["--no-config", "--no-lock", "--unstable-kv", ...PERMISSIONS];
-
 export class DraftyCluster extends TestCluster implements Cluster {
   readonly #keys: number;
-  readonly #writer: RpcClient = this.client({ timeoutMs: TIMEOUT_MS });
+  readonly #writer = createClient({ servers: this.servers, timeoutMs: TIMEOUT_MS });
 
   constructor({ programs, keys }: Settings, options: TestClusterOptions = {}) {
     super({ hasHttp: true, ...options });
     this.#keys = keys;
-    for (const node of this.nodes) {
-      node.program = programs.drafty;
-      node.permissions = DENO_FLAGS;
-    }
+    for (const node of this.nodes) node.executable = programs.drafty;
   }
 
   async findLeader() {
@@ -69,7 +62,7 @@ export class DraftyCluster extends TestCluster implements Cluster {
   }
 
   override async [Symbol.asyncDispose](): Promise<void> {
-    this.#writer.close();
+    await this.#writer.close();
     await super[Symbol.asyncDispose]();
     if (this.unexpectedExits.length > 0) throw new Error(`${this.unexpectedExits}\n${this.lastLines()}`);
   }

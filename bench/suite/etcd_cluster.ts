@@ -25,33 +25,26 @@ interface EtcdNode {
   child?: Deno.ChildProcess;
 }
 
-/** Sends loads to the etcd API of either system's leader. */
-export class GoClient {
-  readonly #settings: Settings;
-  readonly #cluster: Cluster;
+/** The flags of `bench/etcd/main.go`. */
+export interface GoLoad extends Partial<Omit<Load, "operation">> {
+  readonly operation: Load["operation"] | "txn" | "range" | "mixed" | "preload" | "preload-pods" | "wait";
+  readonly follower?: boolean;
+  readonly tls?: string;
+}
 
-  constructor(settings: Settings, cluster: Cluster) {
-    this.#settings = settings;
-    this.#cluster = cluster;
-  }
-
-  async preload(): Promise<void> {
-    await this.#run({ operation: "preload" });
-  }
-
-  async load(load: Load): Promise<Statistics> {
-    return JSON.parse(await this.#run(load));
-  }
-
-  async #run(options: object): Promise<string> {
-    const { programs, keys } = this.#settings;
-    const { httpAddress } = await this.#cluster.findLeader();
-    const flags = { ...options, endpoint: httpAddress, keys, valueBytes: VALUE.length };
-    return await run(programs.goLoad, Object.entries(flags).map(([name, value]) => `-${name}=${value}`));
-  }
+/** Sends a load to the etcd API of either system. Resolves to the output, which for a measurement is JSON. */
+export function runGoLoad(
+  { folder, keys }: Settings,
+  endpoints: readonly string[],
+  load: GoLoad,
+): Promise<string> {
+  const flags = { ...load, endpoints, keys, valueBytes: VALUE.length };
+  return run(`${folder}/etcd-load`, Object.entries(flags).map(([name, value]) => `-${name}=${value}`));
 }
 
 interface EtcdOptions {
+  /** A folder of certificates from `drafty cert`, for mutual TLS on all ports. Only the Go client supports it. */
+  readonly tls?: string;
   readonly flags?: readonly string[];
   /** The host that peers connect to, if the nodes are behind proxies. */
   readonly advertisedHost?: string;
@@ -63,10 +56,11 @@ export class EtcdProcesses implements AsyncDisposable {
   readonly nodes: readonly EtcdNode[];
   readonly #directory = Deno.makeTempDirSync({ prefix: "etcd-" });
 
-  constructor(program: string, { flags = [], advertisedHost = HOST, wrappers = [] }: EtcdOptions) {
+  constructor(program: string, { flags = [], advertisedHost = HOST, wrappers = [], tls }: EtcdOptions) {
+    const scheme = tls ? "https" : "http";
     const ports = freePorts(HOST, 6);
     const peerPorts = ports.splice(3);
-    const peers = peerPorts.map((port) => `http://${advertisedHost}:${port}`);
+    const peers = peerPorts.map((port) => `${scheme}://${advertisedHost}:${port}`);
     this.nodes = peerPorts.map((peerPort, i) => {
       const httpAddress = `${HOST}:${ports[i]}`;
       const [command = "", ...args] = [
@@ -74,15 +68,25 @@ export class EtcdProcesses implements AsyncDisposable {
         program,
         `--name=n${i}`,
         `--data-dir=${this.#directory}/${i}`,
-        `--listen-client-urls=http://${httpAddress}`,
-        `--advertise-client-urls=http://${httpAddress}`,
-        `--listen-peer-urls=http://${HOST}:${peerPort}`,
+        `--listen-client-urls=${scheme}://${httpAddress}`,
+        `--advertise-client-urls=${scheme}://${httpAddress}`,
+        `--listen-peer-urls=${scheme}://${HOST}:${peerPort}`,
         `--initial-advertise-peer-urls=${peers[i]}`,
         `--initial-cluster=${peers.map((peer, i) => `n${i}=${peer}`).join()}`,
+        ...(tls ? ["--", "--peer-"] : []).flatMap((prefix) => [
+          `${prefix}client-cert-auth`,
+          `${prefix}trusted-ca-file=${tls}/ca.pem`,
+          `${prefix}cert-file=${tls}/node-${i + 1}.pem`,
+          `${prefix}key-file=${tls}/node-${i + 1}.key`,
+        ]),
         ...flags,
       ];
       return { httpAddress, peerPort, command: new Deno.Command(command, { args, stderr: "null" }) };
     });
+  }
+
+  get endpoints(): string[] {
+    return this.nodes.map(({ httpAddress }) => httpAddress);
   }
 
   startAll(): Promise<void> {
@@ -130,19 +134,19 @@ export class EtcdProcesses implements AsyncDisposable {
 }
 
 export class EtcdCluster extends EtcdProcesses implements Cluster {
-  readonly #client: GoClient;
+  readonly #settings: Settings;
 
   constructor(settings: Settings, flags: readonly string[] = []) {
     super(settings.programs.etcd, { flags });
-    this.#client = new GoClient(settings, this);
+    this.#settings = settings;
   }
 
-  preload(): Promise<void> {
-    return this.#client.preload();
+  async preload(): Promise<void> {
+    await runGoLoad(this.#settings, this.endpoints, { operation: "preload" });
   }
 
-  load(load: Load): Promise<Statistics> {
-    return this.#client.load(load);
+  async load(load: Load): Promise<Statistics> {
+    return JSON.parse(await runGoLoad(this.#settings, this.endpoints, load));
   }
 }
 

@@ -19,8 +19,11 @@ export interface Settings {
   readonly rounds: number;
   readonly keys: number;
   readonly megabytes: number;
-  /** Paths of drafty's bundle, the etcd server and the Go load generator. */
-  readonly programs: { readonly drafty: string; readonly etcd: string; readonly goLoad: string };
+  readonly pods: number;
+  /** Paths of executables. `baseline` is another build of drafty. */
+  readonly programs: { readonly drafty: string; readonly baseline?: string; readonly etcd: string };
+  /** A temporary folder, which has the Go load generators. */
+  readonly folder: string;
 }
 
 export interface Load extends Timing {
@@ -50,7 +53,7 @@ export interface Cluster extends AsyncDisposable {
 export interface Metric {
   readonly name: string;
   /** Higher is better for "/s", and lower for the others. */
-  readonly unit: "/s" | "ms" | "MB" | "×";
+  readonly unit: "/s" | "ms" | "s" | "MB" | "×";
   /** A bound on drafty's value, or on its ratio to etcd or the Deno KV file. */
   readonly target?: { readonly value: number } | { readonly ratio: number };
   /** Shown only in the full results. */

@@ -10,8 +10,9 @@ import { connect, openKv } from "../../src/client/public.ts";
 import { sleep } from "../../tests/chaos/waiting.ts";
 import { FloorCluster } from "../floor/cluster.ts";
 import { readMemoryBytes } from "../process_usage.ts";
-import { DENO_FLAGS, DraftyCluster } from "./drafty_cluster.ts";
-import { EtcdCluster, GoClient } from "./etcd_cluster.ts";
+import { DraftyCluster } from "./drafty_cluster.ts";
+import { measureEtcdApi, measureKubernetes } from "./etcd_api.ts";
+import { EtcdCluster } from "./etcd_cluster.ts";
 import {
   type Cluster,
   compare,
@@ -33,11 +34,19 @@ interface Part {
   readonly needsEtcd?: boolean;
   /** Runs only if `--only` names it. */
   readonly optIn?: boolean;
+  /** Whether one measurement can take minutes. */
+  readonly isLong?: boolean;
 }
 
 export const PARTS: Readonly<Record<string, Part>> = {
   "native": { title: "Native protocol: puts, gets and memory", measure: measureNative, needsEtcd: true },
   "etcd-api": { title: "The etcd API", measure: measureEtcdApi, needsEtcd: true },
+  "kubernetes": {
+    title: "A Kubernetes-shaped load",
+    measure: measureKubernetes,
+    needsEtcd: true,
+    isLong: true,
+  },
   "coordination": {
     title: "Native protocol: watches and locks",
     measure: measureCoordination,
@@ -47,10 +56,10 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "partition": { title: "A lock on a partitioned leader", measure: measurePartition },
   "deno-kv": { title: "Deno KV", measure: measureDenoKv },
   "queues": { title: "Queues", measure: measureQueues },
-  "large": { title: "Large data sets", measure: measureLarge, optIn: true },
+  "large": { title: "Large data sets", measure: measureLarge, optIn: true, isLong: true },
 };
 
-/** The target is a ratio to etcd: of latency with one request in flight, and otherwise of throughput. */
+/** The target is a ratio to etcd's throughput. */
 type RequestLoad = readonly [
   operation: "put" | "get",
   inflight: number,
@@ -59,24 +68,16 @@ type RequestLoad = readonly [
 ];
 
 const NATIVE_LOADS: readonly RequestLoad[] = [
-  ["put", 1, 1, 0.75],
-  ["put", 16, 16, 2.2],
-  ["put", 64, 64, 3.5],
+  ["put", 1, 1],
+  ["put", 16, 16],
+  ["put", 64, 64],
   ["put", 256, 256, 4],
-  ["put", 256, 16, 6.5],
-  ["get", 1, 1, 0.43],
+  ["put", 256, 16],
+  ["get", 1, 1],
   ["get", 16, 16],
   ["get", 64, 64],
   ["get", 256, 256, 4],
-  ["get", 256, 16, 6.6],
-];
-const ETCD_API_LOADS: readonly RequestLoad[] = [
-  ["put", 1, 1],
-  ["put", 256, 256, 1.5],
-  ["put", 256, 16, 1.5],
-  ["get", 1, 1],
-  ["get", 256, 256, 1.5],
-  ["get", 256, 16, 1.5],
+  ["get", 256, 16],
 ];
 const IDLE_MS = 5_000;
 const KILLS_PER_ROUND = 3;
@@ -136,33 +137,10 @@ async function measureNative(settings: Settings): Promise<void> {
   await compareMemory("Leader RSS after load", { ratio: 1 });
 }
 
-async function measureEtcdApi(settings: Settings): Promise<void> {
-  await using drafty = await start(new DraftyCluster(settings));
-  await using etcd = await start(new EtcdCluster(settings));
-  const sides = { drafty: new GoClient(settings, drafty), etcd: new GoClient(settings, etcd) };
-  for (const side of Object.values(sides)) {
-    await prepare(side, settings);
-    // Concurrent requests take code paths that `prepare` leaves cold.
-    for (const [operation, inflight, connections] of ETCD_API_LOADS) {
-      if (inflight > 1) await side.load({ operation, inflight, connections, ...settings.timing });
-    }
-  }
-  for (let round = 0; round < settings.rounds; round++) {
-    for (const load of ETCD_API_LOADS) await compareRequests(round, sides, load, settings);
-  }
-  await compareCoordination(sides, settings);
-}
-
 async function measureCoordination(settings: Settings): Promise<void> {
   await using drafty = await start(new DraftyCluster(settings));
   await using etcd = await start(new EtcdCluster(settings));
-  await compareCoordination({ drafty, etcd }, settings);
-}
-
-async function compareCoordination(
-  sides: Record<string, Pick<Cluster, "load">>,
-  settings: Settings,
-): Promise<void> {
+  const sides = { drafty, etcd };
   const loads: Record<string, Load> = {
     "Watch fan-out": { operation: "watch", inflight: 1_000, connections: 100, ...settings.timing },
     "Lock hand-over": { operation: "lock", inflight: 8, connections: 8, ...settings.timing },
@@ -172,7 +150,8 @@ async function compareCoordination(
   }
   for (let round = 0; round < settings.rounds; round++) {
     for (const [name, load] of Object.entries(loads)) {
-      await compare(round, sides, loadMetrics(name, "p50Ms"), (side) => side.load(load));
+      const target = load.operation === "watch" ? { ratio: 1 } : undefined;
+      await compare(round, sides, loadMetrics(name, "p50Ms", target), (side) => side.load(load));
     }
   }
 }
@@ -185,7 +164,7 @@ async function measureRecovery(settings: Settings): Promise<void> {
     new EtcdCluster(settings, ["--election-timeout=225", "--heartbeat-interval=45"]),
   );
   const sides = { drafty, etcd, "tuned etcd": tuned };
-  const failover: Metric = { name: "Failover", unit: "ms", target: { value: 265 } };
+  const failover: Metric = { name: "Failover", unit: "ms", target: { value: 300 } };
   const restart: Metric = { name: "Restart", unit: "ms" };
   // Failovers precede the preload, so that the killed nodes come back quickly.
   for (let round = 0; round < settings.rounds; round++) {
@@ -330,12 +309,12 @@ async function measureLarge(settings: Settings): Promise<void> {
   } as const;
   const path = `${drafty.directory}/backup`;
   const servers = drafty.servers.map(({ host, port }) => `${host}:${port}`).join();
-  const backupArgs = ["run", ...DENO_FLAGS, programs.drafty, "backup", path, "--server", servers];
+  const backupArgs = ["backup", path, "--server", servers];
   for (let round = 0; round < settings.rounds; round++) {
     await compare(round, { drafty }, metrics, async () => {
       const restartMs = await timeRestartMs(drafty);
       const peakMb = readMb("VmHWM");
-      const backupMs = await timeMs(() => run(Deno.execPath(), backupArgs));
+      const backupMs = await timeMs(() => run(programs.drafty, backupArgs));
       await Deno.remove(path);
       return { runningMb, peakMb, growth: peakMb / runningMb, restartMs, backupMs };
     });

@@ -79,33 +79,50 @@ function formatSummary(results: Results): string {
     (hasFailures ? " **Some measurements failed.**" : "");
 }
 
-function formatPart(part: PartResult, isFull: boolean): string {
+/** The main rows of a part, in aligned columns. */
+export function formatForTerminal(part: PartResult): string {
+  const [head, rows] = tabulate(part, "terminal");
+  const lines = [head, ...rows];
+  const widths = head.map((_, column) => Math.max(...lines.map((cells) => cells[column]!.length)));
+  const pad = (cell: string, column: number) => cell[column === 0 ? "padEnd" : "padStart"](widths[column]!);
+  return lines.map((cells) => cells.map(pad).join("  ").trimEnd()).join("\n");
+}
+
+/** The guides omit the baseline, which only matters to the author of a change. */
+function tabulate(part: PartResult, view: "full" | "guide" | "terminal"): [head: string[], rows: string[][]] {
+  const isFull = view === "full";
   const rows = part.rows.filter(({ detail }) => isFull || !detail);
   const others = [...new Set(rows.flatMap(({ runs }) => Object.keys(runs)))].filter((side) =>
-    side !== "drafty"
+    side !== "drafty" && (side !== "baseline" || view !== "guide")
   );
+  const hasBaseline = others.includes("baseline");
   const hasTargets = rows.some(({ target }) => target !== undefined);
   const formatSide = (row: Row, side: string) => {
     const runs = (row.runs[side] ?? []).map((value) => formatValue(value, row.unit));
     return formatValue(median(row, side), row.unit) +
       (isFull && runs.length > 1 ? ` (${runs.join("; ")})` : "");
   };
-  const table = formatTable(
+  return [
     [
       "Measurement",
       "drafty",
       ...others.flatMap((side) => [side === "etcd" ? `etcd ${part.etcdVersion}` : side, "Ratio"]),
+      ...(hasBaseline ? ["baseline / etcd"] : []),
       ...(hasTargets ? ["Target"] : []),
     ],
     rows.map((row) => [
       row.name,
       formatSide(row, "drafty"),
       ...others.flatMap((side) => [formatSide(row, side), formatValue(computeRatio(row, side), "×")]),
+      ...(hasBaseline ? [formatValue(median(row, "baseline") / median(row, "etcd"), "×")] : []),
       ...(hasTargets ? [formatTarget(row)] : []),
     ]),
-  );
+  ];
+}
+
+function formatPart(part: PartResult, isFull: boolean): string {
   return [
-    table,
+    formatTable(...tabulate(part, isFull ? "full" : "guide")),
     `Measured on ${part.date} at commit \`${part.commit}\`${isFull ? `. ${part.host}. ${part.method}` : ""}.`,
     ...part.errors.map((error) => `**Failed:** \`${error.split("\n")[0]?.replaceAll("`", "'")}\``),
   ].join("\n\n");

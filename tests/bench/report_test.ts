@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import published from "../../bench/results/latest.json" with { type: "text" };
 import type { Metric } from "../../bench/suite/measurement.ts";
-import { renderFiles } from "../../bench/suite/report.ts";
+import { formatForTerminal, renderFiles } from "../../bench/suite/report.ts";
 import { addSample, formatComparison, type PartResult } from "../../bench/suite/results.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/report.golden" with { type: "text" };
@@ -29,16 +29,17 @@ Deno.test("the report shows medians, ratios, targets and failed measurements", (
   add({ name: "Get, 256 clients", unit: "/s", target: { ratio: 2 } }, { drafty: [30], floor: [10] });
   add({ name: "Idle RSS", unit: "MB", target: { value: 80 } }, { drafty: [80], etcd: [20] });
   addSample(native, { error: "etcd timed out" });
-  const template = ["summary", "chart", "native", "large"].map((name) =>
+  const template = ["summary", "chart", "native", "etcd-api", "large"].map((name) =>
     `<!-- bench:${name} -->old<!-- /bench -->`
   );
   const etcdApi: PartResult = {
     ...native,
     errors: [],
-    rows: [{ name: "Put, 256 clients", unit: "/s", runs: { drafty: [7], etcd: [10] } }],
+    rows: [{ name: "Put, 256 clients", unit: "/s", runs: { drafty: [7], etcd: [10], baseline: [2] } }],
   };
   const files = renderFiles({ native, "etcd-api": etcdApi }, () => template.join("\nkept\n"));
   golden("blocks", files["README.md"]!);
+  golden("terminal", formatForTerminal(etcdApi));
   golden("full results", files["bench/results/latest.md"]!);
   assertEquals(files["docs/images/benchmarks.svg"]!.includes("NaN"), false);
 });

@@ -22,9 +22,13 @@ export function draftyCommand(
   wrapper: readonly string[] = [],
 ): Deno.Command {
   const logArgs = args[0] === "--node" && !args.includes("--log") ? ["--log", "text"] : [];
-  const [command = "", ...rest] = [...wrapper, Deno.execPath(), "run", "--quiet", "--no-prompt"];
+  const deno = [Deno.execPath(), "run", "--quiet", "--no-prompt", ...permissions];
+  return createCommand([...wrapper, ...deno, program, ...args, ...logArgs]);
+}
+
+function createCommand([command = "", ...args]: readonly string[]): Deno.Command {
   return new Deno.Command(command, {
-    args: [...rest, ...permissions, program, ...args, ...logArgs],
+    args,
     stdin: "null",
     stdout: "piped",
     stderr: "piped",
@@ -60,6 +64,8 @@ export class NodeProcess {
   /** Takes effect on the next start. */
   program = PROGRAM_PATH;
   permissions = PERMISSIONS;
+  /** A built program, which has its own runtime flags. Overrides `program` and `permissions`. */
+  executable: string | undefined;
   /** A command that executes its arguments under its own pid, as `nice` does. */
   wrapper: readonly string[] = [];
   readonly #args: readonly string[];
@@ -122,12 +128,11 @@ export class NodeProcess {
   /** Resolves once the node is listening. Rejects if it exits first. */
   async start(): Promise<void> {
     if (this.#running !== undefined) throw new Error(`node ${this.id} is already running`);
-    const child = draftyCommand(
-      [...this.#args, "--log", "json"],
-      this.program,
-      this.permissions,
-      this.wrapper,
-    ).spawn();
+    const args = [...this.#args, "--log", "json"];
+    const command = this.executable === undefined
+      ? draftyCommand(args, this.program, this.permissions, this.wrapper)
+      : createCommand([...this.wrapper, this.executable, ...args]);
+    const child = command.spawn();
     const isReady = Promise.withResolvers<void>();
     // A node prints its first line on stdout once it is listening.
     const outputs = [this.#collectLog(child.stdout, isReady.resolve), this.#collectLog(child.stderr)];

@@ -6,7 +6,13 @@
  *
  * @module
  */
-import { ClientError, type ClientOptions, RpcClient, type ServerAddress } from "../../../../client/mod.ts";
+import {
+  type Client,
+  ClientError,
+  type ClientOptions,
+  createClient,
+  type ServerAddress,
+} from "../../../../client/mod.ts";
 import { LatencyHistogram } from "./latencies.ts";
 
 /** "mixed" alternates between a put and a get. */
@@ -41,9 +47,9 @@ export function minConnections(inflight: number): number {
   return Math.ceil(inflight / WRITES_PER_CLIENT);
 }
 
-/** Each client has one connection, or opens one per request with `oneShot`. */
+/** The clients that applications use. Each has one connection, or opens one per request with `oneShot`. */
 export class LoadClients implements Disposable {
-  readonly all: readonly RpcClient[];
+  readonly all: readonly Client[];
 
   constructor(
     servers: readonly ServerAddress[],
@@ -53,12 +59,12 @@ export class LoadClients implements Disposable {
   ) {
     this.all = Array.from(
       { length: count },
-      () => new RpcClient({ ...credentials, servers, timeoutMs: TIMEOUT_MS, oneShot }),
+      () => createClient({ ...credentials, servers, timeoutMs: TIMEOUT_MS, oneShot }),
     );
   }
 
   [Symbol.dispose](): void {
-    for (const client of this.all) client.close();
+    for (const client of this.all) void client.close();
   }
 }
 
@@ -120,7 +126,7 @@ export async function runLoad({ all }: LoadClients, options: LoadOptions): Promi
   const fromMs = startMs + warmUpSeconds * 1_000;
   const endMs = fromMs + seconds * 1_000;
 
-  async function loop(client: RpcClient, number: number): Promise<void> {
+  async function loop(client: Client, number: number): Promise<void> {
     const key = new Key();
     let isPut = operation === "put" || (operation === "mixed" && number % 2 === 0);
     for (let startedMs = performance.now(); startedMs < endMs;) {
@@ -172,7 +178,7 @@ export async function preload(
   let [started, written] = [0, 0];
   let isDone = false;
   const ticks = onTick && setInterval(() => onTick(written), TICK_MS);
-  const loop = async (client: RpcClient) => {
+  const loop = async (client: Client) => {
     const key = new Key();
     while (started < keys && !isDone) {
       key.set(started++);

@@ -2,7 +2,14 @@
  * Tests the load generator against a server that responds immediately, and the hardware limit measurement.
  */
 import { assert, assertEquals } from "@std/assert";
-import { type ClientResponse, encodePacket, type Packet, PacketReader } from "../../../../../packraft/mod.ts";
+import {
+  ByteReader,
+  type ClientResponse,
+  encodePacket,
+  type Packet,
+  PacketReader,
+  READ,
+} from "../../../../../packraft/mod.ts";
 import {
   benchKey,
   benchValue,
@@ -97,7 +104,8 @@ class FakeNode implements AsyncDisposable {
     if (message.type === "HelloRequest") {
       return { type: "HelloResponse", node: 1, clusterId: "bench", clusterUid: "" };
     }
-    const key = new TextDecoder().decode("key" in message ? message.key : undefined);
+    const read = message.type === "QueryRequest" ? READ.read(new ByteReader(message.query, 2)) : undefined;
+    const key = new TextDecoder().decode("key" in message ? message.key : read?.ranges[0]?.from);
     if (++this.#requests % this.#rejectEvery === 0) {
       return {
         type: "ErrorResponse",
@@ -112,9 +120,9 @@ class FakeNode implements AsyncDisposable {
     const counts = isPut ? this.puts : this.gets;
     counts.set(key, (counts.get(key) ?? 0) + 1);
     return isPut ? { type: "PutResponse", index: 1 } : {
-      type: "GetResponse",
-      found: false,
-      value: new Uint8Array(),
+      type: "QueryResponse",
+      more: false,
+      results: [],
       appliedIndex: 1,
       isAgeKnown: true,
       ageMs: 0,
