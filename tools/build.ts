@@ -11,6 +11,7 @@
 import { fileURLToPath } from "node:url";
 import { embedWorker } from "../src/cli/commands/playground/worker_bundle.ts";
 import { shellQuoted } from "../src/cli/formats/shell_quoting.ts";
+import { V8_FLAGS } from "../src/cli/self.ts";
 import { OLDEST_DENO } from "../src/platform/deno/deno_version.ts";
 import { VERSION } from "../src/version.ts";
 import { PERMISSIONS } from "./permissions.ts";
@@ -86,6 +87,7 @@ async function compile(bundle: string, output: string, ...extraFlags: string[]):
       "--no-code-cache",
       // The node reads this variable to warn that it has no effect.
       ...PERMISSIONS.map((flag) => flag.startsWith("--allow-env=") ? `${flag},DENO_V8_FLAGS` : flag),
+      V8_FLAGS,
       ...extraFlags,
       `--output=${output}`,
       `${folder}/drafty.js`,
@@ -135,6 +137,7 @@ export async function writeScript(path: string, bundle: string, deno: string): P
     "--no-prompt",
     "--unstable-kv",
     ...PERMISSIONS,
+    V8_FLAGS,
     "--ext=js",
   ];
   await Deno.writeTextFile(path, `#!/bin/sh\n//bin/true; ${launcher(deno, flags)}\n${bundle}`);

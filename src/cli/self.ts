@@ -14,6 +14,12 @@ const PERMISSIONS = [
   "--allow-sys=statfs,systemMemoryInfo",
 ];
 
+/**
+ * Without these, V8 discards the optimized code of an idle node, and the next burst of requests runs cold. Every command
+ * uses them, because V8's code cache is valid for only one set of flags.
+ */
+export const V8_FLAGS = "--v8-flags=--no-memory-reducer,--retain-maps-for-n-gc=1000000,--no-flush-bytecode";
+
 export interface CommandLine {
   readonly program: string;
   readonly args: readonly string[];
@@ -55,7 +61,7 @@ export function buildSelfCommand(
 ): CommandLine {
   if (runtime.isCompiled) return { program: runtime.execPath, args };
   const scriptFlags = isScript(new URL(runtime.mainModule).pathname)
-    ? ["--no-config", "--no-lock", "--ext=js"]
+    ? ["--no-config", "--no-lock", V8_FLAGS, "--ext=js"]
     : [];
   const run = ["run", "--quiet", "--no-prompt", ...PERMISSIONS, ...scriptFlags, runtime.mainModule];
   return { program: runtime.execPath, args: [...run, ...args] };

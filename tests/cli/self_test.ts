@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { buildSelfCommand } from "../../src/cli/self.ts";
+import { buildSelfCommand, V8_FLAGS } from "../../src/cli/self.ts";
 
 const PERMISSIONS = [
   "--allow-env=DRAFTY_TLS_CA,DRAFTY_TLS_CERT,DRAFTY_TLS_KEY,DRAFTY_TOKEN,DRAFTY_TOKEN_FILE",
@@ -39,6 +39,7 @@ Deno.test("buildSelfCommand() runs an extensionless script as JavaScript and ign
     ...PERMISSIONS,
     "--no-config",
     "--no-lock",
+    V8_FLAGS,
     "--ext=js",
     runtime.mainModule,
   ]);

@@ -25,7 +25,9 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     submit: ["c"],
     query: ["q"],
     queryStream: ["q"],
+    queryMachine: null, // its callers validate
     subscribe: ["q"],
+    openSubscription: ["q"],
     members: [],
     register: [1, address],
     deregister: [1],

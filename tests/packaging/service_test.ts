@@ -3,6 +3,7 @@
  * permissions`.
  */
 import { assertEquals, assertMatch } from "@std/assert";
+import { V8_FLAGS } from "../../src/cli/self.ts";
 import { RpcClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { build } from "../../tools/build.ts";
@@ -76,6 +77,11 @@ testOnProcesses("a node revokes the permissions it does not need", async () => {
     env: { NO_COLOR: "1" },
   }).output();
   assertEquals(new TextDecoder().decode(stdout).trim(), "net,read,write");
+});
+
+tidyTest("the service has the same V8 flags as the build", () => {
+  const unit = Deno.readTextFileSync(new URL("deploy/drafty.service", ROOT));
+  assertEquals(/--v8-flags=[^;]+/.exec(unit)?.[0], V8_FLAGS);
 });
 
 tidyTest("the tasks run drafty with the same permissions as the build", () => {

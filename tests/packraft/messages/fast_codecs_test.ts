@@ -28,6 +28,8 @@ import {
   PackraftError,
   PEER_ENVELOPE,
   PEER_MESSAGES,
+  RANGE,
+  READ_RESULT,
   record,
   type Schema,
   type Shape,
@@ -227,13 +229,16 @@ Deno.test("ENTRY's fast codec matches its generic schema and names the invalid f
   assertEquals(error.message, 'kind: "other" is not one of noop, command, configuration');
 });
 
-for (const [name, schema] of Object.entries({ MUTATION, STORED_ENTRY })) {
+for (const [name, schema] of Object.entries({ MUTATION, RANGE, READ_RESULT, STORED_ENTRY })) {
   Deno.test(`${name} decodes intact, corrupt and truncated bytes like its generic schema`, () => {
     const generic = genericSchema(schema.shape);
     fc.assert(fc.property(arbitraryValues(schema.shape), fc.nat(), fc.nat(255), (value, at, byte) => {
       const writer = new ByteWriter();
       generic.write(writer, value);
       const whole = writer.finish();
+      const own = new ByteWriter();
+      schema.write(own, value as never);
+      assertEquals(own.finish(), whole);
       for (const body of [whole, whole.with(at % whole.length, byte), whole.slice(0, at % whole.length)]) {
         const [got, wanted] = [schema, generic].map(({ read }) => {
           const reader = new ByteReader(body);
