@@ -26,6 +26,7 @@ export {
   UNREACHABLE_MESSAGES,
 } from "./explain/unreachable_reason.ts";
 export { WRITE_BLOCK_MESSAGES } from "./explain/write_blocks.ts";
+export { describeDisk } from "./explain/slowness.ts";
 export { explainNotReady } from "./explain/readiness.ts";
 export { bytesToJson, toJsonValue, tryDecodeUtf8 } from "./explain/json.ts";
 export type { ClusterAdviser } from "./explain/advice.ts";

@@ -5,6 +5,7 @@
  */
 import type { WriteBlock } from "../../packraft/mod.ts";
 import type { ClockJump } from "./clock_jumps.ts";
+import type { DiskHealthChange } from "./disk_health.ts";
 import type { TimeoutChange } from "./timeout_changes.ts";
 import type { NodeId, RaftEvent } from "../raft/mod.ts";
 
@@ -12,6 +13,7 @@ export type ReplicaEvent =
   | RaftEvent
   | ClockJump
   | TimeoutChange
+  | DiskHealthChange
   /** The leader is about to transfer leadership because of its disk. */
   | { readonly kind: "diskStepDown"; readonly reason: string }
   | { readonly kind: "snapshotTaken"; readonly index: number; readonly totalBytes: number }

@@ -55,6 +55,7 @@ import { NO_HOST, shuttingDown } from "./requests/responses.ts";
 import { SnapshotScheduler } from "./snapshots/snapshot_scheduler.ts";
 import { SnapshotInstaller, SnapshotSender } from "./snapshots/snapshot_transfer.ts";
 import { AppendLoader } from "./append_loader.ts";
+import { DiskHealth } from "./disk_health.ts";
 import { DiskTasks } from "./disk_tasks.ts";
 import { TimeoutChanges } from "./timeout_changes.ts";
 import { describeSlowDisk, isLeaderDiskSlow, StepDownPolicy } from "./step_down.ts";
@@ -77,6 +78,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   readonly #installer: SnapshotInstaller;
   readonly #requests: Requests<Requester>;
   readonly #throttle: ApplyThrottle;
+  readonly #diskHealth = new DiskHealth();
   readonly #stepDown = new StepDownPolicy();
   readonly #expiryTicker: ExpiryTicker;
   readonly #quotas: QuotaRecorder;
@@ -378,6 +380,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     if (this.#raft.isReplaying) this.#output.replaying?.();
     this.#disk.deliverResults();
     this.#maybeStepDown();
+    this.#reportDiskHealth();
     const timeoutChange = this.#timeoutChanges.observe(this.#raft.electionTimeoutMs, this.#nowMs);
     if (timeoutChange !== undefined) this.#output.emit(timeoutChange);
     if (!this.#batches.isFull || !this.#raft.isLeader) this.#requests.writes.propose();
@@ -409,6 +412,12 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     const { lastApplied } = this.#store;
     return lastApplied >= this.#raft.commitIndex ||
       this.#throttle.mayContinue(lastApplied, this.#isIterationLong);
+  }
+
+  #reportDiskHealth(): void {
+    const { diskLatencyMs, diskWaitMs } = this.#timings();
+    const change = this.#diskHealth.observe(diskLatencyMs, diskWaitMs, this.#nowMs);
+    if (change !== undefined) this.#output.emit(change);
   }
 
   #maybeStepDown(): void {

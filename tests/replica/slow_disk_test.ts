@@ -55,6 +55,29 @@ Deno.test("the status reports how long the disk has been silent, and its steady 
   assertEquals([diskLatencyMs, diskWaitMs], [2_000, 0]);
 });
 
+Deno.test("a slow, hung or recovered disk is logged once, and a single spike is not", () => {
+  const fixture = new Fixture([1, 2, 3]); // a follower, which writes nothing of its own
+  fixture.isDiskPaused = true;
+  const wait = (ms: number) => {
+    for (let passedMs = 0; passedMs < ms; passedMs += 100) fixture.wait(100);
+  };
+  let index = 0;
+  const eventsAfterWrites = (...delaysMs: number[]) => {
+    for (const delayMs of delaysMs) {
+      const previous = { prevLogIndex: index, prevLogTerm: Math.min(1, index) };
+      fixture.receive(2, appendRequest({ term: 1, ...previous, entries: [command(++index, 1)] }));
+      wait(delayMs);
+      fixture.completeWrite();
+    }
+    wait(11_000);
+    return fixture.events.splice(0).map(({ kind }) => kind).filter((kind) => kind.startsWith("disk"));
+  };
+  assertEquals(eventsAfterWrites(0, 2_000, 0), []);
+  assertEquals(eventsAfterWrites(300, 300, 300, 300), ["diskSlow"]);
+  assertEquals(eventsAfterWrites(0), ["diskRecovered"]);
+  assertEquals(eventsAfterWrites(30_000), ["diskHung", "diskRecovered"]);
+});
+
 Deno.test("an fsync covers only the batches before it, and the later ones share the next", () => {
   const fixture = new Fixture([1, 2, 3]);
   const append = (prevLogIndex: number, count: number) => {

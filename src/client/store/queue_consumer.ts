@@ -408,9 +408,11 @@ export class QueueConsumer<T> {
 
   #report(error: unknown, job: Job<T>): void {
     const { onError } = this.#options;
+    const attempt = `attempt ${job.attempt}${job.isLastAttempt ? ", the last" : ""}`;
+    const context = `(queue ${this.#queue.keys.name}, message ${job.id}, ${attempt})`;
     try {
       if (onError !== undefined) Promise.resolve(onError(error, job)).catch(this.#fail);
-      else console.error("Exception in queue handler", `(message ${job.id}, attempt ${job.attempt})`, error);
+      else console.error("Exception in queue handler", context, error);
     } catch (error) {
       this.#fail(error);
     }

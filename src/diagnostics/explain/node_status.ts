@@ -16,6 +16,7 @@ import {
 } from "./cluster_reports.ts";
 import { findUnresponsiveFollowers } from "./cluster_view.ts";
 import type { StatusOptions } from "./polled_node.ts";
+import { findSlowDisk, type SlowDisk } from "./slowness.ts";
 import { findRejection, isRejection, type Rejection, type UnreachableReason } from "./unreachable_reason.ts";
 
 /** One row of the status table. Unknown values are null. */
@@ -54,6 +55,8 @@ export interface NodeStatus {
   readonly freeBytes: number | null;
   /** Why writes are blocked, or "none". A quota can cause "noSpace" on a disk with free space. */
   readonly writeBlock: WriteBlock | null;
+  /** Absent unless the disk is slow or hung. */
+  readonly slowDisk?: SlowDisk;
   /** Problems that need an operator's attention. The wording is not stable. */
   readonly warnings?: readonly string[];
 }
@@ -112,6 +115,7 @@ function toNodeStatus(
   configuration: Configuration | undefined,
 ): NodeStatus {
   const { node, role, term, lastLogIndex, commitIndex, lastApplied, leader, writeBlock } = report;
+  const slowDisk = findSlowDisk(report);
   return {
     node,
     reachable: true,
@@ -137,6 +141,7 @@ function toNodeStatus(
       { quotaBytes: report.quotaBytes, usedBytes: report.usedBytes ?? 0 }),
     freeBytes: knownFreeBytes(report, writeBlock),
     writeBlock,
+    ...slowDisk && { slowDisk },
     ...report.warnings && { warnings: report.warnings },
   };
 }

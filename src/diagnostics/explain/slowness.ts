@@ -18,6 +18,19 @@ export interface Slowness {
   readonly delayMs: number;
 }
 
+export interface SlowDisk {
+  readonly isHung: boolean;
+  readonly delayMs: number;
+}
+
+export function findSlowDisk(
+  { diskLatencyMs, diskWaitMs }: Pick<NodeReport, "diskLatencyMs" | "diskWaitMs">,
+): SlowDisk | undefined {
+  if (isDiskHung({ diskWaitMs })) return { isHung: true, delayMs: diskWaitMs };
+  const delayMs = Math.max(diskLatencyMs, diskWaitMs >= SLOW_WRITE_MS ? diskWaitMs : 0);
+  return delayMs >= SLOW_MS ? { isHung: false, delayMs } : undefined;
+}
+
 export function isDiskHung({ diskWaitMs }: Pick<NodeReport, "diskWaitMs">): boolean {
   return diskWaitMs >= HUNG_DISK_MS;
 }
@@ -35,13 +48,12 @@ export function findRoundTripMs({ leader }: ClusterView, node: number): number |
 
 export function findSlowness(view: ClusterView, node: number): Slowness[] {
   const { diskLatencyMs = 0, diskWaitMs = 0, pauseMs = 0 } = view.findReport(node) ?? {};
+  const disk = findSlowDisk({ diskLatencyMs, diskWaitMs });
   const roundTripMs = findRoundTripMs(view, node) ?? 0;
   // A pause at either end also delays a heartbeat.
   const isLinkAtFault = roundTripMs > 2 * Math.max(pauseMs, view.leader?.pauseMs ?? 0);
   const delays: Slowness[] = [
-    isDiskHung({ diskWaitMs })
-      ? { kind: "hungDisk", delayMs: diskWaitMs }
-      : { kind: "disk", delayMs: Math.max(diskLatencyMs, diskWaitMs >= SLOW_WRITE_MS ? diskWaitMs : 0) },
+    { kind: disk?.isHung ? "hungDisk" : "disk", delayMs: disk?.delayMs ?? 0 },
     { kind: "link", delayMs: isLinkAtFault ? roundTripMs : 0 },
     { kind: "host", delayMs: pauseMs },
   ];
@@ -78,13 +90,18 @@ export function describeHungDisk(node: number, waitMs: number): string {
   }, so the node cannot persist entries or vote`;
 }
 
+export function describeDisk(node: number, { isHung, delayMs }: SlowDisk): string {
+  return isHung
+    ? describeHungDisk(node, delayMs)
+    : `the disk of node ${node} is slow: a write takes at least ${formatDuration(delayMs)}`;
+}
+
 function describeSlowness({ leader }: ClusterView, node: number, { kind, delayMs }: Slowness): string {
   const delay = formatDuration(delayMs);
   switch (kind) {
     case "hungDisk":
-      return describeHungDisk(node, delayMs);
     case "disk":
-      return `the disk of node ${node} is slow: a write takes at least ${delay}`;
+      return describeDisk(node, { isHung: kind === "hungDisk", delayMs });
     case "link":
       return `the link between nodes ${leader?.node} and ${node} is slow: a round trip takes ${delay}`;
     case "host":

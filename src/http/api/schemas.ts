@@ -225,7 +225,12 @@ export const SCHEMAS: Fields = {
     ...each(nullable(STRING), "version", "machine", "machine_version", "needs_version"),
     ...each(nullable(INTEGER), "node", "leader", "term", "last_log_index", "commit_index", "last_applied"),
     ...each(nullable(INTEGER), "uptime_ms", "keys", "bytes", "free_bytes"),
-  }, { quota_bytes: INTEGER, used_bytes: INTEGER, warnings: array(STRING) }),
+  }, {
+    quota_bytes: INTEGER,
+    used_bytes: INTEGER,
+    warnings: array(STRING),
+    slow_disk: object({ is_hung: BOOLEAN, delay_ms: INTEGER }),
+  }),
   Health: object({ status: choice("healthy", "degraded", "down"), text: STRING }),
   ClusterEvent: object({ wall_ms: NUMBER, node: INTEGER, kind: STRING, text: STRING, leaderless_ms: NUMBER }),
   Overview: object({

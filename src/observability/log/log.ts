@@ -91,6 +91,8 @@ const LEVELS: Readonly<Partial<Record<ReplicaEvent["kind"], LogLevel>>> = {
   snapshotRejected: "warn",
   logUnreadable: "warn",
   clockJump: "warn",
+  diskSlow: "warn",
+  diskHung: "warn",
   diskStepDown: "warn",
   snapshotUnreadable: "warn",
   superseded: "warn",

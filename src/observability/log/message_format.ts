@@ -238,6 +238,12 @@ export function formatReplicaEvent(event: ReplicaEvent): string {
       return event.timeoutMs > event.configuredMs
         ? `lengthened its election timeout to ${event.timeoutMs} ms after late messages or a failed election`
         : `is back at its configured election timeout of ${event.configuredMs} ms`;
+    case "diskSlow":
+      return `has a slow disk: a write takes at least ${event.delayMs} ms`;
+    case "diskHung":
+      return `has waited ${event.delayMs} ms for its disk, and cannot persist entries or vote until it responds`;
+    case "diskRecovered":
+      return "has a responsive disk again";
     case "diskStepDown":
       return `is handing over leadership because of its disk: ${event.reason}`;
     case "clockJump":

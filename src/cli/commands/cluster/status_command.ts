@@ -6,6 +6,7 @@
 import { formatServerAddress } from "../../../client/mod.ts";
 import {
   adviseUnreachable,
+  describeDisk,
   diagnoseUnreachable,
   explainWarnings,
   fetchClusterStatuses,
@@ -144,7 +145,7 @@ function findHealthProblem(statuses: readonly NodeStatus[], committed: number): 
   if (foreign !== undefined) return `nodes ${item?.node} and ${foreign.node} belong to different clusters`;
   const members = statuses.filter(({ member }) => member !== null);
   if (members.length === 0) return "no member is responding";
-  for (const { node, reachable, rejection, role, leader, lastApplied, writeBlock } of members) {
+  for (const { node, reachable, rejection, role, leader, lastApplied, writeBlock, slowDisk } of members) {
     if (!reachable) return `node ${node} is down`;
     if (rejection !== null) return `no status from node ${node} (${UNREACHABLE_MESSAGES[rejection]})`;
     if (role !== "leader" && role !== "follower") return `node ${node} is ${role}`;
@@ -153,6 +154,7 @@ function findHealthProblem(statuses: readonly NodeStatus[], committed: number): 
     if (writeBlock !== null && writeBlock !== "none") {
       return WRITE_BLOCK_MESSAGES[writeBlock].describe(`node ${node}`);
     }
+    if (slowDisk?.isHung) return `the disk of node ${node} is not responding`;
     const missing = committed - (lastApplied ?? 0);
     if (missing > 0) return `node ${node} lags by ${missing} entries`;
   }
@@ -244,7 +246,8 @@ function quotaLine(statuses: readonly NodeStatus[]): string {
 
 function warningLines(statuses: readonly NodeStatus[]): string {
   const reports = statuses.map(({ node, warnings = [] }) => ({ node: node ?? 0, warnings }));
-  return explainWarnings(reports).map((warning) => `warning: ${warning}\n`).join("");
+  const disks = statuses.flatMap(({ node, slowDisk }) => slowDisk ? describeDisk(node ?? 0, slowDisk) : []);
+  return [...disks, ...explainWarnings(reports)].map((warning) => `warning: ${warning}\n`).join("");
 }
 
 function machineCell({ machine, machineVersion }: NodeStatus): Cell {

@@ -425,3 +425,14 @@ Deno.test({
     }
   },
 });
+
+statusTest("client status warns about a slow disk, and a hung one is not healthy", async ({ first }) => {
+  const server = formatServerAddress(first.address);
+  first.handler = () => leader({ diskLatencyMs: 300 });
+  const slow = await run("client", "--server", server, "status", "--wait", "healthy", "--timeout", "60s");
+  assertEquals(slow.exitCode, 0);
+  assertStringIncludes(slow.out, "warning: the disk of node 1 is slow");
+  first.handler = () => leader({ diskWaitMs: 7_000 });
+  const hung = await expectWaitFailure({ server, wait: "healthy" });
+  assertStringIncludes(hung.err, "the disk of node 1 is not responding");
+});
