@@ -77,7 +77,7 @@ class Client:
 
     def get(self, key):
         """Returns the value of a key, or None. The read is linearizable."""
-        response = self.call("GetRequest", {"key": key, "mode": "leader"})
+        response = self.call("GetRequest", {"key": key, "mode": "leader", "database": ""})
         return response["value"] if response["found"] else None
 
     def ping(self):
@@ -231,6 +231,7 @@ HOST = {
     "freeBytes": INTEGER,
 }
 SESSION = {"clientId": 16, "sequence": INTEGER, "acknowledgedUpTo": INTEGER}
+METADATA = {"encoding": ("bytes", "v8", "u64"), **integers("version expiresAtMs ttlMs lease")}
 AGE = {"appliedIndex": INTEGER, "isAgeKnown": BOOL, "ageMs": INTEGER}
 CLUSTER = {"clusterId": Bytes(range(65), is_text=True), "clusterUid": Bytes(range(33), is_text=True)}
 MACHINE = {"machine": Bytes(range(65), is_text=True), "machineVersion": Bytes(range(65), is_text=True)}
@@ -275,7 +276,7 @@ STATUS = {
 MESSAGES = {
     "PingRequest": (0x40, {}),
     "StatusRequest": (0x41, {"includeActivity": BOOL}),
-    "GetRequest": (0x42, {"key": KEY, "mode": ("leader", "any", "stale")}),
+    "GetRequest": (0x42, {"key": KEY, "mode": ("leader", "any", "stale"), "database": Bytes(range(65), True)}),
     "PutRequest": (0x44, {**SESSION, "key": KEY, "value": VALUE}),
     "DeleteRequest": (0x45, {**SESSION, "key": KEY}),
     "HelloRequest": (0x4b, {**CLUSTER, **LEVELS, "token": Bytes(range(513), is_text=True)}),
@@ -285,7 +286,7 @@ MESSAGES = {
     }),
     "PingResponse": (0x80, {**NODE, "leader": INTEGER}),
     "StatusResponse": (0x81, STATUS),
-    "GetResponse": (0x82, {"found": BOOL, "value": VALUE, **AGE}),
+    "GetResponse": (0x82, {"found": BOOL, "value": VALUE, **METADATA, **AGE}),
     "PutResponse": (0x84, {"index": INTEGER}),
     "DeleteResponse": (0x85, {"index": INTEGER, "found": BOOL}),
     "RedirectResponse": (0x86, {"leader": INTEGER, "host": Bytes(range(256), True), "clientPort": range(65536)}),

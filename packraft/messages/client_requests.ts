@@ -28,6 +28,7 @@ import {
   PORT,
   VALUE,
 } from "./records.ts";
+import { DATABASE_NAME } from "./store_fields.ts";
 import {
   bool,
   bytes,
@@ -90,6 +91,8 @@ export type GetRequest = {
   readonly type: "GetRequest";
   readonly key: Uint8Array;
   readonly mode: ReadMode;
+  /** Absent or empty for the native database. */
+  readonly database?: string;
 };
 
 /** Lists all key-value pairs in key order, streamed as one or more DataResponses. */
@@ -250,7 +253,10 @@ export type ClientRequest =
 export const CLIENT_REQUESTS: MessageTable<ClientRequest> = {
   PingRequest: { number: 0x40, schema: record(NO_FIELDS) },
   StatusRequest: { number: 0x41, schema: record({ includeActivity: bool }) },
-  GetRequest: { number: 0x42, schema: record({ key: KEY, mode: READ_MODE }) },
+  GetRequest: {
+    number: 0x42,
+    schema: withOptional(record({ key: KEY, mode: READ_MODE, database: DATABASE_NAME }), "database"),
+  },
   DataRequest: { number: 0x43, schema: record({ mode: READ_MODE }) },
   PutRequest: { number: 0x44, schema: record({ ...SESSION_FIELDS, key: KEY, value: VALUE }) },
   DeleteRequest: { number: 0x45, schema: record({ ...SESSION_FIELDS, key: KEY }) },

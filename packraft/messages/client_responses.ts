@@ -53,6 +53,7 @@ import {
   type RoleName,
   VALUE,
 } from "./records.ts";
+import { type KeyMetadata, METADATA_FIELDS } from "./store_messages.ts";
 import { bool, bytes, list, record, type Schema, text, varint, withOptional } from "../schema.ts";
 
 /** The node's id, role and current leader (0 if unknown). */
@@ -153,11 +154,14 @@ export const RESULTS: Schema<readonly Uint8Array[]> = list(bytes({ max: MAX_QUER
 });
 
 /** The result of a GetRequest. `value` is empty if the key was not found. */
-export type GetResponse = {
-  readonly type: "GetResponse";
-  readonly found: boolean;
-  readonly value: Uint8Array;
-} & AgeFields;
+export type GetResponse =
+  & {
+    readonly type: "GetResponse";
+    readonly found: boolean;
+    readonly value: Uint8Array;
+  }
+  & KeyMetadata
+  & AgeFields;
 
 /** A page of key-value pairs, in key order. */
 export type DataResponse = {
@@ -364,7 +368,10 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
       "warnings",
     ),
   },
-  GetResponse: { number: 0x82, schema: record({ found: bool, value: VALUE, ...AGE_FIELDS }) },
+  GetResponse: {
+    number: 0x82,
+    schema: record({ found: bool, value: VALUE, ...METADATA_FIELDS, ...AGE_FIELDS }),
+  },
   DataResponse: {
     number: 0x83,
     schema: record({

@@ -24,6 +24,7 @@ import type {
 } from "./messages.ts";
 import { ENTRIES, STATE_HASH } from "./peer_messages.ts";
 import { KEY, PORT, VALUE } from "./records.ts";
+import { DATABASE_NAME, ENCODING } from "./store_fields.ts";
 import { bool, type Codec } from "../schema.ts";
 
 /** The last decoded strings, reused to avoid allocating. A node normally sees only one cluster. */
@@ -94,14 +95,25 @@ const GET_REQUEST: Codec<ClientRequestOf<"GetRequest">> = {
   write(writer, message) {
     KEY.write(writer, message.key);
     READ_MODE.write(writer, message.mode);
+    DATABASE_NAME.write(writer, message.database ?? "");
   },
-  read: (reader) => ({ type: "GetRequest", key: KEY.read(reader), mode: READ_MODE.read(reader) }),
+  read(reader) {
+    const key = KEY.read(reader);
+    const mode = READ_MODE.read(reader);
+    const database = DATABASE_NAME.read(reader);
+    return database === "" ? { type: "GetRequest", key, mode } : { type: "GetRequest", key, mode, database };
+  },
 };
 
 const GET_RESPONSE: Codec<ClientResponseOf<"GetResponse">> = {
   write(writer, message) {
     bool.write(writer, message.found);
     VALUE.write(writer, message.value);
+    ENCODING.write(writer, message.encoding);
+    writer.varint(message.version);
+    writer.varint(message.expiresAtMs);
+    writer.varint(message.ttlMs);
+    writer.varint(message.lease);
     writer.varint(message.appliedIndex);
     bool.write(writer, message.isAgeKnown);
     writer.varint(message.ageMs);
@@ -110,6 +122,11 @@ const GET_RESPONSE: Codec<ClientResponseOf<"GetResponse">> = {
     type: "GetResponse",
     found: bool.read(reader),
     value: VALUE.read(reader),
+    encoding: ENCODING.read(reader),
+    version: reader.varint(),
+    expiresAtMs: reader.varint(),
+    ttlMs: reader.varint(),
+    lease: reader.varint(),
     appliedIndex: reader.varint(),
     isAgeKnown: bool.read(reader),
     ageMs: reader.varint(),

@@ -63,22 +63,22 @@ const EXPIRY_FIELDS = {
   lease: varint,
 };
 
+/** What the store records about a key besides its value. */
+export type KeyMetadata = { readonly encoding: Encoding; readonly version: number } & ExpiryFields;
+/** The fields of {@linkcode KeyMetadata}. */
+export const METADATA_FIELDS: { readonly [Name in keyof KeyMetadata]: Schema<KeyMetadata[Name]> } = {
+  encoding: ENCODING,
+  version: varint,
+  ...EXPIRY_FIELDS,
+};
+/** The metadata of a key that does not exist. */
+export const NO_METADATA: KeyMetadata = { encoding: "bytes", version: 0, expiresAtMs: 0, ttlMs: 0, lease: 0 };
+
 /** A key with its value and metadata. */
-export type StoredEntry = {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-  readonly encoding: Encoding;
-  readonly version: number;
-} & ExpiryFields;
+export type StoredEntry = { readonly key: Uint8Array; readonly value: Uint8Array } & KeyMetadata;
 /** Schema for {@linkcode StoredEntry}. */
 export const STORED_ENTRY: Schema<StoredEntry> = withFastRead(
-  record({
-    key: KEY,
-    value: VALUE,
-    encoding: ENCODING,
-    version: varint,
-    ...EXPIRY_FIELDS,
-  }),
+  record({ key: KEY, value: VALUE, ...METADATA_FIELDS }),
   (reader) => ({
     key: KEY.read(reader),
     value: VALUE.read(reader),

@@ -80,6 +80,7 @@ export function findMissingPermission(
 function coversRequest(identity: Identity, request: ClientRequest, isKeyValueStore: boolean): boolean {
   switch (request.type) {
     case "GetRequest":
+      return coversKey(identity, request.database ?? "", request.key);
     case "PutRequest":
     case "DeleteRequest":
       return coversKey(identity, "", request.key);

@@ -5,12 +5,12 @@
  * @module
  */
 import {
-  type AgeFields,
   type ClientRequest,
   type ClientRequestOf,
   type ClientResponse,
   type ClientResponseOf,
   type ConsoleResponse,
+  type GetResponse,
   MAX_COMMAND_BYTES,
   MAX_PORT,
   MAX_QUERY_BYTES,
@@ -107,14 +107,19 @@ export class RpcClient {
    * Returns the value, or undefined if the key does not exist. Linearizable. The caller may modify the bytes,
    * but a small value can share its `buffer` with others.
    */
-  get(key: Uint8Array | string, options?: CallOptions): Promise<Uint8Array | undefined> {
-    const call = new Promise<Uint8Array | undefined>((resolve, reject) => {
-      validateOptions("get()", options, CALL_OPTIONS);
-      const request = { type: "GetRequest", key: checkedKey(key), mode: this.readFrom } as const;
-      const onResponse = (responses: readonly ClientResponse[]) => {
-        const { found, value } = expectResponse(responses[0], "GetResponse");
-        resolve(found ? value : undefined);
-      };
+  async get(key: Uint8Array | string, options?: CallOptions): Promise<Uint8Array | undefined> {
+    validateOptions("get()", options, CALL_OPTIONS);
+    const { found, value } = await this.readKey("", checkedKey(key), options);
+    return found ? value : undefined;
+  }
+
+  /** Reads a key with its metadata. The caller must have validated the arguments. */
+  readKey(database: string, key: Uint8Array, options?: ReadOptions): Promise<GetResponse> {
+    const call = new Promise<GetResponse>((resolve, reject) => {
+      const mode = options?.stale === true ? "stale" : this.readFrom;
+      const request = { type: "GetRequest", key, mode, database } as const;
+      const onResponse = (responses: readonly ClientResponse[]) =>
+        resolve(expectResponse(responses[0], "GetResponse"));
       this.#caller.call(request, this.#caller.limits(options), { onResponse, onError: reject });
     });
     return unlessAborted(call, options?.signal);
@@ -182,37 +187,13 @@ export class RpcClient {
     options?: QueryOptions,
   ): Promise<QueryResult> {
     validateOptions("query()", options, QUERY_OPTIONS);
-    return await this.queryMachine(
-      options?.machine,
-      query,
+    const mode = options?.stale === true ? "stale" : this.readFrom;
+    const pages = await this.call(
+      createQueryRequest(query, mode, options?.machine),
+      "QueryResponse",
       options,
-      (results, page) => ({ results, ...readAge(page) }),
     );
-  }
-
-  /** Like `query()`, for options that the caller has validated. Decoding here saves a promise per layer. */
-  queryMachine<Result>(
-    machine: string | undefined,
-    query: Uint8Array | string,
-    options: ReadOptions | undefined,
-    decode: (results: readonly Uint8Array[], age: AgeFields) => Result,
-  ): Promise<Result> {
-    const call = new Promise<Result>((resolve, reject) => {
-      const request = createQueryRequest(query, options?.stale === true ? "stale" : this.readFrom, machine);
-      const onResponse = (pages: readonly ClientResponse[]) => {
-        try {
-          const first = expectResponse(pages[0], "QueryResponse");
-          const results = pages.length === 1
-            ? first.results
-            : pages.flatMap((page) => expectResponse(page, "QueryResponse").results);
-          resolve(decode(results, first));
-        } catch (error) {
-          reject(error);
-        }
-      };
-      this.#caller.call(request, this.#caller.limits(options), { onResponse, onError: reject });
-    });
-    return unlessAborted(call, options?.signal);
+    return { results: pages.flatMap(({ results }) => results), ...readAge(pages[0]) };
   }
 
   /**

@@ -34,6 +34,7 @@ import {
   STORE_COMMANDS,
   STORE_QUERIES,
   type StoreCommands,
+  type StoredEntry,
   type TypeOf,
 } from "../../packraft/mod.ts";
 import {
@@ -74,7 +75,7 @@ import {
   estimateHistoryBytes,
   LEASE_OVERHEAD_BYTES,
 } from "./quota.ts";
-import { listDatabases, listLeases, queryRanges } from "./reads.ts";
+import { listDatabases, listLeases, queryRanges, readKey } from "./reads.ts";
 import {
   DONE,
   encodeHistoryResult,
@@ -526,7 +527,7 @@ export class KeyValueMachine implements StateMachine {
 
   /** Returns a copy of the value. */
   get(key: Uint8Array): Uint8Array | undefined {
-    const value = this.view(key);
+    const value = this.#state.databases.native.entries.get(key, this.#state.now);
     return value === undefined ? undefined : this.#copies.copy(value);
   }
 
@@ -535,9 +536,9 @@ export class KeyValueMachine implements StateMachine {
     this.#state.databases.native.entries.prefetchKeys(keys);
   }
 
-  /** A view of the value, valid until the next write. */
-  view(key: Uint8Array): Uint8Array | undefined {
-    return this.#state.databases.native.entries.get(key, this.#state.now);
+  /** The entry's value is a view, valid until the next write. */
+  view(database: string, key: Uint8Array): StoredEntry | undefined {
+    return readKey(this.#state, database, key);
   }
 
   /**

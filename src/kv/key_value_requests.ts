@@ -11,7 +11,9 @@ import {
   type ClientResponse,
   isSingleKey,
   MAX_DELETED_KEYS,
+  NO_METADATA,
   STORE_COMMANDS,
+  type StoredEntry,
   TRANSACTION,
 } from "../../packraft/mod.ts";
 import {
@@ -60,29 +62,44 @@ export class KeyValueRequests implements NativeRequests {
   }
 
   prefetch(reads: readonly Read[]): void {
-    const keys = reads.filter((read) => read.type === "GetRequest").map(({ key }) => key);
+    const keys = reads.filter((read) => read.type === "GetRequest").filter(({ database }) => !database).map((
+      { key },
+    ) => key);
     if (keys.length > 1) this.#machine.prefetchKeys(keys);
   }
 
   serveRead(request: NativeRead, freshness: () => ReadFreshness): Iterable<ClientResponse> {
     if (request.type === "DataRequest") return this.#pages(freshness);
     // Look the key up only once: that is half the cost of a small read.
-    const value = this.#machine.view(request.key);
-    return value === undefined || value.length <= MAX_SMALL_RESPONSE_BYTES
-      ? [this.#createGetResponse(value, freshness())]
-      : this.#readLazily(request.key.slice(), freshness); // a view would pin the other reads' keys
+    const { database = "", key } = request;
+    const entry = this.#machine.view(database, key);
+    return entry === undefined || entry.value.length <= MAX_SMALL_RESPONSE_BYTES
+      ? [this.#createGetResponse(entry, freshness())]
+      : this.#readLazily(database, key.slice(), freshness); // a view would pin the other reads' keys
   }
 
   #createGetResponse(
-    view: Uint8Array | undefined,
+    entry: StoredEntry | undefined,
     { appliedIndex, isAgeKnown, ageMs }: ReadFreshness,
   ): ClientResponse {
-    const value = view ?? NO_VALUE;
-    return { type: "GetResponse", found: view !== undefined, value, appliedIndex, isAgeKnown, ageMs };
+    const { encoding, version, expiresAtMs, ttlMs, lease } = entry ?? NO_METADATA;
+    return {
+      type: "GetResponse",
+      found: entry !== undefined,
+      value: entry?.value ?? NO_VALUE,
+      encoding,
+      version,
+      expiresAtMs,
+      ttlMs,
+      lease,
+      appliedIndex,
+      isAgeKnown,
+      ageMs,
+    };
   }
 
-  *#readLazily(key: Uint8Array, freshness: () => ReadFreshness): Generator<ClientResponse> {
-    yield this.#createGetResponse(this.#machine.view(key), freshness());
+  *#readLazily(database: string, key: Uint8Array, freshness: () => ReadFreshness): Generator<ClientResponse> {
+    yield this.#createGetResponse(this.#machine.view(database, key), freshness());
   }
 
   #pages(freshness: () => ReadFreshness): Generator<ClientResponse> {

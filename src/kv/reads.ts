@@ -18,12 +18,19 @@ import {
   type Read,
   READ_RESULT,
   STORED_ENTRY,
+  type StoredEntry,
 } from "../../packraft/mod.ts";
 import { MAX_SMALL_RESPONSE_BYTES, PAUSE } from "../state_machine/mod.ts";
 import type { StoreTime } from "./expiry/leases.ts";
 import { ELAPSED, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { keyLengthAt, keyPrefixBytes } from "./engine/entry_records.ts";
-import type { EntryStore, EntryView, ScanRange } from "./engine/entry_store.ts";
+import {
+  ENCODINGS,
+  type EntryStore,
+  entryValue,
+  type EntryView,
+  type ScanRange,
+} from "./engine/entry_store.ts";
 import { quickCount, slowCount, withPauses } from "./engine/live_entries.ts";
 import { encodeRecord } from "./results.ts";
 import type { KeyValueState } from "./state.ts";
@@ -260,7 +267,7 @@ function writeEntry(
   writer: ByteWriter,
   { bytes, version, encoding, expiry }: EntryView,
   includeValue: boolean,
-  { elapsedMs }: StoreTime,
+  now: StoreTime,
 ): void {
   if (includeValue) writer.raw(bytes);
   else {
@@ -270,9 +277,35 @@ function writeEntry(
   }
   writer.u8(encoding);
   writer.varint(version);
-  writer.varint(expiry?.kind === WALL_CLOCK ? expiry.atMs : 0);
-  writer.varint(expiry?.kind === ELAPSED ? Math.max(1, expiry.atMs - elapsedMs) : 0);
+  writer.varint(getExpiresAtMs(expiry));
+  writer.varint(getTtlMs(expiry, now));
   writer.varint(expiry?.lease?.id ?? 0);
+}
+
+function getExpiresAtMs(expiry: EntryView["expiry"]): number {
+  return expiry?.kind === WALL_CLOCK ? expiry.atMs : 0;
+}
+
+function getTtlMs(expiry: EntryView["expiry"], { elapsedMs }: StoreTime): number {
+  return expiry?.kind === ELAPSED ? Math.max(1, expiry.atMs - elapsedMs) : 0;
+}
+
+/** Reads one key. The value is a view, valid until the next write. */
+export function readKey(
+  { databases, now }: KeyValueState,
+  database: string,
+  key: Uint8Array,
+): StoredEntry | undefined {
+  const entry = databases.get(database)?.entries.getEntry(key, now);
+  return entry && {
+    key,
+    value: entryValue(entry.bytes, key.length),
+    encoding: ENCODINGS[entry.encoding] ?? "bytes",
+    version: entry.version,
+    expiresAtMs: getExpiresAtMs(entry.expiry),
+    ttlMs: getTtlMs(entry.expiry, now),
+    lease: entry.expiry?.lease?.id ?? 0,
+  };
 }
 
 /**

@@ -248,7 +248,12 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
 };
 
 const READS: Builders<keyof StoreQueries | "GetRequest" | "DataRequest"> = {
-  GetRequest: (fields) => ({ type: "GetRequest", key: fields.key(), mode: "any" }),
+  GetRequest: (fields) => ({
+    type: "GetRequest",
+    database: fields.database(),
+    key: fields.key(),
+    mode: "any",
+  }),
   DataRequest(fields) {
     fields.wholeDatabase();
     return { type: "DataRequest", mode: "any" };

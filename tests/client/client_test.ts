@@ -6,7 +6,7 @@ import {
   assertRejects,
   assertStringIncludes,
 } from "@std/assert";
-import { type ClientRequest, type ClientResponse, encodePacket } from "../../packraft/mod.ts";
+import { type ClientRequest, type ClientResponse, encodePacket, NO_METADATA } from "../../packraft/mod.ts";
 import {
   type CallOptions,
   ClientClosedError,
@@ -108,7 +108,13 @@ netTest(
         case "DeleteRequest":
           return { type: "DeleteResponse", index: 6, found: true };
         case "GetRequest":
-          return { type: "GetResponse", found: request.key.length === 3, value: VALUE, ...AGE };
+          return {
+            type: "GetResponse",
+            ...NO_METADATA,
+            found: request.key.length === 3,
+            value: VALUE,
+            ...AGE,
+          };
         case "PingRequest":
           return { type: "PingResponse", node: 2, role: "follower", leader: 1 };
         default:
@@ -135,7 +141,7 @@ netTest(
     const valueOf = (key: Uint8Array) => new Uint8Array(700).fill((key[1] ?? 0) * 7);
     const server = serve((request) => {
       if (request.type === "GetRequest") {
-        return { type: "GetResponse", found: true, value: valueOf(request.key), ...AGE };
+        return { type: "GetResponse", ...NO_METADATA, found: true, value: valueOf(request.key), ...AGE };
       }
       const entries = Array.from({ length: 10 }, (_, i) => new Uint8Array([0, i]))
         .map((key) => ({ key, value: valueOf(key) }));
@@ -154,7 +160,7 @@ netTest(
 );
 
 netTest("get() still works after an earlier value's buffer is transferred", async (serve) => {
-  const server = serve(() => ({ type: "GetResponse", found: true, value: VALUE, ...AGE }));
+  const server = serve(() => ({ type: "GetResponse", ...NO_METADATA, found: true, value: VALUE, ...AGE }));
   using client = createClient([server]);
   const value = await client.get("k");
   assert(value !== undefined && value.buffer instanceof ArrayBuffer);
@@ -198,7 +204,7 @@ netTest("get() ignores stray pages before its response", async (serve) => {
   const server = serve(
     () => [
       { type: "DataResponse", more: true, ...AGE, entries: [] },
-      { type: "GetResponse", found: true, value: VALUE, ...AGE },
+      { type: "GetResponse", ...NO_METADATA, found: true, value: VALUE, ...AGE },
     ],
   );
   using client = createClient([server]);
@@ -414,7 +420,7 @@ netTest(
           message: { type: "PingRequest" },
         }),
       },
-      { type: "GetResponse", found: true, value: VALUE, ...AGE } as const,
+      { type: "GetResponse", ...NO_METADATA, found: true, value: VALUE, ...AGE } as const,
       PUT_DONE,
     ];
     const server = serve(() => replies.shift() ?? "silence");
@@ -567,7 +573,7 @@ netTest("the Node platform has the same behaviour and errors", async (serve) => 
       return "close";
     }
     if (request.type !== "GetRequest") return PUT_DONE;
-    return { type: "GetResponse", found: true, value: long, ...AGE };
+    return { type: "GetResponse", ...NO_METADATA, found: true, value: long, ...AGE };
   });
   const platform = nodePlatform();
   using client = createClient([server], { platform });
@@ -700,7 +706,13 @@ netTest("a connection closed without a response suggests that the address is a p
   golden("wrong-port", redact((await assertRejects(() => client.get("k"), TimeoutError)).message));
 });
 
-const EMPTY: ClientResponse = { type: "GetResponse", found: false, value: new Uint8Array(), ...AGE };
+const EMPTY: ClientResponse = {
+  type: "GetResponse",
+  ...NO_METADATA,
+  found: false,
+  value: new Uint8Array(),
+  ...AGE,
+};
 
 netTest("the handshake sends the expected cluster id and pins the first uid received", async (serve) => {
   const uid = "0123456789abcdef".repeat(2);

@@ -3,7 +3,13 @@
  *
  * @module
  */
-import { type ClientRequest, type ClientResponse, encodePacket, type ReadMode } from "../../packraft/mod.ts";
+import {
+  type ClientRequest,
+  type ClientResponse,
+  encodePacket,
+  NO_METADATA,
+  type ReadMode,
+} from "../../packraft/mod.ts";
 import { Caller } from "../../src/client/routing/caller.ts";
 import type { ClientError } from "../../src/client/errors.ts";
 import type {
@@ -125,7 +131,7 @@ export class FakeCluster implements EventPlatform {
     if (request.mode !== "stale" && leader === 0) return errorResponse("noLeader");
     if (request.mode === "leader" && node !== leader) return redirect;
     return request.type === "GetRequest"
-      ? { type: "GetResponse", found: true, value: KEY, ...AGE }
+      ? { type: "GetResponse", ...NO_METADATA, found: true, value: KEY, ...AGE }
       : { type: "DataResponse", entries: [], more: true, ...AGE };
   }
 

@@ -33,7 +33,7 @@ Deno.test("get() is linearizable unless stale is set", async () => {
   const store = new VirtualStore();
   await using client = new VirtualHost(store).client;
   const modes: string[] = [];
-  store.onRequest = (request) => request.type === "QueryRequest" && modes.push(request.mode);
+  store.onRequest = (request) => request.type === "GetRequest" && modes.push(request.mode);
   await Promise.all([client.get("k").then(() => client.get("k", { stale: true })), store.run(100, () => {})]);
   assertEquals(modes, ["leader", "stale"]);
 });

@@ -65,6 +65,11 @@ export class StoreCluster implements AsyncDisposable {
       case "DeleteRequest":
       case "SubmitRequest":
         return this.#deduplicate(request);
+      case "GetRequest":
+        // The value is a view, and the response may be sent after a later write.
+        return [...this.#requests.serveRead(request, () => age)].map((response) =>
+          "value" in response ? { ...response, value: response.value.slice() } : response
+        )[0] as ClientResponse;
       case "QueryRequest":
         return {
           type: "QueryResponse",

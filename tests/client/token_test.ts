@@ -1,6 +1,6 @@
 /** Tests where the client sends its token and how it handles authentication errors. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import type { ClientResponse } from "../../packraft/mod.ts";
+import { type ClientResponse, NO_METADATA } from "../../packraft/mod.ts";
 import {
   ClientError,
   RequestError,
@@ -38,7 +38,13 @@ function createClient(token: string, ...servers: FakeServer[]): RpcClient {
 }
 
 const AGE = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 } as const;
-const NOT_FOUND: ClientResponse = { type: "GetResponse", found: false, value: new Uint8Array(), ...AGE };
+const NOT_FOUND: ClientResponse = {
+  type: "GetResponse",
+  ...NO_METADATA,
+  found: false,
+  value: new Uint8Array(),
+  ...AGE,
+};
 
 function statusWithMembers(...addresses: ServerAddress[]): ClientResponse {
   const members = addresses.map(({ host, port }, at) => member(at + 1, { host, clientPort: port }));

@@ -25,7 +25,7 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     submit: ["c"],
     query: ["q"],
     queryStream: ["q"],
-    queryMachine: null, // its callers validate
+    readKey: null, // its callers validate
     subscribe: ["q"],
     openSubscription: ["q"],
     members: [],

@@ -28,6 +28,8 @@ def vectors(path):
         envelope = {key: with_bytes(value) for key, value in envelope.items()}
         if name.startswith("Hello"):
             fields.setdefault("levels", [])
+        if name == "GetRequest":
+            fields.setdefault("database", "")
         if name == "HelloRequest":
             fields.setdefault("token", "")
         if name == "ForwardRequest":

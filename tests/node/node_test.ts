@@ -1,5 +1,11 @@
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { type ClientRequest, type ClientResponse, encodePacket, PacketReader } from "../../packraft/mod.ts";
+import {
+  type ClientRequest,
+  type ClientResponse,
+  encodePacket,
+  NO_METADATA,
+  PacketReader,
+} from "../../packraft/mod.ts";
 import { type ClusterConfig, parseClusterConfig } from "../../src/config/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { startNode } from "../../src/server/start.ts";
@@ -98,6 +104,8 @@ testOnLoopback("acknowledged writes survive a restart", async () => {
   const [response] = await fixture.send(GET);
   assertEquals(response, {
     type: "GetResponse",
+    ...NO_METADATA,
+    version: 3,
     found: true,
     value: encoder.encode("a"),
     ...AGE,

@@ -11,6 +11,7 @@ import {
   MAX_KEY_BYTES,
   MAX_SNAPSHOT_CHUNK_BYTES,
   MAX_VALUE_BYTES,
+  NO_METADATA,
   type Packet,
   PacketReader,
   type PacketReaderOptions,
@@ -59,7 +60,7 @@ function get(key: Uint8Array): Packet {
 
 function found(value: Uint8Array): Packet {
   const age = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
-  const message = { type: "GetResponse", found: true, value, ...age } as const;
+  const message = { type: "GetResponse", ...NO_METADATA, found: true, value, ...age } as const;
   return { family: "response", envelope: { transactionId: "" }, message };
 }
 

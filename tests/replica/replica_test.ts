@@ -1,5 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
+import { type ClientRequest, type ClientResponse, NO_METADATA } from "../../packraft/mod.ts";
 import { Fixture } from "./fixture.ts";
 import { appendRequest } from "./options.ts";
 
@@ -68,6 +68,8 @@ Deno.test("a get waits for a read round and sees earlier commits", () => {
   fixture.acknowledge(2);
   assertEquals(fixture.responses.get("r2"), [{
     type: "GetResponse",
+    ...NO_METADATA,
+    version: 2,
     found: true,
     value: encoder.encode("seen"),
     appliedIndex: 2,

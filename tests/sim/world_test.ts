@@ -4,6 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
+import { NO_METADATA } from "../../packraft/mod.ts";
 import type { Settings } from "../../src/sim/settings.ts";
 import { generateSettings, NO_FAULTS } from "../../src/sim/settings.ts";
 import { HEALTHY_NETWORK } from "../../src/platform/virtual/network.ts";
@@ -38,7 +39,14 @@ Deno.test("World elects a leader and serves a client", () => {
   client.put("x", () => client.get("x", (response) => read = response), "1");
   assert(world.advanceUntil(() => read !== undefined, 20_000));
   const age = { appliedIndex: 3, isAgeKnown: true, ageMs: 0 };
-  assertEquals(read, { type: "GetResponse", found: true, value: new Uint8Array([0x31]), ...age });
+  assertEquals(read, {
+    type: "GetResponse",
+    ...NO_METADATA,
+    version: 3,
+    found: true,
+    value: new Uint8Array([0x31]),
+    ...age,
+  });
   assertEquals(client.counts.ok, 2);
   assertEquals(world.history.operations().map(({ kind, returnedAt }) => [kind, returnedAt !== undefined]), [
     ["put", true],

@@ -17,7 +17,6 @@ import {
   LEASE_REPORT,
   type LeaseReport,
   MAX_RANGES,
-  nextKey,
   PackraftError,
   type Range,
   type Read,
@@ -37,7 +36,6 @@ import type { CallOptions, ReadOptions, StateMachineCallOptions } from "../optio
 import type { QueryResult } from "../read_results.ts";
 import type { ResponseStream, StreamOptions } from "../routing/page_stream.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
-import { Entry } from "./entry.ts";
 
 /** One page of a read. */
 export interface RangePage {
@@ -181,14 +179,6 @@ export class StoreCalls {
     return this.client.queryStream(encodeQuery(name, fields), forStore(options));
   }
 
-  /** Reads one key. The caller must have validated the options. */
-  get<T>(database: string, key: Uint8Array, options?: ReadOptions): Promise<Entry<T> | undefined> {
-    const range: Range = { from: key, before: nextKey(key), limit: 1, reverse: false, select: "entries" };
-    const { number, schema } = STORE_QUERIES.read;
-    const query = ARENA.copy(encodeRequest(number, schema, { database, ranges: [range] }));
-    return this.client.queryMachine(KEY_VALUE_NAME, query, options, decodeFirstEntry<T>);
-  }
-
   /** Reads several ranges at a single point in time. */
   async read(read: Read, options?: CallOptions & { readonly stale?: boolean }): Promise<ReadResult> {
     const ranges = read.ranges.map(() => ({ entries: [] as StoredEntry[], count: 0, hasMore: false }));
@@ -271,13 +261,6 @@ function forStore<Options extends CallOptions>(
   return { ...options, machine: KEY_VALUE_NAME } as Partial<Options> & StateMachineCallOptions;
 }
 
-function decodeFirstEntry<T>(results: readonly Uint8Array[]): Entry<T> | undefined {
-  for (const result of results) {
-    const entry = decodeResult(READ_RESULT, result).entries[0];
-    if (entry !== undefined) return new Entry(entry);
-  }
-}
-
 function decodeWatchResponse(events: readonly Uint8Array[], progressVersion: number): WatchResponse {
   return { events: events.map((event) => decodeResult(WATCH_EVENTS, event)), progressVersion };
 }
@@ -301,7 +284,7 @@ export function encodeQuery<Name extends keyof StoreQueries>(
 
 /** Shared, because allocating a buffer per write would cost more than the encoding. */
 const WRITER = new ByteWriter();
-/** For commands and gets, which are short-lived. A watch's query would pin a whole arena block. */
+/** For commands, which are short-lived. A watch's query would pin a whole arena block. */
 const ARENA = new ByteArena();
 
 /** Valid until the next call. */

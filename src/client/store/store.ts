@@ -245,7 +245,14 @@ export class Client implements AsyncDisposable {
    */
   async get<T = unknown>(key: Key, options?: ReadOptions): Promise<Entry<T> | undefined> {
     validateOptions("get()", options, GET_OPTIONS);
-    return await this.#calls.get<T>(this.databaseName, keyBytes(this.databaseName, key), options);
+    const checked = keyBytes(this.databaseName, key);
+    const bytes = checked === key ? new Uint8Array(checked) : checked; // the caller may reuse its buffer
+    const { found, value, encoding, version, expiresAtMs, ttlMs, lease } = await this.#calls.client.readKey(
+      this.databaseName,
+      bytes,
+      options,
+    );
+    return found ? new Entry({ key: bytes, value, encoding, version, expiresAtMs, ttlMs, lease }) : undefined;
   }
 
   /**

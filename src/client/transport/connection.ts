@@ -359,8 +359,7 @@ export class Connection implements StreamEvents {
       this.#scheduleWrite();
     }
     if (response.type === "GetResponse") {
-      const { type, found, appliedIndex, isAgeKnown, ageMs } = response;
-      response = { type, found, value: this.#values.copy(response.value), appliedIndex, isAgeKnown, ageMs };
+      response = { ...response, value: this.#values.copy(response.value) };
     } else if (response.type === "SubmitResponse") {
       response = { ...response, result: this.#values.copy(response.result) };
     } else if (response.type === "QueryResponse" && response.results.length <= MAX_COPIED_RESULTS) {

@@ -435,7 +435,7 @@ function valuePrefixBytes(valueWithLength: number): number {
   return valueWithLength <= 0x80 ? 1 : valueWithLength <= 0x4001 ? 2 : 3;
 }
 
-function entryValue(entry: Uint8Array, keyLength: number): Uint8Array {
+export function entryValue(entry: Uint8Array, keyLength: number): Uint8Array {
   const lengthStart = keyPrefixBytes(keyLength) + keyLength;
   return entry.subarray(lengthStart + valuePrefixBytes(entry.length - lengthStart));
 }

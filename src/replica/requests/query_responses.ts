@@ -29,10 +29,7 @@ export function respondToQuery(
     const sizeBytes = results.reduce((sum, result) => sum + (bytesOf(result) ?? 0), 0);
     // Discard large eager results, and rerun the query when there is memory budget for them.
     if (sizeBytes > MAX_SMALL_RESPONSE_BYTES) return deferQuery(query, machine, readMetadata);
-    if (results.length !== 1 || results[0] === PAUSE) return [...resultPages(() => results, readMetadata)];
-    // Paginating would cost a get more than finding its key.
-    const { appliedIndex, isAgeKnown, ageMs } = readMetadata();
-    return [{ type: "QueryResponse", more: false, appliedIndex, isAgeKnown, ageMs, results: [results[0]] }];
+    return [...resultPages(() => results, readMetadata)];
   } catch (error) {
     return [stateMachineError(error)];
   }

@@ -22,17 +22,17 @@ import type { PendingRequestInfo } from "./pending_writes.ts";
 
 /** One round can confirm thousands of reads, which would stall the event loop even with small responses. */
 const MAX_READS_PER_FLUSH = 1_024;
-const QUERY_ARENA_BYTES = 2_048;
 
 export class ReadRequests<Requester> {
   readonly #context: RequestContext<Requester>;
   readonly #hasResponseBudget: () => boolean;
   readonly #isIterationLong: () => boolean;
   readonly #queue: ReadQueue<Requester>;
-  /** Holds the keys of pending gets, because request buffers are reused. */
+  /**
+   * Holds the keys of pending gets, because request buffers are reused. Queries are allocated separately,
+   * since the state machine retains them until a slow client has read all results.
+   */
   readonly #keys = new ByteArena();
-  /** Has small blocks, since the state machine retains a query until a slow client has read all results. */
-  readonly #queries = new ByteArena(QUERY_ARENA_BYTES);
   #remainingInFlush = MAX_READS_PER_FLUSH;
 
   constructor(
@@ -110,8 +110,8 @@ export class ReadRequests<Requester> {
     // all.
     if (read.type === "DataRequest" || (read.type === "GetRequest" && read.mode === "stale")) return read;
     return read.type === "GetRequest"
-      ? { type: read.type, key: this.#keys.copy(read.key), mode: read.mode }
-      : { type: read.type, query: this.#queries.copy(read.query), mode: read.mode };
+      ? { type: read.type, key: this.#keys.copy(read.key), mode: read.mode, database: read.database }
+      : { type: read.type, query: read.query.slice(), mode: read.mode };
   }
 
   #serveReadable(): void {

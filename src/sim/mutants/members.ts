@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { FEATURE_LEVELS } from "../../../packraft/mod.ts";
+import { FEATURE_LEVELS, NO_METADATA } from "../../../packraft/mod.ts";
 import { Store } from "../../kv/mod.ts";
 import type { Mutant } from "../mutant.ts";
 import type { SettingsOverride } from "../settings.ts";
@@ -114,7 +114,13 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
         if (request.type !== "GetRequest" || request.mode !== "any") return undefined;
         const value = replica.store.get(request.key);
         const age = { appliedIndex: replica.store.lastApplied, isAgeKnown: true, ageMs: 0 };
-        return { type: "GetResponse", found: value !== undefined, value: value ?? new Uint8Array(), ...age };
+        return {
+          type: "GetResponse",
+          ...NO_METADATA,
+          found: value !== undefined,
+          value: value ?? new Uint8Array(),
+          ...age,
+        };
       },
     }),
     settings: { ...BUSY_CLIENTS, keys: 1, safetyMs: 20_000, faults: { partition: 40, pause: 15 } },

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { NO_METADATA } from "../../../packraft/mod.ts";
 import { Store } from "../../kv/mod.ts";
 import {
   type AppliedWrite,
@@ -72,7 +73,13 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
         if (request.type !== "GetRequest") return undefined;
         const value = replica.store.get(request.key);
         const age = { appliedIndex: replica.store.lastApplied, isAgeKnown: true, ageMs: 0 };
-        return { type: "GetResponse", found: value !== undefined, value: value ?? new Uint8Array(), ...age };
+        return {
+          type: "GetResponse",
+          ...NO_METADATA,
+          found: value !== undefined,
+          value: value ?? new Uint8Array(),
+          ...age,
+        };
       },
     }),
   },

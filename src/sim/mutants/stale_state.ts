@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { NO_METADATA } from "../../../packraft/mod.ts";
 import type { Persist } from "../../raft/mod.ts";
 import type { Mutant, MutantHooks } from "../mutant.ts";
 import { BUSY_CLIENTS } from "./settings.ts";
@@ -116,6 +117,7 @@ export const STALE_STATE_MUTANTS: readonly Mutant[] = [
           const age = { appliedIndex: lastApplied, isAgeKnown: true, ageMs: 0 };
           return {
             type: "GetResponse",
+            ...NO_METADATA,
             found: value !== undefined,
             value: value ?? new Uint8Array(),
             ...age,

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { NO_METADATA } from "../../../packraft/mod.ts";
 import type { Mutant } from "../mutant.ts";
 import { BUSY_CLIENTS } from "./settings.ts";
 
@@ -31,7 +32,13 @@ export const STALENESS_MUTANTS: readonly Mutant[] = [
         if (replica.view().role !== "leader") return undefined;
         const value = replica.store.get(request.key);
         const age = { appliedIndex: replica.store.lastApplied, isAgeKnown: true, ageMs: 0 };
-        return { type: "GetResponse", found: value !== undefined, value: value ?? new Uint8Array(), ...age };
+        return {
+          type: "GetResponse",
+          ...NO_METADATA,
+          found: value !== undefined,
+          value: value ?? new Uint8Array(),
+          ...age,
+        };
       },
     }),
     settings: { ...BUSY_CLIENTS, faults: { pause: 15, partition: 40 } },

@@ -1,6 +1,6 @@
 /** Tests the `drafty client` REPL with a fake terminal and a fake server. */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import type { ClientRequest, ClientResponse } from "../../../packraft/mod.ts";
+import { type ClientRequest, type ClientResponse, NO_METADATA } from "../../../packraft/mod.ts";
 import { CLIENT_COMMANDS } from "../../../src/cli/commands/client/client_commands.ts";
 import { ClosedPipe } from "../../../src/cli/terminal/io.ts";
 import { main } from "../../../src/cli/main.ts";
@@ -31,7 +31,13 @@ class Cluster {
         return { type: "PutResponse", index: 12 };
       case "GetRequest": {
         const value = this.entries.get(decoder.decode(request.key));
-        return { type: "GetResponse", found: value !== undefined, value: encoder.encode(value), ...read };
+        return {
+          type: "GetResponse",
+          ...NO_METADATA,
+          found: value !== undefined,
+          value: encoder.encode(value),
+          ...read,
+        };
       }
       case "DataRequest": {
         const entries = [...this.entries].sort().map(([key, value]) => (

@@ -7,6 +7,7 @@ import {
   type ClientRequest,
   type ClientResponse,
   encodePacket,
+  NO_METADATA,
   PacketReader,
 } from "../../../packraft/mod.ts";
 import {
@@ -21,6 +22,7 @@ import { streamAll } from "../raw_reads.ts";
 const ROUND_TRIP_MS = 2;
 const NOT_FOUND: ClientResponse = {
   type: "GetResponse",
+  ...NO_METADATA,
   found: false,
   value: new Uint8Array(0),
   appliedIndex: 1,

@@ -71,6 +71,34 @@ virtualTest(
   },
 );
 
+virtualTest(
+  "get() returns what a range read does, in any database, until the key expires",
+  async (client, _, store) => {
+    for (const [database, key] of [[client, "k"], [client.database("shop"), ["k"]]] as const) {
+      assertEquals(await database.get(key), undefined);
+      for (const value of ["small", "large".repeat(10_000)]) {
+        for (const options of [{}, { expiresAt: new Date(2e12) }, { ttlMs: 5_000 }]) {
+          const { version } = await database.put(key, value, options);
+          const [entry, [expected]] = await Promise.all([database.get(key), database.getMany([key])]);
+          assertEquals([entry?.text, entry?.version], [value, version]);
+          assertEquals({ ...entry }, { ...expected });
+        }
+      }
+      await new Promise<void>((resolve) => store.events.after(6_000, resolve));
+      await client.put("tick", "");
+      assertEquals(await database.get(key), undefined);
+    }
+  },
+);
+
+virtualTest("get() is unaffected by later changes to the key's buffer", async (client) => {
+  await client.put("a", "1");
+  const key = Uint8Array.of(0x61);
+  const entry = client.get(key);
+  key.fill(0x62);
+  assertEquals((await entry)?.keyText, "a");
+});
+
 virtualTest("concurrent updates are all applied", async (client) => {
   await Promise.all([1, 2, 3, 4].map((by) => client.update<number>("n", (n = 0) => n + by)));
   assertEquals(await client.increment("n", 0), 10);

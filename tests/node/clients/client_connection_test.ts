@@ -1,6 +1,12 @@
 import { assertEquals } from "@std/assert";
 import { Counter } from "../../../examples/counter/counter.ts";
-import { ByteWriter, type ClientResponse, PacketReader, STORE_QUERIES } from "../../../packraft/mod.ts";
+import {
+  ByteWriter,
+  type ClientResponse,
+  NO_METADATA,
+  PacketReader,
+  STORE_QUERIES,
+} from "../../../packraft/mod.ts";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { Store } from "../../../src/kv/mod.ts";
 import { ReplicatedState } from "../../../src/state_machine/mod.ts";
@@ -65,7 +71,15 @@ function* flood(generated: { count: number }): Generator<ClientResponse> {
   const value = new Uint8Array(64 * 1024);
   for (let bytes = 0; bytes < FLOOD_BYTES; bytes += value.length) {
     generated.count++;
-    yield { type: "GetResponse", found: true, value, appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
+    yield {
+      type: "GetResponse",
+      ...NO_METADATA,
+      found: true,
+      value,
+      appliedIndex: 1,
+      isAgeKnown: true,
+      ageMs: 0,
+    };
   }
 }
 

@@ -5,6 +5,7 @@ import {
   type ClientResponse,
   encodePacket,
   KEEP_ALIVE_FEATURE,
+  NO_METADATA,
   PacketReader,
 } from "../../../packraft/mod.ts";
 import { AccessPolicy, type Grant } from "../../../src/auth/mod.ts";
@@ -552,7 +553,13 @@ testOnLoopback("ClientListener allows 512 KiB of small responses per iteration",
   await using fixture = new Fixture();
   await writeAll(await fixture.connect(), concat(Array(200).fill(ping("t"))));
   const requesters = await fixture.untilRequests(200);
-  const response = { type: "GetResponse", found: true, value: new Uint8Array(4_096), ...AGE } as const;
+  const response = {
+    type: "GetResponse",
+    ...NO_METADATA,
+    found: true,
+    value: new Uint8Array(4_096),
+    ...AGE,
+  } as const;
   let count = 0;
   while (fixture.listener.hasResponseBudget && count < requesters.length) {
     fixture.respond(requesters[count++], [response]);

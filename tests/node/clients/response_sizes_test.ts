@@ -2,7 +2,7 @@
  * Checks that responses to a slow reader arrive intact, at sizes around each of the connection's thresholds.
  */
 import { assertEquals } from "@std/assert";
-import { type ClientResponse, MAX_VALUE_BYTES, PacketReader } from "../../../packraft/mod.ts";
+import { type ClientResponse, MAX_VALUE_BYTES, NO_METADATA, PacketReader } from "../../../packraft/mod.ts";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { ResponseBuffers } from "../../../src/node/clients/response_buffers.ts";
 import { Semaphore } from "../../../src/node/net/semaphore.ts";
@@ -28,7 +28,15 @@ function createValue(id: string, part: number, sizeBytes: number): Uint8Array {
 }
 
 function createResponse(value: Uint8Array): ClientResponse {
-  return { type: "GetResponse", found: true, value, appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
+  return {
+    type: "GetResponse",
+    ...NO_METADATA,
+    found: true,
+    value,
+    appliedIndex: 1,
+    isAgeKnown: true,
+    ageMs: 0,
+  };
 }
 
 function* generateResponses({ values }: Expected): Generator<ClientResponse> {

@@ -1,4 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
+import { NO_METADATA } from "../../../packraft/mod.ts";
 import type { Command } from "../../../src/kv/mod.ts";
 import { ReadChecker } from "../../../src/sim/checkers/read_checker.ts";
 import { Violation } from "../../../src/sim/checkers/violation.ts";
@@ -31,6 +32,7 @@ function createChecker(): ReadChecker {
 function isAccepted(value: string | undefined, appliedIndex: number, ageMs?: number): boolean {
   const response = {
     type: "GetResponse",
+    ...NO_METADATA,
     found: value !== undefined,
     value: encoder.encode(value ?? ""),
     appliedIndex,
@@ -68,7 +70,13 @@ Deno.test("ReadChecker requires the value as of the reported applied index", () 
 });
 
 Deno.test("ReadChecker reports the missed write and its age", () => {
-  const response = { type: "GetResponse", found: true, value: encoder.encode("a"), appliedIndex: 1 } as const;
+  const response = {
+    type: "GetResponse",
+    ...NO_METADATA,
+    found: true,
+    value: encoder.encode("a"),
+    appliedIndex: 1,
+  } as const;
   golden(
     "understated-age",
     assertThrows(

@@ -4,7 +4,7 @@
  * @module
  */
 import { type KeyValue, MAX_VALUE_BYTES } from "../../../../packraft/mod.ts";
-import { checkedKey, readAge, type RpcClient } from "../../../client/mod.ts";
+import { checkedKey, Entry, readAge } from "../../../client/mod.ts";
 import { AYE } from "../../../observability/log/courtesy.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
@@ -12,15 +12,10 @@ import type { CliIo } from "../../terminal/io.ts";
 import { bytesToJson, JsonArray, jsonLine } from "../../formats/json.ts";
 import { noSuchKey } from "./missing_key.ts";
 import { escapeBytes, formatSize } from "../../formats/render.ts";
-import { createStore } from "./store_access.ts";
 import { parseKey } from "../../formats/key_syntax.ts";
 
 const CONSONANTS = "bcdfghjklmnprstvwz";
 const VOWELS = "aeiou";
-const U64_BYTES = 8;
-/** V8-serialized values start with this tag and a version byte. The tag never occurs in UTF-8. */
-const V8_START = 0xff;
-const V8_VERSIONS = [13, 14, 15, 16];
 /** Approximate size of each write, in characters. The full output may exceed the maximum string length. */
 const CHUNK_LENGTH = 64 * 1024;
 
@@ -78,15 +73,14 @@ export async function get(context: ActionContext, words: readonly string[]): Pro
   // "-" means standard output.
   const path = out === "-" ? undefined : out;
   const isRaw = args.flags.has("raw") || out === "-";
-  const { value, ...age } = args.flags.has("stale")
-    ? await getStale(client, key)
-    : { value: await client.get(key) };
-  if (value !== undefined && mayBeEncoded(value)) {
-    const entry = await createStore(context).get(key, { stale: args.flags.has("stale") });
-    if (entry !== undefined && entry.encoding !== "bytes") {
-      return (await import("./entry_actions.ts")).printEntry(context, { database, bytes: key }, entry);
-    }
+  const stale = args.flags.has("stale");
+  const response = await client.readKey(database, checkedKey(key), { stale });
+  if (response.encoding !== "bytes") {
+    const entry = new Entry({ ...response, key });
+    return (await import("./entry_actions.ts")).printEntry(context, { database, bytes: key }, entry);
   }
+  const value = response.found ? response.value : undefined;
+  const age = stale ? readAge(response) : {};
   if (value !== undefined && path !== undefined) io.save(path, value);
   if (isJson) {
     const found = value !== undefined;
@@ -102,22 +96,6 @@ export async function get(context: ActionContext, words: readonly string[]): Pro
     printStaleness(io, age);
   }
   return value === undefined ? noSuchKey(context, key) : EXIT_CODES.success;
-}
-
-async function getStale(client: RpcClient, key: Uint8Array) {
-  const [response] = await client.call(
-    { type: "GetRequest", key: checkedKey(key), mode: "stale" },
-    "GetResponse",
-  );
-  return { value: response.found ? response.value : undefined, ...readAge(response) };
-}
-
-/**
- * Whether the bytes could be a u64 or a V8 value. A plain get omits the encoding, so confirming it takes a
- * second request.
- */
-function mayBeEncoded(value: Uint8Array): boolean {
-  return value.length === U64_BYTES || (value[0] === V8_START && V8_VERSIONS.includes(value[1] ?? 0));
 }
 
 export async function remove(context: ActionContext, words: readonly string[]): Promise<number> {

@@ -4,6 +4,7 @@ import {
   type ClientResponse,
   type KeyValue,
   MAX_VALUE_BYTES,
+  NO_METADATA,
 } from "../../../../packraft/mod.ts";
 import { formatServerAddress } from "../../../../src/client/mod.ts";
 import { errorResponse, FakeServer, type Handler, refusingAddress } from "../../../client/fake_server.ts";
@@ -53,6 +54,7 @@ function leader(request: ClientRequest): ClientResponse {
       const value = isBinary ? BINARY : entry?.value;
       return {
         type: "GetResponse",
+        ...NO_METADATA,
         found: value !== undefined,
         value: value ?? new Uint8Array(),
         ...CURRENT,

@@ -3,12 +3,11 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import {
-  ByteReader,
   type ClientResponse,
   encodePacket,
+  NO_METADATA,
   type Packet,
   PacketReader,
-  READ,
 } from "../../../../../packraft/mod.ts";
 import {
   benchKey,
@@ -104,8 +103,7 @@ class FakeNode implements AsyncDisposable {
     if (message.type === "HelloRequest") {
       return { type: "HelloResponse", node: 1, clusterId: "bench", clusterUid: "" };
     }
-    const read = message.type === "QueryRequest" ? READ.read(new ByteReader(message.query, 2)) : undefined;
-    const key = new TextDecoder().decode("key" in message ? message.key : read?.ranges[0]?.from);
+    const key = new TextDecoder().decode("key" in message ? message.key : undefined);
     if (++this.#requests % this.#rejectEvery === 0) {
       return {
         type: "ErrorResponse",
@@ -120,9 +118,10 @@ class FakeNode implements AsyncDisposable {
     const counts = isPut ? this.puts : this.gets;
     counts.set(key, (counts.get(key) ?? 0) + 1);
     return isPut ? { type: "PutResponse", index: 1 } : {
-      type: "QueryResponse",
-      more: false,
-      results: [],
+      type: "GetResponse",
+      ...NO_METADATA,
+      found: false,
+      value: new Uint8Array(),
       appliedIndex: 1,
       isAgeKnown: true,
       ageMs: 0,
