@@ -16,6 +16,7 @@ import {
   ByteArena,
   ByteReader,
   CONSUME,
+  type HistoryWatch,
   KEY,
   KEY_VALUE_NAME,
   type KeyValue,
@@ -67,7 +68,7 @@ import {
 import { listAliasedLeases, listKeyHistory, queryTransaction, reportHistory } from "./history/queries.ts";
 import { readRange } from "./history/range_read.ts";
 import { isValidTransaction } from "./history/transaction.ts";
-import { HistoryWatches } from "./history/watches.ts";
+import { type HistoryWatcher, HistoryWatches } from "./history/watches.ts";
 import {
   computeEntryBytes,
   DATABASE_OVERHEAD_BYTES,
@@ -186,8 +187,8 @@ export class KeyValueMachine implements StateMachine {
     return reportQueues(this.#state);
   }
 
-  /** For metrics and diagnostics. */
-  get histories(): Pick<KeyValueState["histories"], "inUse" | "compactableBytes"> {
+  /** For reading. A snapshot install replaces them. */
+  get histories(): Pick<KeyValueState["histories"], "get" | "inUse" | "compactableBytes"> {
     return this.#state.histories;
   }
 
@@ -562,9 +563,13 @@ export class KeyValueMachine implements StateMachine {
       return fromHistory ?? this.#watches.subscribe(fields, changed);
     }
     if (query[0] === OPCODE_MARKER && query[1] === watchHistory.number) {
-      return this.#historyWatches.subscribe(read(watchHistory.schema, query), changed);
+      return this.watchHistory(read(watchHistory.schema, query), changed);
     }
     throw new RangeError("invalid subscription: expected a watch query");
+  }
+
+  watchHistory(watch: HistoryWatch, changed: () => void): HistoryWatcher {
+    return this.#historyWatches.subscribe(watch, changed);
   }
 
   restore(pages: Iterable<Uint8Array>, lastApplied = 0): void {

@@ -31,8 +31,8 @@ export function computeEntryBytes(contentBytes: number, hasExpiry: boolean): num
 
 /** An upper bound for what a put adds to a database's history, besides the old entry that moves there. */
 export function estimateHistoryBytes(keyLength: number): number {
-  // Two records with their revisions. Escaping can double the key of one.
-  return 3 * (KEY_OVERHEAD_BYTES + keyLength);
+  // Two records with their revisions.
+  return 3 * KEY_OVERHEAD_BYTES + 2 * keyLength;
 }
 
 export function encodeQuotaResult(

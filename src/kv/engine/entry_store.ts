@@ -205,6 +205,10 @@ export class EntryStore {
     };
   }
 
+  encodingAt(record: number): number {
+    return this.#records.encodingOf(record);
+  }
+
   /** Stores an encoded key and value, and returns its record. `bytesDigest` is the hash of those bytes. */
   put(entry: Uint8Array, bytesDigest: number, version: number, encoding = 0, expiry?: ExpirySpec): number {
     if (this.#retainedData.reclaimable.size > 0) this.#reclaim(entry.length);
@@ -346,9 +350,13 @@ export class EntryStore {
     return this.#order.countIn(this.#order.spanOf(from, before));
   }
 
+  recordsIn({ from, before, isReverse }: ScanRange, limit: number): number[] {
+    return this.#order.firstIn(this.#order.spanOf(from, before), limit, isReverse);
+  }
+
   /** The first entries of a range, valid until the next write; undefined if they exceed `maxBytes`. */
-  firstIn({ from, before, isReverse }: ScanRange, limit: number, maxBytes: number): EntryView[] | undefined {
-    const records = this.#order.firstIn(this.#order.spanOf(from, before), limit, isReverse);
+  firstIn(range: ScanRange, limit: number, maxBytes: number): EntryView[] | undefined {
+    const records = this.recordsIn(range, limit);
     const sizeBytes = records.reduce((sum, record) => sum + this.#records.sizeBytesOf(record), 0);
     return sizeBytes > maxBytes ? undefined : records.map((record) => this.entryAt(record));
   }

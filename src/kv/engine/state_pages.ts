@@ -27,7 +27,7 @@
  *   0      text name, varint revision, compacted revision, trimmed revision, trimmed version, first position, the
  *          three retention limits; then, to the end of the page, each hold: varint elapsed time, position
  *
- * followed by its key metadata (`history.ts`) and its undo log (`undo_log.ts`), each as a page
+ * followed by its key metadata (`history.ts`), its undo log and its tombstones (`undo_log.ts`), each as a page
  *   0      varint digest, varint entry count
  * and entry pages
  * ```

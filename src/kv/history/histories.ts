@@ -36,7 +36,7 @@ export class Histories {
 
   /** The part of `usedBytes` that compaction can free. */
   get compactableBytes(): number {
-    return this.inUse.reduce((sum, { log }) => sum + log.store.usedBytes, 0);
+    return this.inUse.reduce((sum, { log }) => sum + log.usedBytes, 0);
   }
 
   /** The elapsed time at which `trim` has work to do. */
@@ -48,7 +48,10 @@ export class Histories {
 
   /** Sums a counter of the underlying stores. */
   total(counter: "size" | "contentBytes"): number {
-    return this.inUse.reduce((sum, { metadata, log }) => sum + metadata[counter] + log.store[counter], 0);
+    return this.inUse.reduce(
+      (sum, { stores }) => stores.reduce((sum, store) => sum + store[counter], sum),
+      0,
+    );
   }
 
   /** For reading. */

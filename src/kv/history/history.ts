@@ -8,27 +8,30 @@
 import {
   ByteReader,
   ByteWriter,
+  compareBytes,
   DEFAULT_RETENTION,
   ETCD_DATABASE,
   type HistoryEntry,
+  isSingleKey,
   MAX_REVISION_BYTES,
   MAX_REVISION_KEYS,
   type Retention,
 } from "../../../packraft/mod.ts";
-import { finalizeHash, hashBytes, mixNumber, mixText } from "../../state_machine/mod.ts";
+import { finalizeHash, mixNumber, mixText } from "../../state_machine/mod.ts";
 import { entryKey, keyPrefixBytes } from "../engine/entry_records.ts";
 import {
   ENCODINGS,
   type EntryStore,
+  entryValue,
   type EntryView,
-  splitEntry,
+  type ScanRange,
   type WriteObserver,
 } from "../engine/entry_store.ts";
 import { expiryAfter, type StoreTime } from "../expiry/leases.ts";
 import { DATABASE_OVERHEAD_BYTES } from "../quota.ts";
 import { SET } from "../watch/change_log.ts";
 import type { WatchIndex } from "../watch/watch_index.ts";
-import { CREATED, NO_BYTES, parseKey, parsePrevious, parseTime, UndoLog } from "./undo_log.ts";
+import { type Change, CREATED, isDeletion, NO_BYTES, parsePrevious, putEntry, UndoLog } from "./undo_log.ts";
 
 /** How long a transaction's client has to read its response. Elections do not count. */
 export const HOLD_MS = 10_000;
@@ -36,6 +39,7 @@ export const HOLD_MS = 10_000;
 const GRACE_MS = 1_000;
 /** The revisions of a key that was written before history was enabled. */
 const INITIAL_METADATA = Uint8Array.of(1, 1, 1);
+const MAX_SEEK_KEYS = 32;
 
 /** What a history needs from the rest of the store. */
 export interface HistoryHost {
@@ -72,7 +76,7 @@ export class History implements WriteObserver {
     this.revision = first;
     this.compactedRevision = first === 1 ? 0 : first;
     this.trimmed = { revision: first - 1, version };
-    this.log = new UndoLog(host.createStore(), first);
+    this.log = new UndoLog(host, first);
     this.metadata = host.createStore();
   }
 
@@ -82,16 +86,16 @@ export class History implements WriteObserver {
   }
 
   get stores(): readonly EntryStore[] {
-    return [this.metadata, this.log.store];
+    return [this.metadata, this.log.store, this.log.tombstones];
   }
 
   get usedBytes(): number {
-    const bytes = this.metadata.usedBytes + this.log.store.usedBytes;
+    const bytes = this.metadata.usedBytes + this.log.usedBytes;
     return bytes === 0 ? 0 : bytes + 2 * DATABASE_OVERHEAD_BYTES;
   }
 
   get digest(): number {
-    const stores = mixNumber(mixNumber(mixText(0, this.name), this.metadata.digest), this.log.store.digest);
+    const stores = this.stores.reduce((sum, { digest }) => mixNumber(sum, digest), mixText(0, this.name));
     return finalizeHash(this.saveHeader().reduce(mixNumber, stores));
   }
 
@@ -125,20 +129,74 @@ export class History implements WriteObserver {
 
   /** The key just before the change at `position`. Valid until the next write. */
   get(key: Uint8Array, position: number = this.log.end): HistoryEntry | undefined {
-    const metadata = this.metadata.peek(key);
-    const isUnchanged = metadata !== undefined && metadata.version < position;
-    const next = isUnchanged ? undefined : this.log.find(key, position, this.log.end);
-    if (next !== undefined) return parsePrevious(next, key);
-    const current = this.entries?.peek(key);
-    return current && toHistoryEntry(current, metadata);
+    return this.#resolve(key, position, this.entries?.peek(key), this.metadata.peek(key));
+  }
+
+  #resolve(
+    key: Uint8Array,
+    position: number,
+    current?: EntryView,
+    metadata?: EntryView,
+  ): HistoryEntry | undefined {
+    const last = this.#findLast(key, metadata);
+    if (last >= position) return parsePrevious(this.log.at(this.log.findFirst(position, last)));
+    return current && toHistoryEntry(key, current, metadata);
+  }
+
+  /** The position of a key's last change; below `log.start` if the log has none. */
+  #findLast(key: Uint8Array, metadata: EntryView | undefined): number {
+    return (metadata ?? this.log.tombstones.peek(key))?.version ?? 0;
+  }
+
+  /** Like `#findLast`, among the changes before `position`. */
+  findLastBefore(key: Uint8Array, position: number): number {
+    const last = this.#findLast(key, this.metadata.peek(key));
+    return last < position ? last : this.log.findPrevious(this.log.findFirst(position, last));
+  }
+
+  /** Skips the changes from `position` on that cannot be in a range, if it has few keys. */
+  seek(range: ScanRange, position: number): number {
+    const stores = [this.metadata, this.log.tombstones];
+    if (stores.some((store) => store.countIn(range) > MAX_SEEK_KEYS)) return position;
+    const changed = stores.flatMap((store) => store.firstIn(range, Infinity, Infinity) ?? [])
+      .filter(({ version }) => version >= position);
+    return Math.min(this.log.end, ...changed.map(({ version }) => this.log.findFirst(position, version)));
+  }
+
+  /**
+   * Visits up to `limit` keys that may have existed at `position`, in order, while `visit` returns true. Returns whether
+   * it reached the end of the range.
+   */
+  walk(
+    range: ScanRange,
+    position: number,
+    limit: number,
+    visit: (key: Uint8Array, entry?: HistoryEntry) => boolean,
+  ): boolean {
+    if (isSingleKey(range)) return visit(range.from, this.get(range.from, position));
+    const { entries, metadata } = this;
+    const records = entries?.recordsIn(range, limit) ?? [];
+    // The two stores have the same order, unless some keys are older than the history.
+    const aligned = entries?.size === metadata.size ? metadata.recordsIn(range, limit) : undefined;
+    const deleted = this.log.listDeleted(range, position, limit).reverse();
+    for (let at = 0, count = 0; count < limit; count++) {
+      const current = at < records.length ? entries?.entryAt(records[at]!) : undefined;
+      const key = current && entryKey(current.bytes);
+      const gone = deleted.at(-1);
+      if (gone && (!key || compareBytes(gone, key) < 0 === !range.isReverse)) {
+        if (!visit(deleted.pop()!, this.#resolve(gone, position))) return false;
+      } else if (key) {
+        const revisions = aligned ? metadata.entryAt(aligned[at]!) : metadata.peek(key);
+        if (!visit(key, this.#resolve(key, position, current, revisions))) return false;
+        at++;
+      } else return true;
+    }
+    return false;
   }
 
   /** The entry that a change wrote. A deletion yields a tombstone, whose write count is 0. */
-  getWritten(change: EntryView): HistoryEntry {
-    const key = parseKey(change);
-    const { encoding: kind, version: position } = change;
-    if (kind === SET || kind === CREATED) return this.get(key, position + 1) as HistoryEntry;
-    const { revision: modRevision, version } = parseTime(change);
+  getWritten({ key, kind, position, revision: modRevision, version }: Change): HistoryEntry {
+    if (!isDeletion(kind)) return this.get(key, position + 1) as HistoryEntry;
     return {
       key,
       value: NO_BYTES,
@@ -161,9 +219,9 @@ export class History implements WriteObserver {
     this.#open.copiedBytes += old?.bytes.length ?? 0;
     const key = entryKey(entry);
     const position = this.log.end;
-    const previous = old && toHistoryEntry(old, this.metadata.peek(key));
-    const time = { revision: this.revision, version: now.index, elapsedMs: now.elapsedMs };
-    this.log.append(previous === undefined ? CREATED : kind, key, time, previous);
+    const metadata = this.metadata.peek(key);
+    const previous = old && toHistoryEntry(key, old, metadata);
+    this.log.append(old ? kind : CREATED, key, this.revision, now, this.#findLast(key, metadata), previous);
     if (kind === SET) this.#putMetadata(key, position, previous);
     else this.metadata.delete(key, now);
     this.#host.findWatchers(this.name)?.notify(hash, entry, position);
@@ -172,15 +230,10 @@ export class History implements WriteObserver {
 
   #putMetadata(key: Uint8Array, position: number, previous: HistoryEntry | undefined): void {
     writer.reset();
-    writer.bytes(key);
-    const lengthAt = writer.length;
-    writer.u8(0); // three varints always have a one-byte length
     writer.varint(previous?.createRevision ?? this.revision);
     writer.varint(this.revision);
     writer.varint((previous?.writeCount ?? 0) + 1);
-    const entry = writer.view();
-    entry[lengthAt] = entry.length - lengthAt - 1;
-    this.metadata.put(entry, hashBytes(entry), position);
+    putEntry(this.metadata, key, writer.view(), position);
   }
 
   /** Makes the next change start a new revision, even within the same log entry. */
@@ -214,16 +267,16 @@ export class History implements WriteObserver {
   }
 
   get #unheldDueMs(): number {
-    const { oldest, store } = this.log;
+    const { oldest, usedBytes: logBytes } = this.log;
     if (oldest === undefined) return Infinity;
     const { maxAgeMs, maxRevisions, maxQuotaPercent } = this.retention;
     const { quotaBytes, usedBytes } = this.#host;
-    const isSpaceLow = store.usedBytes > quotaBytes - usedBytes;
+    const isSpaceLow = logBytes > quotaBytes - usedBytes;
     // Otherwise the changes of the compacted revision itself are kept, because a watch may start there.
     if (isSpaceLow && oldest.revision <= this.compactedRevision) return 0;
     const isObsolete = oldest.revision < this.compactedRevision || oldest.revision <= this.trimmed.revision ||
       (maxRevisions > 0 && oldest.revision <= this.revision - maxRevisions) ||
-      (maxQuotaPercent > 0 && (isSpaceLow || store.usedBytes > quotaBytes * maxQuotaPercent / 100));
+      (maxQuotaPercent > 0 && (isSpaceLow || logBytes > quotaBytes * maxQuotaPercent / 100));
     if (isObsolete) return oldest.elapsedMs + GRACE_MS;
     // etcd's clients expect that a watch can start at the current revision, however old it is.
     if (this.name === ETCD_DATABASE && oldest.revision === this.revision) return Infinity;
@@ -245,9 +298,10 @@ export class History implements WriteObserver {
 
   /** Advances the revision and discards all changes, which cancels every watch. */
   skipRevisions(count: number, version: number): void {
-    const { end, store } = this.log;
+    const { end, store, tombstones } = this.log;
     store.discard();
-    this.log = new UndoLog(this.#host.createStore(), end + 1);
+    tombstones.discard();
+    this.log = new UndoLog(this.#host, end + 1);
     // Only the first skipped revision stands for lost changes, so a watch can start at the last of several.
     this.trimmed = { revision: this.revision + Math.max(1, count - 1), version };
     this.compactedRevision = this.revision += count;
@@ -271,16 +325,16 @@ function roundedDeadline(elapsedMs: number, delayMs: number): number {
 }
 
 function toHistoryEntry(
+  key: Uint8Array,
   { bytes, encoding, version, expiry }: EntryView,
   metadata: EntryView | undefined,
 ): HistoryEntry {
-  const { key, value } = splitEntry(bytes);
   const reader = metadata === undefined
     ? new ByteReader(INITIAL_METADATA)
     : new ByteReader(metadata.bytes, keyPrefixBytes(key.length) + key.length + 1);
   return {
     key,
-    value,
+    value: entryValue(bytes, key.length),
     encoding: ENCODINGS[encoding] ?? "bytes",
     version,
     createRevision: reader.varint(),

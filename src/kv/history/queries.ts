@@ -69,13 +69,14 @@ export function* listKeyHistory(
     const { log, compactedRevision } = history;
     revision ||= history.revision;
     const start = log.positionAfter("revision", compactedRevision);
-    const change = log.find(key, start, log.positionAfter("revision", next || revision), true);
-    const entry = change === undefined ? history.get(key, start) : history.getWritten(change);
+    const last = history.findLastBefore(key, log.positionAfter("revision", next || revision));
+    const entry = last < start ? history.get(key, start) : history.getWritten(log.at(last));
     if (entry === undefined) return { status: "ok", entries: [] };
     count++;
     next = entry.modRevision - 1;
-    hasMore = change !== undefined &&
-      (log.find(key, start, log.positionAfter("revision", next)) ?? history.get(key, start)) !== undefined;
+    hasMore = last >= start &&
+      (history.findLastBefore(key, log.positionAfter("revision", next)) >= start ||
+        history.get(key, start) !== undefined);
     return { status: "ok", entries: [entry] };
   };
   const encodePage = () => encodeRecord(HISTORY_PAGE, { ...readPage(), revision, count, hasMore });

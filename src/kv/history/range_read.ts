@@ -5,7 +5,6 @@
  * @module
  */
 import {
-  compareBytes,
   HISTORY_PAGE,
   type HistoryEntry,
   type HistoryPage,
@@ -15,13 +14,12 @@ import {
   nextKey,
 } from "../../../packraft/mod.ts";
 import { MAX_SMALL_RESPONSE_BYTES, PAUSE } from "../../state_machine/mod.ts";
-import { entryKey } from "../engine/entry_records.ts";
 import type { ScanRange } from "../engine/entry_store.ts";
 import { computeEntryBytes } from "../quota.ts";
 import { encodeRecord } from "../results.ts";
 import { SET } from "../watch/change_log.ts";
 import type { History } from "./history.ts";
-import { CREATED, NO_BYTES, parseKey, toLogRange } from "./undo_log.ts";
+import { CREATED, NO_BYTES } from "./undo_log.ts";
 
 /** Each is about a millisecond of work. */
 const SLICE_KEYS = 512;
@@ -48,8 +46,10 @@ function* readSlices(read: RangeRead, findHistory: () => History | undefined): G
   }
 }
 
-class RangeRead {
+export class RangeRead {
   done = false;
+  /** The approximate memory of the entries returned so far. */
+  returnedBytes = 0;
   readonly #read: HistoryRead;
   /** The keys that have not been visited yet. */
   #rest: ScanRange;
@@ -57,7 +57,6 @@ class RangeRead {
   #position = 0;
   #count = 0;
   #returnedCount = 0;
-  #returnedBytes = 0;
   #hasMore = false;
   /** Once listing has stopped early, `#count` is the range's size at this position, which moves back to `#position`. */
   #countPosition: number | undefined;
@@ -96,31 +95,27 @@ class RangeRead {
     const onlyCounts = select === "count" && !isSingleKey(this.#read);
     if (!onlyCounts && !this.#hasMore) this.#list(history, page);
     if (onlyCounts || this.#hasMore) this.#countBackwards(history);
-    return maxBytes > 0 && this.#returnedBytes > maxBytes ? "responseTooLarge" : "ok";
+    return maxBytes > 0 && this.returnedBytes > maxBytes ? "responseTooLarge" : "ok";
   }
 
   #list(history: History, page: HistoryEntry[]): void {
     const { limit, select } = this.#read;
-    const { keys, isLast } = this.#findCandidates(history);
-    const endBytes = this.#returnedBytes + PAGE_BYTES;
-    for (const [at, key] of keys.entries()) {
-      const entry = history.get(key, this.#position);
-      if (entry === undefined) continue;
-      if (select !== "count" && passesFilters(entry, this.#read)) {
+    const endBytes = this.returnedBytes + PAGE_BYTES;
+    let lastKey: Uint8Array | undefined;
+    this.done = history.walk(this.#rest, this.#position, SLICE_KEYS, (key, entry) => {
+      if (entry !== undefined && select !== "count" && passesFilters(entry, this.#read)) {
         this.#hasMore = limit > 0 && this.#returnedCount === limit;
-        if (this.#hasMore) return;
         const sizeBytes = computeEntryBytes(key.length + (select === "keys" ? 0 : entry.value.length), false);
-        if (page.length > 0 && this.#returnedBytes + sizeBytes > endBytes) {
-          return this.#resumeAfter(keys[at - 1] ?? key);
-        }
+        if (this.#hasMore || (page.length > 0 && this.returnedBytes + sizeBytes > endBytes)) return false;
         page.push(select === "keys" ? { ...entry, value: NO_BYTES } : entry);
         this.#returnedCount++;
-        this.#returnedBytes += sizeBytes;
+        this.returnedBytes += sizeBytes;
       }
-      this.#count++;
-    }
-    if (isLast) this.done = true;
-    else this.#resumeAfter(keys.at(-1) as Uint8Array);
+      if (entry !== undefined) this.#count++;
+      lastKey = key;
+      return true;
+    });
+    if (!this.done && lastKey !== undefined) this.#resumeAfter(lastKey);
   }
 
   #resumeAfter(key: Uint8Array): void {
@@ -129,39 +124,19 @@ class RangeRead {
       : { ...this.#rest, from: nextKey(key) };
   }
 
-  /** The next keys that may have existed at the position: the current ones and those that were deleted since. */
-  #findCandidates({ entries, log }: History): { keys: Uint8Array[]; isLast: boolean } {
-    const rest = this.#rest;
-    if (isSingleKey(rest)) return { keys: [rest.from], isLast: true };
-    const keys = (entries?.firstIn(rest, SLICE_KEYS, Infinity) ?? []).map(({ bytes }) => entryKey(bytes));
-    if (this.#position === log.end) return { keys, isLast: keys.length < SLICE_KEYS };
-    const changes = log.store.firstIn({ ...rest, ...toLogRange(rest) }, SLICE_KEYS, Infinity) ?? [];
-    const compare = (a: Uint8Array, b: Uint8Array) =>
-      rest.isReverse ? compareBytes(b, a) : compareBytes(a, b);
-    // The slice ends where the first of the two lists was cut off.
-    const [last] = [...keys.slice(SLICE_KEYS - 1), ...changes.slice(SLICE_KEYS - 1).map(parseKey)].sort(
-      compare,
-    );
-    for (const change of changes) {
-      const { version: position, encoding: kind } = change;
-      if (position >= this.#position && kind !== SET && kind !== CREATED) keys.push(parseKey(change));
-    }
-    const unique = keys.sort(compare).filter((key, at) => compare(key, keys[at - 1] ?? NO_BYTES) !== 0);
-    if (last === undefined) return { keys: unique, isLast: true };
-    return { keys: [...unique.filter((key) => compare(key, last) < 0), last], isLast: false };
-  }
-
   /** Takes the current count from the index and undoes later changes, so the cost is independent of the range's size. */
   #countBackwards({ entries, log }: History): void {
     if (this.#countPosition === undefined) {
       this.#countPosition = log.end;
       this.#count = entries?.countIn(this.#read) ?? 0;
     }
-    const { from, before } = toLogRange(this.#read);
+    const { from, before } = this.#read;
     const stop = Math.max(this.#position, this.#countPosition - SLICE_CHANGES);
     while (this.#countPosition > stop) {
-      const { bytes, encoding: kind } = log.at(--this.#countPosition);
-      if (kind !== SET && isBetween(entryKey(bytes), from, before)) this.#count += kind === CREATED ? -1 : 1;
+      const kind = log.kindAt(--this.#countPosition);
+      if (kind !== SET && isBetween(log.at(this.#countPosition).key, from, before)) {
+        this.#count += kind === CREATED ? -1 : 1;
+      }
     }
     this.done = stop === this.#position;
   }

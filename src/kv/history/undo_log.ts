@@ -1,10 +1,11 @@
 /**
- * The changes of a database, each with the entry that it replaced. They can be found by position, or by key and
- * position. Each is an entry of an `EntryStore`, which provides the ordered index, digest and snapshot read view:
+ * The changes of a database in order, each with the entry that it replaced and a link to its key's previous change.
+ * Each is an entry of an `EntryStore`, which provides the digest and the snapshot read view:
  *
  * ```
- * key       the changed key with 00 escaped as 00 ff, then 00 00, then the position (8 bytes, big-endian)
- * value     varint revision, version, elapsed time; unless CREATED, the old HistoryEntry with an empty key
+ * key       the position (8 bytes, big-endian)
+ * value     bytes key; varint revision, version, elapsed time, distance to the key's previous change (0 for none);
+ *           unless CREATED, the old HistoryEntry with an empty key
  * version   the position
  * encoding  the kind of change
  * ```
@@ -12,24 +13,28 @@
  * @module
  */
 import {
-  ByteArena,
   ByteReader,
   ByteWriter,
+  compareBytes,
   HISTORY_ENTRY,
   type HistoryEntry,
-  type KeyRange,
+  isBetween,
 } from "../../../packraft/mod.ts";
 import { hashBytes } from "../../state_machine/mod.ts";
 import { entryKey } from "../engine/entry_records.ts";
-import { type EntryStore, type EntryView, splitEntry } from "../engine/entry_store.ts";
+import type { EntryStore, EntryView, ScanRange } from "../engine/entry_store.ts";
 import type { StoreTime } from "../expiry/leases.ts";
+import { SET } from "../watch/change_log.ts";
 
 /** A kind of change, besides the watch history's `SET` (here an overwrite), `DELETED` and `EXPIRED`. */
 export const CREATED = 3;
 export const NO_BYTES: Uint8Array = new Uint8Array();
-
-const SUFFIX_BYTES = 10;
+const POSITION_BYTES = 8;
 const CHUNK_POSITIONS = 1_024;
+/** The words of a position: its record, the distances of its two links, and how many changes the long one skips. */
+const RECORD = 0, PREVIOUS = 1, JUMP = 2, JUMP_COUNT = 3, WORDS = 4;
+/** About a millisecond of work. */
+const MAX_RECENT_CHANGES = 2_048;
 
 /** When a change happened. No field ever decreases along the log. */
 export interface ChangeTime {
@@ -38,16 +43,30 @@ export interface ChangeTime {
   readonly elapsedMs: number;
 }
 
+/** Valid until the next write. */
+export interface Change extends ChangeTime {
+  readonly position: number;
+  readonly kind: number;
+  readonly key: Uint8Array;
+  readonly previousDistance: number;
+  /** The record, and the offset of the old entry in it. */
+  readonly bytes: Uint8Array;
+  readonly oldOffset: number;
+}
+
 export class UndoLog {
   readonly store: EntryStore;
+  /** The keys whose last change is a deletion in this log. The version is its position. */
+  readonly tombstones: EntryStore;
   /** The position of the oldest change. */
   start: number;
-  /** Record numbers by position, in chunks, so that neither end ever copies the whole log. */
+  /** In chunks, so that neither end ever copies the whole log. */
   readonly #chunks = new Map<number, Uint32Array>();
   #oldest: ChangeTime | undefined;
 
-  constructor(store: EntryStore, start: number) {
-    this.store = store;
+  constructor(host: { createStore(): EntryStore }, start: number) {
+    this.store = host.createStore();
+    this.tombstones = host.createStore();
     this.start = start;
   }
 
@@ -56,26 +75,45 @@ export class UndoLog {
     return this.start + this.store.size;
   }
 
-  get oldest(): ChangeTime | undefined {
-    return this.store.size === 0 ? undefined : this.#oldest ??= parseTime(this.at(this.start));
+  get usedBytes(): number {
+    return this.store.usedBytes + this.tombstones.usedBytes;
   }
 
-  append(kind: number, key: Uint8Array, time: ChangeTime, previous: HistoryEntry | undefined): void {
+  get oldest(): ChangeTime | undefined {
+    return this.store.size === 0 ? undefined : this.#oldest ??= this.at(this.start);
+  }
+
+  /** @param last the position of the key's last change, or 0 */
+  append(
+    kind: number,
+    key: Uint8Array,
+    revision: number,
+    now: StoreTime,
+    last: number,
+    old?: HistoryEntry,
+  ): void {
     const position = this.end;
+    const distance = last < this.start ? 0 : position - last;
     valueWriter.reset();
-    valueWriter.varint(time.revision);
-    valueWriter.varint(time.version);
-    valueWriter.varint(time.elapsedMs);
-    if (previous !== undefined) HISTORY_ENTRY.write(valueWriter, { ...previous, key: NO_BYTES });
-    entryWriter.reset();
-    entryWriter.bytes(encodeKey(key, position));
-    entryWriter.bytes(valueWriter.view());
-    const entry = entryWriter.view();
-    this.#index(position, this.store.put(entry, hashBytes(entry), position, kind));
+    valueWriter.bytes(key);
+    valueWriter.varint(revision);
+    valueWriter.varint(now.index);
+    valueWriter.varint(now.elapsedMs);
+    valueWriter.varint(distance);
+    if (old !== undefined) HISTORY_ENTRY.write(valueWriter, { ...old, key: NO_BYTES });
+    this.#index(
+      position,
+      putEntry(this.store, encodePosition(position), valueWriter.view(), position, kind),
+      distance,
+    );
+    if (isDeletion(kind)) putEntry(this.tombstones, key, NO_BYTES, position);
+    else if (kind === CREATED && distance > 0) this.tombstones.delete(key, now);
   }
 
   removeOldest(now: StoreTime): void {
-    this.store.delete(entryKey(this.at(this.start).bytes), now);
+    const key = this.#findTombstone(this.start);
+    if (key !== undefined) this.tombstones.delete(key, now);
+    this.store.delete(encodePosition(this.start), now);
     this.#oldest = undefined;
     if (++this.start % CHUNK_POSITIONS === 0) this.#chunks.delete(this.start / CHUNK_POSITIONS - 1);
   }
@@ -83,21 +121,49 @@ export class UndoLog {
   /** Call after loading the store from a snapshot, which numbers the records from 0. */
   endLoading(): void {
     for (let record = 0; record < this.store.size; record++) {
-      this.#index(this.store.entryAt(record).version, record);
+      this.#index(this.start + record, record, parseChange(this.store.entryAt(record)).previousDistance);
     }
   }
 
   /** The position must be in `[start, end)`. */
-  at(position: number): EntryView {
-    const chunk = this.#chunks.get(Math.floor(position / CHUNK_POSITIONS));
-    return this.store.entryAt(chunk?.[position % CHUNK_POSITIONS] as number);
+  at(position: number): Change {
+    return parseChange(this.store.entryAt(this.#word(position, RECORD)));
   }
 
-  /** The key's first change in the positions `[start, end)`, or its last if `isReverse`. */
-  find(key: Uint8Array, start: number, end: number, isReverse = false): EntryView | undefined {
-    if (start >= end) return undefined;
-    const range = { from: encodeKey(key, start), before: encodeKey(key, end), isReverse };
-    return this.store.firstIn(range, 1, Infinity)?.[0];
+  kindAt(position: number): number {
+    return this.store.encodingAt(this.#word(position, RECORD));
+  }
+
+  /** A key's first change at or after `position`, given a change `later` that is, in logarithmic time. */
+  findFirst(position: number, later: number): number {
+    for (let at = later;;) {
+      const jump = this.#follow(at, JUMP);
+      const next = jump >= position ? jump : this.findPrevious(at);
+      if (next < position) return at;
+      at = next;
+    }
+  }
+
+  /** The same key's previous change, or 0 if the log has none. */
+  findPrevious(position: number): number {
+    return this.#follow(position, PREVIOUS);
+  }
+
+  /**
+   * The first deleted keys of a range. Those deleted before `position` may be left out, so that a read of a recent
+   * revision does not pay for old deletions.
+   */
+  listDeleted(range: ScanRange, position: number, limit: number): Uint8Array[] {
+    const { tombstones, end } = this;
+    if (end - position > Math.min(MAX_RECENT_CHANGES, tombstones.countIn(range))) {
+      return tombstones.recordsIn(range, limit).map((record) => entryKey(tombstones.entryAt(record).bytes));
+    }
+    const keys: Uint8Array[] = [];
+    for (let at = position; at < end; at++) {
+      const key = this.#findTombstone(at);
+      if (key !== undefined && isBetween(key, range.from, range.before)) keys.push(key);
+    }
+    return keys.sort((a, b) => range.isReverse ? compareBytes(b, a) : compareBytes(a, b));
   }
 
   /** The position of the first change after a revision or version. */
@@ -105,68 +171,93 @@ export class UndoLog {
     let [low, high] = [this.start, this.end];
     while (low < high) {
       const middle = low + Math.floor((high - low) / 2);
-      if (parseTime(this.at(middle))[clock] <= value) low = middle + 1;
+      if (this.at(middle)[clock] <= value) low = middle + 1;
       else high = middle;
     }
     return low;
   }
 
-  #index(position: number, record: number): void {
+  #findTombstone(position: number): Uint8Array | undefined {
+    const key = isDeletion(this.kindAt(position)) ? this.at(position).key : undefined;
+    return key && this.tombstones.peek(key)?.version === position ? key : undefined;
+  }
+
+  /** 0 for a trimmed position. */
+  #word(position: number, word: number): number {
+    if (position < this.start) return 0;
+    return this.#chunks.get(
+      Math.floor(position / CHUNK_POSITIONS),
+    )![position % CHUNK_POSITIONS * WORDS + word]!;
+  }
+
+  #follow(position: number, link: number): number {
+    const target = position - this.#word(position, link);
+    return target < position && target >= this.start ? target : 0;
+  }
+
+  /** Two adjacent jumps of equal length merge into one (Myers, "An applicative random-access stack", 1983). */
+  #index(position: number, record: number, distance: number): void {
     const number = Math.floor(position / CHUNK_POSITIONS);
     let chunk = this.#chunks.get(number);
-    if (chunk === undefined) this.#chunks.set(number, chunk = new Uint32Array(CHUNK_POSITIONS));
-    chunk[position % CHUNK_POSITIONS] = record;
+    if (chunk === undefined) this.#chunks.set(number, chunk = new Uint32Array(CHUNK_POSITIONS * WORDS));
+    const middle = this.#follow(position - distance, JUMP);
+    const count = this.#word(position - distance, JUMP_COUNT);
+    const target = count === this.#word(middle, JUMP_COUNT) ? this.#follow(middle, JUMP) : 0;
+    const at = position % CHUNK_POSITIONS * WORDS;
+    chunk[at + RECORD] = record;
+    chunk[at + PREVIOUS] = distance;
+    chunk[at + JUMP] = target > 0 ? position - target : distance;
+    chunk[at + JUMP_COUNT] = target > 0 ? 2 * count + 1 : 1;
   }
 }
 
 const valueWriter = new ByteWriter(4_096);
 const entryWriter = new ByteWriter(4_096);
-const arena = new ByteArena();
+const positionKey = new Uint8Array(POSITION_BYTES);
+const positionView = new DataView(positionKey.buffer);
 
-function encodeKey(key: Uint8Array, position: number): Uint8Array {
-  const bytes = escapeKey(key, SUFFIX_BYTES);
-  for (let at = bytes.length - 1, left = position; left > 0; at--, left = Math.floor(left / 256)) {
-    bytes[at] = left % 256;
-  }
-  return bytes;
+/** Valid until the next call. */
+function encodePosition(position: number): Uint8Array {
+  positionView.setUint32(0, position / 2 ** 32);
+  positionView.setUint32(4, position);
+  return positionKey;
 }
 
-/** Escaping keeps the changes of "a" apart from those of "a\0", and preserves the key order. */
-function escapeKey(key: Uint8Array, paddingBytes: number): Uint8Array {
-  let length = key.length + paddingBytes;
-  for (let i = 0; i < key.length; i++) if (key[i] === 0) length++;
-  const bytes = arena.allocate(length);
-  for (let i = 0, at = 0; i < key.length; i++) {
-    bytes[at++] = key[i] ?? 0;
-    if (key[i] === 0) bytes[at++] = 0xff;
-  }
-  return bytes;
-}
-
-/** The part of the log's store that holds the changes of a key range. */
-export function toLogRange({ from, before }: KeyRange): KeyRange {
-  return { from: escapeKey(from, 0).slice(), before: escapeKey(before, 0).slice() };
-}
-
-export function parseKey({ bytes }: EntryView): Uint8Array {
-  const escaped = entryKey(bytes).subarray(0, -SUFFIX_BYTES);
-  return escaped.includes(0) ? escaped.filter((_, at) => escaped[at - 1] !== 0) : escaped;
-}
-
-export function parseTime({ bytes }: EntryView): ChangeTime {
-  return readTime(new ByteReader(splitEntry(bytes).value));
-}
-
-export function parsePrevious(
-  { bytes, encoding: kind }: EntryView,
+/** Returns the record. */
+export function putEntry(
+  store: EntryStore,
   key: Uint8Array,
-): HistoryEntry | undefined {
-  if (kind === CREATED) return undefined;
-  const reader = new ByteReader(splitEntry(bytes).value);
-  readTime(reader);
-  return { ...HISTORY_ENTRY.read(reader), key };
+  value: Uint8Array,
+  version: number,
+  encoding = 0,
+): number {
+  entryWriter.reset();
+  entryWriter.bytes(key);
+  entryWriter.bytes(value);
+  const entry = entryWriter.view();
+  return store.put(entry, hashBytes(entry), version, encoding);
 }
 
-function readTime(reader: ByteReader): ChangeTime {
-  return { revision: reader.varint(), version: reader.varint(), elapsedMs: reader.varint() };
+export function isDeletion(kind: number): boolean {
+  return kind !== SET && kind !== CREATED;
+}
+
+function parseChange({ bytes, version: position, encoding: kind }: EntryView): Change {
+  const reader = new ByteReader(bytes, 1 + POSITION_BYTES);
+  reader.varint(); // the length of the value
+  return {
+    position,
+    kind,
+    key: reader.bytes(bytes.length),
+    revision: reader.varint(),
+    version: reader.varint(),
+    elapsedMs: reader.varint(),
+    previousDistance: reader.varint(),
+    bytes,
+    oldOffset: reader.offset,
+  };
+}
+
+export function parsePrevious({ kind, key, bytes, oldOffset }: Change): HistoryEntry | undefined {
+  return kind === CREATED ? undefined : { ...HISTORY_ENTRY.read(new ByteReader(bytes, oldOffset)), key };
 }

@@ -14,21 +14,12 @@ import {
   WATCH_EVENTS,
 } from "../../../packraft/mod.ts";
 import type { Subscription } from "../../state_machine/mod.ts";
-import type { EntryView } from "../engine/entry_store.ts";
 import { encodeRecord } from "../results.ts";
 import { KeyFilter, WatchIndex } from "../watch/watch_index.ts";
 import { WatchedKeys } from "../watch/watched_keys.ts";
 import type { Watcher, WatcherSet } from "../watch/watcher_set.ts";
 import type { History } from "./history.ts";
-import {
-  CREATED,
-  NO_BYTES,
-  parseKey,
-  parsePrevious,
-  parseTime,
-  toLogRange,
-  type UndoLog,
-} from "./undo_log.ts";
+import { type Change, CREATED, NO_BYTES, parsePrevious, type UndoLog } from "./undo_log.ts";
 
 /** The number of changes examined before yielding. */
 const MAX_EXAMINED = 2_000;
@@ -63,7 +54,7 @@ export class HistoryWatches {
   subscribe(
     { database, from, before, afterRevision: after, includePrevious }: HistoryWatch,
     changed: () => void,
-  ): Subscription {
+  ): HistoryWatcher {
     const range = { from, before };
     const watched = isSingleKey(range) ? { keys: [from], ranges: [] } : { keys: [], ranges: [range] };
     return this.#add({ database, ...watched, clock: "revision", after, includePrevious }, changed);
@@ -88,7 +79,7 @@ export class HistoryWatches {
     }
   }
 
-  #add(spec: WatchSpec, changed: () => void): Subscription {
+  #add(spec: WatchSpec, changed: () => void): HistoryWatcher {
     const { database } = spec;
     const { index, watchers } = this.#databases.get(database) ??
       { index: new WatchIndex(this.#filter ??= new KeyFilter()), watchers: new Set<HistoryWatcher>() };
@@ -100,6 +91,7 @@ export class HistoryWatches {
       changed,
       () => {
         if (!watchers.delete(watcher)) return;
+        watcher.done = true;
         for (const hash of hashes) index.removeKey(watcher, hash);
         for (const range of ranges) index.removeRange(watcher, range);
         if (watchers.size === 0) this.#databases.delete(database);
@@ -112,14 +104,14 @@ export class HistoryWatches {
   }
 }
 
-class HistoryWatcher implements Watcher, Subscription {
+/** A cursor: `peek` and `advance` step through the changes. `next` does so too, and encodes them for packraft. */
+export class HistoryWatcher implements Watcher, Subscription {
   done = false;
   readonly sizeBytes: number;
   readonly wake: () => void;
   readonly close: () => void;
   readonly #spec: WatchSpec;
   readonly #findHistory: () => History | undefined;
-  /** Matches the keys of the undo log. */
   readonly #filter: WatchedKeys;
   /** As of the start. Later compactions don't affect the watch until changes that it needs are trimmed. */
   readonly #compactedRevision: number;
@@ -138,9 +130,7 @@ class HistoryWatcher implements Watcher, Subscription {
     this.#findHistory = findHistory;
     this.wake = wake;
     this.close = close;
-    const ranges = [...spec.ranges, ...spec.keys.map((key) => ({ from: key, before: nextKey(key) }))].map(
-      toLogRange,
-    );
+    const ranges = [...spec.ranges, ...spec.keys.map((key) => ({ from: key, before: nextKey(key) }))];
     this.#filter = new WatchedKeys({ database: "", keys: [], ranges, afterVersion: 0 }, 0);
     this.sizeBytes = ranges.reduce(
       (sum, { from, before }) => sum + RANGE_BYTES + 2 * (from.length + before.length),
@@ -161,95 +151,101 @@ class HistoryWatcher implements Watcher, Subscription {
     this.wake();
   }
 
-  next(): Uint8Array | undefined {
-    if (this.done) return undefined;
+  /** The next change. "paused" asks the caller to yield and call again. After "idle", a change calls `wake`. */
+  peek(): Change | "paused" | "idle" | "compacted" {
     const history = this.#findHistory();
-    if (history === undefined || this.#after + 1 < this.#compactedRevision) {
-      return this.#closeCompacted(history);
-    }
+    if (history === undefined || this.#after + 1 < this.#compactedRevision) return "compacted";
     const { log } = history;
     const { clock } = this.#spec;
     if (this.#from < log.start) {
-      if (this.#after < history.trimmed[clock]) return this.#closeCompacted(history);
-      this.#seek(log);
+      if (this.#after < history.trimmed[clock]) return "compacted";
+      // After a failover thousands of watches resume, and this spares most of them a scan of the log.
+      const start = log.positionAfter(clock, this.#after);
+      this.#from = Math.min(...this.#filter.ranges.map((range) => history.seek(range, start)));
     }
-    for (const watcherSet of this.#watcherSets.splice(0)) {
-      this.#upTo = Math.max(this.#upTo, watcherSet.catchUp(this));
+    for (let set = this.#watcherSets.pop(); set !== undefined; set = this.#watcherSets.pop()) {
+      this.#upTo = Math.max(this.#upTo, set.catchUp(this));
     }
     for (; this.#hasPending(log); this.#from++) {
       if (++this.#examinedCount > MAX_EXAMINED) {
         this.#examinedCount = 0;
-        return NO_BYTES;
+        return "paused";
       }
       const change = log.at(this.#from);
-      if (this.#matches(change) && parseTime(change)[clock] > this.#after) {
-        return this.#encodeChange(history, change);
-      }
+      if (change[clock] > this.#after && this.#filter.isInRanges(change.key)) return change;
     }
     this.#from = Infinity;
     this.#examinedCount = 0;
-    if (clock === "version" || this.#reportedRevision === history.revision) return undefined;
-    this.#after = Math.max(this.#after, history.revision);
-    return this.#encodeEvent({ kind: "progress", revision: history.revision, entries: [], more: false });
+    if (clock === "revision") this.#after = Math.max(this.#after, history.revision);
+    return "idle";
   }
 
-  /** After a failover thousands of watches resume, and the index spares most of them a scan of the log. */
-  #seek(log: UndoLog): void {
-    const { clock, keys, ranges } = this.#spec;
-    const start = log.positionAfter(clock, this.#after);
-    if (keys.length > 0 && ranges.length === 0) {
-      this.#from = Math.min(...keys.map((key) => log.find(key, start, log.end)?.version ?? log.end));
-    } else this.#from = this.#filter.ranges.some((range) => log.store.countIn(range) > 0) ? start : log.end;
+  /** Moves past the result of `peek`. Returns whether its revision or version has another matching change. */
+  advance(current: Change): boolean {
+    const { log } = this.#findHistory()!;
+    const { clock } = this.#spec;
+    for (this.#from++; this.#hasPending(log); this.#from++, this.#examinedCount++) {
+      const change = log.at(this.#from);
+      if (change[clock] !== current[clock]) break;
+      if (this.#filter.isInRanges(change.key)) return true;
+    }
+    this.#after = current[clock];
+    return false;
+  }
+
+  /** Returns to the first change after a revision or version. */
+  rewind(after: number): void {
+    this.#after = after;
+    this.#from = 0;
+  }
+
+  /** As in etcd, an event has the key as of the preceding revision only if that is readable. */
+  includesPrevious({ kind, revision }: Change): boolean {
+    return this.#spec.includePrevious && kind !== CREATED && revision > this.#compactedRevision;
+  }
+
+  /** Valid until the next write. */
+  readEvent(change: Change) {
+    const history = this.#findHistory()!;
+    let prevKv = this.includesPrevious(change) ? parsePrevious(change) : undefined;
+    if (prevKv?.modRevision === change.revision) {
+      prevKv = history.get(change.key, history.log.positionAfter("revision", change.revision - 1));
+    }
+    return { kind: EVENT_KINDS[change.kind] ?? "set", kv: history.getWritten(change), prevKv };
+  }
+
+  /** The oldest revision from which a watch can start. */
+  get oldestRevision(): number {
+    const history = this.#findHistory();
+    return Math.max(history?.compactedRevision ?? 0, (history?.trimmed.revision ?? this.#after) + 1);
+  }
+
+  next(): Uint8Array | undefined {
+    if (this.done) return undefined;
+    const change = this.peek();
+    if (change === "compacted") return this.#closeCompacted();
+    if (change === "paused") return NO_BYTES;
+    if (change !== "idle") return this.#encodeChange(change);
+    const { revision } = this.#findHistory()!;
+    if (this.#spec.clock === "version" || this.#reportedRevision === revision) return undefined;
+    return this.#encodeEvent({ kind: "progress", revision, entries: [], more: false });
   }
 
   #hasPending(log: UndoLog): boolean {
     return this.#from <= this.#upTo && this.#from < log.end;
   }
 
-  #matches({ bytes }: EntryView): boolean {
-    return this.#filter.hasKey(0, bytes, 0);
-  }
-
-  #encodeChange(history: History, change: EntryView): Uint8Array {
-    const { clock, includePrevious } = this.#spec;
-    const time = parseTime(change);
-    const { revision, version } = time;
-    const previous = includePrevious && !this.#hasSentPrevious
-      ? this.#findPrevious(history, change, revision)
-      : undefined;
-    this.#hasSentPrevious = previous !== undefined;
-    if (previous !== undefined) {
-      return this.#encodeEvent({ kind: "previous", revision, entries: [previous], more: true });
+  #encodeChange(change: Change): Uint8Array {
+    const { revision, version } = change;
+    const { kind, kv, prevKv } = this.readEvent(change);
+    this.#hasSentPrevious = prevKv !== undefined && !this.#hasSentPrevious;
+    if (prevKv && this.#hasSentPrevious) {
+      return this.#encodeEvent({ kind: "previous", revision, entries: [prevKv], more: true });
     }
-    const kind = EVENT_KINDS[change.encoding] ?? "set";
-    const entry = history.getWritten(change);
-    const more = this.#advanceWithin(history.log, time[clock]);
-    if (!more) this.#after = time[clock];
-    return clock === "revision"
-      ? this.#encodeEvent({ kind, revision, entries: [entry], more })
-      : encodeRecord(WATCH_EVENTS, { version, changes: [{ ...entry, kind }], more, compactedVersion: 0 });
-  }
-
-  /** As in etcd, this is the key as of the preceding revision, if that is readable. */
-  #findPrevious(
-    history: History,
-    change: EntryView,
-    revision: number,
-  ): HistoryEvent["entries"][number] | undefined {
-    if (change.encoding === CREATED || revision <= this.#compactedRevision) return undefined;
-    const previous = parsePrevious(change, parseKey(change));
-    if (previous?.modRevision !== revision) return previous;
-    return history.get(previous.key, history.log.positionAfter("revision", revision - 1));
-  }
-
-  /** Moves to the next matching change of the same revision or version. Returns whether there is one. */
-  #advanceWithin(log: UndoLog, current: number): boolean {
-    for (this.#from++; this.#hasPending(log); this.#from++, this.#examinedCount++) {
-      const change = log.at(this.#from);
-      if (parseTime(change)[this.#spec.clock] !== current) break;
-      if (this.#matches(change)) return true;
-    }
-    return false;
+    const more = this.advance(change);
+    return this.#spec.clock === "revision"
+      ? this.#encodeEvent({ kind, revision, entries: [kv], more })
+      : encodeRecord(WATCH_EVENTS, { version, changes: [{ ...kv, kind }], more, compactedVersion: 0 });
   }
 
   #encodeEvent(event: HistoryEvent): Uint8Array {
@@ -257,18 +253,17 @@ class HistoryWatcher implements Watcher, Subscription {
     return encodeRecord(HISTORY_EVENT, event);
   }
 
-  #closeCompacted(history: History | undefined): Uint8Array {
+  #closeCompacted(): Uint8Array {
     this.done = true;
-    const trimmed = history?.trimmed[this.#spec.clock] ?? this.#after;
-    if (this.#spec.clock === "version") {
-      return encodeRecord(WATCH_EVENTS, {
-        version: trimmed,
-        changes: [],
+    if (this.#spec.clock === "revision") {
+      return this.#encodeEvent({
+        kind: "compacted",
+        revision: this.oldestRevision,
+        entries: [],
         more: false,
-        compactedVersion: trimmed,
       });
     }
-    const revision = Math.max(history?.compactedRevision ?? 0, trimmed + 1);
-    return this.#encodeEvent({ kind: "compacted", revision, entries: [], more: false });
+    const version = this.#findHistory()?.trimmed.version ?? this.#after;
+    return encodeRecord(WATCH_EVENTS, { version, changes: [], more: false, compactedVersion: version });
   }
 }

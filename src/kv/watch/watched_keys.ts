@@ -46,6 +46,10 @@ export class WatchedKeys implements ChangeFilter {
         return true;
       }
     }
+    return this.isInRanges(bytes, start, length);
+  }
+
+  isInRanges(bytes: Uint8Array, start = 0, length = bytes.length): boolean {
     for (let low = 0, high = this.ranges.length; low < high;) {
       const middle = (low + high) >>> 1;
       const { from, before } = this.ranges[middle] as KeyRange;
